@@ -446,6 +446,9 @@ public enum Mutant
     /// <summary>A node that falls behind in applying entries counts as healthy.</summary>
     ApplyLagIsIgnored,
 
+    /// <summary>A range that names no revision fails as compacted if no time is left to read it again.</summary>
+    OvertakenRangeFailsAsCompacted,
+
     /// <summary>Each freeze of a node that is already degraded doubles its probation.</summary>
     FreezeCountsAsRelapse,
 

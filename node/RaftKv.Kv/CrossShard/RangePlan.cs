@@ -56,7 +56,11 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
             // A client that named no revision must not see a compaction error, so its read restarts at a newer revision.
             bool isOvertaken = request.Revision == 0 && failed.Answer.Error == ErrorCode.RevisionCompacted;
             if (isOvertaken && await calls.BackOffAsync()) return await RunAsync(isStale);
-            return failed.Answer with { Revision = newest };
+#if MUTANTS
+            isOvertaken &= !Mutants.On(Mutant.OvertakenRangeFailsAsCompacted);
+#endif
+            var (error, detail) = isOvertaken ? new Conflict(ConflictKind.Compacted).Refusal : (failed.Answer.Error, failed.Answer.Detail);
+            return failed.Answer with { Error = error, Detail = detail, Revision = newest };
         }
     }
 

@@ -12,7 +12,7 @@ internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunne
     /// <summary>Gives the current attempt to the local replica. Returns false if the call must be forwarded instead.</summary>
     public bool TryRun(long now, KvCall call, ReadBarrier? barrier)
     {
-        call.Timer.Start(now, node: default, router.AttemptMicros);
+        call.Timer.Start(now, node: default);
         LocalAttempt attempt = new(router, call, call.IsWrite ? ownWrites.Of(call.Group) : null)
         {
             KnownVersion = call.RoutedVersion,

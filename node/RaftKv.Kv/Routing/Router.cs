@@ -161,7 +161,7 @@ public sealed class Router : IRouter
         foreach (KvCall call in _active)
         {
             if (call.Group != group) continue;
-            call.Timer.ResetBackoff(AttemptMicros);
+            call.Timer.ResetBackoff();
             Resume(now, call);
         }
     }
@@ -173,6 +173,7 @@ public sealed class Router : IRouter
         _fromPeers.OnTick(now);
         Sequence.OnTick(now);
         Probe.OnTick(now);
+        long timeout = AttemptMicros;
         foreach (KvCall call in _active)
         {
             if (call.IsCompleted || call.IsCrossShard) continue;
@@ -180,7 +181,7 @@ public sealed class Router : IRouter
             if (call.State == CallState.WaitingForMap) OnAnswer(now, call, call.DeferredAnswer!);
             else if (_deadlines.IsDue(now, call)) _deadlines.Expire(now, call, MustAwaitReopening(call));
             else if (Sequence.Serializable.TryGiveUp(now, call) || call.State == CallState.WaitingForLeader) Route(now, call);
-            else if (call.State is CallState.Local or CallState.Forwarded && call.Timer.IsDue(now)) OnTimeout(now, call);
+            else if (call.State is CallState.Local or CallState.Forwarded && call.Timer.IsDue(now, timeout)) OnTimeout(now, call);
         }
 
         _active.Sweep();
@@ -338,9 +339,6 @@ public sealed class Router : IRouter
     {
         const string Lost = "the replica that appended the write has lost track of it";
         if (call.IsLongPoll || _local.IsInProgress(now, call)) return;
-
-        // The network may have become slow since the attempt began.
-        if (call.State == CallState.Forwarded && now - call.Timer.StartedAt < NetworkMicros) return;
         _forwarder.ForgetHint(now, call);
         bool mayRepeat = call.IsRepeatable;
 #if MUTANTS
@@ -348,7 +346,7 @@ public sealed class Router : IRouter
 #endif
         if (mayRepeat)
         {
-            call.Timer.BackOff(_forwarder.TargetOf(call) ?? default, AttemptMicros);
+            call.Timer.BackOff(_forwarder.TargetOf(call) ?? default);
             _forwarder.KeepOverdue(call);
             Route(now, call);
             return;

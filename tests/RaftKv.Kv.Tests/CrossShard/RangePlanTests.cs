@@ -99,6 +99,15 @@ public sealed class RangePlanTests
     }
 
     [Fact]
+    public void A_read_of_the_current_state_that_a_compaction_overtakes_at_its_deadline_fails_as_late()
+    {
+        Pending<KvResponse> plan = Start(s_range);
+        FailBothAsCompacted();
+        _rig.Advance(TimeoutMicros);
+        Assert.Equal(ErrorCode.Deadline, ResultOf(plan).Error);
+    }
+
+    [Fact]
     public void A_read_of_a_named_revision_fails_if_that_revision_is_compacted()
     {
         Pending<KvResponse> plan = Start(s_range with { Revision = 20 });

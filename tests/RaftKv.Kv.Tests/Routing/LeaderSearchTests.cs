@@ -89,15 +89,24 @@ public sealed class LeaderSearchTests
         MoveShard2To("n2");
         _node.Put(shard: 2);
         _node.Answered(RouterNode.N2, Assert.Single(_node.TakeForwards()).Number, new KvResponse { Node = "n2" });
-        for (int tick = 0; tick < 40; tick++)
-        {
-            _node.HearFromN2(roundTripMicros);
-            _node.Tick();
-        }
-
+        PassTwoSeconds(roundTripMicros);
         TestCall get = _node.Get(deadlineMicros: RouterNode.TickMicros, shard: 2);
         while (get.Response is null) _node.Tick();
         Assert.Equal(staysCached, _node.Router.LeaderHintOf(new GroupId(2)) is not null);
+    }
+
+    [Fact]
+    public void A_call_does_not_keep_the_long_timeout_of_a_network_that_is_fast_again()
+    {
+        MoveShard2To("n2");
+        PassTwoSeconds(roundTripMicros: 1_000);
+        PassTwoSeconds(roundTripMicros: 1_500_000);
+        _node.Get(deadlineMicros: 60_000_000, shard: 2);
+        _node.Router.OnLeaderKnown(_node.Now, new GroupId(2));
+        PassTwoSeconds(roundTripMicros: 1_500_000);
+        Assert.Single(_node.TakeForwards());
+        PassTwoSeconds(roundTripMicros: 1_000);
+        Assert.NotEmpty(_node.TakeForwards());
     }
 
     [Fact]
@@ -106,6 +115,15 @@ public sealed class LeaderSearchTests
         MoveShard2To("n1");
         _node.Put(shard: 2);
         Assert.Single(_node.TakeForwards());
+    }
+
+    private void PassTwoSeconds(long roundTripMicros)
+    {
+        for (int tick = 0; tick < 40; tick++)
+        {
+            _node.HearFromN2(roundTripMicros);
+            _node.Tick();
+        }
     }
 
     private void MoveShard2To(params string[] names)

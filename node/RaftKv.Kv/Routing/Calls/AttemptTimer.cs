@@ -7,39 +7,31 @@ namespace RaftKv.Kv;
 /// A node that does not answer may only be slow, and every retry adds to its load. Each timeout therefore doubles the timeout of the next
 /// attempt on the same node, up to eight times the initial value. An attempt on a different node gets the initial value. For an attempt on
 /// the local replica, callers pass zero as the node ID.
+/// <para>
+/// The initial value follows the network's round trip, and the timer does not store it. Otherwise a call would keep a long timeout after a
+/// brief spell of slowness had passed, or a short one after the network had become slow.
+/// </para>
 /// </remarks>
 internal struct AttemptTimer
 {
-    private const int MaxBackoffFactor = 8;
+    private const int MaxDoublings = 3;
 
     private NodeId _slowNode;
-    private long _backoffMicros;
-    private long _timeoutMicros;
+    private int _slowNodeDoublings;
+    private int _doublings;
+    private long _maxMicros;
 
     public long StartedAt { get; private set; }
 
-    public readonly bool IsDue(long now) => now - StartedAt >= _timeoutMicros;
+    public readonly bool IsDue(long now, long initialMicros) => now - StartedAt >= Math.Min(_maxMicros, initialMicros << _doublings);
 
-    public void Start(long now, NodeId node, long initialMicros)
-    {
-        StartedAt = now;
-        _timeoutMicros = TimeoutOf(node, initialMicros);
-    }
+    public void Start(long now, NodeId node) => (StartedAt, _doublings, _maxMicros) = (now, DoublingsOf(node), long.MaxValue);
 
-    public void ShortenTo(long micros) => _timeoutMicros = Math.Min(_timeoutMicros, micros);
+    public void ShortenTo(long micros) => _maxMicros = Math.Min(_maxMicros, micros);
 
-    public void BackOff(NodeId node, long initialMicros)
-    {
-        _backoffMicros = Math.Min(2 * TimeoutOf(node, initialMicros), MaxBackoffFactor * initialMicros);
-        _slowNode = node;
-    }
+    public void BackOff(NodeId node) => (_slowNodeDoublings, _slowNode) = (Math.Min(DoublingsOf(node) + 1, MaxDoublings), node);
 
-    public void ResetBackoff(long initialMicros)
-    {
-        _backoffMicros = 0;
-        _timeoutMicros = initialMicros;
-    }
+    public void ResetBackoff() => (_slowNodeDoublings, _doublings, _maxMicros) = (0, 0, long.MaxValue);
 
-    private readonly long TimeoutOf(NodeId node, long initialMicros) =>
-        node == _slowNode && _backoffMicros > 0 ? _backoffMicros : initialMicros;
+    private readonly int DoublingsOf(NodeId node) => node == _slowNode ? _slowNodeDoublings : 0;
 }

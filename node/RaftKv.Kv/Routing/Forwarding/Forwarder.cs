@@ -73,7 +73,7 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
 
         _inFlight.Add(frame.Number, new InFlight(call, node, bootId));
         call.ForwardNumber = frame.Number;
-        call.Timer.Start(now, node, options.RetryMicros);
+        call.Timer.Start(now, node);
         call.OnSent();
         call.Become(CallState.Forwarded);
     }
