@@ -446,6 +446,12 @@ public enum Mutant
     /// <summary>A node that falls behind in applying entries counts as healthy.</summary>
     ApplyLagIsIgnored,
 
+    /// <summary>Every delete that shares a commit reports its keys as deleted.</summary>
+    SharedDeleteCountsKeysTwice,
+
+    /// <summary>A delete shares the commit of an identical one that is decided, and misses a key written in between.</summary>
+    DeleteJoinsOneThatIsDecided,
+
     /// <summary>A range that names no revision fails as compacted if no time is left to read it again.</summary>
     OvertakenRangeFailsAsCompacted,
 

@@ -18,6 +18,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
     private readonly TxnResolver _resolver;
     private readonly ReadAdmission _reads;
     private readonly FeedRounds _feedRounds = new();
+    private readonly SharedDeletes _deletes = new();
 
     /// <summary>
     /// The estimated memory use of all running plans. A new plan is refused if the total would exceed the router's <c>MaxCallBytes</c>
@@ -173,7 +174,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
         };
         try
         {
-            return await plan.RunAsync();
+            return await _deletes.RunAsync(call, plan);
         }
         finally
         {

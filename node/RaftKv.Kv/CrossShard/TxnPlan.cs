@@ -21,6 +21,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     private static readonly KvRequest s_emptyTxn = new(KvOperation.EtcdTxn, default);
 
     private readonly KvRequest _request = KvRequest.Decode(encoded);
+    private readonly ParsedWrite _parsed = new(KvRequest.Decode(encoded));
     private TxnRequest? _etcdTxn;
     private KvTxn? _httpTxn;
     private LeaseBatch? _leaseBatch;
@@ -62,6 +63,13 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     /// </summary>
     public bool HasUnknownAttempt { get; private set; }
 
+    /// <summary>Whether the home shard has been asked to commit. Until then, the write has no revision.</summary>
+    public bool HasAskedHome { get; private set; }
+
+    /// <summary>Whether the write only deletes a range, without a condition, and returns nothing but the number of keys.</summary>
+    public bool IsPlainDelete => _request is { Fence: null, IdempotencyKey.IsEmpty: true }
+        && _parsed.Etcd is { Compare: [], Success: [{ RequestDeleteRange.PrevKv: false }] };
+
     /// <summary>
     /// Builds the client's answer for a step that failed before the home shard was asked to commit. The write cannot have taken effect at
     /// that point. An "outcome unknown" error is therefore replaced with a deadline error, which tells the client that nothing was applied.
@@ -91,11 +99,10 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
 
     public async Pending<KvResponse> RunAsync()
     {
-        ParsedWrite parsed = new(_request);
-        _etcdTxn = parsed.Etcd;
-        _httpTxn = parsed.Txn;
-        _leaseBatch = parsed.LeaseBatch;
-        _uses = parsed.Footprint.Uses.ToArray();
+        _etcdTxn = _parsed.Etcd;
+        _httpTxn = _parsed.Txn;
+        _leaseBatch = _parsed.LeaseBatch;
+        _uses = _parsed.Footprint.Uses.ToArray();
         _id = coordinator.NewId(calls.Watermarks.Position.Newest);
         Pending<bool> finished = new();
         try
@@ -262,6 +269,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         var prepares = division.Participants.Select(shard => SendAsync(division, PartFor(division, shard).As(KvOperation.Prepare), shard));
         KvResponse[] votes = await Pending.WhenAll(prepares);
         KvResponse? refusal = votes.Where(static vote => vote.Error is not null).MinBy(RankOf);
+        HasAskedHome |= refusal is null;
         KvResponse answer = refusal is null ? await SendAsync(division, FinishFor(division, votes), division.Home) : AsNotApplied(refusal);
         if (votes.Length > 0) StartResolving(division, votes, answer);
         return answer;

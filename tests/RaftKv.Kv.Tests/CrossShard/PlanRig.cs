@@ -70,19 +70,27 @@ internal sealed class PlanRig : IRouter
     public PlanCalls NewCalls() => new(Host, Host.Now + TimeoutMicros);
 
     /// <summary>Offers a client's request to <see cref="CrossShardCalls"/>, and checks whether a plan takes it.</summary>
-    public TestCall Offer(KvRequest request, bool isTaken = true)
+    public TestCall Offer(KvRequest request, bool isTaken = true) => Offer(new TestCall(request, Host.Now + TimeoutMicros), isTaken);
+
+    public TestCall Offer(TestCall call, bool isTaken = true)
     {
-        TestCall call = new(request, Host.Now + TimeoutMicros);
         Assert.Equal(isTaken, ((ICrossShardCalls)_crossShard).TryTake(Host.Now, call));
         return call;
+    }
+
+    /// <summary>Returns the calls that plans have sent since the last check.</summary>
+    public SentCall[] TakeSent()
+    {
+        Advance(0);
+        SentCall[] sent = [.. _sent.Select(call => new SentCall(this, call, Host.Router.Map.Current.ByHash(call.Hash)))];
+        _sent.Clear();
+        return sent;
     }
 
     /// <summary>Checks that exactly these shards were sent this operation since the last check, and returns the calls.</summary>
     public SentCall[] ExpectAll(KvOperation operation, params ulong[] shards)
     {
-        Advance(0);
-        SentCall[] sent = [.. _sent.Select(call => new SentCall(this, call, Host.Router.Map.Current.ByHash(call.Hash)))];
-        _sent.Clear();
+        SentCall[] sent = TakeSent();
         Assert.Equal(shards.Select(shard => (operation, shard)), sent.Select(call => (call.Request.Operation, call.Shard.Id)));
         return sent;
     }

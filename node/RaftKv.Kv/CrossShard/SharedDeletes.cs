@@ -1,0 +1,61 @@
+using Google.Protobuf;
+using RaftKv.Contracts.Etcd;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Lets identical deletes of a range that run on this node at the same time share one two-phase commit. The first runs, and the others take
+/// effect right after it, when the range is empty. They therefore delete nothing and need no log entry.
+/// </summary>
+/// <remarks>
+/// A delete joins only one that has no revision yet. Otherwise it could miss a key that was written before it was called. Only the STEP
+/// thread may use this class.
+/// </remarks>
+internal sealed class SharedDeletes
+{
+    private readonly Dictionary<byte[], RunningDelete> _newest = new(ByteArrayComparer.Instance);
+
+    /// <summary>Answers the call with its own plan, or from an identical delete that is already under way.</summary>
+    public async Pending<KvResponse> RunAsync(KvCall call, TxnPlan plan)
+    {
+        if (!plan.IsPlainDelete) return await plan.RunAsync();
+        if (_newest.GetValueOrDefault(call.Request) is { } first && first.Admits(call) && await first.Answer is { Error: null } done)
+            return done with { Merge = () => WithNothingDeleted(done.Merged()) };
+
+        RunningDelete own = _newest[call.Request] = new RunningDelete(call, plan);
+        KvResponse? answer = null;
+        try
+        {
+            return answer = await plan.RunAsync();
+        }
+        finally
+        {
+            if (_newest.GetValueOrDefault(call.Request) == own) _newest.Remove(call.Request);
+            own.Answer.Complete(answer);
+        }
+    }
+
+    private static KvResponse WithNothingDeleted(KvResponse first)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.SharedDeleteCountsKeysTwice)) return first;
+#endif
+        if (first.Error is not null) return first;
+        TxnResponse response = TxnResponse.Parser.ParseFrom(first.Value.Span);
+        response.Responses[0].ResponseDeleteRange.Deleted = 0;
+        return first with { Value = response.ToByteArray() };
+    }
+
+    private sealed class RunningDelete(KvCall call, TxnPlan plan)
+    {
+        /// <summary>Completes with null if the plan fails without an answer.</summary>
+        public Pending<KvResponse?> Answer { get; } = new();
+
+        /// <summary>The other call must not outlast its deadline, or pass the shards with the permissions of this one.</summary>
+        public bool Admits(KvCall other) =>
+#if MUTANTS
+            Raft.Mutants.On(Raft.Mutant.DeleteJoinsOneThatIsDecided) ||
+#endif
+            (!plan.HasAskedHome && call.DeadlineMicros <= other.DeadlineMicros && call.AuthRevision == other.AuthRevision);
+    }
+}
