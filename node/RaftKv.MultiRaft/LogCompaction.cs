@@ -28,7 +28,7 @@ internal sealed class LogCompaction
     /// <summary>When this log was last cut although a follower needed it; 0 if never.</summary>
     public long GaveWayAt { get; private set; }
 
-    /// <summary>The size of the last snapshot sent, until every follower in contact has nearly caught up.</summary>
+    /// <summary>The size of the last snapshot sent, until the followers need no more log than a group usually has.</summary>
     public long SnapshotBytes { get; private set; }
 
     public void OnSnapshotMade(long bytes) => SnapshotBytes = bytes;
@@ -52,7 +52,7 @@ internal sealed class LogCompaction
     public bool TryAsk(long now, RaftGroup group, HostOptions options, bool isPinning, out bool beginFlush, bool givesWay = false)
     {
         beginFlush = false;
-        if (SnapshotBytes > 0 && !group.IsSendingSnapshot && group.CanCutTo() + options.CatchUpEntries >= group.Commit) SnapshotBytes = 0;
+        if (SnapshotBytes > 0 && !group.IsSendingSnapshot && HeldBytes(group) <= options.SnapshotBytes) SnapshotBytes = 0;
         if (_isAsking || group.IsInstalling) return false;
         isPinning |= givesWay;
         ulong entries = group.Applied.Value - group.SnapshotIndex.Value;

@@ -19,8 +19,10 @@ internal sealed class SharedDeletes
     public async Pending<KvResponse> RunAsync(KvCall call, TxnPlan plan)
     {
         if (!plan.IsPlainDelete) return await plan.RunAsync();
-        if (_newest.GetValueOrDefault(call.Request) is { } first && first.Admits(call) && await first.Answer is { Error: null } done)
-            return done with { Merge = () => WithNothingDeleted(done.Merged()) };
+        while (_newest.GetValueOrDefault(call.Request) is { } first && first.Admits(call))
+        {
+            if (await first.Answer is { Error: null } done) return done with { Merge = () => WithNothingDeleted(done.Merged()) };
+        }
 
         RunningDelete own = _newest[call.Request] = new RunningDelete(call, plan);
         KvResponse? answer = null;
@@ -56,6 +58,7 @@ internal sealed class SharedDeletes
 #if MUTANTS
             Raft.Mutants.On(Raft.Mutant.DeleteJoinsOneThatIsDecided) ||
 #endif
-            (!plan.HasAskedHome && call.DeadlineMicros <= other.DeadlineMicros && call.AuthRevision == other.AuthRevision);
+            (!plan.HasAskedHome && !call.IsCompleted
+                && call.DeadlineMicros <= other.DeadlineMicros && call.AuthRevision == other.AuthRevision);
     }
 }

@@ -121,7 +121,7 @@ internal sealed class HealthModel
         HealthVerdict before = Verdict;
         if (gravest == HealthCause.None)
         {
-            _probation.OnWell(now);
+            _probation.OnWell(elapsed);
             Verdict = _probation.Lasts(now) ? before with { IsRecovering = true } : default;
         }
         else

@@ -9,21 +9,21 @@ internal sealed class Probation(long firstMicros)
     private readonly long _longestMicros = 64 * firstMicros;
     private long _lengthMicros;
     private long _degradedAt;
-    private long _wellAt;
+    private long _wellMicros;
 
     public bool Lasts(long now) => now - _degradedAt < _lengthMicros;
 
-    /// <summary>Call this at every tick at which the node is well. The time of a freeze, which has no ticks, does not count.</summary>
-    public void OnWell(long now) => _wellAt = now;
+    /// <summary>Call this at every tick at which the node is well. The elapsed time must leave out a freeze of the node.</summary>
+    public void OnWell(long elapsedMicros) => _wellMicros += elapsedMicros;
 
     /// <summary>Call this at every tick at which the node is degraded. After only a short time of being well, that is no relapse.</summary>
     public void OnDegraded(long now)
     {
-        long wellMicros = _wellAt - _degradedAt;
+        long wellMicros = _wellMicros;
 #if MUTANTS
         if (Raft.Mutants.On(Raft.Mutant.FreezeCountsAsRelapse)) wellMicros = now - _degradedAt;
 #endif
-        _degradedAt = now;
+        (_degradedAt, _wellMicros) = (now, 0);
         if (_lengthMicros == 0 || wellMicros > _lengthMicros + _longestMicros) _lengthMicros = firstMicros;
         else if (wellMicros > firstMicros / 5) _lengthMicros = Math.Min(2 * _lengthMicros, _longestMicros);
 #if MUTANTS

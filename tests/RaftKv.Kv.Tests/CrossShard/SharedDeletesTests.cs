@@ -27,13 +27,13 @@ public sealed class SharedDeletesTests
     }
 
     [Fact]
-    public void A_delete_runs_by_itself_if_the_one_that_it_has_joined_fails()
+    public void Deletes_share_another_commit_if_the_one_that_they_have_joined_fails()
     {
-        TestCall joined = Delete();
+        TestCall[] joined = [Delete(), Delete()];
         Next().Fail(ErrorCode.Overloaded);
         Assert.Equal(ErrorCode.Overloaded, _running.Ended.Error);
         Commit(revision: 30, deleted: 2);
-        Assert.Equal((30UL, 2L), ResultOf(joined));
+        Assert.Equal([(30UL, 2L), (30UL, 0L)], joined.Select(ResultOf));
     }
 
     [Theory]

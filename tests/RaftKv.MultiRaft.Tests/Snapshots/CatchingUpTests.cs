@@ -101,6 +101,7 @@ public sealed class CatchingUpTests
         int rowBytes = 60 * s_entryBytes;
         TestNetwork network = TestNetwork.Behind(TestNetwork.Options with
         {
+            SnapshotBytes = 5 * s_entryBytes,
             SnapshotChunkBytes = rowBytes / 4,
             SnapshotBytesPerSecond = rowBytes / 2,
             MaxEntriesBehindSnapshots = unlessShortOf == "memory" ? 30 : 1_000,
