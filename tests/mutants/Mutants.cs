@@ -446,6 +446,9 @@ public enum Mutant
     /// <summary>A node that falls behind in applying entries counts as healthy.</summary>
     ApplyLagIsIgnored,
 
+    /// <summary>A node that has missed the first split tells a client that its keys need a common tag.</summary>
+    MissedSplitBlamesTags,
+
     /// <summary>Every delete that shares a commit reports its keys as deleted.</summary>
     SharedDeleteCountsKeysTwice,
 

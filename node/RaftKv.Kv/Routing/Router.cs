@@ -256,7 +256,7 @@ public sealed class Router : IRouter
         else if (Mutants.On(Mutant.SplitShownToClients) && response.IsMisrouted) call.TryComplete(response);
 #endif
         else if (hasTime && response.IsMisrouted) OnMisrouted(now, call, response);
-        else call.TryComplete(Map.IsAdopted ? response.OutOfTime() : response);
+        else call.TryComplete(Map.AtDeadline(response));
     }
 
     private void Admit(long now, KvCall call)

@@ -12,6 +12,15 @@ public sealed class LiveMapTests
     private static readonly Dictionary<GroupId, ShardSplit> Planned = new() { [Shard.Id] = new(ShardEpoch.Initial, Cut, new GroupId(2)) };
     private readonly LiveMap _map = new(Initial);
 
+    [Theory]
+    [InlineData(1, "spans-shards")]
+    [InlineData(2, "deadline")]
+    public void A_refusal_for_spanning_shards_is_not_final_at_a_node_that_has_missed_the_split(ulong version, string error)
+    {
+        KvResponse refusal = new Conflict(ConflictKind.Spans).ToResponse("n2", new GroupId(1)) with { Epoch = new ShardEpoch(version, 1) };
+        Assert.Equal(error, new LiveMap(ShardMap.Initial(["n2"], 1, 1)).AtDeadline(refusal).Error!.Code);
+    }
+
     [Fact]
     public void A_split_shows_when_it_is_both_planned_and_applied_and_a_state_that_lags_does_not_hide_it()
     {

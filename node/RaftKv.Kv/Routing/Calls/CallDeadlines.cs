@@ -26,7 +26,7 @@ internal sealed class CallDeadlines(
 
     private KvResponse? ConflictOf(KvCall call)
     {
-        if (call.State != CallState.WaitingForRevision) return map.IsAdopted ? call.LastConflict?.OutOfTime() : call.LastConflict;
+        if (call.State != CallState.WaitingForRevision) return call.LastConflict is { } last ? map.AtDeadline(last) : null;
         return new Conflict(ConflictKind.NoSequencer).ToResponse(options.NodeName, call.Group);
     }
 

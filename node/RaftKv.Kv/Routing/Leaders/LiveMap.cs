@@ -90,4 +90,18 @@ public sealed class LiveMap(ShardMap initial)
             FirstRevision = _current.FirstRevision,
             Revisions = _current.Revisions,
         };
+
+    /// <summary>
+    /// Returns what a client is told of a shard's answer when no time is left to act on it. A refusal for spanning shards is final only if
+    /// the shards count their own revisions. A node that has missed the shard's split cannot know that.
+    /// </summary>
+    internal KvResponse AtDeadline(KvResponse answer)
+    {
+        if (answer.Conflict is null) return answer;
+        bool hasMissedSplit = _current.ById(answer.Group.Value)?.Epoch.Version < answer.Epoch.Version;
+#if MUTANTS
+        hasMissedSplit &= !Mutants.On(Mutant.MissedSplitBlamesTags);
+#endif
+        return IsAdopted || hasMissedSplit ? answer.OutOfTime() : answer;
+    }
 }
