@@ -390,7 +390,9 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         {
             if (results.Error is null)
                 return decided with { Revision = results.Revision, Value = results.Value, Items = results.Items, Decision = null };
-            string cause = $"{results.Error.Code}: {results.Detail}";
+
+            ErrorCode error = results.Conflict?.Kind == ConflictKind.Compacted ? ErrorCode.RevisionCompacted : results.Error;
+            string cause = $"{error.Code}: {results.Detail}";
             string detail = $"it was applied at revision {decided.Revision}, but its answer could not be read: {cause}";
             return KvResponse.Fail(ErrorCode.OutcomeUnknown, detail, decided.Node, decided.Group);
         }

@@ -191,8 +191,10 @@ public sealed class TxnPlanTests
         _rig.Expect(KvOperation.Prepare, 2);
     }
 
-    [Fact]
-    public void A_range_is_read_without_locks_after_the_commit_and_its_failure_makes_the_outcome_unknown()
+    [Theory]
+    [InlineData("deadline")]
+    [InlineData("revision-compacted")]
+    public void A_range_is_read_without_locks_after_the_commit_and_its_failure_makes_the_outcome_unknown(string cause)
     {
         RequestOp range = new() { RequestRange = new RangeRequest { Key = Etcd.Text("a"), RangeEnd = Etcd.Text("z") } };
         Pending<KvResponse> plan = Run([Etcd.Put(KeyIn(1)), range]);
@@ -201,10 +203,12 @@ public sealed class TxnPlanTests
         foreach (SentCall read in _rig.ExpectAll(KvOperation.Evaluate, 1, 2))
         {
             Assert.Equal(49UL, read.Call.ReadRevision);
-            read.Fail(ErrorCode.Deadline);
+            if (cause == "deadline") read.Fail(ErrorCode.Deadline);
+            else read.Refuse(new Conflict(ConflictKind.Compacted));
         }
 
         Assert.Equal(ErrorCode.OutcomeUnknown, ResultOf(plan).Error);
+        Assert.Contains($"could not be read: {cause}:", ResultOf(plan).Detail, StringComparison.Ordinal);
     }
 
     private static IEnumerable<string> KeysOf(SentCall prepare) =>
