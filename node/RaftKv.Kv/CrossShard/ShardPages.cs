@@ -97,7 +97,8 @@ internal sealed class ShardPages(PlanCalls calls, ulong readRevision)
 
     private async Pending<KvResponse[]?> SendAsync(IEnumerable<(KvListRequest List, ShardDescription Shard)> reads)
     {
-        if (await calls.ReadShardsAsync(reads.Select(read => (Encode(read.List), read.Shard)), readRevision) is not { } answers) return null;
+        var requests = reads.Select(read => (Encode(read.List), read.Shard));
+        if (await calls.ReadShardsAsync(requests, readRevision) is not { } answers) return null;
         Term ??= answers[0].Term;
         _rented.AddRange(answers.Select(static answer => answer.Value));
         return answers;

@@ -16,7 +16,8 @@ internal sealed class PiggybackedReads
     private readonly KvListRequest _list;
     private readonly ReplicaStore[] _stores;
 
-    private PiggybackedReads(Router router, KvListRequest list, ReplicaStore[] stores) => (_router, _list, _stores) = (router, list, stores);
+    private PiggybackedReads(Router router, KvListRequest list, ReplicaStore[] stores) =>
+        (_router, _list, _stores) = (router, list, stores);
 
     public long ScannedKeys { get; private set; }
 

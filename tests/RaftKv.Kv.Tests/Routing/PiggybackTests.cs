@@ -5,7 +5,7 @@ using RaftKv.Raft;
 
 namespace RaftKv.Kv.Tests.Routing;
 
-/// <summary>Node n2 asks shard 1 for a range, and names other shards to read along. Shards 1 and 2 have a key each, and 3 has none.</summary>
+/// <summary>Node n2 asks shard 1 for a range, and names other shards to read along. Of three shards, only the last has no key.</summary>
 public sealed class PiggybackTests
 {
     private readonly RouterNode _node = RouterNode.Alone(shards: 3);
