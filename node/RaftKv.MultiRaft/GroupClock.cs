@@ -48,11 +48,17 @@ internal sealed class GroupClock(GroupTimes times)
     private Term _proposedIn;
     private long _proposedAtMicros;
 
-    private bool HasBacklog => _times.NextDeadlineMillis + BacklogMillis <= _times.AppliedMillis || _compactionDueMillis + BacklogMillis <= _times.AppliedMillis;
+    /// <summary>The stamp of a command that is not applied yet, or zero. Of several such commands, it is the first.</summary>
+    private ulong _unappliedCommandMillis;
+    private ulong _appliedCommandMillis;
+
+    private bool HasBacklog => IsLeftBehind(_times.NextDeadlineMillis) || IsLeftBehind(_compactionDueMillis);
 
     public void OnApplied(GroupTimes times)
     {
         _times = times;
+        if (_unappliedCommandMillis > 0 && _unappliedCommandMillis <= times.AppliedMillis)
+            (_appliedCommandMillis, _unappliedCommandMillis) = (_unappliedCommandMillis, 0);
         _compactionDueMillis = times.NextCompactionMillis <= times.AppliedMillis ? _compactionDueMillis ?? times.AppliedMillis : null;
     }
 
@@ -117,7 +123,11 @@ internal sealed class GroupClock(GroupTimes times)
         return Math.Min(compaction, Math.Min(now + MicrosFrom(time, deadline), stamp));
     }
 
-    public void OnCommandProposed(long now, LogIndex index, Term term) => (_proposedAtMicros, _proposedAt, _proposedIn) = (now, index, term);
+    public void OnCommandProposed(long now, LogIndex index, Term term)
+    {
+        if (_unappliedCommandMillis == 0 || term != _proposedIn) _unappliedCommandMillis = TimeAt(now);
+        (_proposedAtMicros, _proposedAt, _proposedIn) = (now, index, term);
+    }
 
     /// <summary>An hour at most: whoever wakes too early sleeps again.</summary>
     private static long MicrosFrom(ulong time, ulong millis) => millis <= time ? 0 : (long)Math.Min(millis - time, 3_600_000) * 1000;
@@ -139,6 +149,17 @@ internal sealed class GroupClock(GroupTimes times)
         // Entries of earlier leaders may be applied after this one has begun.
         if (_times.AppliedMillis > TimeAt(now)) _known = (group.Term, _times.AppliedMillis, now);
     }
+
+    /// <summary>
+    /// Tells whether a command has already failed to remove all that was due at that time. A deadline that is merely old shows only that
+    /// APPLY lags, and more commands would make it lag more.
+    /// </summary>
+    private bool IsLeftBehind(ulong? dueMillis) => dueMillis + BacklogMillis <= _times.AppliedMillis
+#if MUTANTS
+        && (Mutants.On(Mutant.LagIsTakenForBacklog) || dueMillis <= _appliedCommandMillis);
+#else
+        && dueMillis <= _appliedCommandMillis;
+#endif
 
     private ulong TimeAt(long now) => _known.Millis + (ulong)Math.Max(0, now - _known.AtMicros) / 1000;
 }

@@ -92,7 +92,7 @@ public sealed partial class RaftGroup
 
     private void OnTimeoutNowAsFollower(in Message message)
     {
-        if (Leader != message.From || _isStalled || !Configuration.IsVoter(Replica)) return;
+        if (Leader != message.From || !IsFitToLead || !Configuration.IsVoter(Replica)) return;
         BecomeCandidate(isHandOver: true);
     }
 }

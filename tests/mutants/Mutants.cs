@@ -446,6 +446,18 @@ public enum Mutant
     /// <summary>A node that falls behind in applying entries counts as healthy.</summary>
     ApplyLagIsIgnored,
 
+    /// <summary>The timeouts of a transaction follow the average of all shards.</summary>
+    BusyShardIsAveragedAway,
+
+    /// <summary>A lease whose own revoke has timed out behind locks joins a batch again.</summary>
+    LockedLeaseReturnsToBatches,
+
+    /// <summary>A leader whose APPLY lags proposes an Expire entry every 10 ms.</summary>
+    LagIsTakenForBacklog,
+
+    /// <summary>A new replica campaigns while its first snapshot still waits for APPLY.</summary>
+    ReplicaWithoutStateLeads,
+
     /// <summary>A node that has missed the first split tells a client that its keys need a common tag.</summary>
     MissedSplitBlamesTags,
 

@@ -61,8 +61,9 @@ public sealed class CrossShardCalls : ICrossShardCalls
     {
         bool isSingleKey = call.Operation is KvOperation.Put or KvOperation.Delete or KvOperation.Get;
         if (isSingleKey && !KvRequest.HasLeaseOrFence(call.Request)) return false;
-        if (call.Operation == KvOperation.Revoke) conflict ??= ForeseeSpread(KvRequest.Decode(call.Request));
-        if (conflict is null && !SpansShards(KvRequest.Decode(call.Request), _host.Router.Map.Current)) return false;
+        KvRequest request = KvRequest.Decode(call.Request);
+        if (call.Operation == KvOperation.Revoke) conflict ??= ForeseeSpread(request);
+        if (conflict is null && !SpansShards(request, _host.Router.Map.Current)) return false;
 
         _host.Now = now;
         call.Become(CallState.CrossShard);

@@ -138,7 +138,14 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
         _revokesInFlight++;
         KvResponse? answer = await RunAsync(new LeaseRequest([due.Lease]).As(KvOperation.Revoke), due.Lease.Home, due.Spread);
         _revokesInFlight--;
-        _ending.Remove(due.Lease.Id);
+
+        // A batch would only leave a locked lease out again, and new locks could get ahead of it meanwhile.
+        bool isLocked = answer?.Conflict?.Kind == ConflictKind.Locked;
+#if MUTANTS
+        isLocked &= !Mutants.On(Mutant.LockedLeaseReturnsToBatches);
+#endif
+        if (isLocked) _leftOver.Enqueue(due);
+        else _ending.Remove(due.Lease.Id);
         return ContinueAfter(answer);
     }
 

@@ -59,7 +59,7 @@ internal sealed class PlanHost
 #if MUTANTS
         if (Raft.Mutants.On(Raft.Mutant.RetryHasSameTimeout)) timeouts = 0;
 #endif
-        long firstMicros = 2 * Math.Max(Router.Options.LeaderlessMicros, Router.AttemptMicros);
+        long firstMicros = 2 * Math.Max(Math.Max(Router.Options.LeaderlessMicros, Router.AttemptMicros), 2 * Window.SlowestStepMicros);
         return new(this, Now + (firstMicros << Math.Min(timeouts, MaxTimeoutDoublings)));
     }
 

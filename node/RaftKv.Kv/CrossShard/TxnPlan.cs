@@ -1,5 +1,4 @@
 using RaftKv.Contracts;
-using RaftKv.Contracts.Etcd;
 
 namespace RaftKv.Kv;
 
@@ -20,11 +19,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
 {
     private static readonly KvRequest s_emptyTxn = new(KvOperation.EtcdTxn, default);
 
-    private readonly KvRequest _request = KvRequest.Decode(encoded);
-    private readonly ParsedWrite _parsed = new(KvRequest.Decode(encoded));
-    private TxnRequest? _etcdTxn;
-    private KvTxn? _httpTxn;
-    private LeaseBatch? _leaseBatch;
+    private readonly ParsedWrite _write = new(KvRequest.Decode(encoded));
     private UsedRange[] _uses = [];
     private List<LeaseTicket> _tickets = [];
     private TxnId _id;
@@ -67,8 +62,8 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     public bool HasAskedHome { get; private set; }
 
     /// <summary>Whether the write only deletes a range, without a condition, and returns nothing but the number of keys.</summary>
-    public bool IsPlainDelete => _request is { Fence: null, IdempotencyKey.IsEmpty: true }
-        && _parsed.Etcd is { Compare: [], Success: [{ RequestDeleteRange.PrevKv: false }] };
+    public bool IsPlainDelete => _write.Request is { Fence: null, IdempotencyKey.IsEmpty: true }
+        && _write.Etcd is { Compare: [], Success: [{ RequestDeleteRange.PrevKv: false }] };
 
     /// <summary>
     /// Builds the client's answer for a step that failed before the home shard was asked to commit. The write cannot have taken effect at
@@ -99,10 +94,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
 
     public async Pending<KvResponse> RunAsync()
     {
-        _etcdTxn = _parsed.Etcd;
-        _httpTxn = _parsed.Txn;
-        _leaseBatch = _parsed.LeaseBatch;
-        _uses = _parsed.Footprint.Uses.ToArray();
+        _uses = _write.Footprint.Uses.ToArray();
         _id = coordinator.NewId(calls.Watermarks.Position.Newest);
         Pending<bool> finished = new();
         try
@@ -147,9 +139,9 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         bool isAdmitted = IsExpiry;
         while (true)
         {
-            _tickets = await coordinator.Tickets.GetAsync(calls, _uses, NeedsFreshTickets, _request.User);
+            _tickets = await coordinator.Tickets.GetAsync(calls, _uses, NeedsFreshTickets, _write.Request.User);
             Division division = Divide(calls.Map);
-            if (_etcdTxn is not null && !division.HomeHasAllKeys) new TxnReader(calls, encoded).ThrowIfBeforeSequence(_etcdTxn);
+            if (_write.Etcd is not null && !division.HomeHasAllKeys) new TxnReader(calls, encoded).ThrowIfBeforeSequence(_write.Etcd);
             if (!isAdmitted && division.Participants.Length > 0)
             {
                 // Only the first two-phase commit waits for the window. A retry belongs to work that has begun.
@@ -171,7 +163,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
             }
             else
             {
-                bool isUnknownWithKey = answer.Error == ErrorCode.OutcomeUnknown && !_request.IdempotencyKey.IsEmpty;
+                bool isUnknownWithKey = answer.Error == ErrorCode.OutcomeUnknown && !_write.Request.IdempotencyKey.IsEmpty;
                 HasUnknownAttempt |= isUnknownWithKey;
                 bool isRetryable = answer.Conflict is not null || answer.IsMisrouted || isUnknownWithKey;
                 if (!isRetryable || answer.Conflict?.Kind == ConflictKind.NoSequencer) return answer;
@@ -230,21 +222,21 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         return await isResolved && !calls.MustStop;
     }
 
-    private bool ReadsRevisionIn(ulong after, ulong last) => _etcdTxn is not null && EtcdTxn.Operations(_etcdTxn)
+    private bool ReadsRevisionIn(ulong after, ulong last) => _write.Etcd is not null && EtcdTxn.Operations(_write.Etcd)
         .Exists(operation => operation.RequestRange is { } range && range.Revision > (long)after && range.Revision <= (long)last);
 
     /// <summary>Chooses the home shard and the participants. Each attempt chooses again, because a shard may have split.</summary>
     private Division Divide(ShardMap map)
     {
-        bool isTxn = _etcdTxn is not null || _httpTxn is not null;
+        bool isTxn = _write.Etcd is not null || _write.Txn is not null;
         ShardDescription[] touched = isTxn ? EtcdParts.ShardsOf(_uses.Select(static used => used.Keys), map) : [];
         bool homeHasAllKeys = touched.Length <= 1;
-        ShardDescription[] locked = homeHasAllKeys || _etcdTxn is null ? touched : EtcdParts.ShardsOf(EtcdParts.KeysToLock(_etcdTxn), map);
+        ShardDescription[] locked = homeHasAllKeys || _write.Etcd is null ? touched : EtcdParts.ShardsOf(EtcdParts.KeysToLock(_write.Etcd), map);
         ShardDescription home = ChooseHome(map, locked);
 
         IEnumerable<ShardDescription> involved = locked;
         if (Spread != 0) involved = involved.Concat(map.Shards.Where(shard => LeaseSpread.Touches(Spread, shard.Range)));
-        if (_request.Fence is { } fence) involved = involved.Append(map.ByKey(fence.Key.Span));
+        if (_write.Request.Fence is { } fence) involved = involved.Append(map.ByKey(fence.Key.Span));
         ShardDescription[] participants = [.. involved.Where(shard => shard.Id != home.Id).DistinctBy(static shard => shard.Id)];
         return new Division(home, participants, homeHasAllKeys);
     }
@@ -256,7 +248,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     /// </summary>
     private ShardDescription ChooseHome(ShardMap map, ShardDescription[] locked)
     {
-        if (_etcdTxn is null) return map.ByHash(hash);
+        if (_write.Etcd is null) return map.ByHash(hash);
         foreach (UsedRange used in _uses)
             if ((used.Use & KeyUse.Write) != 0 && used.Keys.Hash is { } written) return map.ByHash(written);
         return locked[(int)(_id.Counter % (ulong)locked.Length)];
@@ -265,7 +257,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     private async Pending<KvResponse> AttemptAsync(Division division)
     {
         _hasAttemptFailed = false;
-        _extraTimeoutMillis = (uint)(ExtraTimeoutMicros() / 1_000);
+        _extraTimeoutMillis = (uint)(ExtraTimeoutMicros(division) / 1_000);
         var prepares = division.Participants.Select(shard => SendAsync(division, PartFor(division, shard).As(KvOperation.Prepare), shard));
         KvResponse[] votes = await Pending.WhenAll(prepares);
         KvResponse? refusal = votes.Where(static vote => vote.Error is not null).MinBy(RankOf);
@@ -276,12 +268,12 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     }
 
     /// <summary>
-    /// Returns how much longer than usual the participants should wait for this attempt before they abort it. It needs more time if steps
-    /// are slow in general, for example on slow disks, or if an earlier attempt was too slow.
+    /// Returns how much longer than usual the participants should wait for this attempt before they abort it. It needs more time if one of
+    /// its shards is slow, for example on slow disks, or if an earlier attempt was too slow.
     /// </summary>
-    private long ExtraTimeoutMicros()
+    private long ExtraTimeoutMicros(Division division)
     {
-        long expectedMicros = Math.Max(calls.Host.Window.StepMicros, _abortedAfterMicros);
+        long expectedMicros = Math.Max(calls.Host.Window.StepMicrosOf(division.Participants.Append(division.Home)), _abortedAfterMicros);
         return Math.Clamp(calls.DeadlineMicros - calls.Host.Now, 0, 2 * expectedMicros);
     }
 
@@ -325,7 +317,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     private TxnPart PartFor(Division division, ShardDescription shard)
     {
         bool isWhole = division.HomeHasAllKeys && shard.Id == division.Home.Id;
-        byte[] request = isWhole ? encoded : (RequestFor(division, shard) with { Fence = _request.Fence, User = _request.User }).Encode();
+        byte[] request = isWhole ? encoded : (RequestFor(division, shard) with { Fence = _write.Request.Fence, User = _write.Request.User }).Encode();
         return new TxnPart(_id, shard.Epoch.Version, request)
         {
             Home = division.Home.Range.Contains(hash) ? hash : division.Home.Range.Start,
@@ -341,10 +333,10 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     /// </summary>
     private KvRequest RequestFor(Division division, ShardDescription shard)
     {
-        if (_leaseBatch is not null) return _leaseBatch.PartOf(shard.Range).ToRequest();
-        if (division.HomeHasAllKeys) return _request.Operation is KvOperation.Revoke or KvOperation.Grant ? _request : s_emptyTxn;
-        byte[] part = _etcdTxn is not null ? EtcdParts.PartOf(_etcdTxn, shard.Range) : TxnReader.PartOf(_httpTxn!, shard.Range);
-        return new KvRequest(_request.Operation, default, part);
+        if (_write.LeaseBatch is not null) return _write.LeaseBatch.PartOf(shard.Range).ToRequest();
+        if (division.HomeHasAllKeys) return _write.Request.Operation is KvOperation.Revoke or KvOperation.Grant ? _write.Request : s_emptyTxn;
+        byte[] part = _write.Etcd is not null ? EtcdParts.PartOf(_write.Etcd, shard.Range) : TxnReader.PartOf(_write.Txn!, shard.Range);
+        return new KvRequest(_write.Request.Operation, default, part);
     }
 
     private KvRequest FinishFor(Division division, KvResponse[] votes)
@@ -353,13 +345,13 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         {
             Votes = [.. votes.Select(static vote => vote.Value)],
             IsExpiry = IsExpiry,
-            Fingerprint = _request.IdempotencyKey.IsEmpty ? 0 : KvRequest.FingerprintOf(encoded),
+            Fingerprint = _write.Request.IdempotencyKey.IsEmpty ? 0 : KvRequest.FingerprintOf(encoded),
         };
         return part.As(KvOperation.Finish) with
         {
-            IdempotencyKey = _request.IdempotencyKey,
-            IdempotencyWindowMillis = _request.IdempotencyWindowMillis,
-            Fence = _request.Fence,
+            IdempotencyKey = _write.Request.IdempotencyKey,
+            IdempotencyWindowMillis = _write.Request.IdempotencyWindowMillis,
+            Fence = _write.Request.Fence,
         };
     }
 
@@ -375,9 +367,9 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         KvResponse read;
         try
         {
-            read = _httpTxn is not null
-                ? await reader.WithValuesAsync(_httpTxn, decided, decided.Revision - 1)
-                : await reader.ReadResultsAsync(_etcdTxn!, decided.Decision!.Path, decided.Decision.Revision - 1);
+            read = _write.Txn is not null
+                ? await reader.WithValuesAsync(_write.Txn, decided, decided.Revision - 1)
+                : await reader.ReadResultsAsync(_write.Etcd!, decided.Decision!.Path, decided.Decision.Revision - 1);
         }
         catch (PlanFailedException failed)
         {

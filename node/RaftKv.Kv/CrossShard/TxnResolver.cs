@@ -65,13 +65,14 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
             if (job.IsDue(now, TimeoutMicros + (1_000L * part.PatienceMillis))) job.Run(ResolveAsync(part, shardHash, job.Failures));
         }
 
+        if (shard.Unfinished.Decisions.Count == 0) return;
+
+        // While steps are slow, the coordinator's own commits are probably still in flight, and repeating them would add to the load.
+        long timeoutMicros = TimeoutMicros + (2 * host.Window.SlowestStepMicros);
         foreach (KeptDecision kept in shard.Unfinished.Decisions)
         {
             Job job = Track(now, new JobKey(shard.Group, kept.Id, IsDecision: true), homeHash: null);
-
-            // While steps are slow, the coordinator's own commits are probably still in flight, and repeating them would add to the load.
-            bool isDue = job.IsDue(now, TimeoutMicros + (2 * host.Window.StepMicros));
-            if (isDue) job.Run(TxnPlan.CommitAsync(host.BackgroundCalls(job.Failures), kept, shardHash));
+            if (job.IsDue(now, timeoutMicros)) job.Run(TxnPlan.CommitAsync(host.BackgroundCalls(job.Failures), kept, shardHash));
         }
     }
 

@@ -173,7 +173,6 @@ public sealed class Router : IRouter
         _fromPeers.OnTick(now);
         Sequence.OnTick(now);
         Probe.OnTick(now);
-        long timeout = AttemptMicros;
         foreach (KvCall call in _active)
         {
             if (call.IsCompleted || call.IsCrossShard) continue;
@@ -181,7 +180,7 @@ public sealed class Router : IRouter
             if (call.State == CallState.WaitingForMap) OnAnswer(now, call, call.DeferredAnswer!);
             else if (_deadlines.IsDue(now, call)) _deadlines.Expire(now, call, MustAwaitReopening(call));
             else if (Sequence.Serializable.TryGiveUp(now, call) || call.State == CallState.WaitingForLeader) Route(now, call);
-            else if (call.State is CallState.Local or CallState.Forwarded && call.Timer.IsDue(now, timeout)) OnTimeout(now, call);
+            else if (call.State is CallState.Local or CallState.Forwarded && HasTimedOut(now, call)) OnTimeout(now, call);
         }
 
         _active.Sweep();
@@ -333,6 +332,8 @@ public sealed class Router : IRouter
         _pausedBriefly.Add(call);
         _worker.WakeAt(now + ShortPauseMicros);
     }
+
+    private bool HasTimedOut(long now, KvCall call) => call.Timer.IsDue(now, Math.Max(AttemptMicros, 2 * call.ExpectedMicros));
 
     /// <summary>Handles an attempt that has not been answered in time, and may still be running.</summary>
     private void OnTimeout(long now, KvCall call)

@@ -177,8 +177,22 @@ public sealed class TxnPlanTests
         prepare.VoteYes();
         _rig.Expect(KvOperation.Finish, 1).Fail(ErrorCode.Overloaded);
         _rig.Expect(ResolutionKind.Abort, 2).Fail(ErrorCode.Overloaded);
+        _rig.Advance(6_400_000); // The peak of shard 2 has faded, and the average of all steps remains.
         PutIn(1, 2);
         Assert.Equal(800U, _rig.Expect(KvOperation.Prepare, 2).Part.PatienceMillis);
+    }
+
+    [Fact]
+    public void Timeouts_follow_the_slowest_shard_of_a_transaction()
+    {
+        PutIn(1, 2);
+        _rig.Advance(1_600_000);
+        _rig.Expect(KvOperation.Prepare, 2).VoteYes();
+        _rig.Expect(KvOperation.Finish, 1).Decide(20);
+        _rig.Expect(ResolutionKind.Commit, 2).Fail(ErrorCode.Overloaded);
+        PutIn(1, 2);
+        SentCall prepare = _rig.Expect(KvOperation.Prepare, 2);
+        Assert.Equal((3_200U, 1_600_000), (prepare.Part.PatienceMillis, prepare.Call.ExpectedMicros));
     }
 
     [Fact]

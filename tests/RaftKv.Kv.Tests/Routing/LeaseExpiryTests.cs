@@ -65,6 +65,19 @@ public sealed class LeaseExpiryTests
     }
 
     [Fact]
+    public void A_revoke_that_times_out_behind_locks_is_followed_by_another_revoke()
+    {
+        LeaseName locked = Grant(s_inShard2);
+        VoteOn(Assert.Single(AwaitPrepares()), skipped: locked);
+        for (long end = _node.Now + 3_000_000; _node.Now < end;)
+        {
+            SentForward prepare = Assert.Single(AwaitPrepares());
+            Assert.Equal(KvOperation.Revoke, WriteOf(prepare).Request.Operation);
+            _node.Answered(prepare.To, prepare.Number, new Conflict(ConflictKind.Locked, TxnId.Youngest).ToResponse("n2", default));
+        }
+    }
+
+    [Fact]
     public void One_lease_of_a_batch_that_a_shard_refuses_is_tried_alone()
     {
         Grant(s_inShard2);

@@ -152,6 +152,8 @@ public sealed class GroupClockTests
     {
         GroupClock clock = Leading(4_000);
         clock.OnApplied(new GroupTimes(4_750, nextDeadline, nextCompaction));
+        Assert.True(IsDue(clock));
+        clock.OnCommandProposed(_host.Now, new LogIndex(11), new Term(6));
         clock.OnApplied(new GroupTimes(5_000, nextDeadline, nextCompaction));
         Assert.True(IsDue(clock));
         clock.OnCommandProposed(_host.Now, new LogIndex(12), new Term(6));
@@ -159,6 +161,19 @@ public sealed class GroupClockTests
         Assert.False(IsDue(clock));
         _host.After(1);
         Assert.True(IsDue(clock));
+    }
+
+    [Fact]
+    public void An_old_deadline_alone_does_not_bring_further_commands()
+    {
+        GroupClock clock = Leading(4_000);
+        clock.OnApplied(new GroupTimes(5_000, 4_500, null));
+        _host.After(1_000);
+        Assert.True(IsDue(clock));
+        _host.After(1_000);
+        clock.OnCommandProposed(_host.Now, new LogIndex(12), new Term(6));
+        _host.After(100_000);
+        Assert.False(IsDue(clock));
     }
 
     [Fact]

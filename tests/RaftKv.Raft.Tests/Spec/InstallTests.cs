@@ -331,6 +331,27 @@ public sealed class InstallTests
         }
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_replica_without_state_does_not_campaign_until_its_snapshot_is_installed(bool isToldTo)
+    {
+        Replica replica = Replica.Alone();
+        replica.HoldsApply = true;
+        replica.Install(Some.Snapshot(5, 2, 1, 2, 2, 3));
+        Assert.False(Campaigns());
+        replica.ApplyAll();
+        Assert.True(Campaigns());
+
+        bool Campaigns()
+        {
+            Message timeoutNow = new() { Kind = MessageKind.TimeoutNow, From = replica.Group.Leader, To = replica.Id, Term = replica.Group.Term };
+            if (isToldTo) replica.Receive(timeoutNow);
+            else replica.TimeOut();
+            return replica.Group.Role != Role.Follower;
+        }
+    }
+
     [Fact]
     public void A_candidate_may_install()
     {

@@ -169,6 +169,9 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// </summary>
     internal bool IsLongPoll => IsStaleRead && Operation == KvOperation.Changes;
 
+    /// <summary>How long the shard has lately taken for such a call, or zero if that is unknown. A retry waits twice as long.</summary>
+    internal long ExpectedMicros { get; init; }
+
     /// <inheritdoc cref="IsRepeatable"/>
     internal static bool MayRepeat(KvOperation operation, ReadOnlyMemory<byte> request) => OperationInfo.Of(operation).Kind switch
     {
