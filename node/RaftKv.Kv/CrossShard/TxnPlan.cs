@@ -231,7 +231,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         bool isTxn = _write.Etcd is not null || _write.Txn is not null;
         ShardDescription[] touched = isTxn ? EtcdParts.ShardsOf(_uses.Select(static used => used.Keys), map) : [];
         bool homeHasAllKeys = touched.Length <= 1;
-        ShardDescription[] locked = homeHasAllKeys || _write.Etcd is null ? touched : EtcdParts.ShardsOf(EtcdParts.KeysToLock(_write.Etcd), map);
+        ShardDescription[] locked = !homeHasAllKeys && _write.Etcd is { } txn ? EtcdParts.ShardsOf(EtcdParts.KeysToLock(txn), map) : touched;
         ShardDescription home = ChooseHome(map, locked);
 
         IEnumerable<ShardDescription> involved = locked;
@@ -317,7 +317,8 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     private TxnPart PartFor(Division division, ShardDescription shard)
     {
         bool isWhole = division.HomeHasAllKeys && shard.Id == division.Home.Id;
-        byte[] request = isWhole ? encoded : (RequestFor(division, shard) with { Fence = _write.Request.Fence, User = _write.Request.User }).Encode();
+        KvRequest whole = _write.Request;
+        byte[] request = isWhole ? encoded : (RequestFor(division, shard) with { Fence = whole.Fence, User = whole.User }).Encode();
         return new TxnPart(_id, shard.Epoch.Version, request)
         {
             Home = division.Home.Range.Contains(hash) ? hash : division.Home.Range.Start,
@@ -334,7 +335,8 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     private KvRequest RequestFor(Division division, ShardDescription shard)
     {
         if (_write.LeaseBatch is not null) return _write.LeaseBatch.PartOf(shard.Range).ToRequest();
-        if (division.HomeHasAllKeys) return _write.Request.Operation is KvOperation.Revoke or KvOperation.Grant ? _write.Request : s_emptyTxn;
+        if (division.HomeHasAllKeys)
+            return _write.Request.Operation is KvOperation.Revoke or KvOperation.Grant ? _write.Request : s_emptyTxn;
         byte[] part = _write.Etcd is not null ? EtcdParts.PartOf(_write.Etcd, shard.Range) : TxnReader.PartOf(_write.Txn!, shard.Range);
         return new KvRequest(_write.Request.Operation, default, part);
     }

@@ -345,10 +345,10 @@ public sealed class InstallTests
 
         bool Campaigns()
         {
-            Message timeoutNow = new() { Kind = MessageKind.TimeoutNow, From = replica.Group.Leader, To = replica.Id, Term = replica.Group.Term };
-            if (isToldTo) replica.Receive(timeoutNow);
+            RaftGroup group = replica.Group;
+            if (isToldTo) replica.Receive(new() { Kind = MessageKind.TimeoutNow, From = group.Leader, To = replica.Id, Term = group.Term });
             else replica.TimeOut();
-            return replica.Group.Role != Role.Follower;
+            return group.Role != Role.Follower;
         }
     }
 
