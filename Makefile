@@ -62,7 +62,8 @@ etcd-diff: ## Send SEEDS=2000 random sequences of 200 requests to etcd and to Ra
 	@tests/deps.sh test
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
 	@ETCD_DIFF_START=$(or $(SEED),$(START),1) ETCD_DIFF_SEEDS=$(if $(SEED),1,$(if $(filter file,$(origin SEEDS)),2000,$(SEEDS))) \
-		artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -method 'RaftKv.Node.Tests.Etcd.EtcdDiffTests.*'
+		artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -showLiveOutput \
+		-method 'RaftKv.Node.Tests.Etcd.EtcdDiffTests.*'
 
 golden: ## Regenerate the expected output in the scenario files; review the diff before you commit it
 	@GOLDEN_REWRITE=1 tests/run.sh $(GOLDEN_SUITES)

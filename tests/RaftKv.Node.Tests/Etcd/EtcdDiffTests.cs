@@ -70,6 +70,8 @@ public sealed class EtcdDiffTests
             using ComparedServers servers = new(seed, theirs, ours, ranks);
             bool splits = splitsEvery > 0 && seed % splitsEvery == 0;
             await CompareAsync(new RandomCoordination(seed), servers, theirs, splits ? () => cluster.Nodes[0].SplitAsync(1 + (shards / 2), ++shards) : null);
+            int done = seed - first + 1;
+            if (done % 50 == 0) TestContext.Current.TestOutputHelper?.WriteLine($"{done} of {count} sequences were answered alike");
         }
     }
 
