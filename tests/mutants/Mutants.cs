@@ -446,8 +446,11 @@ public enum Mutant
     /// <summary>A node that falls behind in applying entries counts as healthy.</summary>
     ApplyLagIsIgnored,
 
+    /// <summary>A step that has waited for an election counts as the time of a busy shard.</summary>
+    OutageLengthensTimeouts,
+
     /// <summary>The timeouts of a transaction follow the average of all shards.</summary>
-    BusyShardIsAveragedAway,
+    TimeoutsIgnoreBusyShards,
 
     /// <summary>A lease whose own revoke has timed out behind locks joins a batch again.</summary>
     LockedLeaseReturnsToBatches,

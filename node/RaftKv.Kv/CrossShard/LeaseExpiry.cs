@@ -21,11 +21,14 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
     private readonly HashSet<long> _ending = [];
 
     /// <summary>The leases that a batch could not end, and that wait for a revoke of their own.</summary>
-    private readonly Queue<LeaseTicket> _leftOver = [];
+    private readonly Queue<(LeaseTicket Due, bool WasLocked)> _leftOver = [];
 
     /// <summary>The shards that the newest batch needs, or null if that batch has ended.</summary>
     private ShardDescription[]? _batchShards;
     private int _revokesInFlight;
+
+    /// <summary>The revokes in flight that follow one that has timed out behind locks. They may go on for a long time.</summary>
+    private int _lockedInFlight;
     private int _cursor;
 
     /// <summary>How often the timeout of a transaction has been doubled since no lease was last due.</summary>
@@ -35,15 +38,18 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
 
     private bool MayRevoke => _revokesInFlight < MaxRevokesInFlight;
 
+    /// <summary>A shard reaches this level only after all nodes have been upgraded, so every participant knows batches.</summary>
+    private bool MayBatch => host.Worker.MachineOf(group)?.FeatureLevel >= FeatureLevel.WithUniqueLeases;
+
     public void StartRevokes()
     {
         if (!host.Router.Map.HasOneSequence || !Leads) return;
         if (host.Worker.MachineOf(group) is not KvStateMachine { Unfinished.DueLeases: var expired } shard) return;
         if (expired.Count == 0) _timeouts = 0;
-        while (MayRevoke && _leftOver.TryDequeue(out LeaseTicket due))
+        while (MayRevoke && _leftOver.TryDequeue(out var next))
         {
-            if (expired.Contains(due)) _ = RevokeAsync(due);
-            else _ending.Remove(due.Lease.Id);
+            if (expired.Contains(next.Due)) _ = RevokeAsync(next.Due, next.WasLocked);
+            else _ending.Remove(next.Due.Lease.Id);
         }
 
         // A batch that waits for a silent shard must not hold up the leases that do not need that shard.
@@ -56,8 +62,7 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
 
     private void VisitNext(KvStateMachine shard, IReadOnlyList<LeaseTicket> expired)
     {
-        // A shard reaches this level only after all nodes of the cluster have been upgraded, so every participant knows batches.
-        bool mayBatch = shard.FeatureLevel >= FeatureLevel.WithUniqueLeases;
+        bool mayBatch = MayBatch;
         ShardDescription[] silent = [.. host.Router.Map.Current.Shards.Where(IsSilent)];
 #if MUTANTS
         mayBatch |= Mutants.On(Mutant.BatchBeforeUpgrade);
@@ -76,10 +81,10 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
             {
                 batch.Add(due);
             }
-            else if (mayBatch ? _revokesInFlight == 0 : MayRevoke)
+            else if (mayBatch ? _revokesInFlight == _lockedInFlight : MayRevoke)
             {
                 lastRevoked = _cursor;
-                _ = RevokeAsync(due);
+                _ = RevokeAsync(due, wasLocked: false);
             }
         }
 
@@ -112,7 +117,7 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
 #endif
         foreach (var (position, due) in batch.Index())
         {
-            if (position < hasEnded.Count && !hasEnded[position]) _leftOver.Enqueue(due);
+            if (position < hasEnded.Count && !hasEnded[position]) _leftOver.Enqueue((due, WasLocked: false));
             else _ending.Remove(due.Lease.Id);
         }
 
@@ -132,19 +137,21 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
         return true;
     }
 
-    private async Pending<bool> RevokeAsync(LeaseTicket due)
+    private async Pending<bool> RevokeAsync(LeaseTicket due, bool wasLocked)
     {
         _ending.Add(due.Lease.Id);
         _revokesInFlight++;
+        if (wasLocked) _lockedInFlight++;
         KvResponse? answer = await RunAsync(new LeaseRequest([due.Lease]).As(KvOperation.Revoke), due.Lease.Home, due.Spread);
         _revokesInFlight--;
+        if (wasLocked) _lockedInFlight--;
 
         // A batch would only leave a locked lease out again, and new locks could get ahead of it meanwhile.
-        bool isLocked = answer?.Conflict?.Kind == ConflictKind.Locked;
+        bool isLocked = MayBatch && answer?.Conflict?.Kind == ConflictKind.Locked;
 #if MUTANTS
         isLocked &= !Mutants.On(Mutant.LockedLeaseReturnsToBatches);
 #endif
-        if (isLocked) _leftOver.Enqueue(due);
+        if (isLocked) _leftOver.Enqueue((due, WasLocked: true));
         else _ending.Remove(due.Lease.Id);
         return ContinueAfter(answer);
     }

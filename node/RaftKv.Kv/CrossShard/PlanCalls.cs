@@ -128,7 +128,7 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
             IsExact = readRevision != 0,
             AuthRevision = request.Operation == KvOperation.Resolve || HasCommitted ? null : client?.AuthRevision,
             EndsWithoutLeader = client is { EndsWithoutLeader: true },
-            ExpectedMicros = request.IsWrite ? host.Window.StepMicrosOf(Map.ByHash(hash)) : 0,
+            ExpectedMicros = request.IsWrite ? host.Window.Busy.MicrosOf(host.Now, Map.ByHash(hash).Id) : 0,
         }.Post();
         return answer;
 

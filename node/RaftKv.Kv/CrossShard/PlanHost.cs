@@ -59,7 +59,8 @@ internal sealed class PlanHost
 #if MUTANTS
         if (Raft.Mutants.On(Raft.Mutant.RetryHasSameTimeout)) timeouts = 0;
 #endif
-        long firstMicros = 2 * Math.Max(Math.Max(Router.Options.LeaderlessMicros, Router.AttemptMicros), 2 * Window.SlowestStepMicros);
+        long attemptMicros = Math.Max(Router.AttemptMicros, 2 * Window.Busy.HighestMicros(Now));
+        long firstMicros = 2 * Math.Max(Router.Options.LeaderlessMicros, attemptMicros);
         return new(this, Now + (firstMicros << Math.Min(timeouts, MaxTimeoutDoublings)));
     }
 

@@ -268,12 +268,15 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     }
 
     /// <summary>
-    /// Returns how much longer than usual the participants should wait for this attempt before they abort it. It needs more time if one of
-    /// its shards is slow, for example on slow disks, or if an earlier attempt was too slow.
+    /// Returns how much longer than usual the participants should wait for this attempt before they abort it. It needs more time if steps
+    /// are slow in general, for example on slow disks, if one of its shards is busy, or if an earlier attempt was too slow.
     /// </summary>
     private long ExtraTimeoutMicros(Division division)
     {
-        long expectedMicros = Math.Max(calls.Host.Window.StepMicrosOf(division.Participants.Append(division.Home)), _abortedAfterMicros);
+        AdmissionWindow window = calls.Host.Window;
+        long expectedMicros = Math.Max(window.StepMicros, _abortedAfterMicros);
+        foreach (ShardDescription shard in division.Participants.Append(division.Home))
+            expectedMicros = Math.Max(expectedMicros, window.Busy.MicrosOf(calls.Host.Now, shard.Id));
         return Math.Clamp(calls.DeadlineMicros - calls.Host.Now, 0, 2 * expectedMicros);
     }
 

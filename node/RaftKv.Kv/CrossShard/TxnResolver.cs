@@ -65,10 +65,8 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
             if (job.IsDue(now, TimeoutMicros + (1_000L * part.PatienceMillis))) job.Run(ResolveAsync(part, shardHash, job.Failures));
         }
 
-        if (shard.Unfinished.Decisions.Count == 0) return;
-
         // While steps are slow, the coordinator's own commits are probably still in flight, and repeating them would add to the load.
-        long timeoutMicros = TimeoutMicros + (2 * host.Window.SlowestStepMicros);
+        long timeoutMicros = TimeoutMicros + (2 * Math.Max(host.Window.StepMicros, host.Window.Busy.HighestMicros(now)));
         foreach (KeptDecision kept in shard.Unfinished.Decisions)
         {
             Job job = Track(now, new JobKey(shard.Group, kept.Id, IsDecision: true), homeHash: null);

@@ -162,6 +162,7 @@ public sealed class Router : IRouter
         {
             if (call.Group != group) continue;
             call.Timer.ResetBackoff();
+            call.ExpectedMicros = 0;
             Resume(now, call);
         }
     }

@@ -177,22 +177,25 @@ public sealed class TxnPlanTests
         prepare.VoteYes();
         _rig.Expect(KvOperation.Finish, 1).Fail(ErrorCode.Overloaded);
         _rig.Expect(ResolutionKind.Abort, 2).Fail(ErrorCode.Overloaded);
-        _rig.Advance(6_400_000); // The peak of shard 2 has faded, and the average of all steps remains.
         PutIn(1, 2);
         Assert.Equal(800U, _rig.Expect(KvOperation.Prepare, 2).Part.PatienceMillis);
     }
 
-    [Fact]
-    public void Timeouts_follow_the_slowest_shard_of_a_transaction()
+    [Theory]
+    [InlineData(true, 3_200U, 1_600_000, 6_400_000)]
+    [InlineData(false, 600U, 0, 2_000_000)]
+    public void Timeouts_follow_a_busy_shard_but_not_an_outage(bool isBusy, uint patienceMillis, long expectedMicros, long commitMicros)
     {
         PutIn(1, 2);
+        SentCall slow = _rig.Expect(KvOperation.Prepare, 2);
         _rig.Advance(1_600_000);
-        _rig.Expect(KvOperation.Prepare, 2).VoteYes();
+        slow.Answer(new KvResponse { Value = new Vote(slow.Shard.Range).Encode(), IsCongested = isBusy });
         _rig.Expect(KvOperation.Finish, 1).Decide(20);
-        _rig.Expect(ResolutionKind.Commit, 2).Fail(ErrorCode.Overloaded);
+        SentCall commit = _rig.Expect(ResolutionKind.Commit, 2);
+        Assert.Equal((expectedMicros, commitMicros), (commit.Call.ExpectedMicros, commit.Call.DeadlineMicros - _rig.Host.Now));
+        commit.Fail(ErrorCode.Overloaded);
         PutIn(1, 2);
-        SentCall prepare = _rig.Expect(KvOperation.Prepare, 2);
-        Assert.Equal((3_200U, 1_600_000), (prepare.Part.PatienceMillis, prepare.Call.ExpectedMicros));
+        Assert.Equal(patienceMillis, _rig.Expect(KvOperation.Prepare, 2).Part.PatienceMillis);
     }
 
     [Fact]

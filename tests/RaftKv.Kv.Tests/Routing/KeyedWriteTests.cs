@@ -40,6 +40,18 @@ public sealed class KeyedWriteTests
     }
 
     [Fact]
+    public void A_busy_leader_gets_twice_its_recent_time_but_its_successor_does_not()
+    {
+        RouterNode node = RouterNode.FollowerOfN2();
+        node.Call(Keyed(node)).ExpectedMicros = 2 * Retry;
+        node.After(Retry);
+        Assert.Equal(RouterNode.N2, Assert.Single(node.TakeForwards()).To);
+        node.Receive(node.From(3, MessageKind.Heartbeat, 7));
+        node.Tick();
+        Assert.Equal(RouterNode.N3, Assert.Single(node.TakeForwards()).To);
+    }
+
+    [Fact]
     public void Without_a_key_it_is_never_repeated()
     {
         RouterNode node = RouterNode.FollowerOfN2();

@@ -120,6 +120,26 @@ public sealed class LeaseExpiryTests
     }
 
     [Fact]
+    public void A_lease_that_stays_locked_does_not_keep_a_silent_shard_from_being_asked_again()
+    {
+        LeaseName locked = Grant(s_inShard2);
+        Grant(s_inShard3, ttlMillis: 3_500);
+        VoteOn(Assert.Single(AwaitPrepares()), skipped: locked);
+        int asked = 0;
+        KvResponse refusal = new Conflict(ConflictKind.Locked, TxnId.Youngest).ToResponse("n2", default);
+        for (long end = _node.Now + 3_500_000; _node.Now < end;)
+        {
+            foreach (SentForward prepare in AwaitPrepares())
+            {
+                if (prepare.Group == 3) asked++;
+                _node.Answered(prepare.To, prepare.Number, prepare.Group == 2 ? refusal : KvResponse.Fail(ErrorCode.Deadline, "no answer"));
+            }
+        }
+
+        Assert.InRange(asked, 3, int.MaxValue);
+    }
+
+    [Fact]
     public void Leases_take_turns_at_being_tried_alone_so_that_each_silent_shard_is_asked()
     {
         Grant(s_inShard2);

@@ -29,20 +29,19 @@ internal sealed class AdmissionWindow(PlanHost host)
     private bool _isBackgroundsTurn;
     private long _averageStepMicros;
 
+    public BusyShards Busy { get; } = new(maxMicros: 2 * host.Router.Options.LeaderlessMicros);
+
     /// <summary>The current size of the window, in steps. Any thread may read it.</summary>
     public int Size => _size.Steps;
 
     /// <summary>The number of transactions that wait to start. Any thread may read it.</summary>
     public int Waiting => _clients.Count + _background.Count + _awaitingSilentShards.Count;
 
-    /// <summary>The time that a step is expected to take in the slowest shard.</summary>
-    public long SlowestStepMicros => StepMicrosOf(host.Router.Map.Current.Shards);
-
     /// <summary>
     /// The time that a step is expected to take. It is a moving average of successful steps, but at least the four round trips that a step
     /// needs, because the average lags when the network suddenly becomes slow.
     /// </summary>
-    private long StepMicros => Math.Max(_averageStepMicros, 4 * host.Worker.RoundTripMicros);
+    public long StepMicros => Math.Max(_averageStepMicros, 4 * host.Worker.RoundTripMicros);
 
     /// <summary>The time after which a shard's answer is overdue. On slow disks, a healthy shard answers only once for each sync.</summary>
     private long OverdueMicros => Math.Clamp(2 * StepMicros, host.Router.Options.RetryMicros, host.Router.Options.UnavailableMicros);
@@ -71,19 +70,6 @@ internal sealed class AdmissionWindow(PlanHost host)
         return waiter.Refusal;
     }
 
-    /// <summary>
-    /// Returns the time that a step is expected to take in one shard. The average of all shards would hide a busy leader. Timeouts that
-    /// were based on it would then repeat and abort work, and make that leader busier still.
-    /// </summary>
-    public long StepMicrosOf(ShardDescription shard) =>
-#if MUTANTS
-        Mutants.On(Mutant.BusyShardIsAveragedAway) ? StepMicros :
-#endif
-        Math.Max(StepMicros, _inFlight.PeakMicrosOf(host.Now, shard.Id));
-
-    /// <summary>Returns the time that a step is expected to take in the slowest of these shards.</summary>
-    public long StepMicrosOf(IEnumerable<ShardDescription> shards) => shards.Select(StepMicrosOf).DefaultIfEmpty().Max();
-
     /// <inheritdoc cref="StepsInFlight.HasTimedOut"/>
     public bool HasTimedOut(ulong shard) => _inFlight.HasTimedOut(shard);
 
@@ -106,11 +92,8 @@ internal sealed class AdmissionWindow(PlanHost host)
             // A short deadline says nothing about the shard, and must not let one client shrink the window of all.
             bool isOverdue = !isAnswered && host.Now - sentAt >= OverdueMicros;
             _size.OnAnswer(shrinks, answer.IsCongested || isOverdue);
-            if (answer.Error is null)
-            {
-                _averageStepMicros += (host.Now - sentAt - _averageStepMicros) / 4;
-                _inFlight.OnSucceeded(host.Now, shard, host.Now - sentAt);
-            }
+            if (answer.Error is null) _averageStepMicros += (host.Now - sentAt - _averageStepMicros) / 4;
+            Busy.OnAnswer(host.Now, shard, answer, host.Now - sentAt);
 
             // The transaction sends its next steps first, so that they take the free place.
             tracked.Complete(answer);

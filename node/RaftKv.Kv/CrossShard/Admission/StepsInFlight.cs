@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 
 namespace RaftKv.Kv;
 
-/// <summary>Counts and times the steps that this node has in flight to each shard, and notices shards that do not answer.</summary>
+/// <summary>Counts the steps that this node has in flight to each shard, and notices shards that do not answer.</summary>
 internal sealed class StepsInFlight
 {
     private readonly Dictionary<ulong, ShardSteps> _byShard = [];
@@ -15,18 +15,6 @@ internal sealed class StepsInFlight
 
     /// <summary>Tells whether a step for the shard has ended without an answer since the shard last answered.</summary>
     public bool HasTimedOut(ulong shard) => _byShard.GetValueOrDefault(shard) is { HasTimedOut: true };
-
-    /// <summary>
-    /// Returns the longest time that a successful step has lately taken in the shard. The peak fades by a second in four. An average would
-    /// be too low, because a busy leader answers in bursts, and each burst ends with the steps that have waited least.
-    /// </summary>
-    public long PeakMicrosOf(long now, ulong shard) =>
-        _byShard.GetValueOrDefault(shard) is { } steps ? Math.Max(0, steps.Peak.Micros - ((now - steps.Peak.At) / 4)) : 0;
-
-    public void OnSucceeded(long now, ulong shard, long micros)
-    {
-        if (micros > PeakMicrosOf(now, shard)) _byShard[shard].Peak = (micros, now);
-    }
 
     public void OnSent(long now, ulong shard)
     {
@@ -68,8 +56,6 @@ internal sealed class StepsInFlight
         public int Count { get; set; }
 
         public long WaitingSince { get; set; }
-
-        public (long Micros, long At) Peak { get; set; }
 
         public bool IsSilent { get; set; }
 

@@ -169,8 +169,8 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// </summary>
     internal bool IsLongPoll => IsStaleRead && Operation == KvOperation.Changes;
 
-    /// <summary>How long the shard has lately taken for such a call, or zero if that is unknown. A retry waits twice as long.</summary>
-    internal long ExpectedMicros { get; init; }
+    /// <summary>How long the shard's leader has lately taken for such a call if it is busy, or zero. A retry waits twice as long.</summary>
+    internal long ExpectedMicros { get; set; }
 
     /// <inheritdoc cref="IsRepeatable"/>
     internal static bool MayRepeat(KvOperation operation, ReadOnlyMemory<byte> request) => OperationInfo.Of(operation).Kind switch

@@ -1,0 +1,39 @@
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Remembers how long steps have lately taken in shards whose leaders are congested. Timeouts follow these times. Otherwise they would
+/// repeat and abort work that only waits in a leader's queue, and make that leader busier still.
+/// </summary>
+/// <remarks>
+/// It keeps peaks, because a busy leader answers in bursts, and each burst ends with the steps that have waited least. A step that was slow
+/// because of an outage or a lost message does not count, or every timeout would lengthen the next one.
+/// </remarks>
+/// <param name="maxMicros">The limit of a peak.</param>
+internal sealed class BusyShards(long maxMicros)
+{
+    private readonly Dictionary<ulong, Peak> _byShard = [];
+    private Peak _highest;
+
+    /// <summary>Returns the shard's peak, or zero if it is not busy.</summary>
+    public long MicrosOf(long now, ulong shard) => _byShard.GetValueOrDefault(shard).At(now);
+
+    public long HighestMicros(long now) => _highest.At(now);
+
+    public void OnAnswer(long now, ulong shard, KvResponse answer, long micros)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.TimeoutsIgnoreBusyShards)) return;
+        if (Raft.Mutants.On(Raft.Mutant.OutageLengthensTimeouts)) answer = answer with { IsCongested = true };
+#endif
+        if (!answer.IsCongested) return;
+        Peak peak = new(Math.Min(micros, maxMicros), now);
+        if (peak.Micros > MicrosOf(now, shard)) _byShard[shard] = peak;
+        if (peak.Micros > HighestMicros(now)) _highest = peak;
+    }
+
+    private readonly record struct Peak(long Micros, long Since)
+    {
+        /// <summary>A peak fades by one second in four.</summary>
+        public long At(long now) => Math.Max(0, Micros - ((now - Since) / 4));
+    }
+}
