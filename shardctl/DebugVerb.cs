@@ -40,8 +40,11 @@ internal static class DebugVerb
         bool isJson = GlobalOptions.IsJson(result);
         using NodeClient client = await GlobalOptions.NodeClientOfAsync(result);
         IReadOnlyList<EndpointAnswer> answers = await ClusterReport.AskAsync(client, GlobalOptions.EndpointsOf(result), cancellation);
-        var asked = CandidatesOf(answers, shard).Select(node => AskAsync(client, node, shard, answers, cancellation));
-        DebugNodeOutput[] nodes = [.. (await Task.WhenAll(asked)).OfType<DebugNodeOutput>()];
+        string[] candidates = CandidatesOf(answers, shard);
+        DebugNodeOutput[] nodes = await AskAllAsync(candidates);
+
+        // Only the leader can name a replica of the controller whose node is down.
+        if (shard == 0) nodes = [.. nodes, .. await AskAllAsync(FollowersOf(nodes).Except(candidates))];
         if (nodes.Length == 0) throw new CommandException(ExitCode.NotFound, $"there is no shard {shard}");
 
         if (isJson) screen.Line(OutputJson.Write(new DebugGroupOutput(shard, [.. nodes]), OutputJson.OfCluster.DebugGroupOutput));
@@ -49,7 +52,13 @@ internal static class DebugVerb
         string[] problems = [.. nodes.Select(node => node.Problem).OfType<string>()];
         if (problems.Length > 0) throw new CommandException(ExitCode.Unhealthy, string.Join("; ", problems));
         return ExitCode.Ok;
+
+        async Task<DebugNodeOutput[]> AskAllAsync(IEnumerable<string> names) =>
+            [.. (await Task.WhenAll(names.Select(node => AskAsync(client, node, shard, answers, cancellation)))).OfType<DebugNodeOutput>()];
     }
+
+    private static IEnumerable<string> FollowersOf(DebugNodeOutput[] nodes) => nodes.Select(node => node.Group).OfType<JsonObject>()
+        .SelectMany(group => NodeClient.Parse(group).Followers).Select(follower => follower.Node);
 
     /// <summary>
     /// The nodes that hold the shard, by the map or by their own word, sorted by name. Neither source lists the controller's replicas, so

@@ -65,6 +65,15 @@ public sealed class DebugVerbTests
     }
 
     [Fact]
+    public async Task A_replica_of_the_controller_whose_node_does_not_answer_ends_with_5()
+    {
+        await using FakeNode n1 = Node("n1", Leader), n2 = Node("n2", Follower("n2"));
+        Shardctl.Ended ended = await Shardctl.RunAsync("debug", "group", "0", "--endpoints", $"{n1.Endpoint},{n2.Endpoint}");
+        Assert.Equal(ExitCode.Unhealthy, ended.ExitCode);
+        Assert.Contains("n3 does not answer", ended.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task The_json_is_what_each_node_says_as_it_is()
     {
         await using FakeNode n1 = Node("n1", Leader), n2 = Node("n2", Follower("n2"));
