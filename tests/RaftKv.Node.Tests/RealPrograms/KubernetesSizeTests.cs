@@ -1,28 +1,31 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Security.Cryptography;
+using System.Text;
 using System.Text.Json.Nodes;
+using Google.Protobuf;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Etcd;
 
 namespace RaftKv.Node.Tests.RealPrograms;
 
 /// <summary>
-/// Kubernetes' API server keeps <c>GIB</c> (default 0.25) of secrets on one node with eight shards. Its watch cache is off for secrets, so
-/// every list and watch reaches the store. No call is retried, and the API server ends a call that takes a minute.
+/// Kubernetes' API server keeps <c>GIB</c> (default 0.25) of ConfigMaps on one node with eight shards. Its watch cache is off for them,
+/// so every list and watch reaches the store. No call is retried, and the API server ends a call that takes a minute.
 /// </summary>
+/// <remarks>Secrets would not do, because the API server keeps a copy of them all in its own memory.</remarks>
 public sealed class KubernetesSizeTests : RealProgramTest
 {
-    private const string Secrets = "/api/v1/namespaces/default/secrets";
+    private const string ConfigMaps = "/api/v1/namespaces/default/configmaps";
     private const string OnlyMetadata = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
-    private const int SecretBytes = 256 * 1024;
+    private const int ObjectBytes = 256 * 1024;
     private const int Writers = 4;
     private const long Mebi = 1024 * 1024;
 
     private readonly string _client = $"127.0.0.1:{FreePorts.Next()}", _peer = $"127.0.0.1:{FreePorts.Next()}";
 
     private static int Count =>
-        (int)(double.Parse(Environment.GetEnvironmentVariable("GIB") ?? "0.25", CultureInfo.InvariantCulture) * 1024 * Mebi / SecretBytes);
+        (int)(double.Parse(Environment.GetEnvironmentVariable("GIB") ?? "0.25", CultureInfo.InvariantCulture) * 1024 * Mebi / ObjectBytes);
 
     [Fact(Explicit = true)]
     public async Task The_API_server_creates_pages_watches_and_compacts_and_the_node_stays_small()
@@ -31,22 +34,22 @@ public sealed class KubernetesSizeTests : RealProgramTest
         KubeadmFiles tls = await KubeadmFiles.MakeAsync(Scenario);
         Daemon node = await StartNodeAsync(tls);
         using HttpClient api =
-            await kubernetes.StartApiServerAsync([$"https://{_client}"], tls, compactEvery: "20s", "--watch-cache-sizes=secrets#0");
+            await kubernetes.StartApiServerAsync([$"https://{_client}"], tls, compactEvery: "20s", "--watch-cache-sizes=configmaps#0");
 
         string first = await CreateAsync(api, "first");
-        await MeasureAsync($"{Count} secrets are created", () => CreateAllAsync(api));
+        await MeasureAsync($"{Count} objects are created", () => CreateAllAsync(api));
         await Scenario.UntilAsync("the store is compacted", async () =>
             (await ReadAsync(tls, long.Parse(first, CultureInfo.InvariantCulture))).EndsWith("compacted", StringComparison.Ordinal));
 
         string version = "";
         await MeasureAsync("the first page is listed", async () => version = (await ListAsync(api, "")).Version);
-        await MeasureAsync("a watch has delivered a new secret", () => WatchAsync(api, version, "watched"));
+        await MeasureAsync("a watch has delivered a new object", () => WatchAsync(api, version, "watched"));
         await MeasureAsync("all pages are listed", async () => Assert.Equal(Count + 2, await CountAsync(api)));
         CheckMemory(node);
 
         await node.KillAsync();
         await MeasureAsync("the node serves again after a kill", async () => node = await StartNodeAsync(tls));
-        await Scenario.UntilAsync("the API server reads again", () => api.IsOkAsync($"GET {Secrets}/watched"));
+        await Scenario.UntilAsync("the API server reads again", () => api.IsOkAsync($"GET {ConfigMaps}/watched"));
         Assert.Equal(Count + 2, (await ListAsync(api, "")).Total);
         CheckMemory(node);
     }
@@ -66,32 +69,57 @@ public sealed class KubernetesSizeTests : RealProgramTest
         Assert.InRange(node.PeakResidentBytes, Mebi, 2048 * Mebi);
     }
 
-    /// <summary>Returns the new secret's resource version. Its data is random, so the store cannot compress it.</summary>
+    /// <summary>Returns the new object's resource version. Its data is random, so the store cannot compress it.</summary>
     private static async Task<string> CreateAsync(HttpClient api, string name)
     {
-        string data = Convert.ToBase64String(RandomNumberGenerator.GetBytes(SecretBytes));
-        JsonNode created = await api.JsonAsync($"POST {Secrets}", $$$"""{"metadata":{"name":"{{{name}}}"},"data":{"d":"{{{data}}}"}}""");
+        using HttpRequestMessage request = new(HttpMethod.Post, ConfigMaps);
+        request.Headers.TryAddWithoutValidation("Accept", OnlyMetadata.Replace("List", "", StringComparison.Ordinal));
+        request.Content = new ByteArrayContent(ConfigMapOf(name, RandomNumberGenerator.GetBytes(ObjectBytes)));
+        request.Content.Headers.ContentType = new("application/vnd.kubernetes.protobuf");
+        using HttpResponseMessage response = await api.SendAsync(request);
+        JsonNode created = JsonNode.Parse(await response.Content.ReadAsStringAsync())!;
+        Assert.True(response.IsSuccessStatusCode, $"{response.StatusCode}: {created["message"]}");
         return (string)created["metadata"]!["resourceVersion"]!;
+    }
+
+    /// <summary>Encodes the object as Kubernetes' own clients do. Parsing JSON would take half of the API server's time.</summary>
+    private static byte[] ConfigMapOf(string name, byte[] data)
+    {
+        byte[] type = [.. Field(1, "v1"u8), .. Field(2, "ConfigMap"u8)];
+        byte[] configMap = [.. Field(1, Field(1, Encoding.UTF8.GetBytes(name))), .. Field(3, [.. Field(1, "data"u8), .. Field(2, data)])];
+        return [.. "k8s\0"u8, .. Field(1, type), .. Field(2, configMap)];
+
+        static byte[] Field(int number, ReadOnlySpan<byte> value)
+        {
+            using MemoryStream bytes = new();
+            using (CodedOutputStream output = new(bytes, leaveOpen: true))
+            {
+                output.WriteTag(number, WireFormat.WireType.LengthDelimited);
+                output.WriteBytes(ByteString.CopyFrom(value));
+            }
+
+            return bytes.ToArray();
+        }
     }
 
     private static Task CreateAllAsync(HttpClient api) =>
         Parallel.ForAsync(1, Count + 1, new ParallelOptions { MaxDegreeOfParallelism = Writers }, async (number, _) =>
         {
             await CreateAsync(api, Guid.NewGuid().ToString("N"));
-            if (number % (1024 * Mebi / SecretBytes) == 0) Report($"{number} of {Count} secrets are created");
+            if (number % (1024 * Mebi / ObjectBytes) == 0) Report($"{number} of {Count} objects are created");
         });
 
     private static async Task WatchAsync(HttpClient api, string version, string name)
     {
-        using StreamReader events = new(await api.GetStreamAsync($"{Secrets}?watch=true&timeoutSeconds=60&resourceVersion={version}"));
+        using StreamReader events = new(await api.GetStreamAsync($"{ConfigMaps}?watch=true&timeoutSeconds=60&resourceVersion={version}"));
         await CreateAsync(api, name);
         Assert.Equal(name, (string?)JsonNode.Parse((await events.ReadLineAsync())!)!["object"]!["metadata"]!["name"]);
     }
 
-    /// <summary>Lists 500 secrets, as kubectl does. The API server reads their data, but leaves it out of its answer.</summary>
+    /// <summary>Lists 500 objects, as kubectl does. The API server reads their data, but leaves it out of its answer.</summary>
     private static async Task<Page> ListAsync(HttpClient api, string next)
     {
-        using HttpRequestMessage request = new(HttpMethod.Get, $"{Secrets}?limit=500&continue={Uri.EscapeDataString(next)}");
+        using HttpRequestMessage request = new(HttpMethod.Get, $"{ConfigMaps}?limit=500&continue={Uri.EscapeDataString(next)}");
         request.Headers.TryAddWithoutValidation("Accept", OnlyMetadata);
         using HttpResponseMessage response = await api.SendAsync(request);
         JsonNode page = JsonNode.Parse(await response.Content.ReadAsStringAsync())!;
@@ -138,6 +166,6 @@ public sealed class KubernetesSizeTests : RealProgramTest
         return node;
     }
 
-    /// <param name="Total">The secrets of this page and of all later ones.</param>
+    /// <param name="Total">The objects of this page and of all later ones.</param>
     private sealed record Page(int Count, int Total, string Version, string Next);
 }
