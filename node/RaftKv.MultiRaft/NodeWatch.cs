@@ -16,6 +16,9 @@ internal readonly record struct NodeNews(
 {
     public bool HasRestarted { get; init; }
 
+    /// <summary>A newer heartbeat has overtaken this one, so it says nothing about the health of the node or the link.</summary>
+    public bool IsOvertaken { get; init; }
+
     /// <summary>This is null if the node runs release 1.2 or older.</summary>
     public HealthReport? Health { get; init; }
 }
@@ -122,6 +125,11 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
         HealthReport? health = reader.Remaining >= HealthReport.Bytes ? HealthReport.Read(ref reader) : null;
         if (!_peers.TryGetValue(node, out Peer? peer)) return default;
         bool isReborn = peer.BootId != 0 && peer.BootId != bootId;
+        bool isOfEarlierLife = isReborn && bootId == peer.EarlierBootId;
+#if MUTANTS
+        isOfEarlierLife &= !Mutants.On(Mutant.EarlierLifeReportsHealth);
+#endif
+        if (isReborn) peer.EarlierBootId = peer.BootId;
         bool isGone = isReborn || (isStalled && !peer.IsStalled);
         bool hasLostUs = isReborn || losses != peer.LossesOfUs;
         bool hasStoppedReplica = stoppedVersion != peer.StoppedVersion && !isReborn;
@@ -136,12 +144,14 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
         isNewest |= Mutants.On(Mutant.LateHeartbeatCountsAsDelay);
 #endif
         if (isNewest) (peer.Clock, peer.ClockHeardAt) = (clock, now);
+        bool isOvertaken = !isNewest || isOfEarlierLife;
 
         // An echo from before the first heartbeat of this life is of another clock.
-        long? roundTrip = isNewest && echo != 0 && echo >= peer.FirstSentAt && echo <= now ? now - echo : null;
+        long? roundTrip = !isOvertaken && echo != 0 && echo >= peer.FirstSentAt && echo <= now ? now - echo : null;
         return new NodeNews(isGone, hasLostUs, hasStoppedReplica, mapNumber, roundTrip, position)
         {
             HasRestarted = isReborn,
+            IsOvertaken = isOvertaken,
             Health = health,
         };
     }
@@ -187,6 +197,9 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
     private sealed class Peer
     {
         public ulong BootId { get; set; }
+
+        /// <summary>The boot id that was heard before <see cref="BootId"/>. Heartbeats of that life may still arrive.</summary>
+        public ulong EarlierBootId { get; set; }
 
         public long HeardAt { get; set; }
 

@@ -446,6 +446,9 @@ public enum Mutant
     /// <summary>A node that falls behind in applying entries counts as healthy.</summary>
     ApplyLagIsIgnored,
 
+    /// <summary>A late heartbeat from before a restart counts as the health of the peer.</summary>
+    EarlierLifeReportsHealth,
+
     /// <summary>A step that has waited for an election counts as the time of a busy shard.</summary>
     OutageLengthensTimeouts,
 

@@ -191,6 +191,18 @@ public sealed class NodeWatchTests
     }
 
     [Fact]
+    public void A_late_heartbeat_of_an_earlier_life_says_nothing_about_health()
+    {
+        Assert.Equal([false, false, true], [IsOvertaken(bootId: 7), IsOvertaken(bootId: 8), IsOvertaken(bootId: 7)]);
+
+        // The node cannot tell which life is the later one, so it believes the one that it hears twice in a row.
+        Assert.Equal([true, false], [IsOvertaken(bootId: 8), IsOvertaken(bootId: 8)]);
+
+        bool IsOvertaken(ulong bootId) =>
+            _watch.OnHeartbeat(_now, Peer, NodeWatch.Heartbeat(bootId, NodeCondition.Well, 0)[PeerFrame.HeaderBytes..]).IsOvertaken;
+    }
+
+    [Fact]
     public void A_round_trip_is_the_time_on_the_way_whatever_the_other_clock_says()
     {
         NodeId own = Some.Node(1);
