@@ -143,7 +143,8 @@ public sealed partial class GroupWorker
     private void OnNodeHeartbeat(long now, NodeId from, byte[] body)
     {
         NodeNews news = _nodes.OnHeartbeat(now, from, body);
-        if (!news.IsOvertaken) _health.OnHeartbeat(now, from, news.Health, news.RoundTripMicros, news.HasRestarted);
+        if (news.IsOvertaken) return;
+        _health.OnHeartbeat(now, from, news.Health, news.RoundTripMicros, news.HasRestarted);
         if (news.RoundTripMicros is { } micros) _options.Observer.OnRoundTrip(from, micros);
         if (news.IsGone) OnNodeGone(now, from);
         if (news.HasLostUs) OnNodeHasLostUs(now, from);

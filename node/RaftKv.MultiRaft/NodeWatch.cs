@@ -16,7 +16,7 @@ internal readonly record struct NodeNews(
 {
     public bool HasRestarted { get; init; }
 
-    /// <summary>A newer heartbeat has overtaken this one, so it says nothing about the health of the node or the link.</summary>
+    /// <summary>A newer heartbeat has overtaken this one, so it must be ignored.</summary>
     public bool IsOvertaken { get; init; }
 
     /// <summary>This is null if the node runs release 1.2 or older.</summary>
@@ -108,7 +108,7 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
     /// <summary>Whether the node's disk was below its floor when it was last heard.</summary>
     public bool IsFull(NodeId node) => _peers.TryGetValue(node, out Peer? peer) && peer.IsFull;
 
-    public bool IsConnected(NodeId node) => _peers.TryGetValue(node, out Peer? peer) && peer.IsConnected;
+    public bool IsConnected(NodeId node) => _peers.TryGetValue(node, out Peer? peer) && peer.ConnectedBootId != 0;
 
     /// <summary>A heartbeat arrived.</summary>
     public NodeNews OnHeartbeat(long now, NodeId node, byte[] body)
@@ -124,11 +124,8 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
         DiskPosition position = DiskPosition.Read(ref reader);
         HealthReport? health = reader.Remaining >= HealthReport.Bytes ? HealthReport.Read(ref reader) : null;
         if (!_peers.TryGetValue(node, out Peer? peer)) return default;
+        if (IsOvertaken(now, peer, bootId, clock)) return new NodeNews { IsOvertaken = true };
         bool isReborn = peer.BootId != 0 && peer.BootId != bootId;
-        bool isOfEarlierLife = isReborn && bootId == peer.EarlierBootId;
-#if MUTANTS
-        isOfEarlierLife &= !Mutants.On(Mutant.EarlierLifeReportsHealth);
-#endif
         if (isReborn) peer.EarlierBootId = peer.BootId;
         bool isGone = isReborn || (isStalled && !peer.IsStalled);
         bool hasLostUs = isReborn || losses != peer.LossesOfUs;
@@ -137,21 +134,13 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
         peer.StoppedVersion = stoppedVersion;
         (peer.HeardAt, peer.BootId, peer.IsStalled, peer.IsLeaving, peer.SilentTicks, peer.LossesOfUs, peer.GoneAt) = (now, bootId, isStalled, condition.HasFlag(NodeCondition.Leaving), 0, losses, long.MaxValue);
         peer.IsFull = condition.HasFlag(NodeCondition.DiskFull);
-
-        // A heartbeat that a newer one has overtaken would make the link look slow at both its ends.
-        bool isNewest = isReborn || clock >= peer.Clock;
-#if MUTANTS
-        isNewest |= Mutants.On(Mutant.LateHeartbeatCountsAsDelay);
-#endif
-        if (isNewest) (peer.Clock, peer.ClockHeardAt) = (clock, now);
-        bool isOvertaken = !isNewest || isOfEarlierLife;
+        (peer.Clock, peer.ClockHeardAt) = (clock, now);
 
         // An echo from before the first heartbeat of this life is of another clock.
-        long? roundTrip = !isOvertaken && echo != 0 && echo >= peer.FirstSentAt && echo <= now ? now - echo : null;
+        long? roundTrip = echo != 0 && echo >= peer.FirstSentAt && echo <= now ? now - echo : null;
         return new NodeNews(isGone, hasLostUs, hasStoppedReplica, mapNumber, roundTrip, position)
         {
             HasRestarted = isReborn,
-            IsOvertaken = isOvertaken,
             Health = health,
         };
     }
@@ -163,7 +152,7 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
     public bool OnConnection(long now, NodeId node, ulong bootId)
     {
         if (!_peers.TryGetValue(node, out Peer? peer)) return false;
-        peer.IsConnected = bootId != 0;
+        peer.ConnectedBootId = bootId;
         bool isUp = bootId != 0 && (peer.BootId == 0 || peer.BootId == bootId);
         if (isUp) peer.GoneAt = long.MaxValue;
         else if (bootId == 0 || peer.GoneAt == long.MaxValue) peer.GoneAt = now + timeoutMicros / 5 + _random.Below(2 * timeoutMicros / 5);
@@ -194,6 +183,19 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
         return gone;
     }
 
+    /// <summary>
+    /// Tells whether a newer heartbeat has arrived already. Boot ids have no order, so a life counts as the earlier one only while its
+    /// successor is still heard, and unless it is the one that is connected.
+    /// </summary>
+    private bool IsOvertaken(long now, Peer peer, ulong bootId, long clock)
+    {
+#if MUTANTS
+        if (Mutants.On(bootId == peer.BootId ? Mutant.LateHeartbeatCountsAsDelay : Mutant.EarlierLifeReportsHealth)) return false;
+#endif
+        if (bootId == peer.BootId) return clock < peer.Clock;
+        return bootId == peer.EarlierBootId && bootId != peer.ConnectedBootId && now - peer.HeardAt < timeoutMicros;
+    }
+
     private sealed class Peer
     {
         public ulong BootId { get; set; }
@@ -203,7 +205,8 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
 
         public long HeardAt { get; set; }
 
-        public bool IsConnected { get; set; }
+        /// <summary>The boot id in the handshake of the node's connection, or 0 if it has none.</summary>
+        public ulong ConnectedBootId { get; set; }
 
         public bool IsStalled { get; set; }
 

@@ -446,6 +446,9 @@ public enum Mutant
     /// <summary>A node that falls behind in applying entries counts as healthy.</summary>
     ApplyLagIsIgnored,
 
+    /// <summary>An attempt at a busy leader times out as early as any other.</summary>
+    BusyLeaderGetsNoMoreTime,
+
     /// <summary>A late heartbeat from before a restart counts as the health of the peer.</summary>
     EarlierLifeReportsHealth,
 

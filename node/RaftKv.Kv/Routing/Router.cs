@@ -334,7 +334,11 @@ public sealed class Router : IRouter
         _worker.WakeAt(now + ShortPauseMicros);
     }
 
-    private bool HasTimedOut(long now, KvCall call) => call.Timer.IsDue(now, Math.Max(AttemptMicros, 2 * call.ExpectedMicros));
+    private bool HasTimedOut(long now, KvCall call) =>
+#if MUTANTS
+        Mutants.On(Mutant.BusyLeaderGetsNoMoreTime) ? call.Timer.IsDue(now, AttemptMicros) :
+#endif
+        call.Timer.IsDue(now, Math.Max(AttemptMicros, 2 * call.ExpectedMicros));
 
     /// <summary>Handles an attempt that has not been answered in time, and may still be running.</summary>
     private void OnTimeout(long now, KvCall call)

@@ -191,15 +191,25 @@ public sealed class NodeWatchTests
     }
 
     [Fact]
-    public void A_late_heartbeat_of_an_earlier_life_says_nothing_about_health()
+    public void Late_heartbeats_of_an_earlier_life_are_ignored()
     {
-        Assert.Equal([false, false, true], [IsOvertaken(bootId: 7), IsOvertaken(bootId: 8), IsOvertaken(bootId: 7)]);
+        HeardFrom(bootId: 7);
+        Assert.True(HeardFrom(bootId: 8).HasRestarted);
+        Assert.All([HeardFrom(bootId: 7), HeardFrom(bootId: 7)], news => Assert.Equal(new NodeNews { IsOvertaken = true }, news));
+        Assert.Equal(default, HeardFrom(bootId: 8));
+    }
 
-        // The node cannot tell which life is the later one, so it believes the one that it hears twice in a row.
-        Assert.Equal([true, false], [IsOvertaken(bootId: 8), IsOvertaken(bootId: 8)]);
-
-        bool IsOvertaken(ulong bootId) =>
-            _watch.OnHeartbeat(_now, Peer, NodeWatch.Heartbeat(bootId, NodeCondition.Well, 0)[PeerFrame.HeaderBytes..]).IsOvertaken;
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_life_that_was_mistaken_for_the_earlier_one_counts_once_it_connects_or_the_other_falls_silent(bool connects)
+    {
+        HeardFrom(bootId: 8);
+        HeardFrom(bootId: 7);
+        Assert.True(HeardFrom(bootId: 8).IsOvertaken);
+        if (connects) _watch.OnConnection(_now, Peer, bootId: 8);
+        else _now += Timeout;
+        Assert.True(HeardFrom(bootId: 8).HasRestarted);
     }
 
     [Fact]
@@ -229,6 +239,8 @@ public sealed class NodeWatchTests
         NodeNews news = _watch.OnHeartbeat(_now, Peer, Body(bootId, isStalled, isLeaving, losses));
         return (news.IsGone, news.HasLostUs);
     }
+
+    private NodeNews HeardFrom(ulong bootId) => _watch.OnHeartbeat(_now, Peer, Body(bootId));
 
     private uint LossesToldToPeer() => BitConverter.ToUInt32(_watch.HeartbeatTo(_now, Peer, 1, NodeCondition.Well), PeerFrame.HeaderBytes + 17);
 
