@@ -45,6 +45,7 @@ internal static class DebugVerb
 
         // Only the leader can name a replica of the controller whose node is down.
         if (shard == 0) nodes = [.. nodes, .. await AskAllAsync(FollowersOf(nodes).Except(candidates))];
+        nodes = [.. nodes.OrderBy(node => node.Node, StringComparer.Ordinal)];
         if (nodes.Length == 0) throw new CommandException(ExitCode.NotFound, $"there is no shard {shard}");
 
         if (isJson) screen.Line(OutputJson.Write(new DebugGroupOutput(shard, [.. nodes]), OutputJson.OfCluster.DebugGroupOutput));
