@@ -57,7 +57,11 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
     {
         NodeLayout layout = new(options.DataDirectory);
         int members = options.InitialCluster?.Count ?? (File.Exists(layout.Peers) ? File.ReadLines(layout.Peers).Count() : 1);
-        return WithRoomToGrow(RaiseLimit(), StoresOf(options, layout), members, options.SegmentBytes, options.Limits.MaxConnections);
+        var plan = WithRoomToGrow(RaiseLimit(), StoresOf(options, layout), members, options.SegmentBytes, options.Limits.MaxConnections);
+
+        // Each open table file keeps a part of its index in memory.
+        int scarce = Math.Min(plan.TableFilesPerStore, RocksStoreOptions.Default.MaxOpenFiles);
+        return options.Resources.IsScarce ? plan with { TableFilesPerStore = scarce } : plan;
     }
 
     /// <summary>

@@ -52,6 +52,17 @@ public sealed class FolderFilterTests
         Assert.InRange(reads, 1, 4_000 * 7);
     }
 
+    [Fact]
+    public void Filters_that_are_never_used_again_make_room_for_others()
+    {
+        using DrivenShard shard = new(shortcutKeys: 1) { Level = FeatureLevel.WithBudget };
+        shard.Machine.ResizeVersionCache(20_000);
+        for (int job = 0; job < 100; job++) KeysIn(shard, $"/jobs/{job}/lock/", revision: 0);
+        for (int range = 0; range < 100; range++) KeysIn(shard, $"/locks/{range}/", revision: 0);
+        long before = shard.Counted.Reads;
+        Assert.Equal((0, before), (KeysIn(shard, "/locks/next/", revision: 0), shard.Counted.Reads));
+    }
+
     private static int KeysIn(DrivenShard shard, string prefix, ulong revision)
     {
         EtcdRange range = EtcdRange.OfPrefix(Entries.Bytes(prefix));

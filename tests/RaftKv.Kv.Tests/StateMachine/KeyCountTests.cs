@@ -65,6 +65,17 @@ public sealed class KeyCountTests
     }
 
     [Fact]
+    public void A_count_with_a_huge_bound_leaves_the_blocks_of_other_counts()
+    {
+        using DrivenShard shard = Filled(keys: 10_000);
+        shard.Machine.ResizeVersionCache(100_000);
+        Count(shard, KeyOf(0), KeyOf(5_000), revision: 0);
+        Assert.Equal(5_000UL, Count(shard, KeyOf(5_000), Entries.Bytes(new string('z', 200_000)), revision: 0));
+        long before = shard.Counted.Reads;
+        Assert.Equal((5_000UL, before), (Count(shard, KeyOf(0), KeyOf(5_000), revision: 0), shard.Counted.Reads));
+    }
+
+    [Fact]
     public void A_count_after_a_split_leaves_the_other_half_out()
     {
         using DrivenShard shard = Filled(keys: 100);

@@ -23,10 +23,14 @@ internal sealed class FolderFilters(IOrderedStore store, HeldVersions held, long
     private const int Bits = 4_096;
     private const int Probes = 3;
 
+    /// <summary>All filters go when this many times their number have found no room, because the ranges have evidently moved on.</summary>
+    private const int RefusalsPerFilter = 4;
+
     private readonly List<Filter> _filters = [];
     private readonly ByteWriter _key = new();
     private long _cacheBytes = cacheBytes;
     private long _bytes;
+    private int _refusals;
 
     /// <summary>The recent scans that found nothing, less those that found a key. Filters pay only where most find nothing.</summary>
     private int _misses;
@@ -59,7 +63,8 @@ internal sealed class FolderFilters(IOrderedStore store, HeldVersions held, long
         if (FolderOf(range.Prefix.Span) is not { IsEmpty: false } folder || ++_misses < minKeys / 8 || !held.IsEmpty) return 0;
         _misses = 0;
         long maxBytes = Volatile.Read(ref _cacheBytes) / 2;
-        if (_bytes > 2 * maxBytes) Remove(0, _filters.Count);
+        _refusals = _bytes < maxBytes ? 0 : _refusals + 1;
+        if (_bytes > 2 * maxBytes || _refusals > RefusalsPerFilter * _filters.Count) Remove(0, _filters.Count);
         if (_bytes >= maxBytes) return 0;
 
         ReadOnlySpan<byte> from = range.Start.Span;

@@ -69,6 +69,8 @@ internal sealed class KeyBlocks(long cacheBytes, int minKeys)
     /// <param name="steps">The number of keys that the scan has passed, including deleted ones.</param>
     public void Add(KeyBlock scanned, long steps)
     {
+        // A client's bound may be far longer than any key, and would push all other blocks out.
+        if (Math.Max(scanned.Start.Length, scanned.End.Length) > Limits.Default.MaxKeyBytes + 1) return;
         int at = _blocks.IndexFrom(scanned.Start);
         if (Contains(at, scanned.Start)) Cut(at, scanned, steps);
         else if (steps >= minKeys || (at > 0 && AreEqual(_blocks[at - 1].End, scanned.Start)) || Precedes(scanned, at))
