@@ -109,6 +109,7 @@ internal static class Program
         root.Subcommands.Add(TopVerb.Create());
         root.Subcommands.Add(ConfigVerb.Create());
         root.Subcommands.Add(OperationVerb.Create());
+        root.Subcommands.Add(UpgradeVerb.Create());
         root.Subcommands.Add(BackupVerb.Create());
         root.Subcommands.Add(RecoverVerb.Create());
         root.Subcommands.Add(CertVerb.Create());

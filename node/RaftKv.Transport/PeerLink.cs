@@ -57,6 +57,9 @@ internal sealed class PeerLink(
     /// <summary>The newest protocol version that both sides speak, from the last handshake. 0 before the first.</summary>
     public ushort Protocol => _protocol;
 
+    /// <summary>From the last handshake. It is written before <see cref="Protocol"/>.</summary>
+    public bool HoldsUpgrade { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
+
     /// <summary>The URL from the last handshake. Empty before the first, and if the peer names none.</summary>
     public string ClientUrl => _clientUrl;
 
@@ -151,6 +154,7 @@ internal sealed class PeerLink(
             superseded = _accepted;
             (_accepted, _acceptedHello) = (connection, hello);
             Volatile.Write(ref _bootId, hello.BootId);
+            HoldsUpgrade = hello.HoldsUpgrade;
             _protocol = Handshake.Protocol(own, hello);
             _clientUrl = hello.ClientUrl;
             _release = hello.Release;
@@ -355,6 +359,7 @@ internal sealed class PeerLink(
             _dialled = connection;
             _dialledHello = hello;
             Volatile.Write(ref _bootId, hello.BootId);
+            HoldsUpgrade = hello.HoldsUpgrade;
             _protocol = Handshake.Protocol(own, hello);
             _clientUrl = hello.ClientUrl;
             _release = hello.Release;

@@ -110,6 +110,9 @@ public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
     /// <inheritdoc/>
     public ushort ProtocolOf(NodeId node) => _links.TryGetValue((node, PeerChannel.Messages), out PeerLink? link) ? link.Protocol : (ushort)0;
 
+    /// <inheritdoc/>
+    public bool HoldsUpgrade(NodeId node) => _links.TryGetValue((node, PeerChannel.Messages), out PeerLink? link) && link.HoldsUpgrade;
+
     /// <summary>Where clients reach the peer, as it said in the last handshake. Null if it has not said so.</summary>
     public string? ClientUrlOf(NodeId node) => _links.TryGetValue((node, PeerChannel.Messages), out PeerLink? link) && link.ClientUrl.Length > 0 ? link.ClientUrl : null;
 

@@ -16,6 +16,8 @@ internal static class Conditions
             ? new ClusterRules(newest.Replicas, newest.WantedControllers, newest.Controllers, newest.Alarms ?? [], newest.Disputes ?? [])
             : null)
         {
+            UpgradeHold = statuses.Select(status => status.Cluster).OrderByDescending(cluster => cluster?.StateNumber)
+                .ThenBy(cluster => cluster?.UpgradeHold is null).FirstOrDefault()?.UpgradeHold,
             IsMixedUp = statuses.DistinctBy(status => status.ClusterId).Count() > 1,
             Failures = [.. answers.Select(answer => answer.Failure).OfType<string>()],
         };

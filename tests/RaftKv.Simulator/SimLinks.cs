@@ -56,6 +56,8 @@ internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
     /// <inheritdoc/>
     public ushort ProtocolOf(NodeId peer) => Math.Min(node.Protocol, world.NodeOf(peer).Protocol);
 
+    public bool HoldsUpgrade(NodeId peer) => world.NodeOf(peer).HoldsUpgrade;
+
     /// <summary>Receives a frame. The frame may be corrupt, which the production codec must detect.</summary>
     public void Deliver(SimNode from, byte[] frame)
     {

@@ -40,7 +40,8 @@ internal sealed partial class SimNode
         if (_isFounder && world.Options.IsUpgraded) Protocol = Hello.OldestProtocol;
         if (_isFounder && world.Options.HasRelease11) Protocol = Hello.ControllerProtocol;
         if (_isFounder && world.Options.HasRelease12) Protocol = Hello.BudgetProtocol;
-        if (Protocol < Hello.NewestProtocol) world.After(1 + random.Fork(9).Below(world.Options.DurationMicros / 2), Upgrade);
+        if (Protocol < Hello.NewestProtocol)
+            world.After(1 + random.Fork(9).Below(world.Options.DurationMicros / 2), () => RestartWith(Hello.NewestProtocol));
     }
 
     /// <summary>The nodes' wall clocks agree, as they do in a cluster that is run well. Those of clients may be wrong.</summary>
@@ -87,6 +88,8 @@ internal sealed partial class SimNode
 
     /// <summary>It speaks protocol 1 only, and must never have to apply an entry that a newer release has written by new rules.</summary>
     public bool IsOfFirstRelease => Protocol == Hello.OldestProtocol;
+
+    public bool HoldsUpgrade => _world.Options.HoldsUpgrade && Protocol == Hello.NewestProtocol;
 
     /// <summary>The newest that its release speaks.</summary>
     public ushort Protocol { get; private set; } = Hello.NewestProtocol;
@@ -160,13 +163,13 @@ internal sealed partial class SimNode
         }
     }
 
-    /// <summary>The node is stopped, and comes back with the newest release; or it is down, and will.</summary>
-    private void Upgrade()
+    /// <summary>The node is stopped, and comes back with the release of that protocol; or it is down, and will.</summary>
+    public void RestartWith(ushort protocol)
     {
-        _world.Trace(() => $"{Name} is upgraded");
+        _world.Trace(() => $"{Name} gets protocol {protocol}");
         bool wasRunning = IsRunning;
         Crash(cutPower: false);
-        Protocol = Hello.NewestProtocol;
+        Protocol = protocol;
         if (wasRunning) Start();
     }
 

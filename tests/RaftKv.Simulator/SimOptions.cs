@@ -267,7 +267,7 @@ internal sealed partial record SimOptions
         (Overload == Overload.None ? "" : $"overload by {Overload}, {EntryMicros} µs an entry; ") +
         (HasUsers ? "users; " : "") +
         (GrayFault is null ? "" : $"{GrayFault} stays; ") +
-        (HasRelease12 ? "upgraded from 1.2; " : "") +
+        (HoldsUpgrade ? "upgraded from 1.2 with a hold; " : HasRelease12 ? "upgraded from 1.2; " : "") +
         (HasSmallNode ? "one small node; " : "") +
         (HasSmallWindow ? "small windows; " : "") +
         (HasBackups ? "backups; " : "") +

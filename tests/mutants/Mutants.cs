@@ -449,6 +449,9 @@ public enum Mutant
     /// <summary>An attempt at a busy leader times out as early as any other.</summary>
     BusyLeaderGetsNoMoreTime,
 
+    /// <summary>The controller raises the cluster's version although a node holds the upgrade.</summary>
+    HeldUpgradeIsFinalized,
+
     /// <summary>A late heartbeat from before a restart counts as the health of the peer.</summary>
     EarlierLifeReportsHealth,
 

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using RaftKv.Contracts.Admin;
+using RaftKv.Contracts.Health;
 
 namespace RaftKv.Client;
 
@@ -83,6 +84,9 @@ public sealed record ClusterKnowledge(
 
     /// <summary>Shards whose replicas differ, and that wait for an operator. Null if there is none.</summary>
     public IReadOnlyList<MismatchInfo>? Disputes { get; init; }
+
+    /// <summary>The upgrade that waits to be finalized, or null if no node holds one.</summary>
+    public UpgradeHold? UpgradeHold { get; init; }
 }
 
 /// <summary>Reports where a node is stuck in applying its log: the shard, the log index, and the duration so far.</summary>

@@ -87,6 +87,10 @@ public sealed partial class RaftKvClient
     public Task<AdminResult<OperationInfo>> CancelOperationAsync(ulong id, bool dryRun = false, CancellationToken cancellation = default) =>
         PostAsync($"operations/{id}/cancel", dryRun, cancellation);
 
+    /// <summary>Ends the hold of an upgrade. Afterwards, no node can go back to the earlier release.</summary>
+    public Task<AdminResult<OperationInfo>> FinalizeUpgradeAsync(bool dryRun = false, CancellationToken cancellation = default) =>
+        PostAsync("upgrade/finalize", dryRun, cancellation);
+
     private static string NodePath(string name) => $"nodes/{Uri.EscapeDataString(name)}";
 
     private Task<AdminResult<T>> LookAsync<T>(string path, JsonTypeInfo<T> type, CancellationToken cancellation)

@@ -11,6 +11,9 @@ public sealed record ClusterCondition(
     /// <summary>The endpoints that were asked belong to several clusters.</summary>
     public bool IsMixedUp { get; init; }
 
+    /// <summary>This is null unless a node holds an upgrade.</summary>
+    public UpgradeHold? UpgradeHold { get; init; }
+
     /// <summary>For people: why endpoints have not answered.</summary>
     public IReadOnlyList<string> Failures { get; init; } = [];
 

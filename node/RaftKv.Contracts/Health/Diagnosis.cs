@@ -24,7 +24,7 @@ public sealed class Diagnosis(ClusterCondition cluster)
         .. Silences(), .. ControllerWithoutMajority(), .. MissingVoters(), .. _answering.SelectMany(Faults), .. Alarms(),
         .. (_rules?.Disputes ?? []).Select(Of), .. Degradations().OrderByDescending(finding => finding.Kind.IsProblem),
         .. LateNodes(), .. FullDisks(), .. FewReplicas(), .. FewControllers(), .. MixedReleases(), .. LargeOnlyShard(), .. OldBackup(),
-        .. SecurityAlarms(), .. PlainText(),
+        .. HeldUpgrade(), .. SecurityAlarms(), .. PlainText(),
     ];
 
     public static Finding Of(MismatchInfo mismatch)
@@ -163,6 +163,14 @@ public sealed class Diagnosis(ClusterCondition cluster)
                 .Select(same => $"{same.Key} on {string.Join(", ", same)}"),
         ];
         if (releases.Length > 1) yield return new(FindingKind.MixedReleases, $"the nodes run different releases: {string.Join("; ", releases)}");
+    }
+
+    private IEnumerable<Finding> HeldUpgrade()
+    {
+        if (cluster.UpgradeHold is not { } hold) yield break;
+        string text = $"the upgrade is held by {string.Join(", ", hold.Nodes)}, so nodes can go back to {hold.Release}, "
+            + $"and these wait: {string.Join(", ", hold.Waiting)}";
+        yield return new(FindingKind.HeldUpgrade, text, "'shardctl upgrade finalize' ends the hold");
     }
 
     private IEnumerable<Finding> LargeOnlyShard()

@@ -47,6 +47,7 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
     public static readonly FindingKind FewReplicas = Warning("few-replicas", "Set replicas to 3.", "shards.md#settings");
     public static readonly FindingKind FewControllers = Warning("few-controllers", "Wait for the open operations.", "monitoring.md#what-status-finds");
     public static readonly FindingKind MixedReleases = Warning("mixed-releases", "Finish the upgrade.", "upgrade.md");
+    public static readonly FindingKind HeldUpgrade = Warning("upgrade-held", "Finalize it, or go back.", "upgrade.md#keep-a-way-back");
     public static readonly FindingKind LargeShard = Warning("large-only-shard", "Consider a split.", "shards.md#a-cluster-of-one-shard");
     public static readonly FindingKind Certificate = Warning("certificate", "Renew the certificate.", "tls.md#renew");
     public static readonly FindingKind Security = Warning("security", "The node's log has the same alarm, with its time.", "security.md");

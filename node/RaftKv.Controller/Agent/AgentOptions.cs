@@ -8,6 +8,9 @@ public sealed record AgentOptions(NodeFacts Own, ulong BootId)
 
     public Limits Limits { get; init; } = Limits.Default;
 
+    /// <summary>Whether this node keeps the cluster at its version until an operator finalizes the upgrade.</summary>
+    public bool HoldsUpgrade { get; init; }
+
     /// <summary>Dates operations.</summary>
     public required TimeProvider WallClock { get; init; }
 

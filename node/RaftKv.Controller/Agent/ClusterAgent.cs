@@ -18,6 +18,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     private readonly NodeMachines _machines;
     private readonly ControlLinks _links;
     private readonly Silences _peers;
+    private readonly Upgrade _upgrade;
     private readonly OperationDriver _driver;
     private readonly HistoryDriver _history;
     private readonly ReopeningDriver _reopening;
@@ -43,6 +44,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         (_options, _state, _router, _worker, _machines) = (options, state, router, worker, machines);
         _links = new ControlLinks(options.Own.Id, worker, links);
         _peers = new Silences(options.Pace);
+        _upgrade = new Upgrade(options, links, _peers);
         _driver = new OperationDriver(options, worker, _links, router.Sequence);
         router.Sequence.Link = _sequence = new SequenceAgent(options, worker, router.Sequence, _links, () => _state);
         _crossShard = new CrossShardCalls(router, worker, options.Limits);
@@ -74,6 +76,9 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     /// <inheritdoc cref="CrossShardCalls.Window"/>
     public (int Size, int Waiting) Window => _crossShard.Window;
 
+    /// <summary>This is null unless a node holds an upgrade. Any thread may read it.</summary>
+    public Contracts.Health.UpgradeHold? Hold => _upgrade.HoldOf(State);
+
     public ulong MapNumber => _state.Number;
 
     /// <inheritdoc/>
@@ -87,6 +92,9 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     /// </summary>
     public void Ask(long now, Command command, long deadlineMicros, Action<CommandResult> onDone) =>
         _commands.Ask(now, _state, command, deadlineMicros, onDone);
+
+    /// <summary>Returns the nodes that keep an upgrade from being finalized. On the STEP thread.</summary>
+    public string[] OutdatedNodes(long now) => _upgrade.Outdated(now, _state);
 
     /// <inheritdoc cref="ControlLinks.SendMoveLeader"/>
     public void MoveLeader(LeaderMove move, Term term) => _links.SendMoveLeader(move, term);
@@ -221,7 +229,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         RaftGroup? group = _worker.Find(GroupId.Controller);
         if (_worker.MachineOf(GroupId.Controller) is ControllerMachine machine) Adopt(machine.State);
         if (group is not { Role: Role.Leader }) _leader = null;
-        else if (_leader?.Term != group.Term) _leader = new ControllerLeader(_options, _worker, group, _links, CommonVersion);
+        else if (_leader?.Term != group.Term) _leader = new ControllerLeader(_options, _worker, group, _links, _upgrade);
         _leader?.OnTick(now, _state);
         _census = _leader?.Census;
     }
@@ -265,7 +273,8 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     /// </summary>
     private void TryFound(long now)
     {
-        if (_router.Map.Current.FirstRevision == 0 && _state.Number == 0 && !AllKnow(now, ClusterState.ControlledVersion)) return;
+        bool isOfFirstRelease = _router.Map.Current.FirstRevision == 0 && _state.Number == 0;
+        if (isOfFirstRelease && _upgrade.Outdated(now, _state, ClusterState.ControlledVersion) is [_, ..]) return;
         _hasFounded = true;
         if (_options.Initial is not { } initial) return;
         ReplicaId own = initial.Shards[GroupId.Controller].Members.ReplicaOn(_options.Own.Id);
@@ -282,14 +291,4 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         foreach (NodeRecord node in _state.Members)
             if (!_links.Understands(node.Id) && _worker.IsConnected(node.Id)) _peers.OnHeard(now, node.Id);
     }
-
-    private byte CommonVersion(long now)
-    {
-        byte version = ClusterState.NewestVersion;
-        while (version > _state.Version && !AllKnow(now, version)) version--;
-        return version;
-    }
-
-    private bool AllKnow(long now, byte version) => _state.Members.All(node =>
-        _links.Speaks(node.Id, Admission.ProtocolOf(version)) || _peers.MillisOf(now, node.Id) >= _state.Settings.DownAfterMillis);
 }

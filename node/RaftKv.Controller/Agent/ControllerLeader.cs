@@ -7,9 +7,7 @@ namespace RaftKv.Controller;
 /// One leadership of shard 0. It gathers reports, and makes one decision at a time: bookkeeping first, then commands, then what the
 /// scheduler plans. Only decisions are entries, so shard 0 sleeps in a steady cluster. On the STEP thread.
 /// </summary>
-/// <param name="versionAt">The newest cluster version that every node knows which is not down at that time.</param>
-internal sealed class ControllerLeader(
-    AgentOptions options, GroupWorker worker, RaftGroup group, ControlLinks links, Func<long, byte> versionAt)
+internal sealed class ControllerLeader(AgentOptions options, GroupWorker worker, RaftGroup group, ControlLinks links, Upgrade upgrade)
 {
     private const int MaxWaiting = 256;
     private const int MaxRemembered = 256;
@@ -101,7 +99,7 @@ internal sealed class ControllerLeader(
     private HashSet<NodeId> WaitingDisks(long now) =>
         [.. _diskWaitedAt.Where(pair => now - pair.Value < options.Pace.SuspectMillis * 1000 && !_book.Hears(now, pair.Key)).Select(pair => pair.Key)];
 
-    private bool IsUpgraded(long now, ClusterState state) => state.Version < ClusterState.NewestVersion && versionAt(now) > state.Version;
+    private bool IsUpgraded(long now, ClusterState state) => upgrade.NextVersion(now, state) > state.Version;
 
     /// <summary>A leader that sleeps does not notice otherwise that it is cut off.</summary>
     private bool HearsMajority(long now) =>
@@ -111,7 +109,7 @@ internal sealed class ControllerLeader(
     {
         bool isControlled = view.State.Version >= ClusterState.ControlledVersion;
         ClusterChange books = Bookkeeping.Of(view);
-        if (IsUpgraded(now, view.State)) books.Version = versionAt(now);
+        if (upgrade.NextVersion(now, view.State) is var version && version > view.State.Version) books.Version = version;
         if (view.State.IsAdopting) books.Since = TryEndAdoption(now, view.State);
         if (books.IsEmpty) books.Comparisons.AddRange(Verdicts.Of(view));
         if (!books.IsEmpty)
@@ -124,7 +122,7 @@ internal sealed class ControllerLeader(
         while (_waiting.TryDequeue(out Request? request))
         {
             CommandResult? earlier = _answered.FirstOrDefault(answered => answered.Id == request.Id).Result;
-            Decision? decision = earlier is null ? new Decision(view, request.Command, request.Id) : null;
+            Decision? decision = earlier is null ? new(view, request.Command, request.Id, upgrade.Outdated(now, view.State)) : null;
             if (decision is { Change.IsEmpty: false })
             {
                 Propose(now, decision.Change, request, decision.Result);

@@ -28,6 +28,9 @@ public enum CommandKind : byte
 
     /// <summary>Says that the shard's replica on the node is right.</summary>
     Trust,
+
+    /// <summary>Moves a held upgrade to the newest version. Only a controller of release 1.3 knows it.</summary>
+    Finalize,
 }
 
 /// <summary>What an operator or a new node asks of the controller. Each kind reads only the members that name it.</summary>

@@ -10,12 +10,13 @@ public sealed partial class Decision
     private readonly ulong _requestId;
 
     /// <param name="requestId">A repeated command with the same id finds the operation that it began. 0 for a dry run.</param>
-    public Decision(ClusterView view, Command command, ulong requestId = 0)
+    /// <param name="outdated">The nodes that are not known to run the newest release.</param>
+    public Decision(ClusterView view, Command command, ulong requestId = 0, string[]? outdated = null)
     {
         _view = view;
         _requestId = requestId;
         Change = new ClusterChange(view.State.Number);
-        Result = Decide(command);
+        Result = Decide(command, outdated ?? []);
     }
 
     /// <summary>Empty if the command is refused, or has nothing left to do.</summary>
@@ -25,7 +26,7 @@ public sealed partial class Decision
 
     private ClusterState State => _view.State;
 
-    private CommandResult Decide(Command command)
+    private CommandResult Decide(Command command, string[] outdated)
     {
         if (command.Kind == CommandKind.Look) return Accepted(null);
         bool mayBeRepeated = _requestId != 0;
@@ -49,11 +50,20 @@ public sealed partial class Decision
                 SetAlarm(alarm, isRaised: command.Kind == CommandKind.RaiseAlarm),
             CommandKind.Check => OnCompared(command.Shard, Check),
             CommandKind.Trust => OnNode(command.Node, node => OnCompared(command.Shard, shard => Trust(shard, node))),
+            CommandKind.Finalize => FinalizeUpgrade(outdated),
             CommandKind.Cancel => Cancel(command.OperationId),
             CommandKind.NoteTransfer =>
                 OnNode(command.To, to => Begin(Recorded(OperationKind.Transfer) with { Shard = command.Shard, To = to.Id })),
             _ => new CommandResult(ErrorCode.BadArgument, $"a {command.Kind} without its arguments"),
         };
+    }
+
+    private CommandResult FinalizeUpgrade(string[] outdated)
+    {
+        if (State.Version < ClusterState.NewestVersion && outdated.Length > 0)
+            return new(ErrorCode.UpgradeUnfinished, $"these nodes are not known to run the new release: {string.Join(", ", outdated)}");
+        Change.Version = ClusterState.NewestVersion;
+        return Begin(Recorded(OperationKind.Configure) with { Note = "upgrade=final" });
     }
 
     private CommandResult OnShard(Command command, Func<ShardStatus, CommandResult> decide)

@@ -19,6 +19,7 @@ namespace RaftKv.MultiRaft.Wire;
 /// | client url (block; absent: empty) | channel u8 (absent: 0, messages) | met disk id u64 (absent: 0)
 /// | if protocol max is 3 or more: map number u64 | peer address (block)
 /// | if protocol max is 4 or more: release (block) | seen position (absent: none)
+/// | if it holds an upgrade, which only protocol 5 can: 1 u8
 /// </code>
 /// </remarks>
 public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong ClusterId, ulong MapDigest, NodeId Node, ulong DiskId, ulong BootId, NodeId Addressee, string Name, string ClientUrl = "",
@@ -53,6 +54,9 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
     /// <summary>The furthest that this node has seen the raft log of the one it speaks to: see <see cref="NodeLives"/>.</summary>
     public DiskPosition SeenPosition { get; init; }
 
+    /// <summary>Whether the node keeps the cluster at its version until an operator finalizes the upgrade.</summary>
+    public bool HoldsUpgrade { get; init; }
+
     public void Write(ByteWriter writer)
     {
         PeerFrame.Begin(writer, FrameKind.Hello);
@@ -76,7 +80,8 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
         }
 
         if (ProtocolMax >= BudgetProtocol) writer.Text(Release);
-        if (ProtocolMax >= BudgetProtocol && SeenPosition != default) SeenPosition.Write(writer);
+        if (ProtocolMax >= BudgetProtocol && (SeenPosition != default || HoldsUpgrade)) SeenPosition.Write(writer);
+        if (HoldsUpgrade) writer.U8(1);
         PeerFrame.Finish(writer);
     }
 
@@ -93,6 +98,7 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
             hello = hello with { MapNumber = reader.U64(), PeerAddress = reader.Text() };
         if (hello.ProtocolMax >= BudgetProtocol && reader.Remaining > 0)
             hello = hello with { Release = reader.Text(), SeenPosition = DiskPosition.Read(ref reader) };
+        if (hello.ProtocolMax >= UniqueLeasesProtocol && reader.Remaining > 0) hello = hello with { HoldsUpgrade = reader.U8() == 1 };
         // A newer node may add fields behind these, and they are ignored. The versions are compared next.
         return hello with { ClientUrl = clientUrl, Channel = (PeerChannel)channel, MetDiskId = metDiskId };
     }

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.Contracts.Health;
 using RaftKv.Controller;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
@@ -24,6 +25,12 @@ internal sealed class ControllerClient(ClusterAgent agent, GroupWorker worker)
 
     /// <inheritdoc cref="ClusterAgent.Window"/>
     public (int Size, int Waiting) Window => agent.Window;
+
+    /// <inheritdoc cref="ClusterAgent.Hold"/>
+    public UpgradeHold? Hold => agent.Hold;
+
+    /// <inheritdoc cref="ClusterAgent.OutdatedNodes"/>
+    public Task<string[]> OutdatedNodesAsync() => worker.OnStepAsync<string[]>((now, done) => done(agent.OutdatedNodes(now)));
 
     /// <summary>Hands over a state that was fetched from another node. An older one changes nothing.</summary>
     public void Offer(ClusterState state) => worker.PostCompletion(state);

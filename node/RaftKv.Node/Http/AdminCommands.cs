@@ -30,6 +30,7 @@ internal static class AdminCommands
                 Node = NodeName(trust.Node ?? throw Bad("node is missing: the node whose replica is right")),
             }),
             Call.Configure => Read(body, json.ConfigRequest, Configure),
+            Call.Finalize => Read(body, json.ChangeRequest, _ => new(CommandKind.Finalize)),
             Call.Cancel => Read(body, json.ChangeRequest, _ => new(CommandKind.Cancel) { OperationId = OperationId(subject) }),
             _ => throw new ArgumentOutOfRangeException(nameof(call), call, "not a change of the cluster"),
         };

@@ -54,6 +54,7 @@ internal sealed class Route
         Admin("operations", ("GET", Call.Operations)),
         Admin("operations/{id}", ("GET", Call.Operation)),
         Admin("operations/{id}/cancel", ("POST", Call.Cancel)),
+        Admin("upgrade/finalize", ("POST", Call.Finalize)),
         new("/v1/login", ("POST", Call.Login)),
         new("/v1/whoami", ("GET", Call.Users)),
         Users("auth", "GET", "PATCH"),

@@ -98,6 +98,10 @@ internal sealed class Administration(ControllerClient controller, RequestDispatc
         if (command.Settings.Any(one => one.Setting >= Setting.HistoryMillis) && !await IsUpgradedAsync(leftMillis, needsAnswer: true))
             throw new ApiException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with the settings of history");
         if (command.Kind == CommandKind.Trust) await ExpectComparingAsync(leftMillis);
+
+        // A controller of release 1.2 drops a command that it does not know, and would seem to be down.
+        if (command.Kind == CommandKind.Finalize)
+            Accepted(new Decision(await ViewAsync(caller), command, outdated: await controller.OutdatedNodesAsync()).Result);
         CommandResult result = Accepted(await controller.AskAsync(isDryRun ? s_look : command, leftMillis));
         ClusterView view = result.Census!.ToView();
         OperationInfo operation = isDryRun

@@ -3,6 +3,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
+using RaftKv.Contracts.Health;
 
 namespace RaftKv.Node.Services;
 
@@ -46,6 +47,10 @@ internal sealed record ClusterJson(
     /// <summary>Shards whose replicas differ, and that wait for an operator. Left out if there is none.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public MismatchInfo[]? Disputes { get; init; }
+
+    /// <summary>It is left out unless a node holds an upgrade.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public UpgradeHold? UpgradeHold { get; init; }
 }
 
 /// <summary>Where APPLY stands still, and for how long.</summary>

@@ -15,6 +15,7 @@ internal static class ChangeText
         CommandKind.Split => $"split shard {command.Shard.Value}{(command.ByLoad ? " by load" : "")}",
         CommandKind.Configure => $"set {string.Join(", ", command.Settings.Select(static one => Of(one.Setting, one.Value)))}",
         CommandKind.Cancel => $"cancel operation {command.OperationId}",
+        CommandKind.Finalize => "finalize the upgrade",
         CommandKind.RaiseAlarm => $"raise {Of(command.Alarm!)}",
         CommandKind.DisarmAlarm => $"disarm {Of(command.Alarm!)}",
         CommandKind.Check => $"check shard {command.Shard.Value}",

@@ -159,6 +159,7 @@ internal sealed class NodeView(
             [.. voters.Intersect(controller.Vitals.HeardControllers).Select(NameOf)], [.. state.Alarms.Select(alarm => alarm.Name).Distinct()])
         {
             Disputes = state.Disputed.Any() ? [.. state.Disputed.Select(one => CheckDocuments.MismatchOf(one, state)!)] : null,
+            UpgradeHold = controller.Hold,
         };
     }
 

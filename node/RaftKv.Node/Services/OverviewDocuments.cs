@@ -65,6 +65,7 @@ internal static class OverviewDocuments
             [.. summaries.Select(summary => summary.Condition)], [.. shards],
             new ClusterRules(cluster.Replicas, cluster.WantedControllers, cluster.Controllers, cluster.Alarms, cluster.Disputes ?? []))
         {
+            UpgradeHold = cluster.UpgradeHold,
             BackupAgeMillis = backupAgeMillis,
         };
     }

@@ -55,6 +55,7 @@ internal enum Call
     Check,
     Trust,
     Configure,
+    Finalize,
     Cancel,
 
     Live,

@@ -169,6 +169,7 @@ internal static class RightsTable
         new(Need.Operator, "POST /v1/admin/shards/1/transfer-leader", "{'to':'n9','dryRun':true}") { Status = 404 },
         new(Need.Operator, "PATCH /v1/admin/config", "{'balance':false}") { Harmless = "{'balance':false,'dryRun':true}" },
         new(Need.Operator, "POST /v1/admin/operations/999/cancel", "{}") { Status = 404 },
+        new(Need.Operator, "POST /v1/admin/upgrade/finalize", """{"dryRun":true}"""),
         new(Need.Operator, "GET /debug/groups"),
         new(Need.Operator, "GET /debug/groups/1"),
         new(Need.Operator, "GET /debug/options"),

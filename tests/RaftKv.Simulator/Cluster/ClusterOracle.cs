@@ -140,6 +140,7 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
 
         if (state.Version > Newest.Version)
             Invariant.Holds(world.HasHadFaults || world.Nodes.TrueForAll(node => node.Protocol >= Admission.ProtocolOf(state.Version)), "an older node is shut out");
+        if (state.Version > Newest.Version) world.Upgrader?.OnVersionRaised(Newest.Version);
         foreach (ClusterOperation operation in state.Operations) Check(state, operation);
         Newest = state;
         CheckSharedHistory();

@@ -86,6 +86,7 @@ internal sealed partial class SimNode
             Limits = World.Limits with { MaxEntryBytes = _world.Options.MaxEntryBytes },
             WallClock = new WallClock(_world),
             Initial = _isFounder ? _world.Cluster!.Initial : null,
+            HoldsUpgrade = HoldsUpgrade,
             OnState = state =>
             {
                 Invariant.Holds(state.Number > number, $"{Name} takes map {state.Number} after {number}");

@@ -37,6 +37,9 @@ internal sealed partial record SimOptions
     /// <summary>The initial members speak the protocol of release 1.2 until they are upgraded, one by one.</summary>
     public bool HasRelease12 { get; private init; }
 
+    /// <summary>All upgraded nodes hold the upgrade, until <see cref="UpgradeOperator"/> finalizes it.</summary>
+    public bool HoldsUpgrade => HasRelease12 && new SplitMix(Seed).Fork(61).Below(2) == 0;
+
     /// <summary>The first node has memory for only a few leases.</summary>
     public bool HasSmallNode { get; private init; }
 

@@ -138,6 +138,7 @@ internal static class ApiOperations
         new("POST /v1/admin/backup", "readForBackup", "One page of a backup, in the binary format of shardctl", Bytes) { Request = Bytes },
         Of<OperationInfo>("GET /v1/admin/operations/{id}", "getOperation", "One operation and its progress", OperationId),
         Order<ChangeRequest>("POST /v1/admin/operations/{id}/cancel", "cancelOperation", "Take back a move, drain or removal", OperationId),
+        Order<ChangeRequest>("POST /v1/admin/upgrade/finalize", "finalizeUpgrade", "End the hold of an upgrade, and with it the way back"),
     ];
 
     private static ApiOperation[] Users() =>
