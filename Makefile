@@ -39,6 +39,7 @@ faults: ## Test real nodes with full disks, stalled clients, and a failure of ea
 	@FRESH=1 tests/run.sh --long faults
 
 upgrade-test: ## Test rolling upgrades from releases 1.2 and 1.1 under load, and rollbacks; builds those releases from git once
+	@dotnet build shardctl --configuration Release --verbosity quiet
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
 	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class '*.UpgradeTests' -showLiveOutput
 

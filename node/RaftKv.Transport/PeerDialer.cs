@@ -29,7 +29,7 @@ internal static class PeerDialer
         try
         {
             TaskCompletionSource outdated = new(TaskCreationOptions.RunContinuationsAsynchronously);
-            var (stream, identity) = await tls.ConnectAsync(plain, () => outdated.TrySetResult(), plain.Dispose, deadline.Token);
+            var (stream, identity) = await tls.ConnectAsync(plain, host, () => outdated.TrySetResult(), plain.Dispose, deadline.Token);
             return new PeerConnection(new StreamPipes(stream), remote, plain.Dispose) { Identity = identity, Outdated = outdated.Task };
         }
         catch (IOException failure) when (tls.AllowsPlain && failure is not PeerRefusedException)

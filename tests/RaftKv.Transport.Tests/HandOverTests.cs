@@ -123,7 +123,7 @@ public sealed class HandOverTests
         public string? RefusalOf(NodeId node, string name) => null;
 
         public async Task<(Stream Stream, IPeerIdentity Identity)> ConnectAsync(
-            Stream plain, Action replace, Action close, CancellationToken cancel)
+            Stream plain, string host, Action replace, Action close, CancellationToken cancel)
         {
             Replace = replace;
             await Handshake.WaitAsync(cancel);

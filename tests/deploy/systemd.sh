@@ -2,7 +2,7 @@
 # Runs the units of deploy/ under this machine's systemd, in a container that has no other unit. The programs are those of the image.
 # shellcheck source=tests/deploy/common.sh
 . "$(dirname "$0")/common.sh"
-need /usr/lib/systemd/systemd="Debian's systemd" curl="Debian's curl"
+need /usr/lib/systemd/systemd="Debian's systemd" curl="Debian's curl" /lib/systemd/system/etcd.service="Debian's etcd-server"
 isolate
 use_own_podman
 
@@ -24,7 +24,7 @@ boots() {
   cp --archive "$(podman image mount "$image")/opt/raftkv" "$root/opt"
   podman image unmount "$image"
   printf 'root:x:0:\nraftkv-tls:x:901:\nraftkv-backup-tls:x:902:\n' >"$root/etc/group"
-  echo 'root:x:0:0::/:/bin/sh' >"$root/etc/passwd"
+  printf 'root:x:0:0::/:/bin/sh\netcd:x:903:903::/:/bin/sh\n' >"$root/etc/passwd"
   for name in default sysinit basic; do echo '[Unit]' >"$units/$name.target"; done
   cp deploy/*.service "$units"
   add_to raftkv-node raftkv-tls
@@ -85,9 +85,31 @@ restarts_and_stops() {
   expect '^success$' property raftkv-backup Result
 }
 
+# Each copy of the unit reads /etc/default/ with its own name.
+etcds_unit_starts_three_nodes() {
+  local i members=e1=http://127.0.0.1:2381,e2=http://127.0.0.1:2382,e3=http://127.0.0.1:2383
+  mkdir -p "$root/etc/default"
+  install --directory --owner 903 "$root/var/lib/etcd"
+  for i in 1 2 3; do
+    cp /lib/systemd/system/etcd.service "$units/etcd$i.service"
+    mkdir "$units/etcd$i.service.d"
+    { sed -n '/^\[Service\]$/,/^ExecStart=./p' docs/operating/etcd-operators.md; echo StandardOutput=append:/etcd.log; } \
+      >"$units/etcd$i.service.d/override.conf"
+    printf 'ETCD_%s\n' "NAME=\"e$i\"" "DATA_DIR=/var/lib/etcd/e$i" "INITIAL_CLUSTER=$members" INITIAL_CLUSTER_STATE=new \
+      {LISTEN,INITIAL_ADVERTISE}_PEER_URLS="http://127.0.0.1:238$i" {LISTEN,ADVERTISE}_CLIENT_URLS="http://127.0.0.1:237$i" \
+      >"$root/etc/default/etcd$i"
+  done
+  inside systemctl daemon-reload
+  inside systemctl start etcd1 etcd2 etcd3 || { cat "$root/etcd.log"; false; }
+  curl --silent --fail --request PUT --data hello http://127.0.0.1:2371/v1/kv/greeting
+  inside systemctl stop etcd1
+  wait_until 30 expect hello curl --silent http://127.0.0.1:2373/v1/kv/greeting
+}
+
 check_or_stop "systemd starts in a container" boots
 check "systemd-analyze finds no fault in the units, and an exposure of at most 2" are_sound
 check_or_stop "the node serves with TLS, as a dynamic user behind a filter of system calls" node_serves
 check "the node reads a renewed certificate" node_reads_a_renewal
 check "the agent saves a backup" agent_saves
 check "a killed node is started again, and both stop cleanly" restarts_and_stops
+check "Debian's unit for etcd starts three nodes from their environment files" etcds_unit_starts_three_nodes

@@ -248,6 +248,8 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
         if (state.Settings.IsEnabled && identity.Credential is { } credential)
             return credential.GrantsIn(state) ?? throw Unknown(AccessRefusal.BadToken, credential.WhyNoUserIn(state));
         if (!state.Settings.IsEnabled && (origin is null || allowsAnonymous)) return null;
+        if (state.Settings.IsEnabled && origin is { Port.HasCertificateLogin: false })
+            throw Unknown(AccessRefusal.NoCredential, "authentication is on, and no certificate logs in here: send a password or a token");
         if (certificate is null && state.Settings.IsEnabled) throw Unknown(AccessRefusal.NoCredential, "authentication is on: send a password, a token or a client certificate");
         if (certificate is null) throw Unknown(AccessRefusal.Other, origin!.NoCertificateRefusal);
         if (certificate.Nodes.Count > 0) throw Unknown(AccessRefusal.Other, $"{certificate.Title} is a node's, not a user's");

@@ -44,7 +44,8 @@ internal sealed class ClusterCalls(EtcdHeaders headers, NodeView view, Administr
     }
 
     public Task<MemberAddResponse> AddAsync(MemberAddRequest request, EtcdCall call) =>
-        throw Refusal(call, "a node adds itself: start it with --join and the peer address of any member");
+        throw Refusal(call, "a node adds itself: start it with --join and the peer address of any member, "
+            + "or as raftkv-node etcd with --initial-cluster-state existing");
 
     public Task<MemberUpdateResponse> UpdateAsync(MemberUpdateRequest request, EtcdCall call) =>
         throw Refusal(call, "a node tells its address itself: restart it with another --advertise-peer");

@@ -18,6 +18,14 @@ internal sealed class Authentication(Access access, Logins logins)
     /// <summary>False: the request is refused in the terms of etcd's API. Throws <see cref="ApiException"/> for any other.</summary>
     public async ValueTask<bool> TryAdmitAsync(HttpContext http, string path, Call call)
     {
+        if (http.Features.GetRequiredFeature<ClientPort>().IsForMonitoring)
+        {
+            if (call is not (Call.Metrics or Call.Live or Call.Ready or Call.Health or Call.Version))
+                throw new ApiException(ErrorCode.NoSuchRoute, "this port serves only /metrics, /livez, /readyz, /health and /version");
+            http.Features.Set(Identity.Node);
+            return true;
+        }
+
         LoopConnection connection = http.Features.GetRequiredFeature<LoopConnection>();
         Identity identity = UnverifiedOf(http, connection, path);
         try

@@ -68,6 +68,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     private readonly Locks _locks;
     private readonly NewShards _newShards;
     private readonly Recoveries _recoveries;
+    private readonly StartSettings _settings;
+    private readonly NodeView _view;
 
     /// <summary>Ends streams that would otherwise hold up the stop.</summary>
     private readonly CancellationTokenSource _stopping = new();
@@ -92,6 +94,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         {
             PeerAddress = node.Own.PeerAddress,
             Release = Release.Own,
+            HoldsUpgrade = options.HoldsUpgrade,
         };
         AddressBook addresses = new(node.Hints);
         AccessAgent? rights = null; // The links start when it is there.
@@ -119,6 +122,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
             Limits = options.Limits,
             WallClock = TimeProvider.System,
             Initial = node.Initial,
+            HoldsUpgrade = options.HoldsUpgrade,
             OnState = OnState,
             Access = isBeforeUsers ? AccessState.Empty : directory.ReadAccess(),
             OnAccess = state => _security!.OnState(state),
@@ -144,7 +148,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         (Limits limits, string name, CancellationToken stopping) = (options.Limits with { MaxConnections = files.Connections }, identity.Name, _stopping.Token);
         RequestDispatcher dispatcher = new(name, limits, _host.Worker, _metrics);
         ShardResolver shards = new(router.Map);
-        NodeView view = new(
+        _settings = new StartSettings(options, controller, loggers.CreateLogger<StartSettings>());
+        NodeView view = _view = new(
             identity, bootId, controller, addresses, clientUrl, node.Own.PeerAddress, _host, router, _links, node.LogDisk, node.Log, _space, access, limits,
             new SecurityView(ports.Tls, alarms));
         (Keys keys, Transactions transactions, Lists lists) = (new(dispatcher, access, router.Map), new(dispatcher, access, shards), new(dispatcher, access, shards));
@@ -190,7 +195,9 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         DirectApi? direct = options.DirectPath ? new(keys, access, answers, etcdKv, _metrics, limits, name, () => !_api.WantsAll && !router.HasNoLeader) : null;
         _web = WebHost.Build(ports, limits, _resources, clients, _api, grpc, direct, new PeerConnectionHandler(_links), gate, loggers);
         if (files.Connections < options.Limits.MaxConnections) FewConnections(files.Connections, options.Limits.MaxConnections, files.Limit);
-        Starts(identity.Name, NodeIdentity.FormatId(identity.ClusterId), Release.Own, _host.Machines.OfType<KvStateMachine>().Count(), ports.Client.ToString(), ports.Peer.ToString());
+        Starts(
+            identity.Name, NodeIdentity.FormatId(identity.ClusterId), Release.Own, _host.Machines.OfType<KvStateMachine>().Count(),
+            string.Join(", ", ports.Clients.Where(port => !port.IsForMonitoring).Select(port => port.Address)), ports.Peer.ToString());
         ProcessMemory.Report(options, _logger);
     }
 
@@ -218,6 +225,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         process._links.Start();
         await process._web.StartAsync();
         _ = process._security.Users.MakeMissingKeyAsync(process._stopping.Token);
+        _ = process._settings.ApplyAsync(process._stopping.Token);
+        _ = SystemdNotice.SendWhenReadyAsync(process._view, process._logger, process._stopping.Token);
         return process;
     }
 

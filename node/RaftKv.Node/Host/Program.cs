@@ -3,8 +3,10 @@ using System.Security.Cryptography;
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Node.Cluster;
+using RaftKv.Node.Etcd;
 using RaftKv.Node.Native;
 using RaftKv.Node.Options;
+using RaftKv.Node.Options.FromEtcd;
 using RaftKv.Node.Security;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Storage;
@@ -40,7 +42,10 @@ internal static class Program
         try
         {
             if (arguments is [OptionSources.CheckReady, .. var others]) return await ReadyCheck.RunAsync(others);
-            return OptionParser.Parse(arguments, Environment.GetEnvironmentVariable) is { } options ? await RunAsync(ProcessMemory.Fit(options)) : Stopped;
+            NodeOptions? options = EtcdCommand.ArgumentsIn(arguments) is { } ofEtcd
+                ? EtcdCommand.Parse(ofEtcd, IgnoredVariables.OfProcess(), MaintenanceCalls.EtcdVersion, Console.Out)
+                : OptionParser.Parse(arguments, Environment.GetEnvironmentVariable);
+            return options is null ? Stopped : await RunAsync(ProcessMemory.Fit(options));
         }
         catch (OperationCanceledException)
         {
@@ -99,7 +104,7 @@ internal static class Program
         DescriptorPlan files = DescriptorPlan.Make(options);
         LogSwitch levels = new(options.LogLevel);
         using ILoggerFactory loggers = ConsoleLog.Create(levels, options.LogFormat);
-        IgnoredVariables.Log(loggers.CreateLogger<NodeOptions>());
+        IgnoredVariables.Log(loggers.CreateLogger<NodeOptions>(), options.EtcdNotes);
         using NodeTls tls = new(options, loggers.CreateLogger<TlsPort>());
         await using SecurityAlarms alarms = new(TimeSpan.FromMicroseconds(options.ScaledMicros(LookMillis)), loggers.CreateLogger<SecurityAlarms>());
         alarms.Add(tls.Look);

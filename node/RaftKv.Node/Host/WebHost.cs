@@ -16,7 +16,7 @@ using RaftKv.Transport;
 
 namespace RaftKv.Node.Host;
 
-/// <summary>Kestrel with its two ports: one for clients, which speaks both versions of HTTP, and one for peers.</summary>
+/// <summary>Kestrel with its ports: those for clients, which speak both versions of HTTP, and one for peers.</summary>
 internal static class WebHost
 {
     public static WebApplication Build(
@@ -34,8 +34,12 @@ internal static class WebHost
             kestrel.AddServerHeader = false;
             kestrel.AllowAlternateSchemes = true; // A proxy that ends TLS passes "https" on.
             kestrel.RequestHeaderEncodingSelector = IgnoredAuthority.EncodingOf;
-            kestrel.Listen(new SharedPortEndPoint(ports.Client, isHttp2: false), listen => Serve(listen, HttpProtocols.Http1, gate));
-            kestrel.Listen(new SharedPortEndPoint(ports.Client, isHttp2: true), listen => Serve(listen, HttpProtocols.Http2, gate));
+            foreach (ClientPort port in ports.Clients)
+            {
+                kestrel.Listen(new SharedPortEndPoint(port.Address, isHttp2: false), listen => Serve(listen, port, HttpProtocols.Http1, gate));
+                kestrel.Listen(new SharedPortEndPoint(port.Address, isHttp2: true), listen => Serve(listen, port, HttpProtocols.Http2, gate));
+            }
+
             kestrel.Listen(ports.Peer, listen => listen.UseConnectionHandler<PeerConnectionHandler>());
         });
         builder.Services.AddSingleton(services => new LoopTransport(
@@ -43,7 +47,7 @@ internal static class WebHost
         // Kestrel asks the transport that was added last first.
         builder.Services.AddSingleton<IConnectionListenerFactory>(services => services.GetRequiredService<LoopTransport>());
         builder.Services.AddSingleton<IConnectionListenerFactory>(services => new SharedPortTransport(
-            address => services.GetRequiredService<LoopTransport>().Bind(address, socket => DirectFilter.Of(socket, direct), clients),
+            address => services.GetRequiredService<LoopTransport>().Bind(address, FilterOf(ports.ClientPortAt(address)!), clients),
             gate));
         grpc.AddTo(builder.Services);
         WebApplication app = builder.Build();
@@ -54,13 +58,17 @@ internal static class WebHost
             return http.TryAdmit() ? api.HandleAsync(http) : Task.CompletedTask;
         });
         return app;
+
+        Func<IFilteredConnection, ConnectionFilter> FilterOf(ClientPort port) =>
+            socket => DirectFilter.Of(socket, port.IsForMonitoring ? null : direct);
     }
 
-    private static void Serve(ListenOptions listen, HttpProtocols protocol, ConnectionGate gate)
+    private static void Serve(ListenOptions listen, ClientPort port, HttpProtocols protocol, ConnectionGate gate)
     {
         listen.Protocols = protocol;
         listen.Use(next => async connection =>
         {
+            connection.Features.Set(port);
             if (protocol == HttpProtocols.Http1) connection.Transport = new HalfClosedInput(connection.Transport);
             try
             {

@@ -1,6 +1,7 @@
 using System.Collections;
 using System.Text.RegularExpressions;
 using RaftKv.Contracts.Tls;
+using RaftKv.Node.Options.FromEtcd;
 
 namespace RaftKv.Node.Options;
 
@@ -17,44 +18,35 @@ internal static partial class IgnoredVariables
         "ETCD_DIFF_SEEDS", "ETCD_DIFF_START", "ETCD_LOCK_KEY", "ETCD_LOCK_REV",
     ];
 
-    public static void Log(ILogger logger)
+    public static Dictionary<string, string> OfProcess() => Environment.GetEnvironmentVariables().Cast<DictionaryEntry>()
+        .ToDictionary(static variable => (string)variable.Key, static variable => (string?)variable.Value ?? "");
+
+    /// <param name="etcdNotes">See <see cref="NodeOptions.EtcdNotes"/>. They cover etcd's variables.</param>
+    public static void Log(ILogger logger, IReadOnlyList<string>? etcdNotes)
     {
-        foreach (DictionaryEntry variable in Environment.GetEnvironmentVariables())
-            if (WarningFor((string)variable.Key, (string?)variable.Value ?? "") is { } warning) Warn(logger, warning);
+        var unread = OfProcess().Where(variable => etcdNotes is null || !variable.Key.StartsWith(EtcdPrefix, StringComparison.Ordinal));
+        foreach (string warning in unread.Select(static one => WarningFor(one.Key, one.Value)).OfType<string>().Concat(etcdNotes ?? []))
+            Warn(logger, warning);
     }
+
+    public static bool IsOfOtherProgram(string name, string value) =>
+        s_ofOtherPrograms.Contains(name) || ServiceLink().IsMatch($"{name}={value}");
 
     /// <summary>Returns null if the variable needs no warning. A warning never quotes the value, which may be a secret.</summary>
     public static string? WarningFor(string name, string value)
     {
         string? prefix = Array.Find([OwnPrefix, EtcdPrefix], prefix => name.StartsWith(prefix, StringComparison.Ordinal));
-        if (prefix is null || value.Length == 0 || s_ofOtherPrograms.Contains(name) || ServiceLink().IsMatch($"{name}={value}")) return null;
+        if (prefix is null || value.Length == 0 || IsOfOtherProgram(name, value)) return null;
         string setting = name[prefix.Length..];
         if (setting.StartsWith('_')) return null; // RAFTKV__NAME is how .NET configures the client in an application.
 
-        OptionName? meant = CounterpartOf(setting) ?? NearestTo(setting);
+        OptionName? meant = NearestTo(setting);
         if (meant?.Variable == name) return null;
-        string reason = prefix == EtcdPrefix ? "a node does not read etcd's variables" : "there is no such option";
+        if (meant?.Variable != OwnPrefix + setting) meant = EtcdFlags.FindByVariable(setting)?.Counterpart ?? meant;
+        string reason = prefix == EtcdPrefix ? "only raftkv-node etcd reads etcd's variables" : "there is no such option";
         string advice = meant is null ? "--help lists the options" : $"did you mean {meant.Variable}?";
         return $"The variable {ShownCertificate.Printable(name)} is ignored, because {reason}; {advice}";
     }
-
-    /// <summary>Translates those of etcd's settings that have a different name here.</summary>
-    private static OptionName? CounterpartOf(string setting) => setting switch
-    {
-        "LISTEN_CLIENT_URLS" => OptionTable.ListenClient,
-        "LISTEN_PEER_URLS" => OptionTable.ListenPeer,
-        "ADVERTISE_CLIENT_URLS" => OptionTable.AdvertiseClient,
-        "INITIAL_ADVERTISE_PEER_URLS" => OptionTable.AdvertisePeer,
-        "INITIAL_CLUSTER_TOKEN" => OptionTable.ClusterToken,
-        "INITIAL_CLUSTER_STATE" => OptionTable.Join,
-        "HEARTBEAT_INTERVAL" => OptionTable.HeartbeatMillis,
-        "SNAPSHOT_COUNT" => OptionTable.SnapshotEntries,
-        "PEER_CERT_FILE" or "PEER_KEY_FILE" or "PEER_TRUSTED_CA_FILE" or "PEER_CLIENT_CERT_AUTH" => OptionTable.TlsDirectory,
-        "AUTH_TOKEN_TTL" => OptionTable.TokenLife,
-        "CONFIG_FILE" => OptionTable.ConfigFile,
-        "CORS" => OptionTable.AllowOrigin,
-        _ => null,
-    };
 
     /// <summary>Returns null if every option is so different that naming it would mislead.</summary>
     private static OptionName? NearestTo(string setting)

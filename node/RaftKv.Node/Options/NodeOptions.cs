@@ -22,10 +22,22 @@ internal sealed record NodeOptions
     /// <summary>The options as they were typed, by name. Some are secrets.</summary>
     public IReadOnlyDictionary<string, GivenOption>? Given { get; init; }
 
+    /// <summary>One line for each of etcd's settings that has no effect. Null unless the node was started with etcd's flags.</summary>
+    public IReadOnlyList<string>? EtcdNotes { get; init; }
+
     /// <summary>An absolute path.</summary>
     public required string DataDirectory { get; init; }
 
-    public required IPEndPoint ListenClient { get; init; }
+    /// <summary>It has at least one address.</summary>
+    public required IReadOnlyList<IPEndPoint> ListenClients { get; init; }
+
+    /// <summary>The client address that the node advertises by default.</summary>
+    public IPEndPoint ListenClient => ListenClients[0];
+
+    /// <summary>Further client addresses, which never speak TLS.</summary>
+    public IReadOnlyList<IPEndPoint> ListenPlain { get; init; } = [];
+
+    public IReadOnlyList<IPEndPoint> ListenMetrics { get; init; } = [];
 
     public required IPEndPoint ListenPeer { get; init; }
 
@@ -43,6 +55,9 @@ internal sealed record NodeOptions
 
     /// <summary>Whether a client needs a certificate even if it sends a password or a token.</summary>
     public bool RequiresClientCertificate { get; init; }
+
+    /// <summary>Whether a client certificate logs in as the user of its common name.</summary>
+    public bool HasCertificateLogin { get; init; } = true;
 
     /// <summary>Null: the OIDC issuer is checked against this machine's CAs.</summary>
     public string? OidcAuthorityFile { get; init; }
@@ -73,6 +88,9 @@ internal sealed record NodeOptions
     /// <summary>Whether a disk that was removed is emptied, and joins again.</summary>
     public bool Rejoins { get; init; }
 
+    /// <summary>Whether the cluster keeps its version until an operator finalizes the upgrade.</summary>
+    public bool HoldsUpgrade { get; init; }
+
     /// <summary>For how long the node sends its clients away after a signal, before it begins to stop.</summary>
     public TimeSpan StopDelay { get; init; }
 
@@ -83,6 +101,14 @@ internal sealed record NodeOptions
 
     /// <summary>Null: three, or the number of nodes if there are fewer.</summary>
     public int? Replicas { get; init; }
+
+    /// <summary>Whether every node is to hold a replica of every shard, as the members of an etcd cluster do.</summary>
+    public bool ReplicatesEverywhere { get; init; }
+
+    /// <summary>The cluster's setting <c>history</c>, where 0 keeps versions until a client compacts.</summary>
+    public long? HistoryMillis { get; init; }
+
+    public long? HistoryRevisions { get; init; }
 
     public RevisionScope Revisions { get; init; } = RevisionScope.Cluster;
 

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Help;
 using System.Text.Json;
+using RaftKv.Node.Options.FromEtcd;
 
 namespace RaftKv.Node.Options;
 
@@ -24,6 +25,7 @@ internal static class OptionSources
     {
         // A RootCommand would show the name of the program's file in the help, and users never type that.
         const string About = "RaftKv node: a member of a replicated, sharded key-value store.\n"
+            + "To start it with etcd's flags, run raftkv-node etcd.\n"
             + $"To probe a running node instead of starting one, put {CheckReady} before the options. "
             + "The probe exits with 0 if the node is ready, otherwise with 1.";
         Command root = new("raftkv-node", About) { new HelpOption(), new VersionOption() };
@@ -39,6 +41,7 @@ internal static class OptionSources
         bool isRun = false;
         root.SetAction(_ => isRun = true);
         ParseResult result = root.Parse(arguments);
+        if (result.UnmatchedTokens.Select(EtcdCommand.AdviceFor).OfType<string>().FirstOrDefault() is { } advice) throw new OptionException(advice);
         if (result.Errors.Count > 0) throw new OptionException(result.Errors[0].Message.ReplaceLineEndings(" "));
         result.Invoke(new InvocationConfiguration { ProcessTerminationTimeout = null });
         if (!isRun) return null;
@@ -56,15 +59,28 @@ internal static class OptionSources
         return given;
     }
 
-    private static void AddFile(Dictionary<string, GivenOption> given, string path)
+    /// <summary>Reads the file that an option names. Throws <see cref="OptionException"/>.</summary>
+    public static string ReadText(string flag, string path)
     {
-        if (path.Length == 0) throw new OptionException("--config: it is empty");
+        if (path.Length == 0) throw new OptionException($"{flag}: it is empty");
         try
         {
             // ReadAllText goes by the byte-order mark, if there is one: editors and shells on Windows write UTF-8 and UTF-16 with it. Where
             // bytes are no text it puts U+FFFD, and a directory would get another name.
             string text = File.ReadAllText(path);
-            if (text.Contains('\uFFFD', StringComparison.Ordinal)) throw new OptionException($"--config {path}: not UTF-8; save it as UTF-8");
+            return text.Contains('\uFFFD', StringComparison.Ordinal) ? throw new OptionException($"{flag} {path}: not UTF-8; save it as UTF-8") : text;
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            throw new OptionException($"{flag} {path}: {exception.Message.ReplaceLineEndings(" ")}");
+        }
+    }
+
+    private static void AddFile(Dictionary<string, GivenOption> given, string path)
+    {
+        string text = ReadText("--config", path);
+        try
+        {
             using JsonDocument document = JsonDocument.Parse(text, s_asPeopleWriteIt);
             if (document.RootElement.ValueKind != JsonValueKind.Object) throw new OptionException($"--config {path}: not a JSON object");
             HashSet<string> read = [];
@@ -83,10 +99,6 @@ internal static class OptionSources
             // The framework puts the place after the reason, and counts from 0.
             string place = $"line {wrong.LineNumber + 1}, byte {wrong.BytePositionInLine + 1}";
             throw new OptionException($"--config {path}: no JSON in {place}: {wrong.Message.Split(" LineNumber:")[0].TrimEnd('.')}");
-        }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
-        {
-            throw new OptionException($"--config {path}: {exception.Message.ReplaceLineEndings(" ")}");
         }
     }
 

@@ -45,11 +45,17 @@ internal static class OptionTable
     public static readonly OptionName DataDirectory = new(
         "data-dir", "DIR", null, null, "The directory that holds all of the node's data. The node creates it if it is missing.");
     public static readonly OptionName ListenClient = new(
-        "listen-client", "IP:PORT", "127.0.0.1:2379", null, "The address to listen on for clients. It serves HTTP/1.1 and HTTP/2.");
+        "listen-client", "IP:PORT,…", "127.0.0.1:2379", null, "The addresses to listen on for clients. They serve HTTP/1.1 and HTTP/2.");
+    public static readonly OptionName ListenPlain = new(
+        "listen-plain", "IP:PORT,…", "none", null,
+        "Further client addresses that never use TLS and ask for no certificate, such as a loopback address for local tools.");
+    public static readonly OptionName ListenMetrics = new(
+        "listen-metrics", "IP:PORT,…", "none", null,
+        "Addresses that serve only /metrics, /livez, /readyz, /health and /version, without TLS or authentication.");
     public static readonly OptionName ListenPeer = new(
         "listen-peer", "IP:PORT", "127.0.0.1:2380", null, "The address to listen on for other nodes.");
     public static readonly OptionName AdvertiseClient = new(
-        "advertise-client", "URL", "the address of --listen-client", null,
+        "advertise-client", "URL", "the first address of --listen-client", null,
         "The URL that clients use to reach this node. Set it if the node listens on all interfaces or is behind a port mapping.");
     public static readonly OptionName AdvertisePeer = new(
         "advertise-peer", "HOST:PORT", "its entry in --initial-cluster, or else --listen-peer", null,
@@ -72,6 +78,32 @@ internal static class OptionTable
         "client-cert-auth", "true|false", "false", null,
         "Require a client certificate even from clients that send a password or token. Health probes are exempt. "
         + "The flag without a value means true.");
+    public static readonly OptionName CertLogin = new(
+        "cert-login", "true|false", "true", null,
+        "Whether a client certificate logs in as the user of its common name. If false, clients need a password or token as well.");
+    public static readonly OptionName PeerCertificateFile = new(
+        "peer-cert-file", "FILE", "tls.crt in --tls-dir", null, "The certificate for the peer port, which the node also dials with.");
+    public static readonly OptionName PeerKeyFile = new(
+        "peer-key-file", "FILE", "tls.key in --tls-dir", null, "The private key for --peer-cert-file.");
+    public static readonly OptionName PeerAuthorityFile = new(
+        "peer-trusted-ca-file", "FILE", "ca.crt in --tls-dir", null, "The CAs used to verify the certificates of other nodes.");
+    public static readonly OptionName PeerIdentity = new(
+        "peer-identity", "KIND", "uri", "uri, host or dialled-host",
+        "How a certificate identifies a peer. uri requires the node's name in a URI. host accepts etcd's certificates, which must be valid "
+        + "for the host that is dialled, and for the address that a peer connects from. dialled-host skips the second check.");
+    public static readonly OptionName PeerCommonNames = new(
+        "peer-cert-allowed-cn", "NAME,…", "any name", null,
+        "Unless --peer-identity is uri, the common names that a peer's certificate may have.");
+    public static readonly OptionName PeerHostNames = new(
+        "peer-cert-allowed-hostname", "HOST,…", "any host", null,
+        "Unless --peer-identity is uri, a peer's certificate must be valid for one of these hosts.");
+    public static readonly OptionName TlsMinVersion = new(
+        "tls-min-version", "VERSION", "TLS1.2", "TLS1.2 or TLS1.3", "The oldest version of TLS on both ports.");
+    public static readonly OptionName TlsMaxVersion = new(
+        "tls-max-version", "VERSION", "TLS1.3", "TLS1.2 or TLS1.3", "The newest version of TLS on both ports.");
+    public static readonly OptionName CipherSuites = new(
+        "cipher-suites", "NAME,…", "those of the system's OpenSSL", "IANA names such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
+        "The cipher suites for TLS 1.2 on both ports.");
     public static readonly OptionName OidcAuthorityFile = new(
         "oidc-ca-file", "FILE", "the system's CAs", null, "The CAs used to verify the OIDC issuer's certificate.");
     public static readonly OptionName OidcTokenFile = new(
@@ -113,6 +145,10 @@ internal static class OptionTable
     public static readonly OptionName Rejoin = new(
         "rejoin", "true|false", "false", null,
         "If this node was removed from its cluster, delete its data at the next start and join again through --join.");
+    public static readonly OptionName HoldUpgrade = new(
+        "hold-upgrade", "true|false", "false", null,
+        "Keep the cluster's data readable by the earlier release until `shardctl upgrade finalize`, so that nodes can go back to it. "
+        + "Set it on all nodes.");
     public static readonly OptionName StopDelay = OptionName.Number(
         "stop-delay-ms", "MS", 0, 0, 600_000,
         "How long the node keeps serving after SIGTERM. "
@@ -124,8 +160,15 @@ internal static class OptionTable
     public static readonly OptionName InitialShards = OptionName.Number(
         "initial-shards", "N", 8, 1, 4096, "The number of shards in a new cluster. Used only at bootstrap.");
     public static readonly OptionName Replicas = new(
-        "replicas", "N", "3, or the number of nodes if there are fewer", "1 to the number of nodes",
-        "The number of replicas per shard. Used only at bootstrap.");
+        "replicas", "N", "3, or the number of nodes if there are fewer", "1 to the number of nodes, or all",
+        "The number of replicas per shard. A number is used only at bootstrap. With all, each start of a node raises the cluster's setting "
+        + "to the number of nodes, up to 9.");
+    public static readonly OptionName History = new(
+        "history", "DURATION", "the cluster's setting", "1s to 3650d, or until-compact",
+        "How long old versions stay readable. The node gives the cluster this setting at each start, so use one value on all nodes.");
+    public static readonly OptionName HistoryRevisions = OptionName.Number(
+        "history-revisions", "N", 0, 0, 1_000_000_000, "Like --history, for the number of revisions that stay readable regardless of age.") with
+    { Default = "the cluster's setting" };
     public static readonly OptionName Revisions = new(
         "revisions", "SCOPE", "cluster", "cluster or shard",
         "Whether all shards share one revision sequence (cluster) or each has its own (shard). "
@@ -208,10 +251,13 @@ internal static class OptionTable
 
     public static readonly IReadOnlyList<OptionName> All =
     [
-        Name, DataDirectory, ListenClient, ListenPeer, AdvertiseClient, AdvertisePeer, InitialCluster, WaitForFounders, Join, MayFound, Rejoin, StopDelay, Zone,
-        TlsDirectory, ClientTlsDirectory, CertificateFile, KeyFile, AuthorityFile, ClientCertAuth, AllowInsecure, AllowOrigin,
+        Name, DataDirectory, ListenClient, ListenPlain, ListenMetrics, ListenPeer, AdvertiseClient, AdvertisePeer,
+        InitialCluster, WaitForFounders, Join, MayFound, Rejoin, HoldUpgrade, StopDelay, Zone,
+        TlsDirectory, ClientTlsDirectory, CertificateFile, KeyFile, AuthorityFile, ClientCertAuth, CertLogin,
+        PeerCertificateFile, PeerKeyFile, PeerAuthorityFile, PeerIdentity, PeerCommonNames, PeerHostNames,
+        TlsMinVersion, TlsMaxVersion, CipherSuites, AllowInsecure, AllowOrigin,
         OidcAuthorityFile, OidcTokenFile, AuditLog, TokenLife,
-        InitialShards, Replicas, Revisions, LeaseReads, ClusterToken,
+        InitialShards, Replicas, History, HistoryRevisions, Revisions, LeaseReads, ClusterToken,
         TickMillis, HeartbeatMillis, ElectionTimeoutMillis, ElectionPriority, DiskStallTimeoutMillis, TimeScalePercent, MaxInflightBytes, SegmentBytes, SnapshotEntries, SnapshotBytes, CatchUpEntries,
         MaxValueBytes, MaxRequestBytes, MaxConnections, MemoryBytes, DirectPath,
         MinFreeDiskBytes, MinFreeDiskPercent, LogLevel, LogFormat, OtlpEndpoint,

@@ -29,7 +29,11 @@ internal sealed class NodeTls : IPeerTls, IDisposable
         {
             if (files is null) return null;
             files = files with { AllowsWeakSignatures = options.Allowed.HasFlag(Insecure.WeakSignatures) };
-            return new(files, node, options.Allowed.HasFlag(plain), handshakeThreads, logger) { RequiresCertificate = options.RequiresClientCertificate };
+            return new(files, node, options.Allowed.HasFlag(plain), handshakeThreads, logger)
+            {
+                RequiresCertificate = options.RequiresClientCertificate,
+                HasCertificateLogin = options.HasCertificateLogin,
+            };
         }
     }
 
@@ -53,7 +57,8 @@ internal sealed class NodeTls : IPeerTls, IDisposable
     /// <summary>A source of <see cref="SecurityAlarms"/>.</summary>
     public IEnumerable<SecurityAlarm> Look()
     {
-        List<IPEndPoint> open = IsOpen(Client, _options.ListenClient, Insecure.PlainClients) ? [_options.ListenClient] : [];
+        List<IPEndPoint> open = [.. _options.ListenClients.Where(address => IsOpen(Client, address, Insecure.PlainClients))];
+        open.AddRange(_options.ListenPlain.Where(address => IsOpen(tls: null, address, Insecure.PlainClients)));
         if (IsPeerPortOpen) open.Add(_options.ListenPeer);
         List<SecurityAlarm> alarms = [.. Ports.SelectMany(static port => port.Look())];
         string text = $"whoever reaches {string.Join(" or ", open)} can read and delete everything; set --tls-dir, or confirm with --allow-insecure";
@@ -70,9 +75,9 @@ internal sealed class NodeTls : IPeerTls, IDisposable
         tls is null && !IPAddress.IsLoopback(address.Address) && !_options.Allowed.HasFlag(exception);
 
     async Task<(Stream Stream, IPeerIdentity Identity)> IPeerTls.ConnectAsync(
-        Stream plain, Action replace, Action close, CancellationToken cancel)
+        Stream plain, string host, Action replace, Action close, CancellationToken cancel)
     {
-        var (stream, origin) = await Peer!.ConnectAsync(plain, replace, close, cancel);
+        var (stream, origin) = await Peer!.ConnectAsync(plain, host, replace, close, cancel);
         if (origin.Refusal is not { } refusal) return (stream, origin);
         await stream.DisposeAsync();
         throw new PeerRefusedException(refusal);

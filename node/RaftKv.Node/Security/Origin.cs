@@ -27,6 +27,7 @@ internal sealed record Origin(TlsPort Port, bool IsTls, ShownCertificate? Certif
         (false, _) => Port.AllowsPlain ? null : "the peer port speaks only TLS, and the dialler has no --tls-dir",
         (_, null) => "the dialler has shown no certificate",
         (_, { Refusal: { } refusal }) => refusal,
+        _ when !Port.NamesNodes => null,
         _ => Certificate.Nodes.Count == 0 ? $"{Certificate.Title} is no node's: it lacks a URI {ShownCertificate.NodeUri}NAME" : null,
     };
 
@@ -34,7 +35,7 @@ internal sealed record Origin(TlsPort Port, bool IsTls, ShownCertificate? Certif
     public string? RefusalOf(NodeId node, string name)
     {
         if (Refusal is not null || Certificate is null) return Refusal;
-        if (!NodeIdentity.IsValidName(name) || !Certificate.Nodes.Contains(name))
+        if (!NodeIdentity.IsValidName(name) || (Port.NamesNodes && !Certificate.Nodes.Contains(name)))
             return $"{Certificate.Title} is of node {ShownCertificate.Printable(string.Join(", ", Certificate.Nodes))}, not of {ShownCertificate.Printable(name)}";
         return NodeIdentity.IdOf(name) == node.Value ? null : $"node {name} has the id {new NodeId(NodeIdentity.IdOf(name))}, not {node}";
     }

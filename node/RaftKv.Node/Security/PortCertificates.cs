@@ -27,16 +27,17 @@ internal sealed class PortCertificates
     /// <summary>The trusted CAs and the port's intermediates. The one that expires last comes first.</summary>
     private readonly (string Path, ShownCertificate Certificate)[] _issuers;
 
-    private PortCertificates((PemFile? Authorities, PemFile Certificate, PemFile Key) files, string? node, bool allowsWeakSignatures)
+    private PortCertificates((PemFile? Authorities, PemFile Certificate, PemFile Key) files, string? node, TlsFiles rules)
     {
-        (_files, _allowsWeakSignatures) = (files, allowsWeakSignatures);
+        (_files, _allowsWeakSignatures) = (files, rules.AllowsWeakSignatures);
         Authorities = new TrustedAuthorities(files.Authorities?.Certificates() ?? [], "the node's trusted CAs");
         Context = files.Certificate.WithKey(files.Key);
         _leaf = ShownCertificate.Of(Context.TargetCertificate);
         _issuers = [.. IssuersIn(files.Authorities).Concat(IssuersIn(files.Certificate)).OrderByDescending(static one => one.Certificate.NotAfter)];
         Own = node is null ? _leaf : RefuseIfWeak(Authorities.Judge(Context), [Context.TargetCertificate, .. Context.IntermediateCertificates]);
         string? fault = Own.Refusal ?? Own.RefusalAt(DateTimeOffset.UtcNow)
-            ?? (node is null || Own.Nodes.Contains(node) ? null : $"{Own.Title} lacks the URI {ShownCertificate.NodeUri}{node} among its alternative names")
+            ?? (node is null || rules.Hosts is not null || Own.Nodes.Contains(node) ? null
+                : $"{Own.Title} lacks the URI {ShownCertificate.NodeUri}{node} among its alternative names")
             ?? HandshakeFailure();
         if (fault is not null) throw new CertificateException($"{files.Certificate.Path}: {fault}");
     }
@@ -54,7 +55,7 @@ internal sealed class PortCertificates
         var files = (paths.Authorities is null ? null : PemFile.Read(paths.Authorities), PemFile.Read(paths.Certificate), PemFile.Read(paths.Key));
         try
         {
-            return known is not null && known._files == files ? known : new PortCertificates(files, node, paths.AllowsWeakSignatures);
+            return known is not null && known._files == files ? known : new PortCertificates(files, node, paths);
         }
         catch (Exception malformed) when (malformed is CryptographicException or AsnContentException)
         {

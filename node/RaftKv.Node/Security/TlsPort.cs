@@ -1,7 +1,8 @@
 using System.Collections.Concurrent;
+using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
-using System.Security.Authentication;
+using System.Security.Cryptography.X509Certificates;
 using RaftKv.Contracts.Tls;
 using RaftKv.Net;
 using RaftKv.Node.Options;
@@ -12,8 +13,6 @@ namespace RaftKv.Node.Security;
 /// <summary>The TLS of one port: its current certificates, and the connections that rely on them. Any thread.</summary>
 internal sealed partial class TlsPort : IDisposable
 {
-    private const SslProtocols Protocols = SslProtocols.Tls12 | SslProtocols.Tls13;
-
     /// <summary>A connection that is told to end is cut so many looks later.</summary>
     private const int DrainLooks = 3;
 
@@ -43,6 +42,12 @@ internal sealed partial class TlsPort : IDisposable
     /// <summary>Whether a client needs a certificate even if it sends a password or a token.</summary>
     public bool RequiresCertificate { get; init; }
 
+    /// <inheritdoc cref="NodeOptions.HasCertificateLogin"/>
+    public bool HasCertificateLogin { get; init; }
+
+    /// <summary>Whether a peer's certificate must name its node. Otherwise the handshake checks its hosts.</summary>
+    public bool NamesNodes => _files.Hosts is null;
+
     public bool HasAuthorities => _files.Authorities is not null;
 
     public HandshakeThreads Handshakes { get; }
@@ -61,19 +66,21 @@ internal sealed partial class TlsPort : IDisposable
     /// not be told why.
     /// </summary>
     /// <param name="onShown">Gets the judgement of the other side's certificate, if it has one.</param>
-    public Task AcceptAsync(SslStream stream, Action<ShownCertificate> onShown, bool offersHttp2 = true, CancellationToken cancel = default)
+    public Task AcceptAsync(
+        SslStream stream, IPAddress source, Action<ShownCertificate> onShown, bool offersHttp2 = true, CancellationToken cancel = default)
     {
         PortCertificates own = _current;
         SslServerAuthenticationOptions options = new()
         {
             ServerCertificateContext = own.Context,
-            EnabledSslProtocols = Protocols,
+            EnabledSslProtocols = _files.Protocols,
+            CipherSuitesPolicy = _files.Suites,
             ApplicationProtocols = _node is null && offersHttp2 ? [SslApplicationProtocol.Http2, SslApplicationProtocol.Http11] : null,
             AllowRenegotiation = false,
             AllowTlsResume = false, // A resumed session shows no intermediates.
             ClientCertificateRequired = HasAuthorities,
             CertificateChainPolicy = own.Authorities.NewPolicy(),
-            RemoteCertificateValidationCallback = JudgeBy(own, onShown),
+            RemoteCertificateValidationCallback = JudgeBy(own, onShown, leaf => _files.Hosts?.RefusalOfAccepted(leaf, source)),
         };
         return stream.AuthenticateAsServerAsync(options, cancel);
     }
@@ -85,12 +92,18 @@ internal sealed partial class TlsPort : IDisposable
         int count = await plain.Socket.ReceiveAsync(begin, SocketFlags.Peek, cancel);
         if (TlsLayer.Begins(begin.AsSpan(0, count)) == false) return (plain, new Origin(this, IsTls: false));
         ShownCertificate? shown = null;
-        SslStream stream = await ShakeAsync(new SslStream(plain), stream => AcceptAsync(stream, judged => shown = judged, offersHttp2: false, cancel));
+        IPAddress source = ((IPEndPoint)plain.Socket.RemoteEndPoint!).Address;
+        SslStream stream = await ShakeAsync(
+            new SslStream(plain), stream => AcceptAsync(stream, source, judged => shown = judged, offersHttp2: false, cancel));
         return (stream, new Origin(this, IsTls: true, shown));
     }
 
-    /// <summary>Dials with this port's certificate. No host name is checked, because addresses change. Throws <see cref="IOException"/>.</summary>
-    public async Task<(Stream Stream, Origin Origin)> ConnectAsync(Stream plain, Action drain, Action close, CancellationToken cancel)
+    /// <summary>
+    /// Dials with this port's certificate. Where certificates name nodes, the host is not checked, because addresses change. Throws
+    /// <see cref="IOException"/>.
+    /// </summary>
+    public async Task<(Stream Stream, Origin Origin)> ConnectAsync(
+        Stream plain, string host, Action drain, Action close, CancellationToken cancel)
     {
         PortCertificates own = _current;
         ShownCertificate? shown = null;
@@ -98,11 +111,12 @@ internal sealed partial class TlsPort : IDisposable
         {
             TargetHost = "",
             ClientCertificateContext = own.Context,
-            EnabledSslProtocols = Protocols,
+            EnabledSslProtocols = _files.Protocols,
+            CipherSuitesPolicy = _files.Suites,
             AllowRenegotiation = false,
             AllowTlsResume = false,
             CertificateChainPolicy = own.Authorities.NewPolicy(),
-            RemoteCertificateValidationCallback = JudgeBy(own, judged => shown = judged),
+            RemoteCertificateValidationCallback = JudgeBy(own, judged => shown = judged, leaf => _files.Hosts?.RefusalOfDialled(leaf, host)),
         };
         RelyingStream stream = await ShakeAsync(new RelyingStream(plain), stream => stream.AuthenticateAsClientAsync(options, cancel));
         stream.Reliance = Rely(shown!, drain, close, dialledAs: own.Own);
@@ -175,10 +189,12 @@ internal sealed partial class TlsPort : IDisposable
     }
 
 #pragma warning disable CA5359 // The judgement goes to onShown, and each user of the connection heeds it.
-    private RemoteCertificateValidationCallback JudgeBy(PortCertificates own, Action<ShownCertificate> onShown) => (_, certificate, chain, _) =>
+    private RemoteCertificateValidationCallback JudgeBy(
+        PortCertificates own, Action<ShownCertificate> onShown, Func<X509Certificate2, string?> refusalOfHosts) => (_, certificate, chain, _) =>
     {
         if (certificate is null) return true;
-        ShownCertificate shown = own.Judge(chain!, checksUsage: _node is null);
+        ShownCertificate shown = own.Judge(chain!, checksUsage: _node is null || !NamesNodes);
+        if (shown.Refusal is null) shown = shown with { Refusal = refusalOfHosts(chain!.ChainElements[0].Certificate) };
         onShown(_revoked.Contains(shown.KeyId) ? shown with { Refusal = shown.Revocation } : shown);
         return true;
     };

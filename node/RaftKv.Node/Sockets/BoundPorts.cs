@@ -6,29 +6,25 @@ using RaftKv.Node.Security;
 namespace RaftKv.Node.Sockets;
 
 /// <summary>
-/// The two listening sockets. They are bound before anything is created, so a port that is in use leaves no trace. Connections wait in the
+/// The listening sockets. They are bound before anything is created, so a port that is in use leaves no trace. Connections wait in the
 /// backlog until the server runs, unless the start has to <see cref="Wait"/>.
 /// </summary>
 internal sealed class BoundPorts : IDisposable
 {
     private const int Backlog = 512;
-    private readonly Socket _client;
     private readonly Socket _peer;
 
-    private BoundPorts(Socket client, Socket peer, StartWait wait)
-    {
-        _client = client;
-        _peer = peer;
-        Wait = wait;
-    }
+    private BoundPorts(Socket peer, StartWait wait) => (_peer, Wait) = (peer, wait);
 
-    /// <summary>Answers on the client port while the start waits.</summary>
+    /// <summary>Answers on the client ports while the start waits.</summary>
     public StartWait Wait { get; }
 
     public NodeTls Tls => Wait.Tls;
 
-    /// <summary>The address with its real port, also if port 0 was asked for.</summary>
-    public IPEndPoint Client => (IPEndPoint)_client.LocalEndPoint!;
+    public IReadOnlyList<ClientPort> Clients => Wait.Ports;
+
+    /// <summary>The first address of --listen-client.</summary>
+    public IPEndPoint Client => Clients.First(static port => !port.IsForMonitoring).Address;
 
     public IPEndPoint Peer => (IPEndPoint)_peer.LocalEndPoint!;
 
@@ -38,25 +34,36 @@ internal sealed class BoundPorts : IDisposable
     /// </summary>
     public static async Task<BoundPorts> BindAsync(NodeOptions options, StartWait wait)
     {
-        Socket client = wait.ClientPort = await ListenAsync(OptionTable.ListenClient, options.ListenClient, wait);
         try
         {
-            return new BoundPorts(client, await ListenAsync(OptionTable.ListenPeer, options.ListenPeer, wait), wait);
+            await AddAsync(OptionTable.ListenMetrics, options.ListenMetrics, tls: null);
+            await AddAsync(OptionTable.ListenClient, options.ListenClients, wait.Tls.Client);
+            await AddAsync(OptionTable.ListenPlain, options.ListenPlain, tls: null);
+            return new BoundPorts(await ListenAsync(OptionTable.ListenPeer, options.ListenPeer, wait), wait);
         }
         catch
         {
             await wait.EndAsync();
-            client.Dispose();
+            foreach (ClientPort port in wait.Ports) port.Socket.Dispose();
             throw;
+        }
+
+        async Task AddAsync(OptionName name, IEnumerable<IPEndPoint> addresses, TlsPort? tls)
+        {
+            foreach (IPEndPoint address in addresses)
+                wait.Ports.Add(new ClientPort(await ListenAsync(name, address, wait), tls, name == OptionTable.ListenMetrics));
         }
     }
 
+    /// <summary>Returns null for the peer port.</summary>
+    public ClientPort? ClientPortAt(EndPoint address) => Clients.FirstOrDefault(port => port.Address.Equals(address));
+
     /// <summary>The socket that listens on <paramref name="address"/>. The server owns it from now on.</summary>
-    public Socket SocketOf(EndPoint address) => address.Equals(Client) ? _client : address.Equals(Peer) ? _peer : throw new ArgumentException($"{address} is not bound");
+    public Socket SocketOf(EndPoint address) => ClientPortAt(address)?.Socket ?? _peer;
 
     public void Dispose()
     {
-        _client.Dispose();
+        foreach (ClientPort port in Clients) port.Socket.Dispose();
         _peer.Dispose();
     }
 

@@ -1,3 +1,4 @@
+using System.Net;
 using System.Security.Authentication;
 using RaftKv.Contracts.Tls;
 using RaftKv.Net;
@@ -16,7 +17,7 @@ namespace RaftKv.Node.Sockets;
 /// </remarks>
 /// <param name="resume">Runs on the loop's thread when the handshake is done. Data may have come with its last step.</param>
 /// <param name="drain">See <see cref="TlsPort.Rely"/>. Runs on any thread.</param>
-internal sealed class ConnectionTls(TlsPort port, IFilteredConnection connection, int socket, string remote, Action resume, Action drain)
+internal sealed class ConnectionTls(TlsPort port, IFilteredConnection connection, int socket, IPAddress remote, Action resume, Action drain)
     : IPeerIdentity, ILoopWork, IDisposable
 {
     /// <summary>One read may bring ten thousand tiny records. They must not keep the loop from its other connections.</summary>
@@ -140,7 +141,7 @@ internal sealed class ConnectionTls(TlsPort port, IFilteredConnection connection
         if (TlsLayer.Begins(_bytes.Waiting) is not { } isTls) return;
         if (isTls)
         {
-            _layer = new TlsLayer(_bytes, stream => port.AcceptAsync(stream, shown => _shown = shown));
+            _layer = new TlsLayer(_bytes, stream => port.AcceptAsync(stream, remote, shown => _shown = shown));
             _layer.Feed(_bytes.Waiting);
             _late = new Timer(_ => Abort($"no handshake within {s_handshakeLimit.TotalSeconds} s"), null, s_handshakeLimit, Timeout.InfiniteTimeSpan);
         }
@@ -169,12 +170,12 @@ internal sealed class ConnectionTls(TlsPort port, IFilteredConnection connection
         try
         {
             if (!_isClosed) _layer!.Shake();
-            if (_layer!.IsOpen && _shown?.Refusal is { } refusal) port.OnHandshakeFailed(remote, refusal);
+            if (_layer!.IsOpen && _shown?.Refusal is { } refusal) port.OnHandshakeFailed($"{remote}", refusal);
         }
         catch (Exception failure)
         {
             _failure = failure;
-            port.OnHandshakeFailed(remote, failure.GetBaseException().Message);
+            port.OnHandshakeFailed($"{remote}", failure.GetBaseException().Message);
         }
 
         connection.Post(this);

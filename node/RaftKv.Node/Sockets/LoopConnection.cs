@@ -66,8 +66,9 @@ internal sealed class LoopConnection
         (Shares, _maxInputBytes) = (budgets.NewShares(), budgets.InputBytes);
         (_loop, Socket, Descriptor) = (loop, socket, (int)socket.SafeHandle.DangerousGetHandle());
         (LocalEndPoint, RemoteEndPoint) = (socket.LocalEndPoint, socket.RemoteEndPoint);
-        Address = $"{(RemoteEndPoint as IPEndPoint)?.Address}";
-        if (tls is not null) _tls = new ConnectionTls(tls, this, Descriptor, Address, () => Decrypt([]), () => _ = _draining.CancelAsync());
+        IPAddress remote = (RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
+        Address = $"{remote}";
+        if (tls is not null) _tls = new ConnectionTls(tls, this, Descriptor, remote, () => Decrypt([]), () => _ = _draining.CancelAsync());
         Features.Set<IPeerIdentity>(_tls);
         ReadScheduler reads = new();
         _toServer = new Pipe(OptionsOf(reads, PipeScheduler.Inline, _maxInputBytes));

@@ -20,8 +20,11 @@ internal sealed class LoopTransport(BoundPorts ports, ResourcePlan resources, Me
     public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default) =>
         new(Bind(endpoint, static connection => new ConnectionFilter(connection), _peers));
 
-    public IConnectionListener Bind(EndPoint endpoint, Func<IFilteredConnection, ConnectionFilter> filter, ClientBudgets budgets) =>
-        new Listener(endpoint, ports.SocketOf(endpoint), _loops, pool, filter, budgets, endpoint.Equals(ports.Client) ? ports.Tls.Client : ports.Tls.Peer);
+    public IConnectionListener Bind(EndPoint endpoint, Func<IFilteredConnection, ConnectionFilter> filter, ClientBudgets budgets)
+    {
+        TlsPort? tls = ports.ClientPortAt(endpoint) is { } port ? port.Tls : ports.Tls.Peer;
+        return new Listener(endpoint, ports.SocketOf(endpoint), _loops, pool, filter, budgets, tls);
+    }
 
     /// <summary>Call this when the server and the pumps have stopped.</summary>
     public void Dispose()

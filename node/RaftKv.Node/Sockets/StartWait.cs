@@ -1,4 +1,3 @@
-using System.Net.Sockets;
 using System.Text;
 using RaftKv.Node.Native;
 using RaftKv.Node.Options;
@@ -8,7 +7,7 @@ namespace RaftKv.Node.Sockets;
 
 /// <summary>
 /// The pauses of a start that waits: for its address, for the founders, or to join. It logs the reason. From the first pause on it also
-/// answers HTTP/1.1 on the client port, so that a liveness probe does not kill the node.
+/// answers HTTP/1.1 on the client ports, so that a liveness probe does not kill the node.
 /// </summary>
 /// <param name="problemOf">Makes the problem document with this detail that clients get meanwhile.</param>
 internal sealed partial class StartWait(NodeOptions options, NodeTls tls, Func<string, byte[]> problemOf, ILogger<StartWait> logger, CancellationToken stop)
@@ -21,11 +20,11 @@ internal sealed partial class StartWait(NodeOptions options, NodeTls tls, Func<s
     private static readonly TimeSpan ConnectionLimit = TimeSpan.FromSeconds(3);
 
     private readonly Dictionary<string, long> _loggedAt = [];
+    private readonly List<InterimServer> _probes = [];
     private volatile string _reason = "";
-    private InterimServer? _probes;
 
-    /// <summary>Null until it is bound.</summary>
-    public Socket? ClientPort { get; set; }
+    /// <summary>The client ports that are bound so far.</summary>
+    public List<ClientPort> Ports { get; } = [];
 
     public NodeTls Tls => tls;
 
@@ -37,7 +36,7 @@ internal sealed partial class StartWait(NodeOptions options, NodeTls tls, Func<s
     public async Task PauseAsync(string purpose, string reason)
     {
         _reason = $"waiting {purpose}: {reason}";
-        if (ClientPort is not null) _probes ??= new InterimServer(ClientPort, tls.Client, ConnectionLimit, AnswerAsync);
+        foreach (ClientPort port in Ports[_probes.Count..]) _probes.Add(new InterimServer(port.Socket, port.Tls, ConnectionLimit, AnswerAsync));
         if (!_loggedAt.TryGetValue(reason, out long last) || BootClock.NowMicros - last >= RepeatLogMicros)
         {
             _loggedAt[reason] = BootClock.NowMicros;
@@ -47,11 +46,11 @@ internal sealed partial class StartWait(NodeOptions options, NodeTls tls, Func<s
         await Task.Delay(TimeSpan.FromMilliseconds(options.Pace.RoundMillis / 2), stop);
     }
 
-    /// <summary>Call this before the client port is served or closed.</summary>
+    /// <summary>Call this before the client ports are served or closed.</summary>
     public async Task EndAsync()
     {
-        if (_probes is not null) await _probes.DisposeAsync();
-        _probes = null;
+        foreach (InterimServer server in _probes) await server.DisposeAsync();
+        _probes.Clear();
     }
 
     private async Task AnswerAsync(Stream stream, Origin? origin, CancellationToken cancel)

@@ -1,4 +1,5 @@
 using RaftKv.Node.Options;
+using RaftKv.Node.Options.FromEtcd;
 using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Documents;
@@ -25,8 +26,31 @@ public sealed class OptionsDocumentTests
     {
         NodeOptions expected = OptionParser.Parse(s_least, _ => null)!;
         OptionName[] literal = [.. OptionTable.All.Where(option => option.Default is { } text && text != "none" && !text.Contains(' ', StringComparison.Ordinal))];
-        Assert.Equal(30, literal.Length);
+        Assert.Equal(35, literal.Length);
         NodeOptions given = OptionParser.Parse([.. s_least, .. literal.SelectMany(option => (string[])[option.Flag, option.Default!])], _ => null)!;
-        Assert.Equal(expected with { InitialCluster = null, Given = null }, given with { InitialCluster = null, Given = null });
+        Assert.Equal(expected.ListenClients, given.ListenClients);
+        Assert.Equal(expected with { InitialCluster = null, Given = null, ListenClients = [] }, given with { InitialCluster = null, Given = null, ListenClients = [] });
     }
+
+    [Fact]
+    public void The_page_of_etcds_flags_says_what_their_table_says() => DocumentTables.Check("docs/reference/etcd-flags.md",
+    [
+        .. TableOf("Flags that take effect", "RaftKv's option", flag => flag.Treatment <= Treatment.Translated),
+        .. TableOf("Flags that RaftKv does not need", "Why", flag => flag.Treatment == Treatment.BuiltIn),
+        .. TableOf("Flags that are ignored", "Why", flag => flag.Treatment == Treatment.Ignored),
+        .. TableOf("Flags that are refused", "What to do instead", flag => flag.Treatment == Treatment.Refused).SkipLast(1),
+    ]);
+
+    private static IEnumerable<string> TableOf(string title, string column, Func<EtcdFlag, bool> belongs) =>
+    [
+        $"## {title}", "", $"| etcd's flag | {column} |", "|---|---|",
+        .. EtcdFlags.All.Where(belongs).GroupBy(TextOf).Select(row => DocumentTables.Row(string.Join(", ", row.Select(NameOf)), row.Key)),
+        "",
+    ];
+
+    private static string TextOf(EtcdFlag flag) => flag.Counterpart is not { } own ? flag.Text
+        : flag.Text.Length == 0 ? $"`{own.Flag}`" : $"`{own.Flag}`: {flag.Text}";
+
+    private static string NameOf(EtcdFlag flag) => $"`{(flag.IsGate ? "" : "--")}{flag.Name}`"
+        + (flag is { Treatment: Treatment.Refused, Harmless: not (null or "false") } ? $" unless `{flag.Harmless}`" : "");
 }

@@ -1,7 +1,7 @@
-using System.Diagnostics;
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 using RaftKv.Contracts.Tls;
+using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.RealPrograms;
 
@@ -37,11 +37,11 @@ internal sealed class KubeadmFiles(string directory)
             ---
             apiVersion: kubeadm.k8s.io/v1beta4
             kind: ClusterConfiguration
-            kubernetesVersion: {{await RunAsync(kubeadm, "version", "--output=short")}}
+            kubernetesVersion: {{await Programs.RunAsync(kubeadm, "version", "--output=short")}}
             certificatesDir: {{directory}}
             """);
         foreach (string phase in (string[])["etcd-ca", "etcd-server", "apiserver-etcd-client"])
-            await RunAsync(kubeadm, "init", "phase", "certs", phase, $"--config={configuration}");
+            await Programs.RunAsync(kubeadm, "init", "phase", "certs", phase, $"--config={configuration}");
         return new KubeadmFiles(directory);
     }
 
@@ -51,13 +51,4 @@ internal sealed class KubeadmFiles(string directory)
         ClientCertificateContext =
             SslStreamCertificateContext.Create(X509Certificate2.CreateFromPemFile($"{Client}.crt", $"{Client}.key"), null, offline: true),
     };
-
-    private static async Task<string> RunAsync(string program, params string[] arguments)
-    {
-        using Process process = Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true })!;
-        string[] printed = await Task.WhenAll(process.StandardOutput.ReadToEndAsync(), process.StandardError.ReadToEndAsync());
-        await process.WaitForExitAsync();
-        Assert.True(process.ExitCode == 0, $"kubeadm {string.Join(' ', arguments)}: {printed[1]}");
-        return printed[0].Trim();
-    }
 }

@@ -10,7 +10,7 @@ public sealed class IgnoredVariableTests
     [InlineData("RAFTKV_WAIT_FOR_FOUNDER", "RAFTKV_WAIT_FOR_FOUNDERS?")]
     [InlineData("RAFTKV_PORT", "--help lists the options")]
     [InlineData("ETCD_CERT_FILE", "RAFTKV_CERT_FILE?")]
-    [InlineData("ETCD_PEER_CERT_FILE", "RAFTKV_TLS_DIR?")]
+    [InlineData("ETCD_PEER_CERT_FILE", "RAFTKV_PEER_CERT_FILE?")]
     [InlineData("ETCD_ELECTION_TIMEOUT", "RAFTKV_ELECTION_TIMEOUT_MS?")]
     [InlineData("ETCD_ROOT_PASSWORD", "--help lists the options")]
     public void A_warning_has_the_nearest_name_and_never_the_value(string name, string advice)

@@ -155,6 +155,64 @@ public sealed class UpgradeTests
         await ExpectCallsOverShardsAsync(cluster);
     }
 
+    [Theory(Explicit = true)]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_held_upgrade_survives_load_a_split_and_a_backup_and_is_then_undone_or_finalized(bool goesBack)
+    {
+        string old = await BuildAsync(Release12);
+        await using TestCluster cluster = TestCluster.Make(3, shards: 2, "--snapshot-entries", $"{SnapshotEntries}");
+        (NodeUnderTest n1, string backups) = (cluster.Nodes[0], Path.Combine(cluster.DirectoryPath, "backups"));
+        foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
+        await cluster.WaitReadyAsync();
+        await n1.ControlledAsync();
+        using NodeClients clients = new(cluster.Nodes);
+        GrantedLeases leases = new(clients);
+        await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(cluster.Nodes, hasRelease11: false, compacts: false);
+        WriteLoad load = new(cluster.Nodes, clients: 2);
+
+        await RestartAsync(n1, NodeUnderTest.Program);
+        Assert.Contains("not known to run the new release: n", (await n1.AskAsync("POST /v1/admin/upgrade/finalize", "{}")).Text, StringComparison.Ordinal);
+        foreach (NodeUnderTest node in cluster.Others(n1)) await RestartAsync(node, NodeUnderTest.Program);
+        await ShardctlAsync("shard", "split", "1", "--wait");
+        await ShardctlAsync("backup", "save", backups);
+        await traffic.MoreAsync(2 * SnapshotEntries);
+        Assert.Contains("the upgrade is held by n1, n2, n3, so nodes can go back to 1.2", await ShardctlAsync("status"), StringComparison.Ordinal);
+
+        if (goesBack)
+        {
+            foreach (NodeUnderTest node in cluster.Nodes) await RestartAsync(node, old);
+        }
+        else
+        {
+            await ShardctlAsync("upgrade", "finalize");
+            Assert.DoesNotContain("held", await ShardctlAsync("status"), StringComparison.Ordinal);
+        }
+
+        await load.MoreAppliedAsync(SnapshotEntries);
+        await load.StopAsync();
+        await traffic.CheckAsync();
+        await load.CheckAsync(cluster.Nodes);
+        await leases.EndAllAsync(cluster.Nodes);
+        await ShardctlAsync("backup", "verify", backups);
+        await cluster.WaitLevelAsync();
+        await Task.WhenAll(cluster.Nodes.Select(node => node.TerminateAsync()));
+        byte expected = goesBack ? FeatureLevel.WithBudget : FeatureLevel.Newest;
+        Assert.Equal(Enumerable.Repeat(expected, 9), cluster.Nodes.SelectMany(LevelsOf));
+
+        async Task RestartAsync(NodeUnderTest node, string program)
+        {
+            await traffic.MoreAsync(20);
+            await node.TerminateAsync();
+            node.Start(before: ["env", "RAFTKV_HOLD_UPGRADE=true"], program: program);
+            await node.WaitReadyAsync();
+            await leases.ChangeAsync(cluster.Nodes);
+        }
+
+        Task<string> ShardctlAsync(params string[] words) =>
+            Programs.RunAsync(["env", $"SHARDCTL_ENDPOINTS={n1.Url.Authority}", ShardctlUnderTest.Program, .. words]);
+    }
+
     /// <summary>The steps of "Move a running cluster to TLS", of which the first is the upgrade.</summary>
     [Fact(Explicit = true)]
     public async Task A_plain_cluster_of_release_1_1_moves_to_TLS_and_authentication_under_load()

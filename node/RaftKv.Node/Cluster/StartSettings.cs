@@ -1,0 +1,47 @@
+using RaftKv.Controller;
+using RaftKv.Kv;
+using RaftKv.Node.Options;
+
+namespace RaftKv.Node.Cluster;
+
+/// <summary>Gives the cluster the settings that a node's options ask for, once after each start of the node.</summary>
+internal sealed partial class StartSettings(NodeOptions options, ControllerClient controller, ILogger<StartSettings> logger)
+{
+    private const int TimeoutMillis = 5_000;
+
+    public async Task ApplyAsync(CancellationToken stop)
+    {
+        if (options is { HistoryMillis: null, HistoryRevisions: null, ReplicatesEverywhere: false }) return;
+        bool isHistorySet = false;
+        for (; !stop.IsCancellationRequested; await Task.Delay(TimeSpan.FromMilliseconds(options.Pace.RoundMillis / 2), CancellationToken.None))
+        {
+            CommandResult look = await controller.AskAsync(new Command(CommandKind.Look), TimeoutMillis);
+            if (look.Error is not null || controller.State.Version < ClusterState.BudgetVersion) continue;
+
+            // Another starting node may overwrite either. Only the replicas are set again, because all nodes agree on their number.
+            List<(Setting, long)> settings = [.. isHistorySet ? [] : HistoryFor(controller.State), .. ReplicasFor(controller.State)];
+            if (settings.Count == 0) return;
+            CommandResult result = await controller.AskAsync(new Command(CommandKind.Configure) { Settings = settings }, TimeoutMillis);
+            if (result is not { Error: null, Operation.Note: var note }) continue;
+            isHistorySet = true;
+            Applied(note);
+        }
+    }
+
+    private IEnumerable<(Setting, long)> HistoryFor(ClusterState state)
+    {
+        HistoryRule rule = state.Settings.History ?? HistoryRule.Default;
+        long millis = rule.Millis == HistoryRule.UntilCompact ? 0 : rule.Millis;
+        if (options.HistoryMillis is { } wanted && wanted != millis) yield return (Setting.HistoryMillis, wanted);
+        if (options.HistoryRevisions is { } revisions && revisions != rule.Revisions) yield return (Setting.HistoryRevisions, revisions);
+    }
+
+    private IEnumerable<(Setting, long)> ReplicasFor(ClusterState state)
+    {
+        long nodes = Math.Min(state.Members.Count(static node => node.State == NodeState.Active), ClusterSettings.Describe(Setting.Replicas).Max);
+        if (options.ReplicatesEverywhere && nodes > state.Settings.Replicas) yield return (Setting.Replicas, nodes);
+    }
+
+    [LoggerMessage(1, LogLevel.Information, "This node's options have changed the cluster's settings: {Settings}")]
+    private partial void Applied(string settings);
+}

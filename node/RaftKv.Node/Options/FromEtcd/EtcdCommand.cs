@@ -1,0 +1,75 @@
+using System.Text.Encodings.Web;
+using System.Text.Json;
+
+namespace RaftKv.Node.Options.FromEtcd;
+
+/// <summary><c>raftkv-node etcd</c>, which takes etcd's flags, variables and configuration file.</summary>
+internal static class EtcdCommand
+{
+    private const string Word = "etcd";
+
+    private const string Help = """
+        Starts a RaftKv node with the flags, ETCD_* variables or --config-file of etcd 3.5 to 3.7.
+        A link to this program that is named etcd does the same.
+
+        Usage:
+          raftkv-node etcd [etcd's flags]
+          raftkv-node etcd [etcd's flags] --print-config
+
+        --print-config prints the same settings as a file for raftkv-node --config, and what was ignored. It starts nothing.
+        RAFTKV_* variables set the options for which etcd has no flag; raftkv-node --help lists them.
+
+        These flags take effect:
+        """;
+
+    /// <summary>Returns etcd's arguments if the program was started as etcd, and otherwise null.</summary>
+    public static string[]? ArgumentsIn(string[] arguments) =>
+        arguments is [Word, .. var rest] ? rest : NameOfProgram() == Word ? arguments : null;
+
+    /// <summary>Returns null if the arguments ask only for some output. Throws <see cref="OptionException"/>.</summary>
+    /// <param name="etcdVersion">The version that the API reports.</param>
+    public static NodeOptions? Parse(string[] arguments, IReadOnlyDictionary<string, string> variables, string etcdVersion, TextWriter output)
+    {
+        EtcdSettings etcd = new(arguments, variables);
+        if (etcd.WantsHelp) WriteHelp(output);
+        else if (etcd.WantsVersion) output.WriteLine($"etcd Version: {etcdVersion}\nRaftKv release: {Release.Own}");
+        if (etcd.WantsHelp || etcd.WantsVersion) return null;
+
+        EtcdTranslation translation = new(etcd, OptionSources.Gather([], variables.GetValueOrDefault)!);
+        NodeOptions options = OptionParser.Check(translation.Options) with { EtcdNotes = translation.Notes };
+        if (!etcd.WantsConfig) return options;
+        WriteConfig(output, translation);
+        return null;
+    }
+
+    /// <summary>Says what to write instead, if an argument that a node does not know is one of etcd's flags.</summary>
+    public static string? AdviceFor(string argument)
+    {
+        string typed = argument.Split('=')[0];
+        if (!typed.StartsWith("--", StringComparison.Ordinal) || EtcdFlags.Find(typed[2..]) is not { IsGate: false } flag) return null;
+        string advice = flag.Counterpart is { } own ? $"its counterpart is {own.Flag}" : flag.Text;
+        return $"{typed} is a flag of etcd: {advice}. To start with etcd's flags, run raftkv-node etcd";
+    }
+
+    /// <summary>.NET reports the file that a link leads to, so only the kernel knows the name that was typed.</summary>
+    private static string NameOfProgram() => Path.GetFileName(File.ReadAllText("/proc/self/cmdline").Split('\0')[0]);
+
+    private static void WriteHelp(TextWriter output)
+    {
+        output.WriteLine(Help);
+        foreach (EtcdFlag flag in EtcdFlags.All.Where(static flag => flag.Treatment <= Treatment.Translated))
+            output.WriteLine($"  --{flag.Name,-36}{flag.Counterpart?.Flag}".TrimEnd());
+    }
+
+    /// <summary>The file of --config may have comments.</summary>
+    private static void WriteConfig(TextWriter output, EtcdTranslation translation)
+    {
+        foreach (string note in translation.Notes) output.WriteLine($"// {note.ReplaceLineEndings(" ")}");
+        IEnumerable<string> fields =
+            from option in OptionTable.All
+            where translation.Options.ContainsKey(option.Name)
+            let text = JsonEncodedText.Encode(translation.Options[option.Name].Text, JavaScriptEncoder.UnsafeRelaxedJsonEscaping)
+            select $"  \"{option.Name}\": \"{text}\"";
+        output.WriteLine($"{{\n{string.Join(",\n", fields)}\n}}");
+    }
+}

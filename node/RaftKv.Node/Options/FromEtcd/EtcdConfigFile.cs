@@ -1,0 +1,83 @@
+using RaftKv.Contracts.Tls;
+using YamlDotNet.Core;
+using YamlDotNet.RepresentationModel;
+
+namespace RaftKv.Node.Options.FromEtcd;
+
+/// <summary>Reads the file of etcd's --config-file, and gives each key the name of its flag. Throws <see cref="OptionException"/>.</summary>
+internal static class EtcdConfigFile
+{
+    private const string ClientSection = "client-transport-security", PeerSection = "peer-transport-security";
+
+    /// <summary>No section of etcd is deeper, and an alias could make a mapping contain itself.</summary>
+    private const int MaxDepth = 4;
+
+    private static readonly string[] s_tlsKeys =
+    [
+        "cert-file", "key-file", "client-cert-file", "client-key-file", "client-cert-auth", "trusted-ca-file", "auto-tls",
+        "allowed-cn", "allowed-hostname", "skip-client-san-verification",
+    ];
+
+    /// <summary>A list becomes its items with commas between them, and a key without a value is left out.</summary>
+    public static IEnumerable<(string Flag, string Value, string Source)> Read(string path)
+    {
+        YamlStream documents = [];
+        try
+        {
+            documents.Load(new StringReader(OptionSources.ReadText("--config-file", path)));
+        }
+        catch (YamlException wrong)
+        {
+            string reason = ShownCertificate.Printable(wrong.Message).TrimEnd('.');
+            throw new OptionException($"--config-file {path}: no YAML in line {wrong.Start.Line}, column {wrong.Start.Column}: {reason}");
+        }
+
+        // A file that ends with --- has an empty second document.
+        return documents.Select(static document => document.RootNode).Where(static root => !IsNull(root)).ToArray() switch
+        {
+            [] => [],
+            [YamlMappingNode root] => [.. KeysIn(root, [], path)],
+            _ => throw new OptionException($"--config-file {path}: it is not one YAML mapping of keys to values"),
+        };
+    }
+
+    private static IEnumerable<(string Flag, string Value, string Source)> KeysIn(YamlMappingNode mapping, string[] section, string path)
+    {
+        foreach (var (name, value) in mapping.Children.Where(static pair => !IsNull(pair.Value)))
+        {
+            string[] key = [.. section, (name as YamlScalarNode)?.Value?.ToLowerInvariant() ?? "?"];
+            string source = $"{ShownCertificate.Printable(string.Join('.', key))} in {path}";
+            if (value is YamlMappingNode inner && key.Length < MaxDepth && key[^1] != "<<")
+            {
+                foreach (var setting in KeysIn(inner, key, path)) yield return setting;
+                continue;
+            }
+
+            IEnumerable<YamlNode> items = value is YamlSequenceNode list ? list.Children : [value];
+            IEnumerable<string> texts = items.Select(item => (item as YamlScalarNode)?.Value?.Trim()
+                ?? throw new OptionException($"{source}: it is neither a value nor a list of values"));
+            yield return (FlagOf(key, source), string.Join(',', texts), source);
+        }
+    }
+
+    /// <summary>etcd skips a TLS setting in the wrong place without a word, and then serves without it.</summary>
+    private static string FlagOf(string[] key, string source) => key switch
+    {
+        [ClientSection, "allowed-cn" or "allowed-hostname"] => "client-cert-allowed-hostname",
+        [ClientSection, "skip-client-san-verification"] => "",
+        [ClientSection, var name] when s_tlsKeys.Contains(name) => name,
+        [PeerSection, "allowed-cn" or "allowed-hostname"] => $"peer-cert-{key[1]}",
+        [PeerSection, var name] when s_tlsKeys.Contains(name) => $"peer-{name}",
+        [ClientSection or PeerSection, ..] => throw new OptionException($"{source}: the keys there are {string.Join(", ", s_tlsKeys)}"),
+        ["socket-options", var name] => $"socket-{name}",
+        ["discovery-config", ..] => "discovery-endpoints",
+        _ when IsTlsKey(key[^1]) => throw new OptionException($"{source}: it belongs under {ClientSection} or {PeerSection}"),
+        _ => string.Join('.', key),
+    };
+
+    private static bool IsTlsKey(string name) =>
+        s_tlsKeys.Any(key => name == key || name == $"peer-{key}" || name == $"peer-cert-{key}");
+
+    private static bool IsNull(YamlNode node) =>
+        node is YamlScalarNode { Style: ScalarStyle.Plain, Value: null or "" or "~" or "null" or "Null" or "NULL" };
+}

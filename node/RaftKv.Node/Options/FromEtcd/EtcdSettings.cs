@@ -1,0 +1,118 @@
+using RaftKv.Contracts.Tls;
+
+namespace RaftKv.Node.Options.FromEtcd;
+
+/// <summary>Gathers etcd's settings from flags, variables and the file, by etcd's rules. Throws <see cref="OptionException"/>.</summary>
+internal sealed class EtcdSettings
+{
+    public const string PrintConfig = "--print-config";
+    private const string Prefix = "ETCD_";
+
+    private readonly Dictionary<EtcdFlag, GivenOption> _given = [];
+
+    public EtcdSettings(string[] arguments, IReadOnlyDictionary<string, string> variables)
+    {
+        ReadFlags(arguments);
+        if (WantsHelp || WantsVersion) return;
+        bool hasFile = Find("config-file") is not null || variables.GetValueOrDefault(Prefix + "CONFIG_FILE") is { Length: > 0 };
+        ReadVariables(variables, mayShadow: hasFile);
+        if (Find("config-file") is { } file) ReplaceWithFile(file.Text);
+    }
+
+    public bool WantsHelp { get; private set; }
+
+    public bool WantsConfig { get; private set; }
+
+    public bool WantsVersion => IsOn("version");
+
+    /// <summary>One line for each setting that has no effect.</summary>
+    public List<string> Notes { get; } = [];
+
+    /// <summary>The settings with a value, in the order of the table. That of a switch is true or false.</summary>
+    public IEnumerable<(EtcdFlag Flag, GivenOption Given)> All =>
+        from flag in EtcdFlags.All where Find(flag.Name) is not null select (flag, _given[flag]);
+
+    /// <summary>As in etcd, an empty value is none.</summary>
+    public GivenOption? Find(string name) => _given.GetValueOrDefault(EtcdFlags.Find(name)!) is { Text.Length: > 0 } given ? given : null;
+
+    public bool IsOn(string name) => Find(name)?.Text == "true";
+
+    private static string Shown(string text) => ShownCertificate.Printable(text);
+
+    /// <summary>Follows Go's rules: one dash or two, a value after an equals sign or in the next argument, and the last one wins.</summary>
+    private void ReadFlags(string[] arguments)
+    {
+        for (int at = 0; at < arguments.Length; at++)
+        {
+            string[] parts = arguments[at].Split('=', 2);
+            string name = parts[0].TrimStart('-');
+            if (!parts[0].StartsWith('-'))
+                throw new OptionException($"'{Shown(parts[0])}' is not a flag; a switch takes its value after '=', as in --pre-vote=true");
+            if (name is "h" or "help") WantsHelp = true;
+            else if (arguments[at] == PrintConfig) WantsConfig = true;
+            else if (EtcdFlags.Find(name) is not { IsGate: false } flag) throw Unknown(name);
+            else if (parts is [_, var value]) Set(flag, value, $"--{name}");
+            else if (flag.IsSwitch) Set(flag, "true", $"--{name}");
+            else Set(flag, ++at < arguments.Length ? arguments[at] : throw new OptionException($"--{name} needs a value"), $"--{name}");
+        }
+
+        static OptionException Unknown(string name) => new(OptionTable.All.FirstOrDefault(own => own.Name == name) is { } own
+            ? $"--{name} is not a flag of etcd; set {own.Variable} instead"
+            : $"--{Shown(name)} is not a flag of etcd 3.5 to 3.7");
+    }
+
+    private void ReadVariables(IReadOnlyDictionary<string, string> variables, bool mayShadow)
+    {
+        foreach (var (name, value) in variables.OrderBy(static variable => variable.Key, StringComparer.Ordinal))
+        {
+            if (!name.StartsWith(Prefix, StringComparison.Ordinal) || value.Length == 0) continue;
+            if (EtcdFlags.FindByVariable(name[Prefix.Length..]) is not { Name: not "version" } flag)
+            {
+                if (!IgnoredVariables.IsOfOtherProgram(name, value)) Notes.Add($"{Shown(name)} is ignored: etcd has no such variable");
+            }
+            else if (!_given.TryGetValue(flag, out GivenOption other)) Set(flag, value, name);
+            else if (!mayShadow) throw new OptionException($"{name} and {other.Source} are both set; remove one of them");
+        }
+    }
+
+    private void ReplaceWithFile(string path)
+    {
+        (EtcdFlag Flag, GivenOption Given)[] replaced = [.. All.Where(static one => one.Flag.Name != "config-file")];
+        _given.Clear();
+        foreach (var (name, value, source) in EtcdConfigFile.Read(path))
+        {
+            if (EtcdFlags.Find(name) is { IsGate: false, Name: not ("config-file" or "version") } flag) Set(flag, value, source);
+            else Notes.Add($"{source} is ignored: etcd has no such key");
+        }
+
+        foreach (var (flag, given) in replaced.Where(one => Find(one.Flag.Name)?.Text != one.Given.Text))
+        {
+            const string Reason = "a configuration file replaces all flags and variables, as in etcd";
+            if (flag.IsVital && given.Text != flag.Harmless) throw new OptionException($"{given.Source}: {Reason}; move it into {path}");
+            Notes.Add($"{given.Source} is ignored: {Reason}");
+        }
+    }
+
+    private void Set(EtcdFlag flag, string value, string source)
+    {
+        if (flag.IsSwitch && value.Length > 0)
+        {
+            value = value.ToUpperInvariant() switch
+            {
+                "1" or "T" or "TRUE" or "YES" or "ON" => "true",
+                "0" or "F" or "FALSE" or "NO" or "OFF" => "false",
+                _ when flag.Treatment == Treatment.Ignored => value,
+                _ => throw new OptionException($"{source}: '{Shown(value)}' is neither true nor false"),
+            };
+        }
+
+        _given[flag] = new GivenOption(value, source);
+        if (flag.Name != "feature-gates") return;
+        foreach (string pair in value.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries))
+        {
+            if (pair.Split('=', StringSplitOptions.TrimEntries) is not [var name, var on] || EtcdFlags.Find(name) is not { IsGate: true } gate)
+                throw new OptionException($"{source}: '{Shown(pair)}' is not a gate of etcd 3.6 or 3.7 with =true or =false");
+            Set(gate, on, $"{name} in {source}");
+        }
+    }
+}

@@ -1,0 +1,190 @@
+using System.Globalization;
+using System.Net;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Tls;
+using static RaftKv.Node.Options.OptionTable;
+
+namespace RaftKv.Node.Options.FromEtcd;
+
+/// <summary>
+/// Turns etcd's settings into the texts of our options. Each keeps its source, so <see cref="OptionParser"/> names etcd's flag when it
+/// refuses a value. Throws <see cref="OptionException"/>.
+/// </summary>
+internal sealed class EtcdTranslation
+{
+    private const string EtcdsDefault = "etcd's default";
+    private static readonly string[] s_clientTls = ["cert-file", "key-file", "trusted-ca-file", "client-cert-auth"];
+    private static readonly string[] s_peerTls =
+        ["peer-cert-file", "peer-key-file", "peer-trusted-ca-file", "peer-client-cert-auth", "peer-cert-allowed-cn", "peer-cert-allowed-hostname"];
+
+    private readonly EtcdSettings _etcd;
+
+    /// <param name="own">The options from our own variables. They count where etcd's settings say nothing.</param>
+    public EtcdTranslation(EtcdSettings etcd, Dictionary<string, GivenOption> own)
+    {
+        (_etcd, Options, Notes) = (etcd, own, [.. etcd.Notes]);
+        foreach (var (flag, given) in etcd.All) Treat(flag, given);
+        SetDefault(Name, "default");
+        SetDefault(DataDirectory, $"{Options[Name.Name].Text}.etcd");
+        SetDefault(InitialShards, "1");
+        SetDefault(Replicas, "all");
+        TranslateClients();
+        TranslatePeers();
+        TranslateMembers();
+        TranslateCompaction();
+        TranslateLog();
+        if (int.TryParse(etcd.Find("heartbeat-interval")?.Text, CultureInfo.InvariantCulture, out int millis) && millis is > 0 and < 50)
+            SetDefault(TickMillis, $"{millis}");
+    }
+
+    public Dictionary<string, GivenOption> Options { get; }
+
+    /// <summary>One line for each setting that has no effect.</summary>
+    public List<string> Notes { get; }
+
+    private static OptionException Wrong(GivenOption given, string why) => new($"{given.Source}: {why}");
+
+    private static string Quoted(string text) => $"'{ShownCertificate.Printable(text)}'";
+
+    private static string[] ItemsOf(GivenOption list) =>
+        list.Text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries) is [_, ..] items
+            ? items
+            : throw Wrong(list, "the list is empty");
+
+    private static Url UrlOf(string text, GivenOption list) => text.Split("://", 2) is ["http" or "https", var address] parts
+        ? new Url(parts[0] == "https", address.TrimEnd('/'))
+        : throw Wrong(list, $"{Quoted(text)} is not http://HOST:PORT or https://HOST:PORT; there are no Unix sockets");
+
+    private static Url[] UrlsOf(GivenOption list) => [.. ItemsOf(list).Select(text => UrlOf(text, list)).Distinct()];
+
+    private static string AddressesOf(IEnumerable<Url> urls) => string.Join(',', urls.Select(static url => url.Address));
+
+    private void Set(OptionName option, string text, GivenOption origin) => Options[option.Name] = origin with { Text = text };
+
+    private void SetDefault(OptionName option, string text) => Options.TryAdd(option.Name, new GivenOption(text, EtcdsDefault));
+
+    private GivenOption Find(string name, string byDefault) => _etcd.Find(name) ?? new GivenOption(byDefault, EtcdsDefault);
+
+    private void Treat(EtcdFlag flag, GivenOption given)
+    {
+        if (flag.Treatment == Treatment.Copied) Options[flag.Counterpart!.Name] = given;
+        if (given.Text == flag.Harmless) return;
+        if (flag.Treatment == Treatment.Refused) throw new OptionException($"{given.Source} is not supported: {flag.Text}");
+        if (flag.Treatment == Treatment.Ignored) Notes.Add($"{given.Source} is ignored: {flag.Text}");
+        if (flag.Treatment == Treatment.BuiltIn) Notes.Add($"{given.Source} changes nothing: {flag.Text}");
+    }
+
+    /// <summary>A node has one address for its peers, and advertises one to its clients.</summary>
+    private Url OneOf(Url[] urls, GivenOption list)
+    {
+        Url chosen = urls.FirstOrDefault(static url => !url.IsLoopback) ?? urls[0];
+        Notes.AddRange(urls.Where(url => url != chosen).Select(url => $"{url} in {list.Source} is ignored: the node uses only {chosen}"));
+        return chosen;
+    }
+
+    /// <summary>etcd would serve plain text in spite of the certificates, which nobody can have meant.</summary>
+    /// <param name="flags">They begin with the certificate, its key, the CAs, and the switch that requires certificates.</param>
+    private void CheckTls(GivenOption urls, bool isTls, string[] flags, bool needsAuthorities)
+    {
+        if (!isTls && flags.Select(_etcd.Find).FirstOrDefault(static given => given is { Text: not "false" }) is { } unused)
+            throw Wrong(unused, $"it would have no effect, because {urls.Source} has no https URL; change the URL, or remove the flag");
+        if (isTls && flags.Take(needsAuthorities || _etcd.IsOn(flags[3]) ? 3 : 2).FirstOrDefault(flag => _etcd.Find(flag) is null) is { } missing)
+            throw Wrong(urls, $"https needs --{missing}");
+    }
+
+    private void TranslateClients()
+    {
+        GivenOption listen = Find("listen-client-urls", "http://localhost:2379");
+        Url[] urls = [.. UrlsOf(listen).Union(_etcd.Find("listen-client-http-urls") is { } more ? UrlsOf(more) : [])];
+        if (urls.GroupBy(static url => url.Address).FirstOrDefault(static same => same.Count() > 1) is { } shared)
+            throw Wrong(listen, $"{Quoted(shared.Key)} is both http and https; give each its own port");
+        bool isTls = urls.Any(static url => url.IsTls);
+        CheckTls(listen, isTls, s_clientTls, needsAuthorities: false);
+        Set(ListenClient, AddressesOf(urls.Where(url => url.IsTls == isTls)), listen);
+        if (urls.Any(url => url.IsTls != isTls)) Set(ListenPlain, AddressesOf(urls.Where(static url => !url.IsTls)), listen);
+        if (_etcd.Find("advertise-client-urls") is { } told) Set(AdvertiseClient, $"{OneOf(UrlsOf(told), told)}", told);
+        if (_etcd.Find("listen-metrics-urls") is { } metrics)
+        {
+            if (UrlsOf(metrics).Any(static url => url.IsTls)) throw Wrong(metrics, "it must be http; for https, scrape a client URL");
+            Set(ListenMetrics, AddressesOf(UrlsOf(metrics)), metrics);
+        }
+
+        if (_etcd.Find("trusted-ca-file") is { } authorities)
+        {
+            Set(AuthorityFile, authorities.Text, authorities);
+            Set(ClientCertAuth, "true", authorities);
+            Set(CertLogin, _etcd.IsOn("client-cert-auth") ? "true" : "false", authorities);
+        }
+        else if (isTls)
+        {
+            string others = Options.GetValueOrDefault(AllowInsecure.Name).Text is { } names ? $"{names}," : "";
+            Set(AllowInsecure, others + "anonymous", listen);
+        }
+    }
+
+    private void TranslatePeers()
+    {
+        GivenOption listen = Find("listen-peer-urls", "http://localhost:2380");
+        Url url = OneOf(UrlsOf(listen), listen);
+        CheckTls(listen, url.IsTls, s_peerTls, needsAuthorities: true);
+        Set(ListenPeer, url.Address, listen);
+        if (url.IsTls) Set(PeerIdentity, _etcd.IsOn("peer-skip-client-san-verification") ? "dialled-host" : "host", listen);
+        if (_etcd.Find("initial-advertise-peer-urls") is { } told) Set(AdvertisePeer, AddressOf(OneOf(UrlsOf(told), told), told), told);
+    }
+
+    private string AddressOf(Url peer, GivenOption list) => peer.IsTls && !Options.ContainsKey(PeerIdentity.Name)
+        ? throw Wrong(list, $"{peer} is https, but --listen-peer-urls is not")
+        : peer.Address;
+
+    private void TranslateMembers()
+    {
+        string name = Options[Name.Name].Text;
+        GivenOption address = Options.GetValueOrDefault(AdvertisePeer.Name, Options[ListenPeer.Name]);
+        GivenOption list = _etcd.Find("initial-cluster") ?? address with { Text = $"{name}=http://{address.Text}" };
+        Dictionary<string, string> members = ItemsOf(list)
+            .Select(item => item.Split('=', 2) is [_, _] pair ? pair : throw Wrong(list, $"{Quoted(item)} is not NAME=URL"))
+            .GroupBy(static pair => pair[0], pair => UrlOf(pair[1], list))
+            .ToDictionary(static member => member.Key, member => AddressOf(OneOf([.. member], list), list));
+        Set(InitialCluster, string.Join(',', members.Select(static member => $"{member.Key}={member.Value}")), list);
+        if (_etcd.Find("initial-cluster-token") is { Text: not "etcd-cluster" } token) Set(ClusterToken, token.Text, token);
+
+        GivenOption state = Find("initial-cluster-state", "new");
+        if (state.Text is not ("new" or "existing")) throw Wrong(state, $"{Quoted(state.Text)} is neither new nor existing");
+        if (state.Text == "new") return;
+        members.Remove(name);
+        if (members.Count > 0) Set(Join, string.Join(',', members.Values), list);
+        else if (!Options.ContainsKey(Join.Name) && !new NodeLayout(Options[DataDirectory.Name].Text).IsInhabited)
+            throw Wrong(state, "the data directory is empty, and --initial-cluster names no other member to join");
+    }
+
+    private void TranslateCompaction()
+    {
+        GivenOption mode = Find("auto-compaction-mode", "periodic");
+        if (mode.Text is not ("periodic" or "revision")) throw Wrong(mode, $"{Quoted(mode.Text)} is neither periodic nor revision");
+        if (_etcd.Find("auto-compaction-retention") is not { } retention || retention.Text is "0" or "0s" or "0m" or "0h")
+        {
+            SetDefault(History, "until-compact");
+            return;
+        }
+
+        bool isHours = retention.Text.All(char.IsAsciiDigit);
+        Set(History, mode.Text == "revision" ? "1s" : isHours ? $"{retention.Text}h" : retention.Text, retention);
+        Set(HistoryRevisions, mode.Text == "revision" ? retention.Text : "0", retention);
+    }
+
+    private void TranslateLog()
+    {
+        if (_etcd.Find("log-level") is { } level) Set(OptionTable.LogLevel, level.Text is "panic" or "fatal" ? "critical" : level.Text, level);
+        if (_etcd.Find("log-format") is { } format) Set(OptionTable.LogFormat, format.Text == "console" ? "text" : format.Text, format);
+        if (_etcd.Find("log-outputs") is { } outputs && ItemsOf(outputs).Except(["default", "stderr", "stdout", "systemd/journal"]).Any())
+            throw Wrong(outputs, "the node writes no log file; redirect its standard output instead");
+    }
+
+    private sealed record Url(bool IsTls, string Address)
+    {
+        public bool IsLoopback => Address.StartsWith("localhost:", StringComparison.Ordinal)
+            || (IPEndPoint.TryParse(Address, out IPEndPoint? parsed) && IPAddress.IsLoopback(parsed.Address));
+
+        public override string ToString() => $"{(IsTls ? "https" : "http")}://{Address}";
+    }
+}

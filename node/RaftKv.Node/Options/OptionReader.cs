@@ -1,0 +1,101 @@
+using System.Globalization;
+using System.Net;
+using System.Text.RegularExpressions;
+using RaftKv.Contracts;
+
+namespace RaftKv.Node.Options;
+
+/// <summary>Reads typed values. A message about a wrong value names its source.</summary>
+internal sealed partial class OptionReader(Dictionary<string, GivenOption> given)
+{
+    public string? Text(OptionName name) => given.TryGetValue(name.Name, out GivenOption option) ? option.Text : null;
+
+    /// <summary>An absolute path.</summary>
+    public string? Path(OptionName name) =>
+        Text(name) is not { } text ? null : text.Length > 0 ? System.IO.Path.GetFullPath(text) : throw Wrong(name, "it is empty");
+
+    public OptionException Wrong(OptionName name, string why) => new($"{given[name.Name].Source}: {why}");
+
+    public bool IsTrue(OptionName name) => Text(name) switch
+    {
+        null or "false" => false,
+        "true" => true,
+        var text => throw Wrong(name, $"'{text}' is neither true nor false"),
+    };
+
+    /// <summary>Within the bounds of the table.</summary>
+    public long? Number(OptionName name) => Number(name, name.Bounds.Min, name.Bounds.Max);
+
+    public long? Number(OptionName name, long min, long max)
+    {
+        if (Text(name) is not { } text) return null;
+        var (digits, factor) = name.IsSize ? SplitUnit(text.Trim()) : (text.Trim(), 1);
+        bool isNumber = long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out long number);
+        if (isNumber && number <= max / factor && number * factor >= min) return number * factor;
+        throw Wrong(name, $"'{text}' is not a number from {min} to {max}{(name.IsSize ? " bytes; it may have the unit KiB, MiB or GiB, but no fraction" : "")}");
+    }
+
+    public string[] List(OptionName name) =>
+        (Text(name) ?? "").Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+
+    /// <summary>Reads a duration such as 90s or 1h30m, within limits in milliseconds.</summary>
+    public long? Millis(OptionName name, long min, long max)
+    {
+        if (Text(name) is not { } text) return null;
+        GroupCollection parts = Duration().Match(text.Trim()).Groups;
+        double millis = parts["number"].Captures.Zip(parts["unit"].Captures).Sum(static part =>
+            double.Parse(part.First.Value, CultureInfo.InvariantCulture)
+            * part.Second.Value switch { "ms" => 1, "s" => 1_000, "m" => 60_000, "h" => 3_600_000, _ => 86_400_000 });
+        if (millis >= min && millis <= max) return (long)millis;
+        throw Wrong(name, $"'{text}' is not a duration from {min / 1_000}s to {max / 86_400_000}d, such as 30m or 1h30m");
+    }
+
+    public IPEndPoint? EndPoint(OptionName name) => Text(name) is { } text ? EndPointOf(name, text) : null;
+
+    /// <summary>Returns at least one address if the option is given.</summary>
+    public IPEndPoint[]? EndPoints(OptionName name) => Text(name)?.Split(',').Select(text => EndPointOf(name, text)).ToArray();
+
+    public LogLevel? Level(OptionName name)
+    {
+        if (Text(name) is not { } text) return null;
+        return LogSwitch.Parse(text) ?? throw Wrong(name, $"'{text}' is none of {LogSwitch.Allowed}");
+    }
+
+    /// <summary>
+    /// Splits HOST:PORT; an IPv6 address stands in brackets. Port 0…65535. People copy addresses from browsers and from etcd's options, so
+    /// <c>http://</c> or <c>https://</c> before it and a slash after it are left out.
+    /// </summary>
+    public static bool TrySplit(string text, out string host, out int port)
+    {
+        text = text.Trim();
+        foreach (string scheme in (string[])["http://", "https://"])
+            if (text.StartsWith(scheme, StringComparison.OrdinalIgnoreCase)) text = text[scheme.Length..];
+        if (text.EndsWith('/')) text = text[..^1];
+        int colon = text.LastIndexOf(':');
+        host = colon < 0 ? "" : text[..colon];
+        port = 0;
+        if (host.StartsWith('[') && host.EndsWith(']')) host = host[1..^1];
+        else if (host.Contains(':', StringComparison.Ordinal)) return false;
+        return host.Length > 0 && int.TryParse(text.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out port) && port <= IPEndPoint.MaxPort;
+    }
+
+    private IPEndPoint EndPointOf(OptionName name, string text)
+    {
+        if (!TrySplit(text, out string host, out int port)) throw Wrong(name, $"'{text}' is not IP:PORT");
+        if (host == "localhost") return new IPEndPoint(IPAddress.Loopback, port);
+        if (IPAddress.TryParse(host, out IPAddress? address)) return new IPEndPoint(address, port);
+        throw Wrong(name, $"'{host}' is no IP address of this machine");
+    }
+
+    /// <summary>2MiB is ("2", 1048576).</summary>
+    private static (string Digits, long Factor) SplitUnit(string size) => size.ToUpperInvariant() switch
+    {
+        [.. var digits, 'K', 'I', 'B'] => (digits.TrimEnd(), Limits.Kibi),
+        [.. var digits, 'M', 'I', 'B'] => (digits.TrimEnd(), Limits.Mebi),
+        [.. var digits, 'G', 'I', 'B'] => (digits.TrimEnd(), Limits.Gibi),
+        _ => (size, 1),
+    };
+
+    [GeneratedRegex(@"\A(?:(?<number>[0-9]{1,9}(?:\.[0-9]{1,9})?)(?<unit>ms|s|m|h|d))+\z")]
+    private static partial Regex Duration();
+}

@@ -1,0 +1,77 @@
+using System.Net.Security;
+using System.Security.Authentication;
+using static RaftKv.Node.Options.OptionTable;
+
+namespace RaftKv.Node.Options;
+
+/// <summary>Reads the TLS options of both ports. Throws <see cref="OptionException"/>.</summary>
+internal static class TlsOptions
+{
+    /// <summary>As in etcd, these cannot be turned off.</summary>
+    private static readonly TlsCipherSuite[] s_suitesOfTls13 =
+        [TlsCipherSuite.TLS_AES_128_GCM_SHA256, TlsCipherSuite.TLS_AES_256_GCM_SHA384, TlsCipherSuite.TLS_CHACHA20_POLY1305_SHA256];
+
+    public static TlsFiles? OfClients(OptionReader read) => FilesOf(
+        read, "clients", read.Path(ClientTlsDirectory) ?? read.Path(TlsDirectory), AuthorityFile, CertificateFile, KeyFile);
+
+    public static TlsFiles? OfPeers(OptionReader read)
+    {
+        TlsFiles? files = FilesOf(read, "peers", read.Path(TlsDirectory), PeerAuthorityFile, PeerCertificateFile, PeerKeyFile);
+        if (files is { Authorities: null }) throw new OptionException($"TLS for peers needs {PeerAuthorityFile.Flag} too");
+        HostRules? hosts = HostRulesOf(read);
+        if (files is null && hosts is not null) throw read.Wrong(PeerIdentity, $"it needs {TlsDirectory.Flag} or {PeerCertificateFile.Flag}");
+        return files is null ? null : files with { Hosts = hosts };
+    }
+
+    private static TlsFiles? FilesOf(
+        OptionReader read, string whom, string? directory, OptionName authorityFile, OptionName certificateFile, OptionName keyFile)
+    {
+        TlsFiles? folder = directory is null ? null : TlsFiles.In(directory);
+        string? authorities = read.Path(authorityFile) ?? folder?.Authorities;
+        (string? certificate, string? key) = (read.Path(certificateFile) ?? folder?.Certificate, read.Path(keyFile) ?? folder?.Key);
+        (SslProtocols protocols, CipherSuitesPolicy? suites) = (ProtocolsOf(read), SuitesOf(read));
+        if (certificate is not null && key is not null) return new(authorities, certificate, key) { Protocols = protocols, Suites = suites };
+        return (authorities ?? certificate ?? key) is null ? null
+            : throw new OptionException($"TLS for {whom} needs {(certificate is null ? certificateFile : keyFile).Flag} too");
+    }
+
+    private static HostRules? HostRulesOf(OptionReader read)
+    {
+        HostRules rules = new(ChecksSource: true, read.List(PeerCommonNames), read.List(PeerHostNames));
+        return read.Text(PeerIdentity) switch
+        {
+            "host" => rules,
+            "dialled-host" => rules with { ChecksSource = false },
+            null or "uri" => Array.Find([PeerCommonNames, PeerHostNames], list => read.Text(list) is not null) is { } given
+                ? throw read.Wrong(given, $"it needs {PeerIdentity.Flag} host")
+                : null,
+            var text => throw read.Wrong(PeerIdentity, $"'{text}' is none of {PeerIdentity.Range}"),
+        };
+    }
+
+#pragma warning disable CA5398 // The operator chooses among the versions that are sound today.
+    private static SslProtocols ProtocolsOf(OptionReader read)
+    {
+        (SslProtocols min, SslProtocols max) = (VersionOf(TlsMinVersion), VersionOf(TlsMaxVersion));
+        return min <= max ? min | max : throw read.Wrong(TlsMaxVersion, $"it is below {TlsMinVersion.Flag}");
+
+        SslProtocols VersionOf(OptionName option) => (read.Text(option) ?? option.Default) switch
+        {
+            "TLS1.2" => SslProtocols.Tls12,
+            "TLS1.3" => SslProtocols.Tls13,
+            var text => throw read.Wrong(option, $"'{text}' is neither TLS1.2 nor TLS1.3"),
+        };
+    }
+#pragma warning restore CA5398
+
+    private static CipherSuitesPolicy? SuitesOf(OptionReader read)
+    {
+        return read.List(CipherSuites) is [_, ..] names && OperatingSystem.IsLinux() ? new(s_suitesOfTls13.Union(names.Select(SuiteOf))) : null;
+
+        // Go also knows the two ChaCha20 suites without their hash.
+        TlsCipherSuite SuiteOf(string name) => name.StartsWith("TLS_", StringComparison.Ordinal)
+            && Enum.TryParse(name.EndsWith("_POLY1305", StringComparison.Ordinal) ? name + "_SHA256" : name, out TlsCipherSuite suite)
+                ? suite
+                : throw read.Wrong(CipherSuites, $"'{name}' is not the IANA name of a cipher suite");
+    }
+}
