@@ -189,10 +189,12 @@ public sealed class UpgradeTests
             Assert.DoesNotContain("held", await ShardctlAsync("status"), StringComparison.Ordinal);
         }
 
-        await load.MoreAppliedAsync(SnapshotEntries);
         await load.StopAsync();
+        WriteLoad last = new(cluster.Nodes, clients: 2, prefix: "last"); // A shard reaches a new level with its next entry.
+        await last.MoreAppliedAsync(SnapshotEntries);
+        await last.StopAsync();
         await traffic.CheckAsync();
-        await load.CheckAsync(cluster.Nodes);
+        await Task.WhenAll(load.CheckAsync(cluster.Nodes), last.CheckAsync(cluster.Nodes));
         await leases.EndAllAsync(cluster.Nodes);
         await ShardctlAsync("backup", "verify", backups);
         await cluster.WaitLevelAsync();
