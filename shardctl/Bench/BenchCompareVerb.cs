@@ -37,7 +37,7 @@ internal static class BenchCompareVerb
         new(IdleWatchersSuite.Name, "resident memory with many idle watchers vs. etcd", HasPeer: true, IdleWatchersSuite.RunAsync),
         new(LeasesSuite.Name, "CPU to renew many leases vs. etcd", HasPeer: true, LeasesSuite.RunAsync),
         new(QueueSuite.Name, "CPU for a queue's first key and a lock after many deletes vs. etcd", HasPeer: true, QueueSuite.RunAsync),
-        new(RangesSuite.Name, "CPU for ranges, counts and locks on 1 to 64 shards vs. etcd", HasPeer: true, RangesSuite.RunAsync),
+        new(RangesSuite.Name, "CPU for each kind of call on 1 to 64 shards vs. etcd", HasPeer: true, RangesSuite.RunAsync),
         new(CatchUpSuite.Name, "CPU for many watchers that resume from an old revision vs. etcd", HasPeer: true, CatchUpSuite.RunAsync),
         new(MixedSuite.Name, "puts mixed with 95% and 50% gets vs. --peer", HasPeer: true, MixedSuite.RunAsync),
         new(ValuesSuite.Name, "puts of 4 and 64 KiB vs. --peer", HasPeer: true, ValuesSuite.RunAsync),

@@ -7,32 +7,31 @@ using RaftKv.Shardctl.Bench.Suites;
 namespace RaftKv.Shardctl.Bench;
 
 /// <summary>
-/// Measures the processor time that one server of each system spends on a call. Both are filled and warmed up at the same time, which does
+/// Measures the processor time that the servers of each system spend on a call. Both are filled and warmed up at the same time, which does
 /// not change what either counts, and are then measured in turns.
 /// </summary>
 internal sealed class CostRounds(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
 {
-    private const int Members = 1;
     private static readonly TimeSpan QuietPatience = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan LongestRound = TimeSpan.FromSeconds(1);
 
-    /// <summary>RaftKv, then etcd if it takes part.</summary>
-    private readonly List<(BenchServer Server, EtcdStore Store)> _systems = [];
+    /// <summary>The servers of RaftKv, and then those of etcd if it takes part.</summary>
+    private readonly List<(BenchServer Server, EtcdStore Store)[]> _systems = [];
     private readonly List<CostOutput> _costs = [];
 
     /// <summary>Starts the servers, lets <paramref name="steps"/> prepare and measure, and ends the servers.</summary>
     /// <returns>The costs of this run and of all earlier ones.</returns>
-    public async Task<BenchOutput> RunAsync(string name, string title, Func<Task> steps, int shards = 1)
+    public async Task<BenchOutput> RunAsync(string name, string title, Func<Task> steps, int shards = 1, int members = 1)
     {
-        await using BenchCluster raftKv = settings.NewRaftKv(shards, members: Members);
-        await using BenchCluster? etcd = settings.NewEtcd(Members);
+        await using BenchCluster raftKv = settings.NewRaftKv(shards, members: members);
+        await using BenchCluster? etcd = settings.NewEtcd(members);
         try
         {
             progress.Step("starting");
             foreach (BenchCluster cluster in etcd is null ? [raftKv] : (BenchCluster[])[raftKv, etcd])
             {
                 await cluster.StartAsync(cancellation);
-                _systems.Add((cluster.Servers[0], new EtcdStore(cluster.Servers[0].Endpoint, cancellation)));
+                _systems.Add([.. cluster.Servers.Select(server => (server, new EtcdStore(server.Endpoint, cancellation)))]);
             }
 
             await steps();
@@ -40,7 +39,7 @@ internal sealed class CostRounds(CompareSettings settings, StepProgress progress
         }
         finally
         {
-            foreach ((_, EtcdStore store) in _systems) store.Dispose();
+            foreach ((_, EtcdStore store) in _systems.SelectMany(system => system)) store.Dispose();
             _systems.Clear();
         }
     }
@@ -51,24 +50,27 @@ internal sealed class CostRounds(CompareSettings settings, StepProgress progress
         progress.Step(what);
         await Task.WhenAll(_systems.Select(async system =>
         {
-            await change(system.Store);
-            await system.Server.RestAsync(QuietPatience, cancellation);
+            await change(system[0].Store);
+            await Task.WhenAll(system.Select(one => one.Server.RestAsync(QuietPatience, cancellation)));
         }));
     }
 
     /// <param name="goal">The highest ratio to etcd's processor time that is good.</param>
-    /// <param name="atOnce">How many calls are made at the same time.</param>
+    /// <param name="atOnce">How many calls are made at the same time. The servers take turns.</param>
     public async Task MeasureAsync(string load, double goal, Func<EtcdStore, Task> call, int atOnce = 1)
     {
-        Task WaveAsync(EtcdStore store) => Task.WhenAll(Enumerable.Range(0, atOnce).Select(_ => call(store)));
+        int turn = 0;
+        Task WaveAsync((BenchServer Server, EtcdStore Store)[] system) =>
+            Task.WhenAll(Enumerable.Range(0, atOnce).Select(_ => call(system[Interlocked.Increment(ref turn) % system.Length].Store)));
         progress.Step(load);
-        await Task.WhenAll(_systems.Select(system => RepeatAsync(() => WaveAsync(system.Store), settings.WarmUp)));
+        await Task.WhenAll(_systems.Select(system => RepeatAsync(() => WaveAsync(system), settings.WarmUp)));
         List<double>[] micros = [.. _systems.Select(_ => new List<double>())];
-        foreach ((_, (int at, (BenchServer server, EtcdStore store))) in settings.Turns(_systems.Index()))
+        foreach ((_, (int at, var system)) in settings.Turns(_systems.Index()))
         {
-            TimeSpan before = ProcessClock.Read(server.ProcessId);
-            int waves = await RepeatAsync(() => WaveAsync(store), settings.Duration < LongestRound ? settings.Duration : LongestRound);
-            micros[at].Add((ProcessClock.Read(server.ProcessId) - before).TotalMicroseconds / waves / atOnce);
+            double UsedMicros() => system.Sum(one => ProcessClock.Read(one.Server.ProcessId).TotalMicroseconds);
+            double before = UsedMicros();
+            int waves = await RepeatAsync(() => WaveAsync(system), settings.Duration < LongestRound ? settings.Duration : LongestRound);
+            micros[at].Add((UsedMicros() - before) / waves / atOnce);
         }
 
         _costs.Add(Summarise(load, goal, micros[0], micros.ElementAtOrDefault(1)));
@@ -79,7 +81,7 @@ internal sealed class CostRounds(CompareSettings settings, StepProgress progress
         SpreadOutput.OfRatios(raftKv, etcd ?? [], micros => micros), goal);
 
     internal static BenchOutput Report(string name, string title, IReadOnlyList<CostOutput> costs) => new(
-        name, $"{title}; processor time of one server of each system, over gRPC",
+        name, $"{title}; processor time of the servers, over gRPC",
         [.. from one in costs where one.Ratio is not null select Findings.AtMost($"{one.Load}: to etcd's", one.Ratio!.Median, one.Goal)],
         Costs: [.. costs]);
 

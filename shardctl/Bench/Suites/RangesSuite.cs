@@ -4,7 +4,7 @@ using RaftKv.Bench.Costs;
 namespace RaftKv.Shardctl.Bench.Suites;
 
 /// <summary>
-/// What a range costs over overwritten and over large values, and what counts, small ranges and locks cost on many shards.
+/// What a range costs over overwritten and over large values, and what each kind of call costs three nodes with 1, 8 and 64 shards.
 /// </summary>
 internal static class RangesSuite
 {
@@ -13,7 +13,7 @@ internal static class RangesSuite
     private const int OftenBytes = 300;
     private const int Writes = 15;
     private const int WritesBack = 6;
-    private const string Title = "ranges, counts and locks";
+    private const string Title = "ranges on one server, and each kind of call on three";
     private const string Folders = "folders/";
     private const int FolderValueBytes = 100;
     private const int SmallCallsAtOnce = 24;
@@ -22,30 +22,42 @@ internal static class RangesSuite
     {
         CostRounds rounds = new(settings, progress, cancellation);
         await MeasureValuesAsync(settings, rounds);
-        await MeasureShardsAsync(settings, rounds, shards: 8, smallGoal: 1.5);
-        return await MeasureShardsAsync(settings, rounds, shards: 64, smallGoal: 3);
+        await MeasureShardsAsync(settings, rounds, shards: 1, goal: 1);
+        await MeasureShardsAsync(settings, rounds, shards: 8, goal: 1.5);
+        return await MeasureShardsAsync(settings, rounds, shards: 64, goal: 3);
     }
 
-    private static Task<BenchOutput> MeasureShardsAsync(CompareSettings settings, CostRounds rounds, int shards, double smallGoal)
+    /// <param name="goal">It holds for most calls. Those that only count have a lower one.</param>
+    private static Task<BenchOutput> MeasureShardsAsync(CompareSettings settings, CostRounds rounds, int shards, double goal)
     {
         const int Few = EtcdStore.KeysOfFolder;
         int folders = settings.Scaled(20_000);
-        return rounds.RunAsync(Name, Title, MeasureAsync, shards);
+        return rounds.RunAsync(Name, Title, MeasureAsync, shards, members: 3);
 
         async Task MeasureAsync()
         {
             int keys = Few * folders;
-            await rounds.PrepareAsync($"filling {shards} shards", store => store.PutFoldersAsync(Folders, folders, FolderValueBytes));
+            string of = shards == 1 ? "1 shard" : $"{shards} shards";
+            await rounds.PrepareAsync($"filling {of}", store => store.PutFoldersAsync(Folders, folders, FolderValueBytes));
             foreach ((string call, int rows) in ((string, int)[])[("count", 0), ("first key", 1), ("first page", EtcdStore.KeysOfPage)])
-                await rounds.MeasureAsync($"{shards} shards: {call} of {keys}", 0.5, store => store.CountAsync(Folders, keys, rows));
-            await rounds.MeasureAsync(
-                $"{shards} shards: {Few} keys", smallGoal,
-                store => store.ReadAllAsync(EtcdStore.FolderOf(Folders, Random.Shared.Next(folders)), Few, FolderValueBytes),
-                SmallCallsAtOnce);
-            await rounds.MeasureAsync(
-                $"{shards} shards: lock cycle", smallGoal,
-                store => store.CycleLockAsync(EtcdStore.FolderOf("locks/", Random.Shared.Next())), SmallCallsAtOnce);
+                await rounds.MeasureAsync($"{of}: {call} of {keys}", 0.5, store => store.CountAsync(Folders, keys, rows));
+            await rounds.MeasureAsync($"{of}: range of {keys}", goal, store => store.ReadAllAsync(Folders, keys, FolderValueBytes));
+            (string Name, Func<EtcdStore, Task> Call)[] small =
+            [
+                ("get", store => store.ReadAsync(OldFolder(), Random.Shared.Next(Few), FolderValueBytes)),
+                ($"range of {Few}", store => store.ReadAllAsync(OldFolder(), Few, FolderValueBytes)),
+                ("put", store => store.PutAsync(NewFolder(), number: 0, FolderValueBytes)),
+                ("transaction of 2 puts", store => store.PutInBulkAsync(NewFolder(), first: 0, keys: 2, FolderValueBytes)),
+                ("lease cycle", store => store.CycleLeaseAsync(NewFolder())),
+                ("lock cycle", store => store.CycleLockAsync(NewFolder())),
+                ("3 puts and their DeleteRange", store => store.CycleFolderAsync(NewFolder(), keys: 3)),
+            ];
+            foreach (var (name, call) in small) await rounds.MeasureAsync($"{of}: {name}", goal, call, SmallCallsAtOnce);
         }
+
+        string OldFolder() => EtcdStore.FolderOf(Folders, Random.Shared.Next(folders));
+
+        static string NewFolder() => $"new/{Random.Shared.NextInt64():x16}/";
     }
 
     private static Task<BenchOutput> MeasureValuesAsync(CompareSettings settings, CostRounds rounds)

@@ -31,9 +31,12 @@ public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellat
     {
         int[] order = [.. Enumerable.Range(0, keys)];
         Random.Shared.Shuffle(order);
-        await ManyAsync(keys, PutsAtOnce, at => CallAsync(Kv + "Put", Put(prefix, order[at], valueBytes), PutResponse.Parser));
+        await ManyAsync(keys, PutsAtOnce, at => PutAsync(prefix, order[at], valueBytes));
         return await RevisionAsync();
     }
+
+    public Task PutAsync(string prefix, int number, int valueBytes) =>
+        CallAsync(Kv + "Put", Put(prefix, number, valueBytes), PutResponse.Parser);
 
     /// <summary>Puts random values, many in a transaction.</summary>
     public Task PutInBulkAsync(string prefix, int first, int keys, int valueBytes = 0)
@@ -46,7 +49,7 @@ public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellat
 
     /// <summary>Puts <see cref="KeysOfFolder"/> keys into each of so many folders below the prefix.</summary>
     public Task PutFoldersAsync(string prefix, int folders, int valueBytes) => ManyAsync(folders * KeysOfFolder, PutsAtOnce, at =>
-        CallAsync(Kv + "Put", Put(FolderOf(prefix, at / KeysOfFolder), at % KeysOfFolder, valueBytes), PutResponse.Parser));
+        PutAsync(FolderOf(prefix, at / KeysOfFolder), at % KeysOfFolder, valueBytes));
 
     /// <summary>Returns the prefix of one of the folders of <see cref="PutFoldersAsync"/>.</summary>
     public static string FolderOf(string prefix, int number) => $"{prefix}{number:x8}/";
@@ -117,15 +120,25 @@ public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellat
         return millis;
     }
 
-    /// <summary>Grants a lease, takes the lock whose keys have the prefix, releases it, and revokes the lease.</summary>
-    public async Task CycleLockAsync(string prefix)
+    /// <summary>Puts keys one after the other, and deletes their prefix.</summary>
+    public async Task CycleFolderAsync(string prefix, int keys)
     {
-        long lease = (await CallAsync(Lease + "LeaseGrant", new LeaseGrantRequest { TTL = 600 }, LeaseGrantResponse.Parser)).ID;
+        for (int key = 0; key < keys; key++) await PutAsync(prefix, key, valueBytes: 0);
+        DeleteRangeRequest delete = new() { Key = ByteString.CopyFromUtf8(prefix), RangeEnd = EndOf(prefix) };
+        Expect("deleted keys", keys, (await CallAsync(Kv + "DeleteRange", delete, DeleteRangeResponse.Parser)).Deleted);
+    }
+
+    /// <summary>Grants a lease, puts a key with it, and revokes it.</summary>
+    public Task CycleLeaseAsync(string prefix) =>
+        WithLeaseAsync(lease => CallAsync(Kv + "Put", new PutRequest { Key = KeyOf(prefix, 0), Lease = lease }, PutResponse.Parser));
+
+    /// <summary>Grants a lease, takes the lock whose keys have the prefix, releases it, and revokes the lease.</summary>
+    public Task CycleLockAsync(string prefix) => WithLeaseAsync(async lease =>
+    {
         LockRequest take = new() { Name = ByteString.CopyFromUtf8(prefix.TrimEnd('/')), Lease = lease };
         LockResponse held = await CallAsync("/v3lockpb.Lock/Lock", take, LockResponse.Parser);
         await CallAsync("/v3lockpb.Lock/Unlock", new UnlockRequest { Key = held.Key }, UnlockResponse.Parser);
-        await CallAsync(Lease + "LeaseRevoke", new LeaseRevokeRequest { ID = lease }, LeaseRevokeResponse.Parser);
-    }
+    });
 
     /// <summary>Opens streams with a watcher of each key, from a revision on. Returns when each watcher has its key's one event.</summary>
     public async Task CatchUpAsync(string prefix, int watchers, int streams, long from)
@@ -158,7 +171,16 @@ public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellat
         Expect("values", 1, answer.Kvs.Count(row => row.Value.Length == valueBytes));
     }
 
+    public Task ReadAsync(string prefix, int number, int valueBytes) => ReadAsync(KeyOf(prefix, number).ToByteArray(), valueBytes);
+
     public void Dispose() => _connection.Dispose();
+
+    private async Task WithLeaseAsync(Func<long, Task> use)
+    {
+        long lease = (await CallAsync(Lease + "LeaseGrant", new LeaseGrantRequest { TTL = 600 }, LeaseGrantResponse.Parser)).ID;
+        await use(lease);
+        await CallAsync(Lease + "LeaseRevoke", new LeaseRevokeRequest { ID = lease }, LeaseRevokeResponse.Parser);
+    }
 
     private async Task<long> RevisionAsync() => (await CallAsync(Kv + "Range", Range("none/"), RangeResponse.Parser)).Header.Revision;
 
