@@ -31,7 +31,7 @@ public static class Risks
                 + $"Each GiB of data makes {(Limits.Gibi + value - 1) / value} shards or more, and a node holds {BoardNode.MaxReplicas}",
             (Setting.SplitLoad, < LowSplitLoad) => $"{when}every shard above {value} requests/s is split, and shards never merge",
             (Setting.HistoryMillis, 0) => "with history=until-compact old versions stay until a client compacts, or a disk is at its floor"
-                + (state.HasOneShard ? "" : ". No client can compact a cluster of several shards"),
+                + (state.HasOneShard || state.Since is not null ? "" : ". No client can compact a cluster of several shards"),
             _ => null,
         };
     }

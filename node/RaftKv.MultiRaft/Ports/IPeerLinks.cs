@@ -37,6 +37,8 @@ public interface IPeerLinks
     /// <summary>The newest protocol that the node and this one both speak, as its last handshake said; 0 while there has been none.</summary>
     ushort ProtocolOf(NodeId node);
 
-    /// <summary>See <see cref="Hello.HoldsUpgrade"/>. The answer is at least as new as an earlier one of <see cref="ProtocolOf"/>.</summary>
+    /// <summary>
+    /// See <see cref="Hello.HoldsUpgrade"/>. The answer is at least as new as an earlier one of <see cref="ProtocolOf"/>.
+    /// </summary>
     bool HoldsUpgrade(NodeId node) => false;
 }

@@ -13,7 +13,8 @@ internal sealed partial class StartSettings(NodeOptions options, ControllerClien
     {
         if (options is { HistoryMillis: null, HistoryRevisions: null, ReplicatesEverywhere: false }) return;
         bool isHistorySet = false;
-        for (; !stop.IsCancellationRequested; await Task.Delay(TimeSpan.FromMilliseconds(options.Pace.RoundMillis / 2), CancellationToken.None))
+        TimeSpan pause = TimeSpan.FromMilliseconds(options.Pace.RoundMillis / 2);
+        for (; !stop.IsCancellationRequested; await Task.Delay(pause, CancellationToken.None))
         {
             CommandResult look = await controller.AskAsync(new Command(CommandKind.Look), TimeoutMillis);
             if (look.Error is not null || controller.State.Version < ClusterState.BudgetVersion) continue;
@@ -38,7 +39,8 @@ internal sealed partial class StartSettings(NodeOptions options, ControllerClien
 
     private IEnumerable<(Setting, long)> ReplicasFor(ClusterState state)
     {
-        long nodes = Math.Min(state.Members.Count(static node => node.State == NodeState.Active), ClusterSettings.Describe(Setting.Replicas).Max);
+        long nodes = Math.Min(
+            state.Members.Count(static node => node.State == NodeState.Active), ClusterSettings.Describe(Setting.Replicas).Max);
         if (options.ReplicatesEverywhere && nodes > state.Settings.Replicas) yield return (Setting.Replicas, nodes);
     }
 

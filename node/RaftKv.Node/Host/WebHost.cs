@@ -36,8 +36,8 @@ internal static class WebHost
             kestrel.RequestHeaderEncodingSelector = IgnoredAuthority.EncodingOf;
             foreach (ClientPort port in ports.Clients)
             {
-                kestrel.Listen(new SharedPortEndPoint(port.Address, isHttp2: false), listen => Serve(listen, port, HttpProtocols.Http1, gate));
-                kestrel.Listen(new SharedPortEndPoint(port.Address, isHttp2: true), listen => Serve(listen, port, HttpProtocols.Http2, gate));
+                kestrel.Listen(new SharedPortEndPoint(port.Address, isHttp2: false), http => Serve(http, port, HttpProtocols.Http1, gate));
+                kestrel.Listen(new SharedPortEndPoint(port.Address, isHttp2: true), http => Serve(http, port, HttpProtocols.Http2, gate));
             }
 
             kestrel.Listen(ports.Peer, listen => listen.UseConnectionHandler<PeerConnectionHandler>());

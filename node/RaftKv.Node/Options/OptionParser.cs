@@ -71,7 +71,8 @@ internal static class OptionParser
             ListenPeer = read.EndPoint(OptionTable.ListenPeer) ?? defaults.ListenPeer,
             ClientTls = CheckSchemes(read, TlsOptions.OfClients(read), OptionTable.ListenClient),
             PeerTls = CheckSchemes(
-                read, TlsOptions.OfPeers(read), OptionTable.ListenPeer, OptionTable.AdvertisePeer, OptionTable.InitialCluster, OptionTable.Join),
+                read, TlsOptions.OfPeers(read),
+                OptionTable.ListenPeer, OptionTable.AdvertisePeer, OptionTable.InitialCluster, OptionTable.Join),
             Allowed = CheckInsecure(read),
             RequiresClientCertificate = read.IsTrue(OptionTable.ClientCertAuth),
             HasCertificateLogin = read.Text(OptionTable.CertLogin) is null || read.IsTrue(OptionTable.CertLogin),
@@ -205,7 +206,8 @@ internal static class OptionParser
                 ?? throw read.Wrong(OptionTable.AllowOrigin, $"'{text}' is not http(s)://HOST[:PORT] in ASCII, without a path or a wildcard")),
     ];
 
-    private static RevisionScope CheckRevisions(OptionReader read) => read.Text(OptionTable.Revisions) is not { } text ? RevisionScope.Cluster
+    private static RevisionScope CheckRevisions(OptionReader read) =>
+        read.Text(OptionTable.Revisions) is not { } text ? RevisionScope.Cluster
         : RevisionScopes.TryParse(text) ?? throw read.Wrong(OptionTable.Revisions, $"'{text}' is neither cluster nor shard");
 
     private static LogFormat CheckLogFormat(OptionReader read) => read.Text(OptionTable.LogFormat) switch

@@ -32,7 +32,8 @@ internal sealed partial class OptionReader(Dictionary<string, GivenOption> given
         var (digits, factor) = name.IsSize ? SplitUnit(text.Trim()) : (text.Trim(), 1);
         bool isNumber = long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out long number);
         if (isNumber && number <= max / factor && number * factor >= min) return number * factor;
-        throw Wrong(name, $"'{text}' is not a number from {min} to {max}{(name.IsSize ? " bytes; it may have the unit KiB, MiB or GiB, but no fraction" : "")}");
+        string unit = name.IsSize ? " bytes; it may have the unit KiB, MiB or GiB, but no fraction" : "";
+        throw Wrong(name, $"'{text}' is not a number from {min} to {max}{unit}");
     }
 
     public string[] List(OptionName name) =>
@@ -76,7 +77,8 @@ internal sealed partial class OptionReader(Dictionary<string, GivenOption> given
         port = 0;
         if (host.StartsWith('[') && host.EndsWith(']')) host = host[1..^1];
         else if (host.Contains(':', StringComparison.Ordinal)) return false;
-        return host.Length > 0 && int.TryParse(text.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out port) && port <= IPEndPoint.MaxPort;
+        return host.Length > 0 && int.TryParse(text.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out port)
+            && port <= IPEndPoint.MaxPort;
     }
 
     private IPEndPoint EndPointOf(OptionName name, string text)

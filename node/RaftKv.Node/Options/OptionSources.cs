@@ -41,7 +41,8 @@ internal static class OptionSources
         bool isRun = false;
         root.SetAction(_ => isRun = true);
         ParseResult result = root.Parse(arguments);
-        if (result.UnmatchedTokens.Select(EtcdCommand.AdviceFor).OfType<string>().FirstOrDefault() is { } advice) throw new OptionException(advice);
+        if (result.UnmatchedTokens.Select(EtcdCommand.AdviceFor).OfType<string>().FirstOrDefault() is { } advice)
+            throw new OptionException(advice);
         if (result.Errors.Count > 0) throw new OptionException(result.Errors[0].Message.ReplaceLineEndings(" "));
         result.Invoke(new InvocationConfiguration { ProcessTerminationTimeout = null });
         if (!isRun) return null;
@@ -68,7 +69,8 @@ internal static class OptionSources
             // ReadAllText goes by the byte-order mark, if there is one: editors and shells on Windows write UTF-8 and UTF-16 with it. Where
             // bytes are no text it puts U+FFFD, and a directory would get another name.
             string text = File.ReadAllText(path);
-            return text.Contains('\uFFFD', StringComparison.Ordinal) ? throw new OptionException($"{flag} {path}: not UTF-8; save it as UTF-8") : text;
+            return text.Contains('\uFFFD', StringComparison.Ordinal)
+                ? throw new OptionException($"{flag} {path}: not UTF-8; save it as UTF-8") : text;
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {

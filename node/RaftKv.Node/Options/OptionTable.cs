@@ -167,7 +167,8 @@ internal static class OptionTable
         "history", "DURATION", "the cluster's setting", "1s to 3650d, or until-compact",
         "How long old versions stay readable. The node gives the cluster this setting at each start, so use one value on all nodes.");
     public static readonly OptionName HistoryRevisions = OptionName.Number(
-        "history-revisions", "N", 0, 0, 1_000_000_000, "Like --history, for the number of revisions that stay readable regardless of age.") with
+        "history-revisions", "N", 0, 0, 1_000_000_000,
+        "Like --history, for the number of revisions that stay readable regardless of age.") with
     { Default = "the cluster's setting" };
     public static readonly OptionName Revisions = new(
         "revisions", "SCOPE", "cluster", "cluster or shard",

@@ -19,7 +19,8 @@ internal static class TlsOptions
         TlsFiles? files = FilesOf(read, "peers", read.Path(TlsDirectory), PeerAuthorityFile, PeerCertificateFile, PeerKeyFile);
         if (files is { Authorities: null }) throw new OptionException($"TLS for peers needs {PeerAuthorityFile.Flag} too");
         HostRules? hosts = HostRulesOf(read);
-        if (files is null && hosts is not null) throw read.Wrong(PeerIdentity, $"it needs {TlsDirectory.Flag} or {PeerCertificateFile.Flag}");
+        if (files is null && hosts is not null)
+            throw read.Wrong(PeerIdentity, $"it needs {TlsDirectory.Flag} or {PeerCertificateFile.Flag}");
         return files is null ? null : files with { Hosts = hosts };
     }
 
@@ -30,7 +31,8 @@ internal static class TlsOptions
         string? authorities = read.Path(authorityFile) ?? folder?.Authorities;
         (string? certificate, string? key) = (read.Path(certificateFile) ?? folder?.Certificate, read.Path(keyFile) ?? folder?.Key);
         (SslProtocols protocols, CipherSuitesPolicy? suites) = (ProtocolsOf(read), SuitesOf(read));
-        if (certificate is not null && key is not null) return new(authorities, certificate, key) { Protocols = protocols, Suites = suites };
+        if (certificate is not null && key is not null)
+            return new(authorities, certificate, key) { Protocols = protocols, Suites = suites };
         return (authorities ?? certificate ?? key) is null ? null
             : throw new OptionException($"TLS for {whom} needs {(certificate is null ? certificateFile : keyFile).Flag} too");
     }
@@ -66,7 +68,8 @@ internal static class TlsOptions
 
     private static CipherSuitesPolicy? SuitesOf(OptionReader read)
     {
-        return read.List(CipherSuites) is [_, ..] names && OperatingSystem.IsLinux() ? new(s_suitesOfTls13.Union(names.Select(SuiteOf))) : null;
+        return read.List(CipherSuites) is [_, ..] names && OperatingSystem.IsLinux()
+            ? new(s_suitesOfTls13.Union(names.Select(SuiteOf))) : null;
 
         // Go also knows the two ChaCha20 suites without their hash.
         TlsCipherSuite SuiteOf(string name) => name.StartsWith("TLS_", StringComparison.Ordinal)

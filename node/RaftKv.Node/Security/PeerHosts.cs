@@ -16,12 +16,15 @@ internal static class PeerHosts
     /// <summary>It may block on DNS, so call it only for a certificate that a trusted CA has signed.</summary>
     public static string? RefusalOfAccepted(this HostRules rules, X509Certificate2 certificate, IPAddress source) =>
         RefusalOfNames(rules, certificate)
-        ?? (!rules.ChecksSource || Names(certificate, source) ? null : $"{TitleOf(certificate)} does not name {source}, where it comes from");
+        ?? (!rules.ChecksSource || Names(certificate, source)
+            ? null
+            : $"{TitleOf(certificate)} does not name {source}, where it comes from");
 
     private static string TitleOf(X509Certificate2 certificate) => ShownCertificate.Of(certificate).Title;
 
     private static bool IsValidFor(X509Certificate2 certificate, string host) =>
-        Uri.CheckHostName(host) != UriHostNameType.Unknown && certificate.MatchesHostname(host, allowWildcards: true, allowCommonName: false);
+        Uri.CheckHostName(host) != UriHostNameType.Unknown
+            && certificate.MatchesHostname(host, allowWildcards: true, allowCommonName: false);
 
     private static string? RefusalOfNames(HostRules rules, X509Certificate2 certificate)
     {
@@ -42,7 +45,8 @@ internal static class PeerHosts
         if (hosts.Length == 0) return false;
 
         // All lookups run at once, so that a name without an answer does not use up the time of the others.
-        List<Task<bool>> lookups = [.. hosts.Where(static host => !host.StartsWith('*')).Select(ResolvesToSourceAsync), IsNameOfSourceAsync()];
+        List<Task<bool>> lookups =
+            [.. hosts.Where(static host => !host.StartsWith('*')).Select(ResolvesToSourceAsync), IsNameOfSourceAsync()];
         for (Task late = Task.Delay(s_lookupLimit); lookups.Count > 0;)
         {
             int ended = Task.WaitAny([.. lookups, late]);

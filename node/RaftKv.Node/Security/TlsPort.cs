@@ -116,7 +116,8 @@ internal sealed partial class TlsPort : IDisposable
             AllowRenegotiation = false,
             AllowTlsResume = false,
             CertificateChainPolicy = own.Authorities.NewPolicy(),
-            RemoteCertificateValidationCallback = JudgeBy(own, judged => shown = judged, leaf => _files.Hosts?.RefusalOfDialled(leaf, host)),
+            RemoteCertificateValidationCallback =
+                JudgeBy(own, judged => shown = judged, leaf => _files.Hosts?.RefusalOfDialled(leaf, host)),
         };
         RelyingStream stream = await ShakeAsync(new RelyingStream(plain), stream => stream.AuthenticateAsClientAsync(options, cancel));
         stream.Reliance = Rely(shown!, drain, close, dialledAs: own.Own);
@@ -190,11 +191,11 @@ internal sealed partial class TlsPort : IDisposable
 
 #pragma warning disable CA5359 // The judgement goes to onShown, and each user of the connection heeds it.
     private RemoteCertificateValidationCallback JudgeBy(
-        PortCertificates own, Action<ShownCertificate> onShown, Func<X509Certificate2, string?> refusalOfHosts) => (_, certificate, chain, _) =>
+        PortCertificates own, Action<ShownCertificate> onShown, Func<X509Certificate2, string?> hostCheck) => (_, certificate, chain, _) =>
     {
         if (certificate is null) return true;
         ShownCertificate shown = own.Judge(chain!, checksUsage: _node is null || !NamesNodes);
-        if (shown.Refusal is null) shown = shown with { Refusal = refusalOfHosts(chain!.ChainElements[0].Certificate) };
+        if (shown.Refusal is null) shown = shown with { Refusal = hostCheck(chain!.ChainElements[0].Certificate) };
         onShown(_revoked.Contains(shown.KeyId) ? shown with { Refusal = shown.Revocation } : shown);
         return true;
     };

@@ -36,7 +36,8 @@ internal sealed partial class StartWait(NodeOptions options, NodeTls tls, Func<s
     public async Task PauseAsync(string purpose, string reason)
     {
         _reason = $"waiting {purpose}: {reason}";
-        foreach (ClientPort port in Ports[_probes.Count..]) _probes.Add(new InterimServer(port.Socket, port.Tls, ConnectionLimit, AnswerAsync));
+        foreach (ClientPort port in Ports[_probes.Count..])
+            _probes.Add(new InterimServer(port.Socket, port.Tls, ConnectionLimit, AnswerAsync));
         if (!_loggedAt.TryGetValue(reason, out long last) || BootClock.NowMicros - last >= RepeatLogMicros)
         {
             _loggedAt[reason] = BootClock.NowMicros;

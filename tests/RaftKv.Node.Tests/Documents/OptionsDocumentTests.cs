@@ -29,7 +29,8 @@ public sealed class OptionsDocumentTests
         Assert.Equal(35, literal.Length);
         NodeOptions given = OptionParser.Parse([.. s_least, .. literal.SelectMany(option => (string[])[option.Flag, option.Default!])], _ => null)!;
         Assert.Equal(expected.ListenClients, given.ListenClients);
-        Assert.Equal(expected with { InitialCluster = null, Given = null, ListenClients = [] }, given with { InitialCluster = null, Given = null, ListenClients = [] });
+        Assert.Equal(expected with { InitialCluster = null, Given = null, ListenClients = [] },
+            given with { InitialCluster = null, Given = null, ListenClients = [] });
     }
 
     [Fact]

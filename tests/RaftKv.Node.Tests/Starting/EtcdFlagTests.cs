@@ -60,7 +60,13 @@ public sealed class EtcdFlagTests : IDisposable
     [InlineData("--auto-compaction-retention 1h30m", "history", "1h30m")]
     [InlineData("--auto-compaction-retention 1000 --auto-compaction-mode revision", "history-revisions", "1000")]
     [InlineData("--log-level fatal", "log-level", "critical")]
+    [InlineData("--listen-client-urls http://[::]:1", "listen-client", "0.0.0.0:1,[::]:1")]
+    [InlineData("--listen-peer-urls http://10.0.0.1:1,http://10.0.0.2:1 --initial-advertise-peer-urls http://10.0.0.2:1", "listen-peer",
+        "10.0.0.2:1")]
+    [InlineData("--initial-advertise-peer-urls http://10.0.0.1:1 --initial-cluster default=http://h:1", "advertise-peer", "h:1")]
+    [InlineData("--name a --initial-cluster default=http://localhost:2380", "initial-cluster", "a=localhost:2380")]
     [InlineData(Tls, "allow-insecure", "anonymous")]
+    [InlineData(Tls + " RAFTKV_TRUSTED_CA_FILE=a", "allow-insecure", null)]
     [InlineData(Tls + " --trusted-ca-file a --client-cert-auth=false", "client-cert-auth", "true")]
     [InlineData(Tls + " --trusted-ca-file a", "cert-login", "false")]
     [InlineData(Tls + " --trusted-ca-file a --client-cert-auth", "cert-login", "true")]
@@ -71,7 +77,8 @@ public sealed class EtcdFlagTests : IDisposable
 
     [Fact]
     public void Every_member_holds_a_replica() =>
-        Assert.Equal(5, Parse($"--name m1 --initial-cluster {string.Join(',', Enumerable.Range(1, 5).Select(i => $"m{i}=http://h:{i}"))}").Replicas);
+        Assert.Equal(
+            5, Parse($"--name m1 --initial-cluster {string.Join(',', Enumerable.Range(1, 5).Select(i => $"m{i}=http://h:{i}"))}").Replicas);
 
     [Theory]
     [InlineData("--colour", "--colour is not a flag of etcd 3.5 to 3.7")]
@@ -87,6 +94,9 @@ public sealed class EtcdFlagTests : IDisposable
     [InlineData("--initial-cluster default=https://h:1", "https://h:1 is https, but --listen-peer-urls is not")]
     [InlineData("--initial-cluster-state existing", "names no other member to join")]
     [InlineData("--auto-compaction-retention soon", "--auto-compaction-retention: 'soon' is not a duration from 1s to 3650d")]
+    [InlineData(
+        "--initial-advertise-peer-urls http://10.0.0.1:1 --initial-cluster default=http://10.0.0.2:1", "is not where the others reach")]
+    [InlineData("--cors *", "--cors: list the origins instead of '*'")]
     [InlineData("--log-outputs etcd.log", "redirect its standard output")]
     [InlineData("--cert-file c --key-file k", "--cert-file: it would have no effect")]
     [InlineData(Tls + " --client-cert-auth", "https needs --trusted-ca-file")]
@@ -97,10 +107,12 @@ public sealed class EtcdFlagTests : IDisposable
     [Fact]
     public void A_flag_about_security_or_durability_takes_effect_or_stops_the_start()
     {
-        string[] telling = ["cert-", "ca-file", "crl", "tls", "cipher", "auth", "bcrypt", "fsync", "wal-dir", "force-new", "cors", "whitelist"];
+        string[] telling =
+            ["cert-", "ca-file", "crl", "tls", "cipher", "auth", "bcrypt", "fsync", "wal-dir", "force-new", "cors", "whitelist"];
         EtcdFlag[] suspects = [.. EtcdFlags.All.Where(flag => telling.Any(word => flag.Name.Contains(word, StringComparison.Ordinal)))];
         Assert.Equal(["client-cert-file", "self-signed-cert-validity"], suspects.Where(flag => !flag.IsVital).Select(flag => flag.Name));
-        Assert.All(EtcdFlags.All.Where(flag => flag.IsVital), flag => Assert.False(flag.Treatment is Treatment.Ignored or Treatment.BuiltIn));
+        Assert.All(EtcdFlags.All.Where(flag => flag.IsVital), flag =>
+            Assert.False(flag.Treatment is Treatment.Ignored or Treatment.BuiltIn));
     }
 
     [Fact]
@@ -127,7 +139,8 @@ public sealed class EtcdFlagTests : IDisposable
         File.WriteAllText(_file, Yaml.ReplaceLineEndings(lineEnd) + tail, Encoding.GetEncoding(encoding));
         NodeOptions options = Parse($"ETCD_CONFIG_FILE={_file} ETCD_NAME=b");
         Assert.Equal(("a", 7_200_000L), (options.Name, options.HistoryMillis));
-        Assert.Equal(("10.0.0.1:2379", "127.0.0.1:2379"), ($"{Assert.Single(options.ListenClients)}", $"{Assert.Single(options.ListenPlain)}"));
+        Assert.Equal(
+            ("10.0.0.1:2379", "127.0.0.1:2379"), ($"{Assert.Single(options.ListenClients)}", $"{Assert.Single(options.ListenPlain)}"));
         Assert.True(options is { RequiresClientCertificate: true, HasCertificateLogin: true });
         Assert.Equal(["colour", "ETCD_NAME", "strict-reconfig-check"], options.EtcdNotes!.Select(note => note.Split(' ')[0]));
     }
@@ -135,6 +148,9 @@ public sealed class EtcdFlagTests : IDisposable
     [Theory]
     [InlineData("name: a\n\tdata-dir: b", "", "no YAML in line")]
     [InlineData("name: a\nname: b", "", "no YAML in line 2")]
+    [InlineData("name: \"\\UFFFFFFFF\"", "", "no YAML")]
+    [InlineData("data-dir: \"a\\0b\"", "", "it has a NUL character")]
+    [InlineData("client-transport-security: &tls {auto-tls: true}\npeer-transport-security: {<<: *tls}", "", "create certificates")]
     [InlineData("- name", "", "it is not one YAML mapping")]
     [InlineData("a: &a {b: *a}", "", "it is neither a value nor a list of values")]
     [InlineData("trusted-ca-file: a", "", "it belongs under client-transport-security or peer-transport-security")]
@@ -144,7 +160,8 @@ public sealed class EtcdFlagTests : IDisposable
     public void A_file_that_would_lose_a_setting_is_refused(string text, string more, string expected)
     {
         File.WriteAllText(_file, text);
-        Assert.Contains(expected, Assert.Throws<OptionException>(() => Parse($"--config-file {_file} {more}")).Message, StringComparison.Ordinal);
+        Assert.Contains(
+            expected, Assert.Throws<OptionException>(() => Parse($"--config-file {_file} {more}")).Message, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -153,24 +170,27 @@ public sealed class EtcdFlagTests : IDisposable
         const string Line = $"{Tls} {PeerTls} --data-dir da\"ta --quota-backend-bytes 8 ETCD_COLOUR=green";
         using StringWriter printed = new();
         Assert.Null(Parse($"{Line} --print-config", printed));
-        Assert.StartsWith("// ETCD_COLOUR is ignored: etcd has no such variable\n// --quota-backend-bytes is ignored", $"{printed}", StringComparison.Ordinal);
+        Assert.StartsWith("// ETCD_COLOUR is ignored: etcd has no such variable\n// --quota-backend-bytes is ignored", $"{printed}",
+            StringComparison.Ordinal);
         File.WriteAllText(_file, $"{printed}");
         Assert.Equal(TextsOf(Parse(Line)), TextsOf(OptionParser.Parse(["--config", _file], _ => null)!));
 
-        static Dictionary<string, string> TextsOf(NodeOptions options) => options.Given!.ToDictionary(one => one.Key, one => one.Value.Text);
+        static Dictionary<string, string> TextsOf(NodeOptions options) =>
+            options.Given!.ToDictionary(one => one.Key, one => one.Value.Text);
     }
 
     [Theory]
     [InlineData("--listen-client-urls=http://a:1", "--listen-client-urls is a flag of etcd: its counterpart is --listen-client")]
     [InlineData("--force-new-cluster", "--force-new-cluster is a flag of etcd: recover from a lost quorum")]
     public void Outside_the_mode_a_flag_of_etcd_is_refused_with_its_counterpart(string flag, string expected) => Assert.StartsWith(
-        expected, Assert.Throws<OptionException>(() => OptionParser.Parse(["--name", "a", flag], _ => null)).Message, StringComparison.Ordinal);
+        expected, Assert.Throws<OptionException>(() => OptionParser.Parse(["--name", "a", flag], _ => null)).Message,
+            StringComparison.Ordinal);
 
     private static NodeOptions Parse(string line, TextWriter? output = null)
     {
         ILookup<bool, string> words = line.Split(' ', StringSplitOptions.RemoveEmptyEntries)
             .ToLookup(word => word.StartsWith("ETCD_", StringComparison.Ordinal) || word.StartsWith("RAFTKV_", StringComparison.Ordinal));
-        Dictionary<string, string> variables = words[true].Select(word => word.Split('=', 2)).ToDictionary(pair => pair[0], pair => pair[1]);
+        var variables = words[true].Select(word => word.Split('=', 2)).ToDictionary(pair => pair[0], pair => pair[1]);
         return EtcdCommand.Parse([.. words[false]], variables, "3.5.0", output ?? TextWriter.Null)!;
     }
 }

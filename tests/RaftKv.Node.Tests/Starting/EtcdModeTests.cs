@@ -45,8 +45,8 @@ public sealed class EtcdModeTests : IAsyncDisposable
             arguments:
             [
                 .. FlagsOf(N1, "member"), $"--listen-client-urls=https://127.0.0.1:{secure},{N1.Url}", "--tls-min-version=TLS1.3",
-                $"--listen-metrics-urls=http://127.0.0.1:{metrics}", $"--cert-file={_ssl["member.crt"]}", $"--key-file={_ssl["member.key"]}",
-                $"--trusted-ca-file={_ssl["ca.crt"]}",
+                $"--listen-metrics-urls=http://127.0.0.1:{metrics}", $"--cert-file={_ssl["member.crt"]}",
+                $"--key-file={_ssl["member.key"]}", $"--trusted-ca-file={_ssl["ca.crt"]}",
             ],
             program: _ssl["etcd"]);
         byte[] notice = new byte[64];
@@ -88,7 +88,7 @@ public sealed class EtcdModeTests : IAsyncDisposable
         N2.Start(arguments: ["etcd", .. FlagsOf(N2, "named"), .. JoiningFlags("localhost")]);
         await SettingIsAsync("replicas", 2);
         await Wait.UntilAsync("n2 votes", async () => (await N1.DoAsync("GET /v1/shards")).Json.GetProperty("shards")[0]
-            .GetProperty("replicas").EnumerateArray().Count(replica => replica.GetProperty("role").GetString() == "voter") == 2, () => N1.Output);
+            .GetProperty("replicas").EnumerateArray().Count(replica => replica.GetProperty("role").GetString() == "voter") == 2);
     }
 
     /// <param name="ofFounder">The extension of the founder's certificate.</param>
@@ -130,6 +130,7 @@ public sealed class EtcdModeTests : IAsyncDisposable
 
     private Task SettingIsAsync(string name, long expected) => Wait.UntilAsync(
         $"{name} is {expected}",
-        async () => await N1.AskAsync("GET /v1/admin/config") is { Status: 200, Json: JsonElement json } && json.GetProperty(name).GetInt64() == expected,
+        async () => await N1.AskAsync("GET /v1/admin/config") is { Status: 200, Json: JsonElement json }
+            && json.GetProperty(name).GetInt64() == expected,
         () => $"{N1.Output}\n{N2.Output}");
 }

@@ -172,12 +172,14 @@ public sealed class UpgradeTests
         WriteLoad load = new(cluster.Nodes, clients: 2);
 
         await RestartAsync(n1, NodeUnderTest.Program);
-        Assert.Contains("not known to run the new release: n", (await n1.AskAsync("POST /v1/admin/upgrade/finalize", "{}")).Text, StringComparison.Ordinal);
+        Assert.Contains("not known to run the new release: n", (await n1.AskAsync("POST /v1/admin/upgrade/finalize", "{}")).Text,
+            StringComparison.Ordinal);
         foreach (NodeUnderTest node in cluster.Others(n1)) await RestartAsync(node, NodeUnderTest.Program);
         await ShardctlAsync("shard", "split", "1", "--wait");
         await ShardctlAsync("backup", "save", backups);
         await traffic.MoreAsync(2 * SnapshotEntries);
-        Assert.Contains("the upgrade is held by n1, n2, n3, so nodes can go back to 1.2", await ShardctlAsync("status"), StringComparison.Ordinal);
+        Assert.Contains(
+            "the upgrade is held by n1, n2, n3, so nodes can go back to 1.2", await ShardctlAsync("status"), StringComparison.Ordinal);
 
         if (goesBack)
         {

@@ -28,7 +28,8 @@ internal static class EtcdCommand
 
     /// <summary>Returns null if the arguments ask only for some output. Throws <see cref="OptionException"/>.</summary>
     /// <param name="etcdVersion">The version that the API reports.</param>
-    public static NodeOptions? Parse(string[] arguments, IReadOnlyDictionary<string, string> variables, string etcdVersion, TextWriter output)
+    public static NodeOptions? Parse(
+        string[] arguments, IReadOnlyDictionary<string, string> variables, string etcdVersion, TextWriter output)
     {
         EtcdSettings etcd = new(arguments, variables);
         if (etcd.WantsHelp) WriteHelp(output);

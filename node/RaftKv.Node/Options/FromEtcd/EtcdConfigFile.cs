@@ -4,7 +4,9 @@ using YamlDotNet.RepresentationModel;
 
 namespace RaftKv.Node.Options.FromEtcd;
 
-/// <summary>Reads the file of etcd's --config-file, and gives each key the name of its flag. Throws <see cref="OptionException"/>.</summary>
+/// <summary>
+/// Reads the file of etcd's --config-file, and gives each key the name of its flag. Throws <see cref="OptionException"/>.
+/// </summary>
 internal static class EtcdConfigFile
 {
     private const string ClientSection = "client-transport-security", PeerSection = "peer-transport-security";
@@ -24,12 +26,12 @@ internal static class EtcdConfigFile
         YamlStream documents = [];
         try
         {
-            documents.Load(new StringReader(OptionSources.ReadText("--config-file", path)));
+            documents.Load(new MergingParser(new Parser(new StringReader(OptionSources.ReadText("--config-file", path)))));
         }
-        catch (YamlException wrong)
+        catch (Exception wrong) when (wrong is YamlException or ArgumentException or InvalidOperationException)
         {
-            string reason = ShownCertificate.Printable(wrong.Message).TrimEnd('.');
-            throw new OptionException($"--config-file {path}: no YAML in line {wrong.Start.Line}, column {wrong.Start.Column}: {reason}");
+            string place = wrong is YamlException { Start: var start } ? $" in line {start.Line}, column {start.Column}" : "";
+            throw new OptionException($"--config-file {path}: no YAML{place}: {ShownCertificate.Printable(wrong.Message).TrimEnd('.')}");
         }
 
         // A file that ends with --- has an empty second document.
@@ -47,7 +49,7 @@ internal static class EtcdConfigFile
         {
             string[] key = [.. section, (name as YamlScalarNode)?.Value?.ToLowerInvariant() ?? "?"];
             string source = $"{ShownCertificate.Printable(string.Join('.', key))} in {path}";
-            if (value is YamlMappingNode inner && key.Length < MaxDepth && key[^1] != "<<")
+            if (value is YamlMappingNode inner && key.Length < MaxDepth)
             {
                 foreach (var setting in KeysIn(inner, key, path)) yield return setting;
                 continue;
@@ -56,7 +58,9 @@ internal static class EtcdConfigFile
             IEnumerable<YamlNode> items = value is YamlSequenceNode list ? list.Children : [value];
             IEnumerable<string> texts = items.Select(item => (item as YamlScalarNode)?.Value?.Trim()
                 ?? throw new OptionException($"{source}: it is neither a value nor a list of values"));
-            yield return (FlagOf(key, source), string.Join(',', texts), source);
+            string text = string.Join(',', texts);
+            if (text.Contains('\0', StringComparison.Ordinal)) throw new OptionException($"{source}: it has a NUL character");
+            yield return (FlagOf(key, source), text, source);
         }
     }
 

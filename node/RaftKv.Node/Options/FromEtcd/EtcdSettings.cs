@@ -110,7 +110,8 @@ internal sealed class EtcdSettings
         if (flag.Name != "feature-gates") return;
         foreach (string pair in value.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries))
         {
-            if (pair.Split('=', StringSplitOptions.TrimEntries) is not [var name, var on] || EtcdFlags.Find(name) is not { IsGate: true } gate)
+            if (pair.Split('=', StringSplitOptions.TrimEntries) is not [var name, var on]
+                || EtcdFlags.Find(name) is not { IsGate: true } gate)
                 throw new OptionException($"{source}: '{Shown(pair)}' is not a gate of etcd 3.6 or 3.7 with =true or =false");
             Set(gate, on, $"{name} in {source}");
         }

@@ -15,7 +15,7 @@ internal sealed class EtcdTranslation
     private const string EtcdsDefault = "etcd's default";
     private static readonly string[] s_clientTls = ["cert-file", "key-file", "trusted-ca-file", "client-cert-auth"];
     private static readonly string[] s_peerTls =
-        ["peer-cert-file", "peer-key-file", "peer-trusted-ca-file", "peer-client-cert-auth", "peer-cert-allowed-cn", "peer-cert-allowed-hostname"];
+        [.. s_clientTls.Select(static flag => $"peer-{flag}"), "peer-cert-allowed-cn", "peer-cert-allowed-hostname"];
 
     private readonly EtcdSettings _etcd;
 
@@ -57,7 +57,9 @@ internal sealed class EtcdTranslation
 
     private static Url[] UrlsOf(GivenOption list) => [.. ItemsOf(list).Select(text => UrlOf(text, list)).Distinct()];
 
-    private static string AddressesOf(IEnumerable<Url> urls) => string.Join(',', urls.Select(static url => url.Address));
+    /// <summary>In etcd, the wildcard of IPv6 accepts IPv4 too.</summary>
+    private static string AddressesOf(IEnumerable<Url> urls) => string.Join(',', urls
+        .SelectMany(static url => url.Host == "[::]" ? [$"0.0.0.0:{url.Port}", url.Address] : (string[])[url.Address]).Distinct());
 
     private void Set(OptionName option, string text, GivenOption origin) => Options[option.Name] = origin with { Text = text };
 
@@ -67,17 +69,19 @@ internal sealed class EtcdTranslation
 
     private void Treat(EtcdFlag flag, GivenOption given)
     {
-        if (flag.Treatment == Treatment.Copied) Options[flag.Counterpart!.Name] = given;
         if (given.Text == flag.Harmless) return;
+        if (flag.Name == "cors" && given.Text == "*")
+            throw Wrong(given, "list the origins instead of '*', or remove the flag to allow none");
+        if (flag.Treatment == Treatment.Copied) Options[flag.Counterpart!.Name] = given;
         if (flag.Treatment == Treatment.Refused) throw new OptionException($"{given.Source} is not supported: {flag.Text}");
         if (flag.Treatment == Treatment.Ignored) Notes.Add($"{given.Source} is ignored: {flag.Text}");
         if (flag.Treatment == Treatment.BuiltIn) Notes.Add($"{given.Source} changes nothing: {flag.Text}");
     }
 
     /// <summary>A node has one address for its peers, and advertises one to its clients.</summary>
-    private Url OneOf(Url[] urls, GivenOption list)
+    private Url OneOf(Url[] urls, GivenOption list, Url? preferred = null)
     {
-        Url chosen = urls.FirstOrDefault(static url => !url.IsLoopback) ?? urls[0];
+        Url chosen = urls.FirstOrDefault(url => url == preferred) ?? urls.FirstOrDefault(static url => !url.IsLoopback) ?? urls[0];
         Notes.AddRange(urls.Where(url => url != chosen).Select(url => $"{url} in {list.Source} is ignored: the node uses only {chosen}"));
         return chosen;
     }
@@ -88,8 +92,8 @@ internal sealed class EtcdTranslation
     {
         if (!isTls && flags.Select(_etcd.Find).FirstOrDefault(static given => given is { Text: not "false" }) is { } unused)
             throw Wrong(unused, $"it would have no effect, because {urls.Source} has no https URL; change the URL, or remove the flag");
-        if (isTls && flags.Take(needsAuthorities || _etcd.IsOn(flags[3]) ? 3 : 2).FirstOrDefault(flag => _etcd.Find(flag) is null) is { } missing)
-            throw Wrong(urls, $"https needs --{missing}");
+        string[] needed = flags[..(needsAuthorities || _etcd.IsOn(flags[3]) ? 3 : 2)];
+        if (isTls && Array.Find(needed, flag => _etcd.Find(flag) is null) is { } missing) throw Wrong(urls, $"https needs --{missing}");
     }
 
     private void TranslateClients()
@@ -115,7 +119,7 @@ internal sealed class EtcdTranslation
             Set(ClientCertAuth, "true", authorities);
             Set(CertLogin, _etcd.IsOn("client-cert-auth") ? "true" : "false", authorities);
         }
-        else if (isTls)
+        else if (isTls && !Array.Exists([AuthorityFile, TlsDirectory, ClientTlsDirectory], own => Options.ContainsKey(own.Name)))
         {
             string others = Options.GetValueOrDefault(AllowInsecure.Name).Text is { } names ? $"{names}," : "";
             Set(AllowInsecure, others + "anonymous", listen);
@@ -125,11 +129,13 @@ internal sealed class EtcdTranslation
     private void TranslatePeers()
     {
         GivenOption listen = Find("listen-peer-urls", "http://localhost:2380");
-        Url url = OneOf(UrlsOf(listen), listen);
+        GivenOption? told = _etcd.Find("initial-advertise-peer-urls");
+        Url? advertised = told is null ? null : OneOf(UrlsOf(told.Value), told.Value);
+        Url url = OneOf(UrlsOf(listen), listen, preferred: advertised);
         CheckTls(listen, url.IsTls, s_peerTls, needsAuthorities: true);
         Set(ListenPeer, url.Address, listen);
         if (url.IsTls) Set(PeerIdentity, _etcd.IsOn("peer-skip-client-san-verification") ? "dialled-host" : "host", listen);
-        if (_etcd.Find("initial-advertise-peer-urls") is { } told) Set(AdvertisePeer, AddressOf(OneOf(UrlsOf(told), told), told), told);
+        if (advertised is not null) Set(AdvertisePeer, AddressOf(advertised, told!.Value), told.Value);
     }
 
     private string AddressOf(Url peer, GivenOption list) => peer.IsTls && !Options.ContainsKey(PeerIdentity.Name)
@@ -140,11 +146,19 @@ internal sealed class EtcdTranslation
     {
         string name = Options[Name.Name].Text;
         GivenOption address = Options.GetValueOrDefault(AdvertisePeer.Name, Options[ListenPeer.Name]);
-        GivenOption list = _etcd.Find("initial-cluster") ?? address with { Text = $"{name}=http://{address.Text}" };
+        GivenOption list = _etcd.Find("initial-cluster") is { Text: not "default=http://localhost:2380" } given
+            ? given
+            : address with { Text = $"{name}=http://{address.Text}" };
+        bool isEmpty = !new NodeLayout(Options[DataDirectory.Name].Text).IsInhabited;
         Dictionary<string, string> members = ItemsOf(list)
             .Select(item => item.Split('=', 2) is [_, _] pair ? pair : throw Wrong(list, $"{Quoted(item)} is not NAME=URL"))
             .GroupBy(static pair => pair[0], pair => UrlOf(pair[1], list))
-            .ToDictionary(static member => member.Key, member => AddressOf(OneOf([.. member], list), list));
+            .ToDictionary(static member => member.Key, member =>
+                AddressOf(OneOf([.. member], list, new(member.First().IsTls, address.Text)), list));
+
+        // At bootstrap etcd resolves a name to compare the two addresses. A node takes the one that its peers will dial.
+        if (isEmpty && members.GetValueOrDefault(name) is { } listed && Options.ContainsKey(AdvertisePeer.Name)
+            && new Url(IsTls: false, listed).MayBe(new Url(IsTls: false, address.Text))) Set(AdvertisePeer, listed, list);
         Set(InitialCluster, string.Join(',', members.Select(static member => $"{member.Key}={member.Value}")), list);
         if (_etcd.Find("initial-cluster-token") is { Text: not "etcd-cluster" } token) Set(ClusterToken, token.Text, token);
 
@@ -153,7 +167,7 @@ internal sealed class EtcdTranslation
         if (state.Text == "new") return;
         members.Remove(name);
         if (members.Count > 0) Set(Join, string.Join(',', members.Values), list);
-        else if (!Options.ContainsKey(Join.Name) && !new NodeLayout(Options[DataDirectory.Name].Text).IsInhabited)
+        else if (isEmpty && !Options.ContainsKey(Join.Name))
             throw Wrong(state, "the data directory is empty, and --initial-cluster names no other member to join");
     }
 
@@ -174,7 +188,8 @@ internal sealed class EtcdTranslation
 
     private void TranslateLog()
     {
-        if (_etcd.Find("log-level") is { } level) Set(OptionTable.LogLevel, level.Text is "panic" or "fatal" ? "critical" : level.Text, level);
+        if (_etcd.Find("log-level") is { } level)
+            Set(OptionTable.LogLevel, level.Text is "panic" or "fatal" ? "critical" : level.Text, level);
         if (_etcd.Find("log-format") is { } format) Set(OptionTable.LogFormat, format.Text == "console" ? "text" : format.Text, format);
         if (_etcd.Find("log-outputs") is { } outputs && ItemsOf(outputs).Except(["default", "stderr", "stdout", "systemd/journal"]).Any())
             throw Wrong(outputs, "the node writes no log file; redirect its standard output instead");
@@ -182,8 +197,16 @@ internal sealed class EtcdTranslation
 
     private sealed record Url(bool IsTls, string Address)
     {
-        public bool IsLoopback => Address.StartsWith("localhost:", StringComparison.Ordinal)
-            || (IPEndPoint.TryParse(Address, out IPEndPoint? parsed) && IPAddress.IsLoopback(parsed.Address));
+        public string Port => Address[(Address.LastIndexOf(':') + 1)..];
+
+        public string Host => Address[..Math.Max(0, Address.LastIndexOf(':'))];
+
+        public bool IsLoopback => Host == "localhost" || (Ip is { } address && IPAddress.IsLoopback(address));
+
+        private IPAddress? Ip => IPAddress.TryParse(Host, out IPAddress? address) ? address : null;
+
+        /// <summary>Tells whether the two could be one address, because one of them has a host name.</summary>
+        public bool MayBe(Url other) => Port == other.Port && (Ip is null || other.Ip is null);
 
         public override string ToString() => $"{(IsTls ? "https" : "http")}://{Address}";
     }
