@@ -20,7 +20,15 @@ internal sealed record FileOutput(string File, string Cluster, PointOutput Point
         saved.Index.KeyBytes + saved.Index.ChangeBytes, saved.Length);
 }
 
-internal sealed record IntervalOutput(PointOutput From, PointOutput To);
+/// <summary>A period that no agent observed. Its changes are in the backup, but their times are not.</summary>
+internal sealed record InterruptionOutput(PointOutput From, PointOutput To);
+
+internal sealed record IntervalOutput(PointOutput From, PointOutput To, IReadOnlyList<InterruptionOutput> Interruptions)
+{
+    public static IntervalOutput Of(RestorableInterval interval) => new(
+        PointOutput.Of(interval.From), PointOutput.Of(interval.To),
+        [.. interval.Interruptions.Select(static one => new InterruptionOutput(PointOutput.Of(one.From), PointOutput.Of(one.To)))]);
+}
 
 internal sealed record ClusterBackupOutput(string Cluster, int Files, long FileBytes, IReadOnlyList<FileOutput> Bases, IReadOnlyList<IntervalOutput> Restorable)
 {
@@ -30,10 +38,20 @@ internal sealed record ClusterBackupOutput(string Cluster, int Files, long FileB
     /// <summary>verify --live: how many keys of the cluster are unchanged since that point, and match.</summary>
     public long? MatchingKeys { get; init; }
 
-    public static ClusterBackupOutput Of(BackupCatalog catalog) => new(
-        NodeIdentity.FormatId(catalog.Cluster), catalog.FileCount, catalog.Bytes,
-        [.. catalog.Bases.Select(static file => FileOutput.Of(new SavedFile(file.Path, file.Stored.Length, file.Index)))],
-        [.. catalog.Intervals().Select(static interval => new IntervalOutput(PointOutput.Of(interval.From), PointOutput.Of(interval.To)))]);
+    /// <summary>See <see cref="BackupSurvey.UncheckedLogs"/>.</summary>
+    public int UncheckedLogs { get; init; }
+
+    public static ClusterBackupOutput Of(BackupCatalog catalog, bool readsAll)
+    {
+        BackupSurvey survey = BackupSurvey.Of(catalog, readsAll);
+        return new(
+            NodeIdentity.FormatId(catalog.Cluster), catalog.FileCount, catalog.Bytes,
+            [.. catalog.Bases.Select(static file => FileOutput.Of(new SavedFile(file.Path, file.Stored.Length, file.Index)))],
+            [.. survey.Intervals.Select(IntervalOutput.Of)])
+        {
+            UncheckedLogs = survey.UncheckedLogs,
+        };
+    }
 }
 
 /// <summary>backup list and verify.</summary>
@@ -84,13 +102,33 @@ internal static class BackupText
             return;
         }
 
-        screen.Table(
-            ["RESTORABLE FROM", "TO", "FIRST REVISION", "LAST REVISION"],
-            [.. backup.Restorable.Select(static one => (Cell[])[RestorePoint.Show(one.From.Time), RestorePoint.Show(one.To.Time), RevisionOf(one.From), RevisionOf(one.To)])]);
-        if (backup.Restorable.Count > 1) screen.Line("Nothing between these rows can be restored.", "yellow");
+        Cell[][] rows = [.. backup.Restorable.SelectMany((one, i) => RowsOf(one, i + 1 < backup.Restorable.Count ? "gap" : ""))];
+        string[] headers = ["RESTORABLE FROM", "TO", "FIRST REVISION", "LAST REVISION", "FOLLOWED BY"];
+        Range shown = rows.Length > 1 ? .. : ..^1;
+        screen.Table(headers[shown], [.. rows.Select(row => row[shown])]);
+        if (backup.Restorable.Count > 1) screen.Line("Nothing in a gap can be restored.", "yellow");
+        if (rows.Length > backup.Restorable.Count)
+            screen.Line("An interruption loses no changes, but no agent recorded their times, so --to-time is refused there.", "yellow");
+        if (backup.UncheckedLogs > 0)
+            screen.Line($"{Count(backup.UncheckedLogs, "log")} may hide further interruptions; 'backup verify' finds them all.", "yellow");
     }
 
     public static string Count(long count, string noun) => $"{count} {noun}{(count == 1 ? "" : "s")}";
+
+    private static IEnumerable<Cell[]> RowsOf(IntervalOutput interval, string followedBy)
+    {
+        PointOutput start = interval.From;
+        foreach (InterruptionOutput interruption in interval.Interruptions)
+        {
+            yield return Row(start, interruption.From, "interruption");
+            start = interruption.To;
+        }
+
+        yield return Row(start, interval.To, followedBy);
+
+        static Cell[] Row(PointOutput from, PointOutput to, string next) =>
+            [RestorePoint.Show(from.Time), RestorePoint.Show(to.Time), RevisionOf(from), RevisionOf(to), next];
+    }
 
     private static string Of(PointOutput point) => point.Revision is { } revision ? $"revision {revision}" : "a revision for each shard";
 

@@ -147,7 +147,8 @@ internal static class BackupVerb
     {
         SortedSet<string> problems = new(StringComparer.Ordinal);
         ClusterBackupOutput[] clusters = await line.Screen.WithSpinnerAsync("reading the files' indexes", _ =>
-            Task.FromResult<ClusterBackupOutput[]>([.. CatalogsOf(line, place, problems).Select(ClusterBackupOutput.Of)]));
+            Task.FromResult<ClusterBackupOutput[]>(
+                [.. CatalogsOf(line, place, problems).Select(static catalog => ClusterBackupOutput.Of(catalog, readsAll: false))]));
         return Show(line, clusters, problems);
     }
 
@@ -169,7 +170,7 @@ internal static class BackupVerb
             {
                 BackupVerifier verifier = new(catalog, problems);
                 long? keys = verifier.CheckFiles(), matching = cluster is null || keys is null ? null : await verifier.CompareAsync(cluster, OnRead);
-                found.Add(ClusterBackupOutput.Of(catalog) with { Keys = keys, MatchingKeys = matching });
+                found.Add(ClusterBackupOutput.Of(catalog, readsAll: true) with { Keys = keys, MatchingKeys = matching });
             }
 
             return found;
@@ -179,7 +180,7 @@ internal static class BackupVerb
                 lock (counting)
                 {
                     read += bytes;
-                    if (total > 0) report((double)read / total);
+                    if (total > 0) report(Math.Min(1, (double)read / total));
                 }
             }
         });
@@ -202,6 +203,8 @@ internal static class BackupVerb
             if (backup.MatchingKeys is { } matching) screen.Line($"it matches the cluster in the {BackupText.Count(matching, "key")} unchanged since", "green");
         }
 
+        if (clusters.Count > 1 && !GlobalOptions.IsJson(line))
+            screen.Line("An agent deletes only the files of its own cluster. Delete the folder of an earlier cluster yourself.", "yellow");
         foreach (string problem in problems) screen.Complain(problem);
         return problems.Count == 0 ? ExitCode.Ok : ExitCode.Error;
     }

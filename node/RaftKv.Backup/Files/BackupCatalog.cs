@@ -35,6 +35,9 @@ public sealed class BackupCatalog
     /// <summary>The oldest first, by their names. They are opened as they are taken.</summary>
     public IEnumerable<BackupFile> Logs => Open(_logs);
 
+    /// <summary>The logs in the order of <see cref="Logs"/>, including those that cannot be opened.</summary>
+    internal IReadOnlyList<(StoredFile File, BackupName Name)> NamedLogs => _logs;
+
     /// <summary>A catalogue for each cluster that has files in the store.</summary>
     /// <param name="cluster">Only of this one; null: of all.</param>
     /// <param name="onUnreadable">Hears of each file that cannot be opened, which is then left out. Null: that throws.</param>
@@ -80,18 +83,9 @@ public sealed class BackupCatalog
         return near.Restores(until.Last.Position) ? near : ChainOf(start);
     }
 
-    /// <summary>What can be restored, oldest first. Between two of them is a gap.</summary>
-    public List<(TimeMark From, TimeMark To)> Intervals()
-    {
-        List<(TimeMark From, TimeMark To)> intervals = [];
-        foreach (BackupFile start in Bases)
-        {
-            if (intervals is [.., var last] && last.To.Position.Covers(start.Last.Position)) intervals[^1] = (last.From, BackupChain.Later(last.To, start.Last));
-            else intervals.Add((start.Last, ChainOf(start).End));
-        }
-
-        return intervals;
-    }
+    /// <summary>Opens these files of the catalog, and leaves out those that cannot be read.</summary>
+    internal IEnumerable<BackupFile> Open(IEnumerable<StoredFile> files) =>
+        Open(files.Select(static file => (file, BackupName.TryParse(file.Name)!)));
 
     private static List<BackupFile> InOrder(IEnumerable<BackupFile> bases) =>
         [.. bases.OrderBy(static file => file.Last.Position.Highest).ThenBy(static file => file.Last.Time)];

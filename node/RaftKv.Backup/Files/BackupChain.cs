@@ -5,7 +5,7 @@ namespace RaftKv.Backup;
 public sealed record BackupChain(BackupFile Base, IReadOnlyList<BackupFile> Logs)
 {
     /// <summary>The newest point that it restores. A mark that was read beside the base's may be behind it in some shard.</summary>
-    public TimeMark End => Logs.Select(static log => log.Last).Where(mark => mark.Position.Covers(Base.Last.Position)).Aggregate(Base.Last, Later);
+    public TimeMark End => EndOf(Base.Last, Logs.Select(static log => log.Last));
 
     public IEnumerable<BackupFile> Files => Logs.Prepend(Base);
 
@@ -13,27 +13,8 @@ public sealed record BackupChain(BackupFile Base, IReadOnlyList<BackupFile> Logs
     public long Bytes => Files.Sum(static file => file.Index.KeyBytes + file.Index.ChangeBytes);
 
     /// <param name="logs">In any order. Those that add nothing to the base or lie beyond a gap are left out.</param>
-    public static BackupChain Join(BackupFile start, IEnumerable<BackupFile> logs)
-    {
-        List<BackupFile> joined = [];
-        List<BackupFile> left = [.. logs.Where(log => Follows(log.Last, start.Last)).OrderBy(static log => log.Last.Time)];
-        ClusterPosition reach = start.Last.Position;
-
-        // One round joins all logs, unless a clock went back or two agents' clocks differ.
-        while (left.RemoveAll(TryJoin) > 0)
-        {
-        }
-
-        return new BackupChain(start, joined);
-
-        bool TryJoin(BackupFile log)
-        {
-            if (!reach.Covers(log.Index.After!)) return false;
-            joined.Add(log);
-            reach = reach.Max(log.Last.Position);
-            return true;
-        }
-    }
+    public static BackupChain Join(BackupFile start, IEnumerable<BackupFile> logs) =>
+        new(start, Joining(start.Last, logs, static log => (log.Index.After!, log.Last)));
 
     /// <summary>Whether a log that ends at this mark adds something to a base: versions, or the knowledge that there were none.</summary>
     public static bool Follows(TimeMark log, TimeMark start) =>
@@ -59,4 +40,31 @@ public sealed record BackupChain(BackupFile Base, IReadOnlyList<BackupFile> Logs
     /// <summary>Whether it has every version up to this position, and none after it in its base.</summary>
     public bool Restores(ClusterPosition position) => position.Covers(Base.Last.Position)
         && Logs.Aggregate(Base.Last.Position, static (reach, log) => reach.Max(log.Last.Position)).Covers(position);
+
+    internal static TimeMark EndOf(TimeMark start, IEnumerable<TimeMark> ends) =>
+        ends.Where(mark => mark.Position.Covers(start.Position)).Aggregate(start, Later);
+
+    /// <summary>Returns the logs, or series of logs, that continue a base without a gap.</summary>
+    internal static List<T> Joining<T>(TimeMark start, IEnumerable<T> logs, Func<T, (ClusterPosition After, TimeMark Last)> extentOf)
+    {
+        List<T> joined = [];
+        List<T> left = [.. logs.Where(log => Follows(extentOf(log).Last, start)).OrderBy(log => extentOf(log).Last.Time)];
+        ClusterPosition reach = start.Position;
+
+        // One round joins all logs, unless a clock went back or two agents' clocks differ.
+        while (left.RemoveAll(TryJoin) > 0)
+        {
+        }
+
+        return joined;
+
+        bool TryJoin(T log)
+        {
+            var (after, last) = extentOf(log);
+            if (!reach.Covers(after)) return false;
+            joined.Add(log);
+            reach = reach.Max(last.Position);
+            return true;
+        }
+    }
 }

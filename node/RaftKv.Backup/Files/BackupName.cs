@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Security.Cryptography;
+using System.Text;
 using System.Text.RegularExpressions;
 using RaftKv.Contracts;
 
@@ -7,21 +8,39 @@ namespace RaftKv.Backup;
 
 /// <summary>
 /// <c>CLUSTER/base-LAST-SUFFIX.rkb</c> or <c>CLUSTER/log-AFTER-LAST-SUFFIX.rkb</c>. The suffix is the time and a random number, so two agents
-/// never choose one name. Names only spare reading files: what a file restores is in its index.
+/// never choose one name. A log's suffix ends with its <see cref="Links"/>. Names only spare reading files: what a file restores is in its
+/// index.
 /// </summary>
 /// <param name="Last">The highest revision of a log. A base may have got its name before it ended.</param>
 public sealed partial record BackupName(ulong Cluster, bool IsBase, ulong Last, string Suffix)
 {
+    /// <summary>A store may ask for the name of a file of this size before the file ends. The name may then promise too much.</summary>
+    public const int EarlyNameBytes = 16 * Limits.Mebi;
+
     private const string TimeFormat = "yyyyMMdd'T'HHmmss'Z'";
 
     /// <summary>When the name was made; null if its suffix does not say.</summary>
     public DateTimeOffset? Time =>
         DateTimeOffset.TryParseExact(Suffix.Split('-')[0], TimeFormat, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var time) ? time : null;
 
+    /// <summary>The digests of the positions at which a log begins and ends. Bases and the logs of release 1.2 have none.</summary>
+    public (string After, string Last)? Links => Suffix.Split('-') is [_, _, var after, var last] ? (after, last) : null;
+
     /// <param name="after">Null for a base.</param>
-    public static string Make(ulong cluster, ClusterPosition? after, ClusterPosition last, DateTimeOffset time) => string.Create(
-        CultureInfo.InvariantCulture,
-        $"{NodeIdentity.FormatId(cluster)}/{(after is null ? "base" : $"log-{after.Lowest}")}-{last.Highest}-{time.UtcDateTime.ToString(TimeFormat, CultureInfo.InvariantCulture)}-{RandomNumberGenerator.GetHexString(8, lowercase: true)}.rkb");
+    public static string Make(ulong cluster, ClusterPosition? after, ClusterPosition last, DateTimeOffset time)
+    {
+        string made = time.UtcDateTime.ToString(TimeFormat, CultureInfo.InvariantCulture);
+        string rest = $"{last.Highest}-{made}-{RandomNumberGenerator.GetHexString(8, lowercase: true)}";
+        string file = after is null ? $"base-{rest}" : $"log-{after.Lowest}-{rest}-{DigestOf(after)}-{DigestOf(last)}";
+        return $"{NodeIdentity.FormatId(cluster)}/{file}.rkb";
+    }
+
+    /// <summary>Identifies a position in a name, even if every shard has its own revision.</summary>
+    public static string DigestOf(ClusterPosition position)
+    {
+        string steps = string.Join(',', position.Steps.Select(static step => $"{step.Start}:{step.Revision}"));
+        return Convert.ToHexStringLower(SHA256.HashData(Encoding.ASCII.GetBytes(steps)), 0, 6);
+    }
 
     public static BackupName? TryParse(string name) =>
         Pattern().Match(name) is { Success: true, Groups: var parts } && ulong.TryParse(parts[3].Value, CultureInfo.InvariantCulture, out ulong last)

@@ -7,7 +7,7 @@ namespace RaftKv.Backup;
 public sealed record RestorePoint(BackupChain Chain, TimeMark Mark)
 {
     /// <summary>An agent marks each second. A time further than this from the last mark before it was not observed.</summary>
-    private static readonly TimeSpan MaxMarkAge = TimeSpan.FromSeconds(10);
+    internal static readonly TimeSpan MaxMarkAge = TimeSpan.FromSeconds(10);
 
     /// <summary>The <see cref="BackupCatalog.Highest"/> revision of the catalog that the point was chosen from, or 0 without one.</summary>
     public ulong Highest { get; private init; }
@@ -43,8 +43,7 @@ public sealed record RestorePoint(BackupChain Chain, TimeMark Mark)
             else if (next is null || mark.Time < next.Time) next = mark;
         }
 
-        bool isKnown = time - before.Time <= MaxMarkAge || before.Position.Equals(next?.Position);
-        return isKnown ? At(catalog, chain, before) : throw Gap(Show(time), before, next);
+        return IsKnown(time, before, next) ? At(catalog, chain, before) : throw Gap(Show(time), before, next);
     }
 
     /// <summary>Rounded up to a second. So the time of a mark, as it is shown, chooses that mark or a later one.</summary>
@@ -52,6 +51,13 @@ public sealed record RestorePoint(BackupChain Chain, TimeMark Mark)
         time.AddTicks(TimeSpan.TicksPerSecond - 1).UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss'Z'", CultureInfo.InvariantCulture);
 
     public static string Show(TimeMark mark) => $"{mark.Position} at {Show(mark.Time)}";
+
+    /// <summary>Whether the marks on both sides of a time tell what the cluster held at that time.</summary>
+    internal static bool IsKnown(DateTimeOffset time, TimeMark before, TimeMark? next) =>
+        time - before.Time <= MaxMarkAge || before.Position.Equals(next?.Position);
+
+    internal static IEnumerable<TimeMark> MarksOf(IEnumerable<BackupFile> logs) =>
+        BackupFile.ReadNotes(logs).OfType<BackupNote.Mark>().Select(static note => note.Value);
 
     private static RestorePoint At(BackupCatalog catalog, BackupChain chain, TimeMark mark) =>
         new(chain.UpTo(mark), mark) { Highest = catalog.Highest };
@@ -64,9 +70,6 @@ public sealed record RestorePoint(BackupChain Chain, TimeMark Mark)
         BackupFile? next = catalog.Bases.ElementAtOrDefault(found + 1);
         return (found < 0 ? null : catalog.ChainOf(catalog.Bases[found], next), next?.Last);
     }
-
-    private static IEnumerable<TimeMark> MarksOf(IEnumerable<BackupFile> logs) =>
-        BackupFile.ReadNotes(logs).OfType<BackupNote.Mark>().Select(static note => note.Value);
 
     private static BackupException NoBase() => new("the backup has logs but no base, so nothing can be restored from it yet");
 

@@ -37,7 +37,7 @@ public sealed class ClusterFollower(IBackupSource source, TakingOptions options,
 
     public ulong Cluster { get; private set; } = cluster;
 
-    /// <summary>Every version up to here went to a sink. During a step it is that step's goal.</summary>
+    /// <summary>Every version up to here went to a sink. During a step it is that step's goal, unless the step has failed.</summary>
     public ClusterPosition? Position { get; private set; } = after;
 
     /// <summary>Brings the sink up to the cluster's newest position. Throws <see cref="BackupRefusedException"/>.</summary>
@@ -52,6 +52,22 @@ public sealed class ClusterFollower(IBackupSource source, TakingOptions options,
         if (from.Lowest < _settings!.Cluster.FenceFloor && mark.Position.Highest >= _settings.Cluster.FenceFloor && Position is not null)
             throw Lost($"the cluster was reopened at revision {_settings.Cluster.FenceFloor}");
         Position = mark.Position;
+        try
+        {
+            await CatchUpAsync(sink, from, mark, listsLeases);
+            return mark;
+        }
+        catch
+        {
+            Position = from; // The log of the earlier steps is still saved, and its name must say where it ends.
+            throw;
+        }
+    }
+
+    private static BackupRefusedException Lost(string why) => new(ErrorCode.RevisionCompacted, why);
+
+    private async Task CatchUpAsync(IBackupSink sink, ClusterPosition from, TimeMark mark, bool listsLeases)
+    {
         foreach (var (hashes, reached, goal) in from.Beside(mark.Position).Where(static part => part.Own < part.Other))
         {
             PageWalk walk = new(source, new(BackupTopic.Changes, Cluster) { Hashes = hashes, After = reached, Last = goal, MaxBytes = options.PageBytes });
@@ -63,10 +79,7 @@ public sealed class ClusterFollower(IBackupSource source, TakingOptions options,
         _ended.Clear();
         if (listsLeases || AreLeasesDue(mark.Time)) await ListLeasesAsync(sink);
         sink.OnNote(new BackupNote.Mark(mark));
-        return mark;
     }
-
-    private static BackupRefusedException Lost(string why) => new(ErrorCode.RevisionCompacted, why);
 
     /// <summary>The time is noted last, so that a restore to a time has nothing later.</summary>
     private async Task<TimeMark> ReadHeadAsync(IBackupSink sink)

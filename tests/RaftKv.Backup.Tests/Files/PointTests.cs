@@ -74,7 +74,6 @@ public sealed class PointTests
         Assert.EndsWith("its oldest point is revision 10 at 2026-12-24 18:00:00Z", Refusal(() => RestorePoint.AtRevision(_backup.Catalog, 9)), StringComparison.Ordinal);
         Assert.EndsWith("its newest point is revision 21 at 2026-12-24 18:03:30Z", Refusal(() => RestorePoint.AtTime(_backup.Catalog, Start.AddDays(1))), StringComparison.Ordinal);
         Assert.Contains("revision 13 at 2026-12-24 18:00:50Z and revision 14", Refusal(() => RestorePoint.AtTime(_backup.Catalog, Start.AddSeconds(80))), StringComparison.Ordinal);
-        Assert.Equal([(10UL, 14UL), (20UL, 21UL)], _backup.Catalog.Intervals().Select(one => (one.From.Position.Highest, one.To.Position.Highest)));
     }
 
     [Fact]

@@ -11,11 +11,18 @@ public sealed class MemoryStore : IBackupStore
     /// <summary>Hears of each file before it goes.</summary>
     public Action<string>? OnDelete { get; set; }
 
+    /// <summary>Hears of each read, on any thread.</summary>
+    public Action<string>? OnRead { get; set; }
+
     public string PathOf(string name) => name;
 
     public IReadOnlyList<StoredFile> List() => [.. Files.Select(static file => new StoredFile(file.Key, file.Value.Length))];
 
-    public void Read(string name, long offset, Span<byte> bytes) => Files[name].AsSpan((int)offset, bytes.Length).CopyTo(bytes);
+    public void Read(string name, long offset, Span<byte> bytes)
+    {
+        OnRead?.Invoke(name);
+        Files[name].AsSpan((int)offset, bytes.Length).CopyTo(bytes);
+    }
 
     public IBackupUpload Create(Func<string> name) => new Upload(this, name);
 
