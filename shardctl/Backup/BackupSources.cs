@@ -15,6 +15,8 @@ internal sealed record BackupPin(
     public string? S3Endpoint { get; init; }
 
     public string? S3Region { get; init; }
+
+    public string? S3Addressing { get; init; }
 }
 
 /// <summary>A point of a backup that can be read until this is disposed of.</summary>
@@ -102,7 +104,7 @@ internal static class BackupSources
     /// <param name="location">Where the backup is on this host; null: where it was.</param>
     public static OpenedBackup Open(ParseResult line, BackupPin pin, string? location = null)
     {
-        BackupPlace place = BackupPlace.Of(line, location ?? pin.Location, (pin.S3Endpoint, pin.S3Region));
+        BackupPlace place = BackupPlace.Of(line, location ?? pin.Location, pin);
         return Opened(place, () =>
         {
             IReadOnlyList<BackupFile> files = place.File is null ? BackupCatalog.OpenNamed(place.Store, pin.Files, place.Key) : place.Catalog(null).Bases;
@@ -137,6 +139,7 @@ internal static class BackupSources
             {
                 S3Endpoint = place.S3?.Endpoint,
                 S3Region = place.S3?.Region,
+                S3Addressing = place.S3?.Addressing,
             };
             return new OpenedBackup(pin, new BackupRestoreSource(point), place) { Highest = point.Highest };
         }

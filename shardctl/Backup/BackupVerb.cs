@@ -71,6 +71,7 @@ internal static class BackupVerb
         if (place is { File: not null, S3: null }) ExpectReplaceable(place);
         using NodeClient client = await ClusterSource.ConnectAsync(line);
         using StopSignals signals = new();
+        place.Retries?.Stop = signals.Stop;
         ClusterSource source = new(client, GlobalOptions.EndpointsOf(line), BasePatience, signals.Stop);
         SavedFile saved;
         try
@@ -117,6 +118,8 @@ internal static class BackupVerb
         using NodeClient client = await ClusterSource.ConnectAsync(line);
         using StopSignals signals = new();
         Lock writing = new();
+        place.Retries?.Stop = signals.Stop;
+        place.Retries?.OnWarning = text => Tell(new(AgentEventKind.Warning, text));
         BackupAgent agent = new(
             new ClusterSource(client, endpoints, LogPatience, signals.Stop), stop => new ClusterSource(client, endpoints, BasePatience, stop), place, settings, Tell);
         try

@@ -1,59 +1,60 @@
 using System.Buffers;
+using System.Diagnostics.CodeAnalysis;
 using System.Net;
+using System.Numerics;
+using System.Security.Authentication;
+using System.Security.Cryptography;
 using Amazon;
 using Amazon.Runtime;
 using Amazon.S3;
 using Amazon.S3.Model;
 using RaftKv.Backup;
-using RaftKv.Contracts;
 
 namespace RaftKv.Shardctl.Backup;
-
-/// <summary>How to reach a service that speaks S3.</summary>
-/// <param name="Endpoint">Null: Amazon's.</param>
-/// <param name="Keys">Null: those of the machine's instance role.</param>
-internal sealed record S3Access(string? Endpoint, string Region, (string Id, string Secret, string? Token)? Keys);
 
 /// <summary>Backups below a prefix of a bucket. An object appears when its upload is complete. Calls block.</summary>
 internal sealed class S3Store : IBackupStore
 {
-    /// <summary>An upload has at most 10,000 parts. So they double after each thousand, up to 512 MiB.</summary>
-    private const int FirstPartBytes = 8 * Limits.Mebi, PartsOfOneSize = 1_000, MaxDoublings = 6;
     private readonly AmazonS3Client _client;
+    private readonly AWSCredentials _credentials;
+    private readonly TimeProvider _time;
     private readonly string _bucket, _prefix;
     private readonly string? _only;
 
     /// <param name="prefix">Empty, or it ends with a slash.</param>
     /// <param name="only">The one object below the prefix that is meant; null: all backups.</param>
-    public S3Store(S3Access access, string bucket, string prefix, string? only)
+    /// <param name="time">Paces the retries, and tells which uploads are stale.</param>
+    public S3Store(S3Access access, string bucket, string prefix, string? only, TimeProvider time)
     {
-        (_bucket, _prefix, _only) = (bucket, prefix, only);
-
-        // Whatever the SDK finds missing, it must not ask the machine's metadata service for it.
-        if (access.Keys is not null) Environment.SetEnvironmentVariable("AWS_EC2_METADATA_DISABLED", "true");
+        (_bucket, _prefix, _only, _time, Retries) = (bucket, prefix, only, time, new S3Retries(time));
         AmazonS3Config config = new()
         {
             // Other vendors refuse the checksums that the SDK adds by default. Every block has its own tag.
             RequestChecksumCalculation = RequestChecksumCalculation.WHEN_REQUIRED,
             ResponseChecksumValidation = ResponseChecksumValidation.WHEN_REQUIRED,
-            Timeout = TimeSpan.FromMinutes(5),
-            ConnectTimeout = TimeSpan.FromSeconds(10),
+            HttpClientFactory = access.Connections,
+            ForcePathStyle = access.Addressing is null ? access.Endpoint is not null : access.Addressing == S3Options.PathStyle,
+
+            // The SDK needs one retry of its own to correct the clock or the bucket's region. S3Retries makes all others.
+            MaxErrorRetry = 1,
+            MaxStaleConnectionRetries = 0,
         };
         if (access.Endpoint is null) config.RegionEndpoint = RegionEndpoint.GetBySystemName(access.Region);
-        else (config.ServiceURL, config.AuthenticationRegion, config.ForcePathStyle) = (access.Endpoint, access.Region, true);
-        AWSCredentials credentials = access.Keys switch
-        {
-            var (id, secret, token) when token is not null => new SessionAWSCredentials(id, secret, token),
-            var (id, secret, _) => new BasicAWSCredentials(id, secret),
-            null => Call("", () => Task.FromResult(new InstanceProfileAWSCredentials())),
-        };
-        _client = new AmazonS3Client(credentials, config);
+        else (config.ServiceURL, config.AuthenticationRegion) = (access.Endpoint, access.Region);
+        _credentials = access.Credentials ?? Await("", () => Task.FromResult(new InstanceProfileAWSCredentials()));
+        _client = new AmazonS3Client(_credentials, config);
     }
 
-    /// <summary>Tells which uploads are stale.</summary>
-    public TimeProvider Time { get; init; } = TimeProvider.System;
+    public S3Retries Retries { get; }
 
     public static bool IsForbidden(IOException failure) => failure.InnerException is AmazonServiceException { StatusCode: HttpStatusCode.Forbidden };
+
+    /// <summary>The size of the part that follows this many others.</summary>
+    /// <remarks>
+    /// Some vendors refuse parts of different sizes, so they are equal for the first 78 GiB. After that they must grow, because an upload
+    /// has at most 10,000 parts.
+    /// </remarks>
+    public static int PartBytes(int partsBefore) => BackupName.EarlyNameBytes << Math.Clamp((partsBefore - 4_500) / 500, 0, 6);
 
     public string PathOf(string name) => $"s3://{_bucket}/{_prefix}{name}";
 
@@ -73,17 +74,10 @@ internal sealed class S3Store : IBackupStore
 
     public void Read(string name, long offset, Span<byte> bytes)
     {
-        GetObjectRequest request = new() { BucketName = _bucket, Key = _prefix + name, ByteRange = new ByteRange(offset, offset + bytes.Length - 1) };
         byte[] buffer = ArrayPool<byte>.Shared.Rent(bytes.Length);
-        int length = bytes.Length;
-        Call(name, async () =>
-        {
-            using CancellationTokenSource limit = new(TimeSpan.FromMinutes(5));
-            using GetObjectResponse answer = await _client.GetObjectAsync(request, limit.Token);
-            await answer.ResponseStream.ReadExactlyAsync(buffer.AsMemory(0, length), limit.Token);
-            return true;
-        });
-        buffer.AsSpan(0, length).CopyTo(bytes);
+        for (int done = 0, length = bytes.Length; done < length;)
+            done += Call(name, () => DownloadAsync(name, offset + done, buffer.AsMemory(done..length)));
+        buffer.AsSpan(0, bytes.Length).CopyTo(bytes);
         ArrayPool<byte>.Shared.Return(buffer);
     }
 
@@ -104,20 +98,64 @@ internal sealed class S3Store : IBackupStore
             // SeaweedFS does not tell when an upload began. Its name was made at that time.
             string name = upload.Key[_prefix.Length..];
             DateTime? began = upload.Initiated?.ToUniversalTime() ?? BackupName.TryParse(name)?.Time?.UtcDateTime;
-            bool isStale = began < Time.GetUtcNow().UtcDateTime.AddDays(-1) && IsMeant(name);
+            bool isStale = began < _time.GetUtcNow().UtcDateTime.AddDays(-1) && IsMeant(name);
             if (isStale) Call(name, () => _client.AbortMultipartUploadAsync(_bucket, upload.Key, upload.UploadId));
         }
     }
 
     public void Dispose() => _client.Dispose();
 
+    /// <summary>The outer exceptions of HttpClient say only that the request has failed.</summary>
+    private static string ReasonOf(Exception failure) => failure switch
+    {
+        OperationCanceledException or TimeoutException => "no answer in time",
+        HttpRequestException { InnerException: AuthenticationException tls } =>
+            $"{tls.Message.TrimEnd('.')}; AWS_CA_BUNDLE can name a private CA",
+        HttpRequestException { InnerException: IOException broken } => broken.Message,
+        _ => failure.Message,
+    };
+
     private bool IsMeant(string name) => _only is null ? BackupName.TryParse(name) is not null : name == _only;
 
-    private T Call<T>(string name, Func<Task<T>> call)
+    /// <summary>Returns how many bytes have arrived, which is at least one. The caller resumes a download that was cut.</summary>
+    private async Task<int> DownloadAsync(string name, long offset, Memory<byte> bytes)
+    {
+        GetObjectRequest request = new() { BucketName = _bucket, Key = _prefix + name, ByteRange = new(offset, offset + bytes.Length - 1) };
+        using GetObjectResponse answer = await _client.GetObjectAsync(request);
+        int done = 0;
+        try
+        {
+            while (done < bytes.Length) done += await answer.ResponseStream.ReadAtLeastAsync(bytes[done..], minimumBytes: 1);
+            return done;
+        }
+        catch (IOException) when (done > 0)
+        {
+            return done;
+        }
+    }
+
+    private T Call<T>(string name, Func<Task<T>> request) => Retries.Run(() => CallOnce(name, request));
+
+    private T CallOnce<T>(string name, Func<Task<T>> request)
     {
         try
         {
-            return call().GetAwaiter().GetResult();
+            // The SDK would fetch credentials without our time limit, and report their failure as one of S3.
+            _credentials.GetCredentialsAsync().WaitAsync(S3Connections.StallLimit).GetAwaiter().GetResult();
+        }
+        catch (Exception failure)
+        {
+            throw new IOException($"{PathOf(name)}: cannot get credentials: {ReasonOf(failure)}");
+        }
+
+        return Await(name, request);
+    }
+
+    private T Await<T>(string name, Func<Task<T>> request)
+    {
+        try
+        {
+            return request().GetAwaiter().GetResult();
         }
         catch (AmazonS3Exception missing) when (missing.ErrorCode == "NoSuchKey")
         {
@@ -130,7 +168,7 @@ internal sealed class S3Store : IBackupStore
         catch (Exception failure) when (failure is AmazonServiceException or AmazonClientException or HttpRequestException or IOException
             or OperationCanceledException or TimeoutException or System.Xml.XmlException)
         {
-            throw new IOException($"{PathOf(name)}: {(failure is OperationCanceledException ? "no answer in time" : failure.Message)}", failure);
+            throw new IOException($"{PathOf(name)}: {ReasonOf(failure)}", failure);
         }
     }
 
@@ -147,26 +185,28 @@ internal sealed class S3Store : IBackupStore
 
         public void Write(ReadOnlySpan<byte> bytes)
         {
-            // Some vendors want all parts but the last to have one size.
-            for (int room; bytes.Length >= (room = (FirstPartBytes << Math.Min(MaxDoublings, _sent.Count / PartsOfOneSize)) - (int)_part.Length); bytes = bytes[room..])
+            for (int room; bytes.Length >= (room = PartBytes(_sent.Count) - (int)_part.Length); bytes = bytes[room..])
             {
-                _part.Write(bytes[..room]);
+                Append(bytes[..room]);
                 SendPart();
             }
 
-            _part.Write(bytes);
+            Append(bytes);
         }
 
         public string Commit()
         {
-            if (_id is null)
+            if (_id is not null && _part.Length > 0) SendPart();
+            try
             {
-                store.Call(Name, () => store._client.PutObjectAsync(new() { BucketName = store._bucket, Key = Key, InputStream = Content(), UseChunkEncoding = false }));
-                return Name;
+                if (_id is null) store.Call(Name, PutAsync);
+                else store.Call(Name, CompleteAsync);
+            }
+            catch (IOException failure) when (!S3Retries.IsPermanent(failure) || IsUploadGone(failure))
+            {
+                throw new IOException($"{failure.Message}; it is unknown whether the object was written", failure.InnerException);
             }
 
-            if (_part.Length > 0) SendPart();
-            store.Call(Name, () => store._client.CompleteMultipartUploadAsync(new() { BucketName = store._bucket, Key = Key, UploadId = _id, PartETags = _sent }));
             _id = null;
             return Name;
         }
@@ -176,7 +216,7 @@ internal sealed class S3Store : IBackupStore
             _part.Dispose();
             try
             {
-                if (_id is not null) store.Call(Name, () => store._client.AbortMultipartUploadAsync(store._bucket, Key, _id));
+                if (_id is not null) store.CallOnce(Name, () => store._client.AbortMultipartUploadAsync(store._bucket, Key, _id));
             }
             catch (IOException)
             {
@@ -184,21 +224,41 @@ internal sealed class S3Store : IBackupStore
             }
         }
 
+        /// <summary>An earlier attempt, whose response was lost, may have completed the upload.</summary>
+        private static bool IsUploadGone(IOException failure) => failure.InnerException is AmazonS3Exception { ErrorCode: "NoSuchUpload" };
+
+        /// <summary>The buffer grows in powers of two, so that it never becomes larger than a part.</summary>
+        private void Append(ReadOnlySpan<byte> bytes)
+        {
+            _part.Capacity = Math.Max(_part.Capacity, (int)BitOperations.RoundUpToPowerOf2((uint)(_part.Length + bytes.Length)));
+            _part.Write(bytes);
+        }
+
         private MemoryStream Content() => new(_part.GetBuffer(), 0, (int)_part.Length, writable: false);
+
+        [SuppressMessage("Security", "CA5351", Justification = "Buckets with Object Lock require Content-MD5. It protects no secret.")]
+        private string Digest() => Convert.ToBase64String(MD5.HashData(_part.GetBuffer().AsSpan(0, (int)_part.Length)));
+
+        private Task<PutObjectResponse> PutAsync() => store._client.PutObjectAsync(
+            new() { BucketName = store._bucket, Key = Key, InputStream = Content(), MD5Digest = Digest(), UseChunkEncoding = false });
+
+        private Task<CompleteMultipartUploadResponse> CompleteAsync() =>
+            store._client.CompleteMultipartUploadAsync(new() { BucketName = store._bucket, Key = Key, UploadId = _id, PartETags = _sent });
 
         private void SendPart()
         {
             _id ??= store.Call(Name, () => store._client.InitiateMultipartUploadAsync(store._bucket, Key)).UploadId;
-            UploadPartRequest part = new()
+            UploadPartResponse sent = store.Call(Name, () => store._client.UploadPartAsync(new()
             {
                 BucketName = store._bucket,
                 Key = Key,
                 UploadId = _id,
                 PartNumber = _sent.Count + 1,
                 InputStream = Content(),
+                MD5Digest = Digest(),
                 UseChunkEncoding = false,
-            };
-            _sent.Add(new PartETag(_sent.Count + 1, store.Call(Name, () => store._client.UploadPartAsync(part)).ETag));
+            }));
+            _sent.Add(new PartETag(_sent.Count + 1, sent.ETag));
             _part.SetLength(0);
         }
     }

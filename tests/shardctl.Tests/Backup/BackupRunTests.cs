@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Security.Cryptography;
 using System.Text.Json;
 using System.Text.RegularExpressions;
+using Amazon.Runtime;
 using Amazon.S3;
 using RaftKv.Backup;
 using RaftKv.Client;
@@ -108,7 +109,8 @@ public sealed partial class BackupRunTests : IDisposable
         Assert.SkipUnless(await _folder.TryStartS3Async(), "weed is missing; run: micromamba install -c conda-forge seaweedfs");
         string url = _folder.Variables["AWS_ENDPOINT_URL"];
         JumpingTime time = new();
-        using S3Store store = new(new S3Access(url, "us-east-1", ("id", "secret", null)), "backups", "run/", only: null) { Time = time };
+        using S3Store store =
+            new(new S3Access(url, "us-east-1", new BasicAWSCredentials("id", "secret")), "backups", "run/", only: null, time);
         using AmazonS3Client client = new("id", "secret", new AmazonS3Config { ServiceURL = url, ForcePathStyle = true });
         string name = BackupName.Make(1, null, ClusterPosition.At(7), time.GetUtcNow());
         string[] others = [$"other/{name}", "run/holiday.mp4"];

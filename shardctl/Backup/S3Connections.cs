@@ -1,0 +1,40 @@
+using System.Net.Sockets;
+using System.Security.Cryptography.X509Certificates;
+using Amazon.Runtime;
+
+namespace RaftKv.Shardctl.Backup;
+
+/// <summary>Makes the HTTP clients of the AWS SDK. A request has no time limit as a whole, but fails when its connection stalls.</summary>
+/// <param name="trust">The CAs to trust, or null for those of the system.</param>
+internal sealed class S3Connections(X509ChainPolicy? trust) : HttpClientFactory
+{
+    public static readonly TimeSpan StallLimit = TimeSpan.FromSeconds(30);
+
+    public override HttpClient CreateHttpClient(IClientConfig clientConfig)
+    {
+        SocketsHttpHandler handler = new()
+        {
+            AllowAutoRedirect = false,
+            ConnectTimeout = TimeSpan.FromSeconds(10),
+            PooledConnectionIdleTimeout = StallLimit / 2, // The pool must drop an idle connection before it counts as stalled.
+            ConnectCallback = ConnectAsync,
+            SslOptions = { CertificateChainPolicy = trust },
+        };
+        return new HttpClient(handler) { Timeout = Timeout.InfiniteTimeSpan };
+    }
+
+    private static async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken cancel)
+    {
+        Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+        try
+        {
+            await socket.ConnectAsync(context.DnsEndPoint, cancel);
+            return new StallLimitedStream(socket, StallLimit, TimeProvider.System);
+        }
+        catch
+        {
+            socket.Dispose();
+            throw;
+        }
+    }
+}
