@@ -6,7 +6,6 @@ using RaftKv.Node.Cluster;
 using RaftKv.Node.Etcd;
 using RaftKv.Node.Native;
 using RaftKv.Node.Options;
-using RaftKv.Node.Options.FromEtcd;
 using RaftKv.Node.Security;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Storage;

@@ -1,7 +1,6 @@
 using System.Collections;
 using System.Text.RegularExpressions;
 using RaftKv.Contracts.Tls;
-using RaftKv.Node.Options.FromEtcd;
 
 namespace RaftKv.Node.Options;
 

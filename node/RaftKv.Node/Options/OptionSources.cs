@@ -1,7 +1,6 @@
 using System.CommandLine;
 using System.CommandLine.Help;
 using System.Text.Json;
-using RaftKv.Node.Options.FromEtcd;
 
 namespace RaftKv.Node.Options;
 

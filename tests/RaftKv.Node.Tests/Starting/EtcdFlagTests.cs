@@ -1,6 +1,5 @@
 using System.Text;
 using RaftKv.Node.Options;
-using RaftKv.Node.Options.FromEtcd;
 
 namespace RaftKv.Node.Tests.Starting;
 

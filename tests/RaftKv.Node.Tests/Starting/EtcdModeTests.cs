@@ -34,6 +34,10 @@ public sealed class EtcdModeTests : IAsyncDisposable
     }
 
     [Fact]
+    public Task The_example_of_the_manual_prints_what_it_shows() => DocumentExamples.CheckAsync(
+        "docs/operating/etcd-operators.md", words => Programs.RunAsync([NodeUnderTest.Program, .. words[1..]]), mask: text => text);
+
+    [Fact]
     public async Task A_link_named_etcd_serves_TLS_plain_text_and_probes_on_their_own_ports_and_tells_systemd()
     {
         (int secure, int metrics) = (FreePorts.Next(), FreePorts.Next());

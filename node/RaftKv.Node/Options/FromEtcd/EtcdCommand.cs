@@ -1,7 +1,7 @@
 using System.Text.Encodings.Web;
 using System.Text.Json;
 
-namespace RaftKv.Node.Options.FromEtcd;
+namespace RaftKv.Node.Options;
 
 /// <summary><c>raftkv-node etcd</c>, which takes etcd's flags, variables and configuration file.</summary>
 internal static class EtcdCommand

@@ -2,7 +2,7 @@ using RaftKv.Contracts.Tls;
 using YamlDotNet.Core;
 using YamlDotNet.RepresentationModel;
 
-namespace RaftKv.Node.Options.FromEtcd;
+namespace RaftKv.Node.Options;
 
 /// <summary>
 /// Reads the file of etcd's --config-file, and gives each key the name of its flag. Throws <see cref="OptionException"/>.

@@ -1,6 +1,6 @@
 using static RaftKv.Node.Options.OptionTable;
 
-namespace RaftKv.Node.Options.FromEtcd;
+namespace RaftKv.Node.Options;
 
 /// <summary>What <c>raftkv-node etcd</c> does with one of etcd's flags.</summary>
 internal enum Treatment

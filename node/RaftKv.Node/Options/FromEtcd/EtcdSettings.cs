@@ -1,6 +1,6 @@
 using RaftKv.Contracts.Tls;
 
-namespace RaftKv.Node.Options.FromEtcd;
+namespace RaftKv.Node.Options;
 
 /// <summary>Gathers etcd's settings from flags, variables and the file, by etcd's rules. Throws <see cref="OptionException"/>.</summary>
 internal sealed class EtcdSettings

@@ -4,7 +4,7 @@ using RaftKv.Contracts;
 using RaftKv.Contracts.Tls;
 using static RaftKv.Node.Options.OptionTable;
 
-namespace RaftKv.Node.Options.FromEtcd;
+namespace RaftKv.Node.Options;
 
 /// <summary>
 /// Turns etcd's settings into the texts of our options. Each keeps its source, so <see cref="OptionParser"/> names etcd's flag when it
