@@ -12,10 +12,9 @@ internal static partial class ProcessMemory
     /// <summary>Returns the options with their plan. Throws <see cref="OptionException"/> if the container is too small.</summary>
     public static NodeOptions Fit(NodeOptions options)
     {
-        ResourcePlan plan = new(options.MemoryBytes ?? ContainerBytes(), Environment.ProcessorCount)
-        {
-            MachineBytes = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes,
-        };
+        long machineBytes = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
+        long? limit = options.MemoryBytes ?? WithSoftLimit(ContainerBytes(), machineBytes, root: "/");
+        ResourcePlan plan = new(limit, Environment.ProcessorCount) { MachineBytes = machineBytes };
         if (plan.MemoryBytes is { } bytes and < ResourcePlan.StartBytes)
             throw new OptionException(
                 $"this process may use {Mebibytes(bytes)} MiB of memory and needs {Mebibytes(ResourcePlan.StartBytes)} to start: "
@@ -35,6 +34,39 @@ internal static partial class ProcessMemory
         if (plan.MemoryBytes is not ({ } few and < ResourcePlan.LargestRequestBytes)) return;
         string danger = few < ResourcePlan.LoadBytes ? "heavy load, or the delete of very many keys at once," : "the delete of very many keys at once";
         TooLittle(logger, Mebibytes(few), Mebibytes(ResourcePlan.LargestRequestBytes), danger);
+    }
+
+    /// <summary>
+    /// Lowers a hard limit to the least memory.high (systemd's MemoryHigh) of this process's control group and its parents. .NET ignores
+    /// that limit, but the kernel throttles a process above it. It ends no process, so it never keeps a node from starting.
+    /// </summary>
+    /// <param name="root">The directory that holds proc/ and sys/.</param>
+    internal static long? WithSoftLimit(long? hardBytes, long machineBytes, string root)
+    {
+        const string Version2 = "0::";
+        long? limit = hardBytes;
+        string? group = Array.Find(LinesOf($"{root}/proc/self/cgroup"), static line => line.StartsWith(Version2, StringComparison.Ordinal));
+        for (group = group?[Version2.Length..]; group is not null; group = Path.GetDirectoryName(group))
+        {
+            if (LinesOf($"{root}/sys/fs/cgroup{group}/memory.high") is not [var text]) continue;
+            if (!long.TryParse(text, CultureInfo.InvariantCulture, out long high)) continue; // Without a limit, the file says "max".
+            high = Math.Max(high, ResourcePlan.StartBytes);
+            if (high < (limit ?? machineBytes)) limit = high;
+        }
+
+        return limit;
+    }
+
+    private static string[] LinesOf(string file)
+    {
+        try
+        {
+            return File.ReadAllLines(file);
+        }
+        catch (Exception absent) when (absent is IOException or UnauthorizedAccessException)
+        {
+            return [];
+        }
     }
 
     /// <summary>
