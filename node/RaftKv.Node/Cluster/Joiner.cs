@@ -24,10 +24,16 @@ internal sealed class Joiner(NodeOptions options, StartWait wait)
     /// <summary>The one that was asked last.</summary>
     private ClusterMember Member { get; set; } = options.Join![0];
 
+    /// <summary>
+    /// The options say which cluster is meant, so an address that leads elsewhere is taken for stale and not for a mistake.
+    /// </summary>
+    private bool SkipsOtherClusters => options.MayFound || options.ClusterId is not null;
+
     /// <summary>Only the first call asks.</summary>
     public async Task<Description> DescribeAsync()
     {
-        while (_cluster is null && options.MayFound && await TryChooseAsync(await NextMemberAsync()) is { } obstacle) await WaitAsync(obstacle);
+        while (_cluster is null && SkipsOtherClusters && await TryChooseAsync(await NextMemberAsync()) is { } obstacle)
+            await WaitAsync(obstacle);
         _cluster ??= await DescribeFirstReachableAsync();
         return NodeBoot.LeaseComplaint(options, _cluster.Map) is { } why
             ? throw new OptionException($"--join {Member.Address} {why}")
@@ -35,18 +41,14 @@ internal sealed class Joiner(NodeOptions options, StartWait wait)
     }
 
     /// <summary>
-    /// --may-found: chooses the cluster of this member, or says why not. A name may still lead to an address that another cluster has now.
+    /// Chooses the cluster of this member, or says why not. A name may still lead to an address that another cluster has now.
     /// </summary>
     public async Task<string?> TryChooseAsync(ClusterMember member)
     {
         try
         {
             Description cluster = await new Question().AskAsync(member, wait.Tls.Transport, wait.Stop);
-            if (options.InitialCluster!.All(founder => cluster.State.NodeNamed(founder.Name) is null) || HasOtherToken(cluster))
-            {
-                return $"{member.Address} belongs to cluster {cluster.ClusterId:x16}, which has another --cluster-token or no node of --initial-cluster";
-            }
-
+            if (ObjectionTo(cluster) is { } objection) return $"{member.Address} belongs to cluster {cluster.ClusterId:x16}, {objection}";
             (_cluster, Member) = (cluster, member);
             return null;
         }
@@ -76,7 +78,7 @@ internal sealed class Joiner(NodeOptions options, StartWait wait)
             if (answer.ClusterId != clusterId)
             {
                 string stranger = $"belongs to cluster {answer.ClusterId:x16}, and {options.DataDirectory} to cluster {clusterId:x16}";
-                await (options.MayFound ? WaitAsync($"{Member.Address} {stranger}") : throw Refusal($"it {stranger}"));
+                await (SkipsOtherClusters ? WaitAsync($"{Member.Address} {stranger}") : throw Refusal($"it {stranger}"));
                 continue;
             }
 
@@ -91,7 +93,18 @@ internal sealed class Joiner(NodeOptions options, StartWait wait)
 
     private StartRefusedException Refusal(string why) => new($"--join {Member.Address}: {why}");
 
-    /// <summary>Without --may-found, the first member that answers determines the cluster, and a different token is an error.</summary>
+    /// <summary>
+    /// Returns null for this node's cluster. A restored cluster's id owes nothing to the token, so two restored clusters with the same node
+    /// names look alike to an empty node. Only --cluster-id tells them apart.
+    /// </summary>
+    private string? ObjectionTo(Description cluster)
+    {
+        if (options.ClusterId is { } id && id != cluster.ClusterId) return $"and --cluster-id is {id:x16}";
+        bool isKnown = options.ClusterId is not null || options.InitialCluster!.Any(one => cluster.State.NodeNamed(one.Name) is not null);
+        return isKnown && !HasOtherToken(cluster) ? null : "which has another --cluster-token or no node of --initial-cluster";
+    }
+
+    /// <summary>The first member that answers determines the cluster, and a different token is an error.</summary>
     private async Task<Description> DescribeFirstReachableAsync()
     {
         Description cluster = await AskAsync(new Question());
@@ -112,7 +125,7 @@ internal sealed class Joiner(NodeOptions options, StartWait wait)
             {
                 return await question.AskAsync(Member, wait.Tls.Transport, wait.Stop);
             }
-            catch (MalformedException other) when (!options.MayFound)
+            catch (MalformedException other) when (!SkipsOtherClusters)
             {
                 throw new OptionException($"--join {Member.Address} is not the peer port of a node: {other.Message}");
             }

@@ -63,7 +63,7 @@ internal static class NodeBoot
         {
             if (recovered.Identity is null)
             {
-                bool mayFound = joiner is null || (options.MayFound && !directory.IsJoined);
+                bool mayFound = joiner is null || (options is { MayFound: true, ClusterId: null } && !directory.IsJoined);
                 recovered = (mayFound ? await TryFoundAsync(options, ports, directory, log, stores, joiner) : null)
                     ?? BeginJoined(options, await joiner!.DescribeAsync(), directory, log, stores);
             }
@@ -177,6 +177,8 @@ internal static class NodeBoot
     {
         DiskIdentity identity = recovered.Identity!;
         if (identity.Name != options.Name) throw new StartRefusedException($"{directory.Path} belongs to node {identity.Name}, this is {options.Name}");
+        if (options.ClusterId is { } id && id != identity.ClusterId)
+            throw new StartRefusedException($"{directory.Path} belongs to cluster {identity.ClusterId:x16}, and --cluster-id is {id:x16}");
         if (directory.ReadDenial() is { } denial) throw new StartRefusedException(denial);
         ShardMap map = ShardMap.FromFile(identity.InitialMap.Span);
         if (LeaseComplaint(options, map) is { } complaint) throw new StartRefusedException($"{directory.Path} {complaint}");

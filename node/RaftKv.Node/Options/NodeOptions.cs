@@ -85,6 +85,9 @@ internal sealed record NodeOptions
     /// <summary>Whether an empty disk founds the cluster in place of joining, if there is none yet. Then both lists are given.</summary>
     public bool MayFound { get; init; }
 
+    /// <summary>The only cluster that this node may belong to. It needs <see cref="Join"/>, and overrides <see cref="MayFound"/>.</summary>
+    public ulong? ClusterId { get; init; }
+
     /// <summary>Whether a disk that was removed is emptied, and joins again.</summary>
     public bool Rejoins { get; init; }
 

@@ -86,6 +86,7 @@ internal static class OptionParser
             WaitForFounders = read.IsTrue(OptionTable.WaitForFounders),
             Join = CheckJoin(read),
             MayFound = CheckSwitch(read, OptionTable.MayFound, OptionTable.InitialCluster, OptionTable.Join),
+            ClusterId = CheckClusterId(read),
             Rejoins = CheckSwitch(read, OptionTable.Rejoin, OptionTable.Join),
             HoldsUpgrade = read.IsTrue(OptionTable.HoldUpgrade),
             StopDelay = TimeSpan.FromMilliseconds(read.Number(OptionTable.StopDelay) ?? 0),
@@ -257,6 +258,13 @@ internal static class OptionParser
         return Array.ConvertAll(parts, part => OptionReader.TrySplit(part, out var host, out int port) && port > 0 && !host.Contains('=')
             ? new ClusterMember("", host, port)
             : throw read.Wrong(OptionTable.Join, $"'{part}' is not HOST:PORT"));
+    }
+
+    private static ulong? CheckClusterId(OptionReader read)
+    {
+        if (read.Text(OptionTable.ClusterId) is not { } text) return null;
+        if (!HashRange.TryParseBound(text.Trim(), out ulong id)) throw read.Wrong(OptionTable.ClusterId, $"'{text}' is not 16 hex digits");
+        return read.Text(OptionTable.Join) is null ? throw read.Wrong(OptionTable.ClusterId, $"it needs {OptionTable.Join.Flag} too") : id;
     }
 
     private static string CheckZone(OptionReader read)

@@ -142,6 +142,10 @@ internal static class OptionTable
         "Let an empty node decide whether to bootstrap or join, so that all nodes can always use the same --initial-cluster and --join. "
         + "The initial members bootstrap if all nodes in both lists respond and are empty. "
         + "If a cluster is already running, the node joins it.");
+    public static readonly OptionName ClusterId = new(
+        "cluster-id", "ID", "none", "16 hex digits",
+        "The ID of the existing cluster that this node belongs to. "
+        + "An empty node then never bootstraps, and skips the addresses in --join that lead to another cluster.");
     public static readonly OptionName Rejoin = new(
         "rejoin", "true|false", "false", null,
         "If this node was removed from its cluster, delete its data at the next start and join again through --join.");
@@ -253,7 +257,7 @@ internal static class OptionTable
     public static readonly IReadOnlyList<OptionName> All =
     [
         Name, DataDirectory, ListenClient, ListenPlain, ListenMetrics, ListenPeer, AdvertiseClient, AdvertisePeer,
-        InitialCluster, WaitForFounders, Join, MayFound, Rejoin, HoldUpgrade, StopDelay, Zone,
+        InitialCluster, WaitForFounders, Join, MayFound, ClusterId, Rejoin, HoldUpgrade, StopDelay, Zone,
         TlsDirectory, ClientTlsDirectory, CertificateFile, KeyFile, AuthorityFile, ClientCertAuth, CertLogin,
         PeerCertificateFile, PeerKeyFile, PeerAuthorityFile, PeerIdentity, PeerCommonNames, PeerHostNames,
         TlsMinVersion, TlsMaxVersion, CipherSuites, AllowInsecure, AllowOrigin,

@@ -1,4 +1,7 @@
 using System.Diagnostics;
+using System.Text.Json.Nodes;
+using RaftKv.Node.Cluster;
+using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Cluster;
 
@@ -95,6 +98,65 @@ public sealed class SameOptionsTests
         }
 
         Assert.Equal(1, (await Client.GetJsonAsync(stranger.Nodes[0].Url, "/v1/nodes")).GetProperty("nodes").GetArrayLength());
+    }
+
+    [Fact, Trait("Stage", "long")]
+    public async Task The_cluster_id_tells_apart_two_restored_clusters_with_the_same_names()
+    {
+        await using TestCluster source = await TestCluster.StartAsync(1), stranger = TestCluster.Make(1), own = TestCluster.Make(1);
+        string backup = Path.Combine(source.DirectoryPath, "backup.rkb");
+        await Programs.RunAsync(ShardctlUnderTest.Program, "backup", "save", backup, "--endpoints", source.Nodes[0].Url.Authority);
+        string otherId = await RestoreAsync(backup, stranger), ownId = await RestoreAsync(backup, own);
+        string join = $"127.0.0.1:{stranger.Nodes[0].PeerPort},127.0.0.1:{own.Nodes[0].PeerPort}";
+        string[] orchestrated = ["--cluster-token", "own", "--join", join, "--may-found", "true"];
+        await using NodeUnderTest second = own.Outsider("n2", orchestrated), third = own.Outsider("n3", "--join", join);
+        await using NodeUnderTest withoutId = own.Outsider("n4", orchestrated);
+        stranger.Nodes[0].Start();
+        await stranger.WaitReadyAsync();
+
+        // Their own cluster is down, so only the stranger answers. Nothing but the id gives it away.
+        withoutId.Start();
+        await Wait.UntilAsync(
+            "the stranger has admitted n4",
+            async () => (await Client.GetJsonAsync(stranger.Nodes[0].Url, "/v1/nodes")).GetProperty("nodes").GetArrayLength() == 2);
+        await withoutId.KillAsync();
+        second.Start(arguments: [.. second.Arguments, "--cluster-id", ownId]);
+        third.Start(arguments: [.. third.Restarting(), "--cluster-id", ownId]);
+        foreach (NodeUnderTest node in (NodeUnderTest[])[second, third]) await node.SaysAsync($"{otherId}, and --cluster-id is {ownId}");
+        own.Nodes[0].Start();
+        await second.WaitReadyAsync();
+        await third.WaitReadyAsync();
+        Assert.Equal((ownId, ownId), (await ClusterOfAsync(second), await ClusterOfAsync(third)));
+
+        await second.TerminateAsync();
+        second.Start(arguments: [.. second.Arguments, "--cluster-id", otherId]);
+        Assert.Equal(1, await second.WaitForExitAsync());
+        await second.SaysAsync($"belongs to cluster {ownId}, and --cluster-id is {otherId}");
+
+        static async Task<string> ClusterOfAsync(NodeUnderTest node) =>
+            (await Client.GetJsonAsync(node.Url, "/v1/status")).GetProperty("clusterId").GetString()!;
+    }
+
+    [Fact, Trait("Stage", "long")]
+    public async Task An_empty_founder_with_a_cluster_id_does_not_found_that_cluster_again()
+    {
+        await using TestCluster cluster = TestCluster.Make(1);
+        NodeUnderTest node = cluster.Nodes[0];
+        string id = $"{NodeBoot.ClusterIdOf("", ["n1"]):x16}";
+        node.Start(arguments: [.. node.Arguments, "--join", $"127.0.0.1:{node.PeerPort}", "--may-found", "true", "--cluster-id", id]);
+        await node.SaysAsync("to join");
+        Assert.Equal((1, "not ready"), await CheckReadyAsync(node));
+    }
+
+    /// <summary>Fills the directory of the cluster's only node, and returns the new cluster's id.</summary>
+    private static async Task<string> RestoreAsync(string backup, TestCluster cluster)
+    {
+        NodeUnderTest node = cluster.Nodes[0];
+        string shardctl = ShardctlUnderTest.Program, file = Path.Combine(cluster.DirectoryPath, "plan.json");
+        string plan = await Programs.RunAsync(shardctl, "restore", "plan", backup, "--initial-cluster", $"n1=127.0.0.1:{node.PeerPort}");
+        await File.WriteAllTextAsync(file, plan);
+        await Programs.RunAsync(shardctl, "restore", "apply", file, "--name", node.Name, "--data-dir", node.Directory);
+        return (string)JsonNode.Parse(plan)!["clusterId"]!;
     }
 
     private static async Task<(int ExitCode, string? FirstLine)> CheckReadyAsync(NodeUnderTest node)

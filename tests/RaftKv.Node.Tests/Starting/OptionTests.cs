@@ -179,6 +179,8 @@ public sealed class OptionTests : IDisposable
 
     [Theory]
     [InlineData("--name", "no name", "--name: 'no name'")]
+    [InlineData("--cluster-id", "2dcafbfe", "--cluster-id: '2dcafbfe' is not 16 hex digits")]
+    [InlineData("--cluster-id", "2dcafbfe0f028e34", "--cluster-id: it needs --join too")]
     [InlineData("--config", "", "--config: it is empty")]
     [InlineData("--name", "n4", "--initial-cluster: this node, n4, is not among them")]
     [InlineData("--initial-cluster", "n1=h:1,n1=h:2", "given twice")]
