@@ -1,6 +1,7 @@
 # Runs three local RaftKv nodes with TLS and authentication. Run "make image" first. See docs/operating/containers.md.
 #
 #   docker compose up                            the first time, it prints the password of the user root
+#   docker compose up --wait                     starts in the background, and returns when authentication is on
 #   https://localhost:2379/ui/                   the console
 #   docker compose run --rm shardctl status
 #   docker compose --profile monitoring up       adds Prometheus on http://localhost:9090 and Grafana on http://localhost:3000
@@ -96,6 +97,13 @@ services:
     command: [auth, init, --password-file, /etc/raftkv/tls/password, --grant, "prometheus=raftkv:monitor"]
     volumes: ["root-tls:/etc/raftkv/tls"]
     depends_on: [n1, n2, n3]
+
+  # This service runs no container. "up --wait" waits for auth to exit only if another service depends on that.
+  after-auth:
+    <<: *shardctl
+    deploy: { replicas: 0 }
+    depends_on:
+      auth: { condition: service_completed_successfully }
 
   shardctl:
     <<: *shardctl

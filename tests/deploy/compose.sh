@@ -114,6 +114,16 @@ renews() {
 shown_certificate() { ask --output /dev/null --write-out '%{certs}' https://localhost:2379/livez | md5sum; }
 shows_another_than() { [ "$(shown_certificate)" != "$1" ]; }
 
+waits_for_authentication() {
+  local waiting
+  compose --profile '*' down --volumes
+  compose up --wait --wait-timeout 180 &
+  waiting=$!
+  all_are_healthy
+  wait $waiting
+  expect '^exited 0$' podman inspect --format '{{.State.Status}} {{.State.ExitCode}}' raftkv-auth-1
+}
+
 check_or_stop "one command starts three healthy nodes, and prints root's password" starts
 check "a node is not root, is read-only and limited, and sees no key but its own" is_confined
 check "the nodes refuse plain text and clients without a credential" wants_a_credential
@@ -122,3 +132,4 @@ check "down and up keep the data and the password" keeps_its_data
 check "a node that has lost its volume joins again" replaces_a_lost_volume
 check "Prometheus has the rules and scrapes all nodes, and may read no key" is_monitored
 check "the nodes show renewed certificates without a restart" renews
+check "up --wait returns when authentication is on" waits_for_authentication
