@@ -6,7 +6,7 @@
 . tests/deploy/kubernetes.sh
 
 readonly chart=deploy/helm/raftkv certs=$place/certs domain=raftkv-nodes.kv.svc.cluster.local
-readonly values=(--set image.repository=localhost/raftkv --set resources.requests.cpu=100m)
+readonly values=(--set image.repository=localhost/raftkv --set resources.requests.cpu=100m --set hosts=preferred)
 readonly backup=(--set 'backup.enabled=true,backup.claim=backups,backup.keySecret=backup-key')
 
 show_pods() {
@@ -19,7 +19,6 @@ upgrade() { helm upgrade raftkv $chart --reuse-values --wait "$@" || show_pods; 
 password() { kubectl get secret raftkv-root-password --output 'jsonpath={.data.password}' | base64 --decode; }
 as_root() { password | kubectl exec --stdin raftkv-0 -- shardctl --user root --password-file /dev/stdin "$@"; }
 members() { as_root node list -o json | jq --raw-output '[.nodes[] | select(.replicas > 0 and .health == "up") | .name[7:]] | sort | join(" ")'; }
-field() { kubectl get "$1" --output "jsonpath={$2}"; }
 is_healthy() { wait_until 180 as_root status || show_pods; }
 
 # ask PATH [OPTION...]: through the service, as a client in a pod would.
@@ -47,21 +46,9 @@ under_load() {
   expect_exit 1 '^0$' grep --count --invert-match '^20[01] $' "$place/answers"
 }
 
-refuses_mistakes() {
-  kubectl create namespace kv
-  kubectl label namespace kv pod-security.kubernetes.io/enforce=restricted
-  kubectl config set-context --current --namespace kv
-  wait_until 60 kubectl get configmap/kube-root-ca.crt serviceaccount/default
-  helm lint --strict $chart "${values[@]}" "${backup[@]}" --set tls.source=cert-manager,monitoring.enabled=true --set-file monitoring.rules=deploy/monitoring/alerts.yml
-  expect_exit 1 'image.repository is empty' helm install raftkv $chart
-  expect_exit 1 'there is no secret raftkv-node-tls' helm install raftkv $chart "${values[@]}"
-  expect_exit 1 'replicas.*3' helm install raftkv $chart "${values[@]}" --set replicas=2
-  expect_exit 1 'replicaCount' helm install raftkv $chart "${values[@]}" --set replicaCount=5
-  expect_exit 1 'give exactly one' helm install raftkv $chart "${values[@]}" --set backup.enabled=true
-}
-
 installs() {
   local holder
+  enter_namespace kv
   shardctl cert init "$certs" "$(seq -s , -f raftkv-%g 0 15)=raftkv,raftkv.kv,raftkv.kv.svc,raftkv.kv.svc.cluster.local,*.$domain"
   shardctl cert user "$certs" backup prometheus
   kubectl create secret generic raftkv-node-tls --from-file "$certs/raftkv-0"
@@ -159,8 +146,8 @@ restores() {
   kubectl delete persistentvolumeclaims --selector app.kubernetes.io/instance=raftkv
   helm template raftkv $chart "${values[@]}" "${backup[@]}" --set-file "restorePlan=$place/plan.json" --show-only templates/restore.yaml | kubectl create --filename -
   kubectl wait jobs --selector app.kubernetes.io/component=restore --for condition=Complete --timeout 120s || show_pods
-  kubectl delete jobs,configmaps --selector app.kubernetes.io/component=restore
-  install_chart "${backup[@]}" --set replicas=4,options.may-found=false
+  kubectl delete jobs,configmaps,serviceaccounts --selector app.kubernetes.io/component=restore
+  install_chart "${backup[@]}" --set replicas=4 --set-string "clusterId=$(jq --raw-output .clusterId "$place/plan.json")"
   is_healthy
   expect hello as_root get greeting
   wait_until 90 expect '^raftkv_backup_age_seconds' ask /metrics --user "root:$(password)" || show_pods
@@ -168,25 +155,15 @@ restores() {
 }
 
 runs_without_tls() {
-  helm install plain $chart "${values[@]}" --wait --set tls.source=none,options.initial-shards=1 --set-json options.max-value-bytes=2097152 || show_pods
+  helm install plain $chart "${values[@]}" --wait --set tls.source=none,options.initial-shards=1,holdUpgrade=true \
+    --set-json options.max-value-bytes=2097152 || show_pods
   expect '"maxValueBytes": ?2097152' curl --silent "http://$(field service/plain-raftkv .spec.clusterIP):2379/v1/limits"
+  wait_until 120 expect 'upgrade is held' kubectl exec plain-raftkv-0 -- shardctl status
+  expect 'upgrade=final' kubectl exec plain-raftkv-0 -- shardctl upgrade finalize
   helm uninstall plain
 }
 
-# These hosts have no kubelet. Most of them are in one zone, and have more room.
-spreads() {
-  local host
-  for host in a1 a2 a3 a4 b1 c1; do
-    jq -n --arg name $host '{apiVersion: "v1", kind: "Node", status: {allocatable: {cpu: "8", memory: (if $name < "b" then "64Gi" else "8Gi" end), pods: "9"}},
-      metadata: {$name, labels: {idle: "yes", "kubernetes.io/hostname": $name, "topology.kubernetes.io/zone": $name[:1]}}}'
-  done | kubectl create --filename -
-  kubectl create namespace spread
-  helm install raftkv $chart --namespace spread "${values[@]}" --set tls.source=none,nodeSelector.idle=yes,zones=required
-  wait_until 60 expect '^a. b1 c1$' kubectl get pods --namespace spread --sort-by .spec.nodeName --output 'jsonpath={.items[*].spec.nodeName}'
-}
-
 check_or_stop "Kubernetes starts" start_kubernetes
-check "the chart passes its lint, and refuses mistakes with a reason" refuses_mistakes
 check_or_stop "three pods found a cluster under the restricted standard, and know their zone" installs
 check "strangers are refused, root's password works, and Prometheus may read only metrics" is_secure
 check "a rolling upgrade fails no request" rolls
@@ -197,5 +174,4 @@ check "removed nodes join again on their old volumes, and a rollback drains them
 check "a pod with an empty volume gets its replicas back" replaces_a_volume
 check "the agent takes backups" backs_up
 check "a backup is restored into a new installation" restores
-check "it runs without TLS, and with options" runs_without_tls
-check "pods spread over zones" spreads
+check "it runs without TLS, with options, and with a hold that can be ended" runs_without_tls

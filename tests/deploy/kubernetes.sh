@@ -1,17 +1,15 @@
 # A Kubernetes of one host for helm.sh: API server, controllers, scheduler, kubelet on containerd, proxy and DNS.
 # It runs in network, mount and process namespaces of its own, has no route out, and pulls no image. Source common.sh first.
 # shellcheck shell=bash disable=SC2154 # common.sh sets the variables.
-need {kube-apiserver,kube-controller-manager,kube-scheduler}="conda-forge's kubernetes-server" {kubelet,kube-proxy}="conda-forge's kubernetes-node" \
-  kubectl="conda-forge's kubernetes-client" helm="conda-forge's kubernetes-helm" coredns="conda-forge's coredns" etcd="Debian's etcd-server" \
+need {kubelet,kube-proxy}="conda-forge's kubernetes-node" coredns="conda-forge's coredns" \
   containerd="Debian's containerd" /usr/lib/cni/bridge="Debian's containernetworking-plugins" catatonit="Debian's catatonit" \
-  iptables="Debian's iptables" openssl="Debian's openssl" curl="Debian's curl" jq="Debian's jq"
-isolate --pid --fork --mount-proc --kill-child
+  iptables="Debian's iptables" curl="Debian's curl"
+# shellcheck source=tests/deploy/control-plane.sh
+. tests/deploy/control-plane.sh
 use_own_podman
 
-readonly host_address=10.244.0.1 control_group=raftkv-test-${place##*.} logs=$PWD/artifacts/test-results/kubernetes
-export KUBECONFIG=$place/kubeconfig KUBECACHEDIR=$place/cache HELM_CACHE_HOME=$place/cache CONTAINERD_NAMESPACE=k8s.io
-
-serve() { "$@" >"$logs/$1.log" 2>&1 & }
+readonly control_group=raftkv-test-${place##*.}
+export CONTAINERD_NAMESPACE=k8s.io
 
 # The kubelet writes to fixed directories, and sets parameters of the kernel that no namespace confines. It gets copies of both.
 shield_the_machine() {
@@ -39,26 +37,6 @@ stop_kubernetes() {
   for process in /proc/[0-9]*; do [ "$process" = /proc/1 ] || kill -KILL "${process##*/}"; done
   wait_until 30 find /sys/fs/cgroup -depth -type d -path "*/$control_group*" -delete
   umount --lazy /run /var/lib /var/log
-}
-
-start_control_plane() {
-  local token
-  token=$(openssl rand -hex 16)
-  echo "$token,admin,admin,system:masters" >"$place/tokens"
-  openssl genrsa -out "$place/accounts.key" 2048
-  serve etcd --data-dir "$place/etcd" --listen-client-urls http://127.0.0.1:4001 --advertise-client-urls http://127.0.0.1:4001
-  serve kube-apiserver --etcd-servers http://127.0.0.1:4001 --cert-dir "$place/api" --token-auth-file "$place/tokens" \
-    --advertise-address $host_address --service-cluster-ip-range 10.96.0.0/24 --kubelet-preferred-address-types InternalIP \
-    --service-account-issuer test --service-account-{,signing-}key-file="$place/accounts.key" \
-    --feature-gates PodTopologyLabelsAdmission=true --disable-admission-plugins TaintNodesByCondition
-  kubectl config set-cluster test --server https://$host_address:6443 --certificate-authority "$place/api/apiserver.crt"
-  kubectl config set-credentials admin --token "$token"
-  kubectl config set-context test --cluster test --user admin
-  kubectl config use-context test
-  wait_until 120 kubectl get --raw /readyz
-  # Without the controller of nodes' lives, a test can add hosts that have no kubelet.
-  serve kube-controller-manager --kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0 --controllers '*,-node-lifecycle-controller'
-  serve kube-scheduler --kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0
 }
 
 start_containerd() {
@@ -104,17 +82,6 @@ END
   serve coredns -conf "$place/Corefile"
 }
 
-# add_volumes COUNT: empty volumes that any claim may take.
-add_volumes() {
-  local volume
-  for volume in $(seq "$1"); do
-    mkdir -p "$place/volumes/$volume"
-    jq -n --arg name "volume-$volume" --arg path "$place/volumes/$volume" '{apiVersion: "v1", kind: "PersistentVolume", metadata: {$name},
-      spec: {capacity: {storage: "20Gi"}, accessModes: ["ReadWriteOnce"], local: {$path},
-        nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: "kubernetes.io/hostname", operator: "Exists"}]}]}}}}'
-  done | kubectl create --filename -
-}
-
 start_kubernetes() {
   ip link add pods address 02:00:00:00:00:01 type bridge
   ip address add $host_address/24 dev pods
@@ -126,7 +93,6 @@ start_kubernetes() {
   add_volumes 20
 }
 
-rm -rf "$logs" && mkdir -p "$logs"
 tar --create --dereference --directory "$(dirname "$(command -v catatonit)")" catatonit |
   podman import --quiet --change 'ENTRYPOINT ["/catatonit", "-P"]' - localhost/pause:1 >/dev/null
 podman tag "$image" "localhost/raftkv:$version" localhost/raftkv:next

@@ -10,12 +10,24 @@ image:
 # The number of nodes, at least 3. Scale with helm, which drains nodes before stopping them; kubectl scale does not drain.
 replicas: 3
 
+# The cluster's ID. Set it with --set-string once the cluster is running, so that a pod with an empty volume can neither bootstrap a
+# second cluster nor join another one.
+clusterId: ""
+
+# Keep the data readable by the earlier release until you run "shardctl upgrade finalize", so that you can roll back an upgrade.
+holdUpgrade: false
+
 # Run the drain hook on every upgrade. Enable this if your tool renders the chart without cluster access ("helm template"), because it
 # cannot detect a scale-down. Set it only after the first installation: every upgrade then requires a responsive cluster.
 alwaysDrain: false
 
 # Node options by name, such as "initial-shards: 16" or "log-format: json". See docs/reference/options.md.
 options: {}
+# Additional environment variables for the nodes, in the form of a container's "env".
+extraEnv: []
+
+# The family of the pods' primary addresses, IPv4 or IPv6. The nodes listen only on that family.
+ipFamily: IPv4
 
 # A node needs 1Gi to handle the largest allowed request. It sizes its caches from the memory limit and its threads from the CPU limit.
 resources:
@@ -47,6 +59,10 @@ service:
   type: ClusterIP
   annotations: {}
 
+# Whether each node needs a host of its own: "required" or "preferred". With "required", a pod stays pending until a host is free. A new
+# installation defaults to "required". An existing one gets it at the first upgrade at which its nodes already run on separate hosts.
+hosts: ""
+
 # How strictly to spread pods across zones: "preferred" or "required". With "required", every host needs a zone label, and a pod stays
 # pending if scheduling it would unbalance the zones.
 zones: preferred
@@ -58,6 +74,15 @@ backup:
   claim: ""
   # A secret with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and optionally AWS_ENDPOINT_URL.
   s3Secret: ""
+  # The service account of the backup agent and the restore jobs, for IRSA or EKS Pod Identity instead of s3Secret. Either name an
+  # existing account, or let the chart create one with these annotations. Its name then defaults to NAME-backup.
+  serviceAccount: { create: false, name: "", annotations: {} }
+  # A secret whose "ca.crt" entry holds the private CA of the S3 service.
+  s3CaSecret: ""
+  # Additional options for "shardctl backup run", each as --name or --name=value. The restore jobs get those that begin with --s3-.
+  extraArgs: []
+  # Additional environment variables for the backup agent and the restore jobs, in the form of a container's "env".
+  extraEnv: []
   # A secret whose "backup.key" entry holds the encryption key for backups.
   keySecret: ""
   # The retention period for point-in-time restore.
@@ -81,7 +106,7 @@ toolResources:
   requests: { cpu: 50m, memory: 128Mi }
   limits: { memory: 512Mi }
 
-# The following settings apply to all pods.
+# The following settings apply to all pods. On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001
@@ -90,6 +115,7 @@ podSecurityContext:
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: { type: RuntimeDefault }
 podAnnotations: {}
+podLabels: {}
 nodeSelector: {}
 tolerations: []
 affinity: {}

@@ -1,17 +1,22 @@
+{{/* An upgrade with --reuse-values does not see the defaults of values that are newer than the release. Any of those may be missing. */}}
+
 {{/* The beginning of every pod's template, up to and into its spec. Takes (list $ COMPONENT). */}}
 {{- define "raftkv.pod" -}}
 {{- $values := (first .).Values -}}
 metadata:
-  labels: {{- include "raftkv.labels" . | nindent 4 }}
+  labels: {{- merge (include "raftkv.labels" . | fromYaml) ($values.podLabels | default dict) | toYaml | nindent 4 }}
   annotations: {{ toJson $values.podAnnotations }}
 spec:
   automountServiceAccountToken: false
   enableServiceLinks: false
   securityContext: {{ toJson $values.podSecurityContext }}
-  {{- range $field, $value := pick $values "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
+  {{- range $field, $value := pick $values "nodeSelector" "tolerations" "priorityClassName" }}
   {{- if $value }}
   {{ $field }}: {{ toJson $value }}
   {{- end }}
+  {{- end }}
+  {{- with include "raftkv.affinity" . | fromJson }}
+  affinity: {{ toJson . }}
   {{- end }}
   {{- with $values.image.pullSecrets }}
   imagePullSecrets:
@@ -19,6 +24,42 @@ spec:
     - name: {{ quote . }}
     {{- end }}
   {{- end }}
+{{- end }}
+
+{{/*
+Whether each node needs a host of its own: "required" or "preferred". Unless the user has chosen, an existing installation gets the rule
+only if its pods obey it already, because a pod that cannot be scheduled would stall the upgrade. It then keeps the rule.
+A tool that renders without cluster access sets alwaysDrain after the first installation.
+*/}}
+{{- define "raftkv.hosts" -}}
+{{- $rule := .Values.hosts | default (ternary "preferred" "required" (or .Release.IsUpgrade .Values.alwaysDrain false)) }}
+{{- if not .Values.hosts }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "raftkv.name" .) }}
+{{- $hosts := list }}
+{{- range until (int .spec.replicas) }}
+{{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" (include "raftkv.name" $) .) }}
+{{- $hosts = $pod | dig "spec" "nodeName" "" | append $hosts }}
+{{- end }}
+{{- $areApart := ge (len (uniq (compact $hosts))) (max .spec.replicas $.Values.replicas) }}
+{{- $rule = ternary "required" (dig "metadata" "annotations" "raftkv/hosts" "preferred" .) $areApart }}
+{{- end }}
+{{- end }}
+{{- $rule }}
+{{- end }}
+
+{{/*
+The user's affinity, and the rule of raftkv.hosts for the pods that bind data volumes. A spread constraint would not do, because it
+stops counting a drained host. Takes (list $ COMPONENT).
+*/}}
+{{- define "raftkv.affinity" -}}
+{{- $affinity := deepCopy ((first .).Values.affinity | default dict) }}
+{{- if and (has (last .) (list "node" "restore")) (eq (include "raftkv.hosts" (first .)) "required") }}
+{{- $field := "requiredDuringSchedulingIgnoredDuringExecution" }}
+{{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "raftkv.labels" . | fromYaml)) }}
+{{- $anti := $affinity.podAntiAffinity | default dict }}
+{{- $_ := set $affinity "podAntiAffinity" (set $anti $field (append (get $anti $field | default list) $apart)) }}
+{{- end }}
+{{- toJson $affinity }}
 {{- end }}
 
 {{/* Takes (list $ COMPONENT). */}}
@@ -45,19 +86,16 @@ securityContext:
   capabilities: { drop: [ALL] }
 {{- end }}
 
-{{/* A container of shardctl. It ends in its list of mounts, so that the caller can add to that. */}}
+{{/* A container of shardctl. It ends in its list of variables, so that the caller can add to that. */}}
 {{- define "raftkv.shardctl" -}}
 {{ include "raftkv.container" . }}
 command: [shardctl]
 resources: {{ toJson .Values.toolResources }}
 env:
-  - { name: TMPDIR, value: /scratch } # Only the backup agent sorts in files, and has a volume there.
   - { name: SHARDCTL_ENDPOINTS, value: "{{ include "raftkv.host" . }}:2379" }
   {{- if include "raftkv.tls" . }}
   - { name: SHARDCTL_TLS_DIR, value: /etc/raftkv/tls }
   {{- end }}
-volumeMounts:
-  - { name: tls, mountPath: /etc/raftkv/tls, readOnly: true }
 {{- end }}
 
 {{/* Takes (list $ HOLDER). Without TLS the volume is empty. */}}
@@ -75,25 +113,5 @@ accessModes: [ReadWriteOnce]
 resources: { requests: { storage: {{ quote .Values.storage.size }} } }
 {{- with .Values.storage.className }}
 storageClassName: {{ quote . }}
-{{- end }}
-{{- end }}
-
-{{/* What a container needs to reach the backups. It continues the container's list of mounts. */}}
-{{- define "raftkv.backupAccess" }}
-  - { name: scratch, mountPath: /scratch }
-  - { name: key, mountPath: /etc/raftkv/backup, readOnly: true }
-  {{- if .Values.backup.claim }}
-  - { name: backups, mountPath: /backups }
-  {{- end }}
-{{- with .Values.backup.s3Secret }}
-envFrom: [{ secretRef: { name: {{ quote . }} } }]
-{{- end }}
-{{- end }}
-
-{{- define "raftkv.backupVolumes" -}}
-- { name: scratch, emptyDir: {} }
-- { name: key, secret: { secretName: {{ quote .Values.backup.keySecret }}, defaultMode: 0440 } }
-{{- with .Values.backup.claim }}
-- { name: backups, persistentVolumeClaim: { claimName: {{ quote . }} } }
 {{- end }}
 {{- end }}

@@ -17,9 +17,13 @@ spec:
             - {{ .Values.backup.s3 | default "/backups" | quote }}
             - --keep={{ .Values.backup.keep }}
             - --key-file=/etc/raftkv/backup/backup.key
+            {{- range .Values.backup.extraArgs }}
+            - {{ quote . }}
+            {{- end }}
           {{- include "raftkv.shardctl" . | nindent 10 }}
           {{- include "raftkv.backupAccess" . | nindent 10 }}
-      volumes:
+            - { name: tls, mountPath: /etc/raftkv/tls, readOnly: true }
+      {{- include "raftkv.backupVolumes" . | nindent 6 }}
         {{- include "raftkv.tlsVolume" (list . "backup") | nindent 8 }}
-        {{- include "raftkv.backupVolumes" . | nindent 8 }}
+{{- include "raftkv.backupAccount" (list . "backup") }}
 {{- end }}

@@ -35,6 +35,8 @@ spec:
         - name: {{ $job }}
           args: {{ toJson $hook.args }}
           {{- include "raftkv.shardctl" $ | nindent 10 }}
+          volumeMounts:
+            - { name: tls, mountPath: /etc/raftkv/tls, readOnly: true }
             {{- if eq $job "auth" }}
             - { name: login, mountPath: /etc/raftkv/login, readOnly: true }
             {{- end }}

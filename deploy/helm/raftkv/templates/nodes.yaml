@@ -1,6 +1,7 @@
 {{- $domain := include "raftkv.domain" . }}
 {{- $scheme := include "raftkv.scheme" . }}
-{{- $options := dict "name" "$(POD)" "initial-cluster" (include "raftkv.founders" .) "join" (print $domain ":2380") "may-found" true "rejoin" true }}
+{{- $options := dict "name" "$(POD)" "initial-cluster" (include "raftkv.founders" .) "join" (print $domain ":2380") "rejoin" true }}
+{{- $_ := set $options "may-found" (empty .Values.clusterId) }}
 {{- $_ := set $options "advertise-peer" (printf "$(POD).%s:2380" $domain) }}
 {{- $_ := set $options "advertise-client" (printf "%s://$(POD).%s:2379" $scheme $domain) }}
 {{- $_ := set $options "cluster-token" .Release.Namespace }}
@@ -8,10 +9,16 @@
 {{- /* A folder in the volume, because the node cannot keep the volume's root to its own user. */}}
 {{- $_ := set $options "data-dir" "/var/lib/raftkv/data" }}
 {{- if include "raftkv.tls" . }}{{ $_ := set $options "tls-dir" "/etc/raftkv/tls" }}{{ end }}
+{{- if eq (.Values.ipFamily | default "") "IPv6" }}
+{{- $_ := set $options "listen-client" "[::]:2379" }}
+{{- $_ := set $options "listen-peer" "[::]:2380" }}
+{{- end }}
 {{- range $option, $value := .Values.options }}{{ $_ := set $options $option $value }}{{ end -}}
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {{- include "raftkv.metadata" (list . "" "node") | nindent 2 }}
+metadata:
+  {{- include "raftkv.metadata" (list . "" "node") | nindent 2 }}
+  annotations: { raftkv/hosts: {{ include "raftkv.hosts" . }} }
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ include "raftkv.name" . }}-nodes
@@ -37,6 +44,16 @@ spec:
             - { name: SHARDCTL_ENDPOINTS, value: "localhost:2379" }
             {{- if include "raftkv.tls" . }}
             - { name: SHARDCTL_TLS_DIR, value: /etc/raftkv/tls }
+            {{- end }}
+            {{- /* These two are variables, because release 1.2 would refuse them as flags. */}}
+            {{- with .Values.clusterId }}
+            - { name: RAFTKV_CLUSTER_ID, value: {{ quote . }} }
+            {{- end }}
+            {{- if .Values.holdUpgrade }}
+            - { name: RAFTKV_HOLD_UPGRADE, value: "true" }
+            {{- end }}
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
             {{- end }}
           ports:
             - { name: client, containerPort: 2379 }

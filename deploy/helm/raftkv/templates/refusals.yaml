@@ -6,7 +6,13 @@
 {{- if not (regexMatch "^[a-z]([-a-z0-9]{0,43}[a-z0-9])?$" $name) }}
 {{- fail (printf "the name %q must be 1 to 45 of a-z, 0-9 and '-', and begin with a letter: set fullnameOverride" $name) }}
 {{- end }}
-{{- range list "name" "data-dir" "listen-client" "listen-peer" "advertise-peer" "initial-cluster" "join" "tls-dir" }}
+{{- $instead := dict "listen-client" "ipFamily" "listen-peer" "ipFamily" "cluster-id" "clusterId" "hold-upgrade" "holdUpgrade" }}
+{{- range $option, $value := $instead }}
+{{- if hasKey $.Values.options $option }}
+{{- fail (printf "options.%s is %v, but the chart sets this option: use the value %s" $option (get $.Values.options $option) $value) }}
+{{- end }}
+{{- end }}
+{{- range list "name" "data-dir" "advertise-peer" "initial-cluster" "join" "tls-dir" }}
 {{- if hasKey $.Values.options . }}
 {{- fail (printf "options.%s is %v, but the chart sets this option itself" . (get $.Values.options .)) }}
 {{- end }}
@@ -15,6 +21,15 @@
 {{- if or .Values.backup.enabled .Values.restorePlan }}
 {{- if eq (empty .Values.backup.s3) (empty .Values.backup.claim) }}
 {{- fail (printf "backup.s3 is %q and backup.claim is %q: give exactly one of them" .Values.backup.s3 .Values.backup.claim) }}
+{{- end }}
+{{- $extras := list .Values.backup.extraArgs .Values.backup.extraEnv | toJson }}
+{{- $hasOwn := regexMatch "--s3-(instance-role|credentials-file)|AWS_(ACCESS_KEY_ID|WEB_IDENTITY|CONTAINER_CREDENTIALS)" $extras }}
+{{- if and .Values.backup.s3 (not (or .Values.backup.s3Secret (include "raftkv.backupAccountName" .) $hasOwn)) }}
+{{- $ways := "set backup.s3Secret or backup.serviceAccount, or add --s3-instance-role to backup.extraArgs" }}
+{{- fail (printf "backup.s3 is %q, but there are no credentials for it: %s" .Values.backup.s3 $ways) }}
+{{- end }}
+{{- if and (.Values.backup.serviceAccount).annotations (not .Values.backup.serviceAccount.create) }}
+{{- fail "backup.serviceAccount.annotations apply only to an account that the chart creates: set backup.serviceAccount.create" }}
 {{- end }}
 {{- if not .Values.backup.keySecret }}
 {{- fail "backup.keySecret is empty: name a secret whose key backup.key has 32 random bytes" }}
