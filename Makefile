@@ -11,7 +11,7 @@ export DOTNET_NOLOGO = 1
 export DOTNET_CLI_TELEMETRY_OPTOUT = 1
 
 .DEFAULT_GOAL := help
-.PHONY: help build up test test-long faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak bad-days failover changes kill-table microbench console console-test dist dist-test image deploy-test fmt clean
+.PHONY: help build up test test-long faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak bad-days failover changes kill-table microbench console console-test dist dist-test image release deploy-test fmt clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "%-14s %s\n", $$1, $$2 } \
@@ -149,7 +149,12 @@ image: ## Build the container image raftkv:VERSION for this machine, or for ONLY
 ## ENGINE=podman or docker; ARCHIVES=dist reuses the output of make dist
 	@build/image.sh $(ONLY)
 
-deploy-test: ## Test the image, Compose file, systemd units and Helm chart; requires root; ONLY=compose selects one
+release: ## Build everything that a release publishes, in dist/release/; needs helm, and what make image needs
+	@build/dist.sh
+	@build/release.sh files
+
+deploy-test: ## Test the image, Compose file, systemd units, Helm chart and workflows; requires root
+## ONLY=compose selects one part; ONLY="chart release" needs no image
 	@tests/deploy/run.sh $(ONLY)
 
 fmt: ## Format the code
