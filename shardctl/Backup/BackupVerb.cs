@@ -151,7 +151,8 @@ internal static class BackupVerb
         SortedSet<string> problems = new(StringComparer.Ordinal);
         ClusterBackupOutput[] clusters = await line.Screen.WithSpinnerAsync("reading the files' indexes", _ =>
             Task.FromResult<ClusterBackupOutput[]>(
-                [.. CatalogsOf(line, place, problems).Select(static catalog => ClusterBackupOutput.Of(catalog, readsAll: false))]));
+                [.. CatalogsOf(line, place, problems)
+                    .Select(catalog => ClusterBackupOutput.Of(catalog, readsAll: false, opensAll: place.Store is FolderStore))]));
         return Show(line, clusters, problems);
     }
 

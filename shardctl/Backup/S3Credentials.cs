@@ -27,6 +27,8 @@ internal static class S3Credentials
                 : new BasicAWSCredentials(keys.AccessKey, keys.SecretKey);
         }
 
+        if ((Variable("AWS_ACCESS_KEY_ID") ?? Variable("AWS_SECRET_ACCESS_KEY")) is not null)
+            throw Usage("set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or neither");
         if (Variable("AWS_WEB_IDENTITY_TOKEN_FILE") is { } tokenFile)
         {
             string role = Variable("AWS_ROLE_ARN") ?? throw Usage("AWS_WEB_IDENTITY_TOKEN_FILE is set, so AWS_ROLE_ARN must name a role");

@@ -42,9 +42,10 @@ internal sealed class S3Retries(TimeProvider time)
                 _wasReached = true;
                 return result;
             }
-            catch (IOException failure) when (!IsPermanent(failure))
+            catch (IOException failure)
             {
-                if (IsOverload(failure)) _wasReached = true;
+                if (IsPermanent(failure) || IsOverload(failure)) _wasReached = true;
+                if (IsPermanent(failure)) throw;
                 if (!_wasReached || Stop.IsCancellationRequested || time.GetElapsedTime(began) >= Limit) throw;
                 Warn($"{failure.Message}; retrying for up to {Limit.TotalMinutes} minutes");
                 Task paused = Task.Delay(pause * (0.5 + (Random.Shared.NextDouble() / 2)), time, Stop);

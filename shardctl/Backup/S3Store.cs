@@ -204,7 +204,8 @@ internal sealed class S3Store : IBackupStore
             }
             catch (IOException failure) when (!S3Retries.IsPermanent(failure) || IsUploadGone(failure))
             {
-                throw new IOException($"{failure.Message}; it is unknown whether the object was written", failure.InnerException);
+                if (!IsUploadGone(failure) || !IsStored())
+                    throw new IOException($"{failure.Message}; it is unknown whether the object was written", failure.InnerException);
             }
 
             _id = null;
@@ -226,6 +227,9 @@ internal sealed class S3Store : IBackupStore
 
         /// <summary>An earlier attempt, whose response was lost, may have completed the upload.</summary>
         private static bool IsUploadGone(IOException failure) => failure.InnerException is AmazonS3Exception { ErrorCode: "NoSuchUpload" };
+
+        /// <summary>A generated name is unique, so an object that has it is this upload's.</summary>
+        private bool IsStored() => BackupName.TryParse(Name) is not null && store.List().Any(file => file.Name == Name);
 
         /// <summary>The buffer grows in powers of two, so that it never becomes larger than a part.</summary>
         private void Append(ReadOnlySpan<byte> bytes)

@@ -27,10 +27,11 @@ public sealed partial record BackupName(ulong Cluster, bool IsBase, ulong Last, 
     public (string After, string Last)? Links => Suffix.Split('-') is [_, _, var after, var last] ? (after, last) : null;
 
     /// <param name="after">Null for a base.</param>
-    public static string Make(ulong cluster, ClusterPosition? after, ClusterPosition last, DateTimeOffset time)
+    /// <param name="seen">A revision that the cluster has reached, and that a restore must therefore not assign again.</param>
+    public static string Make(ulong cluster, ClusterPosition? after, ClusterPosition last, DateTimeOffset time, ulong seen = 0)
     {
         string made = time.UtcDateTime.ToString(TimeFormat, CultureInfo.InvariantCulture);
-        string rest = $"{last.Highest}-{made}-{RandomNumberGenerator.GetHexString(8, lowercase: true)}";
+        string rest = $"{Math.Max(last.Highest, seen)}-{made}-{RandomNumberGenerator.GetHexString(8, lowercase: true)}";
         string file = after is null ? $"base-{rest}" : $"log-{after.Lowest}-{rest}-{DigestOf(after)}-{DigestOf(last)}";
         return $"{NodeIdentity.FormatId(cluster)}/{file}.rkb";
     }

@@ -14,10 +14,11 @@ public sealed record BackupSurvey(IReadOnlyList<RestorableInterval> Intervals, i
     /// <summary>At the default interval, the times in the names of two logs are 10 or 11 seconds apart.</summary>
     private static readonly TimeSpan UsualDistance = TimeSpan.FromSeconds(12);
 
-    /// <param name="readsAll">Whether to distrust the names. Only then is every damaged index and every interruption found.</param>
-    public static BackupSurvey Of(BackupCatalog catalog, bool readsAll)
+    /// <param name="readsAll">Whether to distrust the names. Only then is every interruption found.</param>
+    /// <param name="opensAll">Whether to read at least every index, which finds every log that was cut short.</param>
+    public static BackupSurvey Of(BackupCatalog catalog, bool readsAll, bool opensAll = false)
     {
-        List<Outline> logs = OutlinesOf(catalog, readsAll);
+        List<Outline> logs = OutlinesOf(catalog, readsAll || opensAll);
         Outline[] byTime = [.. logs.Concat(catalog.Bases.Select(Outline.Of)).OrderBy(static file => file.Time)];
         TimeSpan usual = readsAll ? RestorePoint.MaxMarkAge : UsualDistance;
         int[] late =
@@ -29,14 +30,17 @@ public sealed record BackupSurvey(IReadOnlyList<RestorableInterval> Intervals, i
                select i,
         ];
         int[] chosen = readsAll ? late : [.. late.Take(MaxCheckedLogs)];
-        var interruptions = InterruptionsBefore(catalog, byTime, chosen);
+
+        // A log that was saved at the end of an outage is late, but the first mark after the outage is in the next one.
+        int[] examined = [.. chosen.Union(chosen.Select(static i => i + 1).Where(i => i < byTime.Length))];
+        var interruptions = InterruptionsBefore(catalog, byTime, examined);
         return new([.. IntervalsOf(catalog, StretchesOf(catalog, logs)).Select(WithInterruptions)], late.Length - chosen.Length);
 
         RestorableInterval WithInterruptions((TimeMark From, TimeMark To) whole) =>
             new(whole.From, whole.To, interruptions.FindAll(one => one.From.Time >= whole.From.Time && one.To.Time <= whole.To.Time));
     }
 
-    private static List<Outline> OutlinesOf(BackupCatalog catalog, bool readsAll)
+    private static List<Outline> OutlinesOf(BackupCatalog catalog, bool opensAll)
     {
         IEnumerable<StoredFile> doubtful = catalog.NamedLogs.Where(log => !IsTrusted(log)).Select(static log => log.File);
         Dictionary<StoredFile, BackupFile> opened = catalog.Open(doubtful).ToDictionary(static file => file.Stored);
@@ -49,7 +53,7 @@ public sealed record BackupSurvey(IReadOnlyList<RestorableInterval> Intervals, i
         ];
 
         bool IsTrusted((StoredFile File, BackupName Name) log) =>
-            !readsAll && log.File.Length < BackupName.EarlyNameBytes && log.Name is { Links: not null, Time: not null };
+            !opensAll && log.File.Length is > 0 and < BackupName.EarlyNameBytes && log.Name is { Links: not null, Time: not null };
     }
 
     /// <summary>

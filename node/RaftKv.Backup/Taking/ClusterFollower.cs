@@ -40,6 +40,9 @@ public sealed class ClusterFollower(IBackupSource source, TakingOptions options,
     /// <summary>Every version up to here went to a sink. During a step it is that step's goal, unless the step has failed.</summary>
     public ClusterPosition? Position { get; private set; } = after;
 
+    /// <summary>The highest revision that the cluster was seen to reach, even in a step that has failed.</summary>
+    public ulong Seen { get; private set; }
+
     /// <summary>Brings the sink up to the cluster's newest position. Throws <see cref="BackupRefusedException"/>.</summary>
     /// <param name="listsLeases">They are listed even if that is not due.</param>
     public async Task<TimeMark> StepAsync(IBackupSink sink, bool listsLeases = false)
@@ -51,7 +54,7 @@ public sealed class ClusterFollower(IBackupSource source, TakingOptions options,
         // A recovery may have lost writes that the backup has. No change tells of that, so the logs must not join across it.
         if (from.Lowest < _settings!.Cluster.FenceFloor && mark.Position.Highest >= _settings.Cluster.FenceFloor && Position is not null)
             throw Lost($"the cluster was reopened at revision {_settings.Cluster.FenceFloor}");
-        Position = mark.Position;
+        (Position, Seen) = (mark.Position, mark.Position.Highest);
         try
         {
             await CatchUpAsync(sink, from, mark, listsLeases);

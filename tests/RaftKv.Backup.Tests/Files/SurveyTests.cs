@@ -113,6 +113,10 @@ public sealed class SurveyTests
         using KeySorter sorter = new(() => new MemoryStream());
         await Assert.ThrowsAsync<BackupRefusedException>(() => follower.StepAsync(new SortingSink(sorter)));
         Assert.Equal(ClusterPosition.At(10), follower.Position);
+
+        // The name still shows how far the cluster has come, so that no restore assigns those revisions again.
+        BackupName name = BackupName.TryParse(BackupName.Make(Cluster, ClusterPosition.At(5), follower.Position!, Start, follower.Seen))!;
+        Assert.Equal((20UL, BackupName.DigestOf(ClusterPosition.At(10))), (name.Last, name.Links!.Value.Last));
     }
 
     [Fact]

@@ -51,5 +51,15 @@ public sealed class BackupListTests : IDisposable
         Assert.Contains(Note, (await Shardctl.RunAsync("backup", "list", _folder.Root)).Out, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task A_log_that_was_cut_short_in_a_directory_is_reported()
+    {
+        SampleBackup backup = new();
+        backup.Base(Mark(200, 30));
+        string[] logs = [.. Enumerable.Range(0, 9).Select(i => backup.Log(30 + (ulong)i, Mark(201 + i, 31 + (ulong)i)))];
+        foreach (var (name, content) in backup.Store.Files) File.WriteAllBytes(_folder[name], name == logs[4] ? content[..^1] : content);
+        Assert.Equal(ExitCode.Error, (await Shardctl.RunAsync("backup", "list", _folder.Root)).ExitCode);
+    }
+
     public void Dispose() => _folder.Dispose();
 }

@@ -76,6 +76,20 @@ public sealed class S3StoreTests : IAsyncLifetime
         Assert.Equal(TimeSpan.Zero, _time.Passed);
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void An_upload_that_is_gone_counts_if_its_object_exists(bool exists)
+    {
+        using S3Store store = NewStore();
+        string name = BackupName.Make(cluster: 7, after: null, ClusterPosition.At(9), DateTimeOffset.UnixEpoch);
+        using IBackupUpload upload = store.Create(() => name);
+        upload.Write(new byte[16 * Limits.Mebi]);
+        if (exists) _s3.Objects[name] = [];
+        _s3.Rule = request => request.Method == "POST" ? new(404, "NoSuchUpload") : null;
+        Assert.Equal(exists, Record.Exception(upload.Commit) is null);
+    }
+
     [Fact]
     public void A_refusal_is_not_retried()
     {
