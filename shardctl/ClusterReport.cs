@@ -76,13 +76,15 @@ internal static class ClusterReport
         // A node that holds no replica of a shard learns of its changes later than those that do.
         IEnumerable<ShardEntry> newest = answers.SelectMany(answer => answer.Shards?.Shards ?? []).GroupBy(shard => shard.Id).OrderBy(shard => shard.Key).Select(shard => shard.MaxBy(entry => (entry.Version, entry.ConfVersion))!);
         ImmutableArray<ShardOutput> shards = [.. newest.Select(shard => ShardOf(shard, statuses))];
-        ILookup<bool, string> findings = new Diagnosis(Conditions.Of(answers, statuses.Values, nodes, shards)).Findings()
+        ClusterCondition condition = Conditions.Of(answers, statuses.Values, nodes, shards);
+        ILookup<bool, string> findings = new Diagnosis(condition).Findings()
             .ToLookup(finding => finding.Kind.IsProblem, finding => finding.Line);
         ImmutableArray<string> problems = [.. findings[true]];
         return new StatusOutput(statuses.Values.First().ClusterId, problems.IsEmpty, problems, nodes, shards, [.. findings[false]])
         {
             Sequence = SequenceOf(statuses, shards),
             AuthEnabled = statuses.Values.All(status => status.Security is { AuthEnabled: true }),
+            Backups = condition.Backups,
             HasTls = statuses.Values.Any(status => status.Security?.Clients is not null),
         };
     }

@@ -59,6 +59,9 @@ internal sealed record StatusOutput(
     /// <summary>True only if every node that answers says so.</summary>
     public bool AuthEnabled { get; init; }
 
+    /// <summary>The destinations of backups, each as the node with the newest report knows it.</summary>
+    public IReadOnlyList<Contracts.Health.BackupDestination> Backups { get; init; } = [];
+
     internal bool HasTls { get; init; }
 
     /// <summary>Why the user may not see the operations; null if it may.</summary>

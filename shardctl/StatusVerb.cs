@@ -75,6 +75,12 @@ internal static class StatusVerb
         if (status.Sequence is { } sequence) screen.Line($"\nAll shards share one sequence, at revision {sequence.Revision}. Sequencer: {sequence.Sequencer ?? "none"}.");
         if (status.AuthEnabled) screen.Line("\nAuthentication is on.");
         else if (status.HasTls) screen.Line("\nAuthentication is off: every client that the nodes admit may do everything. 'shardctl auth enable' turns it on.");
+        if (status.Backups.Count > 0)
+        {
+            screen.Line();
+            screen.Table(["backup", "age", "gaps", "last gap after"], [.. status.Backups.Select(BackupRow)], "last gap after");
+        }
+
         if (status.Operations is not { Count: > 0 } open) return;
         screen.Line();
         OperationText.DrawTable(screen, open);
@@ -97,6 +103,12 @@ internal static class StatusVerb
         { Seen: { } seen } => ClusterTables.StateOf(seen),
         _ => new Cell(node.State, node.State == ClusterReport.Up ? "green" : "yellow"),
     };
+
+    private static Cell[] BackupRow(BackupDestination backup) =>
+    [
+        new(backup.Name, "bold"), new(backup.IsRestorable ? Duration(backup.AgeMillis) : "none", backup.IsBehind ? "red" : "green"),
+        $"{backup.Gaps}", backup.LastGapAfter is { } time ? RaftKv.Backup.RestorePoint.Show(time) : "-",
+    ];
 
     private static Cell[] ShardRow(ShardOutput shard) =>
     [

@@ -435,6 +435,37 @@ tests:
             exp_annotations:
               summary: the newest backup of raftkv is older than 26 hours
               runbook: docs/operating/backup.md#check-it
+  - name: BackupBehind
+    interval: 1m
+    input_series:
+      - { series: 'raftkv_backup_destination_behind{job="raftkv",instance="n1",raftkv_destination="far"}', values: 1x3 }
+      - { series: 'raftkv_backup_destination_behind{job="raftkv",instance="n1",raftkv_destination="near"}', values: 0x3 }
+      - { series: 'raftkv_backup_destination_behind{job="raftkv-well",instance="n1",raftkv_destination="far"}', values: 1x3 }
+      - { series: 'raftkv_backup_destination_behind{job="raftkv-well",instance="n2",raftkv_destination="far"}', values: 0x3 }
+    alert_rule_test:
+      - { alertname: BackupBehind, eval_time: 0m, exp_alerts: [] }
+      - alertname: BackupBehind
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: page, job: raftkv, raftkv_destination: far }
+            exp_annotations:
+              summary: the backup far of raftkv is behind
+              runbook: docs/operating/backup.md#monitor-backups
+  - name: BackupGap
+    interval: 1m
+    input_series:
+      - { series: 'raftkv_backup_destination_gaps{job="raftkv",instance="n1",raftkv_destination="far"}', values: 2x4 3x70 }
+      - { series: 'raftkv_backup_destination_gaps{job="raftkv-well",instance="n1",raftkv_destination="far"}', values: 2x75 }
+    alert_rule_test:
+      - { alertname: BackupGap, eval_time: 4m, exp_alerts: [] }
+      - alertname: BackupGap
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: raftkv, raftkv_destination: far }
+            exp_annotations:
+              summary: the backup far of raftkv has missed changes
+              runbook: docs/operating/backup.md#gaps
+      - { alertname: BackupGap, eval_time: 70m, exp_alerts: [] }
   - name: NoBackup
     interval: 1m
     input_series:

@@ -217,6 +217,20 @@ groups:
         annotations:
           summary: "the newest backup of {{ $labels.job }} is older than 26 hours"
           runbook: docs/operating/backup.md#check-it
+      # A node that is cut off hears no reports, so the node with the newest one counts.
+      - alert: BackupBehind
+        expr: min by (job, raftkv_destination) (raftkv_backup_destination_behind) == 1
+        for: 15s
+        labels: { severity: page }
+        annotations:
+          summary: "the backup {{ $labels.raftkv_destination }} of {{ $labels.job }} is behind"
+          runbook: docs/operating/backup.md#monitor-backups
+      - alert: BackupGap
+        expr: max by (job, raftkv_destination) (delta(raftkv_backup_destination_gaps[1h])) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "the backup {{ $labels.raftkv_destination }} of {{ $labels.job }} has missed changes"
+          runbook: docs/operating/backup.md#gaps
       - alert: NoBackup
         expr: count by (job) (up{job=~"raftkv.*"}) unless count by (job) (raftkv_backup_age_seconds)
         for: 26h

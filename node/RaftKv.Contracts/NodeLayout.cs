@@ -15,6 +15,7 @@ namespace RaftKv.Contracts;
 /// DIR/denied      why this disk may not start again: a peer knows its name by another disk
 /// DIR/listened-at HOST:PORT: the node's entry in the list of members, when that last was the address it listened on
 /// DIR/backed-up   the newest restorable point that the node has heard of, in milliseconds since 1970, as text
+/// DIR/backup-destinations the age and the gaps of each destination of backups, as JSON: see BackupDestinations
 /// DIR/recovery    how far the node has come in a recovery: see RecoveryNote. Only the owner may read it
 /// DIR/recovering/ the stores that a recovery has prepared, laid out as DIR/shards/
 /// DIR/log/        the raft log's segments
@@ -48,6 +49,8 @@ public sealed class NodeLayout(string directory)
     public string ListenedAt => System.IO.Path.Combine(directory, "listened-at");
 
     public string BackedUp => System.IO.Path.Combine(directory, "backed-up");
+
+    public string BackupDestinations => System.IO.Path.Combine(directory, "backup-destinations");
 
     public string Recovery => System.IO.Path.Combine(directory, "recovery");
 

@@ -1,204 +1,74 @@
-using System.Diagnostics;
 using RaftKv.Backup;
 using RaftKv.Contracts;
 
 namespace RaftKv.Shardctl.Backup;
 
-internal sealed record AgentSettings(TimeSpan Keep, TimeSpan BaseEvery, TimeSpan LogEvery, ScanRate Rate);
+/// <param name="Name">The cluster knows the destination by this name.</param>
+internal sealed record AgentSettings(TimeSpan Keep, TimeSpan BaseEvery, TimeSpan LogEvery, ScanRate Rate, string Name)
+{
+    /// <summary>The agent warns when a log is overdue by this much.</summary>
+    public TimeSpan StuckAfter { get; init; } = TimeSpan.FromSeconds(30);
+}
 
 /// <summary>
-/// <c>shardctl backup run</c>: writes logs without a pause, and beside them does one chore at a time, a base or retention. All that it needs to
-/// resume is in the store.
+/// <c>shardctl backup run</c>: backs up whichever cluster is at the endpoints. It waits for its user, and follows a restore, which gives
+/// the cluster a new id.
 /// </summary>
-/// <param name="logSource">It gives up soon, so that what was read before a cluster died is saved soon.</param>
-/// <param name="tell">From any thread.</param>
+/// <param name="logSource">Its sources give up soon, so that what was read before a cluster died is saved soon.</param>
+/// <param name="tell">It is called from any thread.</param>
 internal sealed class BackupAgent(
-    IBackupSource logSource, Func<CancellationToken, IBackupSource> baseSource, BackupPlace place, AgentSettings settings, Action<AgentEvent> tell)
+    Func<CancellationToken, IBackupSource> logSource, Func<CancellationToken, IBackupSource> baseSource, BackupPlace place,
+    AgentSettings settings, Action<AgentEvent> tell)
 {
-    private const long MaxLogBytes = 64 * Limits.Mebi;
+    private static readonly TimeSpan CheckEvery = TimeSpan.FromSeconds(1);
 
-    /// <summary>Logs below this are quickly restored, however small their base is.</summary>
-    private const long LeastLogsForBase = 256 * Limits.Mebi;
-    private static readonly TimeSpan MarkEvery = TimeSpan.FromSeconds(1), RetryBaseAfter = TimeSpan.FromSeconds(30), TidyEvery = TimeSpan.FromHours(1);
-    private readonly Retention _retention = new(place.Store);
-    private readonly Stopwatch _clock = Stopwatch.StartNew();
+    /// <summary>The cluster whose backup has begun last, or 0.</summary>
     private ulong _cluster;
 
-    /// <summary>Where the next log begins; null at the start and after a gap.</summary>
-    private ClusterPosition? _position;
-
-    /// <summary>Since here the logs have no gap.</summary>
-    private ClusterPosition? _unbrokenFrom;
-    private BackupIndex? _base;
-    private long _bytesSinceBase;
-    private Task<SavedFile?>? _chore;
-    private TimeSpan _baseAllowedAt, _tidyAt;
-    private string? _trouble;
-
-    private bool IsRestorable => _base is not null && _unbrokenFrom is not null && _base.Last.Position.Covers(_unbrokenFrom);
-
-    /// <summary>Ends when it is stopped. Throws <see cref="CommandException"/> for what no retry can mend, and for any failure at the start.</summary>
+    /// <summary>Ends when it is stopped. Throws for what no retry can mend, and for any failure at the start except a denial.</summary>
     public async Task RunAsync(CancellationToken stop)
     {
-        _cluster = (await logSource.AskAsync(new BackupQuestion(BackupTopic.Head, 0))).Cluster;
-        Resume();
-        using CancellationTokenSource ending = CancellationTokenSource.CreateLinkedTokenSource(stop);
-        try
+        AgentMonitor monitor = new(settings.LogEvery + settings.StuckAfter, place.Shown, TimeProvider.System, tell);
+        await using Timer checks = new(_ => monitor.Check(), null, CheckEvery, CheckEvery);
+        IBackupSource source = monitor.Observe(logSource(stop));
+        for (bool isRetry = false; !stop.IsCancellationRequested; isRetry = true)
         {
-            while (!stop.IsCancellationRequested) await FollowAsync(ending.Token);
-        }
-        finally
-        {
-            // A base that is cut off removes its part.
-            await ending.CancelAsync();
-            await ((Task?)_chore ?? Task.CompletedTask).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-    }
-
-    private static bool MayPass(Exception failure) =>
-        failure is IOException or BackupException or CommandException { ExitCode: ExitCode.Unhealthy or ExitCode.CannotConnect or ExitCode.Error };
-
-    private void Resume()
-    {
-        // Files of another key would be kept for ever, and make the folder unreadable with either key.
-        void OnUnreadable(BackupException failure) => tell(failure.IsBadRequest ? throw failure : new(AgentEventKind.Warning, failure.Message));
-
-        place.Store.Create(static () => "").Dispose(); // Fails now if the folder cannot be written.
-        if (BackupCatalog.Load(place.Store, place.Key, _cluster, OnUnreadable) is not [{ Bases: [.., var newest] } catalog])
-        {
-            tell(new(AgentEventKind.Start, $"the backup of cluster {NodeIdentity.FormatId(_cluster)} begins in {place.Shown}"));
-            return;
-        }
-
-        BackupChain chain = catalog.ChainOf(newest);
-        (_base, _unbrokenFrom, _position) = (newest.Index, newest.Last.Position, chain.End.Position);
-        _bytesSinceBase = chain.Logs.Sum(static log => log.Index.ChangeBytes);
-        tell(new(AgentEventKind.Start, $"the backup of cluster {NodeIdentity.FormatId(_cluster)} in {place.Shown} resumes after {RestorePoint.Show(chain.End)}"));
-    }
-
-    /// <summary>Writes logs until something fails. The next follower begins after the last log that is durable.</summary>
-    private async Task FollowAsync(CancellationToken stop)
-    {
-        try
-        {
-            ClusterFollower follower = new(logSource, new TakingOptions(static () => DateTimeOffset.UtcNow), _cluster, _position);
-            while (true) await WriteLogAsync(follower, stop);
-        }
-        catch (BackupRefusedException lost) when (lost.IsHistoryLost)
-        {
-            tell(new(AgentEventKind.Gap, $"the backup has a gap after {_position}, and needs a new base: {lost.Message}"));
-            (_position, _unbrokenFrom) = (null, null);
-        }
-        catch (Exception failure) when (MayPass(failure))
-        {
-            if (_trouble != failure.Message) tell(new(AgentEventKind.Warning, $"{_trouble = failure.Message}; trying again"));
-            await Task.Delay(MarkEvery, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-        catch (OperationCanceledException) when (stop.IsCancellationRequested)
-        {
-            // The last log is saved.
-        }
-    }
-
-    private async Task WriteLogAsync(ClusterFollower follower, CancellationToken stop)
-    {
-        // A store may ask for the name in the middle of a step. The name has the step's goal, so the log must end with that step.
-        string? name = null;
-        using IBackupUpload upload = place.Store.Create(() => name = BackupName.Make(_cluster, _position, follower.Position!, DateTimeOffset.UtcNow));
-        BackupWriter writer = new(upload, place.Key);
-        (TimeSpan end, TimeSpan pause, bool hasMark) = (_clock.Elapsed + settings.LogEvery, settings.LogEvery < MarkEvery ? settings.LogEvery : MarkEvery, false);
-        try
-        {
-            while (name is null && writer.ChangeBytes < MaxLogBytes && (!hasMark || _clock.Elapsed < end))
+            try
             {
-                if (follower.Position is not null) await Task.Delay(pause, stop);
-                TimeMark mark = await follower.StepAsync(writer);
-                (_position, _unbrokenFrom, hasMark) = (_position ?? mark.Position, _unbrokenFrom ?? mark.Position, true);
-                await SeeToChoresAsync(stop);
+                await BackUpAsync(source, monitor, stop);
+            }
+            catch (Exception failure) when (IsWorthRetrying(failure, isRetry))
+            {
+                await monitor.PauseAfterAsync(failure, stop);
             }
         }
-        catch (Exception failure) when (hasMark && failure is not IOException)
-        {
-            // The steps before the one that failed are whole. If the cluster has died, they are all that is left of its last seconds.
-            Commit(upload, writer);
-            throw;
-        }
-
-        TimeMark saved = Commit(upload, writer);
-        if (IsRestorable) await BaseSaver.ReportAsync(logSource, _cluster, saved);
     }
 
-    private TimeMark Commit(IBackupUpload upload, BackupWriter writer)
+    /// <summary>
+    /// Nodes of another cluster refuse a question as bad usage. That ends the backup of the old cluster, but not the agent.
+    /// </summary>
+    private bool IsWorthRetrying(Exception failure, bool isRetry) => failure switch
     {
-        BackupIndex index = writer.Finish(_cluster, _position);
-        SavedFile saved = new(place.Store.PathOf(upload.Commit()), writer.Length, index);
-        (_position, _bytesSinceBase) = (index.Last.Position, _bytesSinceBase + index.ChangeBytes);
-        tell(new(AgentEventKind.Log, $"{index.Changes} changes up to {RestorePoint.Show(index.Last)}", FileOutput.Of(saved)));
-        if (_trouble is not null) tell(new(AgentEventKind.Resumed, $"the backup goes on, at {RestorePoint.Show(index.Last)}"));
-        _trouble = null;
-        return index.Last;
-    }
+        CommandException { ExitCode: ExitCode.Denied } => true,
+        CommandException { ExitCode: ExitCode.Usage } => _cluster != 0,
+        CommandException => isRetry && ClusterBackup.MayPass(failure),
+        _ => _cluster != 0 && ClusterBackup.MayPass(failure),
+    };
 
-    /// <summary>Call it after a step. A base that begins then ends within the logs.</summary>
-    private async Task SeeToChoresAsync(CancellationToken stop)
+    private async Task BackUpAsync(IBackupSource source, AgentMonitor monitor, CancellationToken stop)
     {
-        if (_chore is { IsCompleted: false }) return;
-        (Task<SavedFile?>? ended, _chore) = (_chore, null);
-        if (ended is not null && await ended is { } saved) (_base, _bytesSinceBase, _baseAllowedAt, _tidyAt) = (saved.Index, 0, default, default);
-        bool wantsBase = !IsRestorable || DateTimeOffset.UtcNow - _base!.Last.Time >= settings.BaseEvery || _bytesSinceBase > Math.Max(LeastLogsForBase, _base.KeyBytes);
-        if (_clock.Elapsed >= _tidyAt && IsRestorable)
+        ulong cluster = (await source.AskAsync(new BackupQuestion(BackupTopic.Head, 0))).Cluster;
+        DestinationReporter reporter = new(logSource, cluster, settings, tell);
+        ClusterBackup backup = new(cluster, source, baseSource, place, settings, monitor, reporter, tell);
+        backup.Resume();
+        if (_cluster != 0 && _cluster != cluster)
         {
-            _tidyAt = _clock.Elapsed + (settings.Keep < TidyEvery ? settings.Keep : TidyEvery);
-            Begin("retention has stopped", () => Task.FromResult(Tidy()));
-        }
-        else if (wantsBase && _clock.Elapsed >= _baseAllowedAt)
-        {
-            _baseAllowedAt = _clock.Elapsed + RetryBaseAfter;
-            Begin("the base has failed", () => SaveBaseAsync(stop));
-        }
-    }
-
-    private void Begin(string failed, Func<Task<SavedFile?>> chore) => _chore = Task.Run(async () =>
-    {
-        try
-        {
-            return await chore();
-        }
-        catch (Exception failure) when (MayPass(failure))
-        {
-            tell(new(AgentEventKind.Warning, $"{failed}: {failure.Message}"));
-            return null;
-        }
-    });
-
-    private async Task<SavedFile?> SaveBaseAsync(CancellationToken stop)
-    {
-        Stopwatch sinceTold = Stopwatch.StartNew();
-        BaseSaver saver = new(baseSource(stop), place, settings.Rate)
-        {
-            OnRestart = why => tell(new(AgentEventKind.Warning, why)),
-            OnProgress = (share, keys, bytes) =>
-            {
-                if (sinceTold.Elapsed.TotalSeconds < 30) return;
-                sinceTold.Restart();
-                tell(new(AgentEventKind.Progress, $"the base has {keys} keys of {StatusVerb.Size(bytes)} so far, about {(int)(100 * share)} %"));
-            },
-        };
-        SavedFile saved = await saver.SaveAsync(_cluster, stop);
-        tell(new(AgentEventKind.Base, BackupText.Of(saved), FileOutput.Of(saved)));
-        return saved;
-    }
-
-    private SavedFile? Tidy()
-    {
-        DateTimeOffset since = DateTimeOffset.UtcNow - settings.Keep;
-        foreach (BackupCatalog catalog in BackupCatalog.Load(place.Store, place.Key, _cluster, failure => tell(new(AgentEventKind.Warning, failure.Message))))
-        {
-            if (_retention.Apply(catalog, since) is > 0 and var count)
-                tell(new(AgentEventKind.Deleted, $"deleted {BackupText.Count(count, "file")} that no point since {RestorePoint.Show(since)} needs"));
+            string old = NodeIdentity.FormatId(_cluster);
+            tell(new(AgentEventKind.Warning, $"cluster {NodeIdentity.FormatId(cluster)} has replaced cluster {old} at the endpoints; "
+                + $"retention no longer applies to {place.Store.PathOf(old)}, so delete it when you no longer need it"));
         }
 
-        place.Store.AbortStaleUploads();
-        return null;
+        _cluster = cluster;
+        await backup.RunAsync(stop);
     }
 }

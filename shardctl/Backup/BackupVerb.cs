@@ -42,14 +42,17 @@ internal static class BackupVerb
 
     public static Command Create() => new("backup", "Back up a cluster's keys, leases, users and settings, and verify backups.")
     {
-        Verb("save", "Take one full backup, consistent at a single revision.", SaveAsync, [s_rate, .. GlobalOptions.All]),
+        Verb(
+            "save", "Take one full backup, consistent at a single revision.", SaveAsync,
+            [s_rate, DestinationName.Option, .. GlobalOptions.All]),
         Verb(
             "run", "Back up every change until stopped, for point-in-time restore.", RunAsync,
-            [s_keep, s_baseEvery, s_logEvery, s_rate, .. GlobalOptions.All]),
+            [s_keep, s_baseEvery, s_logEvery, s_rate, DestinationName.Option, .. GlobalOptions.All]),
         Verb("list", "Show the time ranges that a backup can restore.", ListAsync, [BackupPlace.ClusterId, GlobalOptions.Output]),
         Verb(
             "verify", "Read a whole backup and check that it can be restored.", VerifyAsync,
             [BackupPlace.ClusterId, s_live, .. GlobalOptions.All]),
+        ForgetVerb.Create(),
         Restore.ToEtcdVerb.Create(),
     };
 
@@ -93,7 +96,7 @@ internal static class BackupVerb
             throw new CommandException(ExitCode.Error, $"stopped; {place.Shown} is unchanged");
         }
 
-        await BaseSaver.ReportAsync(source, saved.Index.Cluster, saved.Index.Last);
+        await DestinationName.ReportAsync(line, source, saved.Index);
         if (!saved.Index.Last.IsShared)
             line.Screen.Complain("warning: the shards count their own revisions (revisions=shard), so each is exact by itself, and they have no common revision");
         line.Screen.Line(GlobalOptions.IsJson(line) ? OutputJson.Write(FileOutput.Of(saved), BackupJson.Readable.FileOutput) : BackupText.Of(saved));
@@ -114,14 +117,17 @@ internal static class BackupVerb
     {
         if (place.File is not null) throw new CommandException(ExitCode.Usage, $"{place.Shown} is one file, and run writes many: name a folder or s3://BUCKET/PREFIX");
         (bool isJson, Screen screen, IReadOnlyList<ClientEndpoint> endpoints) = (GlobalOptions.IsJson(line), line.Screen, GlobalOptions.EndpointsOf(line));
-        AgentSettings settings = new(TimeIn(s_keep, 7 * Day), TimeIn(s_baseEvery, Day), TimeIn(s_logEvery, 10 * Second), RateIn(line));
-        using NodeClient client = await ClusterSource.ConnectAsync(line);
+        AgentSettings settings = new(
+            TimeIn(s_keep, 7 * Day), TimeIn(s_baseEvery, Day), TimeIn(s_logEvery, 10 * Second), RateIn(line),
+            DestinationName.OfAgent(line, place));
+        using NodeClient client = ClusterSource.ClientOf(line);
         using StopSignals signals = new();
         Lock writing = new();
         place.Retries?.Stop = signals.Stop;
         place.Retries?.OnWarning = text => Tell(new(AgentEventKind.Warning, text));
         BackupAgent agent = new(
-            new ClusterSource(client, endpoints, LogPatience, signals.Stop), stop => new ClusterSource(client, endpoints, BasePatience, stop), place, settings, Tell);
+            stop => new ClusterSource(client, endpoints, LogPatience, stop),
+            stop => new ClusterSource(client, endpoints, BasePatience, stop), place, settings, Tell);
         try
         {
             await agent.RunAsync(signals.Stop).WaitAsync(signals.Hurry);

@@ -18,20 +18,6 @@ internal sealed class BaseSaver(IBackupSource source, BackupPlace place, ScanRat
     /// <summary>Paces the scan.</summary>
     public TimeProvider Time { get; init; } = TimeProvider.System;
 
-    /// <summary>The metric of the backup's age must not fail a backup that is safe.</summary>
-    public static async Task ReportAsync(IBackupSource source, ulong cluster, TimeMark restorable)
-    {
-        try
-        {
-            ulong age = (ulong)Math.Max(0, (DateTimeOffset.UtcNow - restorable.Time).TotalMilliseconds);
-            await source.AskAsync(new BackupQuestion(BackupTopic.Saved, cluster) { AgeMillis = age });
-        }
-        catch (Exception exception) when (exception is CommandException or OperationCanceledException)
-        {
-            // The metric grows, which is what it is there for.
-        }
-    }
-
     /// <param name="cluster">The id of the cluster to save, or 0 for whichever cluster answers.</param>
     public async Task<SavedFile> SaveAsync(ulong cluster, CancellationToken stop)
     {

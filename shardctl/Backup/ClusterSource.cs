@@ -20,17 +20,38 @@ internal sealed class ClusterSource(NodeClient client, IReadOnlyList<ClientEndpo
     private int _node;
     private bool _wasReached;
 
+    /// <summary>Throws <see cref="CommandException"/> if a node refuses the password.</summary>
     public static async Task<NodeClient> ConnectAsync(ParseResult line)
     {
         using NodeClient judged = await GlobalOptions.NodeClientOfAsync(line);
-        return ClusterAccess.Of(judged).NewNodeClient(GlobalOptions.TimeoutOf(line) is var timeout && timeout > LeastTimeout ? timeout : LeastTimeout);
+        return ClientOf(line);
     }
+
+    public static NodeClient ClientOf(ParseResult line) => ClusterAccess.Of(line).NewNodeClient(
+        GlobalOptions.TimeoutOf(line) is var timeout && timeout > LeastTimeout ? timeout : LeastTimeout);
 
     /// <summary>Throws <see cref="BackupRefusedException"/> if history is lost, and <see cref="CommandException"/> for all else.</summary>
     public async Task<BackupPage> AskAsync(BackupQuestion question)
     {
-        (byte[] body, Stopwatch waited) = (question.Encode(), Stopwatch.StartNew());
-        for (int tries = 1; ; tries++)
+        byte[] body = question.Encode();
+        BackupPage page = await AskAnyNodeAsync(body);
+
+        // A node of release 1.2 drops the destination of a report. The newer nodes would then take that destination to be behind.
+        bool namesDestination = question is { Topic: BackupTopic.Saved, Cursor.IsEmpty: false };
+        for (int asked = 1; namesDestination && page.Number == 0 && asked < endpoints.Count; asked++)
+        {
+            MoveToNextNode();
+            page = await AskAnyNodeAsync(body);
+        }
+
+        return page;
+    }
+
+    private async Task<BackupPage> AskAnyNodeAsync(byte[] body)
+    {
+        Stopwatch waited = Stopwatch.StartNew();
+        Dictionary<int, NodeUnreachableException> failures = [];
+        while (true)
         {
             try
             {
@@ -44,10 +65,11 @@ internal sealed class ClusterSource(NodeClient client, IReadOnlyList<ClientEndpo
             }
             catch (NodeUnreachableException failure)
             {
+                (failures[_node], _wasReached) = (failure, _wasReached || failure.IsListening);
+                MoveToNextNode();
                 if (FinalOf(failure) is { } final) throw final;
-                _wasReached |= failure.IsListening;
-                _node = (_node + 1) % endpoints.Count;
-                if (tries < endpoints.Count) continue;
+                if (failures.Count < endpoints.Count) continue;
+                if (RefusalOfAll(failures.Values) is { } refusal) throw new CommandException(ExitCode.Usage, refusal.Message);
                 if (!_wasReached) throw new CommandException(ExitCode.CannotConnect, $"cannot connect to {failure.Message}");
                 if (waited.Elapsed >= patience) throw new CommandException(ExitCode.Unhealthy, $"the cluster does not serve the backup: {failure.Message}");
                 await Task.Delay(Pause, stop);
@@ -55,12 +77,24 @@ internal sealed class ClusterSource(NodeClient client, IReadOnlyList<ClientEndpo
         }
     }
 
+    private void MoveToNextNode() => _node = (_node + 1) % endpoints.Count;
+
+    /// <summary>
+    /// A node of another cluster calls each question bad. That counts only if every node that listens says so, because one wrong endpoint
+    /// must not make an agent leave its cluster.
+    /// </summary>
+    private static NodeUnreachableException? RefusalOfAll(IEnumerable<NodeUnreachableException> failures)
+    {
+        NodeUnreachableException[] listening = [.. failures.Where(static failure => failure.IsListening)];
+        return listening.All(static failure => failure.Code == ErrorCode.BadArgument.Code) ? listening.FirstOrDefault() : null;
+    }
+
     /// <summary>Null if another try may help.</summary>
     private static Exception? FinalOf(NodeUnreachableException failure) => failure switch
     {
         { IsDenied: true } => new CommandException(ExitCode.Denied, failure.Message),
         _ when failure.Code == ErrorCode.RevisionCompacted.Code => new BackupRefusedException(ErrorCode.RevisionCompacted, failure.Message),
-        _ when failure.Code == ErrorCode.BadArgument.Code => new CommandException(ExitCode.Usage, failure.Message),
+        _ when failure.Code == ErrorCode.ChangeRefused.Code => new CommandException(ExitCode.Precondition, failure.Message),
         _ when failure.Code == ErrorCode.NoSuchRoute.Code || failure.Code == ErrorCode.UpgradeUnfinished.Code =>
             new CommandException(ExitCode.Unhealthy, $"{failure.Message}; backups need release 1.2 on all nodes, so finish the upgrade first"),
         _ => null,

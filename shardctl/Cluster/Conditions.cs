@@ -19,6 +19,11 @@ internal static class Conditions
             UpgradeHold = statuses.Select(status => status.Cluster).OrderByDescending(cluster => cluster?.StateNumber)
                 .ThenBy(cluster => cluster?.UpgradeHold is null).FirstOrDefault()?.UpgradeHold,
             IsMixedUp = statuses.DistinctBy(status => status.ClusterId).Count() > 1,
+            Backups =
+            [
+                .. statuses.SelectMany(status => status.Cluster?.Backups ?? []).GroupBy(backup => backup.Name)
+                    .Select(same => same.MinBy(backup => backup.AgeMillis)!).OrderBy(backup => backup.Name, StringComparer.Ordinal),
+            ],
             Failures = [.. answers.Select(answer => answer.Failure).OfType<string>()],
         };
 

@@ -131,7 +131,9 @@ public sealed class StatusVerbTests
         await using FakeNode n1 = Node("n1");
         Shardctl.Ended ended = await Shardctl.RunAsync("status", "-o", "json", "--endpoints", n1.Endpoint.ToString());
         using JsonDocument document = JsonDocument.Parse(ended.Out);
-        Assert.Equal(["clusterId", "healthy", "problems", "nodes", "shards", "warnings", "operations", "sequence", "authEnabled"], Names(document.RootElement));
+        Assert.Equal(
+            ["clusterId", "healthy", "problems", "nodes", "shards", "warnings", "operations", "sequence", "authEnabled", "backups"],
+            Names(document.RootElement));
         Assert.Equal(["name", "id", "state", "clientUrl", "peerAddress", "uptimeMillis", "leads", "replicas", "fileBytes", "logBytes", "release"], Names(document.RootElement.GetProperty("nodes")[1]));
         JsonElement shard = document.RootElement.GetProperty("shards")[1];
         Assert.Equal(["id", "start", "end", "version", "confVersion", "leader", "term", "commit", "revision", "dataBytes", "fileBytes", "replicas"], Names(shard));

@@ -82,6 +82,9 @@ public sealed record ClusterKnowledge(
     /// <summary>The kinds of alarm that clients of etcd's API have raised: NOSPACE or CORRUPT.</summary>
     public IReadOnlyList<string>? Alarms { get; init; }
 
+    /// <summary>The destinations of backups. It is null if the node knows none, or runs release 1.2.</summary>
+    public IReadOnlyList<Contracts.Health.BackupDestination>? Backups { get; init; }
+
     /// <summary>Shards whose replicas differ, and that wait for an operator. Null if there is none.</summary>
     public IReadOnlyList<MismatchInfo>? Disputes { get; init; }
 

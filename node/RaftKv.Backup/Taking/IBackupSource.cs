@@ -34,7 +34,10 @@ public enum BackupTopic : byte
     /// <summary>About how many bytes the shards hold, for showing progress.</summary>
     Size = 6,
 
-    /// <summary>Tells the node the <see cref="BackupQuestion.AgeMillis"/> of the newest restorable point.</summary>
+    /// <summary>
+    /// Tells the node the <see cref="BackupQuestion.AgeMillis"/> of the newest restorable point. The cursor is empty, or a
+    /// <see cref="DestinationReport"/>.
+    /// </summary>
     Saved = 7,
 }
 
@@ -109,7 +112,9 @@ public sealed record BackupPage(ulong Cluster, ReadOnlyMemory<byte> Records)
     /// <summary>The cursor of the next page of these hashes. Empty: there is none.</summary>
     public ReadOnlyMemory<byte> Next { get; init; }
 
-    /// <summary>Of a head: the number of the node's users and roles. Of a size: the bytes.</summary>
+    /// <summary>
+    /// Of a head: the number of the node's users and roles. Of a size: the bytes. Of a report: 1 if its destination is kept.
+    /// </summary>
     public ulong Number { get; init; }
 
     /// <summary>In a node: the shard's answer in which the records lie. Empty if they have memory of their own.</summary>

@@ -51,7 +51,7 @@ public sealed record ShardInfo(
 
 /// <param name="Role">voter or learner.</param>
 /// <param name="IsHealthy">Its node is up, and its store is not damaged.</param>
-/// <param name="Lag">Committed entries that it lacks. Null without a leader.</param>
+/// <param name="Lag">Committed entries that it lacks. Null without a leader, and while it is not healthy.</param>
 public sealed record ReplicaInfo(string Node, string ReplicaId, string Role, bool IsHealthy, ulong? Lag)
 {
     /// <summary>Its node's disk is below its floor, so it is given no leadership.</summary>

@@ -19,6 +19,8 @@ public sealed record ClusterCondition(
 
     /// <summary>Null if there was no backup, or its age is not known.</summary>
     public long? BackupAgeMillis { get; init; }
+
+    public IReadOnlyList<BackupDestination> Backups { get; init; } = [];
 }
 
 /// <param name="IsSilent">It was asked, and gives no sign of life.</param>

@@ -24,7 +24,7 @@ public sealed class Diagnosis(ClusterCondition cluster)
         .. Silences(), .. ControllerWithoutMajority(), .. MissingVoters(), .. _answering.SelectMany(Faults), .. Alarms(),
         .. (_rules?.Disputes ?? []).Select(Of), .. Degradations().OrderByDescending(finding => finding.Kind.IsProblem),
         .. LateNodes(), .. FullDisks(), .. FewReplicas(), .. FewControllers(), .. MixedReleases(), .. LargeOnlyShard(), .. OldBackup(),
-        .. HeldUpgrade(), .. SecurityAlarms(), .. PlainText(),
+        .. LateBackups(), .. HeldUpgrade(), .. SecurityAlarms(), .. PlainText(),
     ];
 
     public static Finding Of(MismatchInfo mismatch)
@@ -184,6 +184,17 @@ public sealed class Diagnosis(ClusterCondition cluster)
     {
         if (cluster.BackupAgeMillis is > OldBackupMillis and var age) yield return new(FindingKind.OldBackup, $"the last backup is {Amounts.Duration(age)} old");
     }
+
+    /// <summary>The text has the limit instead of the age, because <c>status --watch</c> prints again whenever a text changes.</summary>
+    private IEnumerable<Finding> LateBackups() => cluster.Backups.Where(backup => backup.IsBehind).Select(backup => backup switch
+    {
+        { Name: BackupDestination.Missing } => new Finding(
+            FindingKind.BackupMissing, "no backup has been reported since the cluster was restored or recovered",
+            $"start the backup agent, or dismiss this with 'shardctl backup forget {backup.Name}'"),
+        { IsRestorable: false } => new Finding(FindingKind.BackupBehind, $"the backup to {backup.Name} has nothing to restore yet"),
+        _ => new Finding(
+            FindingKind.BackupBehind, $"the backup to {backup.Name} is more than {Amounts.Duration(backup.MaxAgeMillis)} behind"),
+    });
 
     private ulong[] LedBy(NodeCondition node) => [.. cluster.Shards.Where(shard => shard.Leader == node.Node).Select(shard => shard.Id)];
 

@@ -54,6 +54,10 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
     public static readonly FindingKind PlainText = Warning("plain-text", "Finish the move to TLS.", "tls.md#move-a-running-cluster-to-tls");
     public static readonly FindingKind OldBackup =
         Warning("old-backup", "Look at the output of the backup agent, or run 'shardctl backup save'.", "backup.md#check-it");
+    public static readonly FindingKind BackupBehind = Warning(
+        "backup-behind", "Read the output of its agent or job. If you have retired it, run 'shardctl backup forget'.",
+        "backup.md#monitor-backups");
+    public static readonly FindingKind BackupMissing = Warning("backup-missing", "Start the backup agent.", "backup.md#after-a-restore");
 
     /// <summary>It names users, addresses or weak spots.</summary>
     public bool IsForMonitors => this == Certificate || this == Security;

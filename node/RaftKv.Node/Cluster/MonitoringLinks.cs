@@ -5,13 +5,14 @@ using RaftKv.Raft;
 
 namespace RaftKv.Node.Cluster;
 
-/// <summary>Carries the overview's questions and the time of the last backup over the links between nodes. Any thread.</summary>
+/// <summary>Carries the overview's questions and the reports of backups over the links between nodes. Any thread.</summary>
 /// <remarks>
 /// The body of a frame of kind Monitoring. Another first byte is ignored, so later releases may add some.
 /// <code>
-/// question: 1 u8 | id u64 | steps of history u16
-/// answer:   2 u8 | id u64 | the summary
-/// backup:   3 u8 | milliseconds since 1970 u64
+/// question:     1 u8 | id u64 | steps of history u16
+/// answer:       2 u8 | id u64 | the summary
+/// backup:       3 u8 | milliseconds since 1970 u64
+/// destinations: 4 u8 | 0 u64 | the entries of <see cref="BackupDestinations"/>, as JSON
 /// </code>
 /// </remarks>
 internal sealed class MonitoringLinks(IPeerLinks links)
@@ -19,6 +20,7 @@ internal sealed class MonitoringLinks(IPeerLinks links)
     private const byte QuestionTag = 1;
     private const byte AnswerTag = 2;
     private const byte BackupTag = 3;
+    private const byte DestinationsTag = 4;
 
     private readonly ConcurrentDictionary<(NodeId, ulong), TaskCompletionSource<byte[]?>> _asked = [];
 
@@ -33,6 +35,9 @@ internal sealed class MonitoringLinks(IPeerLinks links)
 
     /// <summary>Hears a peer's time of the last backup, and must not block. Set before the links start.</summary>
     public Action<long> OnBackup { get; set; } = static _ => { };
+
+    /// <summary>Hears a peer's destinations of backups, and must not block. Set before the links start.</summary>
+    public Action<ReadOnlyMemory<byte>> OnDestinations { get; set; } = static _ => { };
 
     /// <summary>Releases up to 1.1 would close the connection at such a frame.</summary>
     public bool Understands(NodeId peer) => links.ProtocolOf(peer) >= Hello.BudgetProtocol;
@@ -57,6 +62,13 @@ internal sealed class MonitoringLinks(IPeerLinks links)
         foreach (NodeId peer in links.Nodes) TrySend(peer, frame);
     }
 
+    public void TellDestinations(byte[] entries)
+    {
+        ByteWriter frame = Begin(DestinationsTag, 0);
+        frame.Raw(entries);
+        foreach (NodeId peer in links.Nodes) TrySend(peer, frame);
+    }
+
     /// <summary>On a thread that reads the frames of peers; does not block.</summary>
     public void OnFrame(NodeId from, byte[] body)
     {
@@ -64,6 +76,7 @@ internal sealed class MonitoringLinks(IPeerLinks links)
         ByteReader reader = new(body);
         (byte tag, ulong number) = (reader.U8(), reader.U64());
         if (tag == BackupTag) OnBackup((long)number);
+        if (tag == DestinationsTag) OnDestinations(reader.Rest);
         if (tag == AnswerTag) _asked.GetValueOrDefault((from, number))?.TrySetResult(reader.Rest.ToArray());
         if (tag == QuestionTag && reader.Remaining >= sizeof(ushort) && _answering.TryAdd(from, true)) _ = AnswerAsync(from, number, reader.U16());
     }

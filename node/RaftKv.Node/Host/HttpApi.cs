@@ -137,6 +137,7 @@ internal sealed partial class HttpApi(
             Call.List => new(list.HandleAsync(http, target)),
             Call.Batch => new(batch.HandleAsync(http)),
             Call.Backup => new(backup.HandleAsync(http)),
+            Call.ForgetBackup => new(backup.ForgetAsync(http)),
             Call.Txn => new(txn.HandleAsync(http)),
             Call.Watch => new(watch.HandleAsync(http, target)),
             Call.Grant => new(leases.GrantAsync(http)),

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using RaftKv.Controller;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Cluster;
@@ -8,10 +9,11 @@ using RaftKv.Node.Telemetry;
 
 namespace RaftKv.Node.Host;
 
-/// <summary>Puts together what the overview needs: the samples of traffic, the time of the last backup, and their way between nodes.</summary>
+/// <summary>Puts together what the overview needs: the samples of traffic, the reports of backups, and their way between nodes.</summary>
 internal sealed class NodeMonitoring : IAsyncDisposable
 {
     private readonly CopyKeeper<StrongBox<long>> _backupFile;
+    private readonly CopyKeeper<byte[]> _destinationsFile;
     private readonly TrafficSampler _sampler;
 
     public NodeMonitoring(
@@ -20,9 +22,12 @@ internal sealed class NodeMonitoring : IAsyncDisposable
         Links = new MonitoringLinks(links);
         _backupFile = new("The time of the last backup", static _ => { }, at => directory.WriteBackedUp(at.Value), logger);
         Backup = new LastBackup(directory.ReadBackedUp(), TimeProvider.System, Links.TellBackup, at => _backupFile.OnState(new(at)));
-        _sampler = new TrafficSampler(traffic, controller, Backup.Tell);
+        _destinationsFile = new("The list of backup destinations", static _ => { }, directory.WriteBackupDestinations, logger);
+        Destinations = new(directory.ReadBackupDestinations(), TimeProvider.System, Links.TellDestinations, _destinationsFile.OnState);
+        view.Backups = () => Destinations.List(Backup.AgeMillis is null ? ReopenedAt(controller.State) : null);
+        _sampler = new TrafficSampler(traffic, controller, TellBackups);
         Overviews = new Overviews(view, controller, Links, _sampler, Backup, access);
-        (Links.Summarize, Links.OnBackup) = (Overviews.SummarizeAsync, Backup.OnHeard);
+        (Links.Summarize, Links.OnBackup, Links.OnDestinations) = (Overviews.SummarizeAsync, Backup.OnHeard, Destinations.OnHeard);
         _sampler.Start();
     }
 
@@ -30,12 +35,26 @@ internal sealed class NodeMonitoring : IAsyncDisposable
 
     public LastBackup Backup { get; }
 
+    public BackupDestinations Destinations { get; }
+
     public Overviews Overviews { get; }
 
     public async ValueTask DisposeAsync()
     {
         await _sampler.DisposeAsync();
         Backup.Save();
+        Destinations.Save();
         await _backupFile.DisposeAsync();
+        await _destinationsFile.DisposeAsync();
+    }
+
+    /// <summary>When the cluster was last restored or recovered, or null if it never was.</summary>
+    private static long? ReopenedAt(ClusterState state) =>
+        state.Reopening is { Stage: ReopeningStage.Done } done ? (long)done.Command.WallMillis : null;
+
+    private void TellBackups()
+    {
+        Backup.Tell();
+        Destinations.Tell();
     }
 }

@@ -159,7 +159,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _locks = new Locks(transactions, watches, leases, access, shards, limits, name, stopping);
         _monitoring = new NodeMonitoring(view, controller, _links, _metrics.Traffic, directory, access, _logger);
         receiver.Monitoring = _monitoring.Links;
-        Backups backups = new(identity.ClusterId, dispatcher, access, controller, router.Map, _monitoring.Backup);
+        Backups backups = new(identity.ClusterId, dispatcher, access, controller, router.Map, _monitoring.Backup, _monitoring.Destinations);
         Administration administration = new(controller, dispatcher, access, router.Map);
         Maintenance maintenance = new(dispatcher, access, shards, view, rocks, stopping);
         Diagnostics diagnostics = new(view, _host.Worker, access, options, levels, _exporters.Scrape, loggers.CreateLogger<Diagnostics>());
@@ -169,7 +169,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _metrics.Watch(() => watches.Count, () => watches.HistoryReads, () => watches.UnsentBytes);
         _metrics.Watch(clients);
         _metrics.WatchLeases(() => router.Tables.LeaseRows, limits.MaxLeasesPerNode);
-        _metrics.WatchBackups(() => _monitoring.Backup.AgeMillis / 1000);
+        _metrics.WatchBackups(() => _monitoring.Backup.AgeMillis / 1000, view.Backups);
         _metrics.Watch(ports.Tls, alarms);
         _metrics.Watch(router.Sequence.Counts);
 

@@ -8,10 +8,10 @@ using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Http;
 
-/// <summary>POST /v1/admin/backup: one <see cref="BackupQuestion"/>, and its <see cref="BackupPage"/>.</summary>
+/// <summary>The routes below /v1/admin/backup. Its methods throw <see cref="ApiException"/>.</summary>
 internal sealed class BackupEndpoint(Backups backups, BodyReader bodies, Limits limits)
 {
-    /// <summary>Throws <see cref="ApiException"/>.</summary>
+    /// <summary>Takes one <see cref="BackupQuestion"/>, and gives its <see cref="BackupPage"/>.</summary>
     public async Task HandleAsync(HttpContext http)
     {
         Caller caller = http.Caller(limits);
@@ -21,5 +21,13 @@ internal sealed class BackupEndpoint(Backups backups, BodyReader bodies, Limits 
         page.ReturnPiece();
         await ApiResponse.WriteBytesAsync(http, body, ApiBody.Bytes.MediaType);
         ArrayPool<byte>.Shared.Return(body.Array!);
+    }
+
+    public async Task ForgetAsync(HttpContext http)
+    {
+        Caller caller = http.Caller(limits);
+        ReadOnlyMemory<byte> body = await bodies.ReadDocumentAsync(http.Request, caller.Deadline);
+        string name = RequestJson.Parse(body.IsEmpty ? "{}"u8 : body.Span, RequestJson.Default.ForgetRequestJson).Name ?? "";
+        await ApiResponse.WriteJsonAsync(http, await backups.ForgetAsync(caller, name), ApiJson.Readable.ForgottenJson);
     }
 }

@@ -23,6 +23,9 @@ internal sealed record TxnRequestJson(CompareJson[]? Compare, OperationJson[]? T
 /// </summary>
 internal sealed record TransferRequestJson(string? To, bool DryRun);
 
+/// <summary>POST /v1/admin/backup/forget.</summary>
+internal sealed record ForgetRequestJson([property: Required] string? Name);
+
 /// <summary>
 /// One comparison. <c>op</c> is =, !=, &lt; or &gt;, and = if it is left out. Exactly one of the other members is there. It says what is
 /// compared, and with what.
@@ -45,6 +48,7 @@ internal sealed record GrantJson([property: Required] long? Ttl, string? Tag);
 [JsonSerializable(typeof(TxnRequestJson))]
 [JsonSerializable(typeof(GrantJson))]
 [JsonSerializable(typeof(TransferRequestJson))]
+[JsonSerializable(typeof(ForgetRequestJson))]
 [JsonSerializable(typeof(ChangeRequest))]
 [JsonSerializable(typeof(SplitRequest))]
 [JsonSerializable(typeof(MoveRequest))]

@@ -49,6 +49,7 @@ internal sealed class Route
         Admin("shards/{id}/check", ("GET", Call.LastCheck), ("POST", Call.Check)),
         Admin("shards/{id}/trust", ("POST", Call.Trust)),
         Admin("backup", ("POST", Call.Backup)),
+        Admin("backup/forget", ("POST", Call.ForgetBackup)),
         Admin("top/keys", ("GET", Call.TopKeys)),
         Admin("config", ("GET", Call.Config), ("PATCH", Call.Configure)),
         Admin("operations", ("GET", Call.Operations)),

@@ -44,6 +44,10 @@ internal sealed record StuckTxnJson(ulong Shard, string Id, long Millis, string 
 internal sealed record ClusterJson(
     ulong StateNumber, int Replicas, int WantedControllers, string[] Controllers, string[] HeardControllers, string[] Alarms)
 {
+    /// <summary>The destinations of backups. It is left out if there is none.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public Contracts.Health.BackupDestination[]? Backups { get; init; }
+
     /// <summary>Shards whose replicas differ, and that wait for an operator. Left out if there is none.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public MismatchInfo[]? Disputes { get; init; }
@@ -110,6 +114,9 @@ internal sealed record NodeJson(string Name, string Id, string PeerAddress, stri
 /// <param name="Operation">Left out if the controller has not recorded the hand-over in time.</param>
 internal sealed record TransferJson(ulong Shard, string Leader, ulong Term, ulong? Operation = null, bool? DryRun = null);
 
+/// <summary>The name of the backup destination that the cluster no longer monitors.</summary>
+internal sealed record ForgottenJson(string Forgotten);
+
 /// <summary>An error as etcd's JSON gateway shows it.</summary>
 /// <param name="Code">Of gRPC.</param>
 /// <param name="Error">The message again, as up to etcd 3.5. Older releases of Patroni read only this. Left out in a stream.</param>
@@ -124,6 +131,7 @@ internal sealed record EtcdProblemJson(int Code, string Message, string[] Detail
 [JsonSerializable(typeof(ShardsJson))]
 [JsonSerializable(typeof(NodesJson))]
 [JsonSerializable(typeof(TransferJson))]
+[JsonSerializable(typeof(ForgottenJson))]
 [JsonSerializable(typeof(EtcdProblemJson))]
 [JsonSerializable(typeof(Limits))]
 internal sealed partial class ApiJson : JsonSerializerContext

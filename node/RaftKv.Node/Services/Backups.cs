@@ -1,5 +1,6 @@
 using RaftKv.Backup;
 using RaftKv.Contracts;
+using RaftKv.Contracts.Health;
 using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.MultiRaft.Wire;
@@ -9,7 +10,9 @@ using RaftKv.Node.Cluster;
 namespace RaftKv.Node.Services;
 
 /// <summary>Answers the questions of backups, and passes their reports on. Any thread.</summary>
-internal sealed class Backups(ulong clusterId, RequestDispatcher dispatcher, Access access, ControllerClient controller, LiveMap map, LastBackup last)
+internal sealed class Backups(
+    ulong clusterId, RequestDispatcher dispatcher, Access access, ControllerClient controller, LiveMap map, LastBackup last,
+    BackupDestinations destinations)
 {
     /// <summary>For a backup that this node takes for a caller. Each question gets the caller's timeout, and none is tried twice.</summary>
     public IBackupSource SourceFor(Caller caller) => new Source(this, caller);
@@ -34,6 +37,20 @@ internal sealed class Backups(ulong clusterId, RequestDispatcher dispatcher, Acc
         }
     }
 
+    /// <summary>Stops monitoring a destination. It needs no quorum, and may be repeated. Throws <see cref="ApiException"/>.</summary>
+    public Task<ForgottenJson> ForgetAsync(Caller caller, string name)
+    {
+        access.Demand(caller, AccessAction.Operate);
+        if (DestinationReport.FaultOf(name) is { } fault) throw new ApiException(ErrorCode.BadArgument, $"name {fault}");
+        return access.ChangeAsync(caller, AccessAction.Operate, $"forget the backup destination {name}", () =>
+        {
+            if (name != BackupDestination.Missing && !destinations.HasHeardOf(name))
+                throw new ApiException(ErrorCode.ChangeRefused, $"there is no backup destination {name}; 'shardctl status' lists them");
+            destinations.Forget(name);
+            return Task.FromResult(new ForgottenJson(name));
+        });
+    }
+
     private async Task<BackupPage> AnswerAsync(Caller caller, BackupQuestion asked)
     {
         // Each base and each start of an agent asks for the users. So the audit log gets a line for those, and not one for each page.
@@ -49,8 +66,20 @@ internal sealed class Backups(ulong clusterId, RequestDispatcher dispatcher, Acc
         BackupAnswers answers = new(clusterId, map, state, access.State, (request, hash) =>
             dispatcher.Begin(reader, request.Encode(), request.Operation, hash).Completion.AsTask());
         BackupPage page = await answers.AnswerAsync(asked);
-        if (asked.Topic == BackupTopic.Saved) last.OnReported(asked.AgeMillis);
+        if (asked.Topic == BackupTopic.Saved) return page with { Number = Record(asked) ? 1UL : 0 };
         return asked.Topic == BackupTopic.Size ? page with { Number = await SizeAsync(caller) } : page;
+    }
+
+    /// <summary>Returns whether the report has named its destination.</summary>
+    private bool Record(BackupQuestion saved)
+    {
+        DestinationReport? report = saved.Cursor.IsEmpty ? null : DestinationReport.Decode(saved.Cursor);
+        last.OnReported(saved.AgeMillis);
+        if (report is null || destinations.TryReport(report, saved.AgeMillis)) return report is not null;
+        throw new ApiException(
+            ErrorCode.ChangeRefused,
+            $"{report.Name} exceeds the limit of {BackupDestinations.MaxDestinations} backup destinations; "
+            + "remove a retired one with 'shardctl backup forget'");
     }
 
     /// <summary>0 if the controller does not say within a second. A backup does not need it.</summary>

@@ -80,9 +80,11 @@ internal static class ClusterDocuments
     private static ShardInfo Of(ClusterView view, ShardStatus status)
     {
         ShardRecord shard = status.Record;
+
+        // A new leader counts the whole log as the lag of a follower that it has not heard yet. So the lag of a silent replica is unknown.
         IEnumerable<ReplicaInfo> replicas = shard.Members.Members.Select(member => new ReplicaInfo(
             view.State.NameOf(member.Node), $"{member.Replica.Value}", shard.VotesOn(member.Node) ? "voter" : "learner",
-            view.IsHealthy(shard, member.Node), LagOf(status, member.Node))
+            view.IsHealthy(shard, member.Node), view.IsHealthy(shard, member.Node) ? LagOf(status, member.Node) : null)
         {
             IsDiskFull = view.Nodes.GetValueOrDefault(member.Node)?.Report?.RoomBytes < 0,
         });

@@ -27,6 +27,9 @@ internal sealed class NodeView(
 
     private readonly long _startedAt = BootClock.NowMicros;
 
+    /// <summary>Lists the destinations of backups. It is set before the node serves.</summary>
+    public Func<Contracts.Health.BackupDestination[]> Backups { get; set; } = static () => [];
+
     public async Task<StatusJson> StatusAsync(Caller caller)
     {
         access.Check(caller, AccessAction.Describe);
@@ -158,6 +161,7 @@ internal sealed class NodeView(
             state.Number, state.Settings.Replicas, state.WantedVoters(GroupId.Controller), [.. voters.Select(NameOf)],
             [.. voters.Intersect(controller.Vitals.HeardControllers).Select(NameOf)], [.. state.Alarms.Select(alarm => alarm.Name).Distinct()])
         {
+            Backups = Backups() is { Length: > 0 } backups ? backups : null,
             Disputes = state.Disputed.Any() ? [.. state.Disputed.Select(one => CheckDocuments.MismatchOf(one, state)!)] : null,
             UpgradeHold = controller.Hold,
         };

@@ -9,7 +9,12 @@ namespace RaftKv.Node.Services;
 /// <param name="OmittedFindings">How many more there are.</param>
 /// <param name="Backup">Null if none was reported.</param>
 internal sealed record OverviewJson(
-    string Node, string ClusterId, FindingJson[] Findings, int OmittedFindings, MemberJson[] Nodes, BackupAgeJson? Backup, TrafficJson History);
+    string Node, string ClusterId, FindingJson[] Findings, int OmittedFindings, MemberJson[] Nodes, BackupAgeJson? Backup,
+    TrafficJson History)
+{
+    /// <summary>The destinations of backups.</summary>
+    public BackupDestination[] Backups { get; init; } = [];
+}
 
 /// <param name="Severity">problem or warning.</param>
 internal sealed record FindingJson(string Kind, string Severity, string Text, string Remedy, string Page);
@@ -67,6 +72,7 @@ internal static class OverviewDocuments
         {
             UpgradeHold = cluster.UpgradeHold,
             BackupAgeMillis = backupAgeMillis,
+            Backups = cluster.Backups ?? [],
         };
     }
 

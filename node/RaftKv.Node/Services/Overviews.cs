@@ -91,7 +91,10 @@ internal sealed class Overviews(
         DateTimeOffset endsAt = DateTimeOffset.FromUnixTimeSeconds((DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() - endedMillisAgo + 500) / 1000);
         OverviewJson overview = new(
             own.Node, own.ClusterId, [], 0, [.. members.Select(OverviewDocuments.MemberOf)], age is { } millis ? new BackupAgeJson(millis) : null,
-            OverviewDocuments.HistoryOf(_rings.Values, last, endsAt));
+            OverviewDocuments.HistoryOf(_rings.Values, last, endsAt))
+        {
+            Backups = own.Cluster.Backups ?? [],
+        };
         IReadOnlyList<Finding> findings = new Diagnosis(OverviewDocuments.ConditionOf(controller.State, own.Cluster, members, age)).Findings();
         return (OverviewDocuments.With(overview, findings), OverviewDocuments.With(overview, findings.Where(one => !one.Kind.IsForMonitors)));
     }

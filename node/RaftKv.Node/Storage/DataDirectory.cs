@@ -98,7 +98,11 @@ internal sealed class DataDirectory : IDisposable
     /// <summary>Call this before the disk gets its identity. It durably clears what an earlier disk has left here.</summary>
     public void BeginDisk(bool isJoined)
     {
-        string[] left = Array.FindAll([_layout.Joined, _layout.Cluster, _layout.Access, _layout.Peers, _layout.ListenedAt, _layout.Denied, _layout.Recovery, _layout.BackedUp],
+        string[] left = Array.FindAll(
+            [
+                _layout.Joined, _layout.Cluster, _layout.Access, _layout.Peers, _layout.ListenedAt, _layout.Denied, _layout.Recovery,
+                _layout.BackedUp, _layout.BackupDestinations,
+            ],
             file => File.Exists(file) && !(isJoined && file == _layout.Joined));
         Array.ForEach(left, File.Delete);
         if (isJoined) Replace(_layout.Joined, []);
@@ -196,6 +200,12 @@ internal sealed class DataDirectory : IDisposable
 
     /// <summary>Durably.</summary>
     public void WriteBackedUp(long wallMillis) => Replace(_layout.BackedUp, Encoding.UTF8.GetBytes($"{wallMillis}\n"));
+
+    /// <summary>Returns no bytes if the file is missing.</summary>
+    public byte[] ReadBackupDestinations() => File.Exists(_layout.BackupDestinations) ? File.ReadAllBytes(_layout.BackupDestinations) : [];
+
+    /// <summary>Durably.</summary>
+    public void WriteBackupDestinations(byte[] json) => Replace(_layout.BackupDestinations, json);
 
     public string? ReadListenedAt() => File.Exists(_layout.ListenedAt) ? File.ReadAllText(_layout.ListenedAt).Trim() : null;
 

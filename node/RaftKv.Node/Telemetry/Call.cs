@@ -35,6 +35,7 @@ internal enum Call
     Console,
     TransferLeader,
     Backup,
+    ForgetBackup,
     Recovery,
 
     // The controller's calls. Switches name them as the range from AdminNodes to Cancel.

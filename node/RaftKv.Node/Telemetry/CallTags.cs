@@ -26,7 +26,7 @@ internal static class CallTags
         Call.Grpc => "grpc",
         Call.EtcdJson => "etcd-json",
         Call.Shards or Call.Nodes or Call.Status or Call.Overview or Call.Limits or Call.OpenApi or Call.Console or Call.Version => "view",
-        Call.TransferLeader or Call.Recovery or (>= Call.AdminNodes and <= Call.Cancel) or Call.Users => "admin",
+        Call.TransferLeader or Call.ForgetBackup or Call.Recovery or (>= Call.AdminNodes and <= Call.Cancel) or Call.Users => "admin",
         Call.Login => "login",
         Call.Backup => "backup",
         Call.Live or Call.Ready or Call.Health => "health",

@@ -14,6 +14,7 @@ internal static class MetricTable
     private const string Role = "raftkv.role";
     private const string Asleep = "raftkv.asleep";
     private const string Port = "raftkv.port";
+    private const string Destination = "raftkv.destination";
     private const string Member = "To";
     private const string AsEtcd = "Use it as you would with etcd.";
 
@@ -243,6 +244,18 @@ internal static class MetricTable
     public static readonly MetricName BackupAge = Gauge(
         "raftkv.backup.age", "s", "Age of the latest restorable point that `shardctl backup` has reported to any node",
         "If this is absent or exceeds the data loss that you can accept, check the output of `shardctl backup run`.");
+    public static readonly MetricName DestinationAge = Gauge(
+        "raftkv.backup.destination.age", "s",
+        "Age of a backup destination's latest restorable point, or the time spent waiting for its first",
+        "A restore from this destination would lose the writes of this period.", Destination);
+    public static readonly MetricName DestinationBehind = Gauge(
+        "raftkv.backup.destination.behind", "",
+        "1 if a backup destination is behind: by 2 minutes for an agent, or 25 hours for `backup save`",
+        "Read the output of its agent or job. If you have retired the destination, run `shardctl backup forget`.", Destination);
+    public static readonly MetricName DestinationGaps = Gauge(
+        "raftkv.backup.destination.gaps", "{gap}", "Gaps that the agent of a backup destination has reported",
+        "If this rises, changes were compacted before the agent read them. Keep more history, or find out why the agent was away.",
+        Destination);
     public static readonly MetricName ClusterAlarms = Gauge(
         "raftkv.cluster.alarms", "{alarm}", "Active alarms raised through the etcd API",
         "Puts are rejected while an alarm is active. Check `etcdctl alarm list`, and clear alarms with `etcdctl alarm disarm`.");
@@ -373,7 +386,7 @@ internal static class MetricTable
             "The cluster, on the controller's leader only",
             [ClusterNodes, ClusterShards, ClusterLeaderless, ClusterMissingVoters, ClusterDegraded, ClusterReplicas, ClusterOperations, ClusterLag, ClusterAlarms,
                 ClusterMismatched]),
-        new("Backups", [BackupAge]),
+        new("Backups", [BackupAge, DestinationAge, DestinationBehind, DestinationGaps]),
         new("Queues", [QueueLength, QueueSize, ApplyStalled, FramesDropped, LogLinesDropped]),
         new("Snapshots", [SnapshotsSent, SnapshotsInstalled, SnapshotsFailed, SnapshotsWaiting]),
         new("Peer connections", TransportMetricTable.All),

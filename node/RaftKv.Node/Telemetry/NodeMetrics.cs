@@ -1,4 +1,5 @@
 using System.Diagnostics.Metrics;
+using RaftKv.Contracts.Health;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Node.Cluster;
@@ -140,7 +141,16 @@ internal sealed class NodeMetrics : IDisposable
     }
 
     /// <param name="ageSeconds">Null leaves the metric out.</param>
-    public void WatchBackups(Func<long?> ageSeconds) => Gauges(MetricTable.BackupAge, () => ageSeconds() is { } age ? [new(age)] : []);
+    public void WatchBackups(Func<long?> ageSeconds, Func<BackupDestination[]> destinations)
+    {
+        Gauges(MetricTable.BackupAge, () => ageSeconds() is { } age ? [new(age)] : []);
+        Gauges(MetricTable.DestinationAge, () => OfEach(backup => backup.AgeMillis / 1000));
+        Gauges(MetricTable.DestinationBehind, () => OfEach(backup => backup.IsBehind ? 1 : 0));
+        Gauges(MetricTable.DestinationGaps, () => OfEach(backup => backup.Gaps));
+
+        IEnumerable<Measurement<long>> OfEach(Func<BackupDestination, long> value) =>
+            destinations().Select(backup => new Measurement<long>(value(backup), Tag("raftkv.destination", backup.Name)));
+    }
 
     public void Watch(ClientBudgets clients)
     {

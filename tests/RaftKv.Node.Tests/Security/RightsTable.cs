@@ -190,6 +190,7 @@ internal static class RightsTable
 
         new(Need.Backup, "Snapshot", "{}"),
 
+        new(Need.Operator, "POST /v1/admin/backup/forget", "{'name':'unknown'}") { Status = 409 },
         new(Need.Backup, "POST /v1/admin/backup", "no question") { Status = 400 },
         new(Need.Root, "GET /v1/admin/top/keys"),
         new(Need.Root, "Compact", "{'revision':2}") { Harmless = "{'revision':999999}", Status = 400 },

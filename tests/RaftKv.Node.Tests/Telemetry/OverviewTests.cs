@@ -80,6 +80,59 @@ public sealed class OverviewTests
     }
 
     [Fact]
+    public async Task A_destination_that_is_behind_shows_on_every_node_and_outlives_all_processes_until_it_is_forgotten()
+    {
+        const string Series = "raftkv_backup_destination_behind{raftkv_destination=\"far\"}";
+        await using TestCluster cluster = await TestCluster.StartAsync(3);
+        (NodeUnderTest n1, NodeUnderTest n2, NodeUnderTest n3) = (cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]);
+        await n1.ControlledAsync();
+        await n3.KillAsync();
+        await ReportAsync("far", 121_000);
+        await ReportAsync("near", 0);
+        n3.Start();
+        await SeesAsync(n3, "the late backup", overview => Kinds(overview) == "backup-behind" && Names(overview) == "far near");
+
+        await Task.WhenAll(n1.KillAsync(), n2.KillAsync());
+        await n3.TerminateAsync();
+        n3.Start();
+        await SeesAsync(n3, "what it has saved", overview => Names(overview) == "far near");
+        Assert.Equal(1, (await MetricsText.OfAsync(n3))[Series]);
+        await n3.DoAsync("POST /v1/admin/backup/forget", """{"name":"far"}""");
+        n1.Start();
+        await SeesAsync(n1, "only the other backup", overview => Names(overview) == "near");
+        Assert.DoesNotContain(Series, (await MetricsText.OfAsync(n3)).Series);
+
+        Task ReportAsync(string name, ulong ageMillis)
+        {
+            DestinationReport report = new(name, DestinationReport.ContinuousMaxAgeMillis);
+            byte[] question = new BackupQuestion(BackupTopic.Saved, 0) { AgeMillis = ageMillis, Cursor = report.Encode() }.Encode();
+            return Wait.UntilAsync("a report", async () =>
+                (await RawHttp.OnceAsync(n1.ClientPort, "POST", "/v1/admin/backup", question)).Status == 200);
+        }
+
+        static string Names(JsonElement overview) =>
+            string.Join(' ', overview.GetProperty("backups").EnumerateArray().Select(one => one.GetProperty("name")));
+    }
+
+    [Fact]
+    public async Task The_lag_of_a_leader_that_was_killed_is_unknown()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(3);
+        await cluster.Nodes[0].ControlledAsync();
+        NodeUnderTest leader = await cluster.LeaderAsync(), other = cluster.Others(leader).First();
+        await leader.KillAsync();
+        JsonElement replica = default;
+        await Wait.UntilAsync("a new leader, which misses the old one", async () =>
+        {
+            RawResponse shard = await other.AskAsync("GET /v1/admin/shards/1");
+            if (shard.Status != 200 || shard.Json.GetProperty("leader").ValueKind == JsonValueKind.Null) return false;
+            replica = shard.Json.GetProperty("replicas").EnumerateArray().Single(one => one.GetProperty("node").ValueEquals(leader.Name));
+            return !replica.GetProperty("isHealthy").GetBoolean();
+        });
+        Assert.Equal(JsonValueKind.Null, replica.GetProperty("lag").ValueKind);
+    }
+
+    [Fact]
     public async Task With_TLS_and_users_it_has_every_certificate_and_shows_alarms_only_to_monitors()
     {
         await using GuardedTrio trio = new();

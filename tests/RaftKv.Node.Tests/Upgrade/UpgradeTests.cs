@@ -217,6 +217,31 @@ public sealed class UpgradeTests
             Programs.RunAsync(["env", $"SHARDCTL_ENDPOINTS={n1.Url.Authority}", ShardctlUnderTest.Program, .. words]);
     }
 
+    [Fact(Explicit = true)]
+    public async Task A_backup_through_a_node_of_release_1_2_is_known_to_all_nodes_and_its_destination_to_the_new_one()
+    {
+        string old = await BuildAsync(Release12);
+        await using TestCluster cluster = TestCluster.Make(2);
+        (NodeUnderTest n1, NodeUnderTest n2) = (cluster.Nodes[0], cluster.Nodes[1]);
+        n1.Start(program: old);
+        n2.Start();
+        await cluster.WaitReadyAsync();
+        await n1.ControlledAsync();
+        await Programs.RunAsync(
+        [
+            ShardctlUnderTest.Program, "backup", "save", Path.Combine(cluster.DirectoryPath, "backups"), "--name", "far",
+            "--endpoints", $"{n1.Url.Authority},{n2.Url.Authority}",
+        ]);
+        Assert.Contains("raftkv_backup_destination_age_seconds{raftkv_destination=\"far\"}", (await MetricsText.OfAsync(n2)).Series);
+        Assert.Contains("raftkv_backup_age_seconds", (await MetricsText.OfAsync(n1)).Series);
+
+        // Release 1.2 starts beside the file of destinations.
+        await n2.TerminateAsync();
+        n2.Start(program: old);
+        await cluster.WaitReadyAsync();
+        await n1.PutAsync("after");
+    }
+
     /// <summary>The steps of "Move a running cluster to TLS", of which the first is the upgrade.</summary>
     [Fact(Explicit = true)]
     public async Task A_plain_cluster_of_release_1_1_moves_to_TLS_and_authentication_under_load()

@@ -131,14 +131,13 @@ public sealed partial class BackupRunTests : IDisposable
     [Fact]
     public async Task The_manual_can_be_typed_as_it_stands()
     {
-        bool hasS3 = await _folder.TryStartS3Async();
         await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 2);
         (_folder.Variables["SHARDCTL_ENDPOINTS"], _folder.Variables["RAFTKV_NODE"]) = (cluster.Nodes[0].Url.Authority, NodeUnderTest.Program);
         using RaftKvClient client = ShardedNode.ClientOf(cluster.Nodes[0]);
         await client.PutAsync("greeting", "hello");
         int port = Shardctl.PlaygroundPort();
         IEnumerable<string> lines = Block().Matches(DocumentExamples.Read("docs/operating/backup.md")).SelectMany(block => block.Groups[1].Value.TrimEnd().Split('\n'));
-        foreach (string line in lines.Where(line => hasS3 || !line.Contains("s3://", StringComparison.Ordinal)))
+        foreach (string line in lines)
         {
             bool isDrill = line.StartsWith("shardctl playground", StringComparison.Ordinal);
             Process command = _folder.Start(line.Replace("3379", $"{port}", StringComparison.Ordinal));

@@ -1,4 +1,5 @@
 using RaftKv.Client;
+using RaftKv.Contracts.Health;
 
 namespace RaftKv.Shardctl.Tests.Cluster;
 
@@ -75,6 +76,23 @@ public sealed class DiagnosisTests
     public void The_release_of_a_node_that_cannot_say_it_comes_from_its_peers() => Assert.Equal(
         "warning: the nodes run different releases: 1.2.0 on n1, n2; 1.1 on n3",
         Findings(On("n3", node => node with { Release = null, Cluster = null })));
+
+    [Theory]
+    [InlineData("far", 120_000, true, "")]
+    [InlineData("far", 120_001, true, "warning: the backup to far is more than 2m 0s behind")]
+    [InlineData("far", 120_001, false, "warning: the backup to far has nothing to restore yet")]
+    [InlineData(
+        BackupDestination.Missing, 120_001, false,
+        "warning: no backup has been reported since the cluster was restored or recovered; "
+        + "start the backup agent, or dismiss this with 'shardctl backup forget missing-since-restore'")]
+    public void A_backup_is_behind_if_even_its_newest_report_is_too_old(string name, long ageMillis, bool isRestorable, string finding) =>
+        Assert.Equal(finding, Findings(node => node with
+        {
+            Cluster = Known with
+            {
+                Backups = [new(name, node.Node == "n2" ? ageMillis : 900_000, 120_000, isRestorable), new("near", 0, 120_000, true)],
+            },
+        }));
 
     private static Func<NodeStatus, NodeStatus> On(string name, Func<NodeStatus, NodeStatus> change) => node => node.Node == name ? change(node) : node;
 

@@ -34,7 +34,7 @@ public sealed partial class PrometheusTests : IAsyncDisposable
         foreach (NodeUnderTest node in cluster.Nodes) secure.Start(node);
         foreach (NodeUnderTest node in cluster.Nodes) await secure.WaitReadyAsync(node);
         Start(program, secure);
-        Assert.Equal(0, (await secure.RunAsAsync("root", "backup", "save", _shop.PathOf("saved.rkb"))).ExitCode);
+        Assert.Equal(0, (await secure.RunAsAsync("root", "backup", "save", _shop.PathOf("saved.rkb"), "--name", "nightly")).ExitCode);
 
         JsonNode rules = new JsonObject();
         await Wait.UntilAsync("Prometheus has its rules", async () => (rules = await AskAsync("rules"))["groups"]!.AsArray().Count > 0);

@@ -136,6 +136,10 @@ internal static class ApiOperations
             Query("state", OneOf("all", "open"), "By default all."),
             Query("source", OneOf("controller", "node"), "node: the asked node's own copy, which may be old.")),
         new("POST /v1/admin/backup", "readForBackup", "One page of a backup, in the binary format of shardctl", Bytes) { Request = Bytes },
+        new("POST /v1/admin/backup/forget", "forgetBackup", "Stop monitoring a retired destination of backups", Json<ForgottenJson>())
+        {
+            Request = Json<ForgetRequestJson>(),
+        },
         Of<OperationInfo>("GET /v1/admin/operations/{id}", "getOperation", "One operation and its progress", OperationId),
         Order<ChangeRequest>("POST /v1/admin/operations/{id}/cancel", "cancelOperation", "Take back a move, drain or removal", OperationId),
         Order<ChangeRequest>("POST /v1/admin/upgrade/finalize", "finalizeUpgrade", "End the hold of an upgrade, and with it the way back"),

@@ -56,6 +56,15 @@ export interface History extends Record<"reads" | "writes" | "failures" | "p50Mi
     endsAt: string;
 }
 
+export interface BackupDestination {
+    name: string;
+    ageMillis: number;
+    isRestorable: boolean;
+    isBehind: boolean;
+    gaps: number;
+    lastGapAfter: string | null;
+}
+
 export interface Overview {
     node: string;
     clusterId: string;
@@ -64,6 +73,8 @@ export interface Overview {
     omittedFindings: number;
     nodes: Member[];
     backup: { ageMillis: number } | null;
+    /** It is missing if the node has gone back to release 1.2 while this page was open. */
+    backups?: BackupDestination[];
     history: History;
 }
 

@@ -40,8 +40,9 @@ async function pretend(page: Page) {
         { port: "peers", expires: new Date(Date.now() + (i === 41 ? 9.5 : 300) * 86_400_000).toISOString() },
     ];
     const members = nodes.map(({ name }, i) => ({ ...real.nodes[0], name, certificates: certificates(i) }));
+    const backups = [{ name: "s3://far", ageMillis: 1_860_000, isRestorable: true, isBehind: true, gaps: 0, lastGapAfter: null }];
     await page.route("**/v1/overview", (route) =>
-        route.fulfill({ json: { ...real, findings: [], nodes: members, backup: { ageMillis: 185_000 } } }),
+        route.fulfill({ json: { ...real, findings: [], nodes: members, backup: { ageMillis: 185_000 }, backups } }),
     );
 }
 
@@ -81,6 +82,7 @@ test("100 nodes take few elements, and the overview names the backup and the fir
     await pretend(page);
     await page.goto("");
     await sees(page, "3 min ago");
+    await sees(rowsOf(page, "Backups").first(), "31 min ago");
     await sees(page, "9 days left");
     await sees(page, "n42 for peers");
     await timed(context, "nodes", async () => {

@@ -9,6 +9,7 @@ import { Card, Heading, Status } from "../../parts/Page";
 import { Pager } from "../../parts/Table";
 import { mayMonitor, session } from "../../state/session";
 import type { Load } from "../../state/useLoad";
+import { Destinations } from "./Destinations";
 
 export const OverviewPage = ({ overview }: { overview: Load<Overview> }) => (
     <Loaded of={overview}>
@@ -22,6 +23,7 @@ export const OverviewPage = ({ overview }: { overview: Load<Overview> }) => (
                     <Backup overview={data} />
                     <Certificates overview={data} />
                 </div>
+                {data.backups?.length ? <Destinations backups={data.backups} /> : null}
             </>
         )}
     </Loaded>

@@ -1,0 +1,51 @@
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Backup;
+
+/// <summary>
+/// Names the destination of which a question of the topic <see cref="BackupTopic.Saved"/> speaks. It travels as that question's cursor,
+/// which release 1.2 neither sends nor reads.
+/// </summary>
+/// <param name="MaxAgeMillis">The backup is behind if its newest restorable point is older than this.</param>
+/// <param name="GapAfterMillis">
+/// The time of the last restorable point before the latest gap, in milliseconds since 1970, or 0. It identifies the gap, so a repeated
+/// report does not count it again.
+/// </param>
+/// <remarks><code>name (block) | max age ms u32 | gap after ms u64 | whatever later releases add</code></remarks>
+public sealed record DestinationReport(string Name, uint MaxAgeMillis, long GapAfterMillis = 0)
+{
+    public const int MaxNameLength = 128;
+
+    /// <summary>An agent with the default interval is behind after this time.</summary>
+    public const uint ContinuousMaxAgeMillis = 120_000;
+
+    /// <summary>The <see cref="BackupQuestion.AgeMillis"/> of a destination that has no restorable point. Release 1.2 ignores it.</summary>
+    public const ulong NoPoint = ulong.MaxValue;
+
+    /// <summary>Names appear in terminals, metrics and commands, so they are short and plain. Returns null for a valid name.</summary>
+    public static string? FaultOf(string name) =>
+        name.Length is 0 or > MaxNameLength ? $"must have 1 to {MaxNameLength} characters, and has {name.Length}"
+        : name.AsSpan().ContainsAnyExceptInRange('!', '~') ? "must have only visible ASCII characters, and no spaces"
+        : null;
+
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static DestinationReport Decode(ReadOnlyMemory<byte> bytes)
+    {
+        ByteReader reader = new(bytes);
+        (string name, uint maxAge, ulong gap) = (reader.Text(), reader.U32(), reader.U64());
+        if (FaultOf(name) is { } fault) throw new MalformedException($"the destination's name {fault}");
+        if (maxAge == 0) throw new MalformedException("the destination's maximum age must be at least 1 ms, and is 0");
+        return gap <= (ulong)DateTimeOffset.MaxValue.ToUnixTimeMilliseconds()
+            ? new(name, maxAge, (long)gap)
+            : throw new MalformedException($"the time of the destination's gap must be before the year 10000, and is {gap} ms");
+    }
+
+    public byte[] Encode()
+    {
+        ByteWriter writer = new();
+        writer.Text(Name);
+        writer.U32(MaxAgeMillis);
+        writer.U64((ulong)GapAfterMillis);
+        return writer.ToArray();
+    }
+}

@@ -1,0 +1,148 @@
+using System.Collections.Immutable;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using RaftKv.Backup;
+using RaftKv.Contracts.Health;
+
+namespace RaftKv.Node.Cluster;
+
+/// <summary>What the nodes know of one destination. Times are milliseconds since 1970.</summary>
+/// <param name="Stamp">Of two entries with one name, the one with the higher stamp counts.</param>
+/// <param name="MaxAgeMillis">0 marks a destination that an operator has forgotten, so that no other node brings it back.</param>
+/// <param name="AtMillis">The time of the newest restorable point or, without one, of the first report.</param>
+internal sealed record DestinationEntry(
+    string Name, long Stamp, uint MaxAgeMillis = 0, long AtMillis = 0, bool IsRestorable = false, int Gaps = 0, long GapAfterMillis = 0);
+
+/// <summary>The age and the gaps of each destination that backups have reported to any node. Any thread.</summary>
+/// <remarks>The entries spread and are saved as the time of <see cref="LastBackup"/> is, and for the same reasons.</remarks>
+/// <param name="saved">The content of this node's file.</param>
+/// <param name="tell">Sends all entries to the other nodes. It must not block, and nor must <paramref name="save"/>.</param>
+internal sealed class BackupDestinations(byte[] saved, TimeProvider time, Action<byte[]> tell, Action<byte[]> save)
+{
+    public const int MaxDestinations = 32;
+
+    /// <summary>Forgotten destinations use the rest, and the oldest of them is dropped first.</summary>
+    private const int MaxEntries = 2 * MaxDestinations;
+
+    private readonly Lock _lock = new();
+    private ImmutableArray<DestinationEntry> _entries = Decode(saved), _saved = Decode(saved);
+
+    private long NowMillis => time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    private IEnumerable<DestinationEntry> Live => _entries.Where(static entry => entry.MaxAgeMillis > 0);
+
+    /// <summary>Returns the destinations, ordered by name.</summary>
+    /// <param name="missingSinceMillis">When the cluster was restored or recovered, if no backup at all has been reported to it.</param>
+    public BackupDestination[] List(long? missingSinceMillis)
+    {
+        IEnumerable<DestinationEntry> entries = _entries.IsEmpty && missingSinceMillis is { } since
+            ? [new(BackupDestination.Missing, Stamp: 0, DestinationReport.ContinuousMaxAgeMillis, since)]
+            : Live.OrderBy(static entry => entry.Name, StringComparer.Ordinal);
+
+        // A time in the future comes from a wrong clock. It counts as an age too, because it must not hide a backup that has stopped.
+        return [.. entries.Select(entry => new BackupDestination(
+            entry.Name, Math.Abs(NowMillis - entry.AtMillis), entry.MaxAgeMillis, entry.IsRestorable, entry.Gaps,
+            entry.Gaps == 0 ? null : DateTimeOffset.FromUnixTimeMilliseconds(entry.GapAfterMillis)))];
+    }
+
+    /// <summary>Returns false if the destination is new, and <see cref="MaxDestinations"/> others are known.</summary>
+    public bool TryReport(DestinationReport report, ulong ageMillis)
+    {
+        lock (_lock)
+        {
+            long now = NowMillis;
+            DestinationEntry? known = Live.FirstOrDefault(entry => entry.Name == report.Name);
+            if (known is null && Live.Count() >= MaxDestinations) return false;
+            DestinationEntry next = known ?? new(report.Name, Stamp: 0, AtMillis: now);
+            if (ageMillis != DestinationReport.NoPoint)
+            {
+                // Two agents may share a destination, and the slower one must not make it look older.
+                long at = now - (long)Math.Min(ageMillis, (ulong)now);
+                if (!next.IsRestorable || at > next.AtMillis || next.AtMillis > now)
+                    next = next with { AtMillis = at, IsRestorable = true };
+            }
+
+            if (report.GapAfterMillis > next.GapAfterMillis)
+                next = next with { Gaps = next.Gaps + 1, GapAfterMillis = report.GapAfterMillis };
+            Put(next with { MaxAgeMillis = report.MaxAgeMillis });
+            return true;
+        }
+    }
+
+    /// <summary>Whether this destination is known, or has been forgotten recently.</summary>
+    public bool HasHeardOf(string name) => _entries.Any(entry => entry.Name == name);
+
+    /// <summary>The destination comes back with its next report.</summary>
+    public void Forget(string name)
+    {
+        lock (_lock) Put(new(name, Stamp: 0));
+    }
+
+    /// <summary>Takes the entries of another node.</summary>
+    public void OnHeard(ReadOnlyMemory<byte> entries)
+    {
+        ImmutableArray<DestinationEntry> heard = Decode(entries.Span);
+        lock (_lock) Merge(heard);
+    }
+
+    public void Tell()
+    {
+        if (!_entries.IsEmpty) tell(Encode(_entries));
+    }
+
+    /// <summary>Call this before the process ends.</summary>
+    public void Save()
+    {
+        lock (_lock)
+            if (!_entries.SequenceEqual(_saved)) save(Encode(_saved = _entries));
+    }
+
+    private static byte[] Encode(ImmutableArray<DestinationEntry> entries) =>
+        JsonSerializer.SerializeToUtf8Bytes([.. entries], DestinationJson.Default.DestinationEntryArray);
+
+    /// <summary>A damaged file counts as empty. The other nodes then tell the entries.</summary>
+    private static ImmutableArray<DestinationEntry> Decode(ReadOnlySpan<byte> json)
+    {
+        try
+        {
+            if (json.IsEmpty) return [];
+            return [.. (JsonSerializer.Deserialize(json, DestinationJson.Default.DestinationEntryArray) ?? []).Where(IsSound)];
+        }
+        catch (JsonException)
+        {
+            return [];
+        }
+
+        static bool IsSound(DestinationEntry? entry) => entry is { AtMillis: >= 0, GapAfterMillis: >= 0 }
+            && entry.GapAfterMillis <= DateTimeOffset.MaxValue.ToUnixTimeMilliseconds() && DestinationReport.FaultOf(entry.Name) is null;
+    }
+
+    /// <summary>The other nodes hear of a notable change at once, in case this one dies.</summary>
+    private void Put(DestinationEntry next)
+    {
+        long stamp = _entries.FirstOrDefault(entry => entry.Name == next.Name)?.Stamp ?? 0;
+        if (Merge([next with { Stamp = Math.Max(NowMillis, stamp + 1) }])) Tell();
+    }
+
+    /// <summary>Returns whether the change was notable enough to be saved.</summary>
+    private bool Merge(ImmutableArray<DestinationEntry> heard)
+    {
+        _entries =
+        [
+            .. _entries.Concat(heard).OrderByDescending(static entry => entry.Stamp).DistinctBy(static entry => entry.Name)
+                .OrderBy(static entry => entry.MaxAgeMillis == 0).Take(MaxEntries),
+        ];
+        if (_entries.All(entry => _saved.Any(old => IsClose(old, entry)))) return false;
+        save(Encode(_saved = _entries));
+        return true;
+
+        static bool IsClose(DestinationEntry old, DestinationEntry entry) => old.Name == entry.Name
+            && Math.Abs(entry.AtMillis - old.AtMillis) < LastBackup.SaveEveryMillis
+            && entry == (old with { Stamp = entry.Stamp, AtMillis = entry.AtMillis });
+    }
+}
+
+[JsonSourceGenerationOptions(
+    PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, RespectNullableAnnotations = true, RespectRequiredConstructorParameters = true)]
+[JsonSerializable(typeof(DestinationEntry[]))]
+internal sealed partial class DestinationJson : JsonSerializerContext;
