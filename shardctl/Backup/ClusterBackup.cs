@@ -107,7 +107,7 @@ internal sealed class ClusterBackup(
         // A store may ask for the name in the middle of a step. The name has the step's goal, so the log must end with that step.
         string? name = null;
         using IBackupUpload upload =
-            place.Store.Create(() => name = BackupName.Make(cluster, _position, follower.Position!, DateTimeOffset.UtcNow));
+            place.Store.Create(() => name = BackupName.Make(cluster, _position, follower.Position!, DateTimeOffset.UtcNow, follower.Seen));
         BackupWriter writer = new(upload, place.Key);
         TimeSpan pause = settings.LogEvery < MarkEvery ? settings.LogEvery : MarkEvery;
         (TimeSpan end, bool hasMark) = (_clock.Elapsed + settings.LogEvery, false);

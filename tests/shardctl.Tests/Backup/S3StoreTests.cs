@@ -81,7 +81,7 @@ public sealed class S3StoreTests : IAsyncLifetime
     [InlineData(false)]
     public void An_upload_that_is_gone_counts_if_its_object_exists(bool exists)
     {
-        using S3Store store = NewStore();
+        using S3Store store = NewStore(only: null);
         string name = BackupName.Make(cluster: 7, after: null, ClusterPosition.At(9), DateTimeOffset.UnixEpoch);
         using IBackupUpload upload = store.Create(() => name);
         upload.Write(new byte[16 * Limits.Mebi]);
@@ -143,10 +143,10 @@ public sealed class S3StoreTests : IAsyncLifetime
         upload.Commit();
     }
 
-    private S3Store NewStore(AWSCredentials? credentials = null)
+    private S3Store NewStore(AWSCredentials? credentials = null, string? only = Name)
     {
         S3Access access = new(_s3.Url, "us-east-1", credentials ?? new BasicAWSCredentials("id", "secret"));
-        S3Store store = new(access, "backups", "", Name, _time);
+        S3Store store = new(access, "backups", "", only, _time);
         store.Retries.OnWarning = _warnings.Add;
         return store;
     }
