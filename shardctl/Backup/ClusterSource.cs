@@ -80,13 +80,14 @@ internal sealed class ClusterSource(NodeClient client, IReadOnlyList<ClientEndpo
     private void MoveToNextNode() => _node = (_node + 1) % endpoints.Count;
 
     /// <summary>
-    /// A node of another cluster calls each question bad. That counts only if every node that listens says so, because one wrong endpoint
-    /// must not make an agent leave its cluster.
+    /// A node of another cluster calls each question bad. That counts only if most endpoints listen and all of those say so, because one
+    /// wrong endpoint must not make an agent leave its cluster, even while that is down.
     /// </summary>
-    private static NodeUnreachableException? RefusalOfAll(IEnumerable<NodeUnreachableException> failures)
+    private static NodeUnreachableException? RefusalOfAll(IReadOnlyCollection<NodeUnreachableException> failures)
     {
         NodeUnreachableException[] listening = [.. failures.Where(static failure => failure.IsListening)];
-        return listening.All(static failure => failure.Code == ErrorCode.BadArgument.Code) ? listening.FirstOrDefault() : null;
+        bool areMost = listening.Length > failures.Count / 2;
+        return areMost && listening.All(static failure => failure.Code == ErrorCode.BadArgument.Code) ? listening[0] : null;
     }
 
     /// <summary>Null if another try may help.</summary>

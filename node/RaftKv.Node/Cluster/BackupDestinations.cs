@@ -64,7 +64,10 @@ internal sealed class BackupDestinations(byte[] saved, TimeProvider time, Action
 
             if (report.GapAfterMillis > next.GapAfterMillis)
                 next = next with { Gaps = next.Gaps + 1, GapAfterMillis = report.GapAfterMillis };
-            Put(next with { MaxAgeMillis = report.MaxAgeMillis });
+
+            // A nightly backup under the name of an agent must not hide that the agent has stopped.
+            bool keepsLimit = known is not null && report.MaxAgeMillis == Diagnosis.OldBackupMillis;
+            Put(keepsLimit ? next : next with { MaxAgeMillis = report.MaxAgeMillis });
             return true;
         }
     }

@@ -13,13 +13,16 @@ internal static partial class ProcessMemory
     public static NodeOptions Fit(NodeOptions options)
     {
         long machineBytes = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
-        long? limit = options.MemoryBytes ?? WithSoftLimit(ContainerBytes(), machineBytes, root: "/");
+        long? hardLimit = options.MemoryBytes ?? ContainerBytes();
+        long? limit = options.MemoryBytes ?? WithSoftLimit(hardLimit, machineBytes, root: "/");
         ResourcePlan plan = new(limit, Environment.ProcessorCount) { MachineBytes = machineBytes };
         if (plan.MemoryBytes is { } bytes and < ResourcePlan.StartBytes)
             throw new OptionException(
                 $"this process may use {Mebibytes(bytes)} MiB of memory and needs {Mebibytes(ResourcePlan.StartBytes)} to start: "
                 + $"raise its limit to {Mebibytes(ResourcePlan.LargestRequestBytes)} MiB");
-        if (plan.HeapBytes is { } heap) Restrain(heap);
+
+        // A soft limit only throttles the process, so it must not make an allocation fail.
+        if ((plan with { MemoryBytes = hardLimit }).HeapBytes is { } heap) Restrain(heap);
         return options.With(plan);
     }
 

@@ -28,6 +28,16 @@ public sealed class BackupDestinationTests
     }
 
     [Fact]
+    public void A_one_time_backup_under_the_name_of_an_agent_keeps_the_agents_limit()
+    {
+        BackupDestinations node = Make();
+        Report(node, "far");
+        Assert.True(node.TryReport(new DestinationReport("far", (uint)Diagnosis.OldBackupMillis), ageMillis: 0));
+        Advance(MaxAge + 1);
+        Assert.Equal("far", Behind(node));
+    }
+
+    [Fact]
     public void An_agent_that_never_finishes_a_base_falls_behind_however_often_it_reports()
     {
         BackupDestinations node = Make();
