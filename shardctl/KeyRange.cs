@@ -26,6 +26,8 @@ internal sealed class KeyRange
 
     public Option Consistency => _consistency;
 
+    public Option Cursor => _cursor;
+
     public void AddTo(Command command)
     {
         foreach (Option option in (Option[])[_prefix, _start, _end, _cursor, _consistency]) command.Options.Add(option);

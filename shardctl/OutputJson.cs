@@ -30,7 +30,17 @@ internal sealed record ListOutput(ImmutableArray<ListItemOutput> Items, int Coun
 /// <param name="Directory">Only of an export from a data directory.</param>
 internal sealed record CopyOutput(
     long Keys, long Bytes, double Seconds, long? NextLine, string? Cursor, string? PartialFile = null, ulong? Revision = null,
-    Offline.DirectoryGaps? Directory = null);
+    Offline.DirectoryGaps? Directory = null)
+{
+    /// <summary>How many keys of an import existed already. Only with --if-absent or --dry-run.</summary>
+    public long? Existing { get; init; }
+
+    /// <summary>How many keys an import has skipped because their lease had ended; null if none.</summary>
+    public long? LeaseEnded { get; init; }
+
+    /// <summary>True if an import has written nothing; else null.</summary>
+    public bool? DryRun { get; init; }
+}
 
 /// <summary>del --prefix: how many keys it has deleted, and whether it has come to the last one.</summary>
 /// <param name="DryRun">True if the keys were only counted; else null.</param>

@@ -39,7 +39,7 @@ internal static class Program
         {
             Command verb = result.CommandResult.Command;
             bool mayTakeKey = verb.Arguments.Count > 0 && !verb.Options.Contains(Change.Wait);
-            string hint = Spelling.Suggest(unknown, OptionsOf(verb))
+            string hint = Spelling.Suggest(unknown, OptionsOf(verb)) + EtcdctlHints.ForOption(unknown, verb)
                 + (mayTakeKey ? " A key or value that begins with '-' stands after '--'." : "");
             if (unknown.StartsWith("--password=", StringComparison.Ordinal) || unknown.StartsWith("--token=", StringComparison.Ordinal))
                 unknown = unknown.Split('=')[0]; // The rest is a secret.
@@ -53,6 +53,13 @@ internal static class Program
             return ExitCode.Usage;
         }
 
+        int exitCode = await InvokeAsync(result, screen);
+        if (EtcdctlHints.ForFailure(result, exitCode) is { } advice) screen.Complain(advice);
+        return exitCode;
+    }
+
+    private static async Task<int> InvokeAsync(ParseResult result, Screen screen)
+    {
         try
         {
             return await result.InvokeAsync(new Invocation(screen, result) { EnableDefaultExceptionHandler = false, ProcessTerminationTimeout = null, Output = screen.Out, Error = screen.Error });

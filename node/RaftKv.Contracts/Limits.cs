@@ -20,7 +20,8 @@ public sealed record Limits
     public int MaxKeyBytes { get; init; } = 4 * Kibi;
 
     /// <summary>Length of a value, 0…this. Configurable from 1 to <see cref="MaxValueBytesCeiling"/>.</summary>
-    public int MaxValueBytes { get; init; } = Mebi;
+    /// <remarks>The default is that of <see cref="MaxEtcdRequestBytes"/>, so a value that came by etcd's API can be imported too.</remarks>
+    public int MaxValueBytes { get; init; } = 3 * Mebi / 2;
 
     /// <summary>Operations in one POST /v1/batch or /v1/txn.</summary>
     public int MaxBatchOperations { get; init; } = 1_000;

@@ -16,6 +16,7 @@ namespace RaftKv.Contracts;
 /// DIR/listened-at HOST:PORT: the node's entry in the list of members, when that last was the address it listened on
 /// DIR/backed-up   the newest restorable point that the node has heard of, in milliseconds since 1970, as text
 /// DIR/backup-destinations the age and the gaps of each destination of backups, as JSON: see BackupDestinations
+/// DIR/last-ready  when the node was last ready: see LastReady
 /// DIR/recovery    how far the node has come in a recovery: see RecoveryNote. Only the owner may read it
 /// DIR/recovering/ the stores that a recovery has prepared, laid out as DIR/shards/
 /// DIR/log/        the raft log's segments

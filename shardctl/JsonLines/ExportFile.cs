@@ -11,6 +11,7 @@ namespace RaftKv.Shardctl.JsonLines;
 internal sealed class ExportFile
 {
     private const string PartialSuffix = ".partial";
+    private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
     private readonly string _path;
     private readonly bool _isResumed;
@@ -46,15 +47,23 @@ internal sealed class ExportFile
             + $"name another file, or append with >>{ShellWord.Quote(name)}");
     }
 
-    /// <summary>The part is locked against a second export, and no more readable than the file that it will replace.</summary>
+    /// <summary>
+    /// The part is locked against a second export. It gets the mode of the file that it will replace, or else is private.
+    /// </summary>
     public FileStream Open()
     {
         // The rename would replace a file that its owner has protected from writes.
         if (File.Exists(_path)) File.OpenHandle(_path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite).Dispose();
-        FileStream part = new(PartialPath, _isResumed ? FileMode.Append : FileMode.Create, FileAccess.Write, FileShare.None, bufferSize: 0);
-        if (OperatingSystem.IsWindows() || !File.Exists(_path)) return part;
-        UnixFileMode mode = File.GetUnixFileMode(_path);
-        if (mode != File.GetUnixFileMode(part.SafeFileHandle)) File.SetUnixFileMode(part.SafeFileHandle, mode);
+        FileMode how = _isResumed ? FileMode.Append : FileMode.Create;
+        FileStreamOptions options = new() { Mode = how, Access = FileAccess.Write, Share = FileShare.None, BufferSize = 0 };
+        if (OperatingSystem.IsWindows()) return new FileStream(PartialPath, options);
+
+        // The part is private from its first moment, because whoever has opened a file can still read it after a change of its mode.
+        options.UnixCreateMode = OwnerOnly;
+        bool isNew = !File.Exists(PartialPath);
+        FileStream part = new(PartialPath, options);
+        UnixFileMode? mode = File.Exists(_path) ? File.GetUnixFileMode(_path) : isNew ? null : OwnerOnly;
+        if (mode is { } wanted && wanted != File.GetUnixFileMode(part.SafeFileHandle)) File.SetUnixFileMode(part.SafeFileHandle, wanted);
         return part;
     }
 

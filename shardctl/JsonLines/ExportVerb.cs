@@ -1,10 +1,12 @@
 using System.Buffers;
 using System.CommandLine;
 using System.Text;
+using RaftKv.Backup;
 using RaftKv.Client;
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Shardctl.Offline;
+using RaftKv.Shardctl.Restore;
 
 namespace RaftKv.Shardctl.JsonLines;
 
@@ -28,6 +30,20 @@ internal static class ExportVerb
         Description = "With --data-dir, also apply Raft log entries that are not known to be committed.",
     };
 
+    private static readonly Option<ulong> s_revision =
+        KeyArgument.Revision("--revision", "Export the keys as they were at this revision, which the cluster's history must still have.");
+
+    private static readonly Option<string?> s_backup = new Option<string?>("--from")
+    {
+        Description = "Export from a backup or an etcd snapshot instead of a cluster.",
+        HelpName = "BACKUP",
+    }.AsPath();
+
+    private static readonly Option<bool> s_leases = new("--with-leases")
+    {
+        Description = "Record each key's lease, so that 'import' attaches the key to it again. --revision and --from imply this.",
+    };
+
     public static Command Create()
     {
         Argument<string> file = new Argument<string>("file")
@@ -43,8 +59,9 @@ internal static class ExportVerb
         KeyRange range = new();
         Command command = new("export", "Export keys and values as JSON Lines, one key per line. 'import' reads this format.")
         {
-            file, endMark, s_directory, s_uncommitted,
+            file, endMark, s_leases, s_revision, s_directory, s_uncommitted, s_backup,
         };
+        foreach (Option option in RestoreSources.ChoosingOptions) command.Options.Add(option);
         range.AddTo(command);
         command.SetAction((result, _) => RunAsync(result.Screen, result, result.GetValue(file)!, range, result.GetValue(endMark)));
         return command;
@@ -58,14 +75,22 @@ internal static class ExportVerb
         bool isJson = GlobalOptions.IsJson(result);
         bool isStandardOutput = name == StandardStream;
         (string? directory, bool takesUncommitted) = (result.GetValue(s_directory), result.GetValue(s_uncommitted));
-        if (directory is null) GlobalOptions.Refuse(result, "export without --data-dir", s_uncommitted);
-        else GlobalOptions.Refuse(result, "export --data-dir", GlobalOptions.Endpoints, range.Consistency);
-        IReadOnlyList<ClientEndpoint> endpoints = directory is null ? GlobalOptions.EndpointsOf(result) : [];
+        (string? backup, ulong? pinned) = (result.GetValue(s_backup), result.GetValue(s_revision) is > 0 and var given ? given : null);
+        RefuseOptionsOfOtherSources(result, range, query);
+        bool isLive = directory is null && backup is null;
+        bool keepsLeases = result.GetValue(s_leases) || pinned is not null || backup is not null;
+        IReadOnlyList<ClientEndpoint> endpoints = isLive ? GlobalOptions.EndpointsOf(result) : [];
         ExportFile? file = isStandardOutput || ExportFile.IsStream(name) ? null : await ExportFile.PlanAsync(name, query.Cursor);
         bool replacesContent = file is { ReplacesContent: true };
-        using RaftKvClient? client = directory is null ? KeyArgument.ConnectForLongWork(result, endpoints) : null;
+        using RaftKvClient? client = isLive ? KeyArgument.ConnectForLongWork(result, endpoints) : null;
         using StoppedKeys? stopped = directory is null ? null : await (isStandardOutput ? Open(_ => { }) : screen.WithSpinnerAsync("export", Open));
-        query = query with { IsSnapshot = client is not null && query is { Cursor: null, Consistency: ReadConsistency.Linearizable } };
+        using BackupKeys? saved = backup is null ? null : await BackupKeys.OpenAsync(result, backup);
+        query = query with
+        {
+            Revision = pinned,
+            IsSnapshot = isLive && pinned is null && query is { Cursor: null, Consistency: ReadConsistency.Linearizable },
+            WithLeases = true,
+        };
         using StopSignals signals = new();
         // Where the keys themselves are on the screen, nothing may be drawn among them.
         Task<Export> exporting = isStandardOutput ? Work(_ => { }) : screen.WithSpinnerAsync("export", Work);
@@ -75,19 +100,22 @@ internal static class ExportVerb
         if (export.IsAbandoned) return ExitCode.Error;
         TextWriter summary = isStandardOutput ? screen.Error : screen.Out;
         if (isJson) summary.WriteLine(OutputJson.Write(export.Describe() with { Directory = stopped?.Gaps }, OutputJson.OfKey.CopyOutput));
-        if (export.Failure is { } failure) throw export.Cursor is null ? failure : Stopped(failure);
+        if (export.Failure is { } failure) throw export.Cursor is null || saved is not null ? failure : Stopped(failure);
         if (replacesContent && export.Progress.Keys == 0) screen.Complain($"warning: no key was found, and what {name} held is replaced");
-        if (!isJson) summary.WriteLine($"{export.Progress}{(export.Revision is { } revision ? $", all at revision {revision}" : "")}");
+        if (export.DroppedLeases > 0)
+            screen.Complain($"warning: keys with a lease that an import will make permanent: {export.DroppedLeases}; see {s_leases.Name}");
+        string point = export.Revision is { } revision ? $", all at revision {revision}" : "";
+        if (!isJson) summary.WriteLine($"{export.Progress}{point}{(saved?.Time is { } at ? $", as of {RestorePoint.Show(at)}" : "")}");
         return stopped is null ? ExitCode.Ok : Tell(screen, stopped.Gaps, takesUncommitted);
 
         Task<StoppedKeys> Open(Action<string> say) => Task.Run(() => StoppedKeys.Open(directory!, takesUncommitted, say));
 
         IAsyncEnumerable<ListItem> List(ListQuery asked, CancellationToken stop) =>
-            client?.ListAsync(asked, stop) ?? stopped!.List(asked, stop).ToAsyncEnumerable();
+            client?.ListAsync(asked, stop) ?? (saved?.List(asked, stop) ?? stopped!.List(asked, stop)).ToAsyncEnumerable();
 
         async Task<Export> Work(Action<string> say)
         {
-            Export export = new(new KeyProgress(screen, say, TimeProvider.System), screen, name, file, hasEndMark);
+            Export export = new(new KeyProgress(screen, say, TimeProvider.System), screen, name, file, hasEndMark, keepsLeases);
             try
             {
                 await signals.WaitForAsync(export.RunAsync(List, query, endpoints, signals.Stop));
@@ -104,10 +132,22 @@ internal static class ExportVerb
         {
             string place = file is null ? "" : $" to {file.PartialPath}, and {name} is unchanged";
             string options = $"{(isStandardOutput ? "" : " " + ShellWord.Quote(name))}{range.Typed(result)}{(hasEndMark ? " --end-mark" : "")}";
+            if (keepsLeases) options += pinned is null ? $" {s_leases.Name}" : $" {s_revision.Name} {pinned}";
             if (directory is not null) options += $" --data-dir {ShellWord.Quote(directory)}{(takesUncommitted ? " --with-uncommitted" : "")}";
             return new CommandException(
                 failure.ExitCode, $"{failure.Message}; {export.Progress.KeysAre} written{place}; resume with: export{options} --cursor {export.Cursor}");
         }
+    }
+
+    /// <summary>The keys come from a cluster, from a data directory or from a backup. Each source has options of its own.</summary>
+    private static void RefuseOptionsOfOtherSources(ParseResult result, KeyRange range, ListQuery query)
+    {
+        Option[] ofCluster = [GlobalOptions.Endpoints, range.Consistency, s_revision];
+        if (result.GetValue(s_backup) is null) GlobalOptions.Refuse(result, "export without --from", RestoreSources.ChoosingOptions);
+        else GlobalOptions.Refuse(result, "export --from", [.. ofCluster, s_directory, range.Cursor]);
+        if (result.GetValue(s_directory) is null) GlobalOptions.Refuse(result, "export without --data-dir", s_uncommitted);
+        else GlobalOptions.Refuse(result, "export --data-dir", ofCluster);
+        if (query.Consistency == ReadConsistency.Stale) GlobalOptions.Refuse(result, "a stale export", s_revision);
     }
 
     /// <summary>Says what the directory could not give, and returns the exit code.</summary>
@@ -132,7 +172,7 @@ internal static class ExportVerb
 
     /// <summary>One export: what it has written, and why it ended early if it did.</summary>
     /// <param name="file">Null if <paramref name="name"/> is standard output or another stream.</param>
-    private sealed class Export(KeyProgress progress, Screen screen, string name, ExportFile? file, bool hasEndMark)
+    private sealed class Export(KeyProgress progress, Screen screen, string name, ExportFile? file, bool hasEndMark, bool keepsLeases)
     {
         private readonly ArrayBufferWriter<byte> _waiting = new(ChunkBytes * 2);
         private FileStream? _opened;
@@ -147,6 +187,9 @@ internal static class ExportVerb
 
         /// <summary>At which all keys were read; null if there is none.</summary>
         public ulong? Revision { get; private set; }
+
+        /// <summary>How many keys have a lease and were written without it.</summary>
+        public long DroppedLeases { get; private set; }
 
         public CommandException? Failure { get; private set; }
 
@@ -188,6 +231,8 @@ internal static class ExportVerb
                 {
                     // A ttl below a second is 0 here, and 0 would be none.
                     KeyLine line = new(item.Key, item.Value!, item.Ttl is { } ttl ? Math.Max(1, (long)ttl.TotalSeconds) : null);
+                    if (keepsLeases) line = line with { Lease = item.Lease };
+                    else if (item.Lease is not null) DroppedLeases++;
                     line.Write(_waiting);
                     Revision = item.ListRevision;
                     (_waitingKeys, _waitingBytes, _waitingCursor) = (_waitingKeys + 1, _waitingBytes + line.Bytes, item.Cursor);
@@ -198,17 +243,27 @@ internal static class ExportVerb
 
                 return null;
             }
+            catch (ListFailedException failure) when (query.WithLeases && failure.Error.Code == ErrorCode.UnknownParameter.Code)
+            {
+                if (keepsLeases) screen.Complain("warning: a node before release 1.3 lists no leases, so leased keys may become permanent");
+                ListQuery rest = query with { Cursor = _waitingCursor ?? query.Cursor, Revision = Revision ?? query.Revision };
+                return await CopyAsync(source, rest with { WithLeases = false }, endpoints, stop);
+            }
             catch (ListFailedException failure) when (query.IsSnapshot && MayGoOnWithoutSnapshot(failure.Error))
             {
                 if (Revision is not null) screen.Complain($"warning: revision {Revision} cannot be read any more ({failure.Error.Code}), so later keys are as they are now");
                 Revision = null;
-                return await CopyAsync(source, query with { IsSnapshot = false, Cursor = _waitingCursor }, endpoints, stop);
+                ListQuery rest = query with { IsSnapshot = false, Revision = null, Cursor = _waitingCursor };
+                return await CopyAsync(source, rest, endpoints, stop);
             }
             catch (ListFailedException failure)
             {
-                return Outcomes.Failure(RequestOutcome.Rejected, failure.Error, "export", endpoints);
+                CommandException refusal = Outcomes.Failure(RequestOutcome.Rejected, failure.Error, "export", endpoints);
+                if (query.Revision is not { } lost || failure.Error.Code != ErrorCode.RevisionCompacted.Code) return refusal;
+                Cursor = _waitingCursor = null; // No resumed export could read that revision either.
+                return new(refusal.ExitCode, $"{refusal.Message}; a backup may have it: export --from BACKUP --to-revision {lost}");
             }
-            catch (StoreFailedException failure)
+            catch (Exception failure) when (failure is StoreFailedException or BackupException)
             {
                 return new CommandException(ExitCode.Error, failure.Message);
             }

@@ -1,5 +1,6 @@
 using System.Text;
 using RaftKv.Client;
+using RaftKv.Contracts;
 
 namespace RaftKv.Shardctl.JsonLines;
 
@@ -15,6 +16,19 @@ internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoin
     private readonly List<NumberedLine> _batch = [];
     private readonly HashSet<string> _keysOfBatch = [];
     private long _bytesOfBatch;
+    private (int Keys, long Bytes) _storedOfBatch;
+
+    /// <summary>The condition of every put. With <see cref="WriteCondition.IfAbsent"/> the first value of a repeated key stays.</summary>
+    public WriteCondition Condition { get; init; }
+
+    /// <summary>Judges the keys in a dry run. Null: they are stored.</summary>
+    public ImportPreview? Preview { get; init; }
+
+    /// <summary>How many keys existed already, whether they were kept or overwritten.</summary>
+    public long Existing { get; private set; }
+
+    /// <summary>How many keys were skipped because their lease had ended.</summary>
+    public long LeaseEnded { get; private set; }
 
     public KeyProgress Progress => progress;
 
@@ -73,12 +87,18 @@ internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoin
     {
         if (_batch.Count == 0) return;
         NextLine = _batch[0].Number;
-        await StoreAsync(_batch, stop);
+        await (Preview is null ? StoreAsync(_batch, stop) : PreviewAsync(Preview, stop));
         NextLine = _batch[^1].Number + 1;
-        progress.Add(_batch.Count, _bytesOfBatch, share());
+        progress.Add(_storedOfBatch.Keys, _storedOfBatch.Bytes, share());
         _batch.Clear();
         _keysOfBatch.Clear();
-        _bytesOfBatch = 0;
+        (_bytesOfBatch, _storedOfBatch) = (0, default);
+    }
+
+    private async Task PreviewAsync(ImportPreview preview, CancellationToken stop)
+    {
+        ImportAction[] actions = await preview.JudgeAsync([.. _batch.Select(static line => line.Content)], stop);
+        foreach (var (line, action) in _batch.Zip(actions)) Count(line, action);
     }
 
     private async Task StoreAsync(List<NumberedLine> batch, CancellationToken stop)
@@ -89,7 +109,7 @@ internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoin
             return;
         }
 
-        BatchResult result = await client.BatchAsync([.. batch.Select(line => line.Content.ToPut())], stop);
+        BatchResult result = await client.BatchAsync([.. batch.Select(line => line.Content.ToPut(Condition))], stop);
         if (result is { Outcome: RequestOutcome.Rejected, Error.Status: 400 or 413 })
         {
             // One line is not acceptable, or together they are too much. Halves find out which it is.
@@ -100,15 +120,38 @@ internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoin
         }
 
         if (result.Outcome != RequestOutcome.Applied) throw Failure(batch[0], result.Outcome, result.Error!);
-        for (int i = 0; i < batch.Count; i++)
-            if (result.Items[i].Outcome != RequestOutcome.Applied) await StoreAsync(batch[i], stop);
+        foreach (var (line, item) in batch.Zip(result.Items))
+        {
+            if (ActionOf(item.Outcome, item.Error, item.PrevRevision) is { } action) Count(line, action);
+            else await StoreAsync(line, stop);
+        }
     }
 
     /// <summary>By itself: the client tries it until its time is up.</summary>
     private async Task StoreAsync(NumberedLine line, CancellationToken stop)
     {
-        WriteResult written = await client.PutAsync(line.Content.Key, line.Content.Value, ttl: line.Content.Ttl, cancellation: stop);
-        if (written.Outcome != RequestOutcome.Applied) throw Failure(line, written.Outcome, written.Error!);
+        KeyLine put = line.Content;
+        WriteResult written = put.Lease is { } lease
+            ? await client.PutAsync(put.Key, put.Value, lease, Condition, cancellation: stop)
+            : await client.PutAsync(put.Key, put.Value, Condition, put.Ttl, cancellation: stop);
+        Count(line, ActionOf(written.Outcome, written.Error, written.PrevRevision) ?? throw Failure(line, written.Outcome, written.Error!));
+    }
+
+    /// <summary>Returns null if the put has failed.</summary>
+    private static ImportAction? ActionOf(RequestOutcome outcome, RequestError? error, ulong prevRevision) => outcome switch
+    {
+        RequestOutcome.Applied => prevRevision == 0 ? ImportAction.Create : ImportAction.Overwrite,
+        RequestOutcome.Rejected when error?.Status == 412 => ImportAction.Keep,
+        RequestOutcome.Rejected when error?.Code == ErrorCode.LeaseNotFound.Code => ImportAction.Skip,
+        _ => null,
+    };
+
+    private void Count(in NumberedLine line, ImportAction action)
+    {
+        if (action is ImportAction.Create or ImportAction.Overwrite)
+            _storedOfBatch = (_storedOfBatch.Keys + 1, _storedOfBatch.Bytes + line.Content.Bytes);
+        if (action is ImportAction.Keep or ImportAction.Overwrite) Existing++;
+        if (action == ImportAction.Skip) LeaseEnded++;
     }
 
     private CommandException Failure(NumberedLine line, RequestOutcome outcome, RequestError error)

@@ -8,6 +8,11 @@ namespace RaftKv.Shardctl.JsonLines;
 /// <summary><c>shardctl import FILE</c>: stores the keys of JSON lines, as <c>export</c> writes them.</summary>
 internal static class ImportVerb
 {
+    private static readonly Option<bool> s_ifAbsent = new("--if-absent") { Description = "Leave the keys that exist already unchanged." };
+
+    private static readonly Option<bool> s_dryRun =
+        new("--dry-run") { Description = "Write nothing, and print what the import would do with each key." };
+
     public static Command Create()
     {
         Argument<string> file = new Argument<string>("file") { Description = "The input file, or '-' for standard input." }.AsPath();
@@ -25,9 +30,10 @@ internal static class ImportVerb
         };
         Command command = new(
             "import",
-            "Import keys from JSON Lines as written by 'export', such as {\"key\":\"a\",\"value\":\"b\"}. Existing values are overwritten.")
+            "Import keys from JSON Lines as written by 'export', such as {\"key\":\"a\",\"value\":\"b\"}. "
+            + "Existing values are overwritten, unless you pass --if-absent.")
         {
-            file, from, requireEndMark,
+            file, from, requireEndMark, s_ifAbsent, s_dryRun,
         };
         command.SetAction((result, _) => RunAsync(result.Screen, result, result.GetValue(file)!, result.GetValue(from), result.GetValue(requireEndMark)));
         return command;
@@ -43,18 +49,57 @@ internal static class ImportVerb
     private static async Task<int> RunAsync(Screen screen, ParseResult result, string file, long from, bool requiresEndMark)
     {
         bool isJson = GlobalOptions.IsJson(result);
+        (bool ifAbsent, bool isDryRun) = (result.GetValue(s_ifAbsent), result.GetValue(s_dryRun));
         IReadOnlyList<ClientEndpoint> endpoints = GlobalOptions.EndpointsOf(result);
         using RaftKvClient client = KeyArgument.ConnectForLongWork(result, endpoints);
         await using Stream input = file == ExportVerb.StandardStream ? screen.Input : InputFile.Open(file);
         using StopSignals signals = new();
         using LineReader lines = new(input);
-        (ImportRun import, CommandException? failure) = await screen.WithSpinnerAsync("import", async say =>
+
+        // A dry run prints the keys, so nothing may be drawn among them.
+        (ImportRun import, CommandException? failure) = await (isDryRun ? Work(_ => { }) : screen.WithSpinnerAsync("import", Work));
+        KeyProgress progress = import.Progress;
+        if (isJson) screen.Line(OutputJson.Write(Describe(), OutputJson.OfKey.CopyOutput));
+        if (import.LeaseEnded > 0) screen.Complain($"warning: keys that are skipped because their lease has ended: {import.LeaseEnded}");
+        if (failure is not null)
         {
-            ImportRun run = new(client, endpoints, lines, new KeyProgress(screen, say, TimeProvider.System), () => input is FileStream { CanSeek: true, Length: > 0 } stream ? (double)stream.Position / stream.Length : null);
+            if (import.NextLine == 1 || isDryRun || failure.ExitCode == ExitCode.Usage) throw failure;
+            throw new CommandException(
+                failure.ExitCode, $"{failure.Message}; the lines before are stored, resume with --from {import.NextLine}");
+        }
+
+        if (requiresEndMark && !import.HasEndMark)
+        {
+            string stored = isDryRun ? "" : $"; {progress.KeysAre} stored";
+            throw new CommandException(
+                ExitCode.Error, $"the input has no end mark: the export has failed, or ran without --end-mark{stored}");
+        }
+
+        string existing = ifAbsent || isDryRun ? $"; existing keys {(ifAbsent ? "left unchanged" : "overwritten")}: {import.Existing}" : "";
+        if (!isJson) screen.Line((isDryRun ? $"dry run, nothing was changed; keys to write: {progress.Keys}" : $"{progress}") + existing);
+        return ExitCode.Ok;
+
+        double? Share() => input is FileStream { CanSeek: true, Length: > 0 } stream ? (double)stream.Position / stream.Length : null;
+
+        CopyOutput Describe() => new(progress.Keys, progress.Bytes, Math.Round(progress.Elapsed.TotalSeconds, 3), null, null)
+        {
+            NextLine = failure is null || isDryRun ? null : import.NextLine,
+            Existing = ifAbsent || isDryRun ? import.Existing : null,
+            LeaseEnded = import.LeaseEnded > 0 ? import.LeaseEnded : null,
+            DryRun = isDryRun ? true : null,
+        };
+
+        async Task<(ImportRun, CommandException?)> Work(Action<string> say)
+        {
+            ImportRun run = new(client, endpoints, lines, new KeyProgress(screen, say, TimeProvider.System), Share)
+            {
+                Condition = ifAbsent ? WriteCondition.IfAbsent : WriteCondition.None,
+                Preview = isDryRun ? new ImportPreview(client, ifAbsent, isJson ? null : screen) : null,
+            };
             try
             {
                 await signals.WaitForAsync(run.RunAsync(from, signals.Stop));
-                return (run, (CommandException?)null);
+                return (run, null);
             }
             catch (CommandException stopped)
             {
@@ -64,18 +109,6 @@ internal static class ImportVerb
             {
                 return (run, new CommandException(ExitCode.Error, "stopped"));
             }
-        });
-
-        KeyProgress progress = import.Progress;
-        if (isJson) screen.Line(OutputJson.Write(new CopyOutput(progress.Keys, progress.Bytes, Math.Round(progress.Elapsed.TotalSeconds, 3), failure is null ? null : import.NextLine, null), OutputJson.OfKey.CopyOutput));
-        if (failure is not null) throw import.NextLine == 1 || failure.ExitCode == ExitCode.Usage ? failure : new CommandException(failure.ExitCode, $"{failure.Message}; the lines before are stored, resume with --from {import.NextLine}");
-        if (requiresEndMark && !import.HasEndMark)
-        {
-            throw new CommandException(
-                ExitCode.Error, $"the input has no end mark: the export has failed, or ran without --end-mark; {progress.KeysAre} stored");
         }
-
-        if (!isJson) screen.Line(progress.ToString());
-        return ExitCode.Ok;
     }
 }

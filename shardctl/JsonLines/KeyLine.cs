@@ -11,7 +11,7 @@ namespace RaftKv.Shardctl.JsonLines;
 /// A key with its value as export writes it and import reads it, one JSON object on a line:
 /// <code>{"key":"users/1","value":"ada","ttl":300}</code>
 /// Bytes that are not UTF-8 are <c>keyBase64</c> and <c>valueBase64</c>, as in the HTTP API. The ttl is what is left, in seconds; a key
-/// without one has no such member.
+/// without one has no such member. A key that is attached to a lease may have its id as <c>lease</c>.
 /// </summary>
 internal readonly record struct KeyLine(byte[] Key, byte[] Value, long? TtlSeconds)
 {
@@ -22,7 +22,9 @@ internal readonly record struct KeyLine(byte[] Key, byte[] Value, long? TtlSecon
 
     public int Bytes => Key.Length + Value.Length;
 
-    public Operation ToPut() => Operation.Put(Key, Value, Ttl);
+    public LeaseId? Lease { get; init; }
+
+    public Operation ToPut(WriteCondition condition) => Operation.Put(Key, Value, Ttl, condition) with { Lease = Lease };
 
     public TimeSpan? Ttl => TtlSeconds is { } seconds ? TimeSpan.FromSeconds(seconds) : null;
 
@@ -34,6 +36,7 @@ internal readonly record struct KeyLine(byte[] Key, byte[] Value, long? TtlSecon
             Write(json, "key", Key);
             Write(json, "value", Value);
             if (TtlSeconds is { } ttl) json.WriteNumber("ttl", ttl);
+            if (Lease is { } lease) json.WriteString("lease", lease.ToString());
             json.WriteEndObject();
         }
 
@@ -52,6 +55,7 @@ internal readonly record struct KeyLine(byte[] Key, byte[] Value, long? TtlSecon
         byte[]? key = null;
         byte[]? value = null;
         long? ttl = null;
+        LeaseId? lease = null;
         HashSet<string> names = [];
         foreach (JsonProperty member in root.EnumerateObject())
         {
@@ -61,13 +65,17 @@ internal readonly record struct KeyLine(byte[] Key, byte[] Value, long? TtlSecon
                 case "key" or "keyBase64": key = BytesOf(member, key); break;
                 case "value" or "valueBase64": value = BytesOf(member, value); break;
                 case "ttl": ttl = TtlOf(member.Value); break;
-                default: throw new FormatException($"has the member '{member.Name}'; known are key, value, ttl, keyBase64 and valueBase64");
+                case "lease": lease = LeaseOf(member.Value); break;
+                default:
+                    throw new FormatException(
+                        $"has the member '{member.Name}'; known are key, value, ttl, lease, keyBase64 and valueBase64");
             }
         }
 
         if (key is null) throw new FormatException("has no key");
         if (key.Length == 0) throw new FormatException("has an empty key");
-        return new KeyLine(key, value ?? throw new FormatException("has no value"), ttl);
+        if (ttl is not null && lease is not null) throw new FormatException("has both a ttl and a lease");
+        return new KeyLine(key, value ?? throw new FormatException("has no value"), ttl) { Lease = lease };
     }
 
     private static JsonDocument ParseJson(ReadOnlyMemory<byte> line, bool isCutOff)
@@ -126,6 +134,13 @@ internal readonly record struct KeyLine(byte[] Key, byte[] Value, long? TtlSecon
         JsonValueKind.Null => null,
         JsonValueKind.Number when value.TryGetInt64(out long seconds) && seconds is >= 1 and <= PutVerb.MaxTtlSeconds => seconds,
         _ => throw new FormatException($"has the ttl {value.GetRawText()}; it must be a whole number of seconds, from 1"),
+    };
+
+    private static LeaseId? LeaseOf(JsonElement value) => value.ValueKind switch
+    {
+        JsonValueKind.Null => null,
+        JsonValueKind.String when LeaseId.TryParse(value.GetRawText().Trim('"'), out LeaseId lease) => lease,
+        _ => throw new FormatException($"has the lease {value.GetRawText()}; it must be a string of 1 to 16 hex digits, not all 0"),
     };
 
     private static string Name(JsonElement value) => value.ValueKind switch

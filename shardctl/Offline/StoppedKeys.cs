@@ -73,7 +73,10 @@ internal sealed class StoppedKeys : IDisposable
         {
             KvRow row = rows.Current;
             TimeSpan? ttl = row.TtlMillis == 0 ? null : TimeSpan.FromMilliseconds((long)row.TtlMillis);
-            yield return new ListItem(row.Key.ToArray(), row.Value.ToArray(), row.Revision, row.Created, row.Version, ttl, Position.None);
+            yield return new ListItem(row.Key.ToArray(), row.Value.ToArray(), row.Revision, row.Created, row.Version, ttl, Position.None)
+            {
+                Lease = row.Lease == 0 ? null : new LeaseId(row.Lease),
+            };
             Advance(rows);
         }
 
@@ -95,7 +98,7 @@ internal sealed class StoppedKeys : IDisposable
         for (ReadOnlyMemory<byte>? next = query.Start; next is { } start;)
         {
             stop.ThrowIfCancellationRequested();
-            KvListRequest asked = new(range, start, query.End, 0, ChunkRows, ChunkBytes);
+            KvListRequest asked = new(range, start, query.End, 0, ChunkRows, ChunkBytes) { WantsLeases = true };
             KvListChunk chunk = replica.List(asked)!;
             if (chunk.Rows is [{ IsValueLeftOut: true }, ..]) chunk = replica.List(asked with { MaxRows = 1, MaxBytes = uint.MaxValue })!;
             foreach (KvRow row in chunk.Rows) yield return row;

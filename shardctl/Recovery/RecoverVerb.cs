@@ -31,7 +31,7 @@ internal static class RecoverVerb
 
     private static readonly Option<string> s_from = new("--from")
     {
-        Description = "Restore hash ranges that have no surviving replica from this backup.",
+        Description = "Compare the survivors with this backup, and restore hash ranges that have no surviving replica from it.",
         HelpName = "BACKUP",
     };
 
@@ -96,8 +96,12 @@ internal static class RecoverVerb
             throw new RecoveryRefusedException($"no replica of the hashes {gone.Range} survives; name a backup by --from, or give those keys up with --empty");
 
         ulong id = NodeRestore.RandomId();
-        RecoveryStatement statement = RecoveryStatement.Of(id, reports, lost, found, line.GetValue(s_empty), backup?.Pin);
-        foreach (string text in statement.Lines()) Tell(line, text);
+        RecoveryStatement statement = RecoveryStatement.Of(id, reports, lost, found, line.GetValue(s_empty), backup?.Pin) with
+        {
+            Backup = backup is null ? null : await ShareProgress.RunAsync(
+                line.Screen, "comparing the backup", onDone => BackupComparison.Of(backup, found, reports, onDone), CancellationToken.None),
+        };
+        foreach (string text in statement.Lines(DateTimeOffset.UtcNow)) Tell(line, text);
         Tell(line, "Nothing is changed yet. To go on: shardctl recover apply PLAN --accept-loss");
         line.Screen.Line(JsonSerializer.Serialize(statement, RecoveryJson.Default.RecoveryStatement));
     }
@@ -105,7 +109,7 @@ internal static class RecoverVerb
     private static async Task ApplyAsync(ParseResult line, NodeSurvivors nodes, NodeClient looker)
     {
         var (statement, plan) = Read(line.GetValue(s_plan)!);
-        foreach (string text in statement.Lines()) Tell(line, text);
+        foreach (string text in statement.Lines(DateTimeOffset.UtcNow)) Tell(line, text);
         if (!line.GetValue(s_accept)) throw new CommandException(ExitCode.Usage, "recover apply: nothing is changed without --accept-loss");
 
         Stopwatch watch = Stopwatch.StartNew();

@@ -13,8 +13,10 @@ namespace RaftKv.Shardctl.Recovery;
 /// <param name="Node">Has the replica that goes on; null if none survives.</param>
 /// <param name="SurvivesThrough">Every write up to this revision stays.</param>
 /// <param name="EpochVersion">With <paramref name="Term"/> and <paramref name="Index"/>, how far that replica's log reaches.</param>
+/// <param name="LastReady">When all shards of that node last had a leader; null if it is unknown.</param>
 internal sealed record LossStatement(
-    string Start, string End, ulong? Shard, string? Node, ulong SurvivesThrough, ulong UncommittedEntries, ulong EpochVersion, ulong Term, ulong Index);
+    string Start, string End, ulong? Shard, string? Node, ulong SurvivesThrough, ulong UncommittedEntries,
+    ulong EpochVersion, ulong Term, ulong Index, DateTimeOffset? LastReady = null);
 
 /// <param name="AfterRevision">The transaction's revision is above it.</param>
 internal sealed record PartStatement(ulong AfterRevision, string[] KeysBase64);
@@ -31,6 +33,9 @@ internal sealed record RecoveryStatement(
 {
     private const int MaxShown = 20;
 
+    /// <summary>How <see cref="From"/> compares with the survivors. Null without a backup, and in a plan of release 1.2.</summary>
+    public BackupComparison? Backup { get; init; }
+
     public static RecoveryStatement Of(ulong id, IReadOnlyList<SurvivorReport> reports, string[] lost, Assessment found, bool empty, BackupPin? from) => new(
         HashRange.FormatBound(id), HashRange.FormatBound(reports[0].ClusterId), found.State.Number, lost,
         [.. reports.Select(static report => report.Own.Name).Order(StringComparer.Ordinal)],
@@ -39,7 +44,7 @@ internal sealed record RecoveryStatement(
             .. found.Losses.Select(loss => new LossStatement(
                 HashRange.FormatBound(loss.Range.Start), HashRange.FormatBound(loss.Range.End), loss.Source?.Group.Value,
                 loss.Source is null ? null : found.State.NameOf(loss.Node), loss.Survives!.Value, loss.UncommittedEntries, loss.Reach.Version,
-                loss.Reach.Last.Term.Value, loss.Reach.Last.Index.Value)),
+                loss.Reach.Last.Term.Value, loss.Reach.Last.Index.Value, loss.Source is null ? null : LastReadyOf(reports, loss.Node))),
         ],
         found.Bound, !found.HasController, found.IsNumbered && found.Losses.Any(),
         [.. found.DoubtfulParts.Select(static part => new PartStatement(part.Number, [.. part.Keys.Select(Convert.ToBase64String)]))],
@@ -59,11 +64,13 @@ internal sealed record RecoveryStatement(
         Losses.Where(static loss => loss.Node is null).Sum(static loss => (double)unchecked(Hex(loss.End) - 1 - Hex(loss.Start)) / ulong.MaxValue);
 
     /// <summary>For people.</summary>
-    public IEnumerable<string> Lines()
+    public IEnumerable<string> Lines(DateTimeOffset now)
     {
         string filled = From is null ? "it begins empty" : $"it gets its keys of {RestorePoint.Show(From.Point)} from {From.Location}";
         yield return $"Lost: {(Lost.Length == 0 ? "no node" : string.Join(", ", Lost))}. Surviving: {string.Join(", ", Survivors)}.";
-        yield return Text($"Shards that go on as they are: {KeptShards}. Ranges that get a new shard: {RebuiltRanges}, of which {Losses.Length} may lose writes.");
+        yield return Text($"{KeptShards} {(KeptShards == 1 ? "shard continues" : "shards continue")} unchanged. ")
+            + Text($"{RebuiltRanges} {(RebuiltRanges == 1 ? "range is" : "ranges are")} rebuilt, ")
+            + Text($"of which {Losses.Length} may lose writes.");
         string upTo = HighestRevision is { } highest ? Text($", up to {highest} at most,") : "";
         foreach (LossStatement loss in Losses.Take(MaxShown))
         {
@@ -75,6 +82,8 @@ internal sealed record RecoveryStatement(
         }
 
         if (Losses.Length > MaxShown) yield return Text($"  and {Losses.Length - MaxShown} more, which the plan lists");
+        LossStatement[] sources = [.. Losses.Where(static loss => loss.Node is not null).DistinctBy(static loss => loss.Node)];
+        foreach (LossStatement source in sources) yield return AgeOf(source, now);
         if (RightsMayBeOlder) yield return "The controller has lost its majority: the last changes of users, roles and settings may be lost.";
         if (MayTearTransactions)
             yield return "Transactions over shards after these revisions may be torn, in any shard. Only a restore keeps them whole.";
@@ -82,7 +91,21 @@ internal sealed record RecoveryStatement(
             yield return Text($"  undecided after revision {part.AfterRevision}: {string.Join(", ", part.KeysBase64.Select(Shown))}");
         if (UnconfirmedCommits.Length > 0)
             yield return $"  committed, perhaps without a lost part: revisions {string.Join(", ", UnconfirmedCommits.Take(MaxShown))}";
+        if (sources.Length == 0 || Empty) yield break;
+        if (From is null || Backup is null) yield return "No backup was compared with the survivors. Name yours in 'recover plan --from'.";
+        else foreach (string line in Backup.Lines(From)) yield return line;
     }
+
+    private static string AgeOf(LossStatement source, DateTimeOffset now) => source.LastReady is { } time
+        ? $"{source.Node} was last in service at {RestorePoint.Show(time)}, "
+            + $"{StatusVerb.Duration(Math.Max(0, (long)(now - time).TotalMilliseconds))} ago. Writes since about then may be lost."
+        : $"{source.Node} does not know when it was last in service, so its data may be of any age.";
+
+    private static DateTimeOffset? LastReadyOf(IReadOnlyList<SurvivorReport> reports, NodeId node) =>
+        reports.First(report => report.Own.Id == node).LastReadyMillis is { } millis
+        && millis < DateTimeOffset.MaxValue.AddYears(-1).ToUnixTimeMilliseconds()
+            ? DateTimeOffset.FromUnixTimeMilliseconds(millis)
+            : null;
 
     private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 

@@ -97,9 +97,10 @@ internal sealed class RestorePlanner(Screen screen, OpenedSource source, DateTim
         }
 
         ulong largest = refused.Where(key => key.KeyBytes <= maxKeyBytes && key.ValueBytes <= Limits.MaxValueBytesCeiling).Max(static key => (ulong?)key.ValueBytes) ?? 0;
+        string raise = largest > 0 ? $"to keep the large values, give --max-value-bytes {largest} or more; " : "";
         throw Refusal(
-            $"{source.Name} has {Count(refused.Length, "key")} beyond the limits, listed above; delete such keys in etcd, and save it again"
-            + (largest > 0 ? $". Values are taken with --max-value-bytes {largest} or more" : ""));
+            $"{source.Name} has {Count(refused.Length, "key")} beyond the limits, listed above; {raise}"
+            + "delete in etcd what does not fit, and save it again");
     }
 
     private void Summarize(RestorePlan plan)

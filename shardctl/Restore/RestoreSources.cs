@@ -1,6 +1,7 @@
 using System.CommandLine;
 using RaftKv.Backup;
 using RaftKv.Backup.Etcd;
+using RaftKv.Contracts;
 using RaftKv.Shardctl.Backup;
 using RaftKv.Shardctl.Native;
 
@@ -40,6 +41,13 @@ internal sealed record OpenedSource(string Name, string Description, SourcePin P
         ulong first = Controller.Reopening.RevisionAt(now.ToUnixTimeMilliseconds());
         if (first > Reached) return null;
         return $"this machine's clock, {now:u}, gives the first revision {first}, which is not above the source's, {Reached}";
+    }
+
+    /// <summary>Throws <see cref="CommandException"/> if reading it would leave out keys that no node can hold.</summary>
+    public void ExpectStorable()
+    {
+        if (Oversized.Any(static key => key.KeyBytes > Limits.Default.MaxKeyBytes || key.ValueBytes > Limits.MaxValueBytesCeiling))
+            throw new CommandException(ExitCode.Precondition, $"{Name} has keys beyond the limits; 'shardctl restore plan' lists them");
     }
 
     public void Dispose() => Files.Dispose();
@@ -112,7 +120,8 @@ internal static class RestoreSources
         try
         {
             OpenedBackup backup = open();
-            string description = $"a backup of cluster {Contracts.NodeIdentity.FormatId(backup.Pin.Cluster)}, {RestorePoint.Show(backup.Pin.Point)}, {StatusVerb.Size(backup.Pin.Bytes)}";
+            string description = $"a backup of cluster {NodeIdentity.FormatId(backup.Pin.Cluster)}, "
+                + $"{RestorePoint.Show(backup.Pin.Point)}, {StatusVerb.Size(backup.Pin.Bytes)}";
             return new(name, description, new SourcePin(Backup: backup.Pin), backup.Source, backup.Pin.Bytes, backup)
             {
                 Shards = backup.Pin.Point.Shards,
@@ -132,7 +141,9 @@ internal static class RestoreSources
         try
         {
             if (!EtcdSnapshot.IsOne(file)) throw new EtcdSnapshotException(file.Length == 0 ? "the file is empty" : "neither a backup nor a snapshot of etcd");
-            EtcdSnapshot snapshot = await ShareProgress.RunAsync(line.Screen, "checking the snapshot", onDone => new EtcdSnapshot(file, mayLackHash, onDone), stop);
+            int? maxValueBytes = line.GetValue(RestoreVerb.MaxValueBytes);
+            EtcdSnapshot snapshot = await ShareProgress.RunAsync(
+                line.Screen, "checking the snapshot", onDone => new EtcdSnapshot(file, mayLackHash, onDone, maxValueBytes), stop);
             string description = $"a snapshot of etcd at revision {snapshot.Revision}, {snapshot.Versions} {(snapshot.Versions == 1 ? "version" : "versions")} of {StatusVerb.Size(snapshot.Bytes)}";
             return new(name, description, new SourcePin(new EtcdPin(Path.GetFullPath(name), snapshot.Digest)), snapshot, snapshot.Bytes, file);
         }

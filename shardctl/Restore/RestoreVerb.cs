@@ -41,7 +41,7 @@ internal static class RestoreVerb
 
     public static Option<int?> MaxValueBytes { get; } = new("--max-value-bytes")
     {
-        Description = "Accept etcd values up to this size. Start the nodes with the same option. [default: 1MiB]",
+        Description = "Accept etcd values up to this size. Start the nodes with the same option. [default: 1536KiB]",
         HelpName = "SIZE",
         CustomParser = argument => Quantity.Bytes.TryParse(argument.Tokens[0].Value) is >= 1 and <= Limits.MaxValueBytesCeiling and var bytes
             ? (int)bytes

@@ -35,8 +35,7 @@ internal static class ToEtcdVerb
 
         Stopwatch clock = Stopwatch.StartNew();
         using OpenedSource source = await RestoreSources.ChooseAsync(line, sourceName);
-        if (source.Oversized.Any(static key => key.KeyBytes > Contracts.Limits.Default.MaxKeyBytes || key.ValueBytes > Contracts.Limits.MaxValueBytesCeiling))
-            throw new CommandException(ExitCode.Precondition, $"{sourceName} has keys beyond the limits; 'shardctl restore plan' lists them");
+        source.ExpectStorable();
         if (source.CountsByShard) line.Screen.Error.WriteLine("warning: the shards counted their own revisions, so equal revisions of two keys are unrelated");
         RestoreDirectory.DemandFreeSpace(folder, Copies * source.Bytes);
 

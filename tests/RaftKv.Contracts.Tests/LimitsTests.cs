@@ -7,7 +7,7 @@ public sealed class LimitsTests
     {
         Limits limits = Limits.Default;
         Assert.Equal(4096, limits.MaxKeyBytes);
-        Assert.Equal(1_048_576, limits.MaxValueBytes);
+        Assert.Equal(1_572_864, limits.MaxValueBytes);
         Assert.Equal(16_777_216, Limits.MaxValueBytesCeiling);
         Assert.Equal(1000, limits.MaxBatchOperations);
         Assert.Equal(8_388_608, limits.MaxBatchBytes);

@@ -14,8 +14,20 @@ public sealed class SpellingTests
     [InlineData("Unrecognized command or argument 'frob'. See", "frob")]
     [InlineData("Unrecognized option '--frob'. A key or value", "get", "k", "--frob")]
     [InlineData("Unrecognized option '--to'. See", "shard", "transfer-leader", "1", "--to", "n3")]
+    [InlineData("In place of etcdctl's --cacert, give --tls-dir or set SHARDCTL_CACERT.", "status", "--cacert", "ca.crt")]
+    [InlineData("or set SHARDCTL_KEY.", "node", "list", "--key=tls.key")]
     [InlineData("'top' needs one of: shards, keys. See", "top")]
     public async Task A_misspelt_word_ends_with_2(string text, params string[] arguments) => Shardctl.Complained(await Shardctl.RunAsync(arguments), ExitCode.Usage, text);
+
+    [Fact]
+    public async Task A_failure_to_connect_names_the_variables_of_etcdctl_that_were_ignored()
+    {
+        await using Restore.Workshop shop = new();
+        string[] command = ["ETCDCTL_CACERT=ca.crt", "ETCDCTL_ENDPOINTS=x", "shardctl", "status", "--endpoints", $"{FakeNode.Nobody()}"];
+        Shardctl.Ended ended = await Restore.Workshop.EndOfAsync(shop.Start("env", command));
+        Assert.Equal(ExitCode.CannotConnect, ended.ExitCode);
+        Assert.EndsWith("this command does not read ETCDCTL_CACERT; set SHARDCTL_CACERT\n", ended.Error, StringComparison.Ordinal);
+    }
 
     [Fact]
     public async Task A_key_is_never_taken_for_a_misspelt_verb()

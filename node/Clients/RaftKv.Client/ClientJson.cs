@@ -13,7 +13,7 @@ internal sealed record ProblemDocument(
 /// <param name="Found">Only gets of a transaction say it.</param>
 internal sealed record ItemDocument(
     int? Status, string? Key, byte[]? KeyBase64, string? Value, byte[]? ValueBase64, bool Found, bool Deleted, ulong Revision, ulong PrevRevision, ulong Created, ulong Version, long? Ttl,
-    string? Node, ulong Shard, string? Epoch, ulong Term, ulong Index, int? Item, ProblemDocument? Error)
+    string? Node, ulong Shard, string? Epoch, ulong Term, ulong Index, int? Item, ProblemDocument? Error, string? Lease)
 {
     public byte[] KeyBytes => BytesOf(Key, KeyBase64) ?? [];
 

@@ -169,6 +169,9 @@ public sealed record ListQuery(ReadOnlyMemory<byte> Prefix = default, ReadOnlyMe
     /// </summary>
     public ReadConsistency Consistency { get; init; }
 
+    /// <summary>Whether each item reports its <see cref="ListItem.Lease"/>. Nodes before release 1.3 refuse such a list.</summary>
+    public bool WithLeases { get; init; }
+
     /// <summary>Creates a query that lists all keys that start with <paramref name="prefix"/>.</summary>
     public static ListQuery OfPrefix(string prefix) => new(RaftKvClient.BytesOf(prefix));
 }
@@ -183,6 +186,9 @@ public sealed record ListItem(byte[] Key, byte[]? Value, ulong Revision, ulong C
 
     /// <summary>At which a snapshot shows all keys. A watch from the next revision on misses no change. Null in any other list.</summary>
     public ulong? ListRevision { get; init; }
+
+    /// <summary>The lease that the key is attached to. It is null without one, and without <see cref="ListQuery.WithLeases"/>.</summary>
+    public LeaseId? Lease { get; init; }
 }
 
 /// <summary>How a count ended.</summary>

@@ -54,6 +54,7 @@ public sealed partial class RaftKvClient
     public async IAsyncEnumerable<ListItem> ListAsync(ListQuery query, [EnumeratorCancellation] CancellationToken cancellation = default)
     {
         string target = $"v1/kv?limit={query.PageKeys.ToString(CultureInfo.InvariantCulture)}{BoundsOf(query)}{(query.KeysOnly ? "&keysOnly" : "")}";
+        if (query.WithLeases) target += "&withLeases";
         for (string? cursor = query.Cursor ?? ""; cursor is not null;)
         {
             string page = target + StateOf(query) + (cursor.Length == 0 ? "" : $"&cursor={Uri.EscapeDataString(cursor)}");
@@ -140,7 +141,11 @@ public sealed partial class RaftKvClient
     }
 
     private static ListItem ItemOf(ItemDocument item, bool keysOnly) =>
-        new(item.KeyBytes, keysOnly ? null : item.ValueBytes, item.Revision, item.Created, item.Version, item.Ttl is { } seconds ? TimeSpan.FromSeconds(seconds) : null, item.Position);
+        new(item.KeyBytes, keysOnly ? null : item.ValueBytes, item.Revision, item.Created, item.Version,
+            item.Ttl is { } seconds ? TimeSpan.FromSeconds(seconds) : null, item.Position)
+        {
+            Lease = LeaseId.TryParse(item.Lease, out LeaseId lease) ? lease : null,
+        };
 
     private static string StateOf(ListQuery query) => new GetOptions(query.Consistency).Query + RevisionOf(query);
 

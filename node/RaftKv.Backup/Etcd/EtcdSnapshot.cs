@@ -21,7 +21,8 @@ public sealed class EtcdSnapshot : IRestoreSource
     /// <param name="file">It must seek, and stay open while this is used.</param>
     /// <param name="mayLackHash">The file <c>member/snap/db</c> of a stopped etcd has no hash. A hash that is there is always checked.</param>
     /// <param name="onRead">Gets the share of the reading that is done, from 0 to 1.</param>
-    public EtcdSnapshot(Stream file, bool mayLackHash = false, Action<double>? onRead = null)
+    /// <param name="maxValueBytes">Larger values are <see cref="Oversized"/>. Null: a node's default.</param>
+    public EtcdSnapshot(Stream file, bool mayLackHash = false, Action<double>? onRead = null, int? maxValueBytes = null)
     {
         bool hasHash = file.Length % SectorBytes == HashBytes;
         long length = file.Length - (hasHash ? HashBytes : 0);
@@ -37,7 +38,7 @@ public sealed class EtcdSnapshot : IRestoreSource
         ClusterSettings settings = new(DefaultReplicas) { History = HistoryRule.Default with { Millis = HistoryRule.UntilCompact } };
         Cluster = new SourceCluster(settings, EtcdUsers.Read(_file, _warnings)) { Revisions = RevisionScope.Cluster };
         Leases = [.. _file.Rows(EtcdBuckets.Leases).Select(EtcdBuckets.ReadLease)];
-        Oversized = Survey(share => onRead?.Invoke((1 + share) / 2));
+        Oversized = Survey(maxValueBytes ?? Limits.Default.MaxValueBytes, share => onRead?.Invoke((1 + share) / 2));
     }
 
     /// <summary>The SHA-256 of the database, in hex.</summary>
@@ -118,11 +119,11 @@ public sealed class EtcdSnapshot : IRestoreSource
     }
 
     /// <summary>Checks every version, and finds the revisions. The newest revision may have no row: a compaction can take its delete.</summary>
-    private IReadOnlyList<OversizedKey> Survey(Action<double> onRead)
+    private IReadOnlyList<OversizedKey> Survey(int maxValueBytes, Action<double> onRead)
     {
         const int RowsPerReport = 4096;
         ulong compacted = EtcdBuckets.ReadCompactRevision(_file);
-        OversizedKeys oversized = new();
+        OversizedKeys oversized = new(maxValueBytes);
         Revision = Math.Max(1, compacted);
         foreach (BoltRow row in _file.Rows(EtcdBuckets.Keys))
         {

@@ -46,7 +46,7 @@ public sealed class EtcdSnapshotWriter(Stream file, Func<Stream> scratch, Action
         using (KeySorter byRevision = new(scratch))
         {
             Collect(versions, byRevision);
-            WriteKeys(bolt, byRevision);
+            WriteKeys(bolt, byRevision, revision);
         }
 
         EtcdBuckets.WriteCompactRevision(bolt, Math.Max(1, revision));
@@ -67,14 +67,11 @@ public sealed class EtcdSnapshotWriter(Stream file, Func<Stream> scratch, Action
     /// <summary>Gives the sorter each live key under <c>revision u64 | number of the key u64</c>, with etcd's row as its value.</summary>
     private void Collect(KeySorter byKey, KeySorter byRevision)
     {
-        ByteWriter previous = new(), row = new();
+        ByteWriter row = new();
         long read = 0;
         byte[] place = new byte[2 * sizeof(ulong)];
-        foreach (KeyRecord version in byKey.Sorted())
+        foreach (KeyRecord version in byKey.Newest())
         {
-            if (version.Key.Span.SequenceEqual(previous.Written)) continue;
-            previous.Clear();
-            previous.Raw(version.Key.Span);
             onDone(0.6 * Math.Min(1, (double)(read += version.Key.Length + version.Value.Length) / Math.Max(1, ExpectedBytes)));
             if (version.Version == 0) continue;
 
@@ -86,7 +83,7 @@ public sealed class EtcdSnapshotWriter(Stream file, Func<Stream> scratch, Action
         }
     }
 
-    private void WriteKeys(BoltWriter bolt, KeySorter byRevision)
+    private void WriteKeys(BoltWriter bolt, KeySorter byRevision, ulong newest)
     {
         Span<byte> place = stackalloc byte[EtcdBuckets.PlaceBytes];
         ulong revision = 0, item = 0, written = 0;
@@ -96,6 +93,13 @@ public sealed class EtcdSnapshotWriter(Stream file, Func<Stream> scratch, Action
             EtcdBuckets.WritePlace(place, revision, item);
             bolt.Add(place, row.Value.Span);
             onDone(0.6 + (0.3 * ++written / _keys));
+        }
+
+        // etcdutl takes a snapshot's revision from its last row. This is the empty row that its own --bump-revision writes.
+        if (newest > Math.Max(1, revision))
+        {
+            EtcdBuckets.WritePlace(place, newest, item: 0);
+            bolt.Add(place, []);
         }
 
         bolt.EndBucket(EtcdBuckets.Keys);

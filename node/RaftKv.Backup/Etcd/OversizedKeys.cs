@@ -5,12 +5,12 @@ using RaftKv.Kv;
 
 namespace RaftKv.Backup.Etcd;
 
-/// <summary>A live key that etcd has taken, and that a node with the default limits would refuse.</summary>
+/// <summary>A live key that etcd has taken, and that the new nodes would refuse.</summary>
 /// <param name="Start">Its first bytes, to show it by.</param>
 public sealed record OversizedKey(byte[] Start, int KeyBytes, ulong ValueBytes, ulong Revision);
 
 /// <summary>Follows etcd's versions in the order of their revisions, and finds those beyond the limits.</summary>
-internal sealed class OversizedKeys
+internal sealed class OversizedKeys(int maxValueBytes)
 {
     private const int ShownBytes = 200;
 
@@ -28,7 +28,7 @@ internal sealed class OversizedKeys
     public void OnVersion(in KeyRecord version, ulong valueBytes)
     {
         ReadOnlySpan<byte> key = version.Key.Span;
-        bool isOversized = key.Length > Limits.Default.MaxKeyBytes || valueBytes > (ulong)Limits.Default.MaxValueBytes;
+        bool isOversized = key.Length > Limits.Default.MaxKeyBytes || valueBytes > (ulong)maxValueBytes;
         if (!isOversized && _live.Count == 0) return;
 
         Span<byte> digest = stackalloc byte[SHA256.HashSizeInBytes];

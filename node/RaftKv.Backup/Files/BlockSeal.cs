@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Security.Cryptography;
+using RaftKv.Backup.Etcd;
 using RaftKv.Contracts;
 
 namespace RaftKv.Backup;
@@ -68,6 +69,8 @@ internal sealed class BlockSeal
     /// <param name="header">The first bytes of the file, at most <see cref="HeaderBytes"/>.</param>
     public static BlockSeal Open(string file, byte[] header, byte[]? key)
     {
+        if (header.Length == HeaderBytes && !header.AsSpan().StartsWith(Magic) && Bolt.U32(header, Bolt.HeaderBytes) == Bolt.Magic)
+            throw Unfit("is a snapshot of etcd, not a backup of RaftKv; 'shardctl restore plan' checks such a file");
         if (header.AsSpan().CommonPrefixLength(Magic) is var same && same < Math.Min(header.Length, Magic.Length))
             throw BackupException.Damaged(file, same, "it does not begin like a backup of RaftKv");
         if (header.Length < HeaderBytes) throw BackupException.Damaged(file, header.Length, "it is cut within its header");

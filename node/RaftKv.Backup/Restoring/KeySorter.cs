@@ -59,6 +59,19 @@ public sealed class KeySorter(Func<Stream> openScratch, int memoryBytes = 32 * L
         return Merge([.. _runs]);
     }
 
+    /// <summary>Like <see cref="Sorted"/>, but with only the newest version of each key. That may be a delete.</summary>
+    public IEnumerable<KeyRecord> Newest()
+    {
+        ByteWriter previous = new();
+        foreach (KeyRecord version in Sorted())
+        {
+            if (version.Key.Span.SequenceEqual(previous.Written)) continue;
+            previous.Clear();
+            previous.Raw(version.Key.Span);
+            yield return version;
+        }
+    }
+
     public void Dispose() => _scratch?.Dispose();
 
     private static int Compare(in KeyRecord one, in KeyRecord other) => one.Key.Span.SequenceCompareTo(other.Key.Span) is var order and not 0

@@ -24,6 +24,9 @@ public sealed record SurvivorReport(NodeFacts Own, ulong ClusterId, ClusterState
     /// <summary>The last one that it has taken; null if it has taken none.</summary>
     public RecoveryOrder? Order { get; init; }
 
+    /// <summary>The Unix time at which all its shards last had a leader. Null if it is unknown, as in a report of release 1.2.</summary>
+    public long? LastReadyMillis { get; init; }
+
     public static SurvivorReport Decode(ReadOnlyMemory<byte> bytes)
     {
         ByteReader reader = new(bytes);
@@ -35,6 +38,7 @@ public sealed record SurvivorReport(NodeFacts Own, ulong ClusterId, ClusterState
             FrozenFor = reader.U64(),
             IsAtRest = reader.Flag(),
             Order = reader.Optional(RecoveryOrder.Read),
+            LastReadyMillis = reader.Remaining > 0 ? reader.I64() : null,
         };
     }
 
@@ -51,6 +55,7 @@ public sealed record SurvivorReport(NodeFacts Own, ulong ClusterId, ClusterState
         writer.U64(FrozenFor);
         writer.Flag(IsAtRest);
         writer.Optional(Order, RecoveryOrder.Write);
+        if (LastReadyMillis is { } lastReady) writer.I64(lastReady); // Release 1.2 ignores what follows the order.
         return writer.ToArray();
     }
 }

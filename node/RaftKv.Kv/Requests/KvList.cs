@@ -20,7 +20,7 @@ namespace RaftKv.Kv;
 /// | with flag 64: count u32 | Piggyback…
 ///
 /// flags: 1 no values, 2 only count; since protocol 4: 4 counts the rest, 8 only measure, 16 strict, 32 wants ttls
-///        since protocol 5: 64 has piggybacks
+///        since protocol 5: 64 has piggybacks, 128 wants leases
 /// </code>
 /// </remarks>
 public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, ReadOnlyMemory<byte> End, ulong Revision, uint MaxRows, uint MaxBytes, bool KeysOnly = false, bool CountOnly = false)
@@ -32,6 +32,7 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
     private const byte StrictFlag = 16;
     private const byte TtlFlag = 32;
     private const byte PiggybacksFlag = 64;
+    private const byte LeasesFlag = 128;
 
     /// <summary>The keys after <see cref="MaxRows"/> are counted. A node before protocol 4 is asked without this, and stops there.</summary>
     public bool CountsRest { get; init; }
@@ -52,6 +53,9 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
     /// <summary>etcd's rows get the field <see cref="EtcdWire.TtlField"/>. Only from cluster version 3 on.</summary>
     public bool WantsTtl { get; init; }
 
+    /// <summary>The rows get their <see cref="KvRow.Lease"/>. A node before protocol 5 must not be asked for this.</summary>
+    public bool WantsLeases { get; init; }
+
     /// <summary>Further shards to read for an <see cref="KvOperation.EtcdList"/> at an exact read revision.</summary>
     public ImmutableArray<Piggyback> Piggybacks { get; init; } = [];
 
@@ -67,7 +71,7 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
         ByteWriter writer = new(45 + Start.Length + End.Length + (Piggybacks.Length * Piggyback.Bytes));
         writer.U8((byte)((KeysOnly ? KeysOnlyFlag : 0) | (CountOnly ? CountOnlyFlag : 0)
             | (CountsRest ? CountsRestFlag : 0) | (MeasureOnly ? MeasureOnlyFlag : 0) | (IsStrict ? StrictFlag : 0)
-            | (WantsTtl ? TtlFlag : 0) | (Piggybacks.IsEmpty ? 0 : PiggybacksFlag)));
+            | (WantsTtl ? TtlFlag : 0) | (Piggybacks.IsEmpty ? 0 : PiggybacksFlag) | (WantsLeases ? LeasesFlag : 0)));
         writer.U64(Range.Start);
         writer.U64(Range.End);
         writer.U64(Revision);
@@ -85,7 +89,6 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
     {
         ByteReader reader = new(bytes);
         byte flags = reader.U8();
-        if (flags >= 2 * PiggybacksFlag) throw new MalformedException($"list flags {flags:x2}");
         HashRange range = ReadRange(ref reader);
         ulong revision = reader.U64();
         uint maxRows = reader.U32();
@@ -97,6 +100,7 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
             MeasureOnly = (flags & MeasureOnlyFlag) != 0,
             IsStrict = (flags & StrictFlag) != 0,
             WantsTtl = (flags & TtlFlag) != 0,
+            WantsLeases = (flags & LeasesFlag) != 0,
             Piggybacks = (flags & PiggybacksFlag) == 0 ? [] : ReadPiggybacks(ref reader),
         };
         reader.ExpectEnd();
@@ -129,7 +133,13 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
 /// <summary>One key of a list, with the version that stands at the list's revision.</summary>
 /// <param name="IsValueLeftOut">It was too large to come along; a get of the key at the list's revision
 /// (<see cref="KvListChunk.Revision"/>) finds it; at its own, which may be long ago, history may have been compacted.</param>
-public readonly record struct KvRow(ReadOnlyMemory<byte> Key, ulong Revision, ulong Created, ulong Version, ulong TtlMillis, bool IsValueLeftOut, ReadOnlyMemory<byte> Value);
+public readonly record struct KvRow(
+    ReadOnlyMemory<byte> Key, ulong Revision, ulong Created, ulong Version, ulong TtlMillis, bool IsValueLeftOut,
+    ReadOnlyMemory<byte> Value)
+{
+    /// <summary>The key's lease. It is 0 if the key has none, or if the list did not ask for leases.</summary>
+    public long Lease { get; init; }
+}
 
 /// <summary>A shard's answer to a <see cref="KvListRequest"/>.</summary>
 /// <param name="Covered">Of the hashes wanted those that the shard owns: it says nothing of others.</param>
@@ -140,7 +150,8 @@ public readonly record struct KvRow(ReadOnlyMemory<byte> Key, ulong Revision, ul
 /// <remarks>
 /// <code>
 /// covered start u64 | covered end u64 | revision u64 | flags u8 | next (block) | count u64 | row count u32 | row… | if measured: bytes u64
-/// flags: 1 has next, 2 measured
+/// | with leases: lease i64 of each row
+/// flags: 1 has next, 2 measured, 4 with leases
 /// row: key (block) | revision u64 | created u64 | version u64 | ttl ms u64 | value left out u8 | value (block)
 /// </code>
 /// </remarks>
@@ -150,6 +161,7 @@ public sealed record KvListChunk(HashRange Covered, ulong Revision, ReadOnlyMemo
     private const int LeastRowBytes = 41;
     private const byte NextFlag = 1;
     private const byte MeasuredFlag = 2;
+    private const byte LeasesFlag = 4;
 
     /// <summary>What etcd's rows would take. Null unless the shard has done <see cref="KvListRequest.MeasureOnly"/>.</summary>
     public long? MeasuredBytes { get; init; }
@@ -157,11 +169,13 @@ public sealed record KvListChunk(HashRange Covered, ulong Revision, ReadOnlyMemo
     /// <summary>Allocates once, and exactly. A chunk is a large object, and each copy of it brings the next full collection nearer.</summary>
     public ReadOnlyMemory<byte> Encode()
     {
-        ByteWriter writer = new(LeastHeadBytes + (Next?.Length ?? 0) + Rows.Sum(row => LeastRowBytes + row.Key.Length + row.Value.Length));
+        bool hasLeases = Rows.Any(static row => row.Lease != 0);
+        int rowBytes = LeastRowBytes + (hasLeases ? sizeof(long) : 0);
+        ByteWriter writer = new(LeastHeadBytes + (Next?.Length ?? 0) + Rows.Sum(row => rowBytes + row.Key.Length + row.Value.Length));
         writer.U64(Covered.Start);
         writer.U64(Covered.End);
         writer.U64(Revision);
-        writer.U8((byte)((Next is null ? 0 : NextFlag) | (MeasuredBytes is null ? 0 : MeasuredFlag)));
+        writer.U8((byte)((Next is null ? 0 : NextFlag) | (MeasuredBytes is null ? 0 : MeasuredFlag) | (hasLeases ? LeasesFlag : 0)));
         writer.Block((Next ?? default).Span);
         writer.U64(Count);
         writer.U32((uint)Rows.Length);
@@ -177,6 +191,7 @@ public sealed record KvListChunk(HashRange Covered, ulong Revision, ReadOnlyMemo
         }
 
         if (MeasuredBytes is { } measured) writer.U64((ulong)measured);
+        for (int i = 0; hasLeases && i < Rows.Length; i++) writer.I64(Rows[i].Lease);
         return writer.WrittenMemory;
     }
 
@@ -194,6 +209,7 @@ public sealed record KvListChunk(HashRange Covered, ulong Revision, ReadOnlyMemo
         KvRow[] rows = new KvRow[reader.Count(LeastRowBytes)];
         for (int i = 0; i < rows.Length; i++) rows[i] = new KvRow(reader.Block(), reader.U64(), reader.U64(), reader.U64(), reader.U64(), reader.U8() != 0, reader.Block());
         long? measured = (flags & MeasuredFlag) != 0 ? (long)reader.U64() : null;
+        for (int i = 0; (flags & LeasesFlag) != 0 && i < rows.Length; i++) rows[i] = rows[i] with { Lease = reader.I64() };
         reader.ExpectEnd();
         return new KvListChunk(covered, revision, next, count, ImmutableCollectionsMarshal.AsImmutableArray(rows)) { MeasuredBytes = measured };
     }

@@ -27,6 +27,9 @@ public sealed record KvListQuery(ReadOnlyMemory<byte> Start, ReadOnlyMemory<byte
     /// <summary>Any replica answers with what it has applied, anew for each chunk. It needs no leader, and waits for no transaction.</summary>
     public bool IsStale { get; init; }
 
+    /// <inheritdoc cref="KvListRequest.WantsLeases"/>
+    public bool WantsLeases { get; init; }
+
     /// <summary>No key can be in it.</summary>
     public bool IsEmpty => new EtcdRange(Start, End).IsEmpty;
 
@@ -95,6 +98,8 @@ public sealed class KvListPlan
     }
 
     public bool IsStale => _query.IsStale;
+
+    public bool WantsLeases => _query.WantsLeases;
 
     /// <summary>Keys found so far, when only they are wanted.</summary>
     public ulong Count { get; private set; }
@@ -219,7 +224,11 @@ public sealed class KvListPlan
 
     private byte[] RequestOf(KvListSource source, uint rows, uint bytes)
     {
-        KvListRequest request = new(source.Range, source.Next!.Value, _query.End, source.Revision, rows, bytes, _query.KeysOnly, _query.CountOnly);
+        KvListRequest request = new(
+            source.Range, source.Next!.Value, _query.End, source.Revision, rows, bytes, _query.KeysOnly, _query.CountOnly)
+        {
+            WantsLeases = _query.WantsLeases,
+        };
         return _query.IsStale ? request.AsStale() : new KvRequest(KvOperation.List, default, request.Encode()).Encode();
     }
 

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Globalization;
 using System.Text;
 using System.Text.Json;
 using Google.Protobuf;
@@ -10,6 +11,9 @@ namespace RaftKv.Node.Etcd;
 /// <summary>Parses the requests of the JSON gateway. A 64-bit integer is exact, whether it comes as a number or as a string.</summary>
 internal static class JsonRequests
 {
+    /// <summary>Lua keeps 14 digits of a number by default, and revisions have 15 after a restore or a recovery.</summary>
+    private const double LeastRoundedRevision = 1e14;
+
     private static readonly JsonParser s_parser = new(JsonParser.Settings.Default.WithIgnoreUnknownFields(true));
     private static readonly ConcurrentDictionary<MessageDescriptor, string[]> s_longFields = new();
 
@@ -39,7 +43,9 @@ internal static class JsonRequests
         int copied = 0;
         while (reader.Read())
         {
-            if (!IsAtField(ref reader, fields) || !reader.Read() || reader.TokenType != JsonTokenType.Number) continue;
+            if (FieldAt(ref reader, fields) is not { } field || !reader.Read()) continue;
+            if (reader.TokenType is JsonTokenType.Number or JsonTokenType.String) RefuseRounded(field, reader.ValueSpan);
+            if (reader.TokenType != JsonTokenType.Number) continue;
             int start = (int)reader.TokenStartIndex;
             quoted.Append(Encoding.UTF8.GetString(json[copied..start]));
             quoted.Append('"').Append(Encoding.UTF8.GetString(reader.ValueSpan)).Append('"');
@@ -49,14 +55,29 @@ internal static class JsonRequests
         return quoted + Encoding.UTF8.GetString(json[copied..]);
     }
 
-    private static bool IsAtField(ref Utf8JsonReader reader, string[] fields)
+    /// <summary>
+    /// Refuses a large revision whose exponent stands in for its last digits, as in 2.2051234567891e+14. A watch that resumed there
+    /// would silently skip or repeat events.
+    /// </summary>
+    private static void RefuseRounded(string field, ReadOnlySpan<byte> number)
     {
-        if (reader.TokenType != JsonTokenType.PropertyName) return false;
+        int mark = number.IndexOfAny("eE"u8), point = number.IndexOf((byte)'.');
+        if (mark < 0 || !field.EndsWith("revision", StringComparison.OrdinalIgnoreCase)) return;
+        int decimals = point < 0 ? 0 : mark - point - 1;
+        if (!int.TryParse(number[(mark + 1)..], CultureInfo.InvariantCulture, out int exponent) || exponent <= decimals) return;
+        if (!double.TryParse(number, CultureInfo.InvariantCulture, out double value) || value < LeastRoundedRevision) return;
+        string detail = $"{field} {value:0} was rounded: it has an exponent in place of its last digits; send all digits";
+        throw new RpcException(new Status(StatusCode.InvalidArgument, detail));
+    }
+
+    private static string? FieldAt(ref Utf8JsonReader reader, string[] fields)
+    {
+        if (reader.TokenType != JsonTokenType.PropertyName) return null;
         try
         {
             foreach (string field in fields)
-                if (reader.ValueTextEquals(field)) return true;
-            return false;
+                if (reader.ValueTextEquals(field)) return field;
+            return null;
         }
         catch (InvalidOperationException loneSurrogate)
         {

@@ -163,7 +163,9 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         Administration administration = new(controller, dispatcher, access, router.Map);
         Maintenance maintenance = new(dispatcher, access, shards, view, rocks, stopping);
         Diagnostics diagnostics = new(view, _host.Worker, access, options, levels, _exporters.Scrape, loggers.CreateLogger<Diagnostics>());
-        _recoveries = new Recoveries(survivor, view, access, loggers.CreateLogger<Recoveries>());
+        LastReady lastReady = new(directory.Path);
+        _ = lastReady.RunAsync(view.IsInServiceAsync, stopping);
+        _recoveries = new Recoveries(survivor, view, lastReady, access, loggers.CreateLogger<Recoveries>());
         ClientBudgets clients = new(limits, _resources);
         _metrics.Watch(controller, () => view.PeersOfOtherRelease);
         _metrics.Watch(() => watches.Count, () => watches.HistoryReads, () => watches.UnsentBytes);

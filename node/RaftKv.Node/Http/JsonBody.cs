@@ -128,7 +128,7 @@ internal sealed class JsonBody : IDisposable
         Bytes("key", row.Key.Span);
         if (!keysOnly) Bytes("value", row.Value.Span);
         Position(listed.At, 0);
-        Version(row.Revision, row.Created, row.Version, row.TtlMillis);
+        Version(row.Revision, row.Created, row.Version, row.TtlMillis, row.Lease);
         _json.WriteEndObject();
     }
 

@@ -13,6 +13,9 @@ namespace RaftKv.Node.Http;
 /// <summary>/v1/leases. Every method throws <see cref="ApiException"/>.</summary>
 internal sealed class LeaseEndpoint(Leases leases, Renewals renewals, BodyReader bodies, Limits limits)
 {
+    private const string NotRenewable = "cannot be renewed: it has ended, or it only runs out its remaining time, "
+        + "because the cluster was recovered or restored, or a split has separated it from its keys";
+
     public async Task GrantAsync(HttpContext http)
     {
         Caller caller = http.Caller(limits);
@@ -33,7 +36,7 @@ internal sealed class LeaseEndpoint(Leases leases, Renewals renewals, BodyReader
         try
         {
             long ttl = await renewals.RenewAsync(caller, lease, timeout.Token);
-            if (ttl == 0) throw new ApiException(ErrorCode.LeaseNotFound, $"lease {id} has ended, or a split has parted it from its keys");
+            if (ttl == 0) throw new ApiException(ErrorCode.LeaseNotFound, $"lease {id} {NotRenewable}");
             await ApiResponse.WriteJsonAsync(http, new LeaseJson(LeaseText.Of(lease.Id), ttl), ApiJson.Readable.LeaseJson);
         }
         catch (OperationCanceledException) when (timeout.IsCancellationRequested && !http.Response.HasStarted)

@@ -11,7 +11,8 @@ namespace RaftKv.Node.Http;
 /// <param name="Revision">At which all shards are shown; 0 for the newest one. Null: each as it is.</param>
 internal sealed record ListParameters(KvListQuery Query, long Limit, ulong? Revision)
 {
-    private static readonly string[] s_known = ["prefix", "start", "end", "limit", "cursor", "keysOnly", "countOnly", "revision", "consistency"];
+    private static readonly string[] s_known =
+        ["prefix", "start", "end", "limit", "cursor", "keysOnly", "countOnly", "revision", "consistency", "withLeases"];
 
     /// <summary>Throws <see cref="ApiException"/>.</summary>
     public static ListParameters Read(in RequestTarget target, Limits limits, bool isStream)
@@ -25,7 +26,8 @@ internal sealed record ListParameters(KvListQuery Query, long Limit, ulong? Revi
         bool isStale = KvParameters.ReadConsistency(parameters) == KvConsistency.Stale;
         if (isStale && revision is not null)
             throw new ApiException(ErrorCode.BadArgument, "a stale list shows each replica as it is; it knows no revision");
-        return new ListParameters(query with { IsStale = isStale }, ReadLimit(parameters, isStream ? long.MaxValue : limits.MaxListKeys), revision);
+        query = query with { IsStale = isStale, WantsLeases = ReadFlag(parameters, "withLeases") };
+        return new ListParameters(query, ReadLimit(parameters, isStream ? long.MaxValue : limits.MaxListKeys), revision);
     }
 
     /// <summary>Any bytes, percent-encoded like a key in a path.</summary>

@@ -87,7 +87,11 @@ internal sealed class ListReader(RequestDispatcher dispatcher, KvListPlan plan, 
     private async ValueTask<KvListItem?> ListAloneAsync(KvListItem item)
     {
         ulong hash = KeyHash.Of(item.Row.Key.Span);
-        KvListRequest one = new(new HashRange(hash, unchecked(hash + 1)), item.Row.Key, (byte[])[.. item.Row.Key.Span, 0], 0, 1, uint.MaxValue);
+        KvListRequest one = new(
+            new HashRange(hash, unchecked(hash + 1)), item.Row.Key, (byte[])[.. item.Row.Key.Span, 0], 0, 1, uint.MaxValue)
+        {
+            WantsLeases = plan.WantsLeases,
+        };
         KvResponse found = await dispatcher.CallAsync(one.AsStale(), KvOperation.List, hash, NextDeadline());
         if (found.Error is not null) plan.OnLost(found);
         if (found.Error is not null || KvListChunk.Decode(found.Value).Rows is not [var row]) return null;

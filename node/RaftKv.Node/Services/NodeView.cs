@@ -107,6 +107,25 @@ internal sealed class NodeView(
         .Where(node => host.Worker.IsAlive(now, node) || (links.ProtocolOf(node) is > 0 and < Hello.ControllerProtocol && host.Worker.IsConnected(node)))
         .ToHashSet());
 
+    /// <summary>
+    /// Whether this node is ready, and hears a majority of each of its shards. Readiness alone does not show that, because the leader of a
+    /// hibernating shard keeps its role when its followers are gone.
+    /// </summary>
+    public async Task<bool> IsInServiceAsync()
+    {
+        try
+        {
+            if (await WhyNotReadyAsync(limits.DefaultDeadlineMillis) is not []) return false;
+            HashSet<NodeId> heard = [identity.Node, .. await HeardAsync(limits.DefaultDeadlineMillis)];
+            return controller.State.Shards.Values.Where(shard => !shard.Id.IsController && shard.IsOn(identity.Node))
+                .All(shard => shard.Voters.Sum(voter => heard.Contains(voter.Node) ? 1 : -1) > 0);
+        }
+        catch (ApiException)
+        {
+            return false;
+        }
+    }
+
     public Limits LimitsFor(in Caller caller)
     {
         access.Check(caller, AccessAction.Describe);

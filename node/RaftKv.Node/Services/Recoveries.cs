@@ -4,11 +4,13 @@ using RaftKv.Kv;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Node.Calls;
+using RaftKv.Node.Storage;
 
 namespace RaftKv.Node.Services;
 
 /// <summary>Takes the steps of <c>shardctl recover</c>, one at a time. It needs no leader. Throws <see cref="ApiException"/>.</summary>
-internal sealed partial class Recoveries(Survivor survivor, NodeView view, Access access, ILogger<Recoveries> logger) : IDisposable
+internal sealed partial class Recoveries(Survivor survivor, NodeView view, LastReady lastReady, Access access, ILogger<Recoveries> logger)
+    : IDisposable
 {
     private readonly SemaphoreSlim _turn = new(1);
     private readonly TaskCompletionSource _ordered = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -46,7 +48,9 @@ internal sealed partial class Recoveries(Survivor survivor, NodeView view, Acces
             if (step is { Kind: not StepKind.Look, Piece: null or { Number: 0 } }) Takes(step.Kind, step.Plan);
             KvStateMachine? source = await view.AskStepAsync(caller.TimeoutMillis, _ => survivor.SourceOf(step));
             await Task.Factory.StartNew(() => survivor.Take(step, source), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
-            return step.Kind == StepKind.Prepare ? [] : (await view.AskStepAsync(caller.TimeoutMillis, survivor.Report)).Encode();
+            if (step.Kind == StepKind.Prepare) return [];
+            SurvivorReport report = await view.AskStepAsync(caller.TimeoutMillis, survivor.Report);
+            return (report with { LastReadyMillis = lastReady.AtMillis }).Encode();
         }
         catch (MalformedException malformed)
         {

@@ -33,6 +33,18 @@ public sealed class EtcdSnapshotTests
         Assert.Equal(HistoryRule.UntilCompact, read.Cluster.Settings.History?.Millis);
     }
 
+    /// <summary>etcdutl takes the revision from the last row, for <c>snapshot status</c> and for <c>--bump-revision</c>.</summary>
+    [Theory]
+    [InlineData(5UL, 1)]
+    [InlineData(900UL, 2)]
+    public void The_last_row_is_at_the_revision_of_the_snapshot(ulong revision, int count)
+    {
+        byte[] file = new ListedSource(Put("a", 5)) { Revision = revision }.ToEtcdFile();
+        BoltReader bolt = new(new MemoryStream(file), file.Length - HashBytes);
+        ulong[] rows = [.. bolt.Rows(EtcdBuckets.Keys).Select(row => BinaryPrimitives.ReadUInt64BigEndian(row.Key.Span))];
+        Assert.Equal((count, revision, 1), (rows.Length, rows[^1], Open(file).Versions));
+    }
+
     [Fact]
     public void Only_live_versions_are_written_and_keys_with_a_ttl_get_leases()
     {
@@ -64,7 +76,7 @@ public sealed class EtcdSnapshotTests
     {
         string longKey = new('k', 4097);
         EtcdSnapshot read = Open(WithHistory(
-            Put(longKey, 2), Put("was large", 3, Limits.Mebi + 1), Put(longKey, 4) with { Version = 0 }, Put("was large", 5),
+            Put(longKey, 2), Put("was large", 3, 2 * Limits.Mebi), Put(longKey, 4) with { Version = 0 }, Put("was large", 5),
             Put("huge", 6, BoltReader.MaxRowBytes), Put(longKey + "2", 7), Put("fits", 8, Limits.Mebi)));
 
         Assert.Equal([(4, BoltReader.MaxRowBytes, 6), (4098, 1UL, 7UL)], read.Oversized.Select(key => (key.KeyBytes, key.ValueBytes, key.Revision)));

@@ -254,7 +254,15 @@ public sealed class RequestCodecTests
         for (int length = 0; length < bytes.Length; length++) Assert.Throws<MalformedException>(() => KvListChunk.Decode(bytes.AsMemory(0, length)));
         Assert.Throws<MalformedException>(() => KvListChunk.Decode((byte[])[.. bytes, 0]));
         Assert.Throws<MalformedException>(() => KvListRequest.Decode((List with { MaxRows = 0 }).Encode()));
-        Assert.Throws<MalformedException>(() => KvListRequest.Decode((byte[])[128, .. List.Encode()[1..]]));
+    }
+
+    [Fact]
+    public void A_chunk_has_leases_only_if_a_row_has_one()
+    {
+        Assert.True(KvListRequest.Decode((List with { WantsLeases = true }).Encode()).WantsLeases);
+        KvListChunk leased = Chunk with { Rows = [Chunk.Rows[0], Chunk.Rows[0] with { Lease = -7 }] };
+        Assert.Equal([0, -7], KvListChunk.Decode(leased.Encode()).Rows.Select(row => row.Lease));
+        Assert.Equal(leased.Encode().Length - 16, (leased with { Rows = [Chunk.Rows[0], Chunk.Rows[0]] }).Encode().Length);
     }
 
     [Fact]

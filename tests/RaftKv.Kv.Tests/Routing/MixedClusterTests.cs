@@ -117,6 +117,22 @@ public sealed class MixedClusterTests
     }
 
     [Theory]
+    [InlineData(4, true)]
+    [InlineData(4, false)]
+    [InlineData(5, true)]
+    public void A_node_before_protocol_5_is_not_asked_to_list_leases(ushort protocol, bool wantsLeases)
+    {
+        RouterNode node = RouterNode.FollowerOfN2();
+        KvListRequest list = new(HashRange.Full, default, default, 0, MaxRows: 5, MaxBytes: 100) { WantsLeases = wantsLeases };
+        node.Links.OlderProtocols[RouterNode.N2] = protocol;
+        TestCall call = node.Call(new KvRequest(KvOperation.List, default, list.Encode()));
+        for (int tick = 0; tick < 40; tick++) node.Tick(); // The leader tells no read index, so the read is forwarded.
+        bool isRefused = protocol < 5 && wantsLeases;
+        Assert.Equal(isRefused, node.TakeForwards().Length == 0);
+        if (isRefused) Assert.Same(ErrorCode.UnknownParameter, call.Ended.Error);
+    }
+
+    [Theory]
     [InlineData(3)]
     [InlineData(4)]
     public void A_node_before_protocol_4_is_not_asked_to_measure_or_to_count_the_rest(ushort protocol)

@@ -75,7 +75,8 @@ public sealed class BodyReaderTests
     public async Task What_is_too_large_is_refused_as_soon_as_that_is_known(int? announced)
     {
         Arriving body = new(announced);
-        Task<string> reading = ReadAsync(new BodyReader(Limits.Default), announced is null ? body.Write(Limits.Mebi + 1) : body);
+        BodyReader reader = new(Limits.Default with { MaxValueBytes = Limits.Mebi });
+        Task<string> reading = ReadAsync(reader, announced is null ? body.Write(Limits.Mebi + 1) : body);
         ApiException problem = await Assert.ThrowsAsync<ApiException>(() => reading);
         Assert.Equal((ErrorCode.ValueTooLarge, Limits.Mebi, Limits.Mebi + 1), (problem.Error, problem.Limit, problem.Actual));
     }

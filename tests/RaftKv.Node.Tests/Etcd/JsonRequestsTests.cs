@@ -25,6 +25,19 @@ public sealed class JsonRequestsTests
         Assert.Equal([expected, expected], inner.Compare.Select(compare => compare.ModRevision));
     }
 
+    [Theory]
+    [InlineData("2.2051234567891e+14")]
+    [InlineData("\"2.2051234567891e+14\"")]
+    [InlineData("2E14")]
+    public void A_revision_that_has_lost_its_last_digits_is_refused(string number)
+    {
+        string watch = $$"""{"create_request":{"start_revision":{{number}} } }""";
+        Grpc.Core.Status refusal = Assert.Throws<Grpc.Core.RpcException>(() => Parse<WatchRequest>(watch)).Status;
+        Assert.Equal(Grpc.Core.StatusCode.InvalidArgument, refusal.StatusCode);
+        Assert.Matches("^start_revision 2[0-9]{14} was rounded", refusal.Detail);
+        Assert.NotEqual(0, Parse<RangeRequest>($$"""{"limit":{{number}},"revision":1e3}""").Limit);
+    }
+
     [Fact]
     public void A_member_id_has_all_64_bits() => Assert.Equal(ulong.MaxValue, Parse<MemberRemoveRequest>("""{"ID":18446744073709551615}""").ID);
 

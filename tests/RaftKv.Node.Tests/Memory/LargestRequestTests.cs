@@ -32,7 +32,7 @@ public sealed class LargestRequestTests
 
     [Fact, Trait("Stage", "long")]
     public Task A_transaction_on_the_most_large_values_applies() =>
-        AppliesAndIsReplayedAsync(static (load, etcd, cancel) => ValuesAsync(load, etcd, Limits.Default.MaxValueBytes, cancel));
+        AppliesAndIsReplayedAsync(static (load, etcd, cancel) => ValuesAsync(load, etcd, Limits.Mebi, cancel));
 
     [Fact, Trait("Stage", "long")]
     public Task A_transaction_on_the_largest_values_applies() => AppliesAndIsReplayedAsync(

@@ -26,7 +26,8 @@ public sealed class CopyVerbTests : IDisposable
         Shardctl.Ended exported = await Shardctl.RunAsync("export", File, "--prefix", "p", "--start", "s", "--end", "e", "--cursor", "YQ", "--endpoints", from.Endpoint.ToString());
         Assert.Equal((0, ""), (exported.ExitCode, exported.Error));
         Assert.Matches(@"^3 keys, 9B in [0-9.]+ s\n$", exported.Out);
-        Assert.Equal("/v1/kv?limit=1000&prefix=%70&start=%73&end=%65&cursor=YQ", Unescaped(from.Requests.Single().Target));
+        Assert.Equal("/v1/kv?limit=1000&prefix=%70&start=%73&end=%65&withLeases&cursor=YQ",
+            Unescaped(from.Requests.Single().Target));
         Assert.Equal("{\"key\":\"a\",\"value\":\"one\",\"ttl\":9}\n{\"keyBase64\":\"wyg=\",\"valueBase64\":\"AP8=\"}\n{\"key\":\"b\",\"value\":\"\",\"ttl\":1}\n", await System.IO.File.ReadAllTextAsync(File, TestContext.Current.CancellationToken));
 
         Store store = new();
@@ -172,6 +173,45 @@ public sealed class CopyVerbTests : IDisposable
     }
 
     [Fact]
+    public async Task An_export_of_a_chosen_revision_never_goes_on_without_it()
+    {
+        await using FakeNode node = new(request => request.Target.Contains("cursor", StringComparison.Ordinal)
+            ? FakeReply.Problem(410, "revision-compacted", "not-applied", retryable: false)
+            : new(200, """{"items":[{"key":"a","value":"one"}],"more":true,"cursor":"YQ","revision":7}"""));
+        Shardctl.Ended ended = await Shardctl.RunAsync("export", File, "--revision", "7", "--endpoints", $"{node.Endpoint}");
+        Shardctl.Complained(ended, ExitCode.Error, "export --from BACKUP --to-revision 7\n");
+        Assert.False(System.IO.File.Exists(File));
+
+        await using FakeNode failing = FailingAfterOneKey();
+        ended = await Shardctl.RunAsync("export", File, "--revision", "7", "--endpoints", $"{failing.Endpoint}");
+        Shardctl.Complained(ended, ExitCode.Unhealthy, $"resume with: export {File} --revision 7 --cursor YQ");
+    }
+
+    [Fact]
+    public async Task An_export_warns_if_an_older_node_cannot_tell_the_leases()
+    {
+        await using FakeNode node = new(request => request.Target.Contains("withLeases", StringComparison.Ordinal)
+            ? FakeReply.Problem(400, "unknown-parameter", "not-applied", retryable: false)
+            : new(200, """{"items":[{"key":"a","value":"one"}],"more":false,"revision":7}"""));
+        Shardctl.Ended ended = await Shardctl.RunAsync("export", "--revision", "7", "--endpoints", $"{node.Endpoint}");
+        Assert.Equal((0, Line("a", "one") + "\n"), (ended.ExitCode, ended.Out));
+        Assert.Contains("leased keys may become permanent", ended.Error, StringComparison.Ordinal);
+        Assert.EndsWith("revision=7", node.Requests[^1].Target, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    [SupportedOSPlatform("linux")]
+    public async Task A_new_file_is_for_its_owner_alone(bool hasReadablePart)
+    {
+        if (hasReadablePart) System.IO.File.WriteAllText(File + ".partial", "older");
+        await using FakeNode node = new(new FakeReply(200, """{"items":[{"key":"a","value":"one"}],"more":false}"""));
+        Assert.Equal(0, (await Shardctl.RunAsync("export", File, "--endpoints", $"{node.Endpoint}")).ExitCode);
+        Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, System.IO.File.GetUnixFileMode(File));
+    }
+
+    [Fact]
     public async Task An_export_replaces_neither_a_link_nor_a_pipe()
     {
         await using FakeNode node = new(new FakeReply(200, """{"items":[{"key":"a","value":"one"}],"more":false}"""));
@@ -221,6 +261,9 @@ public sealed class CopyVerbTests : IDisposable
     [InlineData("--from 0: must be the number of a line", "import", "-", "--from", "0")]
     [InlineData("--from 9: there are only 0 lines", "import", "-", "--from", "9")]
     [InlineData("--cursor ?: must be the cursor of an earlier answer", "export", "--cursor", "?")]
+    [InlineData("export --from does not know --endpoints", "export", "--from", "backups")]
+    [InlineData("export without --from does not know --to-time", "export", "--to-time", "2026-12-24 18:00Z")]
+    [InlineData("a stale export does not know --revision", "export", "--revision", "7", "--consistency", "stale")]
     public async Task A_wrong_command_line_ends_with_2(string text, params string[] arguments) =>
         Shardctl.Complained(await Shardctl.RunAsync([.. arguments, "--endpoints", FakeNode.Nobody().ToString()]), ExitCode.Usage, text);
 

@@ -26,6 +26,9 @@ public sealed class RecoverVerbTests : IAsyncDisposable
         NodeUnderTest survivor = cluster.Nodes[0];
         string address = survivor.Url.Authority;
         ulong before = await FillAsync(cluster);
+        File.WriteAllBytes(_shop.PathOf("backup.key"), System.Security.Cryptography.RandomNumberGenerator.GetBytes(32));
+        string[] save = ["backup", "save", _shop.PathOf("backups"), "--key-file", _shop.PathOf("backup.key"), "--endpoints", address];
+        Assert.Equal(0, (await Shardctl.RunAsync(save)).ExitCode);
         Shardctl.Complained(await Shardctl.RunAsync("recover", "plan", "--lost", "n2,n3", "--endpoints", address), ExitCode.Precondition, "so it is not lost");
         await LoseAsync(cluster, 1, 2);
         Shardctl.Complained(await Shardctl.RunAsync("recover", "plan", "--lost", "n2", "--endpoints", address), ExitCode.Precondition, "node n3 does not answer");
@@ -35,10 +38,12 @@ public sealed class RecoverVerbTests : IAsyncDisposable
         Shardctl.Ended ended = await Workshop.EndOfAsync(_shop.Start("bash", "-e", "-c", commands.Replace("127.0.0.1:2379", address, StringComparison.Ordinal)));
         TestContext.Current.TestOutputHelper!.WriteLine($"{ended.Error}{ended.Out}");
         Assert.True(ended.ExitCode == 0, $"{ended}\n{survivor.Output}");
+        Assert.Contains("has no value that a surviving replica lacks", ended.Error, StringComparison.Ordinal);
         Assert.Equal(shards, JsonNode.Parse(File.ReadAllText(_shop.PathOf("plan.json")))!["losses"]!.AsArray().Count);
         Assert.Equal(Keys, await CountAsync(address));
         Assert.True(await PutAsync(address, "after") > Math.Max(before, 1UL << 40));
-        Assert.Equal(0, (await Shardctl.RunAsync("recover", "apply", _shop.PathOf("plan.json"), "--accept-loss", "--endpoints", address)).ExitCode);
+        string[] repeat = ["recover", "apply", _shop.PathOf("plan.json"), "--accept-loss", .. save[3..]];
+        Assert.Equal(0, (await Shardctl.RunAsync(repeat)).ExitCode);
         Shardctl.Ended again = await Shardctl.RunAsync("recover", "apply", _shop.PathOf("earlier.json"), "--accept-loss", "--endpoints", address);
         Assert.Equal((ExitCode.Precondition, true), (again.ExitCode, again.Error.Contains("another plan has recovered", StringComparison.Ordinal)));
 
@@ -55,6 +60,52 @@ public sealed class RecoverVerbTests : IAsyncDisposable
 
         await survivor.KillAsync();
         await Workshop.VerifyAsync(survivor);
+    }
+
+    [Fact]
+    public async Task A_plan_tells_the_age_of_a_survivor_that_was_away_and_that_the_backup_is_newer()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(3, 4);
+        (NodeUnderTest survivor, string other) = (cluster.Nodes[0], cluster.Nodes[1].Url.Authority);
+        DateTimeOffset began = DateTimeOffset.UtcNow.AddSeconds(-10);
+        string file = Path.Combine(survivor.Directory, "last-ready");
+        await Wait.UntilAsync("n1 notes that it is ready", () => Task.FromResult(new FileInfo(file) is { Exists: true, Length: > 0 }));
+        await survivor.KillAsync();
+        DateTimeOffset killed = DateTimeOffset.UtcNow;
+        foreach (string key in (string[])["a", "b", "c", "a"]) await PutAsync(other, key);
+        Assert.Equal(0, (await Shardctl.RunAsync("backup", "save", _shop.PathOf("b.rkb"), "--endpoints", other)).ExitCode);
+        foreach (NodeUnderTest node in cluster.Others(survivor)) await node.KillAsync();
+        survivor.Start();
+
+        string[] command = ["recover", "plan", "--lost", "n2,n3", "--endpoints", survivor.Url.Authority];
+        Shardctl.Ended plan = null!;
+        await Wait.UntilAsync("a plan", async () => (plan = await Shardctl.RunAsync(command)).ExitCode == 0, () => $"{plan}");
+        Assert.Matches("(?s)n1 was last in service at .* ago.*No backup was compared", plan.Error);
+        Assert.InRange((DateTimeOffset)JsonNode.Parse(plan.Out)!["losses"]![0]!["lastReady"]!, began, killed);
+
+        plan = await Shardctl.RunAsync([.. command, "--from", _shop.PathOf("b.rkb")]);
+        const string Warning = "(?s)The backup is newer than the survivors.*later writes to 3 keys.*restore the backup instead";
+        Assert.Matches(Warning, plan.Error);
+        File.WriteAllText(_shop.PathOf("plan.json"), plan.Out);
+        Assert.Matches(Warning, (await Shardctl.RunAsync(["recover", "apply", _shop.PathOf("plan.json"), .. command[^2..]])).Error);
+    }
+
+    /// <summary>The leader of a hibernating shard stays ready when its followers are gone.</summary>
+    [Fact]
+    public async Task An_idle_survivor_is_out_of_service_since_the_others_were_lost()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(3, 1);
+        NodeUnderTest survivor = cluster.Nodes[0];
+        Assert.Equal(0, (await Shardctl.RunAsync("shard", "transfer-leader", "1", "n1", "--endpoints", survivor.Url.Authority)).ExitCode);
+        await Wait.UntilAsync("n1 notes the time", () => Task.FromResult(File.Exists(Path.Combine(survivor.Directory, "last-ready"))));
+        const string Asleep = "raftkv_groups{raftkv_asleep=\"true\",raftkv_role=\"leader\"}";
+        await Wait.UntilAsync("the shard hibernates", async () => (await MetricsText.OfAsync(survivor))[Asleep] > 0);
+        await LoseAsync(cluster, 1, 2);
+        await Wait.UntilAsync("the time stands still", async () =>
+        {
+            string plan = (await Shardctl.RunAsync("recover", "plan", "--lost", "n2,n3", "--endpoints", survivor.Url.Authority)).Out;
+            return (DateTimeOffset)JsonNode.Parse(plan)!["losses"]![0]!["lastReady"]! < DateTimeOffset.UtcNow.AddSeconds(-10);
+        });
     }
 
     /// <summary>Of five nodes with three replicas, n1 to n3 have all of shard 1, and only a minority of shards 3 and 4.</summary>

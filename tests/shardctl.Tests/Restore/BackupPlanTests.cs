@@ -14,7 +14,8 @@ public sealed class BackupPlanTests : IDisposable
     {
         SampleBackup backup = new();
         backup.Base(new[] { Put("a", 10, 10, 1) }, Mark(0, 10));
-        _logs = [.. ((ulong[])[11, 12, 13]).Select(last => _folder[backup.Log(last - 1, Put("a", last, 10, last - 9), Mark((int)last, last))])];
+        _logs = Array.ConvertAll<ulong, string>(
+            [11, 12, 13], last => _folder[backup.Log(last - 1, Put("a", last, 10, last - 9, $"v{last}"), Mark((int)last, last))]);
         Directory.CreateDirectory(Path.GetDirectoryName(_logs[0])!);
         foreach (var (name, bytes) in backup.Store.Files) File.WriteAllBytes(_folder[name], bytes);
     }
@@ -24,6 +25,16 @@ public sealed class BackupPlanTests : IDisposable
     [Fact]
     public async Task The_cluster_gets_as_many_shards_as_it_had_although_one_held_all_keys() =>
         Assert.Equal(2, (int)JsonNode.Parse((await PlanAsync("--first-revision", "14")).Out)!["shards"]!);
+
+    [Theory]
+    [InlineData(10, "v")]
+    [InlineData(12, "v12")]
+    public async Task An_export_has_each_key_once_as_it_was_at_the_point(int revision, string value)
+    {
+        Shardctl.Ended ended = await Shardctl.RunAsync("export", "--from", _folder.Root, "--to-revision", $"{revision}");
+        Assert.Equal(value, (string?)JsonNode.Parse(ended.Out)!["value"]);
+        Assert.Contains($"all at revision {revision}, as of ", ended.Error, StringComparison.Ordinal);
+    }
 
     [Fact]
     public async Task The_first_revision_must_be_above_those_after_the_point_too() => Shardctl.Complained(

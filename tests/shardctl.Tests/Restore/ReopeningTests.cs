@@ -135,7 +135,7 @@ public sealed class ReopeningTests : IAsyncDisposable
     public async Task A_playground_serves_the_source_and_writes_no_key()
     {
         string probe = Encoding.ASCII.GetString(Playground.ReadinessProbe.Keys(ShardMap.Initial(["n1"], 1, 1)).Single());
-        File.WriteAllBytes(_shop.PathOf("drill.db"), new ListedSource(Put(probe, 2), Put("large", 3, Limits.Mebi + 1)).ToEtcdFile());
+        File.WriteAllBytes(_shop.PathOf("drill.db"), new ListedSource(Put(probe, 2), Put("large", 3, 2 * Limits.Mebi)).ToEtcdFile());
         int port = Shardctl.PlaygroundPort();
         string[] playground = ["--default-signal=INT", "shardctl", "playground", "--client-port", $"{port}"];
         string[] restore = [.. playground, "--restore", "drill.db", "--max-value-bytes", "2MiB"];
@@ -144,7 +144,8 @@ public sealed class ReopeningTests : IAsyncDisposable
             Process running = _shop.Start("env", command);
             Assert.Contains("ready after", await running.StandardOutput.ReadLineAsync().WaitAsync(3 * Wait.Limit), StringComparison.Ordinal);
             Assert.Equal("v", (await Shardctl.RunAsync("get", probe, "--endpoints", $"127.0.0.1:{port + 20}")).Out);
-            Assert.Equal(0, (await Shardctl.RunAsync(new string('x', Limits.Mebi + 1), ["put", "large", "-", "--endpoints", $"127.0.0.1:{port}"])).ExitCode);
+            string[] put = ["put", "large", "-", "--endpoints", $"127.0.0.1:{port}"];
+            Assert.Equal(0, (await Shardctl.RunAsync(new string('x', 2 * Limits.Mebi), put)).ExitCode);
             Posix.Signal(running.Id, Posix.Interrupt);
             Assert.Contains("without --restore resumes", (await Workshop.EndOfAsync(running)).Out, StringComparison.Ordinal);
         }

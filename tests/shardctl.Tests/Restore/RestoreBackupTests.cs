@@ -89,7 +89,8 @@ public sealed class RestoreBackupTests : IAsyncDisposable
         Assert.True((await TestSupport.Nodes.Client.Http.GetByteArrayAsync(new Uri(nodes[1].Url, "/v1/kv/large"))).AsSpan().SequenceEqual(value));
 
         using RaftKvClient restored = ShardedNode.ClientOf(nodes[1]);
-        Assert.Equal(ErrorCode.ValueTooLarge.Code, (await restored.PutAsync("large"u8.ToArray(), value.AsMemory(0, Limits.Mebi + 1))).Error?.Code);
+        ReadOnlyMemory<byte> tooLarge = value.AsMemory(0, Limits.Default.MaxValueBytes + 1);
+        Assert.Equal(ErrorCode.ValueTooLarge.Code, (await restored.PutAsync("large"u8.ToArray(), tooLarge)).Error?.Code);
         Assert.Equal(RequestOutcome.Applied, (await restored.PutAsync("large", "small")).Outcome);
     }
 

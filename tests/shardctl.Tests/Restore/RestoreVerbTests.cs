@@ -74,11 +74,22 @@ public sealed class RestoreVerbTests : IAsyncDisposable
     [Fact]
     public async Task All_keys_beyond_the_limits_are_listed()
     {
-        Save(new ListedSource(Put(new string('k', 4097), 2), Put("one\e", 3, Limits.Mebi + 1), Put("two", 4, Limits.Mebi + 2)));
+        int most = Limits.Default.MaxEtcdRequestBytes;
+        Save(new ListedSource(Put(new string('k', 4097), 2), Put("one\e", 3, most + 1), Put("two", 4, most + 2), Put("fits", 5, most)));
         Shardctl.Ended refused = await PlanAsync();
         Assert.Equal((ExitCode.Precondition, ""), (refused.ExitCode, refused.Out));
-        Assert.Matches(@"\A'k+'… .*4097 bytes.*\n'one\\u001B' .*1048577 bytes.*\n'two' .*\nshardctl: .*3 keys .*--max-value-bytes 1048578.*\n\z", refused.Error);
+        Assert.Matches(
+            @"\A'k+'… .*4097 bytes.*\n'one\\u001B' .*1572865 bytes.*\n'two' .*\nshardctl: .*3 keys .*--max-value-bytes 1572866.*\n\z",
+            refused.Error);
         Assert.Contains("has 1 key beyond", (await PlanAsync("--max-value-bytes", "2MiB")).Error, StringComparison.Ordinal);
+        Assert.Contains("has 4 keys beyond", (await PlanAsync("--max-value-bytes", "1MiB")).Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_snapshot_of_etcd_is_not_called_a_damaged_backup_and_can_be_exported()
+    {
+        Shardctl.Complained(await Shardctl.RunAsync("backup", "verify", Source), ExitCode.Error, "is a snapshot of etcd, not a backup");
+        Assert.Equal("{\"key\":\"b\",\"value\":\"v\"}\n", (await Shardctl.RunAsync("export", "--from", Source, "--start", "b")).Out);
     }
 
     [Fact]

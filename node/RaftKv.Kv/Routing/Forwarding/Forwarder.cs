@@ -149,6 +149,14 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
     /// </summary>
     private KvResponse? AdaptToReleaseOf(NodeId node, KvCall call, ref ReadOnlyMemory<byte> request)
     {
+        if (call.Operation == KvOperation.List && links.ProtocolOf(node) < Hello.UniqueLeasesProtocol
+            && KvListRequest.Decode(KvRequest.Decode(call.Request).Value).WantsLeases)
+        {
+            // That node would refuse the client with this error too. Clients would retry after upgrade-unfinished until their deadline.
+            const string Why = "the node that serves the shard runs a release before 1.3, which does not know withLeases";
+            return KvResponse.Fail(ErrorCode.UnknownParameter, Why, options.NodeName, call.Group);
+        }
+
         if (call.Info.ForOlderNode is { } rewrite && links.ProtocolOf(node) < Hello.BudgetProtocol) request = rewrite(request);
         if (links.ProtocolOf(node) >= Hello.EtcdProtocol) return null;
         return runner.AdaptToFirstRelease(ref request, call.Group, "the node that leads the shard");

@@ -112,8 +112,9 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
             bool isTooLarge = bytes > asked.MaxBytes;
             if (isTooLarge && rows.Count > 0) return false;
             bool isLeftOut = isTooLarge && !value.IsEmpty;
-            rows.Add(new KvRow(scan.Key.ToArray(), version.Revision, version.Created, version.Version,
-                version.TtlLeft(shard.Meta.ShardTimeMillis), isLeftOut, isLeftOut ? default : value.ToArray()));
+            KvRow row = new(scan.Key.ToArray(), version.Revision, version.Created, version.Version,
+                version.TtlLeft(shard.Meta.ShardTimeMillis), isLeftOut, isLeftOut ? default : value.ToArray());
+            rows.Add(asked.WantsLeases ? row with { Lease = version.Lease } : row);
             return true;
         }
 

@@ -12,7 +12,7 @@ internal sealed record ListPage(ListItem[]? Items, long Count, bool? More, strin
 
 internal sealed record ListItem(
     string? Key, string? KeyBase64, string? Value, string? ValueBase64, string? Node, ulong Shard, string Epoch, ulong Term, ulong Index,
-    int Item, ulong Revision, ulong Created, ulong Version, ulong? Ttl);
+    int Item, ulong Revision, ulong Created, ulong Version, ulong? Ttl, string? Lease);
 
 internal sealed record ListEnd(long Count, bool? More, string? Cursor, ulong? Revision, ulong? Shard, ProblemJson? Error);
 

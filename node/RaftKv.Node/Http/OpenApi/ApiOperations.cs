@@ -30,6 +30,7 @@ internal static class ApiOperations
                 Query("limit", Positive, $"At most so many keys. A page has at most {Limits.Default.MaxListKeys}."),
                 Query("cursor", Text, "Resume where an answer ended."),
                 Query("keysOnly", Flag, "No values."),
+                Query("withLeases", Flag, "Also show the lease of each key that has one."),
                 Query("countOnly", Flag, "Only the number of keys. Not with limit or cursor."),
                 Query("revision", Text, "Show all shards as they were at this revision: a number, or for a list newest."),
                 Key64 with { IsRequired = false },

@@ -1,0 +1,62 @@
+using System.CommandLine;
+using RaftKv.Backup;
+using RaftKv.Client;
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.Shardctl.Restore;
+
+namespace RaftKv.Shardctl.JsonLines;
+
+/// <summary>The keys of a backup at one point, or of a snapshot of etcd, as <c>export --from</c> reads them.</summary>
+internal sealed class BackupKeys : IDisposable
+{
+    private readonly OpenedSource _source;
+    private readonly KeySorter _sorter = new(static () => RestoreSources.NewScratch(Path.GetTempPath()));
+
+    private BackupKeys(OpenedSource source) => _source = source;
+
+    /// <summary>When the backup was at this point. A snapshot of etcd does not say.</summary>
+    public DateTimeOffset? Time => _source.Time;
+
+    /// <summary>Chooses the point by the command line, and sorts the changes up to it. Throws <see cref="CommandException"/>.</summary>
+    public static async Task<BackupKeys> OpenAsync(ParseResult line, string name)
+    {
+        BackupKeys keys = new(await RestoreSources.ChooseAsync(line, name));
+        try
+        {
+            keys._source.ExpectStorable();
+            keys._source.Data.AddTo(keys._sorter, [HashRange.Full]);
+            return keys;
+        }
+        catch (Exception exception)
+        {
+            keys.Dispose();
+            if (RestoreSources.FailureOf(exception, name) is { } failure) throw failure;
+            throw;
+        }
+    }
+
+    /// <summary>Lists the keys in byte order. Call it once. Throws <see cref="BackupException"/>.</summary>
+    public IEnumerable<ListItem> List(ListQuery asked, CancellationToken stop)
+    {
+        KvListQuery query = KvListQuery.Of(asked.Prefix.ToArray(), asked.Start.ToArray(), asked.End.ToArray(), after: null, false, false);
+        foreach (KeyRecord key in _sorter.Newest())
+        {
+            stop.ThrowIfCancellationRequested();
+            if (!query.End.IsEmpty && key.Key.Span.SequenceCompareTo(query.End.Span) >= 0) yield break;
+            if (key.IsDelete || key.Key.Span.SequenceCompareTo(query.Start.Span) < 0) continue;
+            TimeSpan? ttl = key.TtlMillis == 0 ? null : TimeSpan.FromMilliseconds((long)key.TtlMillis);
+            yield return new ListItem(key.Key.ToArray(), key.Value.ToArray(), key.Revision, key.Created, key.Version, ttl, Position.None)
+            {
+                ListRevision = _source.CountsByShard ? null : _source.Data.Revision,
+                Lease = key.Lease == 0 ? null : new LeaseId(key.Lease),
+            };
+        }
+    }
+
+    public void Dispose()
+    {
+        _sorter.Dispose();
+        _source.Dispose();
+    }
+}
