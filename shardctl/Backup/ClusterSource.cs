@@ -69,7 +69,7 @@ internal sealed class ClusterSource(NodeClient client, IReadOnlyList<ClientEndpo
                 MoveToNextNode();
                 if (FinalOf(failure) is { } final) throw final;
                 if (failures.Count < endpoints.Count) continue;
-                if (RefusalOfAll(failures.Values) is { } refusal) throw new CommandException(ExitCode.Usage, refusal.Message);
+                if (RefusalOfAll([.. failures.Values]) is { } refusal) throw new CommandException(ExitCode.Usage, refusal.Message);
                 if (!_wasReached) throw new CommandException(ExitCode.CannotConnect, $"cannot connect to {failure.Message}");
                 if (waited.Elapsed >= patience) throw new CommandException(ExitCode.Unhealthy, $"the cluster does not serve the backup: {failure.Message}");
                 await Task.Delay(Pause, stop);
@@ -83,10 +83,10 @@ internal sealed class ClusterSource(NodeClient client, IReadOnlyList<ClientEndpo
     /// A node of another cluster calls each question bad. That counts only if most endpoints listen and all of those say so, because one
     /// wrong endpoint must not make an agent leave its cluster, even while that is down.
     /// </summary>
-    private static NodeUnreachableException? RefusalOfAll(IReadOnlyCollection<NodeUnreachableException> failures)
+    private static NodeUnreachableException? RefusalOfAll(NodeUnreachableException[] failures)
     {
         NodeUnreachableException[] listening = [.. failures.Where(static failure => failure.IsListening)];
-        bool areMost = listening.Length > failures.Count / 2;
+        bool areMost = listening.Length > failures.Length / 2;
         return areMost && listening.All(static failure => failure.Code == ErrorCode.BadArgument.Code) ? listening[0] : null;
     }
 

@@ -11,17 +11,23 @@ namespace RaftKv.Shardctl.JsonLines;
 internal sealed class BackupKeys : IDisposable
 {
     private readonly OpenedSource _source;
-    private readonly KeySorter _sorter = new(static () => RestoreSources.NewScratch(Path.GetTempPath()));
+    private readonly KvListQuery _query;
+    private readonly KeySorter _sorter;
 
-    private BackupKeys(OpenedSource source) => _source = source;
+    private BackupKeys(OpenedSource source, ListQuery asked)
+    {
+        _source = source;
+        _query = KvListQuery.Of(asked.Prefix.ToArray(), asked.Start.ToArray(), asked.End.ToArray(), after: null, false, false);
+        _sorter = new(static () => RestoreSources.NewScratch(Path.GetTempPath())) { Wants = key => !IsBefore(key) && !IsAfter(key) };
+    }
 
     /// <summary>When the backup was at this point. A snapshot of etcd does not say.</summary>
     public DateTimeOffset? Time => _source.Time;
 
     /// <summary>Chooses the point by the command line, and sorts the changes up to it. Throws <see cref="CommandException"/>.</summary>
-    public static async Task<BackupKeys> OpenAsync(ParseResult line, string name)
+    public static async Task<BackupKeys> OpenAsync(ParseResult line, string name, ListQuery asked)
     {
-        BackupKeys keys = new(await RestoreSources.ChooseAsync(line, name));
+        BackupKeys keys = new(await RestoreSources.ChooseAsync(line, name), asked);
         try
         {
             keys._source.ExpectStorable();
@@ -37,14 +43,13 @@ internal sealed class BackupKeys : IDisposable
     }
 
     /// <summary>Lists the keys in byte order. Call it once. Throws <see cref="BackupException"/>.</summary>
-    public IEnumerable<ListItem> List(ListQuery asked, CancellationToken stop)
+    public IEnumerable<ListItem> List(CancellationToken stop)
     {
-        KvListQuery query = KvListQuery.Of(asked.Prefix.ToArray(), asked.Start.ToArray(), asked.End.ToArray(), after: null, false, false);
         foreach (KeyRecord key in _sorter.Newest())
         {
             stop.ThrowIfCancellationRequested();
-            if (!query.End.IsEmpty && key.Key.Span.SequenceCompareTo(query.End.Span) >= 0) yield break;
-            if (key.IsDelete || key.Key.Span.SequenceCompareTo(query.Start.Span) < 0) continue;
+            if (IsAfter(key)) yield break;
+            if (key.IsDelete || IsBefore(key)) continue;
             TimeSpan? ttl = key.TtlMillis == 0 ? null : TimeSpan.FromMilliseconds((long)key.TtlMillis);
             yield return new ListItem(key.Key.ToArray(), key.Value.ToArray(), key.Revision, key.Created, key.Version, ttl, Position.None)
             {
@@ -59,4 +64,8 @@ internal sealed class BackupKeys : IDisposable
         _sorter.Dispose();
         _source.Dispose();
     }
+
+    private bool IsBefore(in KeyRecord key) => key.Key.Span.SequenceCompareTo(_query.Start.Span) < 0;
+
+    private bool IsAfter(in KeyRecord key) => !_query.End.IsEmpty && key.Key.Span.SequenceCompareTo(_query.End.Span) >= 0;
 }

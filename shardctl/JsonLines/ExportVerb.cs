@@ -84,7 +84,7 @@ internal static class ExportVerb
         bool replacesContent = file is { ReplacesContent: true };
         using RaftKvClient? client = isLive ? KeyArgument.ConnectForLongWork(result, endpoints) : null;
         using StoppedKeys? stopped = directory is null ? null : await (isStandardOutput ? Open(_ => { }) : screen.WithSpinnerAsync("export", Open));
-        using BackupKeys? saved = backup is null ? null : await BackupKeys.OpenAsync(result, backup);
+        using BackupKeys? saved = backup is null ? null : await BackupKeys.OpenAsync(result, backup, query);
         query = query with
         {
             Revision = pinned,
@@ -111,7 +111,7 @@ internal static class ExportVerb
         Task<StoppedKeys> Open(Action<string> say) => Task.Run(() => StoppedKeys.Open(directory!, takesUncommitted, say));
 
         IAsyncEnumerable<ListItem> List(ListQuery asked, CancellationToken stop) =>
-            client?.ListAsync(asked, stop) ?? (saved?.List(asked, stop) ?? stopped!.List(asked, stop)).ToAsyncEnumerable();
+            client?.ListAsync(asked, stop) ?? (saved?.List(stop) ?? stopped!.List(asked, stop)).ToAsyncEnumerable();
 
         async Task<Export> Work(Action<string> say)
         {

@@ -21,6 +21,9 @@ internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoin
     /// <summary>The condition of every put. With <see cref="WriteCondition.IfAbsent"/> the first value of a repeated key stays.</summary>
     public WriteCondition Condition { get; init; }
 
+    /// <summary>Whether leased keys become permanent.</summary>
+    public bool DropsLeases { get; init; }
+
     /// <summary>Judges the keys in a dry run. Null: they are stored.</summary>
     public ImportPreview? Preview { get; init; }
 
@@ -70,7 +73,9 @@ internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoin
             {
                 if (line.Span.Trim(" \t\r"u8).IsEmpty) continue;
                 HasEndMark = EndMark.Is(line.Span);
-                if (lines.Line >= from && !HasEndMark) return new NumberedLine(lines.Line, KeyLine.Parse(line, lines.IsCutOff));
+                if (lines.Line < from || HasEndMark) continue;
+                KeyLine content = KeyLine.Parse(line, lines.IsCutOff);
+                return new NumberedLine(lines.Line, DropsLeases ? content with { Lease = null } : content);
             }
 
             return null;
@@ -143,6 +148,7 @@ internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoin
         RequestOutcome.Applied => prevRevision == 0 ? ImportAction.Create : ImportAction.Overwrite,
         RequestOutcome.Rejected when error?.Status == 412 => ImportAction.Keep,
         RequestOutcome.Rejected when error?.Code == ErrorCode.LeaseNotFound.Code => ImportAction.Skip,
+        RequestOutcome.Rejected when error?.Code == ErrorCode.LeaseElsewhere.Code => ImportAction.Skip,
         _ => null,
     };
 

@@ -10,6 +10,9 @@ internal static class ImportVerb
 {
     private static readonly Option<bool> s_ifAbsent = new("--if-absent") { Description = "Leave the keys that exist already unchanged." };
 
+    private static readonly Option<bool> s_withoutLeases =
+        new("--without-leases") { Description = "Store keys that name a lease as permanent keys." };
+
     private static readonly Option<bool> s_dryRun =
         new("--dry-run") { Description = "Write nothing, and print what the import would do with each key." };
 
@@ -33,7 +36,7 @@ internal static class ImportVerb
             "Import keys from JSON Lines as written by 'export', such as {\"key\":\"a\",\"value\":\"b\"}. "
             + "Existing values are overwritten, unless you pass --if-absent.")
         {
-            file, from, requireEndMark, s_ifAbsent, s_dryRun,
+            file, from, requireEndMark, s_ifAbsent, s_withoutLeases, s_dryRun,
         };
         command.SetAction((result, _) => RunAsync(result.Screen, result, result.GetValue(file)!, result.GetValue(from), result.GetValue(requireEndMark)));
         return command;
@@ -60,7 +63,12 @@ internal static class ImportVerb
         (ImportRun import, CommandException? failure) = await (isDryRun ? Work(_ => { }) : screen.WithSpinnerAsync("import", Work));
         KeyProgress progress = import.Progress;
         if (isJson) screen.Line(OutputJson.Write(Describe(), OutputJson.OfKey.CopyOutput));
-        if (import.LeaseEnded > 0) screen.Complain($"warning: keys that are skipped because their lease has ended: {import.LeaseEnded}");
+        if (import.LeaseEnded > 0)
+        {
+            screen.Complain($"warning: keys that are skipped because their lease has ended or takes no new keys: {import.LeaseEnded}; "
+                + "--without-leases stores them as permanent keys");
+        }
+
         if (failure is not null)
         {
             if (import.NextLine == 1 || isDryRun || failure.ExitCode == ExitCode.Usage) throw failure;
@@ -94,6 +102,7 @@ internal static class ImportVerb
             ImportRun run = new(client, endpoints, lines, new KeyProgress(screen, say, TimeProvider.System), Share)
             {
                 Condition = ifAbsent ? WriteCondition.IfAbsent : WriteCondition.None,
+                DropsLeases = result.GetValue(s_withoutLeases),
                 Preview = isDryRun ? new ImportPreview(client, ifAbsent, isJson ? null : screen) : null,
             };
             try

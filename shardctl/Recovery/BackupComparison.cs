@@ -24,15 +24,16 @@ internal sealed record BackupComparison(bool IsNewer, long NewerKeys, bool Lacks
         long newerKeys = behind.Length == 0 ? 0 : CountNewerKeys(backup, behind, onDone);
 
         // A full backup has no trace of the keys that were deleted before it. Only the times can show that a survivor missed deletes.
-        bool wasAway = reports.Any(report => report.LastReadyMillis < point.Time.ToUnixTimeMilliseconds() - SlackMillis
-            && Array.Exists(behind, loss => loss.Node == report.Own.Id));
+        bool wasAway = reports.Any(report => WasAway(report) && Array.Exists(behind, loss => loss.Node == report.Own.Id));
         bool lacksWrites = reports.SelectMany(static report => report.Replicas)
             .Any(replica => !replica.Group.IsController && replica.Revision > RevisionsIn(replica.Range).Min());
 
         // A restarted survivor may not know that its last entries are committed, and their revisions are not reported.
-        lacksWrites |= reports.Any(report => report.LastReadyMillis >= point.Time.ToUnixTimeMilliseconds()
+        lacksWrites |= reports.Any(report => !WasAway(report)
             && found.Losses.Any(loss => loss.Node == report.Own.Id && loss.UncommittedEntries > 0));
         return new(newerKeys > 0 || wasAway, newerKeys, lacksWrites);
+
+        bool WasAway(SurvivorReport report) => report.LastReadyMillis < point.Time.ToUnixTimeMilliseconds() - SlackMillis;
 
         IEnumerable<ulong> RevisionsIn(HashRange range) =>
             point.Position.Beside(point.Position).Where(step => step.Hashes.Overlaps(range)).Select(static step => step.Own);

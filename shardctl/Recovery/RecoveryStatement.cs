@@ -98,7 +98,8 @@ internal sealed record RecoveryStatement(
 
     private static string AgeOf(LossStatement source, DateTimeOffset now) => source.LastReady is { } time
         ? $"{source.Node} was last in service at {RestorePoint.Show(time)}, "
-            + $"{StatusVerb.Duration(Math.Max(0, (long)(now - time).TotalMilliseconds))} ago. Writes since about then may be lost."
+            + $"{StatusVerb.Duration(Math.Max(0, (long)(now - time).TotalMilliseconds))} ago. Writes since about then may be lost, "
+            + "and earlier ones if it had not caught up."
         : $"{source.Node} does not know when it was last in service, so its data may be of any age.";
 
     private static DateTimeOffset? LastReadyOf(IReadOnlyList<SurvivorReport> reports, NodeId node) =>

@@ -22,13 +22,13 @@ public sealed class KeySorter(Func<Stream> openScratch, int memoryBytes = 32 * L
     private readonly List<int> _offsets = [];
     private Stream? _scratch;
 
-    /// <summary>Whether <see cref="Add"/> drops the records without a lease, to save scratch space. Runs are not filtered.</summary>
-    public bool WantsOnlyLeased { get; init; }
+    /// <summary>Chooses the records that <see cref="Add"/> keeps, to save scratch space. Runs are not filtered.</summary>
+    public Predicate<KeyRecord>? Wants { get; init; }
 
     /// <summary>In any order. The record is copied.</summary>
     public void Add(in KeyRecord record)
     {
-        if (WantsOnlyLeased && record.Lease == 0) return;
+        if (Wants?.Invoke(record) == false) return;
         if (_offsets.Count > 0 && _gathered.Length + record.Bytes > memoryBytes)
         {
             _runs.Enqueue(Spill(SortGathered()));

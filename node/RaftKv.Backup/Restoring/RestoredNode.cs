@@ -95,7 +95,7 @@ public sealed record RestoredNode(DiskIdentity Identity, ClusterState State, Acc
     /// </summary>
     private static Dictionary<long, ulong> ReadSpreads(IRestoreSource source, Func<Stream> openScratch)
     {
-        using KeySorter versions = new(openScratch) { WantsOnlyLeased = true };
+        using KeySorter versions = new(openScratch) { Wants = static record => record.Lease != 0 };
         source.AddTo(versions, [HashRange.Full]);
         return versions.Sorted().Where(static one => one.Lease != 0)
             .AggregateBy(static one => one.Lease, 0UL, static (bits, one) => bits | LeaseSpread.BitOf(KeyHash.Of(one.Key.Span)))

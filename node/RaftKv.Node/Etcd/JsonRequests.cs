@@ -12,7 +12,8 @@ namespace RaftKv.Node.Etcd;
 internal static class JsonRequests
 {
     /// <summary>Lua keeps 14 digits of a number by default, and revisions have 15 after a restore or a recovery.</summary>
-    private const double LeastRoundedRevision = 1e14;
+    /// <remarks>A larger number is no revision, but a client's way to say that there is no bound.</remarks>
+    private const double LeastRoundedRevision = 1e14, LeastBound = 1e15;
 
     private static readonly JsonParser s_parser = new(JsonParser.Settings.Default.WithIgnoreUnknownFields(true));
     private static readonly ConcurrentDictionary<MessageDescriptor, string[]> s_longFields = new();
@@ -65,7 +66,8 @@ internal static class JsonRequests
         if (mark < 0 || !field.EndsWith("revision", StringComparison.OrdinalIgnoreCase)) return;
         int decimals = point < 0 ? 0 : mark - point - 1;
         if (!int.TryParse(number[(mark + 1)..], CultureInfo.InvariantCulture, out int exponent) || exponent <= decimals) return;
-        if (!double.TryParse(number, CultureInfo.InvariantCulture, out double value) || value < LeastRoundedRevision) return;
+        if (!double.TryParse(number, CultureInfo.InvariantCulture, out double value)) return;
+        if (value is < LeastRoundedRevision or >= LeastBound) return;
         string detail = $"{field} {value:0} was rounded: it has an exponent in place of its last digits; send all digits";
         throw new RpcException(new Status(StatusCode.InvalidArgument, detail));
     }

@@ -35,7 +35,7 @@ public sealed class JsonRequestsTests
         Grpc.Core.Status refusal = Assert.Throws<Grpc.Core.RpcException>(() => Parse<WatchRequest>(watch)).Status;
         Assert.Equal(Grpc.Core.StatusCode.InvalidArgument, refusal.StatusCode);
         Assert.Matches("^start_revision 2[0-9]{14} was rounded", refusal.Detail);
-        Assert.NotEqual(0, Parse<RangeRequest>($$"""{"limit":{{number}},"revision":1e3}""").Limit);
+        Assert.NotEqual(0, Parse<RangeRequest>($$"""{"limit":{{number}},"revision":1e3,"max_mod_revision":1e18}""").Limit);
     }
 
     [Fact]

@@ -1,3 +1,4 @@
+using RaftKv.Backup;
 using RaftKv.Client;
 using RaftKv.Shardctl.Backup;
 

@@ -187,6 +187,18 @@ public sealed class CopyVerbTests : IDisposable
         Shardctl.Complained(ended, ExitCode.Unhealthy, $"resume with: export {File} --revision 7 --cursor YQ");
     }
 
+    [Theory]
+    [InlineData("--if-absent", true)]
+    [InlineData("--without-leases", false)]
+    public async Task A_key_is_skipped_if_its_lease_cannot_take_it_unless_leases_are_dropped(string option, bool sendsLease)
+    {
+        await using FakeNode node = new(FakeReply.Problem(409, "lease-elsewhere", "not-applied", retryable: false));
+        System.IO.File.WriteAllText(File, """{"key":"a","value":"b","lease":"00000000000000ff"}""" + "\n");
+        Shardctl.Ended ended = await Shardctl.RunAsync("import", File, option, "--endpoints", $"{node.Endpoint}");
+        Assert.Contains("--without-leases stores them", ended.Error, StringComparison.Ordinal);
+        Assert.Equal(sendsLease, node.Requests[^1].Target.Contains("lease=", StringComparison.Ordinal));
+    }
+
     [Fact]
     public async Task An_export_warns_if_an_older_node_cannot_tell_the_leases()
     {

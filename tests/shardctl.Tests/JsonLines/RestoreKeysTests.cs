@@ -65,7 +65,7 @@ public sealed partial class RestoreKeysTests(GuardedNode node) : IClassFixture<G
         Shardctl.Ended imported = await ImportAsync(lost, "--if-absent", "-o", "json");
         JsonNode counts = JsonNode.Parse(imported.Out)!;
         Assert.Equal((2, 1, 1), ((int)counts["keys"]!, (int)counts["existing"]!, (int)counts["leaseEnded"]!));
-        Assert.Contains("skipped because their lease has ended: 1", imported.Error, StringComparison.Ordinal);
+        Assert.Contains("skipped because their lease has ended or takes no new keys: 1", imported.Error, StringComparison.Ordinal);
 
         // A line by itself goes as a put, and not in a batch.
         foreach (string line in lost.Split('\n')) await ImportAsync(line, "--if-absent");
