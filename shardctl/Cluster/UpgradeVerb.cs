@@ -8,7 +8,8 @@ internal static class UpgradeVerb
     public static Command Create() => new("upgrade", "Finish an upgrade that nodes hold with --hold-upgrade.")
     {
         Change.Verb(
-            new Command("finalize", "Let the cluster use the new release's features. Afterwards, no node can go back."),
+            new Command(
+                "finalize", "Let the cluster use the new release's features. Afterwards, no node can go back. Repeating it does no harm."),
             (session, isDryRun) => session.Client.FinalizeUpgradeAsync(isDryRun)),
     };
 }

@@ -52,7 +52,10 @@ public sealed record Command(CommandKind Kind)
     /// <summary>Split: where the sampled load is halved.</summary>
     public bool ByLoad { get; init; }
 
-    /// <summary>Split: also if it is the cluster's only shard. Configure: also if several shards are to share one sequence.</summary>
+    /// <summary>
+    /// Split: also if it is the cluster's only shard. Configure: also if several shards are to share one sequence. Remove: also if the
+    /// setting <c>replicas</c> must be lowered to the number of nodes that remain, which release 1.2 does not do.
+    /// </summary>
     public bool IsConfirmed { get; init; }
 
     /// <summary>Cancel.</summary>

@@ -59,18 +59,21 @@ public sealed partial class Decision
     private OperationReason ReasonToRemove(NodeStatus node) =>
         _view.WaitingDisks.Contains(node.Id) ? OperationReason.NewDisk : OperationReason.Operator;
 
-    private CommandResult Remove(NodeStatus node, OperationReason reason)
+    private CommandResult Remove(NodeStatus node, OperationReason reason, bool lowersReplicas = false)
     {
         if (Emptying(node) is { Kind: OperationKind.Remove } open) return Accepted(open);
         int others = _view.Nodes.Values.Count(other => other != node && other.TakesReplicas);
+        int remaining = State.Members.Count(other => other.Id != node.Id && other.State == NodeState.Active);
+        int replicas = lowersReplicas ? Math.Clamp(remaining, 1, State.Settings.Replicas) : State.Settings.Replicas;
         foreach (ShardRecord shard in State.Shards.Values.Where(shard => shard.VotesOn(node.Id)))
         {
             if (LostQuorum(shard) is { } lost) return Refused($"node {node.Name} cannot be removed: {lost}");
-            int needed = shard.Id.IsController ? 1 : State.Settings.Replicas;
+            int needed = shard.Id.IsController ? 1 : replicas;
             if (node.IsUp && others < needed)
                 return Refused($"shard {shard.Id.Value} needs {needed} nodes, and without {node.Name} only {others} take replicas");
         }
 
+        if (replicas < State.Settings.Replicas) Change.Settings = State.Settings with { Replicas = replicas };
         SetState(node, NodeState.Removing, "the node is being removed");
         return Begin(new ClusterOperation(OperationKind.Remove, reason) { From = node.Id });
     }

@@ -42,7 +42,7 @@ public sealed partial class Decision
             CommandKind.Join when command.Joiner is { DiskId: not 0 } joiner => Join(joiner),
             CommandKind.Drain => OnNode(command.Node, Drain),
             CommandKind.Undrain => OnNode(command.Node, Undrain),
-            CommandKind.Remove => OnNode(command.Node, node => Remove(node, ReasonToRemove(node))),
+            CommandKind.Remove => OnNode(command.Node, node => Remove(node, ReasonToRemove(node), command.IsConfirmed)),
             CommandKind.Move => OnNode(command.Node, from => OnNode(command.To, to => OnShard(command, shard => Move(shard, from, to)))),
             CommandKind.Split => OnShard(command, shard => Split(shard, command)),
             CommandKind.Configure => Configure(command.Settings, command.IsConfirmed),

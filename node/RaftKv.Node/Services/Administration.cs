@@ -10,7 +10,9 @@ using RaftKv.Raft;
 namespace RaftKv.Node.Services;
 
 /// <summary>Shows what the controller knows, and changes the cluster. Every method throws <see cref="ApiException"/>.</summary>
-internal sealed class Administration(ControllerClient controller, RequestDispatcher dispatcher, Access access, LiveMap map)
+/// <param name="replicatesEverywhere">Whether the setting <c>replicas</c> follows the number of nodes.</param>
+internal sealed class Administration(
+    ControllerClient controller, RequestDispatcher dispatcher, Access access, LiveMap map, bool replicatesEverywhere)
 {
     /// <summary>A hand-over must work without a controller, so its answer waits no longer than this for one.</summary>
     private const int RecordMillis = 2_000;
@@ -97,6 +99,7 @@ internal sealed class Administration(ControllerClient controller, RequestDispatc
         int leftMillis = caller.RemainingMillis;
         if (command.Settings.Any(one => one.Setting >= Setting.HistoryMillis) && !await IsUpgradedAsync(leftMillis, needsAnswer: true))
             throw new ApiException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with the settings of history");
+        if (command.Kind == CommandKind.Remove) command = command with { IsConfirmed = replicatesEverywhere };
         if (command.Kind == CommandKind.Trust) await ExpectComparingAsync(leftMillis);
 
         // A controller of release 1.2 drops a command that it does not know, and would seem to be down.

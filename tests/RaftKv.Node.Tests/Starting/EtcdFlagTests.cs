@@ -82,6 +82,7 @@ public sealed class EtcdFlagTests : IDisposable
     [Theory]
     [InlineData("--colour", "--colour is not a flag of etcd 3.5 to 3.7")]
     [InlineData("--zone a", "--zone is not a flag of etcd; set RAFTKV_ZONE instead")]
+    [InlineData("--join a:1", "--join is not a flag of etcd; set --initial-cluster-state existing instead")]
     [InlineData("--pre-vote true", "'true' is not a flag")]
     [InlineData("--name", "--name needs a value")]
     [InlineData("--name a ETCD_NAME=a", "ETCD_NAME and --name are both set")]

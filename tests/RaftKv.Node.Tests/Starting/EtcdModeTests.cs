@@ -83,7 +83,7 @@ public sealed class EtcdModeTests : IAsyncDisposable
     }
 
     [Fact, Trait("Stage", "long")]
-    public async Task A_member_that_joins_gets_a_replica()
+    public async Task The_replicas_follow_a_member_that_joins_and_is_removed()
     {
         _ssl.Make("named", "ca", "/CN=member", "subjectAltName=DNS:nowhere.invalid,DNS:localhost");
         N1.Start(arguments: ["etcd", .. FlagsOf(N1, "member"), "--peer-cert-allowed-cn=member"]);
@@ -93,6 +93,11 @@ public sealed class EtcdModeTests : IAsyncDisposable
         await SettingIsAsync("replicas", 2);
         await Wait.UntilAsync("n2 votes", async () => (await N1.DoAsync("GET /v1/shards")).Json.GetProperty("shards")[0]
             .GetProperty("replicas").EnumerateArray().Count(replica => replica.GetProperty("role").GetString() == "voter") == 2);
+
+        // The controller may not have heard of the new voter yet.
+        await Wait.UntilAsync("n2 may be removed", async () => (await N1.AskAsync("POST /v1/admin/nodes/n2/remove", "{}")).Status == 200);
+        await SettingIsAsync("replicas", 1);
+        Assert.Equal(0, await N2.WaitForExitAsync());
     }
 
     /// <param name="ofFounder">The extension of the founder's certificate.</param>

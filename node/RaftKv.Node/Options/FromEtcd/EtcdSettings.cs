@@ -55,10 +55,15 @@ internal sealed class EtcdSettings
             else if (flag.IsSwitch) Set(flag, "true", $"--{name}");
             else Set(flag, ++at < arguments.Length ? arguments[at] : throw new OptionException($"--{name} needs a value"), $"--{name}");
         }
+    }
 
-        static OptionException Unknown(string name) => new(OptionTable.All.FirstOrDefault(own => own.Name == name) is { } own
-            ? $"--{name} is not a flag of etcd; set {own.Variable} instead"
-            : $"--{Shown(name)} is not a flag of etcd 3.5 to 3.7");
+    private static OptionException Unknown(string name)
+    {
+        if (OptionTable.All.FirstOrDefault(own => own.Name == name) is not { } own)
+            return new($"--{Shown(name)} is not a flag of etcd 3.5 to 3.7");
+        string instead = own == OptionTable.Join ? "--initial-cluster-state existing"
+            : EtcdFlags.All.FirstOrDefault(flag => flag.Counterpart == own) is { } ofEtcd ? $"--{ofEtcd.Name}" : own.Variable;
+        return new($"--{name} is not a flag of etcd; set {instead} instead");
     }
 
     private void ReadVariables(IReadOnlyDictionary<string, string> variables, bool mayShadow)
