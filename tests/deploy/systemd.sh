@@ -2,7 +2,7 @@
 # Runs the units of deploy/ under this machine's systemd, in a container that has no other unit. The programs are those of the image.
 # shellcheck source=tests/deploy/common.sh
 . "$(dirname "$0")/common.sh"
-need /usr/lib/systemd/systemd="Debian's systemd" curl="Debian's curl" /lib/systemd/system/etcd.service="Debian's etcd-server"
+need /usr/lib/systemd/systemd="Debian's systemd" curl="Debian's curl" etcd="Debian's etcd-server"
 isolate
 use_own_podman
 

@@ -75,13 +75,16 @@ public sealed class RecoverVerbTests : IAsyncDisposable
         foreach (string key in (string[])["a", "b", "c", "a"]) await PutAsync(other, key);
         Assert.Equal(0, (await Shardctl.RunAsync("backup", "save", _shop.PathOf("b.rkb"), "--endpoints", other)).ExitCode);
         foreach (NodeUnderTest node in cluster.Others(survivor)) await node.KillAsync();
+
+        // A survivor that was in service seconds before the backup might have later writes, so this one has been away for an hour.
+        File.WriteAllText(file, $"{long.Parse(File.ReadAllText(file)) - 3_600_000}");
         survivor.Start();
 
         string[] command = ["recover", "plan", "--lost", "n2,n3", "--endpoints", survivor.Url.Authority];
         Shardctl.Ended plan = null!;
         await Wait.UntilAsync("a plan", async () => (plan = await Shardctl.RunAsync(command)).ExitCode == 0, () => $"{plan}");
         Assert.Matches("(?s)n1 was last in service at .* ago.*No backup was compared", plan.Error);
-        Assert.InRange((DateTimeOffset)JsonNode.Parse(plan.Out)!["losses"]![0]!["lastReady"]!, began, killed);
+        Assert.InRange((DateTimeOffset)JsonNode.Parse(plan.Out)!["losses"]![0]!["lastReady"]!, began.AddHours(-1), killed.AddHours(-1));
 
         plan = await Shardctl.RunAsync([.. command, "--from", _shop.PathOf("b.rkb")]);
         const string Warning = "(?s)The backup is newer than the survivors.*later writes to 3 keys.*restore the backup instead";
