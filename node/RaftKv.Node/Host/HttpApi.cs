@@ -74,6 +74,7 @@ internal sealed partial class HttpApi(
         // Lists and events quote values too. The answers on one key are left as the direct path has them.
         if (call is not (Call.Put or Call.Get or Call.Delete or Call.EtcdKv)) http.Response.Headers.XContentTypeOptions = ApiResponse.NoSniff;
         RequestTelemetry.Request request = RequestTelemetry.Begin(http, target, route, call);
+        bool isStream = GrpcApi.IsGrpc(http) || (call == Call.EtcdJson && http.Request.ContentLength is null); // Its body may never end.
         bool isClientGone = false;
         try
         {
@@ -83,6 +84,7 @@ internal sealed partial class HttpApi(
             if (connection.Origin is { IsRefusedAsPlain: true }) throw new ApiException(ErrorCode.BadArgument, Origin.PlainClientRefusal);
             if (!isPreflight && await authentication.TryAdmitAsync(http, target.Path, call)) await AnswerAsync(http, target, route, call);
             await http.FlushRestAsync();
+            if (!isStream) await BodyReader.DiscardRestAsync(http.Request);
         }
         catch (ApiException) when (http.Response.HasStarted)
         {
@@ -95,6 +97,9 @@ internal sealed partial class HttpApi(
         catch (ApiException problem)
         {
             if (problem.Error == ErrorCode.ForeignOrigin) authentication.OnRefused(http, target.Path, problem);
+
+            // This precedes the response, because curl breaks off an upload when it sees an error status.
+            if (!isStream && problem.Error != ErrorCode.Deadline) await BodyReader.DiscardRestAsync(http.Request);
             await (GrpcApi.IsGrpc(http) ? GrpcApi.AnswerAsync(http, EtcdError.Of(problem.Error, problem.Message)) : ApiResponse.WriteProblemAsync(http, problem));
         }
         catch (BadHttpRequestException exception) when (!http.Response.HasStarted)

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.Primitives;
 using RaftKv.Contracts;
 using RaftKv.Kv;
@@ -16,10 +17,12 @@ namespace RaftKv.Node.Web;
 /// slow clients cannot use up the memory. It counts what has arrived, not what a client announces.
 /// </summary>
 /// <remarks>
-/// Every method throws <see cref="ApiException"/> if the body is too large or too slow, or if too much is being read at once.
+/// A read throws <see cref="ApiException"/> if the body is too large or too slow, or if too much is being read at once.
 /// </remarks>
 internal sealed class BodyReader(Limits limits)
 {
+    private const int MaxDiscardedBytes = 16 * Limits.Mebi;
+
     /// <summary>A byte-order mark and white space.</summary>
     private static readonly byte[] s_beforeJson = [0xEF, 0xBB, 0xBF, .. " \t\r\n"u8];
     private readonly long _maxBytesBeingRead = limits.MaxArrivingBodyBytes;
@@ -69,6 +72,38 @@ internal sealed class BodyReader(Limits limits)
         RefuseCoded(http, body.Bytes);
         http.HttpContext.KeepDocument(body.Length);
         return body.Bytes.ToArray();
+    }
+
+    /// <summary>Discards what an endpoint has not read of an HTTP/2 request's body. It never throws.</summary>
+    /// <remarks>
+    /// Kestrel resets a stream whose response ends before its request does. RFC 9113 §8.1 allows that, but curl 7.88 then reports a stream
+    /// error instead of the response. A body that is very large or slow still gets the reset.
+    /// </remarks>
+    public static ValueTask DiscardRestAsync(HttpRequest http) =>
+        HttpProtocol.IsHttp2(http.Protocol) && http.HttpContext.Features.GetRequiredFeature<IHttpRequestBodyDetectionFeature>().CanHaveBody
+        && http.ContentLength is not > MaxDiscardedBytes && http.Headers.Expect.Count == 0
+            ? DiscardAsync(http)
+            : default;
+
+    private static async ValueTask DiscardAsync(HttpRequest http)
+    {
+        try
+        {
+            if (http.BodyReader.TryRead(out ReadResult read)) http.BodyReader.AdvanceTo(read.Buffer.End);
+            if (read.IsCompleted) return;
+            using CancellationTokenSource timer = new(Limits.Default.DefaultDeadlineMillis);
+            using ClientWait wait = http.HttpContext.BeginUpload();
+            for (long bytes = 0; !read.IsCompleted && bytes <= MaxDiscardedBytes;)
+            {
+                read = await ReadAsync(http, timer.Token);
+                bytes += read.Buffer.Length;
+                http.BodyReader.AdvanceTo(read.Buffer.End);
+            }
+        }
+        catch (Exception exception) when (exception is ApiException or IOException or OperationCanceledException)
+        {
+            // The client is too slow or gone, which changes nothing about the response.
+        }
     }
 
     /// <summary>
