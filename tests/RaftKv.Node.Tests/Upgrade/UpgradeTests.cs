@@ -218,6 +218,54 @@ public sealed class UpgradeTests
     }
 
     [Fact(Explicit = true)]
+    public async Task The_hold_works_as_its_page_says_on_a_cluster_with_TLS_and_users()
+    {
+        string old = await BuildAsync(Release12);
+        await using TestCluster cluster = TestCluster.Make(3, shards: 2);
+        (NodeUnderTest[] nodes, NodeUnderTest n1) = (cluster.Nodes, cluster.Nodes[0]);
+        CertificateFolder certs = new(Path.Combine(cluster.DirectoryPath, "certs"));
+        certs.AddAuthority();
+        certs.IssueUser("root");
+        foreach (NodeUnderTest node in nodes) certs.IssueNode([node.Name], []);
+        using NodeClients root = new(nodes, RawSocket.Tls(certs.AuthorityPath, certs.PathOf("root")));
+        using NodeClients alice = new(nodes, RawSocket.Tls(certs.AuthorityPath), "alice:secret");
+        await Task.WhenAll(nodes.Select(node => StartAsync(node, old)));
+        await Wait.UntilAsync("the controller serves", async () => (await root.AskAsync(n1, "GET /v1/admin/nodes")).Status == 200);
+        await EnableAuthenticationAsync(root, n1);
+        await using SteadyClients load = new(nodes, alice.At);
+
+        foreach (string program in (string[])[NodeUnderTest.Program, old, NodeUnderTest.Program])
+        {
+            foreach (NodeUnderTest node in nodes) await load.ExcuseAsync(node, () => RestartAsync(node, program));
+            if (program != old) Assert.Contains("the upgrade is held by", await TypeAsync("shardctl status"), StringComparison.Ordinal);
+        }
+
+        Assert.Equal(403, (await alice.AskAsync(n1, "POST /v1/admin/upgrade/finalize", "{}")).Status);
+        await TypeAsync(DocumentExamples.Read("docs/operating/upgrade.md").Split("```sh")[1].Split("```")[0]);
+        Assert.DoesNotContain("held", await TypeAsync("shardctl status"), StringComparison.Ordinal);
+        await load.MoreAsync();
+        await load.CheckAsync();
+
+        async Task RestartAsync(NodeUnderTest node, string program)
+        {
+            await node.TerminateAsync();
+            await StartAsync(node, program);
+        }
+
+        Task StartAsync(NodeUnderTest node, string program)
+        {
+            node.Start(["env", "RAFTKV_HOLD_UPGRADE=true"], [.. node.Arguments, "--tls-dir", certs.PathOf(node.Name)], program);
+            return Wait.UntilAsync($"{node.Name} is ready", async () => (await root.AskAsync(node, "GET /readyz")).Status == 200);
+        }
+
+        Task<string> TypeAsync(string commands) => Programs.RunAsync(
+        [
+            "env", $"SHARDCTL_ENDPOINTS={n1.Url.Authority}", $"SHARDCTL_TLS_DIR={certs.PathOf("root")}",
+            "bash", "-e", "-c", $"shardctl() {{ \"$0\" \"$@\"; }}; {commands}", ShardctlUnderTest.Program,
+        ]);
+    }
+
+    [Fact(Explicit = true)]
     public async Task A_backup_through_a_node_of_release_1_2_is_known_to_all_nodes_and_its_destination_to_the_new_one()
     {
         string old = await BuildAsync(Release12);
