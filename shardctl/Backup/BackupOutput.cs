@@ -41,9 +41,9 @@ internal sealed record ClusterBackupOutput(string Cluster, int Files, long FileB
     /// <summary>See <see cref="BackupSurvey.UncheckedLogs"/>.</summary>
     public int UncheckedLogs { get; init; }
 
-    public static ClusterBackupOutput Of(BackupCatalog catalog, bool readsAll, bool opensAll = false)
+    public static ClusterBackupOutput Of(BackupCatalog catalog, SurveyDepth depth)
     {
-        BackupSurvey survey = BackupSurvey.Of(catalog, readsAll, opensAll);
+        BackupSurvey survey = BackupSurvey.Of(catalog, depth);
         return new(
             NodeIdentity.FormatId(catalog.Cluster), catalog.FileCount, catalog.Bytes,
             [.. catalog.Bases.Select(static file => FileOutput.Of(new SavedFile(file.Path, file.Stored.Length, file.Index)))],

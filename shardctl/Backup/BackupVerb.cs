@@ -155,10 +155,11 @@ internal static class BackupVerb
     private static async Task<int> ListAsync(ParseResult line, BackupPlace place)
     {
         SortedSet<string> problems = new(StringComparer.Ordinal);
+        SurveyDepth depth = place.Store is FolderStore ? SurveyDepth.Indexes : SurveyDepth.Names;
         ClusterBackupOutput[] clusters = await line.Screen.WithSpinnerAsync("reading the files' indexes", _ =>
             Task.FromResult<ClusterBackupOutput[]>(
                 [.. CatalogsOf(line, place, problems)
-                    .Select(catalog => ClusterBackupOutput.Of(catalog, readsAll: false, opensAll: place.Store is FolderStore))]));
+                    .Select(catalog => ClusterBackupOutput.Of(catalog, depth))]));
         return Show(line, clusters, problems);
     }
 
@@ -180,7 +181,7 @@ internal static class BackupVerb
             {
                 BackupVerifier verifier = new(catalog, problems);
                 long? keys = verifier.CheckFiles(), matching = cluster is null || keys is null ? null : await verifier.CompareAsync(cluster, OnRead);
-                found.Add(ClusterBackupOutput.Of(catalog, readsAll: true) with { Keys = keys, MatchingKeys = matching });
+                found.Add(ClusterBackupOutput.Of(catalog, SurveyDepth.Marks) with { Keys = keys, MatchingKeys = matching });
             }
 
             return found;

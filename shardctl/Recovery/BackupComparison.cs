@@ -39,7 +39,7 @@ internal sealed record BackupComparison(bool IsNewer, long NewerKeys, bool Lacks
             point.Position.Beside(point.Position).Where(step => step.Hashes.Overlaps(range)).Select(static step => step.Own);
     }
 
-    /// <summary>For people.</summary>
+    /// <summary>Describes the comparison for the text output.</summary>
     public IEnumerable<string> Lines(BackupPin backup)
     {
         string point = RestorePoint.Show(backup.Point);

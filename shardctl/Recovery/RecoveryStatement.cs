@@ -63,7 +63,7 @@ internal sealed record RecoveryStatement(
     public double ShareWithoutSurvivors() =>
         Losses.Where(static loss => loss.Node is null).Sum(static loss => (double)unchecked(Hex(loss.End) - 1 - Hex(loss.Start)) / ulong.MaxValue);
 
-    /// <summary>For people.</summary>
+    /// <summary>Formats the statement for the text output.</summary>
     public IEnumerable<string> Lines(DateTimeOffset now)
     {
         string filled = From is null ? "it begins empty" : $"it gets its keys of {RestorePoint.Show(From.Point)} from {From.Location}";

@@ -26,7 +26,7 @@ internal static class AccessSession
         where T : class => session.ValueOf(await ask(session.Client.Users), look: LookOf(session), feature: "users");
 
     /// <summary>Makes the changes in order, and says which nodes have not confirmed the last one. That one includes the others.</summary>
-    /// <param name="done">For people.</param>
+    /// <param name="done">The message that is printed on success.</param>
     public static async Task ChangeAsync(this Session session, string done, params IReadOnlyList<AccessStep> steps)
     {
         AccessChanged? changed = null;

@@ -60,7 +60,7 @@ public sealed record TlsStatus(DateTimeOffset Expires, bool AllowsPlain, int Pla
 /// <param name="Stuck">The oldest transactions over shards that shards led there have held for long.</param>
 public sealed record SequenceStatus(string? Sequencer, ulong Since, ulong Revision, long WaitedMillis, ImmutableArray<StuckTransaction> Stuck);
 
-/// <param name="WaitsFor">For people. Completes "waits for".</param>
+/// <param name="WaitsFor">A phrase for display that follows the words "waits for".</param>
 public sealed record StuckTransaction(ulong Shard, string Id, long Millis, string WaitsFor);
 
 /// <param name="Reason">Names the store, and the file if that is known.</param>

@@ -4,6 +4,19 @@ namespace RaftKv.Backup;
 /// <param name="Interruptions">The pairs of marks between which keys changed unobserved, so that a restore to a time is refused.</param>
 public sealed record RestorableInterval(TimeMark From, TimeMark To, IReadOnlyList<(TimeMark From, TimeMark To)> Interruptions);
 
+/// <summary>How much of a backup's logs a <see cref="BackupSurvey"/> reads.</summary>
+public enum SurveyDepth
+{
+    /// <summary>The survey trusts the names of the logs wherever they leave no doubt.</summary>
+    Names,
+
+    /// <summary>The survey reads every index, which finds every log that was cut short.</summary>
+    Indexes,
+
+    /// <summary>The survey also reads the marks around every pause, which finds every interruption.</summary>
+    Marks,
+}
+
 /// <summary>What a backup can restore. A week has 60,000 logs, so the survey reads only those about which the names leave doubt.</summary>
 /// <param name="Intervals">The oldest is first. Between two of them is a gap.</param>
 /// <param name="UncheckedLogs">The number of logs that may hide an interruption, but were too many to read.</param>
@@ -14,11 +27,10 @@ public sealed record BackupSurvey(IReadOnlyList<RestorableInterval> Intervals, i
     /// <summary>At the default interval, the times in the names of two logs are 10 or 11 seconds apart.</summary>
     private static readonly TimeSpan UsualDistance = TimeSpan.FromSeconds(12);
 
-    /// <param name="readsAll">Whether to distrust the names. Only then is every interruption found.</param>
-    /// <param name="opensAll">Whether to read at least every index, which finds every log that was cut short.</param>
-    public static BackupSurvey Of(BackupCatalog catalog, bool readsAll, bool opensAll = false)
+    public static BackupSurvey Of(BackupCatalog catalog, SurveyDepth depth)
     {
-        List<Outline> logs = OutlinesOf(catalog, readsAll || opensAll);
+        bool readsAll = depth == SurveyDepth.Marks;
+        List<Outline> logs = OutlinesOf(catalog, opensAll: depth != SurveyDepth.Names);
         Outline[] byTime = [.. logs.Concat(catalog.Bases.Select(Outline.Of)).OrderBy(static file => file.Time)];
         TimeSpan usual = readsAll ? RestorePoint.MaxMarkAge : UsualDistance;
         int[] late =

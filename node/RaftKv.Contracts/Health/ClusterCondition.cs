@@ -75,7 +75,7 @@ public sealed record ControllerContact(int Voters, IReadOnlyList<string> Heard);
 
 public sealed record StallCondition(ulong Shard, ulong Index);
 
-/// <param name="WaitsFor">For people. Completes "waits for".</param>
+/// <param name="WaitsFor">A phrase for display that follows the words "waits for".</param>
 public sealed record StuckCondition(ulong Shard, string Id, long Millis, string WaitsFor);
 
 /// <param name="Kind">As in the node's status, such as <c>certificate-expires</c>.</param>

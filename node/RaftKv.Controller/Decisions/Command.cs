@@ -53,8 +53,8 @@ public sealed record Command(CommandKind Kind)
     public bool ByLoad { get; init; }
 
     /// <summary>
-    /// Split: also if it is the cluster's only shard. Configure: also if several shards are to share one sequence. Remove: also if the
-    /// setting <c>replicas</c> must be lowered to the number of nodes that remain, which release 1.2 does not do.
+    /// The operator has agreed to a lasting consequence: splitting the only shard, making several shards share one sequence, or lowering
+    /// the setting <c>replicas</c> to the number of nodes that remain after a removal. Release 1.2 never lowers that setting.
     /// </summary>
     public bool IsConfirmed { get; init; }
 

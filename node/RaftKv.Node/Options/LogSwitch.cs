@@ -27,9 +27,17 @@ internal sealed class LogSwitch(LogLevel level)
     /// <summary>The names of all levels, for messages about a wrong one.</summary>
     public static string Allowed => "trace, debug, information, warning, error, critical";
 
-    /// <summary>The level of that name, in upper or lower case, or of its short form in the log; null if there is none.</summary>
-    public static LogLevel? Parse(string text) => text == "info" ? LogLevel.Information : text == "warn" ? LogLevel.Warning :
-        Enum.TryParse(text, ignoreCase: true, out LogLevel level) && level != LogLevel.None && text.Length > 0 && char.IsAsciiLetter(text[0]) && !text.Contains(',', StringComparison.Ordinal) ? level : null;
+    /// <summary>Takes a level's name or its short form in the log, in any case. Returns null if there is no such level.</summary>
+    public static LogLevel? Parse(string text) => text.TrimEnd().ToLowerInvariant() switch
+    {
+        "trace" => LogLevel.Trace,
+        "debug" => LogLevel.Debug,
+        "information" or "info" => LogLevel.Information,
+        "warning" or "warn" => LogLevel.Warning,
+        "error" => LogLevel.Error,
+        "critical" or "crit" => LogLevel.Critical,
+        _ => null,
+    };
 
     public static string NameOf(LogLevel level) => level.ToString().ToLowerInvariant();
 

@@ -28,7 +28,7 @@ internal sealed record NodeOptions
     /// <summary>An absolute path.</summary>
     public required string DataDirectory { get; init; }
 
-    /// <summary>It has at least one address.</summary>
+    /// <summary>The addresses on which the node accepts clients. There is at least one.</summary>
     public required IReadOnlyList<IPEndPoint> ListenClients { get; init; }
 
     /// <summary>The client address that the node advertises by default.</summary>

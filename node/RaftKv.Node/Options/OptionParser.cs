@@ -233,9 +233,9 @@ internal static class OptionParser
 
     private static List<ClusterMember>? CheckCluster(OptionReader read)
     {
-        if (read.Text(OptionTable.InitialCluster) is not { } text) return null;
+        if (read.Text(OptionTable.InitialCluster) is null) return null;
         List<ClusterMember> members = [];
-        foreach (string part in text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries))
+        foreach (string part in read.List(OptionTable.InitialCluster))
             members.Add(TryParseMember(part) ?? throw read.Wrong(OptionTable.InitialCluster, $"'{part}' is not NAME=HOST:PORT"));
 
         try
@@ -252,8 +252,8 @@ internal static class OptionParser
 
     private static ClusterMember[]? CheckJoin(OptionReader read)
     {
-        if (read.Text(OptionTable.Join) is not { } text) return null;
-        string[] parts = text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+        if (read.Text(OptionTable.Join) is null) return null;
+        string[] parts = read.List(OptionTable.Join);
         if (parts.Length == 0) throw read.Wrong(OptionTable.Join, "it names no HOST:PORT");
         return Array.ConvertAll(parts, part => OptionReader.TrySplit(part, out var host, out int port) && port > 0 && !host.Contains('=')
             ? new ClusterMember("", host, port)

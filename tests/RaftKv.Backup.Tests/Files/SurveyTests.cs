@@ -90,7 +90,7 @@ public sealed class SurveyTests
         _backup.Log(0, Mark(10, 1));
         _backup.Store.Files[_backup.Log(1, Mark(20, 2))][^20] ^= 1;
         List<BackupException> problems = [];
-        BackupSurvey survey = BackupSurvey.Of(BackupCatalog.Load(_backup.Store, null, null, problems.Add).Single(), readsAll: false);
+        BackupSurvey survey = BackupSurvey.Of(BackupCatalog.Load(_backup.Store, null, null, problems.Add).Single(), SurveyDepth.Names);
         Assert.Equal((1UL, 1), (survey.Intervals.Single().To.Position.Highest, problems.Count));
     }
 
@@ -135,7 +135,8 @@ public sealed class SurveyTests
         Assert.Equal(2, _read.Count);
     }
 
-    private BackupSurvey Survey(bool readsAll = false) => BackupSurvey.Of(_backup.Catalog, readsAll);
+    private BackupSurvey Survey(bool readsAll = false) =>
+        BackupSurvey.Of(_backup.Catalog, readsAll ? SurveyDepth.Marks : SurveyDepth.Names);
 
     /// <summary>The revisions of each interval, and the seconds of its interruptions.</summary>
     private string Listed(bool readsAll = false) => string.Join(", ", Survey(readsAll).Intervals.Select(one =>
