@@ -620,6 +620,12 @@ public enum Mutant
     /// <summary>The first shard with a key in a compared range decides for all.</summary>
     FirstVoteDecidesRange,
 
+    /// <summary>The count of a compared prefix is that of its fullest shard, and not the sum of all shards.</summary>
+    PrefixCountOfOneShard,
+
+    /// <summary>A transaction that compares a prefix does not lock it, so a key can appear between the vote and the commit.</summary>
+    ComparedPrefixNotLocked,
+
     /// <summary>A shard that commits a part still takes smaller numbers afterwards.</summary>
     CommitKeepsRevision,
 

@@ -33,7 +33,11 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
         if (state.Version is < ClusterState.ControlledVersion or ClusterState.NewestVersion) return null;
         var holders = state.Members.Where(node => node.Id == options.Own.Id ? options.HoldsUpgrade : links.HoldsUpgrade(node.Id));
         if (holders.Select(static node => node.Name).Order(StringComparer.Ordinal).ToArray() is not [_, ..] names) return null;
-        string[] ofNewest = ["unique lease IDs across shards", "limits on a user's leases", "the controller's view of degraded nodes"];
+        string[] ofNewest =
+        [
+            "unique lease IDs across shards", "limits on a user's leases", "transactions on prefixes",
+            "the controller's view of degraded nodes",
+        ];
         return state.Version == ClusterState.BudgetVersion
             ? new("1.2", names, ofNewest)
             : new("1.1", names, ["users", "backups", "cross-shard requests", "history settings", "replica checks", .. ofNewest]);

@@ -50,7 +50,7 @@ public readonly struct Footprint
     public static Footprint Of(IEnumerable<KvRequest> items) => new([.. items.Select(UseOf)]);
 
     public static Footprint Of(KvTxn txn) =>
-        new([.. txn.Compare.Select(static compare => new UsedRange(new EtcdRange(compare.Key, null), KeyUse.Read)), .. txn.Operations.Select(UseOf)]);
+        new([.. txn.Compare.Select(static compare => new UsedRange(compare.Keys, KeyUse.Read)), .. txn.Operations.Select(UseOf)]);
 
     public static Footprint Of(TxnRequest txn)
     {

@@ -16,6 +16,12 @@ public enum KvTarget : byte
 
     /// <summary>1 or 0.</summary>
     Exists = 5,
+
+    /// <summary>The number of keys that start with the compared key. Release 1.2 knows neither this target nor the next.</summary>
+    PrefixCount = 6,
+
+    /// <summary>The highest mod revision among the keys that start with the compared key, or 0 if there are none.</summary>
+    PrefixRevision = 7,
 }
 
 /// <summary>How it must stand to the operand. The numbers are in log entries.</summary>
@@ -29,7 +35,23 @@ public enum KvRelation : byte
 
 /// <summary>One comparison: the key's <paramref name="Target"/> stands in this relation to the operand.</summary>
 /// <param name="Number">The operand, but for a value.</param>
-public readonly record struct KvCompare(ReadOnlyMemory<byte> Key, KvTarget Target, KvRelation Relation, ulong Number, ReadOnlyMemory<byte> Value = default);
+public readonly record struct KvCompare(
+    ReadOnlyMemory<byte> Key, KvTarget Target, KvRelation Relation, ulong Number, ReadOnlyMemory<byte> Value = default)
+{
+    public bool IsOfPrefix => Target is KvTarget.PrefixCount or KvTarget.PrefixRevision;
+
+    public EtcdRange Keys => IsOfPrefix ? EtcdRange.OfPrefix(Key) : new EtcdRange(Key, null);
+
+    /// <param name="comparison">The result of comparing the actual value with the operand.</param>
+    public bool IsMet(int comparison) => Relation switch
+    {
+        KvRelation.Equal => comparison == 0,
+        KvRelation.NotEqual => comparison != 0,
+        KvRelation.Less => comparison < 0,
+        KvRelation.Greater => comparison > 0,
+        _ => throw new MalformedException($"the relation {Relation}"),
+    };
+}
 
 /// <summary>
 /// Compare, then, else on keys of one shard: if all comparisons hold, the operations of Then run, else those of Else; atomically, in their
@@ -51,6 +73,8 @@ public sealed record KvTxn(ImmutableArray<KvCompare> Compare, ImmutableArray<KvR
     public IEnumerable<KvRequest> Operations => Then.Concat(Else);
 
     public bool HasWrites => Operations.Any(operation => operation.IsWrite);
+
+    public bool ComparesPrefix => Compare.Any(static compare => compare.IsOfPrefix);
 
     /// <summary>Of everything it compares, reads or writes, in both branches; some of them twice. At least one.</summary>
     public IEnumerable<ReadOnlyMemory<byte>> Keys => Footprint.Of(this).Ranges().Select(static range => range.Start);
@@ -86,6 +110,15 @@ public sealed record KvTxn(ImmutableArray<KvCompare> Compare, ImmutableArray<KvR
         reader.ExpectEnd();
         if (txn.Compare.Length + txn.Then.Length + txn.Else.Length == 0) throw new MalformedException("a transaction without keys");
         return txn;
+    }
+
+    /// <summary>Tells whether an encoded transaction compares a prefix, without decoding its operations.</summary>
+    public static bool ComparesPrefixIn(ReadOnlyMemory<byte> bytes)
+    {
+        ByteReader reader = new(bytes);
+        for (int left = reader.Count(LeastCompareBytes); left > 0; left--)
+            if (ReadCompare(ref reader).IsOfPrefix) return true;
+        return false;
     }
 
     /// <summary>

@@ -29,7 +29,7 @@ internal sealed class Tally
     public Tally(KvTxn txn, IReadOnlyList<Vote> votes)
     {
         _votes = votes;
-        Path.Add(Enumerable.Range(0, txn.Compare.Length).All(position => Holds(position) == true));
+        Path.Add(txn.Compare.Index().All(one => one.Item.IsOfPrefix ? HoldsForPrefix(one.Index, one.Item) : Holds(one.Index) == true));
         _steps.AddRange(Path[0] ? Enumerable.Range(0, txn.Then.Length) : Enumerable.Range(txn.Then.Length, txn.Else.Length));
     }
 
@@ -89,6 +89,18 @@ internal sealed class Tally
         refusal.Error == ErrorCode.BatchTooLarge ? 2 : refusal.Error == ErrorCode.BadRevision || refusal.Error == ErrorCode.RevisionCompacted ? 1 : 0;
 
     private IEnumerable<Verdict> VerdictsOn(int step) => _votes.Select(vote => vote.Operations.GetValueOrDefault(step)).OfType<Verdict>();
+
+    private bool HoldsForPrefix(int position, KvCompare compare)
+    {
+        bool isSum = compare.Target == KvTarget.PrefixCount;
+#if MUTANTS
+        isSum &= !Mutants.On(Mutant.PrefixCountOfOneShard);
+#endif
+        ulong whole = 0;
+        foreach (ulong share in _votes.Select(vote => vote.Prefixes.GetValueOrDefault(position)))
+            whole = isSum ? whole + share : Math.Max(whole, share);
+        return compare.IsMet(whole.CompareTo(compare.Number));
+    }
 
     /// <summary>Null if no shard has a key for the comparison.</summary>
     private bool? Holds(int position)

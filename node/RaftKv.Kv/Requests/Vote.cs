@@ -8,6 +8,7 @@ namespace RaftKv.Kv;
 /// <remarks>
 /// <code>
 /// hash start u64 | hash end u64 | is fenced u8 | refusal (optional) | list of (position u32 | holds u8) | list of (position u32 | verdict)
+///          | only if it is not empty: list of (position u32 | prefix's share u64)
 /// verdict: refusal (optional) | work bytes u64 | answer bytes u64 | list of u32 | revision, prev revision, created, version u64 | existed u8
 ///          | ttl ms u64
 /// refusal: error code (text) | optional: limit kind u8 | limit u64 | actual u64
@@ -27,6 +28,9 @@ internal sealed record Vote(HashRange Hashes)
     /// <summary>By position. A comparison of a range is missing if the shard has no key in it.</summary>
     public Dictionary<int, bool> Compares { get; init; } = [];
 
+    /// <summary>The shard's count or highest revision of each compared prefix that it may have keys of, by position.</summary>
+    public Dictionary<int, ulong> Prefixes { get; init; } = [];
+
     /// <summary>By position, for the operations that concern the shard.</summary>
     public Dictionary<int, Verdict> Operations { get; init; } = [];
 
@@ -43,6 +47,7 @@ internal sealed record Vote(HashRange Hashes)
             to.Flag(compare.Value);
         });
         writer.List(Operations, Write);
+        if (Prefixes.Count > 0) writer.List(Prefixes, Write);
         return writer.WrittenMemory;
     }
 
@@ -53,8 +58,15 @@ internal sealed record Vote(HashRange Hashes)
         Vote vote = new(KvListRequest.ReadRange(ref reader)) { IsFenced = reader.Flag(), Refusal = reader.Optional(ReadRefusal) };
         for (int left = reader.Count(5); left > 0; left--) vote.Compares[(int)reader.U32()] = reader.Flag();
         for (int left = reader.Count(5); left > 0; left--) vote.Operations[(int)reader.U32()] = ReadVerdict(ref reader);
+        for (int left = reader.Remaining > 0 ? reader.Count(12) : 0; left > 0; left--) vote.Prefixes[(int)reader.U32()] = reader.U64();
         reader.ExpectEnd();
         return vote;
+    }
+
+    private static void Write(ByteWriter writer, KeyValuePair<int, ulong> prefix)
+    {
+        writer.U32((uint)prefix.Key);
+        writer.U64(prefix.Value);
     }
 
     private static void Write(ByteWriter writer, KeyValuePair<int, Verdict> operation)

@@ -152,7 +152,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         NodeView view = _view = new(
             identity, bootId, controller, addresses, clientUrl, node.Own.PeerAddress, _host, router, _links, node.LogDisk, node.Log, _space, access, limits,
             new SecurityView(ports.Tls, alarms));
-        (Keys keys, Transactions transactions, Lists lists) = (new(dispatcher, access, router.Map), new(dispatcher, access, shards), new(dispatcher, access, shards));
+        (Keys keys, Lists lists) = (new(dispatcher, access, router.Map), new(dispatcher, access, shards));
+        Transactions transactions = new(dispatcher, access, shards, controller);
         Leases leases = new(dispatcher, access, shards, new LeaseHomes(_host.Worker, router.Map));
         Renewals renewals = new(dispatcher, access, router.Map);
         Watches watches = new(dispatcher, access, shards, router.Map, WatchOptionsOf(options));

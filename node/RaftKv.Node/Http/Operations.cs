@@ -48,7 +48,6 @@ internal static class Operations
     private static KvCompare Read(CompareJson? json, Place place, Limits limits)
     {
         if (json is null) throw place.Bad("is null");
-        byte[] key = ReadKey(json.Key, json.KeyBase64, place, limits);
         KvRelation relation = json.Op switch
         {
             null or "=" => KvRelation.Equal,
@@ -57,6 +56,9 @@ internal static class Operations
             ">" => KvRelation.Greater,
             _ => throw place.Bad($"op '{json.Op}' is none of =, !=, <, >"),
         };
+        if (json.Prefix is not null || json.PrefixBase64 is not null) return ReadOfPrefix(json, relation, place, limits);
+        byte[] key = ReadKey(json.Key, json.KeyBase64, place, limits);
+        place.Refuse(json.Count is not null, "count", "comparison of one key");
         bool isOfValue = json.Value is not null || json.ValueBase64 is not null;
         (KvTarget Target, ulong? Operand)[] numbers = [(KvTarget.Revision, json.Revision), (KvTarget.Version, json.Version), (KvTarget.Created, json.Created), (KvTarget.Exists, json.Exists is { } exists ? exists ? 1UL : 0UL : null)];
         (KvTarget Target, ulong? Operand)[] given = [.. numbers.Where(number => number.Operand is not null)];
@@ -64,6 +66,18 @@ internal static class Operations
         if (isOfValue) return new KvCompare(key, KvTarget.Value, relation, 0, ReadValue(json.Value, json.ValueBase64, place, limits));
         if (given[0].Target == KvTarget.Exists && relation is KvRelation.Less or KvRelation.Greater) throw place.Bad($"compares exists, which knows = and != only");
         return new KvCompare(key, given[0].Target, relation, given[0].Operand!.Value);
+    }
+
+    private static KvCompare ReadOfPrefix(CompareJson json, KvRelation relation, Place place, Limits limits)
+    {
+        place.Refuse(json.Key is not null || json.KeyBase64 is not null, "key", "comparison of a prefix");
+        byte[] prefix = ReadBytes(json.Prefix, json.PrefixBase64, "prefix", place);
+        if (prefix.Length == 0 || prefix.Length > limits.MaxKeyBytes)
+            throw place.Bad($"has a prefix of {prefix.Length} bytes; it must have 1 to {limits.MaxKeyBytes}");
+        bool hasOthers = json is not { Value: null, ValueBase64: null, Version: null, Created: null, Exists: null };
+        if (hasOthers || json.Count is null == json.Revision is null) throw place.Bad("compares exactly one of a prefix's count, revision");
+        KvTarget target = json.Count is null ? KvTarget.PrefixRevision : KvTarget.PrefixCount;
+        return new KvCompare(prefix, target, relation, json.Count ?? json.Revision!.Value);
     }
 
     private static long SizeOf(KvRequest request) => request.Key.Length + request.Value.Length;

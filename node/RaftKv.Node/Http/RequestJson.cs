@@ -28,11 +28,12 @@ internal sealed record ForgetRequestJson([property: Required] string? Name);
 
 /// <summary>
 /// One comparison. <c>op</c> is =, !=, &lt; or &gt;, and = if it is left out. Exactly one of the other members is there. It says what is
-/// compared, and with what.
+/// compared, and with what. In place of a key there may be a <c>prefix</c>, with the <c>count</c> of its keys or their highest
+/// <c>revision</c>.
 /// </summary>
 internal sealed record CompareJson(
     string? Key, string? KeyBase64, [property: AllowedValues("=", "!=", "<", ">")] string? Op, string? Value, string? ValueBase64,
-    ulong? Revision, ulong? Version, ulong? Created, bool? Exists);
+    ulong? Revision, ulong? Version, ulong? Created, bool? Exists, string? Prefix = null, string? PrefixBase64 = null, ulong? Count = null);
 
 /// <summary>One put, get or delete. <c>ttl</c> is in seconds. <c>revision</c> is the one at which a get reads.</summary>
 internal sealed record OperationJson(

@@ -1,13 +1,15 @@
 using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.Node.Calls;
+using RaftKv.Node.Cluster;
 
 namespace RaftKv.Node.Services;
 
 /// <summary>The transactions of both APIs. Every method throws <see cref="ApiException"/>.</summary>
-internal sealed class Transactions(RequestDispatcher dispatcher, Access access, ShardResolver shards)
+internal sealed class Transactions(RequestDispatcher dispatcher, Access access, ShardResolver shards, ControllerClient controller)
 {
     private const int MaxKeysNamed = 20;
 
@@ -15,6 +17,12 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
     public async Task<KvResponse> RunAsync(Caller caller, KvTxn txn, byte[] idempotencyKey, uint windowMillis, Fence? fence)
     {
         ulong user = access.Check(caller, AccessAction.Use, Footprint.Of(txn) with { Fence = fence });
+        if (txn.ComparesPrefix)
+        {
+            await ExpectUpgradedAsync(caller);
+            var prefixes = txn.Compare.Where(static one => one.IsOfPrefix).DistinctBy(static one => ByteString.CopyFrom(one.Key.Span));
+            await ChargeComparedKeysAsync(caller, prefixes.Select(static compare => compare.Keys));
+        }
 
         // A transaction without writes is a read. It may be repeated at will, so it needs no idempotency key.
         KvRequest request = new(txn.HasWrites ? KvOperation.Txn : KvOperation.ReadTxn, default, txn.Encode());
@@ -46,7 +54,8 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
     {
         Footprint keys = Footprint.Of(txn) with { Fence = fence };
         ulong user = access.Check(caller, IsResignation(txn) ? AccessAction.Release : AccessAction.Use, keys);
-        if (caller.Identity.Usage is { Limits.Reads: > 0 } && keys.HasRanges) await ChargeComparedKeysAsync(caller, txn);
+        if (keys.HasRanges)
+            await ChargeComparedKeysAsync(caller, EtcdTxn.Compares(txn).Select(static one => EtcdRange.Of(one.Key, one.RangeEnd)));
         if (fence is null && EtcdTxn.AsConditionalPut(txn) is { } put && await TryPutAsync(caller, put with { User = user }) is { } written) return written;
         KvRequest request = EtcdTxn.HasWrites(txn)
             ? new(KvOperation.EtcdTxn, default, txn.ToByteArray()) { Fence = fence, User = user }
@@ -74,15 +83,27 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
     /// A shard does not report how many keys it has compared, so the user pays for a count of each compared range. The count comes first,
     /// because the transaction may delete the keys. Counting stops at the most keys that a shard would compare.
     /// </summary>
-    private async Task ChargeComparedKeysAsync(Caller caller, TxnRequest txn)
+    private async Task ChargeComparedKeysAsync(Caller caller, IEnumerable<EtcdRange> compared)
     {
+        if (caller.Identity.Usage is not { Limits.Reads: > 0 }) return;
         long left = EtcdTxn.MaxKeysOfRanges;
-        foreach (Compare compare in EtcdTxn.Compares(txn).Where(static compare => !compare.RangeEnd.IsEmpty))
+        foreach (var (start, end) in compared)
         {
-            RangeRequest count = new() { Key = compare.Key, RangeEnd = compare.RangeEnd, CountOnly = true, Serializable = true };
+            if (end is not { } last) continue;
+            (ByteString key, ByteString rangeEnd) = (ByteString.CopyFrom(start.Span), ByteString.CopyFrom(last.IsEmpty ? [0] : last.Span));
+            RangeRequest count = new() { Key = key, RangeEnd = rangeEnd, CountOnly = true, Serializable = true };
             using RangeReader reader = new(dispatcher, shards, count, caller);
             left -= await reader.CountUpToAsync(left);
         }
+    }
+
+    /// <summary>Release 1.2 cannot apply the comparison of a prefix. A new cluster may only be about to raise its version.</summary>
+    private async Task ExpectUpgradedAsync(Caller caller)
+    {
+        if (controller.State.Version >= ClusterState.UniqueLeasesVersion) return;
+        await controller.AskAsync(new Command(CommandKind.Look), caller.RemainingMillis / 2);
+        if (controller.State.Version < ClusterState.UniqueLeasesVersion)
+            throw new ApiException(ErrorCode.UpgradeUnfinished, "a transaction can compare a prefix once the upgrade to 1.3 is final");
     }
 
     /// <summary>The keys that its ranges have listed or counted, but for the first of each: that was paid for beforehand.</summary>
@@ -110,8 +131,10 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         };
     }
 
-    private ApiException? SpanOf(KvTxn txn) => shards.RefusalOf(txn.Keys.Select(static key => (ulong?)KeyHash.Of(key.Span)), map =>
+    private ApiException? SpanOf(KvTxn txn) => shards.RefusalOf(Footprint.Of(txn).Ranges().Select(static keys => keys.Hash), map =>
     {
+        if (txn.Compare.FirstOrDefault(static compare => compare.Keys.Hash is null) is { IsOfPrefix: true, Key: var prefix })
+            return $"the keys of the prefix {ApiException.Show(prefix.Span)} may be in any shard; keys with the same {{tag}} share a shard";
         ILookup<ulong, string> byShard = txn.Keys.ToLookup(key => map.ByKey(key.Span).Id, key => ApiException.Show(key.Span));
         string[] keys = [.. byShard.SelectMany(shard => shard.Distinct().Select(key => $"{key} in shard {shard.Key}"))];
         string named = string.Join(", ", keys.Take(MaxKeysNamed)) + (keys.Length > MaxKeysNamed ? $" and {keys.Length - MaxKeysNamed} more" : "");

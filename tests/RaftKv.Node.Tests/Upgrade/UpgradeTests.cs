@@ -241,8 +241,12 @@ public sealed class UpgradeTests
         }
 
         Assert.Equal(403, (await alice.AskAsync(n1, "POST /v1/admin/upgrade/finalize", "{}")).Status);
+        const string OfPrefix = """{"compare":[{"prefix":"app/none/","count":0}],"then":[{"op":"put","key":"app/counted","value":""}]}""";
+        Assert.Equal(503, (await alice.AskAsync(n1, "POST /v1/txn", OfPrefix)).Status);
         await TypeAsync(DocumentExamples.Read("docs/operating/upgrade.md").Split("```sh")[1].Split("```")[0]);
         Assert.DoesNotContain("held", await TypeAsync("shardctl status"), StringComparison.Ordinal);
+        Assert.True((await alice.DoAsync(n1, "POST /v1/txn", OfPrefix)).GetProperty("succeeded").GetBoolean());
+        Assert.Equal(403, (await alice.AskAsync(n1, "POST /v1/txn", """{"compare":[{"prefix":"ap","count":0}]}""")).Status);
         await load.MoreAsync();
         await load.CheckAsync();
 

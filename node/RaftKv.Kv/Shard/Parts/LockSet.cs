@@ -27,6 +27,9 @@ internal sealed class LockSet
 #endif
         if (operation != KvOperation.Grant && _ownLeases is not null && keysOf is not null)
             uses.AddRange(_ownLeases.SelectMany(keysOf).Select(static key => new UsedRange(new EtcdRange(key, null), KeyUse.Delete)));
+#if MUTANTS
+        if (Mutants.On(Mutant.ComparedPrefixNotLocked) && write.Txn is not null) uses.RemoveAll(static used => !used.Keys.IsOneKey);
+#endif
         (List<EtcdRange> written, List<EtcdRange> all) = ([], []);
         foreach (UsedRange used in uses)
         {

@@ -18,7 +18,6 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
     private int _steps;
     private ulong _revision;
     private ShardRefusal? _badRevision;
-    private long _keys;
     private long _bytes;
 
     public TxnResponse? Response { get; private set; }
@@ -257,14 +256,6 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
         Refuse(ExceededBudget);
     }
 
-    /// <summary>Counts keys of a range, and the bytes of their rows.</summary>
-    private void Count(int keys, long bytes)
-    {
-        Shard.Work.OnRead(bytes);
-        if ((_keys += keys) > EtcdTxn.MaxKeysOfRanges) Refuse(new(LimitKind.RangeKeys, EtcdTxn.MaxKeysOfRanges, _keys));
-        Refuse(ExceededBudget);
-    }
-
     /// <summary>The keys of the range that have a value, in order, and how many there are.</summary>
     /// <param name="at">The revision to read at. 0: now, with what the transaction has written.</param>
     /// <param name="wanted">How many are wanted at least; 0: all.</param>
@@ -295,33 +286,6 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
 
         var (rows, count) = Scan(range, Shard.Now, wanted: 0);
         if (Refusal is null) Versions.AgeIndexes.Offer(range, rows);
-        return (rows, count);
-    }
-
-    /// <summary>Reads a range without the transaction's own writes. No rows may be held.</summary>
-    private (List<FoundKey>, long) Scan(in EtcdRange range, ulong at, long wanted)
-    {
-        List<FoundKey> rows = [];
-        long count = 0;
-        if (range.IsEmpty) return (rows, count);
-        bool countsDeleted = !IsBudgeted, ownsAll = Shard.Meta.Range.IsFull || range.Hash is not null;
-        using KeyScan scan = Versions.Scan.Open(range.Start.Span, range.End!.Value, at, jumps: !countsDeleted);
-        while (Refusal is null && scan.MoveNext())
-        {
-#if MUTANTS
-            ownsAll |= Mutants.On(Mutant.RangeShowsOtherHalf);
-#endif
-            if (!ownsAll && !Shard.Owns(scan.Key)) continue;
-            bool isWanted = wanted == 0 || count < wanted;
-            KeyVersion version = scan.Find(isCounted: !isWanted);
-
-            // No scan can jump over a key that was written after the revision, so such a key counts too.
-            if (version.HasValue || countsDeleted || scan.IsNewer) Count(1, version.HasValue ? scan.RowBytes : 0);
-            if (!version.HasValue) continue;
-            if (isWanted) rows.Add(new FoundKey(scan.Key.ToArray(), version, scan.RowBytes));
-            count++;
-        }
-
         return (rows, count);
     }
 

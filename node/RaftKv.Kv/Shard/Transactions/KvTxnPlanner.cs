@@ -2,10 +2,13 @@ using System.Collections.Immutable;
 
 namespace RaftKv.Kv;
 
-/// <summary>Plans a transaction of the HTTP API: comparisons and operations on single keys.</summary>
+/// <summary>Plans a transaction of the HTTP API: comparisons of keys and prefixes, and operations on single keys.</summary>
 internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, ShardLeases leases, KvTxn txn)
     : TxnPlanner(shard, versions, leases)
 {
+    /// <summary>The prefix that was scanned last. A client usually compares both the count and the revision of a prefix.</summary>
+    private (ReadOnlyMemory<byte> Prefix, ulong Count, ulong Revision) _scanned;
+
     public bool Succeeded { get; private set; }
 
     public KvTxnItem[] Items { get; private set; } = [];
@@ -35,10 +38,16 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
     public override Vote MakeVote(bool withOperations)
     {
         Dictionary<int, bool> compares = [];
+        Dictionary<int, ulong> prefixes = [];
         foreach (var (position, compare) in txn.Compare.Index())
-            if (Shard.Owns(compare.Key.Span)) compares[position] = ExceededBudget is null && Holds(compare);
+        {
+            if (compare.Keys.Hash is not null && !Shard.Owns(compare.Key.Span)) continue;
+            if (compare.IsOfPrefix) prefixes[position] = ShareOf(compare);
+            else compares[position] = ExceededBudget is null && Holds(compare);
+        }
+
         Refuse(ExceededBudget);
-        Vote vote = new(Shard.Meta.Range) { Refusal = Refusal, Compares = compares };
+        Vote vote = new(Shard.Meta.Range) { Refusal = Refusal, Compares = compares, Prefixes = prefixes };
         if (!withOperations) return vote;
         VoteOn(txn.Then, succeeds: true, first: 0, vote);
         VoteOn(txn.Else, succeeds: false, first: txn.Then.Length, vote);
@@ -61,10 +70,11 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
 
     private bool Holds(KvCompare compare)
     {
+        if (compare.IsOfPrefix) return compare.IsMet(ShareOf(compare).CompareTo(compare.Number));
         ReadOnlySpan<byte> key = compare.Key.Span;
         KeyVersion current = Versions.Find(key);
         if (compare.Target == KvTarget.Value)
-            return current.HasValue && IsMet(compare.Relation, CountedValue(key, current).SequenceCompareTo(compare.Value.Span));
+            return current.HasValue && compare.IsMet(CountedValue(key, current).SequenceCompareTo(compare.Value.Span));
         ulong actual = !current.HasValue ? 0 : compare.Target switch
         {
             KvTarget.Revision => current.Revision,
@@ -73,18 +83,20 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
             KvTarget.Exists => 1,
             _ => throw Shard.Unknown(compare.Target),
         };
-        return IsMet(compare.Relation, actual.CompareTo(compare.Number));
+        return compare.IsMet(actual.CompareTo(compare.Number));
     }
 
-    /// <param name="comparison">Of what the key has with the operand; its sign counts.</param>
-    private bool IsMet(KvRelation relation, int comparison) => relation switch
+    /// <summary>Returns the count or the highest revision of this shard's keys in a compared prefix.</summary>
+    private ulong ShareOf(KvCompare compare)
     {
-        KvRelation.Equal => comparison == 0,
-        KvRelation.NotEqual => comparison != 0,
-        KvRelation.Less => comparison < 0,
-        KvRelation.Greater => comparison > 0,
-        _ => throw Shard.Unknown(relation),
-    };
+        if (!compare.Key.Span.SequenceEqual(_scanned.Prefix.Span))
+        {
+            var (rows, count) = Scan(compare.Keys, Shard.Now, wanted: 0);
+            _scanned = (compare.Key, (ulong)count, count == 0 ? 0 : rows.Max(static row => row.Version.Revision));
+        }
+
+        return compare.Target == KvTarget.PrefixCount ? _scanned.Count : _scanned.Revision;
+    }
 
     /// <summary>A get sees the transaction's own writes before it.</summary>
     private KvTxnItem Get(ReadOnlySpan<byte> key)

@@ -29,6 +29,7 @@ internal sealed class ShardTransactions(
     /// <summary>Runs a transaction that has no writes.</summary>
     public KvTxnApplied Read(KvTxn txn)
     {
+        if (txn.ComparesPrefix) shard.WriteHeld();
         shard.Work.Begin();
         KvTxnApplied result = RefusalOf(txn) ?? Run(txn, null);
         versions.Rest();

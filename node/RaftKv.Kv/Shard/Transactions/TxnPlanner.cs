@@ -6,6 +6,8 @@ namespace RaftKv.Kv;
 /// <remarks>Invariant: a planner writes nothing, so a refusal leaves no trace. Each stage checks only the state that it sees.</remarks>
 internal abstract class TxnPlanner(ShardBatch shard, VersionStore versions, ShardLeases leases)
 {
+    private long _keys;
+
     public TxnWrites Writes { get; protected set; } = new();
 
     /// <summary>The votes have been counted. It plans only the writes of this shard, and refuses nothing.</summary>
@@ -37,6 +39,41 @@ internal abstract class TxnPlanner(ShardBatch shard, VersionStore versions, Shar
     public abstract Vote MakeVote(bool withOperations);
 
     protected void Refuse(LimitExceeded? exceeded) => Refusal ??= exceeded is null || IsDecided ? null : new(ErrorCode.BatchTooLarge, exceeded);
+
+    /// <summary>Counts keys of a range, and the bytes of their rows.</summary>
+    protected void Count(int keys, long bytes)
+    {
+        Shard.Work.OnRead(bytes);
+        if ((_keys += keys) > EtcdTxn.MaxKeysOfRanges) Refuse(new(LimitKind.RangeKeys, EtcdTxn.MaxKeysOfRanges, _keys));
+        Refuse(ExceededBudget);
+    }
+
+    /// <summary>Reads a range without the transaction's own writes. No rows may be held.</summary>
+    protected (List<FoundKey>, long) Scan(in EtcdRange range, ulong at, long wanted)
+    {
+        List<FoundKey> rows = [];
+        long count = 0;
+        if (range.IsEmpty) return (rows, count);
+        bool countsDeleted = !IsBudgeted, ownsAll = Shard.Meta.Range.IsFull || range.Hash is not null;
+        using KeyScan scan = Versions.Scan.Open(range.Start.Span, range.End!.Value, at, jumps: !countsDeleted);
+        while (Refusal is null && scan.MoveNext())
+        {
+#if MUTANTS
+            ownsAll |= Mutants.On(Mutant.RangeShowsOtherHalf);
+#endif
+            if (!ownsAll && !Shard.Owns(scan.Key)) continue;
+            bool isWanted = wanted == 0 || count < wanted;
+            KeyVersion version = scan.Find(isCounted: !isWanted);
+
+            // No scan can jump over a key that was written after the revision, so such a key counts too.
+            if (version.HasValue || countsDeleted || scan.IsNewer) Count(1, version.HasValue ? scan.RowBytes : 0);
+            if (!version.HasValue) continue;
+            if (isWanted) rows.Add(new FoundKey(scan.Key.ToArray(), version, scan.RowBytes));
+            count++;
+        }
+
+        return (rows, count);
+    }
 
     /// <summary>Reads a value, and counts it against the budget.</summary>
     protected ReadOnlySpan<byte> CountedValue(ReadOnlySpan<byte> key, scoped in KeyVersion version)
