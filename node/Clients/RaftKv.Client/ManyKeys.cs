@@ -90,6 +90,12 @@ public enum CompareTarget
 
     /// <summary>Whether the key exists: 1 if it does, and 0 otherwise.</summary>
     Exists,
+
+    /// <summary>The number of keys that start with the comparison's key. Nodes before release 1.3 refuse it.</summary>
+    PrefixCount,
+
+    /// <summary>The highest revision among the keys that start with the comparison's key, or 0. Nodes before 1.3 refuse it.</summary>
+    PrefixRevision,
 }
 
 /// <summary>How the property must compare with the operand.</summary>

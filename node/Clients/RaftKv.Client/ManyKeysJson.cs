@@ -36,7 +36,7 @@ internal static class ManyKeysJson
     private static void WriteCompare(Utf8JsonWriter json, Compare compare)
     {
         json.WriteStartObject();
-        WriteBytes(json, "key", compare.Key.Span);
+        WriteBytes(json, compare.Target is CompareTarget.PrefixCount or CompareTarget.PrefixRevision ? "prefix" : "key", compare.Key.Span);
         json.WriteString("op", compare.Relation switch
         {
             CompareRelation.Equal => "=",
@@ -48,7 +48,8 @@ internal static class ManyKeysJson
         switch (compare.Target)
         {
             case CompareTarget.Value: WriteBytes(json, "value", compare.Value.Span); break;
-            case CompareTarget.Revision: json.WriteNumber("revision", compare.Number); break;
+            case CompareTarget.PrefixCount: json.WriteNumber("count", compare.Number); break;
+            case CompareTarget.Revision or CompareTarget.PrefixRevision: json.WriteNumber("revision", compare.Number); break;
             case CompareTarget.Version: json.WriteNumber("version", compare.Number); break;
             case CompareTarget.Created: json.WriteNumber("created", compare.Number); break;
             case CompareTarget.Exists: json.WriteBoolean("exists", compare.Number != 0); break;

@@ -15,11 +15,11 @@ public static class RaftKvEasyCalls
 {
     /// <summary>Reads a text. Null means that there is no such key; a failure throws.</summary>
     public static async Task<string?> GetStringAsync(this IRaftKvClient client, string key, CancellationToken cancellation = default) =>
-        (await client.GetAsync(key, cancellation: cancellation)).EnsureSuccess().Text();
+        (await client.GetAsync(key, cancellation: cancellation).ConfigureAwait(false)).EnsureSuccess().Text();
 
     /// <summary>Reads JSON. Null, or the default of a value type, means that there is no such key; a failure throws.</summary>
     public static async Task<T?> GetJsonAsync<T>(this IRaftKvClient client, string key, JsonTypeInfo<T> type, CancellationToken cancellation = default) =>
-        Read(key, (await client.GetAsync(key, cancellation: cancellation)).EnsureSuccess().Value, type);
+        Read(key, (await client.GetAsync(key, cancellation: cancellation).ConfigureAwait(false)).EnsureSuccess().Value, type);
 
     /// <summary>Reads JSON. Null, or the default of a value type, means that there is no such key; a failure throws.</summary>
     [RequiresUnreferencedCode(NeedsReflection), RequiresDynamicCode(NeedsReflection)]
@@ -29,7 +29,7 @@ public static class RaftKvEasyCalls
     /// <summary>Stores a text, and returns the write's revision. The key lives for ever, unless it gets a ttl or a lease here.</summary>
     public static async Task<ulong> PutStringAsync(
         this IRaftKvClient client, string key, string value, TimeSpan? ttl = null, LeaseId? lease = null, CancellationToken cancellation = default) =>
-        (await PutAsync(client, key, value, WriteCondition.None, ttl, lease, cancellation)).EnsureSuccess().Revision;
+        (await PutAsync(client, key, value, WriteCondition.None, ttl, lease, cancellation).ConfigureAwait(false)).EnsureSuccess().Revision;
 
     /// <summary>Stores JSON, and returns the write's revision. The key lives for ever, unless it gets a ttl or a lease here.</summary>
     public static Task<ulong> PutJsonAsync<T>(
@@ -44,13 +44,14 @@ public static class RaftKvEasyCalls
 
     /// <summary>Deletes a key. False means that there was none; a failure throws.</summary>
     public static async Task<bool> RemoveAsync(this IRaftKvClient client, string key, CancellationToken cancellation = default) =>
-        (await client.DeleteAsync(key, cancellation: cancellation)).EnsureSuccess().PrevRevision > 0;
+        (await client.DeleteAsync(key, cancellation: cancellation).ConfigureAwait(false)).EnsureSuccess().PrevRevision > 0;
 
     /// <summary>The keys of a prefix in byte order, with their JSON. Keys that are written meanwhile may be shown or not.</summary>
     public static async IAsyncEnumerable<KeyValuePair<string, T>> ListJsonAsync<T>(
         this IRaftKvClient client, string prefix, JsonTypeInfo<T> type, [EnumeratorCancellation] CancellationToken cancellation = default)
     {
-        await using IAsyncEnumerator<ListItem> items = client.ListAsync(ListQuery.OfPrefix(prefix), cancellation).GetAsyncEnumerator(cancellation);
+        await using var items = client.ListAsync(ListQuery.OfPrefix(prefix), cancellation).WithCancellation(cancellation)
+            .ConfigureAwait(false).GetAsyncEnumerator();
         while (true)
         {
             try
@@ -74,23 +75,24 @@ public static class RaftKvEasyCalls
 
     /// <summary>
     /// Reads JSON, changes it, and writes it if nobody else has meanwhile; else it begins again. Returns what it has written. As after any
-    /// put, the key has only the ttl or lease that it gets here.
+    /// put, the key has only the ttl or lease that it gets here. One client's updates of a key take turns.
     /// </summary>
     /// <param name="change">Gets the type's default for an absent key. It may run many times.</param>
-    public static async Task<T> UpdateAsync<T>(
+    public static Task<T> UpdateAsync<T>(
         this IRaftKvClient client, string key, Func<T?, T> change, JsonTypeInfo<T> type, TimeSpan? ttl = null, LeaseId? lease = null,
-        CancellationToken cancellation = default)
+        CancellationToken cancellation = default) => UpdateTurns.Of(client).RunAsync(key, async () =>
     {
-        for (int tries = 1; ; await Conflicts.BackOffAsync(tries++, cancellation))
+        for (int tries = 1; ; await Conflicts.BackOffAsync(tries++, cancellation).ConfigureAwait(false))
         {
-            GetResult read = (await client.GetAsync(key, cancellation: cancellation)).EnsureSuccess();
+            GetResult read = (await client.GetAsync(key, cancellation: cancellation).ConfigureAwait(false)).EnsureSuccess();
             T changed = change(Read(key, read.Value, type));
-            WriteResult written = await PutAsync(client, key, JsonSerializer.Serialize(changed, type), WriteCondition.IfRevision(read.Revision), ttl, lease, cancellation);
+            (string value, WriteCondition unchanged) = (JsonSerializer.Serialize(changed, type), WriteCondition.IfRevision(read.Revision));
+            WriteResult written = await PutAsync(client, key, value, unchanged, ttl, lease, cancellation).ConfigureAwait(false);
             if (written.Outcome == RequestOutcome.Rejected && written.Error?.Code == ErrorCode.PreconditionFailed.Code) continue;
             written.EnsureSuccess();
             return changed;
         }
-    }
+    }, cancellation);
 
     /// <inheritdoc cref="UpdateAsync{T}(IRaftKvClient, string, Func{T, T}, JsonTypeInfo{T}, TimeSpan?, LeaseId?, CancellationToken)"/>
     [RequiresUnreferencedCode(NeedsReflection), RequiresDynamicCode(NeedsReflection)]
@@ -110,7 +112,7 @@ public static class RaftKvEasyCalls
     public static Task TransactAsync(this IRaftKvClient client, Func<RaftKvTransaction, Task> work, CancellationToken cancellation = default) =>
         client.TransactAsync(async transaction =>
         {
-            await work(transaction);
+            await work(transaction).ConfigureAwait(false);
             return true;
         }, cancellation);
 

@@ -1,4 +1,3 @@
-using System.Collections.Immutable;
 using System.Diagnostics.CodeAnalysis;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
@@ -8,28 +7,16 @@ namespace RaftKv.Client;
 
 /// <summary>One try of <see cref="RaftKvEasyCalls.TransactAsync{T}"/>. Writes wait here until its end, and its reads see them. Thread-safe.</summary>
 /// <remarks>
-/// Every request compares the revisions of all keys read so far. So what a try has read was all true at one moment, that of its last request,
-/// and the work never sees half of another transaction. A try that only reads needs no commit.
+/// All reads of a try see the store at one revision, so a try that only reads needs no commit. Reads that wait together share a request.
 /// </remarks>
 public sealed class RaftKvTransaction
 {
-    private readonly IRaftKvClient _client;
-    private readonly CancellationToken _cancellation;
+    private readonly TransactionReads _reads;
     private readonly Lock _lock = new();
-    private readonly Dictionary<string, OperationResult> _read = [];
     private readonly Dictionary<string, Operation> _writes = [];
-
-    /// <summary>The answer to the last request. A key of it counts as read only when the work asks for it.</summary>
-    private Dictionary<string, OperationResult> _fetched = [];
-
-    /// <summary>Reads take turns, because each must compare those before it.</summary>
-    private Task _lastRead = Task.CompletedTask;
-
-    /// <summary>The key whose read has found that an earlier one is out of date. This try is then lost, whatever the work catches.</summary>
-    private volatile string? _conflictAt;
     private bool _hasEnded;
 
-    private RaftKvTransaction(IRaftKvClient client, CancellationToken cancellation) => (_client, _cancellation) = (client, cancellation);
+    private RaftKvTransaction(TransactionReads reads) => _reads = reads;
 
     /// <summary>Reads bytes. Null means that there is no such key.</summary>
     public Task<byte[]?> GetAsync(string key)
@@ -37,22 +24,55 @@ public sealed class RaftKvTransaction
         lock (_lock)
         {
             CheckIsOpen();
-            if (_writes.TryGetValue(key, out Operation? own)) return Task.FromResult(own.Kind == OperationKind.Put ? own.Value.ToArray() : null);
-            Task<byte[]?> read = ReadAfterAsync(_lastRead, key);
-            _lastRead = read;
-            return read;
+            return _writes.TryGetValue(key, out Operation? own) ? Task.FromResult(ValueOf(own)) : _reads.GetAsync(key);
         }
     }
 
     /// <summary>Reads a text. Null means that there is no such key.</summary>
-    public async Task<string?> GetStringAsync(string key) => await GetAsync(key) is { } value ? RaftKvClient.TextOf(value) : null;
+    public async Task<string?> GetStringAsync(string key) =>
+        await GetAsync(key).ConfigureAwait(false) is { } value ? RaftKvClient.TextOf(value) : null;
 
     /// <summary>Reads JSON. Null, or the default of a value type, means that there is no such key.</summary>
-    public async Task<T?> GetJsonAsync<T>(string key, JsonTypeInfo<T> type) => Read(key, await GetAsync(key), type);
+    public async Task<T?> GetJsonAsync<T>(string key, JsonTypeInfo<T> type) => Read(key, await GetAsync(key).ConfigureAwait(false), type);
 
     /// <summary>Reads JSON. Null, or the default of a value type, means that there is no such key.</summary>
     [RequiresUnreferencedCode(NeedsReflection), RequiresDynamicCode(NeedsReflection)]
     public Task<T?> GetJsonAsync<T>(string key) => GetJsonAsync(key, TypeOf<T>());
+
+    /// <summary>
+    /// Reads the keys of a prefix in byte order. The transaction commits only if nobody has created, changed or deleted one of them since.
+    /// </summary>
+    public async Task<IReadOnlyList<KeyValuePair<string, byte[]>>> ListAsync(string prefix)
+    {
+        var (stored, own) = ReadPrefix(prefix, (_, _) => _reads.ListAsync(prefix));
+        SortedDictionary<byte[], byte[]> items = new(Comparer<byte[]>.Create(static (a, b) => a.AsSpan().SequenceCompareTo(b)));
+        foreach (ListItem item in await stored.ConfigureAwait(false)) items[item.Key] = item.Value!;
+        foreach (Operation write in own.Select(static write => write.Value))
+        {
+            if (ValueOf(write) is { } value) items[write.Key.ToArray()] = value;
+            else items.Remove(write.Key.ToArray());
+        }
+
+        return [.. items.Select(static item => KeyValuePair.Create(RaftKvClient.TextOf(item.Key), item.Value))];
+    }
+
+    /// <summary>Reads the keys of a prefix with their JSON, as <see cref="ListAsync"/> does.</summary>
+    public async Task<IReadOnlyList<KeyValuePair<string, T>>> ListJsonAsync<T>(string prefix, JsonTypeInfo<T> type)
+    {
+        var items = await ListAsync(prefix).ConfigureAwait(false);
+        return [.. items.Select(item => KeyValuePair.Create(item.Key, Read(item.Key, item.Value, type)!))];
+    }
+
+    /// <summary>Reads the keys of a prefix with their JSON, as <see cref="ListAsync"/> does.</summary>
+    [RequiresUnreferencedCode(NeedsReflection), RequiresDynamicCode(NeedsReflection)]
+    public Task<IReadOnlyList<KeyValuePair<string, T>>> ListJsonAsync<T>(string prefix) => ListJsonAsync(prefix, TypeOf<T>());
+
+    /// <summary>Counts the keys of a prefix. The transaction commits only if the count is still the same.</summary>
+    public async Task<long> CountAsync(string prefix)
+    {
+        var (stored, own) = ReadPrefix(prefix, CountOthersAsync);
+        return await stored.ConfigureAwait(false) + own.Count(static write => write.Value.Kind == OperationKind.Put);
+    }
 
     /// <summary>Stores bytes at the commit. The key lives for ever, unless it gets a ttl or a lease here.</summary>
     public void Put(string key, ReadOnlySpan<byte> value, TimeSpan? ttl = null, LeaseId? lease = null) =>
@@ -75,72 +95,62 @@ public sealed class RaftKvTransaction
     internal static async Task<T> RunAsync<T>(IRaftKvClient client, Func<RaftKvTransaction, Task<T>> work, CancellationToken cancellation)
     {
         string[] wanted = [];
-        for (int tries = 1; ; await Conflicts.BackOffAsync(tries++, cancellation))
+        for (int tries = 1; ; await Conflicts.BackOffAsync(tries++, cancellation).ConfigureAwait(false))
         {
-            RaftKvTransaction transaction = new(client, cancellation);
-            await transaction.PrefetchAsync(wanted);
-            if (await transaction.TryAsync(work) is (true, var result)) return result!;
-            wanted = [.. transaction._read.Keys.Append(transaction._conflictAt).OfType<string>()];
+            TransactionReads reads = new(client, cancellation);
+            RaftKvTransaction transaction = new(reads);
+            await reads.PrefetchAsync(wanted).ConfigureAwait(false);
+            T? result = await transaction.TryAsync(work).ConfigureAwait(false);
+            if (!reads.HasConflict)
+            {
+                if (transaction._writes.Count == 0) return result!;
+                Txn commit = new([.. reads.Comparisons], [.. transaction._writes.Values], []);
+                if ((await client.TxnAsync(commit, cancellation).ConfigureAwait(false)).EnsureSuccess().Succeeded) return result!;
+            }
+
+            wanted = [.. reads.Keys.Distinct()];
         }
     }
 
-    /// <summary>Gets the keys of the last try in one request. Otherwise a reader of many busy keys would seldom come to its end.</summary>
-    private async Task PrefetchAsync(string[] keys)
-    {
-        try
-        {
-            if (keys.Length > 0) await TryFetchAsync(keys);
-        }
-        catch (RaftKvException tooMany) when (tooMany.Error.Status == 413)
-        {
-            // They do not fit into one answer, and are read one by one.
-        }
-    }
+    private static byte[]? ValueOf(Operation write) => write.Kind == OperationKind.Put ? write.Value.ToArray() : null;
 
-    private async Task<(bool IsCommitted, T? Result)> TryAsync<T>(Func<RaftKvTransaction, Task<T>> work)
+    private async Task<T?> TryAsync<T>(Func<RaftKvTransaction, Task<T>> work)
     {
-        T result;
         try
         {
-            result = await work(this);
+            return await work(this).ConfigureAwait(false);
         }
-        catch (Exception) when (_conflictAt is not null)
+        catch (Exception) when (_reads.HasConflict)
         {
             return default;
         }
         finally
         {
             lock (_lock) _hasEnded = true;
-            await _lastRead.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await _reads.EndAsync().ConfigureAwait(false);
         }
-
-        return (_conflictAt is null && (_writes.Count == 0 || (await SendAsync([.. _writes.Values])).Succeeded), result);
     }
 
-    private async Task<byte[]?> ReadAfterAsync(Task before, string key)
+    /// <summary>Starts a read of the stored keys, and returns it with this transaction's writes to the prefix so far.</summary>
+    private (Task<T> Stored, KeyValuePair<string, Operation>[] Own) ReadPrefix<T>(
+        string prefix, Func<string, KeyValuePair<string, Operation>[], Task<T>> read)
     {
-        await before.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (!_read.TryGetValue(key, out OperationResult? found))
+        ArgumentException.ThrowIfNullOrEmpty(prefix);
+        lock (_lock)
         {
-            if (_conflictAt is null && !_fetched.ContainsKey(key) && !await TryFetchAsync([key])) _conflictAt = key;
-            if (_conflictAt is not null) throw new OperationCanceledException("a key that this transaction has read has changed, so it begins again");
-            _read[key] = found = _fetched[key];
+            CheckIsOpen();
+            KeyValuePair<string, Operation>[] own = [.. _writes.Where(write => write.Key.StartsWith(prefix, StringComparison.Ordinal))];
+            return (read(prefix, own), own);
         }
-
-        return found.Value?.ToArray();
     }
 
-    private async Task<bool> TryFetchAsync(string[] keys)
+    /// <summary>Counts the stored keys that this transaction has not written.</summary>
+    private async Task<long> CountOthersAsync(string prefix, KeyValuePair<string, Operation>[] own)
     {
-        TxnResult answer = await SendAsync([.. keys.Select(static key => Operation.Get(key))]);
-        if (answer.Succeeded) _fetched = keys.Zip(answer.Items.Select(static item => item.EnsureSuccess())).ToDictionary();
-        return answer.Succeeded;
-    }
-
-    private async Task<TxnResult> SendAsync(ImmutableArray<Operation> operations)
-    {
-        Txn txn = new([.. _read.Select(static read => Compare.RevisionIs(read.Key, read.Value.Revision))], operations, []);
-        return (await _client.TxnAsync(txn, _cancellation)).EnsureSuccess();
+        Task<long> all = _reads.CountAsync(prefix);
+        Task<byte[]?[]> replaced = Task.WhenAll(own.Select(write => _reads.GetAsync(write.Key)));
+        await Task.WhenAll(all, replaced).ConfigureAwait(false);
+        return all.Result - replaced.Result.Count(static value => value is not null);
     }
 
     private void Write(string key, Operation operation)

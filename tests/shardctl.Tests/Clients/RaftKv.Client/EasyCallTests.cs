@@ -43,14 +43,15 @@ public sealed class EasyCallTests(SequencedNode node)
         Assert.Equal(Enumerable.Range(1, 20), (await Task.WhenAll(Enumerable.Range(0, 20).Select(_ => _kv.UpdateAsync<int>("counter", n => n + 1)))).Order());
 
     [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task The_work_never_sees_half_of_another_transaction_even_if_it_catches_everything(bool catches)
+    [InlineData(false, false)]
+    [InlineData(true, false)]
+    [InlineData(true, true)]
+    public async Task The_work_never_sees_half_of_another_transaction_even_if_it_catches_everything(bool isDecorated, bool catches)
     {
-        (string a, string b) = ($"half/{catches}/a", $"half/{catches}/b");
+        (string a, string b) = ($"half/{isDecorated}/{catches}/a", $"half/{isDecorated}/{catches}/b");
         List<(int, int)> seen = [];
         int tries = 0;
-        await _kv.TransactAsync(async tx =>
+        await (isDecorated ? OnlyTransactions.Of(_kv) : _kv).TransactAsync(async tx =>
         {
             int first = await tx.GetJsonAsync<int>(a);
             (await _kv.TxnAsync(new([], [Operation.Put(a, $"{++tries}"), Operation.Put(b, $"{tries}")], []))).EnsureSuccess();
@@ -64,8 +65,8 @@ public sealed class EasyCallTests(SequencedNode node)
             }
         });
 
-        // The keys change in every try. The second ends all the same, because it has fetched both at once.
-        Assert.Equal([(1, 1)], seen);
+        // The keys change in every try. A decorator needs a second try, which fetches both at once.
+        Assert.Equal([isDecorated ? (1, 1) : (0, 0)], seen);
     }
 
     [Fact]

@@ -1,0 +1,172 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Client;
+
+/// <summary>What one try of a transaction has read, and the comparisons that prove it unchanged. Thread-safe.</summary>
+/// <remarks>
+/// Invariant: everything read so far was true at the revision of the snapshot, so the work never sees half of another transaction. The
+/// first request fixes that revision, and later ones read at it. Where that is impossible, a request compares all earlier reads and becomes
+/// the new snapshot. Reads take turns, and each turn fetches all keys that are waiting.
+/// </remarks>
+internal sealed class TransactionReads(IRaftKvClient client, CancellationToken cancellation)
+{
+    private readonly Lock _lock = new();
+
+    /// <summary>The keys whose reads wait for their turn. The lock guards this set and <see cref="_lastTurn"/>.</summary>
+    private readonly HashSet<string> _waiting = [];
+    private readonly Dictionary<string, OperationResult> _read = [];
+    private readonly List<Compare> _prefixes = [];
+
+    /// <summary>The keys that were fetched at the snapshot. Such a key counts as read only when the work asks for it.</summary>
+    private readonly Dictionary<string, OperationResult> _fetched = [];
+    private Task _lastTurn = Task.CompletedTask;
+    private TxnResult? _snapshot;
+    private int _maxKeys = Limits.Default.MaxBatchOperations;
+    private volatile bool _hasConflict;
+
+    /// <summary>Whether a read has found an earlier one out of date. This try is then lost, whatever the work catches.</summary>
+    public bool HasConflict => _hasConflict;
+
+    /// <summary>The keys that the work has asked for. Read this and <see cref="Comparisons"/> after <see cref="EndAsync"/>.</summary>
+    public IEnumerable<string> Keys => _read.Keys.Concat(_waiting);
+
+    public IEnumerable<Compare> Comparisons =>
+        _read.Select(static read => Compare.RevisionIs(read.Key, read.Value.Revision)).Concat(_prefixes);
+
+    /// <summary>Gets the keys of the last try in one request, so that they are as fresh as possible at the commit.</summary>
+    public async Task PrefetchAsync(string[] keys)
+    {
+        try
+        {
+            if (keys.Length > 0) await FetchAsync(keys).ConfigureAwait(false);
+        }
+        catch (RaftKvException failure) when (MayBeOfFewerKeys(failure))
+        {
+            // The work will ask for them again.
+        }
+    }
+
+    public Task<byte[]?> GetAsync(string key)
+    {
+        lock (_lock) _waiting.Add(key);
+        return InTurnAsync(async () =>
+        {
+            if (!_read.TryGetValue(key, out OperationResult? found)) _read[key] = found = await FindAsync(key).ConfigureAwait(false);
+            lock (_lock) _waiting.Remove(key);
+            return found.Value?.ToArray();
+        });
+    }
+
+    /// <remarks>
+    /// A key that is created or changed after the snapshot has a higher revision than any listed key, and if there is no such key, a
+    /// delete lowers the count. Two comparisons therefore cover a prefix of any size.
+    /// </remarks>
+    public Task<List<ListItem>> ListAsync(string prefix) => ReadPrefixAsync(prefix, async query =>
+    {
+        List<ListItem> items = await client.ListAsync(query, cancellation).ToListAsync(cancellation).ConfigureAwait(false);
+        Expect(query, CompareTarget.PrefixCount, (ulong)items.Count);
+        Expect(query, CompareTarget.PrefixRevision, items.Count == 0 ? 0 : items.Max(static item => item.Revision));
+        return items;
+    });
+
+    public Task<long> CountAsync(string prefix) => ReadPrefixAsync(prefix, async query =>
+    {
+        long count = (await client.CountAsync(query, cancellation).ConfigureAwait(false)).EnsureSuccess().Count;
+        Expect(query, CompareTarget.PrefixCount, (ulong)count);
+        return count;
+    });
+
+    /// <summary>Waits for the reads that are still running.</summary>
+    public async Task EndAsync() => await Volatile.Read(ref _lastTurn).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+    /// <summary>Tells whether the request may have been refused for its size, or for only some of its keys.</summary>
+    private static bool MayBeOfFewerKeys(RaftKvException failure) => failure.Error.Status is 400 or 403 or 413 or 414;
+
+    private Task<T> InTurnAsync<T>(Func<Task<T>> read)
+    {
+        lock (_lock)
+        {
+            Task<T> turn = ReadAfterAsync(_lastTurn);
+            _lastTurn = turn;
+            return turn;
+        }
+
+        async Task<T> ReadAfterAsync(Task before)
+        {
+            await before.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            return _hasConflict ? throw Conflict() : await read().ConfigureAwait(false);
+        }
+    }
+
+    private Task<T> ReadPrefixAsync<T>(string prefix, Func<ListQuery, Task<T>> read) => InTurnAsync(async () =>
+    {
+        // An empty list and a count name no revision, so a fetch of the prefix as a key takes the snapshot.
+        if (_snapshot is null) await FindAsync(prefix).ConfigureAwait(false);
+        try
+        {
+            return await read(ListQuery.OfPrefix(prefix) with { Revision = _snapshot!.Revision }).ConfigureAwait(false);
+        }
+        catch (Exception failure) when (((failure as ListFailedException)?.Error ?? (failure as RaftKvException)?.Error) is { } error)
+        {
+            throw error.Code == ErrorCode.RevisionCompacted.Code ? Conflict() : new RaftKvException(RequestOutcome.Rejected, error);
+        }
+    });
+
+    private void Expect(ListQuery query, CompareTarget target, ulong number)
+    {
+        if (!_prefixes.Exists(known => known.Target == target && known.Key.Span.SequenceEqual(query.Prefix.Span)))
+            _prefixes.Add(new Compare(query.Prefix, target, CompareRelation.Equal, number));
+    }
+
+    private async Task<OperationResult> FindAsync(string key)
+    {
+        while (!_fetched.ContainsKey(key))
+        {
+            string[] keys;
+            lock (_lock) keys = [key, .. _waiting.Where(other => other != key && IsUnknown(other)).Take(_maxKeys - 1)];
+            try
+            {
+                if (!await TryFetchAtSnapshotAsync(keys).ConfigureAwait(false)) await FetchAsync(keys).ConfigureAwait(false);
+            }
+            catch (RaftKvException failure) when (keys.Length > 1 && MayBeOfFewerKeys(failure))
+            {
+                _maxKeys = keys.Length / 2;
+            }
+        }
+
+        return _fetched[key];
+
+        bool IsUnknown(string other) => !_fetched.ContainsKey(other) && !_read.ContainsKey(other);
+    }
+
+    /// <summary>Other implementations of the interface need to offer only transactions, so they are never asked for a batch.</summary>
+    private async Task<bool> TryFetchAtSnapshotAsync(string[] keys)
+    {
+        if (client is not RaftKvClient || _snapshot is not { Revision: > 0 and var revision } snapshot) return false;
+        Operation[] gets = [.. keys.Select(key => Operation.Get(key, revision))];
+        BatchResult batch = await client.BatchAsync(gets, cancellation).ConfigureAwait(false);
+        if (batch.Items.IsEmpty) batch.EnsureSuccess();
+
+        // A read that names a log index has the revision of its own shard, which may mean nothing in another one.
+        bool isClusterWide = snapshot.Position.Index == 0;
+        foreach (var (key, item) in keys.Zip(batch.Items))
+            if (item.Error is null && (isClusterWide || item.Position.Shard == snapshot.Position.Shard)) _fetched[key] = item;
+        return _fetched.ContainsKey(keys[0]);
+    }
+
+    private async Task FetchAsync(string[] keys)
+    {
+        Txn txn = new([.. Comparisons], [.. keys.Select(static key => Operation.Get(key))], []);
+        TxnResult answer = (await client.TxnAsync(txn, cancellation).ConfigureAwait(false)).EnsureSuccess();
+        if (!answer.Succeeded) throw Conflict();
+        _snapshot = answer;
+        _fetched.Clear();
+        foreach (var (key, item) in keys.Zip(answer.Items)) _fetched[key] = item.EnsureSuccess();
+    }
+
+    private OperationCanceledException Conflict()
+    {
+        _hasConflict = true;
+        return new OperationCanceledException("what this transaction has read is out of date, so it begins again");
+    }
+}

@@ -1,0 +1,53 @@
+using System.Runtime.CompilerServices;
+
+namespace RaftKv.Client;
+
+/// <summary>
+/// Runs one client's updates of a key one after another, because updates that overlap only defeat each other. Thread-safe.
+/// </summary>
+/// <remarks>
+/// When an update finds the cluster unavailable, all that wait start at once. Otherwise the last would fail after the sum of all timeouts.
+/// </remarks>
+internal sealed class UpdateTurns
+{
+    private static readonly ConditionalWeakTable<IRaftKvClient, UpdateTurns> s_byClient = [];
+
+    /// <summary>
+    /// The end of the newest turn of each busy key. Its result tells whether the next update should keep the others waiting.
+    /// </summary>
+    private readonly Dictionary<string, Task<bool>> _last = [];
+    private readonly Lock _lock = new();
+
+    public static UpdateTurns Of(IRaftKvClient client) => s_byClient.GetOrCreateValue(client);
+
+    public async Task<T> RunAsync<T>(string key, Func<Task<T>> update, CancellationToken cancellation)
+    {
+        TaskCompletionSource<bool> ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        Task<bool> before;
+        lock (_lock) (before, _last[key]) = (_last.GetValueOrDefault(key) ?? Task.FromResult(true), ended.Task);
+        try
+        {
+            if (!await before.WaitAsync(cancellation).ConfigureAwait(false)) End(takesTurns: false);
+            return await update().ConfigureAwait(false);
+        }
+        catch (RaftKvException failure) when (failure.Error.Status is 0 or >= 500)
+        {
+            End(takesTurns: false);
+            throw;
+        }
+        finally
+        {
+            _ = EndInTurnAsync();
+        }
+
+        // An update that was cancelled while it waited must not let the next one start early.
+        async Task EndInTurnAsync() => End(await before.ConfigureAwait(false));
+
+        void End(bool takesTurns)
+        {
+            lock (_lock)
+                if (_last.GetValueOrDefault(key) == ended.Task) _last.Remove(key);
+            ended.TrySetResult(takesTurns);
+        }
+    }
+}
