@@ -421,6 +421,7 @@ long_native() {
 long_clusters() {
   local name
   check build-DotNextKv build shardctl/Bench/DotNextKv || true
+  check build-ClientLoad shardctl/Bench/ClientLoad/build.sh || true
   check build-release-1.1 build/released-node.sh d19a109 || true # A test of TLS would build it beside tests that measure time.
   for name in $(all_suites); do
     if has_long_tests "$name" && ! only_computes "$name"; then node_tests "clusters-$name" "$name" -trait "$long_trait"; fi

@@ -9,6 +9,12 @@ namespace RaftKv.Shardctl.Bench;
 /// <param name="IsSpread">Whether clients are connected to all servers, and not only to the leader.</param>
 internal sealed record BenchCase(string Load, BenchCluster Cluster, LoadPlan Plan, bool IsSpread = false)
 {
+    /// <summary>The client library that makes the load. Null when a load generator does.</summary>
+    public string? Library { get; init; }
+
+    /// <summary>What the tables call the measured system.</summary>
+    public string System => Library ?? Cluster.Name;
+
     /// <summary>The case of the same rounds that this one is compared with.</summary>
     public BenchCase? ComparedWith { get; init; }
 

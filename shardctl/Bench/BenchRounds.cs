@@ -45,7 +45,7 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
         Dictionary<BenchCase, List<LoadOutput>> rounds = cases.ToDictionary(one => one, _ => new List<LoadOutput>());
         foreach ((int round, (int number, BenchCase one)) in settings.Turns(cases.Index()))
         {
-            progress.Step($"round {round} of {settings.Rounds}: {one.Cluster.Name}, {one.Load}");
+            progress.Step($"round {round} of {settings.Rounds}: {one.System}, {one.Load}");
             await SwitchToAsync(one.Cluster);
             // Each run has its own seed. Puts with the same values again would compress as no real data does.
             rounds[one].Add(await RunAsync(one, cases, settings.Seed + (round * cases.Count) + number));
@@ -77,7 +77,7 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
         List<LoadOutput> own = rounds[one];
         List<LoadOutput>? other = one.ComparedWith is { } compared ? rounds[compared] : null;
         return new CaseOutput(
-            one.Load, one.Cluster.Name, one.ComparedWith is { } with ? $"{with.Cluster.Name}, {with.Load}" : null,
+            one.Load, one.System, one.ComparedWith is { } with ? $"{with.System}, {with.Load}" : null,
             Of(load => load.OperationsPerSecond), Ratio(load => load.OperationsPerSecond), Of(P50), Of(P99), Ratio(P99),
             Of(load => load.Total?.CpuMicrosPerOperation), Of(load => load.ClientCpuMicrosPerOperation), Of(load => load.DeviceBytesPerOperation), Of(load => load.Total?.LogSyncsPerOperation), Of(load => load.OthersBusyCores),
             own.Sum(FailuresOf), [.. own]);

@@ -16,11 +16,11 @@ public sealed class ProjectReferenceTests
         .Select(line => line.Split('|', StringSplitOptions.TrimEntries))
         .ToDictionary(cells => NameOf(cells[1].Trim('`') + ".csproj"), cells => cells[3] == "–" ? [] : cells[3].Split(", ").Select(name => Prefix + name).ToArray());
 
-    /// <summary>A peer of the benchmark. Whoever builds RaftKv needs neither it nor its packages; tests/run.sh builds it.</summary>
-    private const string OutsideTheSolution = "DotNextKv";
+    /// <summary>Only benchmarks need these programs and their packages. tests/run.sh builds them.</summary>
+    private static readonly string[] OutsideTheSolution = ["DotNextKv", "ClientLoad"];
 
     /// <summary>The only ones that may use ASP.NET Core's types; the front in RaftKv.Kv must run in the simulator.</summary>
-    private static readonly HashSet<string> MayUseAspNet = ["RaftKv.Transport", "RaftKv.Node", OutsideTheSolution];
+    private static readonly HashSet<string> MayUseAspNet = ["RaftKv.Transport", "RaftKv.Node", "DotNextKv"];
 
     private const string TestsSuffix = ".Tests";
 
@@ -61,7 +61,7 @@ public sealed class ProjectReferenceTests
         [
             .. Repository.ReadText("RaftKv.sln").Split('"').Where(part => part.EndsWith(".csproj", StringComparison.Ordinal)).Select(path => path.Replace('\\', '/')).Order(StringComparer.Ordinal),
         ];
-        Assert.Equal(Projects.Where(p => p.Name != OutsideTheSolution).Select(p => p.Path).Order(StringComparer.Ordinal), inSolution);
+        Assert.Equal(Projects.ExceptBy(OutsideTheSolution, p => p.Name).Select(p => p.Path).Order(StringComparer.Ordinal), inSolution);
     }
 
     [Fact]

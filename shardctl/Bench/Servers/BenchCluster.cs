@@ -46,7 +46,10 @@ internal abstract class BenchCluster(string name, string directory, ClientTls? r
     public ClientTls? Root => root;
 
     /// <summary>For a client that believes the servers and shows no certificate. Null when they speak plain text.</summary>
-    public ClientTls? Guest => root is null ? null : ClientTls.FromFiles(PlaygroundCertificates.In(directory).AuthorityPath);
+    public ClientTls? Guest => root is null ? null : ClientTls.FromFiles(AuthorityFile);
+
+    /// <summary>The certificate of the servers' CA. Null when they speak plain text.</summary>
+    public string? AuthorityFile => root is null ? null : PlaygroundCertificates.In(directory).AuthorityPath;
 
     protected HttpClient Http { get; } = new(HttpProbe.NewHandler(root, SslApplicationProtocol.Http11)) { Timeout = AskTimeout };
 

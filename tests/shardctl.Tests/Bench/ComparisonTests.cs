@@ -62,6 +62,21 @@ public sealed class ComparisonTests : IDisposable
         Assert.Empty(Directory.GetFileSystemEntries(_directory));
     }
 
+    /// <summary>This test needs the programs that shardctl/Bench/ClientLoad/build.sh builds.</summary>
+    [Fact, Trait("Stage", "long")]
+    public async Task The_client_bench_compares_three_client_libraries()
+    {
+        using Process comparison = Start("client", "--rounds", "1", "--seconds", "0.2", "--warm-up", "0", "--first-warm-up", "0",
+            "--clients", "4");
+        Task<string> output = comparison.StandardOutput.ReadToEndAsync();
+        await LineAsync(comparison, "round 1 of 1");
+        Assert.Equal(ExitCode.Ok, await EndAsync(comparison));
+        string shown = await output;
+        Assert.Matches(@"puts, 4 callers: ops/s to RaftKv\.Client 1\.2\.0: \d[\d.]*, goal ≥ 1", shown);
+        Assert.Matches(@"gets, 4 callers: ops/s to dotnet-etcd .*: \d[\d.]*, goal ≥ 2", shown);
+        Assert.Empty(Directory.GetFileSystemEntries(_directory));
+    }
+
     /// <summary>
     /// Started through env, because a test program in the background of a script ignores SIGINT, and its children inherit that.
     /// </summary>
