@@ -74,7 +74,10 @@ internal sealed partial class HttpApi(
         // Lists and events quote values too. The answers on one key are left as the direct path has them.
         if (call is not (Call.Put or Call.Get or Call.Delete or Call.EtcdKv)) http.Response.Headers.XContentTypeOptions = ApiResponse.NoSniff;
         RequestTelemetry.Request request = RequestTelemetry.Begin(http, target, route, call);
-        bool isStream = GrpcApi.IsGrpc(http) || (call == Call.EtcdJson && http.Request.ContentLength is null); // Its body may never end.
+
+        // The body of such a call may never end, and gRPC has a reader of its own for it.
+        bool isStream = GrpcApi.IsGrpc(http) || call is Call.Grpc or Call.EtcdKv
+            || (call == Call.EtcdJson && http.Request.ContentLength is null);
         bool isClientGone = false;
         try
         {
@@ -84,7 +87,7 @@ internal sealed partial class HttpApi(
             if (connection.Origin is { IsRefusedAsPlain: true }) throw new ApiException(ErrorCode.BadArgument, Origin.PlainClientRefusal);
             if (!isPreflight && await authentication.TryAdmitAsync(http, target.Path, call)) await AnswerAsync(http, target, route, call);
             await http.FlushRestAsync();
-            if (!isStream) await BodyReader.DiscardRestAsync(http.Request);
+            if (!isStream) await BodyReader.DiscardRestAsync(http.Request, isUrgent: false);
         }
         catch (ApiException) when (http.Response.HasStarted)
         {
@@ -99,7 +102,7 @@ internal sealed partial class HttpApi(
             if (problem.Error == ErrorCode.ForeignOrigin) authentication.OnRefused(http, target.Path, problem);
 
             // This precedes the response, because curl breaks off an upload when it sees an error status.
-            if (!isStream && problem.Error != ErrorCode.Deadline) await BodyReader.DiscardRestAsync(http.Request);
+            if (!isStream) await BodyReader.DiscardRestAsync(http.Request, isUrgent: problem.Error.Retryable);
             await (GrpcApi.IsGrpc(http) ? GrpcApi.AnswerAsync(http, EtcdError.Of(problem.Error, problem.Message)) : ApiResponse.WriteProblemAsync(http, problem));
         }
         catch (BadHttpRequestException exception) when (!http.Response.HasStarted)

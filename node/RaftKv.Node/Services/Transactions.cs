@@ -21,7 +21,7 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         {
             await ExpectUpgradedAsync(caller);
             var prefixes = txn.Compare.Where(static one => one.IsOfPrefix).DistinctBy(static one => ByteString.CopyFrom(one.Key.Span));
-            await ChargeComparedKeysAsync(caller, prefixes.Select(static compare => compare.Keys));
+            if (SpanOf(txn) is null) await ChargeComparedKeysAsync(caller, prefixes.Select(static compare => compare.Keys));
         }
 
         // A transaction without writes is a read. It may be repeated at will, so it needs no idempotency key.
@@ -36,7 +36,7 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
             if (call.HasReadRevision) answer = answer with { Index = default, Items = [.. answer.Items.Select(static item => item with { Index = default })] };
             wasUnknown = answer.Error == ErrorCode.OutcomeUnknown && call.IsRepeatable;
             // The call follows its smallest key through a split. But the split may have parted the keys.
-            if (answer.Error == ErrorCode.WrongShard || wasUnknown) crossShard = SpanOf(txn);
+            if (answer.Error == ErrorCode.WrongShard || answer.Error == ErrorCode.SpansShards || wasUnknown) crossShard = SpanOf(txn);
             if (crossShard is null) return answer;
         }
 

@@ -22,6 +22,7 @@ namespace RaftKv.Node.Web;
 internal sealed class BodyReader(Limits limits)
 {
     private const int MaxDiscardedBytes = 16 * Limits.Mebi;
+    private const int UrgentDiscardMillis = 100;
 
     /// <summary>A byte-order mark and white space.</summary>
     private static readonly byte[] s_beforeJson = [0xEF, 0xBB, 0xBF, .. " \t\r\n"u8];
@@ -79,19 +80,20 @@ internal sealed class BodyReader(Limits limits)
     /// Kestrel resets a stream whose response ends before its request does. RFC 9113 §8.1 allows that, but curl 7.88 then reports a stream
     /// error instead of the response. A body that is very large or slow still gets the reset.
     /// </remarks>
-    public static ValueTask DiscardRestAsync(HttpRequest http) =>
+    /// <param name="isUrgent">The response sends the client elsewhere, so it waits only for a body that is about to arrive.</param>
+    public static ValueTask DiscardRestAsync(HttpRequest http, bool isUrgent) =>
         HttpProtocol.IsHttp2(http.Protocol) && http.HttpContext.Features.GetRequiredFeature<IHttpRequestBodyDetectionFeature>().CanHaveBody
         && http.ContentLength is not > MaxDiscardedBytes && http.Headers.Expect.Count == 0
-            ? DiscardAsync(http)
+            ? DiscardAsync(http, isUrgent ? UrgentDiscardMillis : Limits.Default.DefaultDeadlineMillis)
             : default;
 
-    private static async ValueTask DiscardAsync(HttpRequest http)
+    private static async ValueTask DiscardAsync(HttpRequest http, int maxMillis)
     {
         try
         {
             if (http.BodyReader.TryRead(out ReadResult read)) http.BodyReader.AdvanceTo(read.Buffer.End);
             if (read.IsCompleted) return;
-            using CancellationTokenSource timer = new(Limits.Default.DefaultDeadlineMillis);
+            using CancellationTokenSource timer = new(maxMillis);
             using ClientWait wait = http.HttpContext.BeginUpload();
             for (long bytes = 0; !read.IsCompleted && bytes <= MaxDiscardedBytes;)
             {

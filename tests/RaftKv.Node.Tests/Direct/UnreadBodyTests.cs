@@ -24,6 +24,19 @@ public sealed class UnreadBodyTests(DirectNode node)
         Assert.Null(late.ResetError);
     }
 
+    /// <summary>gRPC counts what is read of its bodies against a budget, which nobody would release after the call.</summary>
+    [Fact]
+    public void The_body_of_a_gRPC_method_is_not_discarded_whatever_its_content_type()
+    {
+        using RawHttp2 client = new(node.Port);
+        RawHttp2.Exchange earlier = client.Begin("PUT /nothing", endsStream: false);
+        client.Await(client.Ask("GET /v1/limits"));
+
+        RawHttp2.Exchange call = client.Begin("POST /grpc.health.v1.Health/Check", endsStream: false, ("content-type", "text/plain"));
+        Assert.Equal(415, client.Await(call).Status);
+        Assert.False(earlier.HasEnded);
+    }
+
     [Theory]
     [InlineData("1", "100-continue")]
     [InlineData("1000000000", null)]

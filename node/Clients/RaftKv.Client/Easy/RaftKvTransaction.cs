@@ -97,9 +97,11 @@ public sealed class RaftKvTransaction
         string[] wanted = [];
         for (int tries = 1; ; await Conflicts.BackOffAsync(tries++, cancellation).ConfigureAwait(false))
         {
-            TransactionReads reads = new(client, cancellation);
+            // Work that reads a busy key late can commit only with that key's newest value. Many busy keys need the prefetch instead.
+            bool readsNewest = tries > 1 && tries % 2 == 1;
+            TransactionReads reads = new(client, readsNewest, cancellation);
             RaftKvTransaction transaction = new(reads);
-            await reads.PrefetchAsync(wanted).ConfigureAwait(false);
+            if (!readsNewest) await reads.PrefetchAsync(wanted).ConfigureAwait(false);
             T? result = await transaction.TryAsync(work).ConfigureAwait(false);
             if (!reads.HasConflict)
             {

@@ -8,7 +8,8 @@ namespace RaftKv.Client;
 /// first request fixes that revision, and later ones read at it. Where that is impossible, a request compares all earlier reads and becomes
 /// the new snapshot. Reads take turns, and each turn fetches all keys that are waiting.
 /// </remarks>
-internal sealed class TransactionReads(IRaftKvClient client, CancellationToken cancellation)
+/// <param name="readsNewest">Whether every request takes a new snapshot.</param>
+internal sealed class TransactionReads(IRaftKvClient client, bool readsNewest, CancellationToken cancellation)
 {
     private readonly Lock _lock = new();
 
@@ -51,9 +52,17 @@ internal sealed class TransactionReads(IRaftKvClient client, CancellationToken c
         lock (_lock) _waiting.Add(key);
         return InTurnAsync(async () =>
         {
-            if (!_read.TryGetValue(key, out OperationResult? found)) _read[key] = found = await FindAsync(key).ConfigureAwait(false);
-            lock (_lock) _waiting.Remove(key);
-            return found.Value?.ToArray();
+            try
+            {
+                if (!_read.TryGetValue(key, out OperationResult? found)) _read[key] = found = await FindAsync(key).ConfigureAwait(false);
+                return found.Value?.ToArray();
+            }
+            finally
+            {
+                // A key that was refused must not spoil later requests. One that has met a conflict is wanted in the next try.
+                lock (_lock)
+                    if (!_hasConflict) _waiting.Remove(key);
+            }
         });
     }
 
@@ -101,7 +110,7 @@ internal sealed class TransactionReads(IRaftKvClient client, CancellationToken c
     private Task<T> ReadPrefixAsync<T>(string prefix, Func<ListQuery, Task<T>> read) => InTurnAsync(async () =>
     {
         // An empty list and a count name no revision, so a fetch of the prefix as a key takes the snapshot.
-        if (_snapshot is null) await FindAsync(prefix).ConfigureAwait(false);
+        if (_snapshot is null || readsNewest) await FindAsync(prefix).ConfigureAwait(false);
         try
         {
             return await read(ListQuery.OfPrefix(prefix) with { Revision = _snapshot!.Revision }).ConfigureAwait(false);
@@ -142,7 +151,7 @@ internal sealed class TransactionReads(IRaftKvClient client, CancellationToken c
     /// <summary>Other implementations of the interface need to offer only transactions, so they are never asked for a batch.</summary>
     private async Task<bool> TryFetchAtSnapshotAsync(string[] keys)
     {
-        if (client is not RaftKvClient || _snapshot is not { Revision: > 0 and var revision } snapshot) return false;
+        if (readsNewest || client is not RaftKvClient || _snapshot is not { Revision: > 0 and var revision } snapshot) return false;
         Operation[] gets = [.. keys.Select(key => Operation.Get(key, revision))];
         BatchResult batch = await client.BatchAsync(gets, cancellation).ConfigureAwait(false);
         if (batch.Items.IsEmpty) batch.EnsureSuccess();

@@ -6,8 +6,8 @@ namespace RaftKv.Kv;
 internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, ShardLeases leases, KvTxn txn)
     : TxnPlanner(shard, versions, leases)
 {
-    /// <summary>The prefix that was scanned last. A client usually compares both the count and the revision of a prefix.</summary>
-    private (ReadOnlyMemory<byte> Prefix, ulong Count, ulong Revision) _scanned;
+    /// <summary>Each prefix is scanned once, however often it is compared, because its user pays for it only once.</summary>
+    private Dictionary<byte[], (ulong Count, ulong Revision)>? _scanned;
 
     public bool Succeeded { get; private set; }
 
@@ -89,13 +89,14 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
     /// <summary>Returns the count or the highest revision of this shard's keys in a compared prefix.</summary>
     private ulong ShareOf(KvCompare compare)
     {
-        if (!compare.Key.Span.SequenceEqual(_scanned.Prefix.Span))
+        byte[] prefix = compare.Key.ToArray();
+        if (!(_scanned ??= new(ByteArrayComparer.Instance)).TryGetValue(prefix, out var share))
         {
             var (rows, count) = Scan(compare.Keys, Shard.Now, wanted: 0);
-            _scanned = (compare.Key, (ulong)count, count == 0 ? 0 : rows.Max(static row => row.Version.Revision));
+            _scanned[prefix] = share = ((ulong)count, count == 0 ? 0 : rows.Max(static row => row.Version.Revision));
         }
 
-        return compare.Target == KvTarget.PrefixCount ? _scanned.Count : _scanned.Revision;
+        return compare.Target == KvTarget.PrefixCount ? share.Count : share.Revision;
     }
 
     /// <summary>A get sees the transaction's own writes before it.</summary>

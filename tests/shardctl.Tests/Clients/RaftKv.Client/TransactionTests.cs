@@ -46,6 +46,19 @@ public sealed class TransactionTests(SequencedNode node)
         Assert.Equal([null, null, null], await Task.WhenAll(reads[0], reads[1], reads[3]));
     });
 
+    [Fact]
+    public async Task A_key_that_changes_during_every_try_before_it_is_read_does_not_starve_the_transaction()
+    {
+        int tries = 0;
+        await _kv.TransactAsync(async tx =>
+        {
+            await tx.GetAsync("late/quiet");
+            await _kv.PutJsonAsync("late/busy", ++tries);
+            tx.PutJson("late/busy", -await tx.GetJsonAsync<int>("late/busy"));
+        });
+        Assert.Equal((3, -3), (tries, await _kv.GetJsonAsync<int>("late/busy")));
+    }
+
     [Theory]
     [InlineData("list", "insert", 2)]
     [InlineData("list", "delete", 2)]
