@@ -89,6 +89,8 @@ public sealed class ErrorCode
     public static readonly ErrorCode MarkedCorrupt = NotApplied("marked-corrupt", 409, GrpcStatus.FailedPrecondition, "An operator has raised the alarm CORRUPT; reads go on.");
     public static readonly ErrorCode IdempotencyWindowPassed = Unknown("idempotency-window-passed", 409, GrpcStatus.FailedPrecondition, retryable: false, "The key's record has expired: this attempt was not applied, an earlier one may have been.");
     public static readonly ErrorCode RevisionCompacted = Read("revision-compacted", 410, GrpcStatus.OutOfRange, "The revision is older than the history kept.");
+    public static readonly ErrorCode ClusterReplaced =
+        Read("cluster-replaced", 410, GrpcStatus.OutOfRange, "The watch or list began in another cluster.");
     public static readonly ErrorCode PreconditionFailed = NotApplied("precondition-failed", 412, GrpcStatus.Ok, "The condition does not hold.");
 
     // 413: over a limit; the answer names limit and actual.
@@ -136,7 +138,7 @@ public sealed class ErrorCode
         Unauthenticated, PermissionDenied, ForeignOrigin,
         KeyNotFound, NoSuchRoute, NoSuchShard, NoSuchNode, NoSuchOperation, NoSuchUser, NoSuchRole, LeaseNotFound, NotHeld, MethodNotAllowed,
         SpansShards, ChangeRefused, ShardBusy, LeaseExists, LeaseElsewhere, LeaseFull, LockHeld, PlaceLost, Fenced, MarkedCorrupt,
-        IdempotencyWindowPassed, RevisionCompacted, PreconditionFailed,
+        IdempotencyWindowPassed, RevisionCompacted, ClusterReplaced, PreconditionFailed,
         ValueTooLarge, BatchTooLarge,
         UnsupportedEncoding,
         IdempotencyKeyReused,

@@ -1,7 +1,7 @@
 namespace RaftKv.Shardctl.Coordination;
 
 /// <summary>watch: one line for each revision.</summary>
-internal sealed record ChangeOutput(ulong Revision, IReadOnlyList<EventOutput> Events);
+internal sealed record ChangeOutput(ulong Revision, IReadOnlyList<EventOutput> Events, string? Cluster);
 
 /// <summary>A put or a delete. <c>prev</c> has neither <c>op</c> nor a key.</summary>
 internal sealed record EventOutput(

@@ -16,6 +16,11 @@ internal static class WatchVerb
             new("--prefix") { Description = "Watch all keys with this prefix instead of a single key.", HelpName = "TEXT" };
         Option<ulong> revision = KeyArgument.Revision("--revision", "Start at this revision instead of the next change.");
         revision.Aliases.Add("--rev"); // As etcdctl has it.
+        Option<string?> cluster = new("--cluster-identity")
+        {
+            Description = "Fail unless this is the cluster that gave this identity. '-o json' prints it with each revision.",
+            HelpName = "IDENTITY",
+        };
         Option<bool> previous = new("--prev") { Description = "Also show the value that was replaced or deleted." };
         Option<int?> limit = new("--limit")
         {
@@ -23,7 +28,10 @@ internal static class WatchVerb
             HelpName = "REVISIONS",
             CustomParser = argument => GlobalOptions.WholeNumber(argument),
         };
-        Command command = new("watch", "Print changes to a key or prefix until you press Ctrl-C.") { prefix, revision, previous, limit };
+        Command command = new("watch", "Print changes to a key or prefix until you press Ctrl-C.")
+        {
+            prefix, revision, cluster, previous, limit,
+        };
         KeyInput key = new(command);
         return Session.Verb(command, async session =>
         {
@@ -35,6 +43,7 @@ internal static class WatchVerb
             WatchQuery query = (start is null ? new WatchQuery(key.Read(line).Key) : WatchQuery.OfPrefix(start)) with
             {
                 StartRevision = line.GetValue(revision),
+                Cluster = line.GetValue(cluster),
                 WithPrevious = line.GetValue(previous),
                 WithProgress = true,
                 ProgressInterval = Progress,
@@ -92,7 +101,7 @@ internal static class WatchVerb
         EventOutput? prev = one.Previous is { } previous ? Describe(previous, previous.Revision) : null;
         string op = one.IsDelete ? "delete" : "put";
         return Describe(one.Current, change.Revision) with { Op = op, Key = key, KeyBase64 = base64, Prev = prev };
-    })]);
+    })], change.Cluster);
 
     private static EventOutput Describe(WatchedValue? value, ulong revision)
     {

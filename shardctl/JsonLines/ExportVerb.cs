@@ -33,6 +33,12 @@ internal static class ExportVerb
     private static readonly Option<ulong> s_revision =
         KeyArgument.Revision("--revision", "Export the keys as they were at this revision, which the cluster's history must still have.");
 
+    private static readonly Option<string?> s_cluster = new("--cluster-identity")
+    {
+        Description = "Fail unless this is the cluster that gave this identity. An interrupted export prints it with its cursor.",
+        HelpName = "IDENTITY",
+    };
+
     private static readonly Option<string?> s_backup = new Option<string?>("--from")
     {
         Description = "Export from a backup or an etcd snapshot instead of a cluster.",
@@ -59,7 +65,7 @@ internal static class ExportVerb
         KeyRange range = new();
         Command command = new("export", "Export keys and values as JSON Lines, one key per line. 'import' reads this format.")
         {
-            file, endMark, s_leases, s_revision, s_directory, s_uncommitted, s_backup,
+            file, endMark, s_leases, s_revision, s_cluster, s_directory, s_uncommitted, s_backup,
         };
         foreach (Option option in RestoreSources.ChoosingOptions) command.Options.Add(option);
         range.AddTo(command);
@@ -88,6 +94,7 @@ internal static class ExportVerb
         query = query with
         {
             Revision = pinned,
+            Cluster = result.GetValue(s_cluster),
             IsSnapshot = isLive && pinned is null && query is { Cursor: null, Consistency: ReadConsistency.Linearizable },
             WithLeases = true,
         };
@@ -133,6 +140,7 @@ internal static class ExportVerb
             string place = file is null ? "" : $" to {file.PartialPath}, and {name} is unchanged";
             string options = $"{(isStandardOutput ? "" : " " + ShellWord.Quote(name))}{range.Typed(result)}{(hasEndMark ? " --end-mark" : "")}";
             if (keepsLeases) options += pinned is null ? $" {s_leases.Name}" : $" {s_revision.Name} {pinned}";
+            if (export.Cluster is { } cluster) options += $" {s_cluster.Name} {ShellWord.Quote(cluster)}";
             if (directory is not null) options += $" --data-dir {ShellWord.Quote(directory)}{(takesUncommitted ? " --with-uncommitted" : "")}";
             return new CommandException(
                 failure.ExitCode, $"{failure.Message}; {export.Progress.KeysAre} written{place}; resume with: export{options} --cursor {export.Cursor}");
@@ -142,7 +150,7 @@ internal static class ExportVerb
     /// <summary>The keys come from a cluster, from a data directory or from a backup. Each source has options of its own.</summary>
     private static void RefuseOptionsOfOtherSources(ParseResult result, KeyRange range, ListQuery query)
     {
-        Option[] ofCluster = [GlobalOptions.Endpoints, range.Consistency, s_revision];
+        Option[] ofCluster = [GlobalOptions.Endpoints, range.Consistency, s_revision, s_cluster];
         if (result.GetValue(s_backup) is null) GlobalOptions.Refuse(result, "export without --from", RestoreSources.ChoosingOptions);
         else GlobalOptions.Refuse(result, "export --from", [.. ofCluster, s_directory, range.Cursor]);
         if (result.GetValue(s_directory) is null) GlobalOptions.Refuse(result, "export without --data-dir", s_uncommitted);
@@ -188,6 +196,9 @@ internal static class ExportVerb
         /// <summary>At which all keys were read; null if there is none.</summary>
         public ulong? Revision { get; private set; }
 
+        /// <summary>The identity of the cluster that the keys came from; null if their source has named none.</summary>
+        public string? Cluster { get; private set; }
+
         /// <summary>How many keys have a lease and were written without it.</summary>
         public long DroppedLeases { get; private set; }
 
@@ -227,14 +238,14 @@ internal static class ExportVerb
         {
             try
             {
-                await foreach (ListItem item in source(query, stop))
+                await foreach (ListItem item in source(query with { Cluster = Cluster ?? query.Cluster }, stop))
                 {
                     // A ttl below a second is 0 here, and 0 would be none.
                     KeyLine line = new(item.Key, item.Value!, item.Ttl is { } ttl ? Math.Max(1, (long)ttl.TotalSeconds) : null);
                     if (keepsLeases) line = line with { Lease = item.Lease };
                     else if (item.Lease is not null) DroppedLeases++;
                     line.Write(_waiting);
-                    Revision = item.ListRevision;
+                    (Revision, Cluster) = (item.ListRevision, item.Cluster);
                     (_waitingKeys, _waitingBytes, _waitingCursor) = (_waitingKeys + 1, _waitingBytes + line.Bytes, item.Cursor);
                     if (_waiting.WrittenCount < ChunkBytes) continue;
                     await FlushAsync();
@@ -259,6 +270,7 @@ internal static class ExportVerb
             catch (ListFailedException failure)
             {
                 CommandException refusal = Outcomes.Failure(RequestOutcome.Rejected, failure.Error, "export", endpoints);
+                if (failure.Error.Code == ErrorCode.ClusterReplaced.Code) Cursor = _waitingCursor = null; // The other keys are gone.
                 if (query.Revision is not { } lost || failure.Error.Code != ErrorCode.RevisionCompacted.Code) return refusal;
                 Cursor = _waitingCursor = null; // No resumed export could read that revision either.
                 return new(refusal.ExitCode, $"{refusal.Message}; a backup may have it: export --from BACKUP --to-revision {lost}");

@@ -73,6 +73,7 @@ public sealed class ErrorCodeTests
     [InlineData("marked-corrupt", 409, 9, "not-applied", false)]
     [InlineData("idempotency-window-passed", 409, 9, "unknown", false)]
     [InlineData("revision-compacted", 410, 11, null, false)]
+    [InlineData("cluster-replaced", 410, 11, null, false)]
     [InlineData("precondition-failed", 412, 0, "not-applied", false)]
     [InlineData("value-too-large", 413, 3, "not-applied", false)]
     [InlineData("batch-too-large", 413, 3, "not-applied", false)]

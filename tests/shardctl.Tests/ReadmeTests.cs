@@ -126,7 +126,7 @@ public sealed partial class ReadmeTests
     /// </summary>
     private static string Mask(string printed)
     {
-        string masked = Volatile().Replace(printed, "$1#");
+        string masked = Volatile().Replace(ClusterIdentity().Replace(printed, "#"), "$1#");
         return TableOfCluster().IsMatch(printed) ? Lag().Replace(Spaces().Replace(Figures().Replace(masked, "#"), " "), " #") : masked;
     }
 
@@ -159,6 +159,9 @@ public sealed partial class ReadmeTests
 
     [GeneratedRegex(@"\b[0-9a-f]{16}\b|[0-9.]+[BKMG]?|(?<= )-(?= )")]
     private static partial Regex Figures();
+
+    [GeneratedRegex("[0-9a-f]{16}(-[0-9a-f]+){3}")]
+    private static partial Regex ClusterIdentity();
 
     [GeneratedRegex(" +")]
     private static partial Regex Spaces();

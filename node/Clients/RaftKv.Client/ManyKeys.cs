@@ -169,6 +169,9 @@ public sealed record ListQuery(ReadOnlyMemory<byte> Prefix = default, ReadOnlyMe
     /// <summary>The same at an earlier revision, such as the <see cref="ListItem.ListRevision"/> of a list that is resumed.</summary>
     public ulong? Revision { get; init; }
 
+    /// <summary>The <see cref="ListItem.Cluster"/> of a list that is resumed. Another cluster answers <c>cluster-replaced</c>.</summary>
+    public string? Cluster { get; init; }
+
     /// <summary>
     /// Stale lists what the nearest replicas have, also without a leader. It may lack acknowledged writes, may show a part of a transaction
     /// over shards, and has no revision.
@@ -192,6 +195,9 @@ public sealed record ListItem(byte[] Key, byte[]? Value, ulong Revision, ulong C
 
     /// <summary>At which a snapshot shows all keys. A watch from the next revision on misses no change. Null in any other list.</summary>
     public ulong? ListRevision { get; init; }
+
+    /// <inheritdoc cref="WatchChange.Cluster"/>
+    public string? Cluster { get; init; }
 
     /// <summary>The lease that the key is attached to. It is null without one, and without <see cref="ListQuery.WithLeases"/>.</summary>
     public LeaseId? Lease { get; init; }

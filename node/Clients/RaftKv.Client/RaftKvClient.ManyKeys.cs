@@ -19,14 +19,15 @@ public sealed partial class RaftKvClient
     public async Task<BatchResult> BatchAsync(IReadOnlyList<Operation> operations, CancellationToken cancellation = default)
     {
         long deadline = NowMicros + _plan.TimeoutMicros;
-        BatchResult batch = await SendBatchAsync(operations, _plan, cancellation);
+        BatchResult batch = await SendBatchAsync(operations, _plan, cancellation).ConfigureAwait(false);
         int[] mistimed = [.. Enumerable.Range(0, batch.Items.Length).Where(i => batch.Items[i] is { Outcome: RequestOutcome.Rejected } item && AttemptClassifier.IsMistimed(item.Error?.Code))];
         long remaining = deadline - NowMicros;
         if (mistimed.Length == 0 || remaining <= 0) return batch;
 
         // This machine's clock is wrong, and some shards have refused the key for its time. Those operations were not applied. Now the
         // servers' time is known.
-        BatchResult again = await SendBatchAsync([.. mistimed.Select(i => operations[i])], _plan with { TimeoutMicros = remaining }, cancellation);
+        Operation[] refused = [.. mistimed.Select(i => operations[i])];
+        BatchResult again = await SendBatchAsync(refused, _plan with { TimeoutMicros = remaining }, cancellation).ConfigureAwait(false);
         OperationResult[] items = [.. batch.Items];
         for (int i = 0; i < mistimed.Length; i++)
             items[mistimed[i]] = again.Items.IsEmpty ? items[mistimed[i]] with { Outcome = again.Outcome, Error = again.Error } : again.Items[i];
@@ -36,7 +37,8 @@ public sealed partial class RaftKvClient
     /// <summary>Runs a transaction, atomically and at one revision.</summary>
     public async Task<TxnResult> TxnAsync(Txn txn, CancellationToken cancellation = default)
     {
-        Run run = await PostAsync("txn", ManyKeysJson.Write(txn), txn.Then.Concat(txn.Else).Any(operation => operation.IsWrite), cancellation);
+        bool hasWrites = txn.Then.Concat(txn.Else).Any(operation => operation.IsWrite);
+        Run run = await PostAsync("txn", ManyKeysJson.Write(txn), hasWrites, cancellation).ConfigureAwait(false);
         HttpAttempt last = run.Last;
         if (run.Outcome != RequestOutcome.Applied) return new TxnResult(run.Outcome, false, 0, [], false, last.Position, last.Error);
         TxnDocument? document = Read(last, ClientJson.Default.TxnDocument);
@@ -49,7 +51,8 @@ public sealed partial class RaftKvClient
     /// <summary>
     /// Keys in byte order, page by page, each page a request with its own deadline. A server bounds the work for a page, so a page may be
     /// short or empty and have more behind it. Linearizable for each key; keys that are written while it runs may be shown or not, unless
-    /// it is a <see cref="ListQuery.IsSnapshot"/>. Throws <see cref="ListFailedException"/> when a page cannot be had.
+    /// it is a <see cref="ListQuery.IsSnapshot"/>. Throws <see cref="ListFailedException"/> when a page cannot be had, or would
+    /// come from another cluster.
     /// </summary>
     public async IAsyncEnumerable<ListItem> ListAsync(ListQuery query, [EnumeratorCancellation] CancellationToken cancellation = default)
     {
@@ -58,11 +61,13 @@ public sealed partial class RaftKvClient
         for (string? cursor = query.Cursor ?? ""; cursor is not null;)
         {
             string page = target + StateOf(query) + (cursor.Length == 0 ? "" : $"&cursor={Uri.EscapeDataString(cursor)}");
-            Run run = await RunAsync("list", RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, page), cancellation);
+            Run run = await RunAsync("list", RequestKind.Read, () => OnlyFor(query.Cluster, new(HttpMethod.Get, page)), cancellation)
+                .ConfigureAwait(false);
             if (run.Outcome != RequestOutcome.Applied) throw new ListFailedException(run.Last.Error!);
             if (Read(run.Last, ClientJson.Default.ListDocument) is not { Items: { } items } document) throw new ListFailedException(NotRaftKv(run.Last));
-            foreach (ItemDocument item in items) yield return ItemOf(item, query.KeysOnly) with { ListRevision = document.Revision };
-            query = query with { Revision = document.Revision };
+            query = query with { Revision = document.Revision, Cluster = ClusterOf(run.Last) ?? query.Cluster };
+            foreach (ItemDocument item in items)
+                yield return ItemOf(item, query.KeysOnly) with { ListRevision = query.Revision, Cluster = query.Cluster };
             cursor = document.More ? document.Cursor : null;
         }
     }
@@ -70,14 +75,17 @@ public sealed partial class RaftKvClient
     /// <summary>How many keys a list would show.</summary>
     public async Task<CountResult> CountAsync(ListQuery query, CancellationToken cancellation = default)
     {
-        Run run = await RunAsync("count", RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, $"v1/kv?countOnly{BoundsOf(query)}{StateOf(query)}"), cancellation);
+        string target = $"v1/kv?countOnly{BoundsOf(query)}{StateOf(query)}";
+        Run run = await RunAsync("count", RequestKind.Read, () => OnlyFor(query.Cluster, new(HttpMethod.Get, target)), cancellation)
+            .ConfigureAwait(false);
         if (run.Outcome != RequestOutcome.Applied) return new CountResult(run.Outcome, 0, run.Last.Error);
         return Read(run.Last, ClientJson.Default.CountDocument) is { } document ? new CountResult(run.Outcome, document.Count, null) : new CountResult(RequestOutcome.Rejected, 0, NotRaftKv(run.Last));
     }
 
     private async Task<BatchResult> SendBatchAsync(IReadOnlyList<Operation> operations, RequestPlanOptions plan, CancellationToken cancellation)
     {
-        Run run = await PostAsync("batch", ManyKeysJson.Write(operations), operations.Any(operation => operation.IsWrite), cancellation, plan);
+        bool hasWrites = operations.Any(operation => operation.IsWrite);
+        Run run = await PostAsync("batch", ManyKeysJson.Write(operations), hasWrites, cancellation, plan).ConfigureAwait(false);
         if (run.Outcome != RequestOutcome.Applied) return new BatchResult(run.Outcome, [], run.Last.Error);
         if (Read(run.Last, ClientJson.Default.BatchDocument) is not { Results: { } results } || results.Length != operations.Count) return new BatchResult(RequestOutcome.Unknown, [], NotRaftKv(run.Last));
         return new BatchResult(run.Outcome, [.. results.Select((result, i) => ResultOf(result, operations[i], run))], null);

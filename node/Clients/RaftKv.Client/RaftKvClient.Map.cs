@@ -17,15 +17,15 @@ public sealed partial class RaftKvClient
             for (; ; _preferred++)
             {
                 if (!HasWrongCredential
-                    && await ReadAsync("map", "v1/nodes", disposed) is { Outcome: RequestOutcome.Applied } nodes
+                    && await ReadAsync("map", "v1/nodes", disposed).ConfigureAwait(false) is { Outcome: RequestOutcome.Applied } nodes
                     && Read(nodes.Last, ClientJson.Default.NodeList) is { } members
-                    && await ReadAsync("map", "v1/shards", disposed) is { Outcome: RequestOutcome.Applied } shards
+                    && await ReadAsync("map", "v1/shards", disposed).ConfigureAwait(false) is { Outcome: RequestOutcome.Applied } shards
                     && Read(shards.Last, ClientJson.Default.ShardList) is { } map)
                 {
                     _routes.Update(nodes.Last.Endpoint, members, map);
                 }
 
-                await Task.Delay(s_mapInterval, _time, disposed);
+                await Task.Delay(s_mapInterval, _time, disposed).ConfigureAwait(false);
             }
         }
         catch (Exception ended) when (ended is OperationCanceledException or ObjectDisposedException)

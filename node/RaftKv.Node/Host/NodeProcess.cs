@@ -187,9 +187,12 @@ internal sealed partial class NodeProcess : IAsyncDisposable
             new(headers, _security.Users, _security.Logins), WatchCall.Of(headers, watches), new(headers, leases, renewals), new(headers, _locks, etcdKv),
             new(headers, new(backups, access, shards, directory.Path, limits), access, TimeSpan.FromMicroseconds(options.ScaledMicros(SnapshotCall.PatienceMillis))), leader);
         GrpcApi grpc = new(methods, new HealthCalls(view, limits, stopping), access);
+        ClusterIdentity cluster = new(
+            identity.ClusterId, () => controller.State, id => id == identity.Node ? identity.DiskId : _membership.DiskOf(id));
         _api = new HttpApi(
             kv: new(keys, bodies, answers, limits), batch: new(keys, bodies, limits), txn: new(transactions, bodies, answers, limits),
-            list: new(lists, answers, limits), watch: new(watches, limits, name, stopping), leases: new(leases, renewals, bodies, limits),
+            list: new(lists, answers, cluster, limits), watch: new(watches, cluster, limits, name, stopping),
+            leases: new(leases, renewals, bodies, limits),
             locks: new(_locks, bodies, limits, name, stopping), backup: new(backups, bodies, limits), recovery: new(_recoveries, bodies, limits),
             shards: new(view, limits), transfer: new(administration, bodies, answers, limits),
             admin: new(administration, bodies, limits), users: new(_security.Users, _security.Logins, bodies, limits),

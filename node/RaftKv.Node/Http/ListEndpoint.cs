@@ -15,7 +15,7 @@ namespace RaftKv.Node.Http;
 /// A page is complete before it is sent, so an error has its HTTP status. A stream is sent while it is made, and its last line says how it
 /// ended.
 /// </remarks>
-internal sealed class ListEndpoint(Lists lists, KvAnswers answers, Limits limits)
+internal sealed class ListEndpoint(Lists lists, KvAnswers answers, ClusterIdentity cluster, Limits limits)
 {
     /// <summary>Throws <see cref="ApiException"/>.</summary>
     public async Task HandleAsync(HttpContext http, RequestTarget target)
@@ -23,6 +23,7 @@ internal sealed class ListEndpoint(Lists lists, KvAnswers answers, Limits limits
         http.Response.Headers.Vary = "Accept";
         bool isStream = Negotiation.WantsStream(http.Request);
         ListParameters asked = ListParameters.Read(target, limits, isStream);
+        cluster.Exchange(http, asked.Revision ?? 0);
         if (http.Request.Method == HttpMethods.Head) asked = asked with { Limit = 1 }; // Only the head is sent, and one key is enough to know it.
         if (asked.Revision is { } revision) asked = asked with { Query = await lists.PinAsync(http.Caller(limits), asked.Query, revision) };
         using ListReader list = lists.Open(http.Caller(limits), asked.Query, isPage: !asked.Query.CountOnly && !isStream);

@@ -9,14 +9,15 @@ using RaftKv.Node.Web;
 namespace RaftKv.Node.Http;
 
 /// <summary>GET /v1/watch: a server-sent event for each revision. Its id is the revision up to which the client has everything.</summary>
-internal sealed class WatchEndpoint(Watches watches, Limits limits, string nodeName, CancellationToken stopping)
+internal sealed class WatchEndpoint(Watches watches, ClusterIdentity cluster, Limits limits, string nodeName, CancellationToken stopping)
 {
     /// <summary>Throws <see cref="ApiException"/> before the first event.</summary>
     public async Task HandleAsync(HttpContext http, RequestTarget target)
     {
-        var (query, start, progress) = WatchParameters.Read(target, http.Request.Headers, limits);
+        var (query, start, progress, identity) = WatchParameters.Read(target, http.Request.Headers, limits);
         Caller caller = http.Caller(limits);
         var (head, _) = await watches.HeadAsync(caller, query.Keys);
+        cluster.Exchange(http, start == 0 ? 0 : start - 1, identity);
         ulong next = head.Newest + 1;
         if (start == 0) start = next;
         if (start > next) throw new ApiException(ErrorCode.BadRevision, $"revision {start} is above {next}, the next one", (long)next, (long)start);

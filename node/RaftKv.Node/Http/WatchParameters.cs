@@ -9,11 +9,12 @@ namespace RaftKv.Node.Http;
 
 /// <summary>What a client asks of a watch.</summary>
 /// <param name="Start">The first revision wanted; 0: the next one.</param>
-internal sealed record WatchParameters(WatchQuery Query, ulong Start, TimeSpan Progress)
+/// <param name="Cluster">The identity in the URL, because an EventSource cannot send headers. It is empty if there is none.</param>
+internal sealed record WatchParameters(WatchQuery Query, ulong Start, TimeSpan Progress, string Cluster)
 {
     private const int MaxProgressSeconds = 3_600;
 
-    private static readonly string[] s_known = ["key", "prefix", "start", "end", "revision", "prev", "only", "progress"];
+    private static readonly string[] s_known = ["key", "prefix", "start", "end", "revision", "prev", "only", "progress", "cluster"];
 
     /// <summary>Throws <see cref="ApiException"/>.</summary>
     public static WatchParameters Read(in RequestTarget target, IHeaderDictionary headers, Limits limits)
@@ -32,7 +33,8 @@ internal sealed record WatchParameters(WatchQuery Query, ulong Start, TimeSpan P
             WantsProgress = true,
             NeedsLeader = true,
         };
-        return new WatchParameters(query, ReadStart(parameters, headers), TimeSpan.FromSeconds(seconds));
+        string cluster = parameters.GetValueOrDefault("cluster", "");
+        return new WatchParameters(query, ReadStart(parameters, headers), TimeSpan.FromSeconds(seconds), cluster);
     }
 
     private static EtcdRange ReadKeys(Dictionary<string, string> parameters, Limits limits)

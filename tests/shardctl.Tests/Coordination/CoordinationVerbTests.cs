@@ -24,7 +24,7 @@ public sealed class CoordinationVerbTests(ShardedNode node)
         Assert.Equal(new(0, $"{at}\tput\t{{cli}}/a\tone\n{at + 1}\tdelete\t{{cli}}/a\t\tone\n", ""), lines);
         string put = $$"""{"op":"put","key":"{cli}/a","value":"one","revision":{{at}},"created":{{at}},"version":1,"lease":"{{id}}"}""";
         Shardctl.Ended json = await node.RunAsync($"watch {{cli}}/a --revision {at} --limit 1 -o json");
-        Assert.Equal($$"""{"revision":{{at}},"events":[{{put}}]}""" + "\n", json.Out);
+        Assert.StartsWith($$"""{"revision":{{at}},"events":[{{put}}],"cluster":""", json.Out, StringComparison.Ordinal);
     }
 
     [Theory]

@@ -61,11 +61,11 @@ public sealed class Lease : ILease
         {
             while (true)
             {
-                await Task.Delay(Until(sentAtMicros + (_ttlMicros / 3)), _client.Time, Lost);
+                await Task.Delay(Until(sentAtMicros + (_ttlMicros / 3)), _client.Time, Lost).ConfigureAwait(false);
                 try
                 {
                     // Half the ttl is shared among the endpoints, so a silent one leaves time for the others.
-                    (_, sentAtMicros) = await _client.RenewWithinAsync(Id, _ttlMicros / 2, Lost);
+                    (_, sentAtMicros) = await _client.RenewWithinAsync(Id, _ttlMicros / 2, Lost).ConfigureAwait(false);
                     TrustFrom(sentAtMicros);
                 }
                 catch (RaftKvException failure) when (failure.Error.Code != Contracts.ErrorCode.LeaseNotFound.Code)
@@ -73,8 +73,9 @@ public sealed class Lease : ILease
                     // A wrong password stays wrong, and repeating it would slow down the user's logins from this host.
                     bool isUnknown = failure.Error.Code == Contracts.ErrorCode.Unauthenticated.Code;
                     if (isUnknown && _client.HasWrongCredential) throw;
-                    if (isUnknown || failure.Error.Code == RequestError.NoCredential) await Task.Delay(Until(_client.NowMicros + (_ttlMicros / 10)), _client.Time, Lost);
-                    else await _client.PauseAsync(Lost);
+                    if (isUnknown || failure.Error.Code == RequestError.NoCredential)
+                        await Task.Delay(Until(_client.NowMicros + (_ttlMicros / 10)), _client.Time, Lost).ConfigureAwait(false);
+                    else await _client.PauseAsync(Lost).ConfigureAwait(false);
                 }
             }
         }
@@ -93,7 +94,7 @@ public sealed class Lease : ILease
         GiveUp();
         try
         {
-            await _client.RevokeLeaseAsync(Id, CancellationToken.None);
+            await _client.RevokeLeaseAsync(Id, CancellationToken.None).ConfigureAwait(false);
         }
         catch (Exception exception) when (exception is RaftKvException or ObjectDisposedException)
         {

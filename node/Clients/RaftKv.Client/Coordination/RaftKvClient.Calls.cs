@@ -5,6 +5,8 @@ namespace RaftKv.Client;
 /// <content>What watches, leases and locks share.</content>
 public sealed partial class RaftKvClient
 {
+    private const string ClusterHeader = "RaftKv-Cluster";
+
     internal bool HasWrongCredential => _options.Credential is { IsWrong: true };
 
     internal static byte[] BytesOf(string text) => s_strict.GetBytes(text);
@@ -21,6 +23,15 @@ public sealed partial class RaftKvClient
 
     private static HttpRequestMessage Writing(HttpMethod method, string target, ReadOnlyMemory<byte> body = default) =>
         new(method, target) { Content = new WriteContent(body) };
+
+    /// <summary>Makes any other cluster refuse the request. Nodes before release 1.3 ignore the header.</summary>
+    private static HttpRequestMessage OnlyFor(string? cluster, HttpRequestMessage request)
+    {
+        if (!string.IsNullOrEmpty(cluster)) request.Headers.Add(ClusterHeader, Uri.EscapeDataString(cluster));
+        return request;
+    }
+
+    private static string? ClusterOf(HttpAttempt answer) => answer.Text(ClusterHeader) is { Length: > 0 } cluster ? cluster : null;
 
     private static RaftKvException FailureOf(Run run) => RaftKvException.Of(run.Outcome, run.Last.Error!, run.Last.MayPassLater);
 

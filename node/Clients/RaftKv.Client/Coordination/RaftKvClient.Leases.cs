@@ -12,32 +12,32 @@ public sealed partial class RaftKvClient
     /// <param name="tag">The {tag} of the lease's keys, with or without braces. Several shards with <c>revisions=shard</c> need it.</param>
     public async Task<Lease> KeepLeaseAsync(TimeSpan ttl, string? tag = null, CancellationToken cancellation = default)
     {
-        Run run = await GrantAsync(ttl, tag, cancellation);
+        Run run = await GrantAsync(ttl, tag, cancellation).ConfigureAwait(false);
         return new Lease(this, LeaseOf(run), run.SentAtMicros, _disposed.Token);
     }
 
     /// <summary>Takes over a lease that exists: it is renewed from now on, and revoked when it is disposed.</summary>
     public async Task<Lease> KeepLeaseAsync(LeaseId id, CancellationToken cancellation = default)
     {
-        var (lease, sentAtMicros) = await RenewWithinAsync(id, _plan.TimeoutMicros, cancellation);
+        var (lease, sentAtMicros) = await RenewWithinAsync(id, _plan.TimeoutMicros, cancellation).ConfigureAwait(false);
         return new Lease(this, lease, sentAtMicros, _disposed.Token);
     }
 
     /// <summary>Grants a lease that runs out unless the caller renews it.</summary>
     /// <inheritdoc cref="KeepLeaseAsync(TimeSpan, string?, CancellationToken)" path="/param"/>
     public async Task<LeaseInfo> GrantLeaseAsync(TimeSpan ttl, string? tag = null, CancellationToken cancellation = default) =>
-        LeaseOf(await GrantAsync(ttl, tag, cancellation));
+        LeaseOf(await GrantAsync(ttl, tag, cancellation).ConfigureAwait(false));
 
     /// <summary>Gives a lease its whole ttl again, once. It fails with the code <c>lease-not-found</c> if the lease has ended.</summary>
     public async Task<LeaseInfo> RenewLeaseAsync(LeaseId id, CancellationToken cancellation = default) =>
-        (await RenewWithinAsync(id, _plan.TimeoutMicros, cancellation)).Lease;
+        (await RenewWithinAsync(id, _plan.TimeoutMicros, cancellation).ConfigureAwait(false)).Lease;
 
     /// <summary>Ends a lease, and deletes its keys at one revision. False if it is known to have ended before this call.</summary>
     public async Task<bool> RevokeLeaseAsync(LeaseId id, CancellationToken cancellation = default)
     {
         Run run = await RunAsync(
             OperationNames.LeaseRevoke, RequestKind.KeyedWrite, () => Writing(HttpMethod.Delete, $"v1/leases/{id}"), cancellation,
-            skipsQueue: true);
+            skipsQueue: true).ConfigureAwait(false);
         if (run.Outcome == RequestOutcome.Applied) return true;
         return run.Last.Error?.Code == ErrorCode.LeaseNotFound.Code ? run.MayBeApplied : throw FailureOf(run);
     }
@@ -45,14 +45,15 @@ public sealed partial class RaftKvClient
     /// <summary>Null if there is no such lease.</summary>
     public async Task<LeaseInfo?> GetLeaseAsync(LeaseId id, bool withKeys = false, CancellationToken cancellation = default)
     {
-        Run run = await ReadAsync(OperationNames.LeaseGet, $"v1/leases/{id}{(withKeys ? "?keys" : "")}", cancellation);
+        Run run = await ReadAsync(OperationNames.LeaseGet, $"v1/leases/{id}{(withKeys ? "?keys" : "")}", cancellation)
+            .ConfigureAwait(false);
         return run.Last.Error?.Code == ErrorCode.LeaseNotFound.Code ? null : LeaseOf(run);
     }
 
     /// <summary>The leases of all shards, without their keys.</summary>
     public async Task<IReadOnlyList<LeaseInfo>> ListLeasesAsync(CancellationToken cancellation = default)
     {
-        Run run = await ReadAsync("lease list", "v1/leases", cancellation);
+        Run run = await ReadAsync("lease list", "v1/leases", cancellation).ConfigureAwait(false);
         return [.. DocumentOf(run, CoordinationJson.Default.LeasesDocument).Leases.Select(lease => lease.ToInfo())];
     }
 
@@ -70,9 +71,10 @@ public sealed partial class RaftKvClient
         CancellationToken cancellation = default) => PutAsync(BytesOf(key), BytesOf(value), lease, condition, idempotencyKey, cancellation);
 
     async Task<ILease> IRaftKvClient.KeepLeaseAsync(TimeSpan ttl, string? tag, CancellationToken cancellation) =>
-        await KeepLeaseAsync(ttl, tag, cancellation);
+        await KeepLeaseAsync(ttl, tag, cancellation).ConfigureAwait(false);
 
-    async Task<ILease> IRaftKvClient.KeepLeaseAsync(LeaseId id, CancellationToken cancellation) => await KeepLeaseAsync(id, cancellation);
+    async Task<ILease> IRaftKvClient.KeepLeaseAsync(LeaseId id, CancellationToken cancellation) =>
+        await KeepLeaseAsync(id, cancellation).ConfigureAwait(false);
 
     internal async Task<(LeaseInfo Lease, long SentAtMicros)> RenewWithinAsync(LeaseId id, long micros, CancellationToken cancellation)
     {
@@ -80,7 +82,7 @@ public sealed partial class RaftKvClient
         RequestPlanOptions plan = micros < _plan.TimeoutMicros ? _plan with { TimeoutMicros = micros, AnswerMarginMicros = 0 } : _plan;
         Run run = await RunAsync(
             OperationNames.LeaseRenew, RequestKind.KeyedWrite, () => Writing(HttpMethod.Post, $"v1/leases/{id}/renew"), cancellation,
-            options: plan, skipsQueue: true);
+            options: plan, skipsQueue: true).ConfigureAwait(false);
         return (LeaseOf(run), run.SentAtMicros);
     }
 

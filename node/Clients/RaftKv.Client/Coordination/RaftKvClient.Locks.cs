@@ -15,7 +15,7 @@ public sealed partial class RaftKvClient
     /// <param name="name">On several shards with <c>revisions=shard</c> it needs the {tag} of the keys that its fence guards.</param>
     /// <param name="ttl">How long the lock outlives a holder that dies; 10 s by default.</param>
     public async Task<HeldLock> AcquireLockAsync(string name, TimeSpan? ttl = null, CancellationToken cancellation = default) =>
-        (await AcquireAsync(name, [], Timeout.InfiniteTimeSpan, ttl, cancellation))!;
+        (await AcquireAsync(name, [], Timeout.InfiniteTimeSpan, ttl, cancellation).ConfigureAwait(false))!;
 
     /// <summary>As <see cref="AcquireLockAsync"/>, but null if another still holds the lock after <paramref name="wait"/>.</summary>
     public Task<HeldLock?> TryAcquireLockAsync(
@@ -25,16 +25,16 @@ public sealed partial class RaftKvClient
     /// <summary>Who holds a lock or leads an election; null if nobody does.</summary>
     public async Task<LockHolder?> GetHolderAsync(string name, CancellationToken cancellation = default)
     {
-        Run run = await ReadAsync("lock get", LockPath(name), cancellation);
+        Run run = await ReadAsync("lock get", LockPath(name), cancellation).ConfigureAwait(false);
         if (run.Outcome == RequestOutcome.Applied) return HolderOf(run.Last);
         return run.Last.Error?.Code == ErrorCode.NotHeld.Code ? null : throw FailureOf(run);
     }
 
     async Task<IHeldLock> IRaftKvClient.AcquireLockAsync(string name, TimeSpan? ttl, CancellationToken cancellation) =>
-        await AcquireLockAsync(name, ttl, cancellation);
+        await AcquireLockAsync(name, ttl, cancellation).ConfigureAwait(false);
 
     async Task<IHeldLock?> IRaftKvClient.TryAcquireLockAsync(string name, TimeSpan wait, TimeSpan? ttl, CancellationToken cancellation) =>
-        await TryAcquireLockAsync(name, wait, ttl, cancellation);
+        await TryAcquireLockAsync(name, wait, ttl, cancellation).ConfigureAwait(false);
 
     /// <summary>Gives the lease up when the holder's key is gone, or can no longer be watched.</summary>
     internal async Task GuardAsync(Contender holder, ulong token)
@@ -45,7 +45,7 @@ public sealed partial class RaftKvClient
             // A node that hangs is left after two intervals.
             TimeSpan interval = TimeSpan.FromSeconds(Math.Clamp((long)holder.Lease.Ttl.TotalSeconds / 3, 1, 10));
             WatchQuery own = WatchQuery.OfKey(holder.Key) with { ProgressInterval = interval };
-            await FollowAsync(own, () => PlaceOfAsync(holder, lost), lost).AnyAsync(place => place != token, lost);
+            await FollowAsync(own, () => PlaceOfAsync(holder, lost), lost).AnyAsync(place => place != token, lost).ConfigureAwait(false);
         }
         catch (Exception exception) when (exception is RaftKvException or OperationCanceledException or ObjectDisposedException)
         {
@@ -71,13 +71,14 @@ public sealed partial class RaftKvClient
         long deadline = NowMicros + (long)(wait == Timeout.InfiniteTimeSpan ? TimeSpan.MaxValue : wait).TotalMicroseconds;
         while (true)
         {
-            Lease lease = await KeepLeaseAsync(ttl ?? DefaultLockTtl, tag: name, cancellation); // The node takes the {tag} from the name.
+            // The node takes the {tag} from the name.
+            Lease lease = await KeepLeaseAsync(ttl ?? DefaultLockTtl, tag: name, cancellation).ConfigureAwait(false);
             using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(cancellation, lease.Lost);
             Contender contender = new(name, value, lease);
             HeldLock? held = null;
             try
             {
-                if (await ContendAsync(contender, path, deadline, end.Token) is not { } fence) return null;
+                if (await ContendAsync(contender, path, deadline, end.Token).ConfigureAwait(false) is not { } fence) return null;
                 end.Token.ThrowIfCancellationRequested();
                 return held = new HeldLock(this, contender, fence);
             }
@@ -91,7 +92,7 @@ public sealed partial class RaftKvClient
             finally
             {
                 // An attempt may still be under way. Without its lease it can neither take the lock nor keep it.
-                if (held is null) await lease.DisposeAsync();
+                if (held is null) await lease.DisposeAsync().ConfigureAwait(false);
             }
         }
     }
@@ -105,7 +106,7 @@ public sealed partial class RaftKvClient
         for (int position = _preferred; ; position++)
         {
             long waitMicros = Math.Clamp(deadline - NowMicros, 0, MaxWaitMicros);
-            HttpAttempt answer = await AwaitTurnAsync(contender, path, RouteAt(position), waitMicros, cancellation);
+            HttpAttempt answer = await AwaitTurnAsync(contender, path, RouteAt(position), waitMicros, cancellation).ConfigureAwait(false);
             if (answer.Error is not { } error || (error.Code == ErrorCode.LockHeld.Code && waitMicros < MaxWaitMicros))
             {
                 call?.OnEnd(RequestOutcome.Applied, answer);
@@ -129,8 +130,8 @@ public sealed partial class RaftKvClient
             }
 
             call?.OnRetry(answer);
-            await Task.Delay(TimeSpan.FromMicroseconds(answer.RetryAfterMicros), _time, cancellation);
-            await PauseAsync(cancellation);
+            await Task.Delay(TimeSpan.FromMicroseconds(answer.RetryAfterMicros), _time, cancellation).ConfigureAwait(false);
+            await PauseAsync(cancellation).ConfigureAwait(false);
         }
     }
 
@@ -141,7 +142,7 @@ public sealed partial class RaftKvClient
     private async Task<HttpAttempt> AwaitTurnAsync(
         Contender contender, string path, Route route, long waitMicros, CancellationToken cancellation)
     {
-        var (proof, _) = await ProveAsync(NowMicros + _plan.TimeoutMicros, cancellation);
+        var (proof, _) = await ProveAsync(NowMicros + _plan.TimeoutMicros, cancellation).ConfigureAwait(false);
         string target = string.Create(CultureInfo.InvariantCulture, $"{path}?lease={contender.Lease.Id}&wait={waitMicros / 1e6:0.###}");
         PlanStep step = new RequestPlan(RequestKind.KeyedWrite, _plan, firstEndpoint: 0, seed: 0).Start(NowMicros);
         using HttpRequestMessage request = Writing(HttpMethod.Post, target, contender.Value);
@@ -151,10 +152,10 @@ public sealed partial class RaftKvClient
             TryAsync(request, route, step with { AbandonAtMicros = step.AbandonAtMicros + waitMicros }, proof, end.Token),
             CheckQueueAsync(contender, path, route, end.Token),
         ];
-        Task<HttpAttempt> first = await Task.WhenAny(both);
-        await end.CancelAsync();
+        Task<HttpAttempt> first = await Task.WhenAny(both).ConfigureAwait(false);
+        await end.CancelAsync().ConfigureAwait(false);
         await ((Task)Task.WhenAll(both)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        return await first;
+        return await first.ConfigureAwait(false);
     }
 
     /// <summary>Returns when the contender holds the lock, or has no place in the queue.</summary>
@@ -162,10 +163,10 @@ public sealed partial class RaftKvClient
     {
         while (true)
         {
-            await Task.Delay(_options.Timeout, _time, cancellation);
-            HttpAttempt look = (await ReadAsync("lock get", path, cancellation)).Last;
+            await Task.Delay(_options.Timeout, _time, cancellation).ConfigureAwait(false);
+            HttpAttempt look = (await ReadAsync("lock get", path, cancellation).ConfigureAwait(false)).Last;
             if (look.Error is null && HolderOf(look).Lease == contender.Lease.Id) return look;
-            if (await GetAsync(contender.Key, cancellation: cancellation) is { Error: null, Value: null })
+            if (await GetAsync(contender.Key, cancellation: cancellation).ConfigureAwait(false) is { Error: null, Value: null })
                 return HttpAttempt.Failed(route.Endpoint, AttemptResult.Lost, "no answer in time");
         }
     }
@@ -173,7 +174,7 @@ public sealed partial class RaftKvClient
     /// <summary>The revision at which the contender's key was created; 0 if it is gone.</summary>
     private async Task<ulong> PlaceOfAsync(Contender contender, CancellationToken cancellation)
     {
-        Run run = await ReadAsync("lock check", TargetOf(BytesOf(contender.Key)), cancellation, skipsQueue: true);
+        Run run = await ReadAsync("lock check", TargetOf(BytesOf(contender.Key)), cancellation, skipsQueue: true).ConfigureAwait(false);
         return run.Outcome == RequestOutcome.Applied ? run.Last.Number("RaftKv-Created") : throw FailureOf(run);
     }
 }

@@ -12,7 +12,8 @@ public sealed partial class RaftKvClient
     /// token is no longer good, it goes on with a new one.
     /// </summary>
     /// <exception cref="WatchEndedException">
-    /// The history was compacted, a split has parted the keys, the user has lost the right, or the new credential is refused too.
+    /// The history was compacted, the cluster was replaced, a split has parted the keys, the user has lost the right, or the new credential
+    /// is refused too.
     /// </exception>
     /// <exception cref="RaftKvException">The watch could not begin within the client's timeout.</exception>
     public async IAsyncEnumerable<WatchChange> WatchAsync(
@@ -23,10 +24,13 @@ public sealed partial class RaftKvClient
         string keys = $"{(query.IsPrefix ? "prefix" : "key")}={PercentEncode(query.Key.Span)}";
         string target = $"v1/watch?{keys}&progress={progress}{(query.WithPrevious ? "&prev" : "")}";
         ulong? seen = query.StartRevision == 0 ? null : query.StartRevision - 1;
+        string? cluster = query.Cluster;
         bool isRenewed = false;
-        for (int? next = null; ; await PauseAsync(end.Token))
+        for (int? next = null; ; await PauseAsync(end.Token).ConfigureAwait(false))
         {
-            Run run = await RunAsync("watch", RequestKind.Read, () => new EventRequest(target, seen), end.Token, first: next, mayRenew: !isRenewed);
+            Run run = await RunAsync(
+                "watch", RequestKind.Read, () => OnlyFor(cluster, new EventRequest(target, seen)), end.Token, first: next,
+                mayRenew: !isRenewed).ConfigureAwait(false);
             bool isFirst = next is null;
             next = run.Endpoint + 1;
             ClientEndpoint endpoint = run.Last.Endpoint;
@@ -34,17 +38,28 @@ public sealed partial class RaftKvClient
             if (answer is null)
             {
                 RaftKvException failure = FailureOf(run);
-                if (isFirst && failure.Error.Code != ErrorCode.RevisionCompacted.Code) throw failure;
+                if (isFirst && !IsHistoryGone(failure.Error)) throw failure;
+
+                // A cluster's revision never goes back. This is the only sign of another cluster that a node before release 1.3 gives.
+                if (failure.Error.Code == ErrorCode.BadRevision.Code)
+                {
+                    string detail = $"the cluster was replaced: {failure.Error.Detail}";
+                    throw Ended(failure.Error with { Code = ErrorCode.ClusterReplaced.Code, Detail = detail }, oldest: 0);
+                }
+
                 if (!failure.MayPassLater) throw Ended(failure.Error, (ulong)(HttpAttempt.TryReadProblem(run.Last.Body)?.Limit ?? 0));
                 isRenewed = false; // The new token may expire before a node is back.
                 Reconnecting(failure.Error);
                 continue;
             }
 
-            using Stream body = await answer.Content.ReadAsStreamAsync(end.Token);
-            await using WatchReader reader = new(body, TimeSpan.FromSeconds(2 * progress), _time, end.Token);
+            string? named = ClusterOf(run.Last);
+            cluster = named ?? cluster;
+            using Stream body = await answer.Content.ReadAsStreamAsync(end.Token).ConfigureAwait(false);
+            WatchReader reader = new(body, TimeSpan.FromSeconds(2 * progress), _time, end.Token);
+            await using ConfiguredAsyncDisposable reading = reader.ConfigureAwait(false);
             RequestError? canceled = null;
-            while (await reader.NextAsync() is var (name, id, data))
+            while (await reader.NextAsync().ConfigureAwait(false) is var (name, id, data))
             {
                 seen = id;
                 if (data.Error is { } error)
@@ -59,8 +74,8 @@ public sealed partial class RaftKvClient
 
                 isRenewed = false;
                 if (name == "created") query.OnStatus?.Invoke(new WatchStatus(WatchState.Live, id, endpoint, null));
-                if (data.Events is { } events) yield return new WatchChange(id, [.. events.Select(change => change.ToEvent())]);
-                else if (query.WithProgress) yield return new WatchChange(id, []);
+                if (data.Events is not null || query.WithProgress)
+                    yield return new WatchChange(id, [.. (data.Events ?? []).Select(change => change.ToEvent())]) { Cluster = named };
             }
 
             canceled ??= new RequestError(RequestError.NoAnswer, 0, reader.Failure, endpoint);
@@ -71,29 +86,37 @@ public sealed partial class RaftKvClient
         void Reconnecting(RequestError why) =>
             query.OnStatus?.Invoke(new WatchStatus(WatchState.Reconnecting, seen ?? 0, why.Endpoint, why));
 
-        WatchEndedException Ended(RequestError why, ulong oldest) => why.Code == ErrorCode.RevisionCompacted.Code
+        WatchEndedException Ended(RequestError why, ulong oldest) => IsHistoryGone(why)
             ? new WatchCompactedException(why, seen + 1 ?? 0, oldest)
             : new WatchEndedException(why, seen + 1 ?? 0);
     }
 
+    /// <summary>Whether the remedy for this error is to read the keys again.</summary>
+    internal static bool IsHistoryGone(RequestError error) =>
+        error.Code == ErrorCode.RevisionCompacted.Code || error.Code == ErrorCode.ClusterReplaced.Code;
+
     /// <summary>
-    /// Reads a state once the watch has begun, and again after each change. It starts over after a compaction and after a failure that may
-    /// pass, so it may skip a state or repeat one.
+    /// Reads a state after each change, and whenever the watch has connected, because a node before release 1.3 may be of another cluster.
+    /// It starts over when the history is gone and after a failure that may pass, so it may skip a state or repeat one.
     /// </summary>
     private async IAsyncEnumerable<T> FollowAsync<T>(
         WatchQuery query, Func<Task<T>> read, [EnumeratorCancellation] CancellationToken cancellation)
     {
-        for (; ; await PauseAsync(cancellation))
+        for (; ; await PauseAsync(cancellation).ConfigureAwait(false))
         {
-            await using IAsyncEnumerator<WatchChange> changes = WatchAsync(query with { WithProgress = true }, cancellation)
-                .Where((change, index) => index == 0 || !change.Events.IsEmpty).GetAsyncEnumerator(cancellation);
+            bool isNewConnection = true;
+            WatchQuery watch = query with { WithProgress = true, OnStatus = _ => isNewConnection = true };
+            IAsyncEnumerator<WatchChange> changes = WatchAsync(watch, cancellation).GetAsyncEnumerator(cancellation);
+            await using ConfiguredAsyncDisposable watching = changes.ConfigureAwait(false);
             while (true)
             {
                 T state;
                 try
                 {
-                    await changes.MoveNextAsync();
-                    state = await read();
+                    await changes.MoveNextAsync().ConfigureAwait(false);
+                    if (!isNewConnection && changes.Current.Events.IsEmpty) continue;
+                    isNewConnection = false;
+                    state = await read().ConfigureAwait(false);
                 }
                 catch (RaftKvException failure) when (failure.MayPassLater || failure is WatchCompactedException)
                 {

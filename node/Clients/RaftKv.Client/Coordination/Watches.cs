@@ -12,6 +12,12 @@ public sealed record WatchQuery(ReadOnlyMemory<byte> Key, bool IsPrefix = false)
     /// <summary>The first revision wanted; 0: whatever happens after a node has accepted the watch.</summary>
     public ulong StartRevision { get; init; }
 
+    /// <summary>
+    /// The <see cref="WatchChange.Cluster"/> or <see cref="ListItem.Cluster"/> that came with the revision at which you resume. In another
+    /// cluster the watch throws <see cref="WatchCompactedException"/>.
+    /// </summary>
+    public string? Cluster { get; init; }
+
     /// <summary>Events also have the value that they replaced or deleted.</summary>
     public bool WithPrevious { get; init; }
 
@@ -32,7 +38,14 @@ public sealed record WatchQuery(ReadOnlyMemory<byte> Key, bool IsPrefix = false)
 }
 
 /// <summary>All events of one revision. A new watch goes on without a gap from <c>Revision + 1</c>.</summary>
-public sealed record WatchChange(ulong Revision, ImmutableArray<KeyEvent> Events);
+public sealed record WatchChange(ulong Revision, ImmutableArray<KeyEvent> Events)
+{
+    /// <summary>
+    /// The cluster's identity; null from a node before release 1.3. Store it with the revision, and pass it when you resume. Do not compare
+    /// identities: that of one cluster may change when a disk is replaced, and its nodes still accept the earlier one.
+    /// </summary>
+    public string? Cluster { get; init; }
+}
 
 /// <summary>A put or a delete.</summary>
 /// <param name="Current">Null for a delete.</param>
@@ -78,10 +91,13 @@ public class WatchEndedException(RequestError error, ulong nextRevision) : RaftK
     public override string Message => $"the watch cannot go on at revision {NextRevision}: {base.Message}";
 }
 
-/// <summary>The history no longer has the next revision of a watch. Begin a new watch, and read the keys again.</summary>
+/// <summary>
+/// The history does not have the next revision of a watch: it was compacted (<c>revision-compacted</c>), or this is another cluster
+/// (<c>cluster-replaced</c>). Begin a new watch, and read the keys again.
+/// </summary>
 public sealed class WatchCompactedException(RequestError error, ulong nextRevision, ulong oldestRevision)
     : WatchEndedException(error, nextRevision)
 {
-    /// <summary>The oldest revision that a watch can start at.</summary>
+    /// <summary>The oldest revision that a watch can start at; 0 if the cluster was replaced.</summary>
     public ulong OldestRevision { get; } = oldestRevision;
 }

@@ -4,8 +4,8 @@ using RaftKv.Contracts;
 namespace RaftKv.Client;
 
 /// <summary>
-/// A copy of a prefix in memory, which a watch keeps current. When the watch cannot resume, as after a compaction, the mirror lists the keys
-/// again, and shows the old ones until it has all. Thread-safe.
+/// A copy of a prefix in memory, which a watch keeps current. When the watch cannot resume, as after a compaction or in a replaced
+/// cluster, the mirror lists the keys again, and shows the old ones until it has all. Thread-safe.
 /// </summary>
 public sealed class PrefixMirror : IAsyncDisposable
 {
@@ -44,7 +44,7 @@ public sealed class PrefixMirror : IAsyncDisposable
         {
             cancellation.ThrowIfCancellationRequested();
             yield return state.Snapshot;
-            if (!await state.HasNext.Task.WaitAsync(cancellation)) yield break;
+            if (!await state.HasNext.Task.WaitAsync(cancellation).ConfigureAwait(false)) yield break;
         }
     }
 
@@ -60,12 +60,16 @@ public sealed class PrefixMirror : IAsyncDisposable
         PrefixMirror mirror = new(client, prefix, maxBytes);
         try
         {
-            PrefixSnapshot first = await mirror.FollowAsync(cancellation).FirstAsync(static one => !ReferenceEquals(one, PrefixSnapshot.Empty), cancellation);
+            cancellation.ThrowIfCancellationRequested();
+            State state = mirror._state;
+            if (ReferenceEquals(state.Snapshot, PrefixSnapshot.Empty))
+                await state.HasNext.Task.WaitAsync(cancellation).ConfigureAwait(false);
+            PrefixSnapshot first = mirror.Current;
             return first is { Revision: 0, Error: { } error } && !isOptional ? throw new RaftKvException(RequestOutcome.Rejected, error) : mirror;
         }
         catch
         {
-            await mirror.DisposeAsync();
+            await mirror.DisposeAsync().ConfigureAwait(false);
             throw;
         }
     }
@@ -78,7 +82,7 @@ public sealed class PrefixMirror : IAsyncDisposable
             {
                 try
                 {
-                    await ListAndWatchAsync();
+                    await ListAndWatchAsync().ConfigureAwait(false);
                 }
                 catch (Exception failure) when (failure is not (OperationCanceledException or ObjectDisposedException))
                 {
@@ -87,7 +91,7 @@ public sealed class PrefixMirror : IAsyncDisposable
                     ShowError(error);
                 }
 
-                await Task.Delay(Random.Shared.Next(_pauseMillis / 2, _pauseMillis), _stop.Token);
+                await Task.Delay(Random.Shared.Next(_pauseMillis / 2, _pauseMillis), _stop.Token).ConfigureAwait(false);
                 _pauseMillis = Math.Min(2 * _pauseMillis, MaxPauseMillis);
             }
         }
@@ -102,9 +106,13 @@ public sealed class PrefixMirror : IAsyncDisposable
     private async Task ListAndWatchAsync()
     {
         PrefixSnapshot? copy = null;
-        await foreach (WatchChange change in _client.WatchAsync(_watch, _stop.Token))
+        string? cluster = null;
+        await foreach (WatchChange change in _client.WatchAsync(_watch, _stop.Token).ConfigureAwait(false))
         {
-            if (copy is null) copy = await ListAsync(change.Revision);
+            // After an interruption, only two nodes that both name their cluster prove that it is still the same one.
+            bool mayBeReplaced = Current.Error is not null && (cluster is null || change.Cluster is null);
+            cluster = change.Cluster;
+            if (copy is null || mayBeReplaced) copy = await ListAsync(change.Revision, cluster).ConfigureAwait(false);
             else if (change.Events.IsEmpty && Current.Error is null) continue;
             foreach (KeyEvent one in change.Events) copy = copy.With(one.Key, one.Current?.Value, change.Revision);
             Show(copy = Bounded(copy) with { Revision = change.Revision });
@@ -113,29 +121,30 @@ public sealed class PrefixMirror : IAsyncDisposable
     }
 
     /// <summary>Nodes of 1.1, and shards that count by themselves, list only their newest keys. The watch then repeats the changes up to there.</summary>
-    private async Task<PrefixSnapshot> ListAsync(ulong revision)
+    private async Task<PrefixSnapshot> ListAsync(ulong revision, string? cluster)
     {
         PrefixSnapshot copy = PrefixSnapshot.Empty;
         try
         {
-            await foreach (ListItem item in _client.ListAsync(new ListQuery(_watch.Key) { Revision = revision > 0 ? revision : null }, _stop.Token))
+            ListQuery query = new(_watch.Key) { Revision = revision > 0 ? revision : null, Cluster = cluster };
+            await foreach (ListItem item in _client.ListAsync(query, _stop.Token).ConfigureAwait(false))
                 copy = Bounded(copy.With(item.Key, item.Value, item.Revision));
             return copy;
         }
         catch (ListFailedException refusal) when (revision > 0 && (refusal.Error.Code == ErrorCode.SpansShards.Code || refusal.Error.Code == ErrorCode.UnknownParameter.Code))
         {
-            return await ListAsync(revision: 0);
+            return await ListAsync(revision: 0, cluster).ConfigureAwait(false);
         }
     }
 
     private PrefixSnapshot Bounded(PrefixSnapshot copy) => copy.Bytes <= _maxBytes ? copy : throw new RaftKvException(
         RequestOutcome.Rejected, RequestError.Local(RequestError.MirrorTooLarge, $"the keys take {copy.Bytes} bytes or more, and maxBytes is {_maxBytes}"));
 
-    /// <summary>A compaction during the first list is no reason to fail the opening.</summary>
+    /// <summary>A compaction or a replacement during the first list is no reason to fail the opening.</summary>
     private void ShowError(RequestError? error)
     {
         if (error is null || error == Current.Error) return;
-        if (error.Code == ErrorCode.RevisionCompacted.Code && Current.Revision == 0 && _pauseMillis < MaxPauseMillis) return;
+        if (RaftKvClient.IsHistoryGone(error) && Current.Revision == 0 && _pauseMillis < MaxPauseMillis) return;
         Show(Current with { Error = error });
     }
 

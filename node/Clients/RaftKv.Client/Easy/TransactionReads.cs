@@ -72,7 +72,8 @@ internal sealed class TransactionReads(IRaftKvClient client, bool readsNewest, C
     /// </remarks>
     public Task<List<ListItem>> ListAsync(string prefix) => ReadPrefixAsync(prefix, async query =>
     {
-        List<ListItem> items = await client.ListAsync(query, cancellation).ToListAsync(cancellation).ConfigureAwait(false);
+        List<ListItem> items = [];
+        await foreach (ListItem item in client.ListAsync(query, cancellation).ConfigureAwait(false)) items.Add(item);
         Expect(query, CompareTarget.PrefixCount, (ulong)items.Count);
         Expect(query, CompareTarget.PrefixRevision, items.Count == 0 ? 0 : items.Max(static item => item.Revision));
         return items;

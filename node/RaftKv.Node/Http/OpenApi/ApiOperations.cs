@@ -33,9 +33,11 @@ internal static class ApiOperations
                 Query("withLeases", Flag, "Also show the lease of each key that has one."),
                 Query("countOnly", Flag, "Only the number of keys. Not with limit or cursor."),
                 Query("revision", Text, "Show all shards as they were at this revision: a number, or for a list newest."),
+                ExpectedCluster,
                 Key64 with { IsRequired = false },
                 .. OfGet.Where(parameter => parameter.Name != "revision"),
             ],
+            AnswerHeaders = [AnsweringCluster],
         },
         new("POST /v1/batch", "batch", "Many puts, gets and deletes; not atomic", Json<BatchAnswer>())
         {
@@ -59,7 +61,10 @@ internal static class ApiOperations
             Query("only", OneOf("put", "delete"), "Only changes of this kind."),
             Query("progress", Between(1, 3_600), "Seconds between events of progress. By default 10."),
             Header("Last-Event-ID", Whole, "Resume after this event. It counts before revision."),
+            Query("cluster", Text, "The same as the header RaftKv-Cluster, which overrides it."),
+            ExpectedCluster,
         ],
+        AnswerHeaders = [AnsweringCluster],
     };
 
     private static ApiOperation[] Leases() =>

@@ -30,6 +30,12 @@ internal static class ApiParameters
     public static readonly ApiParameter IfNoneMatch = Header("If-None-Match", Text, "* or ETags, none of which may match.");
     public static readonly ApiParameter[] Conditions = [Header("If-Match", Text, "* or ETags, one of which must match."), IfNoneMatch];
 
+    public static readonly ApiParameter ExpectedCluster =
+        Header(ClusterIdentity.Header, Text, "Fail with cluster-replaced unless this is the cluster that gave this identity.");
+
+    public static readonly ApiParameter AnsweringCluster =
+        Header(ClusterIdentity.Header, Text, "Of a list or a watch: the cluster's identity. Send it back when you resume.");
+
     public static readonly ApiParameter Patience =
         Query("wait", """{"type":"number","minimum":0,"maximum":86400}""", "Seconds to wait for others. Without it there is no end.");
 

@@ -1,15 +1,14 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { type ApiError, asApiError } from "../api/http";
-import { watch } from "../api/watch";
+import { type Position, watch } from "../api/watch";
 import { ChangeLog, type ShownChange } from "../logic/events";
-import type { Revision } from "../logic/json";
 import { useIsActive } from "./useLoad";
 
 interface Watched {
     changes: ShownChange[];
     total: number;
     isConnected: boolean;
-    /** The history had given up changes by the time that the watch resumed. */
+    /** The history had given up changes by the time that the watch resumed, or the cluster was replaced. */
     hasGap: boolean;
     error?: ApiError;
 }
@@ -20,7 +19,7 @@ const retryMillis = 2000;
 /** Follows a watch, and draws a few times a second however many changes come. After a pause or a break it resumes where it was. */
 export function useWatch(range: string, isPaused: boolean): Watched {
     const [state, setState] = useState<Watched>({ changes: [], total: 0, isConnected: false, hasGap: false });
-    const progress = useMemo(() => ({ log: new ChangeLog(), last: undefined as Revision | undefined }), []);
+    const progress = useMemo((): Position & { log: ChangeLog } => ({ log: new ChangeLog() }), []);
     const isActive = useIsActive() && !isPaused;
 
     useEffect(() => {
@@ -33,15 +32,18 @@ export function useWatch(range: string, isPaused: boolean): Watched {
         };
         let retry: number | undefined;
         async function follow() {
-            const error = await watch(range, progress.last, abort.signal, {
-                onConnected: () => update({ isConnected: true, error: undefined }),
+            const error = await watch(range, progress, abort.signal, {
+                onConnected: (cluster) => {
+                    progress.cluster = cluster;
+                    update({ isConnected: true, error: undefined });
+                },
                 onChanges: (changes, upTo) => {
                     progress.log.add(changes);
                     progress.last = upTo;
                 },
             }).catch(asApiError);
             if (abort.signal.aborted) return;
-            const hasGap = error.code === "revision-compacted";
+            const hasGap = error.code === "revision-compacted" || error.code === "cluster-replaced";
             if (hasGap) progress.last = undefined;
             update(hasGap ? { isConnected: false, hasGap } : { isConnected: false, error });
             if (hasGap || error.mayPass) retry = window.setTimeout(follow, retryMillis);

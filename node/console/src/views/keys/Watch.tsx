@@ -74,7 +74,7 @@ function Changes({ range, title }: { range: string; title: string }) {
             )}
             {hasGap && (
                 <Notice tone="warning" title="Some changes are missing.">
-                    The history no longer had them when the watch resumed.
+                    The history no longer had them when the watch resumed, or the cluster was replaced.
                 </Notice>
             )}
             {total > 0 ? (
