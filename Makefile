@@ -139,7 +139,8 @@ console-test: ## Drive the console in Chromium against real nodes; screenshots g
 	@build/build.sh programs
 	@node/console/test.sh
 
-dist: ## Build the release archives and NuGet packages in dist/; ONLY=packages, linux-x64 or linux-arm64 selects one
+dist: ## Build the release archives and NuGet packages in dist/
+## ONLY=packages, testing (the package RaftKv.Testing), linux-x64 or linux-arm64 selects parts
 	@build/dist.sh $(ONLY)
 
 dist-test: ## Install the files from dist/ in another directory and test them

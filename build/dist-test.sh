@@ -5,12 +5,13 @@
 #   client    a new C# project with the package RaftKv.Client writes and reads
 #   adapters  the same with RaftKv.Caching, and with RaftKv.DistributedLock
 #   web       the first application of the client's page, trimmed
+#   testing   a new xunit project with RaftKv.Testing passes the failover test of the client's page, also from a read-only folder
 #   tool      the .NET tool shardctl reads from the nodes, and what a stopped one has left
 #   foreign   the other platform's archive has the same files, compiled for that platform; under qemu-user its node takes a put
 #   libraries both archives need no newer glibc than 2.34, and no further library; the symbols belong to the programs
 #   clone     a clone by URL builds what make up starts
 #
-#   build/dist-test.sh [archive|client|adapters|web|tool|foreign|libraries|clone]...     all of them, or those named
+#   build/dist-test.sh [archive|client|adapters|web|testing|tool|foreign|libraries|clone]...     all of them, or those named
 #
 # The last line is "N passed, N failed".
 set -euo pipefail
@@ -124,6 +125,27 @@ web() {
   expect Healthy curl --silent --retry 30 --retry-delay 1 --retry-connrefused "$url/healthz" && expect 'Welcome, visitor 1' curl --silent "$url"
 }
 
+# The package must have the node of each archive in dist/. The second round runs two test hosts at once, with a node that they can only read.
+testing() {
+  local each first output=bin/Debug/net10.0
+  new_project xunit RaftKv.Testing || return 1
+  awk '/^## Integration testing$/ { section = 1 } /^```$/ && found { exit } found; section && /^```csharp$/ { found = 1 }' \
+    "$checkout/docs/reference/csharp-client.md" >UnitTest1.cs
+  dotnet build --property:TreatWarningsAsErrors=true && mkdir temporary || return 1
+  for each in "$platform" "$foreign"; do
+    [ -f "$checkout/dist/raftkv-$version-$each.tar.gz" ] || continue
+    unpack "$each" && cmp "$place/raftkv-$version-$each/lib/raftkv-node" "$output/runtimes/$each/native/raftkv-node" || return 1
+  done
+  export TMPDIR=$PWD/temporary
+  expect 'Passed!.* Passed: *1,' dotnet test --no-build || return 1
+  trap 'chmod --recursive u+w bin/Debug/net10.0/runtimes' EXIT
+  chmod a=r "$output"/runtimes/*/native/* && chmod --recursive a-w "$output/runtimes" || return 1
+  expect 'Passed!.* Passed: *1,' dotnet test "$output/program.dll" &
+  first=$!
+  expect 'Passed!.* Passed: *1,' dotnet test "$output/program.dll" && wait "$first" || return 1
+  if compgen -G "$TMPDIR/raftkv-*" || pgrep --full --list-full "$TMPDIR/raftkv-"; then return 1; fi
+}
+
 tool() {
   local node
   cd "$place"
@@ -190,7 +212,7 @@ clone() {
 
 passed=0
 failed=0
-[ $# -gt 0 ] || set -- archive client adapters web tool foreign libraries clone
+[ $# -gt 0 ] || set -- archive client adapters web testing tool foreign libraries clone
 for part in "$@"; do
   began=$SECONDS
   if start_cluster && ("$part") >"$place/$part.log" 2>&1; then

@@ -3,13 +3,14 @@
 #
 #   raftkv-VERSION-linux-x64.tar.gz, -linux-arm64.tar.gz   raftkv-node, shardctl and jepsen-style as native programs
 #   raftkv-VERSION-linux-x64-symbols.tar.gz, …             their symbols, for perf and gdb; unpack them over the programs
-#   RaftKv.Client.VERSION.nupkg                            the client library
-#   RaftKv.Extensions.VERSION.nupkg                        the client in ASP.NET Core and other hosts
-#   RaftKv.Caching.VERSION.nupkg                           an IDistributedCache on it
-#   RaftKv.DistributedLock.VERSION.nupkg                   a provider for DistributedLock on it
+#   RaftKv.Client.VERSION.nupkg, …                         a package for each project in node/Clients
+#   RaftKv.Testing.VERSION.nupkg                           the one of them that contains native nodes
 #   shardctl.VERSION.nupkg                                 shardctl as a .NET tool
 #
-#   build/dist.sh [linux-x64] [linux-arm64] [packages]     all of them, or those named
+#   build/dist.sh [linux-x64] [linux-arm64] [packages] [testing]     all of them, or those named
+#
+# The part "packages" compiles nothing to native code, so it leaves RaftKv.Testing to the part "testing". That package gets the node of each
+# platform that is named beside it, or else the node of this machine.
 #
 # VERSION stands in Directory.Build.props. Either platform's archive can be made on the other.
 set -euo pipefail
@@ -33,17 +34,21 @@ notices() {
 # pack FILE OPTION...
 pack() { tar --create --gzip --file "dist/$1.tar.gz" --directory artifacts/release --owner=0 --group=0 --numeric-owner --sort=name "${@:2}"; }
 
+# publish PLATFORM PROJECT...: compiles native programs.
+publish() {
+  local project
+  if [ "$1" = "$(property ThisPlatform)" ]; then tests/deps.sh release; else tests/deps.sh dist; fi
+  for project in "${@:2}"; do dotnet publish "$project" --configuration Release --verbosity quiet --property:ReleaseFor="$1"; done
+}
+
 # The three programs lie in one folder with RocksDB's library.
 archive() {
   local platform=$1 name=raftkv-$version-$1 root program published=artifacts/release/$1/publish
   root=artifacts/release/$name
   echo "making $name.tar.gz; compiling its programs takes some minutes"
-  if [ "$platform" = "$(property ThisPlatform)" ]; then tests/deps.sh release; else tests/deps.sh dist; fi
+  publish "$platform" node/RaftKv.Node shardctl jepsen-style/RaftKv.Harness
   rm -rf "$root"
   mkdir -p "$root/bin" "$root/lib"
-  for program in node/RaftKv.Node shardctl jepsen-style/RaftKv.Harness; do
-    dotnet publish "$program" --configuration Release --verbosity quiet --property:ReleaseFor="$platform"
-  done
   cp "$published"/{RaftKv.Node/RaftKv.Node,shardctl/shardctl,RaftKv.Harness/jepsen-style}{,.dbg} "$published/RaftKv.Node/librocksdb.so" "$root/lib"
   mv "$root/lib/RaftKv.Node" "$root/lib/raftkv-node"
   for program in raftkv-node shardctl jepsen-style; do ln -s "../lib/$program" "$root/bin/$program"; done
@@ -55,24 +60,53 @@ archive() {
   pack "$name-symbols" "$name"/lib/{RaftKv.Node,shardctl,jepsen-style}.dbg
 }
 
+# library NAME [OPTION]...
+library() {
+  echo "making $1.$version.nupkg"
+  dotnet pack "node/Clients/$1" --configuration Release --verbosity quiet --property:ClientPackage=true --output dist "${@:2}"
+}
+
+# RocksDB's library gets a name of its own, because the user's project may reference the package RocksDB too.
+testing() {
+  local platform native published root=$PWD/artifacts/release/bundled-nodes
+  [ ${#platforms[@]} -gt 0 ] || platforms=("$(property ThisPlatform)")
+  rm -rf "$root"
+  for platform in "${platforms[@]}"; do
+    echo "RaftKv.Testing gets the node for $platform; compiling it takes some minutes the first time"
+    publish "$platform" node/RaftKv.Node
+    native=$root/runtimes/$platform/native published=artifacts/release/$platform/publish/RaftKv.Node
+    mkdir -p "$native"
+    cp "$published/RaftKv.Node" "$native/raftkv-node"
+    cp "$published/librocksdb.so" "$native/libraftkv-rocksdb.so"
+  done
+  cp LICENSE "$root/LICENSE.txt"
+  notices "${platforms[0]}" >"$root/third-party-notices.txt"
+  library RaftKv.Testing --property:BundledNodes="$root"
+}
+
 packages() {
-  local library
-  for library in RaftKv.{Client,Extensions,Caching,DistributedLock}; do
-    echo "making $library.$version.nupkg"
-    dotnet pack "node/Clients/$library" --configuration Release --verbosity quiet --property:ClientPackage=true --output dist
+  local project name
+  for project in node/Clients/*/*.csproj; do
+    name=$(basename "$project" .csproj)
+    [ "$name" = RaftKv.Testing ] || library "$name"
   done
   echo "making shardctl.$version.nupkg"
   dotnet pack shardctl --configuration Release --verbosity quiet --property:ReleaseFor=tool --output dist
 }
 
-[ $# -gt 0 ] || set -- packages linux-x64 linux-arm64
+[ $# -gt 0 ] || set -- packages linux-x64 linux-arm64 testing
+platforms=()
+for part in "$@"; do [[ $part != linux-x64 && $part != linux-arm64 ]] || platforms+=("$part"); done
 version=$(property Version)
 mkdir -p dist
 for part in "$@"; do
   case $part in
-    packages) packages ;;
+    packages | testing) "$part" ;;
     linux-x64 | linux-arm64) archive "$part" ;;
-    *) echo "usage: build/dist.sh [linux-x64] [linux-arm64] [packages]" >&2; exit 2 ;;
+    *) echo "usage: build/dist.sh [linux-x64] [linux-arm64] [packages] [testing]" >&2; exit 2 ;;
   esac
 done
 ls -l dist
+if [[ " $* " == *' packages '* && " $* " != *' testing '* ]]; then
+  echo "RaftKv.Testing was not made, because it needs a native node. To make it, run: make dist ONLY=testing"
+fi

@@ -24,8 +24,8 @@ notes() {
 
 files() {
   local file architecture folder=dist/release
-  local made=(dist/raftkv-"$version"-linux-{x64,arm64}{,-symbols}.tar.gz
-    dist/{RaftKv.{Client,Extensions,Caching,DistributedLock},shardctl}."$version".nupkg)
+  local made=(dist/raftkv-"$version"-linux-{x64,arm64}{,-symbols}.tar.gz dist/shardctl."$version".nupkg)
+  for file in node/Clients/*/*.csproj; do made+=("dist/$(basename "$file" .csproj).$version.nupkg"); done
   export ENGINE=${ENGINE:-$(command -v podman >/dev/null && echo podman || echo docker)}
   for file in "${made[@]}"; do [ -f "$file" ] || fail "there is no $file: run make dist"; done
   command -v helm >/dev/null || fail "helm is missing"

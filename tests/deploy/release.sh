@@ -5,7 +5,7 @@
 need actionlint="conda-forge's actionlint" shellcheck="Debian's shellcheck" helm="conda-forge's kubernetes-helm"
 
 readonly release=$place/build/release.sh
-cp --recursive --parents build/release.sh deploy/helm Directory.Build.props "$place"
+cp --recursive --parents build/release.sh deploy/helm node/Clients/*/*.csproj Directory.Build.props "$place"
 ln -s "$(type -P true)" "$place/build/image.sh"
 
 pins_actions() { expect_exit 1 '^0$' grep --count --invert-match -E '@[0-9a-f]{40} # v' <<<"$(grep 'uses:' .github/workflows/*)"; }
@@ -23,11 +23,11 @@ collects_the_files() {
   mkdir "$place/dist"
   cd "$place/dist"
   touch raftkv-{"$version",0.1}-linux-{x64,arm64}{,-symbols}.tar.gz
-  touch {RaftKv.{Client,Extensions,Caching,DistributedLock},shardctl}."$version".nupkg
+  touch {RaftKv.{Client,Extensions,Caching,DataProtection,DistributedLock,Testing},shardctl}."$version".nupkg
   ENGINE="echo" "$release" files
   cd release
-  expect '^12$' grep --count ': OK$' <<<"$(sha256sum --check SHA256SUMS)"
-  expect '^13$' wc --lines <<<"$(ls)"
+  expect '^14$' grep --count ': OK$' <<<"$(sha256sum --check SHA256SUMS)"
+  expect '^15$' wc --lines <<<"$(ls)"
   expect "^save raftkv:$version-arm64$" zcat "raftkv-$version-image-arm64.tar.gz"
   expect "^appVersion: $version$" helm show chart "raftkv-$version.tgz"
 }

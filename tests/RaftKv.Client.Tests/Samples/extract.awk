@@ -24,13 +24,14 @@ part == "usings" {
   part = "statements"
 }
 
-part == "statements" && /^(```$|\[|(sealed |partial )?(class|record) )/ {
+part == "statements" && /^(```$|\[|(public )?(sealed |partial )?(class|record) )/ {
   printf "} }\n#line %d \"%s\"\n", FNR, FILENAME
   part = "types"
 }
 
 part == "types" && /^```$/ { print "}"; part = "" }
 
-part { print }
+# A test on a page is only compiled here. build/dist-test.sh runs it with the real packages.
+part { sub(/\[Fact\]/, ""); print }
 
 END { if (!samples) print "#error no page has a block of kind csharp" }

@@ -1,17 +1,16 @@
 using System.Text.Json;
+using RaftKv.Testing.Processes;
 
 namespace RaftKv.TestSupport.Nodes;
 
 /// <summary>Nodes n1…n on ports of their own, in a directory that goes with the cluster.</summary>
 public sealed class TestCluster : IAsyncDisposable
 {
-    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("raftkv-node-");
+    private readonly Guardian _guardian = new();
 
     private TestCluster(int nodes, int shards, string[] options)
     {
-        (int Client, int Peer)[] ports = [.. Enumerable.Range(0, nodes).Select(_ => (FreePorts.Next(), FreePorts.Next()))];
-        string members = string.Join(',', ports.Select((port, i) => $"n{i + 1}=127.0.0.1:{port.Peer}"));
-        Nodes = [.. ports.Select((port, i) => new NodeUnderTest($"n{i + 1}", Path.Combine(_directory.FullName, $"n{i + 1}"), members, port.Client, port.Peer, ["--initial-shards", $"{shards}", .. options]))];
+        Nodes = [.. NodeSetup.OfCluster(DirectoryPath, nodes, shards, options).Select(setup => new NodeUnderTest(setup, _guardian))];
         foreach (NodeUnderTest node in Nodes) node.Founders = Nodes;
     }
 
@@ -20,7 +19,7 @@ public sealed class TestCluster : IAsyncDisposable
 
     public NodeUnderTest[] Nodes { get; }
 
-    public string DirectoryPath => _directory.FullName;
+    public string DirectoryPath => _guardian.DirectoryPath;
 
     /// <summary>A cluster of which nothing runs yet.</summary>
     public static TestCluster Make(int nodes, int shards = 1, params string[] options) => new(nodes, shards, options);
@@ -79,6 +78,6 @@ public sealed class TestCluster : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         foreach (NodeUnderTest node in Nodes) await node.DisposeAsync();
-        _directory.Delete(recursive: true);
+        await _guardian.DisposeAsync();
     }
 }

@@ -1,4 +1,6 @@
 using RaftKv.Client;
+using RaftKv.Shardctl.Tests.Clients;
+using RaftKv.Testing;
 
 namespace RaftKv.Shardctl.Tests.Coordination;
 
@@ -8,23 +10,15 @@ public sealed class ShardedNode : IAsyncLifetime
     /// <summary>No test lasts so long, so no lease with this ttl runs out.</summary>
     internal static readonly TimeSpan Long = TimeSpan.FromMinutes(10);
 
-    private TestCluster? _cluster;
+    private RaftKvTestCluster? _cluster;
 
-    internal RaftKvClient Client { get; private set; } = null!;
+    internal RaftKvClient Client => _cluster!.Client;
 
-    internal string Endpoint => _cluster!.Nodes[0].Url.Authority;
+    internal string Endpoint => _cluster!.ConnectionString;
 
-    public async ValueTask InitializeAsync()
-    {
-        _cluster = await TestCluster.StartAsync(1, shards: 4, TestCluster.OwnRevisions);
-        Client = ClientOf(_cluster.Nodes[0]);
-    }
+    public async ValueTask InitializeAsync() => _cluster = await ClientCluster.StartAsync(1, shards: 4, TestCluster.OwnRevisions);
 
-    public ValueTask DisposeAsync()
-    {
-        Client?.Dispose();
-        return _cluster?.DisposeAsync() ?? default;
-    }
+    public ValueTask DisposeAsync() => _cluster?.DisposeAsync() ?? default;
 
     internal static RaftKvClient ClientOf(NodeUnderTest node) =>
         new(new RaftKvClientOptions { Endpoints = [new("127.0.0.1", node.ClientPort)], Timeout = Wait.Limit });

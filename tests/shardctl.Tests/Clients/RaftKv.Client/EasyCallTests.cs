@@ -1,6 +1,7 @@
 using System.Text.Json;
 using RaftKv.Client;
 using RaftKv.Shardctl.Tests.Coordination;
+using RaftKv.Testing;
 
 namespace RaftKv.Shardctl.Tests.Clients;
 
@@ -101,17 +102,15 @@ public sealed class EasyCallTests(SequencedNode node)
     public async Task Transfers_over_shards_keep_their_sum_for_every_reader_and_mirror_while_nodes_are_killed()
     {
         const int Tellers = 8, Transfers = 60;
-        await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 4);
-        using RaftKvClient kv = new(new RaftKvClientOptions { Endpoints = [.. cluster.Nodes.Select(one => new ClientEndpoint("127.0.0.1", one.ClientPort))], Timeout = Wait.Limit });
+        await using RaftKvTestCluster cluster = await ClientCluster.StartAsync(3, shards: 4);
+        RaftKvClient kv = cluster.Client;
         string[] accounts = [.. Enumerable.Range(0, 10).Select(i => $"bank/{i}")], counts = [.. Enumerable.Range(0, Tellers).Select(i => $"bank/teller-{i}")];
         await using PrefixMirror mirror = await kv.MirrorAsync("bank/");
         Task tellers = Task.WhenAll(counts.Select(TellAsync));
         foreach (var (turn, victim) in cluster.Nodes.Index())
         {
             await BalancedUntilAsync((turn + 1) * Transfers);
-            await victim.KillAsync();
-            victim.Start();
-            await cluster.WaitReadyAsync();
+            await victim.RestartAsync();
         }
 
         await tellers;

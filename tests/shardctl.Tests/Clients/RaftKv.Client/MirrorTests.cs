@@ -103,7 +103,8 @@ public sealed class MirrorTests(SequencedNode node)
     }
 
     private async Task CompactAsync(ulong revision) => Assert.Equal(
-        200, (await RawHttp.OnceAsync(node.Node.ClientPort, "POST", "/v3/kv/compaction", Encoding.UTF8.GetBytes($$"""{"revision":{{revision}},"physical":true}"""))).Status);
+        200, (await RawHttp.OnceAsync(node.Node.Endpoint.Port, "POST", "/v3/kv/compaction",
+            Encoding.UTF8.GetBytes($$"""{"revision":{{revision}},"physical":true}"""))).Status);
 
     private RaftKvClient ClientWith(Func<HttpRequestMessage, Func<Task<HttpResponseMessage>>, Task<HttpResponseMessage>> around) =>
         new(RaftKvOptions.Parse(node.ConnectionString).ToClientOptions() with { HttpHandler = own => new Around(own, around) });

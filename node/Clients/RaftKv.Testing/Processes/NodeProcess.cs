@@ -1,0 +1,88 @@
+using System.Diagnostics;
+
+namespace RaftKv.Testing.Processes;
+
+/// <summary>Runs one node's processes, one after the other, and collects their output.</summary>
+/// <remarks>One caller at a time starts and ends a process. Any thread may read <see cref="IsAlive"/> and <see cref="Output"/>.</remarks>
+internal sealed class NodeProcess(NodeSetup setup, Guardian? guardian)
+{
+    /// <summary>The node runs only after the guardian knows its ID. If this program dies before that, the read fails.</summary>
+    private const string Gate = "read -r go && exec \"$@\"";
+
+    private readonly Lock _lock = new();
+    private readonly List<string> _output = [];
+
+    public NodeSetup Setup => setup;
+
+    /// <summary>The process is null before a start, and once its end was awaited.</summary>
+    public Process? Process { get; private set; }
+
+    public bool IsAlive
+    {
+        get { lock (_lock) return Process is { HasExited: false }; }
+    }
+
+    /// <summary>Everything that the processes have written to standard output and standard error.</summary>
+    public string Output
+    {
+        get { lock (_output) return string.Join('\n', _output); }
+    }
+
+    public void Start(string[] command, IReadOnlyDictionary<string, string>? variables = null)
+    {
+        ProcessStartInfo start = new("/bin/sh", ["-c", Gate, "sh", .. command])
+        {
+            RedirectStandardInput = true,
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
+        foreach ((string name, string value) in variables ?? new Dictionary<string, string>()) start.Environment[name] = value;
+        Process process = Process.Start(start)!;
+        lock (_lock) Process = process;
+        int id = process.Id;
+        guardian?.Add(id);
+        process.Exited += (_, _) => guardian?.Remove(id);
+        process.EnableRaisingEvents = true;
+        process.OutputDataReceived += OnLine;
+        process.ErrorDataReceived += OnLine;
+        process.BeginOutputReadLine();
+        process.BeginErrorReadLine();
+        process.StandardInput.WriteLine();
+    }
+
+    /// <summary>Tells whether every replica on the node knows a leader. It throws if the node does not answer.</summary>
+    public async Task<bool> IsReadyAsync(HttpClient http, CancellationToken cancellation = default)
+    {
+        using HttpResponseMessage response = await http.GetAsync(new Uri(setup.Url, "/readyz"), cancellation).ConfigureAwait(false);
+        return response.IsSuccessStatusCode;
+    }
+
+    /// <summary>Waits for the end of the process and of its output, and returns the exit code.</summary>
+    public async Task<int> WaitForExitAsync(CancellationToken cancellation = default)
+    {
+        Process process = Process!;
+        await process.WaitForExitAsync(cancellation).ConfigureAwait(false);
+        guardian?.Remove(process.Id);
+        lock (_lock) Process = null;
+        using (process)
+        {
+            process.StandardInput.Dispose();
+            return process.ExitCode;
+        }
+    }
+
+    /// <summary>Kills the process if there is one. The node can be started again afterwards.</summary>
+    /// <param name="entireProcessTree">Also kills its children. That is slow, because it reads all processes of the machine.</param>
+    public async Task KillAsync(bool entireProcessTree = false)
+    {
+        if (Process is null) return;
+        if (!Process.HasExited) Process.Kill(entireProcessTree);
+        await WaitForExitAsync().ConfigureAwait(false);
+    }
+
+    private void OnLine(object sender, DataReceivedEventArgs line)
+    {
+        if (line.Data is null) return;
+        lock (_output) _output.Add(line.Data);
+    }
+}

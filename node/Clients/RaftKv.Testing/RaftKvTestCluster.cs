@@ -1,0 +1,175 @@
+using RaftKv.Client;
+using RaftKv.Testing.Processes;
+
+namespace RaftKv.Testing;
+
+/// <summary>A cluster of real RaftKv nodes for a test. Each node is a process that listens on free ports of 127.0.0.1.</summary>
+/// <remarks>
+/// Disposing the cluster kills its nodes and deletes their data. The same happens if the test program ends first, even by SIGKILL.
+/// </remarks>
+public sealed class RaftKvTestCluster : IAsyncDisposable
+{
+    private static readonly TimeSpan s_requestTimeout = TimeSpan.FromSeconds(5);
+
+    private readonly HttpClient _http = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = s_requestTimeout };
+    private readonly NodeClient _nodeClient = new(s_requestTimeout);
+    private readonly Guardian _guardian;
+    private readonly NodeProgram _program;
+    private readonly TimeSpan _timeout;
+    private volatile bool _isDisposed;
+
+    private RaftKvTestCluster(RaftKvTestClusterOptions options, NodeProgram program, Guardian guardian)
+    {
+        (_guardian, _program, _timeout) = (guardian, program, options.Timeout);
+        NodeSetup[] setups = NodeSetup.OfCluster(guardian.DirectoryPath, options.Nodes, options.Shards, options.NodeArguments);
+        Nodes = [.. setups.Select(setup => new RaftKvTestNode(this, new NodeProcess(setup, guardian)))];
+        Endpoints = [.. Nodes.Select(node => node.Endpoint)];
+        Client = new RaftKvClient(new RaftKvClientOptions { Endpoints = Endpoints, Timeout = options.Timeout });
+    }
+
+    /// <summary>The nodes n1, n2 and so on, including those that are down.</summary>
+    public IReadOnlyList<RaftKvTestNode> Nodes { get; }
+
+    /// <summary>The endpoints of all nodes, for a client of your own.</summary>
+    public IReadOnlyList<ClientEndpoint> Endpoints { get; }
+
+    /// <summary>The endpoints separated by commas, as <c>AddRaftKv</c> and <c>shardctl --endpoints</c> accept them.</summary>
+    public string ConnectionString => string.Join(',', Endpoints);
+
+    /// <summary>A client that knows all nodes. The cluster disposes it.</summary>
+    public RaftKvClient Client { get; }
+
+    /// <inheritdoc cref="StartAsync(RaftKvTestClusterOptions, CancellationToken)"/>
+    public static Task<RaftKvTestCluster> StartAsync(int nodes = 1, int shards = 1, CancellationToken cancellation = default) =>
+        StartAsync(new RaftKvTestClusterOptions { Nodes = nodes, Shards = shards }, cancellation);
+
+    /// <summary>Starts a new, empty cluster, and waits until all of its nodes are ready.</summary>
+    /// <exception cref="PlatformNotSupportedException">Nodes cannot run on this system.</exception>
+    /// <exception cref="InvalidOperationException">A node has exited. The message contains its log.</exception>
+    /// <exception cref="TimeoutException">The nodes were not ready in time. The message contains their logs.</exception>
+    public static async Task<RaftKvTestCluster> StartAsync(RaftKvTestClusterOptions options, CancellationToken cancellation = default)
+    {
+        ArgumentNullException.ThrowIfNull(options);
+        options.Validate();
+        NodeProgram program = NodeProgram.Find(options.NodeProgram);
+        Guardian guardian = new();
+        RaftKvTestCluster? cluster = null;
+        try
+        {
+            cluster = new RaftKvTestCluster(options, program, guardian);
+            foreach (RaftKvTestNode node in cluster.Nodes) cluster.Launch(node);
+            await cluster.WaitReadyAsync(cluster.Nodes, cancellation).ConfigureAwait(false);
+            return cluster;
+        }
+        catch
+        {
+            await (cluster ?? (IAsyncDisposable)guardian).DisposeAsync().ConfigureAwait(false);
+            throw;
+        }
+    }
+
+    /// <summary>Returns the running node that leads a shard, and waits for an election if necessary.</summary>
+    /// <param name="shard">Each shard has its own leader. The shards with keys count from 1, and shard 0 is the controller.</param>
+    /// <exception cref="ArgumentOutOfRangeException">The cluster has no such shard.</exception>
+    /// <exception cref="TimeoutException">No running node became the leader in time.</exception>
+    public async Task<RaftKvTestNode> GetLeaderAsync(ulong shard = 1, CancellationToken cancellation = default)
+    {
+        RaftKvTestNode? leader = null;
+        await WaitAsync($"a leader of shard {shard}", IsElectedAsync, cancellation).ConfigureAwait(false);
+        return leader!;
+
+        async Task<bool> IsElectedAsync()
+        {
+            RaftKvTestNode[] running = [.. Nodes.Where(node => node.IsRunning)];
+            GroupDebug?[] replicas =
+                await Task.WhenAll(running.Select(node => ReplicaAsync(node, shard, cancellation))).ConfigureAwait(false);
+
+            // A node that was paused may still consider itself the leader of an earlier term.
+            ulong? term = replicas.Max(replica => replica?.Term);
+            int index = Array.FindIndex(replicas, replica => replica is { Role: "leader" } && replica.Term == term);
+            leader = index < 0 ? null : running[index];
+            return leader is not null;
+        }
+    }
+
+    /// <summary>Kills the node that leads a shard, and returns that node. It does not wait for the next election.</summary>
+    /// <inheritdoc cref="GetLeaderAsync"/>
+    public async Task<RaftKvTestNode> KillLeaderAsync(ulong shard = 1, CancellationToken cancellation = default)
+    {
+        RaftKvTestNode leader = await GetLeaderAsync(shard, cancellation).ConfigureAwait(false);
+        await leader.KillAsync().ConfigureAwait(false);
+        return leader;
+    }
+
+    /// <summary>Kills all nodes, and deletes their data.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        if (_isDisposed) return;
+        _isDisposed = true;
+        Client.Dispose();
+        _nodeClient.Dispose();
+        _http.Dispose();
+        await using (_guardian.ConfigureAwait(false))
+        {
+            foreach (RaftKvTestNode node in Nodes) await node.KillAsync().ConfigureAwait(false);
+        }
+    }
+
+    internal void Launch(RaftKvTestNode node)
+    {
+        ObjectDisposedException.ThrowIf(_isDisposed, this);
+
+        // These defaults are variables, so that the caller's arguments override them.
+        Dictionary<string, string> variables = new()
+        {
+            ["TMPDIR"] = _guardian.DirectoryPath,
+            ["RAFTKV_MIN_FREE_DISK_BYTES"] = "0", // Build machines often have little free space.
+            ["RAFTKV_MIN_FREE_DISK_PERCENT"] = "0",
+        };
+        if (Nodes.Count == 1) variables["RAFTKV_ELECTION_TIMEOUT_MS"] = "200"; // A single node spends most of its start on this timeout.
+        if (_program.RocksDb is { } library) variables["ROCKSDB_LIBRARY"] = library;
+        node.Process.Start([.. _program.Command, .. node.Process.Setup.Arguments], variables);
+    }
+
+    internal Task WaitReadyAsync(IReadOnlyList<RaftKvTestNode> nodes, CancellationToken cancellation)
+    {
+        return WaitAsync($"{string.Join(", ", nodes.Select(node => node.Name))} to be ready", AreReadyAsync, cancellation);
+
+        async Task<bool> AreReadyAsync()
+        {
+            if (nodes.FirstOrDefault(node => !node.Process.IsAlive) is { } ended)
+            {
+                int code = await ended.Process.WaitForExitAsync(cancellation).ConfigureAwait(false);
+                throw new InvalidOperationException($"Node {ended.Name} exited with code {code}:\n{ended.Log}");
+            }
+
+            bool mayLackQuorum = Nodes.Except(nodes).Any(other => !other.IsRunning);
+            bool[] ready = await Task.WhenAll(nodes.Select(node => node.Process.IsReadyAsync(_http, cancellation))).ConfigureAwait(false);
+            return mayLackQuorum || !ready.Contains(false);
+        }
+    }
+
+    internal async Task WaitAsync(string what, Func<Task<bool>> condition, CancellationToken cancellation)
+    {
+        ObjectDisposedException.ThrowIf(_isDisposed, this);
+        if (await Polling.UntilAsync(condition, _timeout, cancellation).ConfigureAwait(false)) return;
+        IEnumerable<string> logs = Nodes.Select(node => $"\n--- {node.Name}{(node.IsRunning ? "" : " (not running)")}\n{node.Log}");
+        throw new TimeoutException($"Waited {_timeout.TotalSeconds} s for {what}.{string.Concat(logs)}");
+    }
+
+    /// <summary>Returns null if the node does not answer, or has no replica of the shard.</summary>
+    private async Task<GroupDebug?> ReplicaAsync(RaftKvTestNode node, ulong shard, CancellationToken cancellation)
+    {
+        try
+        {
+            ShardList map = await _nodeClient.ShardsAsync(node.Endpoint, cancellation).ConfigureAwait(false);
+            ulong last = map.Shards.Max(entry => entry.Id);
+            if (shard > last) throw new ArgumentOutOfRangeException(nameof(shard), shard, $"The cluster's shards are 0 to {last}.");
+            return NodeClient.Parse(await _nodeClient.GroupAsync(node.Endpoint, shard, cancellation).ConfigureAwait(false));
+        }
+        catch (NodeUnreachableException exception) when (!exception.IsDenied)
+        {
+            return null;
+        }
+    }
+}

@@ -1,0 +1,40 @@
+namespace RaftKv.Testing;
+
+/// <summary>Describes the cluster that <see cref="RaftKvTestCluster"/> starts.</summary>
+public sealed record RaftKvTestClusterOptions
+{
+    private const int MaxNodes = 15, MaxShards = 4096, MaxTimeoutSeconds = 60;
+
+    /// <summary>The number of nodes, from 1 to 15. A cluster needs three nodes to survive the loss of one.</summary>
+    public int Nodes { get; init; } = 1;
+
+    /// <summary>The number of shards, from 1 to 4,096. Each shard has up to three replicas.</summary>
+    public int Shards { get; init; } = 1;
+
+    /// <summary>
+    /// Further arguments for every node, such as <c>["--max-value-bytes", "4MiB"]</c>. The cluster itself sets the names, data directories,
+    /// addresses and initial members. It does not support TLS.
+    /// </summary>
+    public IReadOnlyList<string> NodeArguments { get; init; } = [];
+
+    /// <summary>The path of a <c>raftkv-node</c> to run instead of the one in this package.</summary>
+    public string? NodeProgram { get; init; }
+
+    /// <summary>
+    /// How long the cluster waits for a start or a leader, and the timeout of <see cref="RaftKvTestCluster.Client"/>. The default is 30
+    /// seconds, and the maximum is 60 seconds.
+    /// </summary>
+    public TimeSpan Timeout { get; init; } = TimeSpan.FromSeconds(30);
+
+    internal void Validate()
+    {
+        Require(Nodes is >= 1 and <= MaxNodes, nameof(Nodes), Nodes, $"from 1 to {MaxNodes}");
+        Require(Shards is >= 1 and <= MaxShards, nameof(Shards), Shards, $"from 1 to {MaxShards}");
+        Require(Timeout.TotalSeconds is > 0 and <= MaxTimeoutSeconds, nameof(Timeout), Timeout, $"above 0 and up to {MaxTimeoutSeconds} s");
+
+        static void Require(bool holds, string name, object value, string range)
+        {
+            if (!holds) throw new ArgumentOutOfRangeException(name, value, $"{name} must be {range}.");
+        }
+    }
+}
