@@ -125,7 +125,7 @@ web() {
   expect Healthy curl --silent --retry 30 --retry-delay 1 --retry-connrefused "$url/healthz" && expect 'Welcome, visitor 1' curl --silent "$url"
 }
 
-# The package must have the node of each archive in dist/. The second round runs two test hosts at once, with a node that they can only read.
+# The package must have the node of each archive in dist/. The second round runs two test hosts at once, with a read-only node.
 testing() {
   local each first output=bin/Debug/net10.0
   new_project xunit RaftKv.Testing || return 1
