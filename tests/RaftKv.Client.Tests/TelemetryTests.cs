@@ -7,6 +7,31 @@ namespace RaftKv.Client.Tests;
 public sealed class TelemetryTests
 {
     [Fact]
+    public async Task HttpClient_adds_no_spans_and_the_node_joins_the_span_of_the_call()
+    {
+        await using FakeNode node = new(FakeReply.Problem(404, "key-not-found", outcome: null));
+        using RaftKvClient kv = new($"{node.Endpoint}");
+        Activity span = Assert.Single(await SpansOfAsync(() => kv.GetAsync("missing")));
+        Assert.Equal(("get", ActivityStatusCode.Unset), (span.DisplayName, span.Status));
+        Assert.Equal(span.Id, Assert.Single(node.Requests).Headers["traceparent"]);
+    }
+
+    [Fact]
+    public async Task The_span_of_a_batch_or_transaction_counts_its_operations()
+    {
+        await using FakeNode node = new(new FakeReply(200, "{}"));
+        using RaftKvClient kv = new($"{node.Endpoint}");
+        Operation get = Operation.Get("a");
+        Activity[] spans = await SpansOfAsync(async () =>
+        {
+            await kv.BatchAsync([get, get]);
+            await kv.TxnAsync(new Txn([], Then: [get, get], Else: [get]));
+            await kv.BatchAsync([get]);
+        });
+        Assert.Equal([2, 3, null], spans.Select(span => (int?)span.GetTagItem("db.operation.batch.size")));
+    }
+
+    [Fact]
     public async Task Each_request_has_one_span_and_one_duration_and_only_failures_are_errors()
     {
         Queue<FakeReply> replies = new(
@@ -66,5 +91,21 @@ public sealed class TelemetryTests
         Assert.All(node.Requests, request => Assert.Contains($"{trace.TraceId}", request.Headers["traceparent"], StringComparison.Ordinal));
 
         static string TextOf(IEnumerable<KeyValuePair<string, object?>> tags) => string.Join(' ', tags.Select(tag => $"{tag.Key}={tag.Value}"));
+    }
+
+    /// <summary>Returns the spans that the client and HttpClient produce for the calls.</summary>
+    private static async Task<Activity[]> SpansOfAsync(Func<Task> calls)
+    {
+        using Activity trace = new Activity("test").Start();
+        ConcurrentQueue<Activity> spans = [];
+        using ActivityListener tracer = new()
+        {
+            ShouldListenTo = source => source.Name is "RaftKv.Client" or "System.Net.Http",
+            Sample = (ref span) => span.Parent.TraceId == trace.TraceId ? ActivitySamplingResult.AllData : ActivitySamplingResult.None,
+            ActivityStopped = spans.Enqueue,
+        };
+        ActivitySource.AddActivityListener(tracer);
+        await calls();
+        return [.. spans.Where(span => span.TraceId == trace.TraceId)];
     }
 }

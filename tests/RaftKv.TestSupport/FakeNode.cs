@@ -45,6 +45,7 @@ public sealed class FakeNode : IAsyncDisposable
     private readonly ConcurrentBag<Task> _connections = [];
     private readonly Func<FakeRequest, FakeReply> _answer;
     private readonly Task _accepting;
+    private int _prefaces;
 
     /// <param name="listener">Where it serves; null for a port of its own.</param>
     public FakeNode(Func<FakeRequest, FakeReply> answer, TcpListener? listener = null)
@@ -64,6 +65,12 @@ public sealed class FakeNode : IAsyncDisposable
     public ClientEndpoint Endpoint { get; }
 
     public FakeRequest[] Requests => [.. _requests];
+
+    /// <summary>How many connections have asked for HTTP/2. They do not appear in <see cref="Requests"/>.</summary>
+    public int Prefaces => Volatile.Read(ref _prefaces);
+
+    /// <summary>Whether the fake stays silent when a client asks for HTTP/2. By default it refuses.</summary>
+    public bool IgnoresPreface { get; init; }
 
     /// <summary>An endpoint on which nobody listens.</summary>
     public static ClientEndpoint Nobody() => new("127.0.0.1", HeldPort.Next());
@@ -98,6 +105,14 @@ public sealed class FakeNode : IAsyncDisposable
             NetworkStream stream = connection.GetStream();
             while (await ReadAsync(stream) is { } request)
             {
+                if (request.Method == "PRI")
+                {
+                    Interlocked.Increment(ref _prefaces);
+                    if (IgnoresPreface) await _stopped.Task;
+                    await WriteAsync(stream, FakeReply.Foreign(505));
+                    return;
+                }
+
                 _requests.Enqueue(request);
                 FakeReply reply = _answer(request);
                 if (ReferenceEquals(reply, FakeReply.Hangup)) return;

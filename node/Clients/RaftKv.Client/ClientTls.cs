@@ -42,14 +42,19 @@ public sealed class ClientTls
 
     /// <summary>Shakes hands, also for a client of another protocol. The message of its exception is one line.</summary>
     /// <exception cref="AuthenticationException">The server speaks no TLS, or its certificate is not believed.</exception>
-    public async Task AuthenticateAsync(SslStream stream, string host, SslApplicationProtocol protocol, CancellationToken cancellation = default)
+    public Task AuthenticateAsync(
+        SslStream stream, string host, SslApplicationProtocol protocol, CancellationToken cancellation = default) =>
+        NegotiateAsync(stream, host, [protocol], cancellation);
+
+    /// <summary>Shakes hands, and lets the server choose one of the offered protocols.</summary>
+    internal async Task NegotiateAsync(SslStream stream, string host, List<SslApplicationProtocol> offered, CancellationToken cancellation)
     {
         Loaded loaded = Reload();
         string? refusal = null;
         SslClientAuthenticationOptions options = new()
         {
             TargetHost = host,
-            ApplicationProtocols = [protocol],
+            ApplicationProtocols = offered,
             ClientCertificateContext = loaded.Own,
             CertificateChainPolicy = loaded.Authorities?.NewPolicy(),
             AllowRenegotiation = false,

@@ -2,8 +2,9 @@ namespace RaftKv.Client;
 
 /// <summary>Lets only a few handshakes of TLS with one endpoint run at once. Thread-safe.</summary>
 /// <remarks>
-/// HttpClient begins a connection for every request that finds none idle, and a handshake costs as much as many requests. In a burst
-/// the handshakes would share the processors until all had timed out. This way the first ones end soon, and their connections serve the rest.
+/// Over HTTP/1.1, HttpClient begins a connection for every request that finds none idle, and a handshake costs as much as many requests.
+/// In a burst the handshakes would share the processors until all had timed out. This way the first ones end soon, and their connections
+/// serve the rest.
 /// </remarks>
 [System.Diagnostics.CodeAnalysis.SuppressMessage("Design", "CA1001", Justification = "The semaphore has no wait handle.")]
 internal sealed class HandshakeGate(TimeProvider time)

@@ -120,10 +120,13 @@ internal sealed class WriteContent(ReadOnlyMemory<byte> value) : HttpContent
 
     public bool HasStarted => _hasStarted;
 
+    /// <summary>Records that the server has discarded what was sent so far.</summary>
+    public void OnUnprocessed() => _hasStarted = false;
+
     protected override async Task SerializeToStreamAsync(Stream stream, TransportContext? context)
     {
         _hasStarted = true;
-        await stream.WriteAsync(value);
+        await stream.WriteAsync(value).ConfigureAwait(false);
     }
 
     protected override bool TryComputeLength(out long length)

@@ -4,73 +4,41 @@ using System.Security.Authentication;
 
 namespace RaftKv.Client;
 
-/// <summary>Counts the open connections to one endpoint. While there is none, a request that waits has not been sent.</summary>
-/// <remarks>Thread-safe.</remarks>
-internal sealed class EndpointLink
-{
-    /// <summary>Ties a request to the endpoint that it goes to.</summary>
-    public static readonly HttpRequestOptionsKey<EndpointLink> Option = new("RaftKv-Link");
-
-    /// <summary>Says whether a request is still under way.</summary>
-    public static readonly HttpRequestOptionsKey<Func<bool>> IsWaiting = new("RaftKv-Waiting");
-
-    private int _open;
-    private int _made;
-
-    public HandshakeGate Handshakes { get; } = new(TimeProvider.System);
-
-    public bool IsOpen => Volatile.Read(ref _open) > 0;
-
-    /// <summary>How many connections were ever made.</summary>
-    public int Made => Volatile.Read(ref _made);
-
-    /// <summary>A connection counts from the end of its handshake until its stream is disposed of.</summary>
-    public void Open(LinkStream stream)
-    {
-        Interlocked.Increment(ref _open);
-        Interlocked.Increment(ref _made);
-        stream.Link = this;
-    }
-
-    public sealed class LinkStream(Socket socket) : NetworkStream(socket, ownsSocket: true)
-    {
-        private EndpointLink? _link;
-
-        public EndpointLink Link { set => _link = value; }
-
-        protected override void Dispose(bool disposing)
-        {
-            if (Interlocked.Exchange(ref _link, null) is { } link) Interlocked.Decrement(ref link._open);
-            base.Dispose(disposing);
-        }
-    }
-}
-
 /// <summary>The one way this library sets up HTTP.</summary>
 internal static class HttpConnections
 {
-    /// <summary>No proxy, redirect, cookie or timeout of its own: a request goes to the endpoint it is meant for, once.</summary>
-    /// <param name="connectTimeout">
-    /// Ends an attempt to connect. The request that began it may have gone elsewhere long before; the next one finds the connection ready.
-    /// </param>
-    /// <param name="wrap">See <see cref="RaftKvClientOptions.HttpHandler"/>.</param>
-    /// <param name="countsConnections">Whether requests are known to reach our handler, which keeps each <see cref="EndpointLink"/>.</param>
-    public static HttpClient Create(TimeSpan connectTimeout, ClientTls? tls, Func<HttpMessageHandler, HttpMessageHandler>? wrap, out bool countsConnections)
+    /// <summary>Creates the HttpClient of a <see cref="NodeClient"/>, which uses only HTTP/1.1.</summary>
+    public static HttpClient Create(TimeSpan connectTimeout, ClientTls? tls) =>
+        new(NewHttp1Handler(connectTimeout, tls)) { Timeout = Timeout.InfiniteTimeSpan };
+
+    /// <summary>Creates the HttpClient of a <see cref="RaftKvClient"/>.</summary>
+    /// <param name="countsConnections">Whether requests are known to reach our handler, which counts the connections.</param>
+    public static HttpClient Create(RaftKvClientOptions options, TimeProvider time, out bool countsConnections)
     {
-        SocketsHttpHandler own = new()
-        {
-            AllowAutoRedirect = false,
-            UseCookies = false,
-            UseProxy = false,
-            ConnectTimeout = connectTimeout,
-            ConnectCallback = (context, cancellation) => new(ConnectInTurnAsync(context, tls, cancellation)),
-            PooledConnectionIdleTimeout = TimeSpan.FromSeconds(30),
-        };
-        HttpMessageHandler outer = wrap?.Invoke(own) ?? own, innermost = outer;
+        SocketsHttpHandler own = NewHttp1Handler(options.Timeout, options.Tls);
+        own.ActivityHeadersPropagator = null; // HttpClient's spans would show lock names, and mark every missing key as an error.
+
+        // A user's handler may reconfigure ours or depend on HTTP/1.1, so no request may bypass it on another connection pool.
+        HttpMessageHandler? outer = options.HttpHandler?.Invoke(own);
+        outer ??= options.DisableHttp2 ? own : (HttpMessageHandler)new Http2Handler(own, options, time);
+        HttpMessageHandler innermost = outer;
         while (innermost is DelegatingHandler { InnerHandler: { } inner }) innermost = inner;
         countsConnections = innermost == own;
         return new(outer) { Timeout = Timeout.InfiniteTimeSpan };
     }
+
+    /// <summary>No proxy, redirect, cookie or timeout of its own: a request goes to the endpoint it is meant for, once.</summary>
+    /// <param name="connectTimeout">
+    /// Ends an attempt to connect. The request that began it may have gone elsewhere long before; the next one finds the connection ready.
+    /// </param>
+    public static SocketsHttpHandler NewHandler(TimeSpan connectTimeout) => new()
+    {
+        AllowAutoRedirect = false,
+        UseCookies = false,
+        UseProxy = false,
+        ConnectTimeout = connectTimeout,
+        PooledConnectionIdleTimeout = TimeSpan.FromSeconds(30),
+    };
 
     /// <summary>
     /// Whether a request has failed on its way. A bare <see cref="SocketException"/> is such a failure too. The framework lets it through
@@ -86,31 +54,36 @@ internal static class HttpConnections
         HttpRequestException { InnerException: AuthenticationException refused } => refused.Message,
         HttpRequestException { HttpRequestError: HttpRequestError.NameResolutionError } => "unknown host",
         HttpRequestException { HttpRequestError: HttpRequestError.ResponseEnded } => "the connection was closed before the answer",
+        { InnerException: HttpProtocolException } => "the request or its connection was reset before the answer",
         { InnerException: TimeoutException } => "no connection in time",
         OperationCanceledException => "no answer in time",
         _ => exception.Message.ReplaceLineEndings(" "),
     };
 
-    private static Task<Stream> ConnectInTurnAsync(SocketsHttpConnectionContext context, ClientTls? tls, CancellationToken cancellation) =>
-        context.InitialRequestMessage is { RequestUri.Scheme: "https", Options: var options }
-        && options.TryGetValue(EndpointLink.Option, out EndpointLink? link) && options.TryGetValue(EndpointLink.IsWaiting, out Func<bool>? isWaiting)
-            ? link.Handshakes.RunAsync(() => ConnectAsync(context, tls, cancellation), isWaiting, cancellation)
-            : ConnectAsync(context, tls, cancellation);
-
     /// <summary>As the framework connects by itself, but the connection is counted, and has the newest certificates.</summary>
-    private static async Task<Stream> ConnectAsync(SocketsHttpConnectionContext context, ClientTls? tls, CancellationToken cancellation)
+    /// <param name="requireHttp2">Throws unless the new connection speaks HTTP/2. Pass null for an HTTP/1.1 connection.</param>
+    public static async Task<Stream> ConnectAsync(
+        SocketsHttpConnectionContext context, ClientTls? tls, Func<Stream, Task>? requireHttp2, CancellationToken cancellation)
     {
         Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         SslStream? encrypted = null;
         try
         {
-            await socket.ConnectAsync(context.DnsEndPoint, cancellation);
+            await socket.ConnectAsync(context.DnsEndPoint, cancellation).ConfigureAwait(false);
             EndpointLink.LinkStream plain = new(socket);
-            encrypted = context.InitialRequestMessage.RequestUri!.Scheme == Uri.UriSchemeHttps ? new SslStream(plain) : null;
-            if (encrypted is not null)
-                await (tls ?? new ClientTls()).AuthenticateAsync(encrypted, context.DnsEndPoint.Host.Trim('[', ']'), SslApplicationProtocol.Http11, cancellation);
+            if (context.InitialRequestMessage.RequestUri!.Scheme == Uri.UriSchemeHttps)
+            {
+                encrypted = new SslStream(plain);
+                List<SslApplicationProtocol> offered = [SslApplicationProtocol.Http11];
+                if (requireHttp2 is not null) offered.Insert(0, SslApplicationProtocol.Http2);
+                string host = context.DnsEndPoint.Host.Trim('[', ']');
+                await (tls ?? new ClientTls()).NegotiateAsync(encrypted, host, offered, cancellation).ConfigureAwait(false);
+            }
+
+            Stream stream = encrypted ?? (Stream)plain;
+            if (requireHttp2 is not null) await requireHttp2(stream).ConfigureAwait(false);
             if (context.InitialRequestMessage.Options.TryGetValue(EndpointLink.Option, out EndpointLink? link)) link.Open(plain);
-            return encrypted ?? (Stream)plain;
+            return stream;
         }
         catch
         {
@@ -119,4 +92,18 @@ internal static class HttpConnections
             throw;
         }
     }
+
+    private static SocketsHttpHandler NewHttp1Handler(TimeSpan connectTimeout, ClientTls? tls)
+    {
+        SocketsHttpHandler handler = NewHandler(connectTimeout);
+        handler.ConnectCallback = (context, cancellation) => new(ConnectInTurnAsync(context, tls, cancellation));
+        return handler;
+    }
+
+    private static Task<Stream> ConnectInTurnAsync(SocketsHttpConnectionContext context, ClientTls? tls, CancellationToken cancellation) =>
+        context.InitialRequestMessage is { RequestUri.Scheme: "https", Options: var options }
+        && options.TryGetValue(EndpointLink.Option, out EndpointLink? link)
+        && options.TryGetValue(EndpointLink.IsWaiting, out Func<bool>? isWaiting)
+            ? link.Handshakes.RunAsync(() => ConnectAsync(context, tls, requireHttp2: null, cancellation), isWaiting, cancellation)
+            : ConnectAsync(context, tls, requireHttp2: null, cancellation);
 }

@@ -11,7 +11,7 @@ namespace RaftKv.Client;
 /// <param name="tls">See <see cref="RaftKvClientOptions.Tls"/>.</param>
 public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
 {
-    private readonly HttpClient _http = HttpConnections.Create(timeout, tls, wrap: null, out _);
+    private readonly HttpClient _http = HttpConnections.Create(timeout, tls);
 
     /// <summary>Creates a client without TLS settings. The timeout applies to each request.</summary>
     public NodeClient(TimeSpan timeout)
@@ -53,7 +53,7 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
     {
         try
         {
-            using HttpResponseMessage answer = await SendAsync(node, "readyz", body: null, proof: null, cancellation);
+            using HttpResponseMessage answer = await SendAsync(node, "readyz", body: null, proof: null, cancellation).ConfigureAwait(false);
             return answer.IsSuccessStatusCode;
         }
         catch (NodeUnreachableException)
@@ -73,7 +73,7 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
     private async Task<T> AskAsync<T>(ClientEndpoint node, string path, JsonTypeInfo<T> type, CancellationToken cancellation)
         where T : class
     {
-        byte[] answer = await ExchangeAsync(node, path, body: null, isAlwaysExplained: false, cancellation);
+        byte[] answer = await ExchangeAsync(node, path, body: null, isAlwaysExplained: false, cancellation).ConfigureAwait(false);
         try
         {
             return JsonSerializer.Deserialize(answer, type) ?? throw new JsonException("null");
@@ -86,8 +86,8 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
 
     private async Task<byte[]> ExchangeAsync(ClientEndpoint node, string path, byte[]? body, bool isAlwaysExplained, CancellationToken cancellation)
     {
-        using HttpResponseMessage answer = await SendAsUserAsync(node, path, body, mayRenew: true, cancellation);
-        byte[] content = await answer.Content.ReadAsByteArrayAsync(cancellation);
+        using HttpResponseMessage answer = await SendAsUserAsync(node, path, body, mayRenew: true, cancellation).ConfigureAwait(false);
+        byte[] content = await answer.Content.ReadAsByteArrayAsync(cancellation).ConfigureAwait(false);
         if (answer.IsSuccessStatusCode) return content;
 
         ProblemDocument? problem = HttpAttempt.TryReadProblem(content);
@@ -99,14 +99,16 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
 
     private async Task<HttpResponseMessage> SendAsUserAsync(ClientEndpoint node, string path, byte[]? body, bool mayRenew, CancellationToken cancellation)
     {
-        Proof? proof = Credential is null ? null : await Credential.GetAsync(timeout, TimeProvider.System).WaitAsync(cancellation);
+        Proof? proof = Credential is null
+            ? null
+            : await Credential.GetAsync(timeout, TimeProvider.System).WaitAsync(cancellation).ConfigureAwait(false);
         if (proof?.Failure is { } why) throw new NodeUnreachableException(node, why, isListening: false) { Code = RequestError.NoCredential };
-        HttpResponseMessage answer = await SendAsync(node, path, body, proof, cancellation);
+        HttpResponseMessage answer = await SendAsync(node, path, body, proof, cancellation).ConfigureAwait(false);
         if (proof is null || answer.StatusCode != HttpStatusCode.Unauthorized) return answer;
         Credential!.OnRefused(proof);
         if (!mayRenew || !Credential.CanRenew) return answer;
         answer.Dispose();
-        return await SendAsUserAsync(node, path, body, mayRenew: false, cancellation);
+        return await SendAsUserAsync(node, path, body, mayRenew: false, cancellation).ConfigureAwait(false);
     }
 
     private async Task<HttpResponseMessage> SendAsync(ClientEndpoint node, string path, byte[]? body, Proof? proof, CancellationToken cancellation)
@@ -118,7 +120,7 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
         limited.CancelAfter(timeout);
         try
         {
-            return await _http.SendAsync(request, limited.Token);
+            return await _http.SendAsync(request, limited.Token).ConfigureAwait(false);
         }
         catch (Exception exception) when (HttpConnections.IsFailure(exception))
         {

@@ -14,7 +14,8 @@ public sealed partial class RaftKvClient
     {
         string target = string.Create(CultureInfo.InvariantCulture, $"v1/admin/shards/{shard}/transfer-leader");
         byte[] document = JsonSerializer.SerializeToUtf8Bytes(new TransferRequest(to), ClientJson.Default.TransferRequest);
-        Run run = await RunAsync("admin", to is null ? RequestKind.Write : RequestKind.KeyedWrite, Request, cancellation);
+        RequestKind kind = to is null ? RequestKind.Write : RequestKind.KeyedWrite;
+        Run run = await RunAsync("admin", kind, Request, cancellation).ConfigureAwait(false);
         if (run.Outcome != RequestOutcome.Applied) return new TransferResult(run.Outcome, null, 0, run.Last.Error);
         return Read(run.Last, ClientJson.Default.TransferDocument) is { Leader: { } leader } transferred
             ? new TransferResult(run.Outcome, leader, transferred.Term, null) { Operation = transferred.Operation }

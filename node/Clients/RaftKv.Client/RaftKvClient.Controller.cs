@@ -113,7 +113,7 @@ public sealed partial class RaftKvClient
         RequestKind kind, Func<HttpRequestMessage> makeRequest, JsonTypeInfo<T> type, CancellationToken cancellation)
         where T : class
     {
-        Run run = await RunAsync("admin", kind, makeRequest, cancellation);
+        Run run = await RunAsync("admin", kind, makeRequest, cancellation).ConfigureAwait(false);
         if (run.Outcome != RequestOutcome.Applied) return new(run.Outcome, null, run.Last.Error);
         if (Read(run.Last, type) is { } answer) return new(run.Outcome, answer, null);
         return new(kind == RequestKind.Read ? RequestOutcome.Rejected : RequestOutcome.Unknown, null, NotRaftKv(run.Last));

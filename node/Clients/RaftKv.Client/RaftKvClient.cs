@@ -56,7 +56,7 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
         _serverClock = new ServerClock(_time);
         _routes = new Routes([.. options.Endpoints.Select(endpoint => options.Tls is null ? endpoint : endpoint with { IsTls = true })], options.Seed);
         _turns = RequestTurns.Of(options, _routes.Any.Any(static route => route.Endpoint.IsTls), _time);
-        _http = HttpConnections.Create(options.Timeout, options.Tls, options.HttpHandler, out _countsConnections);
+        _http = HttpConnections.Create(options, _time, out _countsConnections);
         if (options.FollowMap) _ = Background.Run(((RaftKvClient)MemberwiseClone()).FollowMapAsync);
     }
 
@@ -68,7 +68,8 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     public async Task<GetResult> GetAsync(ReadOnlyMemory<byte> key, GetOptions options = default, CancellationToken cancellation = default)
     {
         string target = TargetOf(key) + options.Query;
-        Run run = await RunAsync("get", RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, target), cancellation, key: key);
+        Run run = await RunAsync("get", RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, target), cancellation, key: key)
+            .ConfigureAwait(false);
         HttpAttempt last = run.Last;
         if (run.Outcome != RequestOutcome.Applied) return new GetResult(run.Outcome, null, 0, 0, 0, last.Position, last.Error, "", null);
         bool exists = last.Status == HttpStatusCode.OK;
@@ -114,7 +115,8 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     public async Task PingAsync(CancellationToken cancellation = default)
     {
         foreach (string target in (string[])["readyz", "v1/limits"]) // A node answers the first to anybody.
-            if (await ReadAsync("ping", target, cancellation) is { Outcome: not RequestOutcome.Applied } failed) throw FailureOf(failed);
+            if (await ReadAsync("ping", target, cancellation).ConfigureAwait(false) is { Outcome: not RequestOutcome.Applied } failed)
+                throw FailureOf(failed);
     }
 
     /// <summary>Also ends its watches, and stops renewing its leases.</summary>
@@ -132,7 +134,8 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     {
         string operation = method == HttpMethod.Put ? "put" : "delete";
         WriteKey? writeKey = idempotencyKey is null ? MakeKey() : WriteKey.Named(idempotencyKey);
-        Run run = await RunAsync(operation, writeKey is null ? RequestKind.Write : RequestKind.KeyedWrite, Request, cancellation, writeKey, key: key);
+        RequestKind kind = writeKey is null ? RequestKind.Write : RequestKind.KeyedWrite;
+        Run run = await RunAsync(operation, kind, Request, cancellation, writeKey, key: key).ConfigureAwait(false);
         HttpAttempt last = run.Last;
         bool isReplay = last.Text("Idempotency-Replayed") == "true";
         if (run.Outcome == RequestOutcome.Applied) return new WriteResult(run.Outcome, last.Number("RaftKv-Revision"), last.Number("RaftKv-Prev-Revision"), 0, last.Position, null, isReplay);
@@ -173,16 +176,18 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     /// Whether the request is exempt from <see cref="RequestTurns"/>. Lease renewals, revocations and lock checks are exempt, because a
     /// burst of other requests must not cause a lock to be lost or held longer.
     /// </param>
+    /// <param name="batchSize">The number of operations in a batch or transaction, for its span.</param>
     private async Task<Run> RunAsync(
         string operation, RequestKind kind, Func<HttpRequestMessage> makeRequest, CancellationToken cancellation, WriteKey? writeKey = null,
         RequestPlanOptions? options = null, int? first = null, ReadOnlyMemory<byte> key = default, bool mayRenew = true,
-        bool skipsQueue = false)
+        bool skipsQueue = false, int batchSize = 0)
     {
         Route[] any = _routes.Any;
         if (any.Length == 0) throw new ArgumentOutOfRangeException(null, "RaftKvClientOptions.Endpoints is empty: name at least one, such as 127.0.0.1:2379");
         using ObservedCall? call = ObservedCall.TryBegin(operation, _options.OnEvent, _time);
+        call?.SetBatchSize(batchSize);
         RequestTurns? turns = skipsQueue ? null : _turns;
-        using RequestTurns.Turn? turn = turns is null ? null : await turns.TryTakeAsync(cancellation);
+        using RequestTurns.Turn? turn = turns is null ? null : await turns.TryTakeAsync(cancellation).ConfigureAwait(false);
         int begin = (first ?? _preferred) % any.Length;
         if (turns is not null && turn is null)
         {
@@ -204,15 +209,15 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
         while (step.Outcome is null)
         {
             TimeSpan wait = TimeSpan.FromMicroseconds(step.SendAtMicros - NowMicros);
-            if (wait > TimeSpan.Zero) await Task.Delay(wait, _time, cancellation);
+            if (wait > TimeSpan.Zero) await Task.Delay(wait, _time, cancellation).ConfigureAwait(false);
             if (step.NeedsNewKey) writeKey!.Replace(_serverClock.Now);
-            var (proof, hasWaited) = await ProveAsync(deadline, cancellation);
+            var (proof, hasWaited) = await ProveAsync(deadline, cancellation).ConfigureAwait(false);
             if (hasWaited && proof!.Header is not null)
                 (step, proof) = plan.Repeat(NowMicros) is { Outcome: null } later ? (later, proof) : (step, Proof.Late);
             using HttpRequestMessage request = makeRequest();
             writeKey?.AddTo(request);
             sent = (step.Endpoint, NowMicros);
-            last = await TryAsync(request, routes[step.Endpoint], step, proof, cancellation);
+            last = await TryAsync(request, routes[step.Endpoint], step, proof, cancellation).ConfigureAwait(false);
             if (proof?.Failure is null) routes[step.Endpoint].IsSuspect = last.Status is 0 or >= HttpStatusCode.InternalServerError;
             if (last.IsUnauthenticated && mayRenew && _options.Credential is { CanRenew: true })
             {
@@ -247,10 +252,11 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     private async ValueTask<(Proof? Proof, bool HasWaited)> ProveAsync(long deadline, CancellationToken cancellation)
     {
         if (_options.Credential?.GetAsync(_options.Timeout, _time) is not { } asking) return default;
-        if (asking.IsCompleted) return (await asking, false);
+        if (asking.IsCompleted) return (await asking.ConfigureAwait(false), false);
         try
         {
-            return (await asking.WaitAsync(TimeSpan.FromMicroseconds(Math.Max(0, deadline - NowMicros)), _time, cancellation), true);
+            TimeSpan left = TimeSpan.FromMicroseconds(Math.Max(0, deadline - NowMicros));
+            return (await asking.WaitAsync(left, _time, cancellation).ConfigureAwait(false), true);
         }
         catch (TimeoutException)
         {
@@ -261,10 +267,10 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     private async Task<HttpAttempt> TryAsync(
         HttpRequestMessage request, Route route, PlanStep step, Proof? proof, CancellationToken cancellation)
     {
-        if (proof is null) return await SendAsync(request, route, step, cancellation);
+        if (proof is null) return await SendAsync(request, route, step, cancellation).ConfigureAwait(false);
         if (proof.Failure is { } why) return HttpAttempt.WithoutCredential(route.Endpoint, why);
         proof.AddTo(request);
-        HttpAttempt attempt = await SendAsync(request, route, step, cancellation);
+        HttpAttempt attempt = await SendAsync(request, route, step, cancellation).ConfigureAwait(false);
         if (attempt.IsUnauthenticated) _options.Credential!.OnRefused(proof);
         else if (attempt.Error is null) _options.Credential!.OnAccepted();
         return attempt with { Proof = proof };
@@ -279,6 +285,7 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
         // The node counts from the request's arrival. The first connection of a process may take half a second, to compile its code.
         int serverMillis = step.ServerTimeoutMillis - (wasOpen ? 0 : Math.Min(step.ServerTimeoutMillis / 4, MaxMarginMillis));
         request.Headers.Add("RaftKv-Timeout", serverMillis.ToString(CultureInfo.InvariantCulture));
+        ObservedCall.AddTraceContext(request);
         request.Options.Set(EndpointLink.Option, link);
         bool isWaiting = true;
         if (endpoint.IsTls) request.Options.Set(EndpointLink.IsWaiting, () => Volatile.Read(ref isWaiting));
@@ -290,10 +297,10 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
         using CancellationTokenRegistration givesUp = connecting.Token.Register(GiveUpUnlessOpen);
         try
         {
-            if (request is EventRequest events) return await events.SendAsync(_http, endpoint, both.Token);
-            using HttpResponseMessage answer = await _http.SendAsync(request, both.Token);
+            if (request is EventRequest events) return await events.SendAsync(_http, endpoint, both.Token).ConfigureAwait(false);
+            using HttpResponseMessage answer = await _http.SendAsync(request, both.Token).ConfigureAwait(false);
             _serverClock.Observe(answer.Headers.Date, sentAt);
-            return HttpAttempt.Answered(endpoint, answer, await answer.Content.ReadAsByteArrayAsync(both.Token));
+            return HttpAttempt.Answered(endpoint, answer, await answer.Content.ReadAsByteArrayAsync(both.Token).ConfigureAwait(false));
         }
         catch (Exception exception) when (HttpConnections.IsFailure(exception))
         {

@@ -42,9 +42,15 @@ public sealed record RaftKvClientOptions
     /// <summary>
     /// Gets the client's own handler, and returns the one to use, which the client disposes of. One that does not end in the client's own
     /// does without <see cref="Tls"/> and <see cref="ConnectTimeout"/>. It must not repeat requests: the client could then report a write as
-    /// rejected that the first try has applied.
+    /// rejected that the first try has applied. A client with such a handler uses only HTTP/1.1.
     /// </summary>
     public Func<HttpMessageHandler, HttpMessageHandler>? HttpHandler { get; init; }
+
+    /// <summary>
+    /// Makes the client use only HTTP/1.1, where each watch and each call in flight needs its own connection. By default, watches and
+    /// concurrent calls share a few HTTP/2 connections to each endpoint that accepts HTTP/2.
+    /// </summary>
+    public bool DisableHttp2 { get; init; }
 
     /// <summary>
     /// Further requests wait for a turn, for up to <see cref="Timeout"/> before their own time begins. Open watches, waits for locks, and

@@ -11,9 +11,11 @@ internal sealed class EventRequest : HttpRequestMessage
 
     public async Task<HttpAttempt> SendAsync(HttpClient http, ClientEndpoint endpoint, CancellationToken cancellation)
     {
-        HttpResponseMessage answer = await http.SendAsync(this, HttpCompletionOption.ResponseHeadersRead, cancellation);
+        HttpResponseMessage answer =
+            await http.SendAsync(this, HttpCompletionOption.ResponseHeadersRead, cancellation).ConfigureAwait(false);
         if (answer.IsSuccessStatusCode && HttpAttempt.Answered(endpoint, answer, []) is { Error: null } open)
             return open with { Events = answer };
-        using (answer) return HttpAttempt.Answered(endpoint, answer, await answer.Content.ReadAsByteArrayAsync(cancellation));
+        using (answer)
+            return HttpAttempt.Answered(endpoint, answer, await answer.Content.ReadAsByteArrayAsync(cancellation).ConfigureAwait(false));
     }
 }

@@ -18,7 +18,7 @@ internal sealed class ReadTimeoutStream(Stream inner, TimeSpan timeout, TimeProv
     {
         using CancellationTokenSource deadline = new(timeout, time);
         using CancellationTokenRegistration link = cancellationToken.Register(deadline.Cancel);
-        return await inner.ReadAsync(buffer, deadline.Token);
+        return await inner.ReadAsync(buffer, deadline.Token).ConfigureAwait(false);
     }
 
     public override int Read(byte[] buffer, int offset, int count) => throw new NotSupportedException();

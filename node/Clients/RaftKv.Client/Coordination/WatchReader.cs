@@ -19,7 +19,7 @@ internal sealed class WatchReader(Stream body, TimeSpan timeout, TimeProvider ti
         cancellation.ThrowIfCancellationRequested();
         try
         {
-            while (await _events.MoveNextAsync())
+            while (await _events.MoveNextAsync().ConfigureAwait(false))
             {
                 if (_events.Current is not { Data: { } data } item) continue;
                 if (!ulong.TryParse(item.EventId, out ulong id)) throw new JsonException("an event has no id");

@@ -40,6 +40,16 @@ internal sealed class ObservedCall : IDisposable
     public static ObservedCall? TryBegin(string operation, Action<ClientEvent>? listener, TimeProvider time) =>
         listener is not null || s_spans.HasListeners() || s_duration.Enabled || s_retries.Enabled ? new(operation, listener, time) : null;
 
+    /// <summary>Lets the node's span join the current trace. HttpClient would do this only together with its own spans.</summary>
+    public static void AddTraceContext(HttpRequestMessage request) => DistributedContextPropagator.Current.Inject(
+        Activity.Current, request, static (to, name, value) => ((HttpRequestMessage)to!).Headers.TryAddWithoutValidation(name, value));
+
+    /// <summary>By OpenTelemetry's conventions, a single operation is not a batch.</summary>
+    public void SetBatchSize(int operations)
+    {
+        if (operations > 1) _span?.SetTag("db.operation.batch.size", operations);
+    }
+
     public void OnRetry(HttpAttempt failed)
     {
         s_retries.Add(1, TagsOf(failed, failed.Error!.Code));

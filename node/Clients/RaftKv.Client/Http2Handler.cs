@@ -1,0 +1,150 @@
+using System.Diagnostics;
+using System.Net;
+using System.Net.Security;
+using System.Net.Sockets;
+
+namespace RaftKv.Client;
+
+/// <summary>Sends watches and concurrent calls over shared HTTP/2 connections. Other requests go to the inner HTTP/1.1 handler.</summary>
+/// <remarks>
+/// Each new connection must prove that it speaks HTTP/2 before it gets a request. A request that falls back to HTTP/1.1 has therefore
+/// not been sent. Thread-safe. Hot path.
+/// </remarks>
+internal sealed class Http2Handler : DelegatingHandler
+{
+    /// <summary>
+    /// Up to this many concurrent calls use HTTP/1.1. So few calls gain nothing from a shared connection, and a program that makes one
+    /// call after another never has to ask for HTTP/2.
+    /// </summary>
+    public const int MaxHttp1Calls = 4;
+
+    private const long RefusedStream = 7;
+    private const byte SettingsFrame = 4;
+
+    private static readonly byte[] s_preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8.ToArray();
+    private static readonly TimeSpan s_pingDelay = TimeSpan.FromSeconds(2);
+
+    private readonly RaftKvClientOptions _options;
+    private readonly TimeProvider _time;
+    private readonly HttpMessageInvoker _calls;
+
+    /// <summary>Watches have their own pool, because a node refuses large reads on a connection that has many unread bytes.</summary>
+    private readonly HttpMessageInvoker _watches;
+
+    public Http2Handler(HttpMessageHandler http1, RaftKvClientOptions options, TimeProvider time)
+        : base(http1)
+    {
+        (_options, _time) = (options, time);
+        (_calls, _watches) = (NewPool(), NewPool());
+    }
+
+    protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+    {
+        EndpointLink link = LinkOf(request);
+        bool isCall = request is not EventRequest;
+        bool shares = !isCall || link.BeginCall() > MaxHttp1Calls;
+        try
+        {
+            if (shares && !link.AvoidsHttp2(_time)
+                && await TrySendAsync(isCall ? _calls : _watches, request, cancellationToken).ConfigureAwait(false) is { } answer)
+            {
+                return answer;
+            }
+
+            request.Version = HttpVersion.Version11;
+            return await base.SendAsync(request, cancellationToken).ConfigureAwait(false);
+        }
+        finally
+        {
+            if (isCall) link.EndCall();
+        }
+    }
+
+    protected override void Dispose(bool disposing)
+    {
+        _calls.Dispose();
+        _watches.Dispose();
+        base.Dispose(disposing);
+    }
+
+    private static EndpointLink LinkOf(HttpRequestMessage request) =>
+        request.Options.TryGetValue(EndpointLink.Option, out EndpointLink? link) ? link : throw new UnreachableException();
+
+    /// <summary>Returns null if the endpoint does not speak HTTP/2. No server has processed the request then.</summary>
+    private async ValueTask<HttpResponseMessage?> TrySendAsync(
+        HttpMessageInvoker pool, HttpRequestMessage request, CancellationToken cancellation)
+    {
+        (request.Version, request.VersionPolicy) = (HttpVersion.Version20, HttpVersionPolicy.RequestVersionExact);
+        try
+        {
+            return await pool.SendAsync(request, cancellation).ConfigureAwait(false);
+        }
+        catch (HttpRequestException failure) when (failure is { InnerException: NoHttp2Exception }
+            or { HttpRequestError: HttpRequestError.ConnectionError, InnerException: SocketException })
+        {
+            // .NET looks for another connection only if the server has declared the request unprocessed (RFC 9113 §8.7).
+            (request.Content as WriteContent)?.OnUnprocessed();
+            if (failure.InnerException is NoHttp2Exception) return null;
+            throw;
+        }
+        catch (HttpRequestException failure) when (failure is { InnerException: HttpProtocolException { ErrorCode: RefusedStream } }
+            or { HttpRequestError: HttpRequestError.VersionNegotiationError })
+        {
+            // The server has no free streams, or demands HTTP/1.1. The attempt counts as lost, because .NET does not say whether the
+            // error concerns this stream or the whole connection.
+            LinkOf(request).OnHttp2Refused(_time);
+            throw;
+        }
+    }
+
+    private HttpMessageInvoker NewPool()
+    {
+        SocketsHttpHandler handler = HttpConnections.NewHandler(_options.Timeout);
+        handler.ConnectCallback = ConnectAsync;
+        handler.ActivityHeadersPropagator = null;
+        handler.EnableMultipleHttp2Connections = true; // A proxy may allow only a hundred streams on each.
+
+        // A call that times out leaves its connection open, so only pings can detect a dead one.
+        handler.KeepAlivePingDelay = s_pingDelay;
+        handler.KeepAlivePingTimeout = _options.Timeout > s_pingDelay ? _options.Timeout : s_pingDelay;
+        return new HttpMessageInvoker(handler);
+    }
+
+    private async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken cancellation)
+    {
+        EndpointLink link = LinkOf(context.InitialRequestMessage);
+        if (link.AvoidsHttp2(_time)) throw new NoHttp2Exception(); // .NET starts another connection for each queued request.
+        return await HttpConnections.ConnectAsync(context, _options.Tls, RequireHttp2Async, cancellation).ConfigureAwait(false);
+
+        async Task RequireHttp2Async(Stream stream)
+        {
+            bool agrees = stream is SslStream encrypted
+                ? encrypted.NegotiatedApplicationProtocol == SslApplicationProtocol.Http2
+                : await AnswersPrefaceAsync((EndpointLink.LinkStream)stream, cancellation).ConfigureAwait(false);
+            if (agrees) return;
+            link.OnHttp2Refused(_time);
+            throw new NoHttp2Exception();
+        }
+    }
+
+    /// <summary>An HTTP/2 server answers the preface with SETTINGS (RFC 9113 §3.4). This method leaves that frame in the socket.</summary>
+    private async Task<bool> AnswersPrefaceAsync(EndpointLink.LinkStream stream, CancellationToken cancellation)
+    {
+        using CancellationTokenSource limited = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        limited.CancelAfter(_options.Timeout / 4);
+        byte[] head = new byte[4];
+        try
+        {
+            await stream.WriteAsync(s_preface, limited.Token).ConfigureAwait(false);
+            stream.BytesSentAhead = s_preface.Length;
+            await stream.Socket.ReceiveAsync(head, SocketFlags.Peek, limited.Token).ConfigureAwait(false);
+            return head is [0, _, _, SettingsFrame];
+        }
+        catch (Exception failure) when (failure is IOException or SocketException or OperationCanceledException)
+        {
+            return false;
+        }
+    }
+
+    private sealed class NoHttp2Exception() : Exception("the endpoint does not speak HTTP/2");
+}
