@@ -1,6 +1,7 @@
 // A shop whose carts are sessions in the store, so they outlive this process. Its banner and price are keys under shop/settings/, and
-// change while it runs. /healthz says whether the store serves. Instances on several machines must also share ASP.NET's keys for data
-// protection, or they cannot read each other's cookies.
+// change while it runs. /healthz says whether the store serves. Any instance can serve any customer, because the keys that protect the
+// session cookies are in the store too. They are stored unencrypted; a real shop adds ProtectKeysWithCertificate.
+using Microsoft.AspNetCore.DataProtection;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Options;
 using RaftKv.Caching;
@@ -12,7 +13,9 @@ builder.Logging.AddFilter("Microsoft.AspNetCore", LogLevel.Warning);
 builder.Configuration.AddRaftKv(store, prefix: "shop/settings/");
 builder.Services.Configure<ShopSettings>(builder.Configuration.GetSection("Shop"));
 builder.Services.AddRaftKv(store).AddSession();
-builder.Services.AddSingleton<IDistributedCache>(services => new RaftKvCache(services.GetRequiredService<RaftKvClient>(), "shop/sessions/"));
+builder.Services.AddSingleton<IDistributedCache>(services =>
+    new RaftKvCache(services.GetRequiredService<IRaftKvClient>(), "shop/sessions/"));
+builder.Services.AddDataProtection().SetApplicationName("shop").PersistKeysToRaftKv("shop/data-protection/");
 
 var app = builder.Build();
 app.UseSession();

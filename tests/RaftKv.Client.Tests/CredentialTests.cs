@@ -56,6 +56,36 @@ public sealed class CredentialTests
     }
 
     [Fact]
+    public async Task A_password_from_a_callback_is_kept_until_it_is_refused_and_a_wrong_one_is_not_sent_twice_for_each_request()
+    {
+        const string One = "Basic YTox", Two = "Basic YToy";
+        (string password, string accepted) = ("1", One);
+        await using FakeNode node = new(request => request.Headers["Authorization"] == accepted ? s_ok : s_unknown);
+        ClientCredential credential = ClientCredential.FromPasswords("a", _ =>
+        {
+            _asked++;
+            return Task.FromResult(password);
+        });
+        using RaftKvClient client = ClientOf(credential, node);
+        Assert.Equal((null, null, 1), (await PutAsync(), await PutAsync(), _asked));
+
+        (password, accepted) = ("2", Two);
+        Assert.Null(await PutAsync());
+        Assert.Equal([One, One, One, Two], Shown(node));
+
+        accepted = One;
+        for (int i = 0; i < 5; i++) Assert.Equal("unauthenticated", await PutAsync());
+        Assert.Equal((4 + 5 + 1, true), (node.Requests.Length, credential.IsWrong));
+
+        password = "";
+        Assert.Equal(("no-credential", 10), (await PutAsync(), node.Requests.Length));
+        password = "1";
+        Assert.Equal((null, 11, false), (await PutAsync(), node.Requests.Length, credential.IsWrong));
+
+        async Task<string?> PutAsync() => (await client.PutAsync("a", "b")).Error?.Code;
+    }
+
+    [Fact]
     public async Task A_write_that_was_lost_stays_unknown_when_its_credential_is_refused()
     {
         await using FakeNode first = new(FakeReply.Hangup), second = new(s_unknown);
@@ -75,7 +105,7 @@ public sealed class CredentialTests
         Assert.Equal(RequestOutcome.Applied, (await client.PutAsync("a", "b")).Outcome);
 
         using RaftKvClient hanging = new(new() { Endpoints = [node.Endpoint], Timeout = TimeSpan.FromMilliseconds(50), Credential = ClientCredential.FromTokens(_ => never.Task) });
-        Assert.Equal("the token callback has not answered in time", (await hanging.PutAsync("a", "b")).Error?.Detail);
+        Assert.Equal("the token or password callback has not answered in time", (await hanging.PutAsync("a", "b")).Error?.Detail);
         Assert.Single(node.Requests);
     }
 

@@ -2,6 +2,7 @@ using System.Reflection;
 using System.Runtime.CompilerServices;
 using RaftKv.Caching;
 using RaftKv.Contracts;
+using RaftKv.DataProtection;
 using RaftKv.DistributedLock;
 using RaftKv.Extensions;
 
@@ -18,6 +19,7 @@ public sealed class PublicApiTests
     private static readonly Type[] s_types =
     [
         .. new[] { typeof(RaftKvClient), typeof(ErrorCode), typeof(RaftKvCache), typeof(RaftKvLock), typeof(RaftKvOptions) }
+            .Append(typeof(RaftKvXmlRepository))
             .SelectMany(type => type.Assembly.GetExportedTypes())
             .OrderBy(type => type.FullName, StringComparer.Ordinal),
     ];

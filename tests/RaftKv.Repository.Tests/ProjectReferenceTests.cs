@@ -20,7 +20,7 @@ public sealed class ProjectReferenceTests
     private static readonly string[] OutsideTheSolution = ["DotNextKv", "ClientLoad"];
 
     /// <summary>The only ones that may use ASP.NET Core's types; the front in RaftKv.Kv must run in the simulator.</summary>
-    private static readonly HashSet<string> MayUseAspNet = ["RaftKv.Transport", "RaftKv.Node", "DotNextKv"];
+    private static readonly HashSet<string> MayUseAspNet = ["RaftKv.Transport", "RaftKv.Node", "RaftKv.DataProtection", "DotNextKv"];
 
     private const string TestsSuffix = ".Tests";
 
@@ -50,7 +50,7 @@ public sealed class ProjectReferenceTests
             select $"{project.Path} does not reference {tested}");
 
     [Fact]
-    public void Only_transport_node_and_samples_use_AspNet() =>
+    public void Only_transport_node_data_protection_and_samples_use_AspNet() =>
         Assert.Empty(Projects.Where(p => !p.IsTest && p.UsesAspNet && !MayUseAspNet.Contains(p.Name)).Select(p => p.Path)
             .Where(path => !path.StartsWith("samples/", StringComparison.Ordinal)).ToArray());
 

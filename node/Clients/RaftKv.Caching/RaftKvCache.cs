@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
 using Microsoft.Extensions.Caching.Distributed;
+using Microsoft.Extensions.DependencyInjection;
 using RaftKv.Client;
 using RaftKv.Contracts;
 
@@ -13,23 +14,36 @@ namespace RaftKv.Caching;
 /// <see cref="RaftKvException"/>.
 /// </remarks>
 /// <param name="client">The caller disposes of it.</param>
-/// <param name="prefix">Stands before every key.</param>
-public sealed class RaftKvCache(RaftKvClient client, string prefix = "cache/", TimeProvider? time = null) : IDistributedCache
+/// <param name="prefix">Stands before every key; <c>cache/</c> by default.</param>
+// The prefix is [Optional] and has no default value, so dependency injection skips this constructor. It would reject two that both fit.
+public sealed class RaftKvCache(IRaftKvClient client, [Optional] string? prefix, TimeProvider? time = null) : IDistributedCache
 {
+    private const string DefaultPrefix = "cache/";
+
     /// <summary>Nodes refuse a ttl of more than a hundred years. An entry that lives longer has none.</summary>
     private const long MaxTtlMillis = 100 * 365 * TimeSpan.MillisecondsPerDay;
 
     private static readonly UTF8Encoding s_strict = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
 
+    private readonly string _prefix = prefix ?? DefaultPrefix;
+
+    /// <summary>Creates a cache on a <see cref="RaftKvClient"/>. Dependency injection uses this constructor.</summary>
+    [ActivatorUtilitiesConstructor]
+    public RaftKvCache(RaftKvClient client, string prefix = DefaultPrefix, TimeProvider? time = null)
+        : this((IRaftKvClient)client, prefix ?? "", time)
+    {
+    }
+
     private long NowMillis => (time ?? TimeProvider.System).GetUtcNow().ToUnixTimeMilliseconds();
 
     /// <summary>Returns the value even if its sliding expiry cannot be written, for example because the disk is full.</summary>
-    public async Task<byte[]?> GetAsync(string key, CancellationToken token = default) => (await UseAsync(KeyOf(key), token)).Value;
+    public async Task<byte[]?> GetAsync(string key, CancellationToken token = default) =>
+        (await UseAsync(KeyOf(key), token).ConfigureAwait(false)).Value;
 
     /// <inheritdoc/>
     public async Task RefreshAsync(string key, CancellationToken token = default)
     {
-        if ((await UseAsync(KeyOf(key), token)).Slide is { Error.Status: not 412 } failed) failed.EnsureSuccess();
+        if ((await UseAsync(KeyOf(key), token).ConfigureAwait(false)).Slide is { Error.Status: not 412 } failed) failed.EnsureSuccess();
     }
 
     /// <inheritdoc/>
@@ -44,12 +58,12 @@ public sealed class RaftKvCache(RaftKvClient client, string prefix = "cache/", T
         if (absolute <= now)
             throw new ArgumentOutOfRangeException(nameof(options), options.AbsoluteExpiration, "AbsoluteExpiration must be in the future");
         CacheEntry entry = new(absolute, absolute, MillisOf(options.SlidingExpiration) ?? 0, value);
-        (await PutAsync(KeyOf(key), entry.UsedAt(now), now, WriteCondition.None, token)).EnsureSuccess();
+        (await PutAsync(KeyOf(key), entry.UsedAt(now), now, WriteCondition.None, token).ConfigureAwait(false)).EnsureSuccess();
     }
 
     /// <inheritdoc/>
     public async Task RemoveAsync(string key, CancellationToken token = default) =>
-        (await client.DeleteAsync(KeyOf(key), cancellation: token)).EnsureSuccess();
+        (await client.DeleteAsync(KeyOf(key), cancellation: token).ConfigureAwait(false)).EnsureSuccess();
 
     /// <inheritdoc/>
     // These run on the thread pool. Otherwise they would deadlock on a thread with a synchronization context.
@@ -71,19 +85,20 @@ public sealed class RaftKvCache(RaftKvClient client, string prefix = "cache/", T
     private byte[] KeyOf(string key)
     {
         ArgumentNullException.ThrowIfNull(key);
-        byte[] plain = Encoding.UTF8.GetBytes(prefix + key);
-        if (plain.Length <= Limits.Default.MaxKeyBytes && Encoding.UTF8.GetString(plain) == prefix + key) return plain;
-        return [.. s_strict.GetBytes(prefix), 0xFF, .. SHA256.HashData(MemoryMarshal.AsBytes(key.AsSpan()))];
+        byte[] plain = Encoding.UTF8.GetBytes(_prefix + key);
+        if (plain.Length <= Limits.Default.MaxKeyBytes && Encoding.UTF8.GetString(plain) == _prefix + key) return plain;
+        return [.. s_strict.GetBytes(_prefix), 0xFF, .. SHA256.HashData(MemoryMarshal.AsBytes(key.AsSpan()))];
     }
 
     /// <summary>Reads an entry and slides it. The write demands the revision that was read, so it undoes no Set and no Remove.</summary>
     private async Task<(byte[]? Value, WriteResult? Slide)> UseAsync(byte[] key, CancellationToken token)
     {
-        GetResult read = (await client.GetAsync(key, cancellation: token)).EnsureSuccess();
+        GetResult read = (await client.GetAsync(key, cancellation: token).ConfigureAwait(false)).EnsureSuccess();
         long now = NowMillis;
         if (CacheEntry.TryDecode(read.Value) is not { } entry || entry.ExpiresAtMillis <= now) return default;
         if (!entry.MustSlide(now)) return (entry.Value, null);
-        return (entry.Value, await PutAsync(key, entry.UsedAt(now), now, WriteCondition.IfRevision(read.Revision), token));
+        WriteCondition unchanged = WriteCondition.IfRevision(read.Revision);
+        return (entry.Value, await PutAsync(key, entry.UsedAt(now), now, unchanged, token).ConfigureAwait(false));
     }
 
     private Task<WriteResult> PutAsync(byte[] key, CacheEntry entry, long nowMillis, WriteCondition condition, CancellationToken token)

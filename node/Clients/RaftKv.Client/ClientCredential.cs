@@ -9,18 +9,27 @@ public sealed class ClientCredential
     private const string BadToken = "is empty, or has a character that is no visible ASCII";
 
     private readonly string _title;
-    private readonly Func<CancellationToken, Task<string>>? _getToken;
+    private readonly Func<CancellationToken, Task<string>>? _getSecret;
+
+    /// <summary>The user whose password the callback returns. It is null if the callback returns tokens.</summary>
+    private readonly string? _user;
     private readonly Lock _lock = new();
 
     /// <summary>Null when the callback has to be asked. It never faults.</summary>
     private Task<Proof>? _current;
     private volatile bool _isRefused;
+    private volatile string? _refusedHeader;
+
+    /// <summary>The callback has returned the password that a node had just refused.</summary>
+    private volatile bool _isUnchanged;
 
     private ClientCredential(string title, string header) => (_title, _current) = (title, Task.FromResult(new Proof(header)));
 
-    private ClientCredential(Func<CancellationToken, Task<string>> getToken) => (_title, _getToken) = ("tokens from a callback", getToken);
+    private ClientCredential(string title, string? user, Func<CancellationToken, Task<string>> getSecret) =>
+        (_title, _user, _getSecret) = (title, user, getSecret);
 
-    internal bool CanRenew => _getToken is not null;
+    /// <summary>Whether a refused request is worth one more attempt. An unchanged password is not sent twice for each request.</summary>
+    internal bool CanRenew => _getSecret is not null && !_isUnchanged;
 
     /// <summary>It cannot be renewed, and the last node that has judged it has refused it. Work in the background stops showing it.</summary>
     internal bool IsWrong => _isRefused && !CanRenew;
@@ -28,10 +37,22 @@ public sealed class ClientCredential
     /// <summary>The password goes with each request. A node checks it once for a connection.</summary>
     public static ClientCredential FromPassword(string user, string password)
     {
-        ArgumentException.ThrowIfNullOrEmpty(user);
+        CheckUser(user);
         ArgumentException.ThrowIfNullOrEmpty(password);
-        if (user.Contains(':', StringComparison.Ordinal)) throw new ArgumentException("a name with a colon needs a token", nameof(user));
-        return new($"the password of {user}", "Basic " + Convert.ToBase64String(Encoding.UTF8.GetBytes($"{user}:{password}")));
+        return new($"the password of {user}", BasicOf(user, password));
+    }
+
+    /// <summary>Gets the password from a callback, so that the password can change while the client runs.</summary>
+    /// <param name="user">The name of the user.</param>
+    /// <param name="getPassword">
+    /// The client calls it before the first request, and again after a node has refused the password. Requests share one call, which has
+    /// the client's timeout. If it throws, they fail with the code <c>no-credential</c>.
+    /// </param>
+    public static ClientCredential FromPasswords(string user, Func<CancellationToken, Task<string>> getPassword)
+    {
+        CheckUser(user);
+        ArgumentNullException.ThrowIfNull(getPassword);
+        return new($"the password of {user}", user, getPassword);
     }
 
     /// <summary>One token, of the cluster or of its OIDC issuer. When it expires, requests fail.</summary>
@@ -45,7 +66,7 @@ public sealed class ClientCredential
     public static ClientCredential FromTokens(Func<CancellationToken, Task<string>> getToken)
     {
         ArgumentNullException.ThrowIfNull(getToken);
-        return new(getToken);
+        return new("tokens from a callback", user: null, getToken);
     }
 
     /// <summary>Describes the credential without revealing its secret.</summary>
@@ -60,17 +81,27 @@ public sealed class ClientCredential
         }
     }
 
-    /// <summary>Of many requests that were refused with one token, only the first makes the callback run.</summary>
+    /// <summary>Of many requests that were refused with one secret, only the first makes the callback run.</summary>
     internal void OnRefused(Proof proof)
     {
         _isRefused = true;
         lock (_lock)
         {
-            if (CanRenew && _current is { IsCompleted: true } && _current.Result == proof) _current = null;
+            if (_getSecret is null || _current is not { IsCompleted: true } || _current.Result != proof) return;
+            (_current, _refusedHeader) = (null, proof.Header);
         }
     }
 
-    internal void OnAccepted() => _isRefused = false;
+    internal void OnAccepted() => (_isRefused, _isUnchanged) = (false, false);
+
+    private static void CheckUser(string user)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(user);
+        if (user.Contains(':', StringComparison.Ordinal)) throw new ArgumentException("a name with a colon needs a token", nameof(user));
+    }
+
+    private static string BasicOf(string user, string password) =>
+        "Basic " + Convert.ToBase64String(Encoding.UTF8.GetBytes($"{user}:{password}"));
 
     private static string? BearerOf(string? token) =>
         token?.Trim() is { Length: > 0 } text && !text.AsSpan().ContainsAnyExceptInRange('!', '~') ? "Bearer " + text : null;
@@ -80,13 +111,18 @@ public sealed class ClientCredential
         using CancellationTokenSource patience = new(timeout, time);
         try
         {
-            string? header = BearerOf(await Task.Run(() => _getToken!(patience.Token)).WaitAsync(patience.Token));
-            return new Proof(header, header is null ? $"the callback's token {BadToken}" : null);
+            string secret = await Task.Run(() => _getSecret!(patience.Token)).WaitAsync(patience.Token).ConfigureAwait(false);
+            if (_user is null) return BearerOf(secret) is { } bearer ? new(bearer) : new(null, $"the callback's token {BadToken}");
+            if (string.IsNullOrEmpty(secret)) return new(null, "the callback's password is empty");
+            string header = BasicOf(_user, secret);
+            _isUnchanged = header == _refusedHeader;
+            return new(header);
         }
         catch (Exception failure) when (failure is not OutOfMemoryException)
         {
             // Its message may quote a secret.
-            return patience.IsCancellationRequested ? Proof.Late : new Proof(null, $"the token callback has thrown {failure.GetType().Name}");
+            string why = $"the {(_user is null ? "token" : "password")} callback has thrown {failure.GetType().Name}";
+            return patience.IsCancellationRequested ? Proof.Late : new Proof(null, why);
         }
     }
 }
@@ -94,7 +130,7 @@ public sealed class ClientCredential
 /// <summary>The header Authorization, or why there is none. It is no record, so that it prints nothing and is compared by reference.</summary>
 internal sealed class Proof(string? header, string? failure = null)
 {
-    public static readonly Proof Late = new(null, "the token callback has not answered in time");
+    public static readonly Proof Late = new(null, "the token or password callback has not answered in time");
 
     public string? Header => header;
 

@@ -6,12 +6,12 @@ namespace RaftKv.DistributedLock;
 /// <summary>One hold of a <see cref="RaftKvLock"/>. Disposing of it releases the lock. Thread-safe.</summary>
 public sealed class RaftKvLockHandle : IDistributedSynchronizationHandle
 {
-    private readonly HeldLock _held;
+    private readonly IHeldLock _held;
     private readonly Lock _lock = new();
     private CancellationTokenSource? _lost;
     private bool _isDisposed;
 
-    internal RaftKvLockHandle(HeldLock held) => _held = held;
+    internal RaftKvLockHandle(IHeldLock held) => _held = held;
 
     /// <summary>For <see cref="RaftKvClient.WithFence"/>.</summary>
     public Fence Fence => _held.Fence;

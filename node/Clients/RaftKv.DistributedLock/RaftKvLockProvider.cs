@@ -1,20 +1,31 @@
+using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
 using Medallion.Threading;
+using Microsoft.Extensions.DependencyInjection;
 using RaftKv.Client;
 
 namespace RaftKv.DistributedLock;
 
 /// <summary>Makes locks of any name. The name becomes the lock's {tag}, so locks spread over all shards. Thread-safe.</summary>
 /// <param name="client">The caller disposes of it.</param>
-/// <param name="prefix">Stands before every name: <c>jobs</c> is the lock <c>locks/{jobs}</c>.</param>
+/// <param name="prefix">Stands before every name. By default, <c>jobs</c> is the lock <c>locks/{jobs}</c>.</param>
 /// <param name="ttl">How long a lock outlives a holder that dies; 10 s by default.</param>
-public sealed class RaftKvLockProvider(RaftKvClient client, string prefix = "locks/", TimeSpan? ttl = null) : IDistributedLockProvider
+// The prefix is [Optional] and has no default value, so dependency injection skips this constructor. It would reject two that both fit.
+public sealed class RaftKvLockProvider(IRaftKvClient client, [Optional] string? prefix, TimeSpan? ttl = null) : IDistributedLockProvider
 {
+    private const string DefaultPrefix = "locks/";
     private const int MaxTagChars = 1_000;
 
+    /// <summary>Creates a provider on a <see cref="RaftKvClient"/>. Dependency injection uses this constructor.</summary>
+    [ActivatorUtilitiesConstructor]
+    public RaftKvLockProvider(RaftKvClient client, string prefix = DefaultPrefix, TimeSpan? ttl = null)
+        : this((IRaftKvClient)client, prefix ?? "", ttl)
+    {
+    }
+
     /// <summary>Returns the lock with this name, without acquiring it.</summary>
-    public RaftKvLock CreateLock(string name) => new(client, $"{prefix}{{{TagOf(name)}}}", ttl);
+    public RaftKvLock CreateLock(string name) => new(client, $"{prefix ?? DefaultPrefix}{{{TagOf(name)}}}", ttl);
 
     IDistributedLock IDistributedLockProvider.CreateLock(string name) => CreateLock(name);
 

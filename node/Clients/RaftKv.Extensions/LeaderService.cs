@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using RaftKv.Client;
@@ -36,7 +37,7 @@ public abstract class LeaderService(IRaftKvClient client, string election, ILogg
             TimeSpan pause = s_pause;
             try
             {
-                await CampaignAndLeadAsync(stoppingToken);
+                await CampaignAndLeadAsync(stoppingToken).ConfigureAwait(false);
             }
             catch (Exception failure) when (((failure as RaftKvException)?.Error ?? (failure as ListFailedException)?.Error) is { } error)
             {
@@ -44,19 +45,20 @@ public abstract class LeaderService(IRaftKvClient client, string election, ILogg
                 if (error.Status is 401 or 403) pause = s_pauseAfterRefusal;
             }
 
-            await Task.Delay(pause, stoppingToken);
+            await Task.Delay(pause, stoppingToken).ConfigureAwait(false);
         }
     }
 
     /// <summary>It resigns only when the work has ended, so that a successor does not begin beside it.</summary>
     private async Task CampaignAndLeadAsync(CancellationToken stopping)
     {
-        await using IHeldLock held = await client.CampaignAsync(election, Value, Ttl, stopping);
+        IHeldLock held = await client.CampaignAsync(election, Value, Ttl, stopping).ConfigureAwait(false);
+        await using ConfiguredAsyncDisposable resigning = held.ConfigureAwait(false);
         using CancellationTokenSource stop = CancellationTokenSource.CreateLinkedTokenSource(stopping, held.Lost);
         logger.Leads(election, held.Token);
         try
         {
-            await LeadAsync(client.WithFence(held.Fence), held.Fence, stop.Token);
+            await LeadAsync(client.WithFence(held.Fence), held.Fence, stop.Token).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
         {

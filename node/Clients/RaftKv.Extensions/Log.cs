@@ -28,6 +28,9 @@ internal static partial class Log
     [LoggerMessage(12, LogLevel.Error, "The settings under '{Prefix}' have changed, and options or a listener have refused them")]
     public static partial void SettingsAreRefused(this ILogger logger, Exception refusal, string prefix);
 
+    [LoggerMessage(13, LogLevel.Error, "The settings under '{Prefix}' do not fit the options {Options}")]
+    public static partial void SettingsDoNotFit(this ILogger logger, Exception refusal, string prefix, string options);
+
     [LoggerMessage(20, LogLevel.Information, "Leads '{Election}' with the token {Token}")]
     public static partial void Leads(this ILogger logger, string election, ulong token);
 

@@ -27,7 +27,9 @@ public sealed class RaftKvOptions
     /// <summary>The user whose <see cref="Password"/> is given.</summary>
     public string? User { get; set; }
 
-    /// <summary>The password of <see cref="User"/>.</summary>
+    /// <summary>
+    /// The password of <see cref="User"/>. A client that <c>AddRaftKv</c> has made reads it again when a node refuses it.
+    /// </summary>
     public string? Password { get; set; }
 
     /// <summary>A file with a token, in place of a password. It is read again when a node refuses the token.</summary>
@@ -54,12 +56,16 @@ public sealed class RaftKvOptions
 
     /// <summary>Checks the options, and reads the files of TLS.</summary>
     /// <exception cref="OptionsValidationException">An option or a file is wrong.</exception>
-    public RaftKvClientOptions ToClientOptions()
+    public RaftKvClientOptions ToClientOptions() => ToClientOptions(readAgain: null);
+
+    /// <param name="readAgain">Returns the options as they are now. The client calls it when a node has refused the password.</param>
+    internal RaftKvClientOptions ToClientOptions(Func<RaftKvOptions>? readAgain)
     {
         if (Endpoints.Count == 0) throw Wrong($"{nameof(Endpoints)} is missing: name at least one, such as 127.0.0.1:2379");
-        RaftKvClientOptions options = new() { Endpoints = [.. Endpoints.Select(EndpointOf)], Tls = ReadTls(), Credential = ReadCredential(), FollowMap = FollowMap };
+        RaftKvClientOptions options = new() { Endpoints = [.. Endpoints.Select(EndpointOf)], Tls = ReadTls(), FollowMap = FollowMap };
         options = options with
         {
+            Credential = ReadCredential(readAgain),
             Timeout = Checked(nameof(Timeout), Timeout ?? options.Timeout),
             ConnectTimeout = Checked(nameof(ConnectTimeout), ConnectTimeout ?? options.ConnectTimeout),
             MaxRequestsAtOnce = MaxRequestsAtOnce < 1 ? throw Wrong($"{nameof(MaxRequestsAtOnce)} is {MaxRequestsAtOnce}, and must be 1 or more") : MaxRequestsAtOnce,
@@ -78,6 +84,18 @@ public sealed class RaftKvOptions
     private static TimeSpan Checked(string name, TimeSpan time) =>
         time >= s_shortestTime && time <= s_longestTime ? time : throw Wrong($"{name} is {time}, and must be from 1 ms to {s_longestTime.TotalSeconds} s");
 
+    /// <summary>The password of another user is ignored, because a client keeps its user: that user owns its leases and locks.</summary>
+    private static ClientCredential ChangingPassword(string user, string password, Func<RaftKvOptions> readAgain)
+    {
+        bool isFirst = true;
+        return ClientCredential.FromPasswords(user, _ =>
+        {
+            if (!isFirst && readAgain() is { Password.Length: > 0 } now && now.User == user) password = now.Password;
+            isFirst = false;
+            return Task.FromResult(password);
+        });
+    }
+
     private ClientTls? ReadTls()
     {
         bool hasFiles = (CaFile ?? CertificateFile ?? KeyFile) is not null;
@@ -93,7 +111,7 @@ public sealed class RaftKvOptions
         }
     }
 
-    private ClientCredential? ReadCredential() => (User, Password, TokenFile) switch
+    private ClientCredential? ReadCredential(Func<RaftKvOptions>? readAgain) => (User, Password, TokenFile) switch
     {
         (null, null, null) => null,
         (null, null, { } file) when File.Exists(file) => ClientCredential.FromTokens(cancellation => File.ReadAllTextAsync(file, cancellation)),
@@ -102,6 +120,7 @@ public sealed class RaftKvOptions
         (null or "", _, _) => throw Wrong($"{nameof(Password)} needs {nameof(User)}"),
         ({ } user, _, _) when user.Contains(':', StringComparison.Ordinal) => throw Wrong($"{nameof(User)} has a colon, and such a user needs {nameof(TokenFile)}"),
         (_, null or "", _) => throw Wrong($"{nameof(User)} needs {nameof(Password)}; a client with a certificate needs neither"),
+        ({ } user, { } password, _) when readAgain is not null => ChangingPassword(user, password, readAgain),
         ({ } user, { } password, _) => ClientCredential.FromPassword(user, password),
     };
 }

@@ -1,7 +1,4 @@
 using Microsoft.Extensions.Configuration;
-using Microsoft.Extensions.DependencyInjection.Extensions;
-using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Options;
 using RaftKv.Client;
 using RaftKv.Extensions;
 
@@ -30,20 +27,35 @@ public static class RaftKvServiceCollectionExtensions
     /// Adds one client that logs, as <see cref="IRaftKvClient"/> and as <see cref="RaftKvClient"/>, and the health check <c>raftkv</c>. Wrong
     /// options end the host's start. A second call changes the options of the same client.
     /// </summary>
-    public static IServiceCollection AddRaftKv(this IServiceCollection services, Action<RaftKvOptions> configure)
+    public static IServiceCollection AddRaftKv(this IServiceCollection services, Action<RaftKvOptions> configure) =>
+        new ClientRegistration(key: null).AddTo(services, configure);
+
+    /// <inheritdoc cref="AddKeyedRaftKv(IServiceCollection, string, Action{RaftKvOptions})"/>
+    /// <param name="section">Has the members of <see cref="RaftKvOptions"/>, or is a connection string.</param>
+    public static IServiceCollection AddKeyedRaftKv(
+        this IServiceCollection services, string name, IConfiguration section, Action<RaftKvOptions>? configure = null)
     {
-        OptionsBuilder<RaftKvOptions> options = services.AddOptions<RaftKvOptions>().Configure(configure);
-        if (services.Any(static service => service.ServiceType == typeof(RaftKvHealthCheck))) return services;
-        options.Validate(static given => given.ToClientOptions() is not null).ValidateOnStart(); // It throws with the reason.
-        services.TryAddSingleton(Connect);
-        services.TryAddSingleton<IRaftKvClient>(static provider => provider.GetRequiredService<RaftKvClient>());
-        services.AddSingleton<RaftKvHealthCheck>().AddHealthChecks().AddCheck<RaftKvHealthCheck>("raftkv", tags: ["ready"]);
-        return services.AddHostedService<SettingsLogging>();
+        ArgumentNullException.ThrowIfNull(section);
+        return services.AddKeyedRaftKv(name, (options => OptionReader.Read(options, section)) + configure);
     }
 
-    private static RaftKvClient Connect(IServiceProvider services)
+    /// <inheritdoc cref="AddKeyedRaftKv(IServiceCollection, string, Action{RaftKvOptions})"/>
+    /// <param name="connectionString">Such as <c>10.0.0.1:2379,10.0.0.2:2379;TlsDirectory=certs/shop</c>.</param>
+    public static IServiceCollection AddKeyedRaftKv(
+        this IServiceCollection services, string name, string connectionString, Action<RaftKvOptions>? configure = null)
     {
-        RaftKvClientOptions options = services.GetRequiredService<IOptions<RaftKvOptions>>().Value.ToClientOptions();
-        return new(services.GetService<ILogger<RaftKvClient>>() is { } logger ? options with { OnEvent = logger.Write + options.OnEvent } : options);
+        ArgumentNullException.ThrowIfNull(connectionString);
+        return services.AddKeyedRaftKv(name, (options => OptionReader.Read(options, connectionString)) + configure);
+    }
+
+    /// <summary>
+    /// Adds a client as a keyed <see cref="IRaftKvClient"/> and <see cref="RaftKvClient"/>, with its own options, log category and health
+    /// check <c>raftkv-NAME</c>. Wrong options end the host's start. A second call with the same name changes that client's options.
+    /// </summary>
+    /// <param name="name">The service key, which is also the name of the client's <see cref="RaftKvOptions"/>.</param>
+    public static IServiceCollection AddKeyedRaftKv(this IServiceCollection services, string name, Action<RaftKvOptions> configure)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(name);
+        return new ClientRegistration(name).AddTo(services, configure);
     }
 }

@@ -1,6 +1,5 @@
 using System.Text;
 using Microsoft.Extensions.Configuration;
-using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Client;
@@ -24,12 +23,20 @@ internal sealed class SettingsProvider(SettingsSource source) : ConfigurationPro
     public string? Trouble => Error is { } error ? $"the settings under '{Prefix}' may be out of date: {error}"
         : _isRefused ? $"options or a listener have refused the settings under '{Prefix}'" : null;
 
-    private string Prefix => source.Prefix;
+    /// <summary>The provider that last gave this thread a value. It shows whether options that fail depend on live settings.</summary>
+    [field: ThreadStatic]
+    public static SettingsProvider? LastRead { get; set; }
+
+    public string Prefix => source.Prefix;
 
     private RequestError? Error => _mirror?.Current.Error;
 
-    public static IEnumerable<SettingsProvider> AllOf(IConfiguration? configuration) =>
-        (configuration as IConfigurationRoot)?.Providers.OfType<SettingsProvider>() ?? [];
+    public override bool TryGet(string key, out string? value)
+    {
+        if (!base.TryGet(key, out value)) return false;
+        LastRead = this;
+        return true;
+    }
 
     /// <summary>Only the first call has anything to do. It waits on the thread pool, because the caller may have a synchronization context.</summary>
     public override void Load()
@@ -68,7 +75,7 @@ internal sealed class SettingsProvider(SettingsSource source) : ConfigurationPro
     private async Task FollowAsync(PrefixMirror mirror)
     {
         RequestError? told = null;
-        await foreach (PrefixSnapshot keys in mirror.FollowAsync())
+        await foreach (PrefixSnapshot keys in mirror.FollowAsync().ConfigureAwait(false))
         {
             if (TryTake(keys)) TellListeners();
             if (keys.Error?.Code == told?.Code) continue;
@@ -105,16 +112,4 @@ internal sealed class SettingsProvider(SettingsSource source) : ConfigurationPro
         Data = settings;
         return true;
     }
-}
-
-/// <summary>Gives the settings the host's log, once there is one.</summary>
-internal sealed class SettingsLogging(ILogger<SettingsProvider> logger, IConfiguration? configuration = null) : IHostedService
-{
-    public Task StartAsync(CancellationToken cancellationToken)
-    {
-        foreach (SettingsProvider settings in SettingsProvider.AllOf(configuration)) settings.LogTo(logger);
-        return Task.CompletedTask;
-    }
-
-    public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 }

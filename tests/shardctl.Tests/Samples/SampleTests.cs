@@ -28,18 +28,23 @@ public sealed class SampleTests : IAsyncLifetime
     }
 
     [Fact, Trait("Stage", "long")]
-    public async Task The_shop_keeps_its_carts_follows_its_settings_and_knows_its_health()
+    public async Task The_shop_shares_its_carts_between_two_instances_follows_its_settings_and_knows_its_health()
     {
         using HttpClient browser = new();
-        using (RunningSample before = new(Cluster, "WebShop", AnyPort))
-            Assert.Equal("""{"items":1,"total":10}""", await BuyAsync(await before.SaysAsync(Listening)));
         using RunningSample shop = new(Cluster, "WebShop", AnyPort);
-        string url = await shop.SaysAsync(Listening);
+        string url;
+        using (RunningSample other = new(Cluster, "WebShop", AnyPort))
+        {
+            (url, string otherUrl) = (await shop.SaysAsync(Listening), await other.SaysAsync(Listening));
+            Assert.Equal("""{"items":1,"total":10}""", await BuyAsync(otherUrl));
+            Assert.Equal("""{"items":2,"total":20}""", await BuyAsync(url));
+            Assert.Equal("""{"items":3,"total":30}""", await BuyAsync(otherUrl));
+        }
 
         await Cluster.Nodes[0].KillAsync();
         await Kv.PutJsonAsync("shop/settings/Shop/Price", 7);
         await Wait.UntilAsync("the new price", async () => await browser.GetStringAsync(url) == """{"banner":"Welcome","price":7}""", shop.ToString);
-        Assert.Equal("""{"items":2,"total":14}""", await BuyAsync(url));
+        Assert.Equal("""{"items":4,"total":28}""", await BuyAsync(url));
         Assert.Equal("Healthy", await browser.GetStringAsync(url + "/healthz"));
 
         await Cluster.Nodes[1].KillAsync();

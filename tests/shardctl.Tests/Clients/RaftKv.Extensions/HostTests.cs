@@ -43,6 +43,27 @@ public sealed class HostTests(SequencedNode node)
         Assert.Equal(99, await NextAsync(prices));
     }
 
+    [Theory]
+    [InlineData("unbound", "seven")]
+    [InlineData("invalid", "-7")]
+    public async Task A_setting_that_is_bad_at_the_start_degrades_the_health_although_nobody_has_used_its_options(string name, string bad)
+    {
+        await _kv.PutStringAsync($"{name}/Shop/Price", bad);
+        using IHost host = await StartAsync(node.ConnectionString, builder =>
+        {
+            builder.Configuration.AddInMemoryCollection([new("Unused:Price", "not live")]).AddRaftKv(node.ConnectionString, prefix: name);
+            builder.Services.Configure<Shop>(builder.Configuration.GetSection("Unused"));
+            builder.Services.AddOptions<Shop>(name).BindConfiguration("Shop").Validate(shop => shop.Price > 0);
+        });
+        Assert.Contains($"Error: The settings under '{name}/' do not fit the options Shop", _log);
+        Assert.Equal(HealthStatus.Degraded, (await HealthOfAsync(host)).Status);
+
+        await _kv.PutStringAsync($"{name}/Shop/Price", "7");
+        await Wait.UntilAsync("good health", async () => (await HealthOfAsync(host)).Status == HealthStatus.Healthy);
+        await _kv.PutStringAsync($"{name}/Shop/Price", bad);
+        await Wait.UntilAsync("degraded health", async () => (await HealthOfAsync(host)).Status == HealthStatus.Degraded);
+    }
+
     [Fact]
     public async Task Settings_that_cannot_be_read_end_the_start_or_if_optional_degrade_the_health()
     {

@@ -1,0 +1,86 @@
+using System.Text;
+using System.Xml;
+using System.Xml.Linq;
+using Microsoft.AspNetCore.DataProtection.Repositories;
+using RaftKv.Client;
+
+namespace RaftKv.DataProtection;
+
+/// <summary>Stores each element of a Data Protection key ring under its own RaftKv key. Thread-safe.</summary>
+/// <remarks>A failed read throws. An empty result would make Data Protection create a new key and reject existing data.</remarks>
+public sealed class RaftKvXmlRepository : IDeletableXmlRepository
+{
+    internal const string DefaultPrefix = "data-protection/";
+
+    private readonly IRaftKvClient _client;
+
+    /// <summary>Its hash tag keeps the ring in one shard. A list of several shards could see a key and miss its revocation.</summary>
+    private readonly string _prefix;
+
+    /// <summary>Creates a repository for the keys that begin with <paramref name="prefix"/> and <c>{keys}/</c>.</summary>
+    /// <param name="client">The caller disposes of it.</param>
+    public RaftKvXmlRepository(IRaftKvClient client, string prefix = DefaultPrefix)
+    {
+        ArgumentNullException.ThrowIfNull(client);
+        ArgumentNullException.ThrowIfNull(prefix);
+        (_client, _prefix) = (client, prefix + "{keys}/");
+    }
+
+    /// <inheritdoc/>
+    /// <exception cref="RaftKvException">The cluster cannot serve the read.</exception>
+    /// <exception cref="InvalidDataException">A stored value is not XML.</exception>
+    public IReadOnlyCollection<XElement> GetAllElements() => [.. Read().Select(static stored => stored.Element)];
+
+    /// <summary>Adds an element. It ignores <paramref name="friendlyName"/>, so that no element can overwrite another.</summary>
+    /// <exception cref="RaftKvException">The write has failed, or its outcome is unknown.</exception>
+    public void StoreElement(XElement element, string friendlyName)
+    {
+        ArgumentNullException.ThrowIfNull(element);
+        Wait(() => _client.PutStringAsync(_prefix + Guid.CreateVersion7(), element.ToString(SaveOptions.DisableFormatting)));
+    }
+
+    /// <summary>Deletes the chosen elements in their order. If a deletion fails, it skips the rest and returns false.</summary>
+    /// <exception cref="RaftKvException">The cluster cannot serve the read.</exception>
+    public bool DeleteElements(Action<IReadOnlyCollection<IDeletableElement>> chooseElements)
+    {
+        ArgumentNullException.ThrowIfNull(chooseElements);
+        StoredElement[] elements = Read();
+        chooseElements(elements);
+        return elements
+            .Where(static stored => stored.DeletionOrder is not null)
+            .OrderBy(static stored => stored.DeletionOrder)
+            .All(stored => Wait(() => _client.DeleteAsync(stored.Key)).Outcome == RequestOutcome.Applied);
+    }
+
+    /// <summary>The call runs on the thread pool, because a user's own client may need the caller's blocked thread.</summary>
+    private static T Wait<T>(Func<Task<T>> call) => Task.Run(call).GetAwaiter().GetResult();
+
+    private static StoredElement Parse(ListItem item)
+    {
+        try
+        {
+            return new(item.Key, XElement.Parse(Encoding.UTF8.GetString(item.Value ?? []), LoadOptions.PreserveWhitespace));
+        }
+        catch (XmlException failure)
+        {
+            throw new InvalidDataException($"the value of the key '{Encoding.UTF8.GetString(item.Key)}' is not XML", failure);
+        }
+    }
+
+    private StoredElement[] Read()
+    {
+        try
+        {
+            return Wait(() => _client.ListAsync(ListQuery.OfPrefix(_prefix)).Select(Parse).ToArrayAsync().AsTask());
+        }
+        catch (ListFailedException failure)
+        {
+            throw new RaftKvException(RequestOutcome.Rejected, failure.Error);
+        }
+    }
+
+    private sealed record StoredElement(byte[] Key, XElement Element) : IDeletableElement
+    {
+        public int? DeletionOrder { get; set; }
+    }
+}

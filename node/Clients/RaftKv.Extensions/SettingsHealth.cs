@@ -1,0 +1,83 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+using Microsoft.Extensions.Primitives;
+
+namespace RaftKv.Extensions;
+
+/// <summary>Reports live settings that are out of date or do not fit their options. Thread-safe.</summary>
+/// <remarks>
+/// .NET binds options only when the application uses them, so a bad setting would go unnoticed until a request fails. This class therefore
+/// builds a trial copy of all options that are bound to the configuration: at the start, and at the first health check after each reload.
+/// </remarks>
+internal sealed class SettingsHealth(IServiceProvider services, IServiceCollection registrations) : IHostedService
+{
+    private readonly IConfigurationRoot? _configuration = services.GetService<IConfiguration>() as IConfigurationRoot;
+    private readonly ILogger _logger = services.GetRequiredService<ILogger<SettingsProvider>>();
+    private readonly Lock _lock = new();
+
+    /// <summary>Changes when the configuration reloads, which makes <see cref="_misfit"/> out of date.</summary>
+    private IChangeToken? _reload;
+    private string? _misfit;
+
+    private IEnumerable<SettingsProvider> Providers => _configuration?.Providers.OfType<SettingsProvider>() ?? [];
+
+    public Task StartAsync(CancellationToken cancellationToken)
+    {
+        foreach (SettingsProvider settings in Providers) settings.LogTo(_logger);
+        FindMisfit();
+        return Task.CompletedTask;
+    }
+
+    public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    /// <summary>Returns null if all is well.</summary>
+    public string? FindTrouble() => Providers.Select(static settings => settings.Trouble).OfType<string>().FirstOrDefault() ?? FindMisfit();
+
+    private string? FindMisfit()
+    {
+        if (!Providers.Any()) return null;
+        lock (_lock)
+        {
+            if (_reload is { HasChanged: false }) return _misfit;
+            _reload = _configuration!.GetReloadToken();
+            IEnumerable<Type> boundOptions =
+                from service in registrations
+                let type = service.ServiceType
+                where type.IsConstructedGenericType && type.GetGenericTypeDefinition() == typeof(IOptionsChangeTokenSource<>)
+                select type.GenericTypeArguments[0];
+            return _misfit = boundOptions.Distinct().Select(FindMisfitOfType).OfType<string>().FirstOrDefault();
+        }
+    }
+
+    [UnconditionalSuppressMessage("Trimming", "IL2060", Justification = "Options that the application uses keep their constructor.")]
+    [UnconditionalSuppressMessage("AOT", "IL3050", Justification = "Options are reference types, which share their generic code.")]
+    private string? FindMisfitOfType(Type options) => options.IsValueType ? null : (string?)typeof(SettingsHealth)
+        .GetMethod(nameof(FindMisfitOf), BindingFlags.Instance | BindingFlags.NonPublic)!.MakeGenericMethod(options).Invoke(this, null);
+
+    private string? FindMisfitOf<[DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicParameterlessConstructor)] T>()
+        where T : class
+    {
+        foreach (IOptionsChangeTokenSource<T> source in services.GetServices<IOptionsChangeTokenSource<T>>())
+        {
+            SettingsProvider.LastRead = null;
+            try
+            {
+                services.GetRequiredService<IOptionsFactory<T>>().Create(source.Name ?? Options.DefaultName);
+            }
+            catch (Exception refusal) when (refusal is not OutOfMemoryException)
+            {
+                // Options that have read no live setting have failed for another reason, and the application may never use them.
+                if (SettingsProvider.LastRead is not { } settings) continue;
+                _logger.SettingsDoNotFit(refusal, settings.Prefix, typeof(T).Name);
+                return $"the settings under '{settings.Prefix}' do not fit the options {typeof(T).Name}";
+            }
+        }
+
+        return null;
+    }
+}
