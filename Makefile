@@ -79,6 +79,7 @@ bench: ## Benchmark RaftKv against PEER=etcd (or dotnext, dotnext-durable, none)
 	@tests/deps.sh run
 	@build/build.sh programs
 	$(if $(filter dotnext%,$(PEER) $(or $(BENCH),dotnext)),@dotnet build shardctl/Bench/DotNextKv --configuration Release --verbosity quiet)
+	$(if $(filter client secure-client,$(BENCH)),@shardctl/Bench/ClientLoad/build.sh)
 	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && shardctl=$(if $(filter backup% recovery,$(BENCH)),$$(build/build.sh release-shardctl),bin/shardctl) && \
 		exec "$$shardctl" bench compare $(BENCH) $(if $(PEER),--peer $(PEER)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(DURATION),--seconds $(DURATION)) $(if $(ETCD),--etcd $(ETCD)) \
 		$(if $(CLIENTS),--clients $(CLIENTS)) $(if $(SCALE),--scale $(SCALE)) --charts $(or $(OUT),out/bench) $(OPTIONS)

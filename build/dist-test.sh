@@ -3,7 +3,7 @@
 #
 #   archive   this platform's archive: three nodes take a put, and jepsen-style finds nothing wrong when it kills one, without .NET
 #   client    a new C# project with the package RaftKv.Client writes and reads
-#   adapters  the same with RaftKv.Caching, and with RaftKv.DistributedLock
+#   adapters  the same with RaftKv.Caching, RaftKv.DistributedLock and RaftKv.DataProtection
 #   web       the first application of the client's page, trimmed
 #   testing   a new xunit project with RaftKv.Testing passes the failover test of the client's page, also from a read-only folder
 #   tool      the .NET tool shardctl reads from the nodes, and what a stopped one has left
@@ -109,7 +109,7 @@ run_readme() {
 
 client() { run_readme RaftKv.Client 'green 1 greenish' lib/net10.0/RaftKv.Contracts.{dll,xml}; }
 
-adapters() { run_readme RaftKv.Caching ada && run_readme RaftKv.DistributedLock 'True Applied'; }
+adapters() { run_readme RaftKv.Caching ada && run_readme RaftKv.DistributedLock 'True Applied' && run_readme RaftKv.DataProtection ada; }
 
 # The trimmer looks at all of both packages, and any warning fails. The program gets a JsonTypeInfo, as the page asks of trimmed ones.
 web() {

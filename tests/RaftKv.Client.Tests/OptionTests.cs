@@ -22,6 +22,10 @@ public sealed class OptionTests
         Assert.Equal(("a:1 https://b:2", 2.0, true, null), (string.Join(' ', options.Endpoints), options.Timeout.TotalSeconds, options.FollowMap, options.Credential));
     }
 
+    [Fact]
+    public void A_connection_string_can_disable_HTTP_2() =>
+        Assert.True(RaftKvOptions.Parse("a:1;DisableHttp2=true").ToClientOptions().DisableHttp2);
+
     [Theory]
     [InlineData("null", "has no section 'RaftKv'")]
     [InlineData("""{ "Endpoints": [] }""", "Endpoints is missing")]

@@ -83,7 +83,8 @@ internal sealed record HttpAttempt(AttemptResult Result, ClientEndpoint Endpoint
     public ulong Number(string header) => ulong.TryParse(Text(header), NumberStyles.None, CultureInfo.InvariantCulture, out ulong number) ? number : 0;
 
     /// <summary>Empty if the header is not there.</summary>
-    public string Text(string header) => Headers is not null && Headers.TryGetValues(header, out IEnumerable<string>? values) ? values.First() : "";
+    public string Text(string header) =>
+        Headers is not null && Headers.NonValidated.TryGetValues(header, out HeaderStringValues values) ? values.ToString() : "";
 
     /// <summary>
     /// What a server that is no node says, if it is one short line of text. A node's peer port names the client port in it.

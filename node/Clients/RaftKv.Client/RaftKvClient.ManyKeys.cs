@@ -38,7 +38,8 @@ public sealed partial class RaftKvClient
     public async Task<TxnResult> TxnAsync(Txn txn, CancellationToken cancellation = default)
     {
         bool hasWrites = txn.Then.Concat(txn.Else).Any(operation => operation.IsWrite);
-        Run run = await PostAsync("txn", ManyKeysJson.Write(txn), hasWrites, cancellation).ConfigureAwait(false);
+        int size = txn.Then.Length + txn.Else.Length;
+        Run run = await PostAsync("txn", ManyKeysJson.Write(txn), size, hasWrites, cancellation).ConfigureAwait(false);
         HttpAttempt last = run.Last;
         if (run.Outcome != RequestOutcome.Applied) return new TxnResult(run.Outcome, false, 0, [], false, last.Position, last.Error);
         TxnDocument? document = Read(last, ClientJson.Default.TxnDocument);
@@ -85,17 +86,22 @@ public sealed partial class RaftKvClient
     private async Task<BatchResult> SendBatchAsync(IReadOnlyList<Operation> operations, RequestPlanOptions plan, CancellationToken cancellation)
     {
         bool hasWrites = operations.Any(operation => operation.IsWrite);
-        Run run = await PostAsync("batch", ManyKeysJson.Write(operations), hasWrites, cancellation, plan).ConfigureAwait(false);
+        Run run = await PostAsync("batch", ManyKeysJson.Write(operations), operations.Count, hasWrites, cancellation, plan)
+            .ConfigureAwait(false);
         if (run.Outcome != RequestOutcome.Applied) return new BatchResult(run.Outcome, [], run.Last.Error);
         if (Read(run.Last, ClientJson.Default.BatchDocument) is not { Results: { } results } || results.Length != operations.Count) return new BatchResult(RequestOutcome.Unknown, [], NotRaftKv(run.Last));
         return new BatchResult(run.Outcome, [.. results.Select((result, i) => ResultOf(result, operations[i], run))], null);
     }
 
-    private Task<Run> PostAsync(string operation, ReadOnlyMemory<byte> document, bool hasWrites, CancellationToken cancellation, RequestPlanOptions? plan = null)
+    private Task<Run> PostAsync(
+        string operation, ReadOnlyMemory<byte> document, int size, bool hasWrites, CancellationToken cancellation,
+        RequestPlanOptions? plan = null)
     {
         WriteKey? writeKey = hasWrites ? MakeKey() : null;
         RequestKind kind = !hasWrites ? RequestKind.Read : writeKey is null ? RequestKind.Write : RequestKind.KeyedWrite;
-        return RunAsync(operation, kind, () => Fenced(JsonRequest(HttpMethod.Post, "v1/" + operation, document)), cancellation, writeKey, plan);
+        return RunAsync(
+            operation, kind, () => Fenced(JsonRequest(HttpMethod.Post, "v1/" + operation, document)), cancellation, writeKey, plan,
+            batchSize: size);
     }
 
     internal static HttpRequestMessage JsonRequest(HttpMethod method, string target, ReadOnlyMemory<byte> document) =>

@@ -62,6 +62,9 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
 
     internal TimeProvider Time => _time;
 
+    /// <summary>The views that <see cref="WithFence"/> makes share these turns.</summary>
+    internal UpdateTurns UpdateTurns { get; } = new();
+
     internal long NowMicros => (long)_time.GetElapsedTime(0).TotalMicroseconds;
 
     /// <summary>Reads a key. If the key is absent, the outcome is Applied and the value null.</summary>
@@ -279,7 +282,7 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     private async Task<HttpAttempt> SendAsync(HttpRequestMessage request, Route route, PlanStep step, CancellationToken cancellation)
     {
         ClientEndpoint endpoint = route.Endpoint;
-        request.RequestUri = new Uri(endpoint.Url, request.RequestUri!.OriginalString);
+        request.RequestUri = new Uri(route.Url + request.RequestUri!.OriginalString);
         EndpointLink link = route.Link;
         (int madeBefore, bool wasOpen) = (link.Made, link.IsOpen || !_countsConnections);
         // The node counts from the request's arrival. The first connection of a process may take half a second, to compile its code.

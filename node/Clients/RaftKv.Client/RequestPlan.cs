@@ -98,7 +98,10 @@ public sealed class RequestPlan
     private const long MinMarginMicros = 50_000;
     private readonly RequestKind _kind;
     private readonly RequestPlanOptions _options;
-    private readonly Random _random;
+    private readonly int _seed;
+
+    /// <summary>Seeding is costly, and only a retry needs this.</summary>
+    private Random? _random;
     private long _deadline;
     private long _backoffCeiling;
     private int _endpoint;
@@ -135,7 +138,7 @@ public sealed class RequestPlan
         _options = options;
         _endpoint = firstEndpoint;
         _backoffCeiling = options.BackoffMinMicros;
-        _random = new Random(seed);
+        _seed = seed;
     }
 
     /// <summary>An attempt was lost: it may have been applied, whatever the last one says of itself.</summary>
@@ -240,6 +243,6 @@ public sealed class RequestPlan
     {
         long ceiling = _backoffCeiling;
         _backoffCeiling = Math.Min(_options.BackoffMaxMicros, ceiling * 2);
-        return (long)(ceiling * (0.5 + (_random.NextDouble() / 2)));
+        return (long)(ceiling * (0.5 + ((_random ??= new Random(_seed)).NextDouble() / 2)));
     }
 }

@@ -90,6 +90,9 @@ internal sealed class Route(ClientEndpoint endpoint)
 
     public ClientEndpoint Endpoint { get; } = endpoint;
 
+    /// <summary>The endpoint's URL, which ends with a slash.</summary>
+    public string Url => field ??= Endpoint.Url.AbsoluteUri;
+
     public EndpointLink Link { get; } = new();
 
     /// <summary>It has not served its last attempt. Requests on one key ask it last, until it does or the map is read again.</summary>

@@ -26,8 +26,8 @@ internal static class OptionReader
         [nameof(RaftKvOptions.ConnectTimeout)] = static (options, text) => options.ConnectTimeout = TimeOf(nameof(options.ConnectTimeout), text),
         [nameof(RaftKvOptions.MaxRequestsAtOnce)] = static (options, text) => options.MaxRequestsAtOnce = text is null ? null
             : int.TryParse(text, out int count) ? count : throw Wrong($"{nameof(options.MaxRequestsAtOnce)} is '{text}', and must be a number"),
-        [nameof(RaftKvOptions.FollowMap)] = static (options, text) => options.FollowMap =
-            bool.TryParse(text ?? "false", out bool isOn) ? isOn : throw Wrong($"{nameof(options.FollowMap)} is '{text}', and must be true or false"),
+        [nameof(RaftKvOptions.FollowMap)] = static (options, text) => options.FollowMap = IsOn(nameof(options.FollowMap), text),
+        [nameof(RaftKvOptions.DisableHttp2)] = static (options, text) => options.DisableHttp2 = IsOn(nameof(options.DisableHttp2), text),
     };
 
     /// <summary>A section may have a connection string as its own value, which beats its children.</summary>
@@ -90,4 +90,7 @@ internal static class OptionReader
             return TimeSpan.FromMilliseconds(count * unitMillis);
         return TimeSpan.TryParse(text, CultureInfo.InvariantCulture, out TimeSpan time) ? time : throw Wrong($"{name} is '{text}', and must be a time such as 5s, 500ms or 00:00:05");
     }
+
+    private static bool IsOn(string name, string? text) =>
+        bool.TryParse(text ?? "false", out bool isOn) ? isOn : throw Wrong($"{name} is '{text}', and must be true or false");
 }

@@ -44,6 +44,9 @@ public sealed class RaftKvOptions
     /// <inheritdoc cref="RaftKvClientOptions.FollowMap"/>
     public bool FollowMap { get; set; }
 
+    /// <inheritdoc cref="RaftKvClientOptions.DisableHttp2"/>
+    public bool DisableHttp2 { get; set; }
+
     /// <inheritdoc cref="RaftKvClientOptions.MaxRequestsAtOnce"/>
     public int? MaxRequestsAtOnce { get; set; }
 
@@ -66,6 +69,7 @@ public sealed class RaftKvOptions
         options = options with
         {
             Credential = ReadCredential(readAgain),
+            DisableHttp2 = DisableHttp2,
             Timeout = Checked(nameof(Timeout), Timeout ?? options.Timeout),
             ConnectTimeout = Checked(nameof(ConnectTimeout), ConnectTimeout ?? options.ConnectTimeout),
             MaxRequestsAtOnce = MaxRequestsAtOnce < 1 ? throw Wrong($"{nameof(MaxRequestsAtOnce)} is {MaxRequestsAtOnce}, and must be 1 or more") : MaxRequestsAtOnce,

@@ -57,9 +57,11 @@ public sealed partial class MetricsText
     /// <param name="series">As it stands there, labels and all. One that is not there counts as 0.</param>
     public double this[string series] => _samples.GetValueOrDefault(series);
 
-    public static async Task<MetricsText> OfAsync(NodeUnderTest node)
+    public static Task<MetricsText> OfAsync(NodeUnderTest node) => OfAsync(node.Url);
+
+    public static async Task<MetricsText> OfAsync(Uri node)
     {
-        using HttpResponseMessage answer = await Client.Http.GetAsync(new Uri(node.Url, "/metrics"));
+        using HttpResponseMessage answer = await Client.Http.GetAsync(new Uri(node, "/metrics"));
         Assert.Equal("text/plain; version=0.0.4; charset=utf-8", answer.Content.Headers.ContentType!.ToString());
         return new MetricsText(await answer.Content.ReadAsStringAsync());
     }

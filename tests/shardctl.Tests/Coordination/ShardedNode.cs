@@ -20,8 +20,9 @@ public sealed class ShardedNode : IAsyncLifetime
 
     public ValueTask DisposeAsync() => _cluster?.DisposeAsync() ?? default;
 
-    internal static RaftKvClient ClientOf(NodeUnderTest node) =>
-        new(new RaftKvClientOptions { Endpoints = [new("127.0.0.1", node.ClientPort)], Timeout = Wait.Limit });
+    internal static RaftKvClient ClientOf(NodeUnderTest node) => ClientOf(new ClientEndpoint("127.0.0.1", node.ClientPort));
+
+    internal static RaftKvClient ClientOf(ClientEndpoint node) => new(new RaftKvClientOptions { Endpoints = [node], Timeout = Wait.Limit });
 
     internal static async Task<T> NextAsync<T>(IAsyncEnumerator<T> stream)
     {

@@ -50,13 +50,13 @@ public static class RaftKvEasyCalls
     public static async IAsyncEnumerable<KeyValuePair<string, T>> ListJsonAsync<T>(
         this IRaftKvClient client, string prefix, JsonTypeInfo<T> type, [EnumeratorCancellation] CancellationToken cancellation = default)
     {
-        await using var items = client.ListAsync(ListQuery.OfPrefix(prefix), cancellation).WithCancellation(cancellation)
-            .ConfigureAwait(false).GetAsyncEnumerator();
+        IAsyncEnumerator<ListItem> items = client.ListAsync(ListQuery.OfPrefix(prefix), cancellation).GetAsyncEnumerator(cancellation);
+        await using ConfiguredAsyncDisposable listing = items.ConfigureAwait(false);
         while (true)
         {
             try
             {
-                if (!await items.MoveNextAsync()) yield break;
+                if (!await items.MoveNextAsync().ConfigureAwait(false)) yield break;
             }
             catch (ListFailedException failure)
             {

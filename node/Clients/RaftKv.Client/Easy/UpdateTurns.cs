@@ -18,7 +18,7 @@ internal sealed class UpdateTurns
     private readonly Dictionary<string, Task<bool>> _last = [];
     private readonly Lock _lock = new();
 
-    public static UpdateTurns Of(IRaftKvClient client) => s_byClient.GetOrCreateValue(client);
+    public static UpdateTurns Of(IRaftKvClient client) => (client as RaftKvClient)?.UpdateTurns ?? s_byClient.GetOrCreateValue(client);
 
     public async Task<T> RunAsync<T>(string key, Func<Task<T>> update, CancellationToken cancellation)
     {

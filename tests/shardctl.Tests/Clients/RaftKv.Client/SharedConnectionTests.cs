@@ -1,6 +1,7 @@
 using RaftKv.Client;
 using RaftKv.Shardctl.Tests.Coordination;
 using RaftKv.Shardctl.Tests.Security;
+using RaftKv.Testing;
 
 namespace RaftKv.Shardctl.Tests.Clients;
 
@@ -15,26 +16,27 @@ public sealed class SharedConnectionTests(SequencedNode node)
     [Fact]
     public async Task Calls_and_watches_share_a_few_connections_and_calls_take_the_direct_path()
     {
-        using RaftKvClient kv = ShardedNode.ClientOf(node.Node);
-        MetricsText before = await MetricsText.OfAsync(node.Node);
+        using RaftKvClient kv = ShardedNode.ClientOf(node.Node.Endpoint);
+        MetricsText before = await MetricsText.OfAsync(node.Node.Endpoint.Url);
         await using OpenWatches watches = await OpenWatches.StartAsync(kv, "shared", count: 50);
         await Task.WhenAll(Enumerable.Range(0, 50).Select(async _ =>
         {
             for (int i = 0; i < 6; i++) await kv.GetStringAsync("shared");
         }));
-        MetricsText after = await MetricsText.OfAsync(node.Node);
+        MetricsText after = await MetricsText.OfAsync(node.Node.Endpoint.Url);
         Assert.InRange(after[Connections] - before[Connections], double.MinValue, FewConnections);
         Assert.InRange(after["raftkv_server_requests_direct_total"] - before["raftkv_server_requests_direct_total"], 150, double.MaxValue);
     }
 
     [Fact]
-    public Task Stalled_watches_delay_no_call_and_no_other_watch() => StallAsync(node.Node, watches: 20, valueBytes: 100_000, puts: 4);
+    public Task Stalled_watches_delay_no_call_and_no_other_watch() =>
+        StallAsync(node.Node.Endpoint, watches: 20, valueBytes: 100_000, puts: 4);
 
     [Fact, Trait("Stage", "long")]
     public async Task Stalled_watches_that_exhaust_the_budget_of_their_connection_stop_no_call_and_no_other_watch()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(1);
-        await StallAsync(cluster.Nodes[0], watches: 300, valueBytes: 1_000_000, puts: 20);
+        await using RaftKvTestCluster cluster = await ClientCluster.StartAsync(1);
+        await StallAsync(cluster.Endpoints[0], watches: 300, valueBytes: 1_000_000, puts: 20);
     }
 
     [Fact, Trait("Stage", "long")]
@@ -52,7 +54,7 @@ public sealed class SharedConnectionTests(SequencedNode node)
         Assert.InRange(metrics[Connections], 1, FewConnections);
     }
 
-    private static async Task StallAsync(NodeUnderTest server, int watches, int valueBytes, int puts)
+    private static async Task StallAsync(ClientEndpoint server, int watches, int valueBytes, int puts)
     {
         using RaftKvClient kv = ShardedNode.ClientOf(server);
         await using OpenWatches stalled = await OpenWatches.StartAsync(kv, "stalled", watches);
@@ -69,7 +71,7 @@ public sealed class SharedConnectionTests(SequencedNode node)
         }
 
         await Wait.UntilAsync("the node holds events of the stalled watches", async () =>
-            await MetricsText.OfAsync(server) is var metrics
+            await MetricsText.OfAsync(server.Url) is var metrics
             && metrics["raftkv_server_answers_untaken_bytes"] + metrics["raftkv_server_slow_clients_aborted_total"] > 0);
         for (int changes = 0; changes < puts;) changes += (await ShardedNode.NextAsync(stalled.All[0])).Events.Length;
         await kv.RevokeLeaseAsync(lease.Id);

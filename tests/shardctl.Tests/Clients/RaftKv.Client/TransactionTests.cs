@@ -1,5 +1,5 @@
 using RaftKv.Client;
-using RaftKv.Shardctl.Tests.Coordination;
+using RaftKv.Testing;
 
 namespace RaftKv.Shardctl.Tests.Clients;
 
@@ -13,7 +13,7 @@ public sealed class TransactionTests(SequencedNode node)
     public async Task Updates_of_one_key_take_two_requests_each()
     {
         Traffic traffic = new();
-        using RaftKvClient kv = traffic.ClientOf(node.Node);
+        using RaftKvClient kv = traffic.ClientOf(node.Node.Endpoint);
         int[] counts = await Task.WhenAll(Enumerable.Range(0, 30).Select(_ => kv.UpdateAsync<int>("turns", n => n + 1)));
         Assert.Equal(Enumerable.Range(1, 30), counts);
         Assert.Equal(60, traffic.Requests);
@@ -25,7 +25,7 @@ public sealed class TransactionTests(SequencedNode node)
         string[] keys = [.. Enumerable.Range(0, 500).Select(i => $"many/{i:000}")];
         (await _kv.BatchAsync([.. keys.Take(50).Select(key => Operation.Put(key, key))])).EnsureSuccess();
         Traffic together = new(), inTurn = new();
-        using RaftKvClient first = together.ClientOf(node.Node), second = inTurn.ClientOf(node.Node);
+        using RaftKvClient first = together.ClientOf(node.Node.Endpoint), second = inTurn.ClientOf(node.Node.Endpoint);
 
         string?[] values = await first.TransactAsync(tx => Task.WhenAll(keys.Select(tx.GetStringAsync)));
         Assert.Equal(keys.Select((key, i) => i < 50 ? key : null), values);
@@ -115,8 +115,8 @@ public sealed class TransactionTests(SequencedNode node)
     [Fact, Trait("Stage", "long")]
     public async Task With_revisions_of_each_shard_a_transaction_reads_only_keys_of_one_shard()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 8, TestCluster.OwnRevisions);
-        using RaftKvClient kv = ShardedNode.ClientOf(cluster.Nodes[0]);
+        await using RaftKvTestCluster cluster = await ClientCluster.StartAsync(1, shards: 8, TestCluster.OwnRevisions);
+        RaftKvClient kv = cluster.Client;
         string[] tags = [.. Enumerable.Range(0, 20).Select(i => $"{{{i}}}/")];
         foreach (string tag in tags) await kv.PutJsonAsync(tag + "a", 1);
         await kv.TransactAsync(async tx => tx.PutJson("{0}/b", await tx.GetJsonAsync<int>("{0}/b") + await tx.GetJsonAsync<int>("{0}/a")));
@@ -138,12 +138,8 @@ public sealed class TransactionTests(SequencedNode node)
     public async Task A_bank_with_prefix_reads_keeps_its_total_and_its_limit_under_kills_and_splits()
     {
         const int Total = 1_000, MaxAccounts = 6, Tellers = 6, CommitsPerFault = 60;
-        await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 2);
-        using RaftKvClient kv = new(new RaftKvClientOptions
-        {
-            Endpoints = [.. cluster.Nodes.Select(one => new ClientEndpoint("127.0.0.1", one.ClientPort))],
-            Timeout = Wait.Limit,
-        });
+        await using RaftKvTestCluster cluster = await ClientCluster.StartAsync(3, shards: 2);
+        RaftKvClient kv = cluster.Client;
         await kv.PutJsonAsync("bank/first", Total);
         (int commits, bool isOpen) = (0, true);
         Task tellers = Task.WhenAll(Enumerable.Range(0, Tellers).Select(TellAsync));
@@ -153,8 +149,7 @@ public sealed class TransactionTests(SequencedNode node)
             ulong split = (await kv.SplitShardAsync((ulong)turn + 1, new Contracts.Admin.SplitRequest())).EnsureSuccess().Value!.Id;
             await victim.KillAsync();
             await MoreAsync();
-            victim.Start();
-            await cluster.WaitReadyAsync();
+            await victim.RestartAsync();
             await Wait.UntilAsync("the split has ended", async () => (await kv.GetOperationAsync(split)).Value is { IsOpen: false });
         }
 
@@ -206,9 +201,9 @@ public sealed class TransactionTests(SequencedNode node)
 
         public long Bytes => _bytes;
 
-        public RaftKvClient ClientOf(NodeUnderTest node) => new(new RaftKvClientOptions
+        public RaftKvClient ClientOf(ClientEndpoint node) => new(new RaftKvClientOptions
         {
-            Endpoints = [new ClientEndpoint("127.0.0.1", node.ClientPort)],
+            Endpoints = [node],
             Timeout = Wait.Limit,
             HttpHandler = inner =>
             {

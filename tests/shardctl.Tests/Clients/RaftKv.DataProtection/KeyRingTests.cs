@@ -52,7 +52,7 @@ public sealed class KeyRingTests(SequencedNode node)
         foreach (string name in (string[])["kept", "third", "second", "first"]) repository.StoreElement(new XElement(name), "same name");
         using RaftKvClient failing = new(new RaftKvClientOptions
         {
-            Endpoints = [new(node.Node.Url.Host, node.Node.Url.Port)],
+            Endpoints = [node.Node.Endpoint],
             Timeout = Wait.Limit,
             HttpHandler = own => new RefusingTheSecondDelete(own),
         });
