@@ -54,7 +54,7 @@ internal sealed class SettingsHealth(IServiceProvider services, IServiceCollecti
         }
     }
 
-    [UnconditionalSuppressMessage("Trimming", "IL2060", Justification = "Options that the application uses keep their constructor.")]
+    [UnconditionalSuppressMessage("Trimming", "IL2071", Justification = "Options that the application uses keep their constructor.")]
     [UnconditionalSuppressMessage("AOT", "IL3050", Justification = "Options are reference types, which share their generic code.")]
     private string? FindMisfitOfType(Type options) => options.IsValueType ? null : (string?)typeof(SettingsHealth)
         .GetMethod(nameof(FindMisfitOf), BindingFlags.Instance | BindingFlags.NonPublic)!.MakeGenericMethod(options).Invoke(this, null);
