@@ -47,7 +47,7 @@ internal static class ClientSuite
 
         IEnumerable<BenchCase> CasesOf(ClientProgram program, BenchCluster cluster, BenchCase[] compared) =>
             from callers in settings.Choice.Shapes(64, 256).Select(shape => shape.Clients).Distinct()
-            from isRead in new[] { false, true }
+            from isRead in (bool[])[false, true]
             let load = $"{(isRead ? "gets" : "puts")}, {callers} callers"
             select new BenchCase(load, cluster, Loads.Own(cluster.SharedProtocol, callers) with { ReadShare = isRead ? 1 : 0 })
             {

@@ -1,5 +1,6 @@
 using RaftKv.Client;
 using RaftKv.Shardctl.Tests.Coordination;
+using RaftKv.Testing;
 using static RaftKv.Shardctl.Tests.Clients.SequencedNode;
 
 namespace RaftKv.Shardctl.Tests.Clients;
@@ -12,10 +13,10 @@ public sealed class ReplacedClusterTests(SequencedNode other)
     [Fact]
     public async Task Nothing_resumes_in_another_cluster_with_the_same_token_and_names()
     {
-        await using TestCluster old = await TestCluster.StartAsync(1);
+        await using RaftKvTestCluster old = await ClientCluster.StartAsync(1);
         for (int i = 0; i < 10; i++) await other.Kv.PutStringAsync(i == 0 ? "replaced/new" : "replaced-other", "1");
 
-        using RaftKvClient kv = ClientOf(old.Nodes[0], other.Node);
+        using RaftKvClient kv = ClientOf(old.Endpoints[0], other.Node.Endpoint);
         await kv.PutStringAsync("replaced/a", "1");
         await kv.PutStringAsync("replaced/b", "1");
         await using HeldLock held = await kv.CampaignAsync("leader", "me", ttl: TimeSpan.FromHours(1));
@@ -36,7 +37,7 @@ public sealed class ReplacedClusterTests(SequencedNode other)
         foreach (ulong stored in (ulong[])[seen.Revision, int.MaxValue])
             await AssertReplacedAsync(kv.WatchAsync(s_watch with { StartRevision = stored, Cluster = seen.Cluster }).GetAsyncEnumerator());
 
-        (int port, string endpoint) = (other.Node.ClientPort, other.Node.Url.Authority);
+        (int port, string endpoint) = (other.Node.Endpoint.Port, other.Node.Endpoint.Address);
         Assert.Equal("cluster-replaced", (await RawHttp.OnceAsync(port, "GET", $"/v1/watch?cluster={seen.Cluster}")).Code);
         foreach (string[] verb in (string[][])[["watch", "replaced/a"], ["export"]])
         {
@@ -98,9 +99,9 @@ public sealed class ReplacedClusterTests(SequencedNode other)
         Assert.Equal("cluster-replaced", ended.Error.Code);
     }
 
-    private static RaftKvClient ClientOf(params NodeUnderTest[] nodes) => new(new RaftKvClientOptions
+    private static RaftKvClient ClientOf(params ClientEndpoint[] nodes) => new(new RaftKvClientOptions
     {
-        Endpoints = [.. nodes.Select(node => new ClientEndpoint("127.0.0.1", node.ClientPort))],
+        Endpoints = nodes,
         Timeout = Wait.Limit,
         ConnectTimeout = Wait.Limit,
     });
