@@ -1,3 +1,6 @@
+using System.Net;
+using System.Net.Sockets;
+
 namespace RaftKv.Client.Tests;
 
 /// <summary>These tests cover the fallback to HTTP/1.1, and the outcomes of writes over HTTP/2. The client's clock stands still.</summary>
@@ -18,14 +21,31 @@ public sealed class Http2Tests
     }
 
     [Fact]
-    public void The_client_asks_for_HTTP2_again_after_a_minute()
+    public async Task A_hanging_handshake_sends_requests_to_HTTP1_for_a_while()
     {
+        using TcpListener silent = new(IPAddress.Loopback, HeldPort.Next());
+        silent.Start();
+        ClientEndpoint endpoint = new("127.0.0.1", ((IPEndPoint)silent.LocalEndpoint).Port) { IsTls = true };
+        using HttpClient http = HttpConnections.Create(OptionsOf(endpoint) with { Timeout = TimeSpan.FromSeconds(4) }, _time, out _);
+        using EventRequest watch = new($"{endpoint.Url}v1/watch", lastEventId: null);
         EndpointLink link = new();
-        link.OnHttp2Refused(_time);
-        _time.MoveTo(59);
-        Assert.True(link.AvoidsHttp2(_time));
+        watch.Options.Set(EndpointLink.Option, link);
+        _ = http.SendAsync(watch);
+
+        using Socket first = await silent.AcceptSocketAsync(), second = await silent.AcceptSocketAsync().WaitAsync(ManualTime.Limit);
+        Assert.Equal((HttpVersion.Version11, true), (watch.Version, link.AvoidsHttp2(_time)));
         _time.MoveTo(60);
         Assert.False(link.AvoidsHttp2(_time));
+    }
+
+    [Fact]
+    public async Task The_end_of_a_lease_and_an_overlong_key_stay_off_the_shared_connection()
+    {
+        await using FakeNode node = new(AnswerWrites);
+        using RaftKvClient kv = BusyClientOf(OptionsOf(node.Endpoint));
+        await kv.RevokeLeaseAsync(new LeaseId(1)).WaitAsync(ManualTime.Limit);
+        await kv.PutAsync(new string('k', 20_000), "v").WaitAsync(ManualTime.Limit);
+        Assert.Equal((2, 0), (node.Requests.Count(request => request.Method != "GET"), node.Prefaces));
     }
 
     [Theory]
@@ -65,7 +85,7 @@ public sealed class Http2Tests
         Assert.True(link.AvoidsHttp2(_time));
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task Pings_replace_a_connection_that_has_fallen_silent()
     {
         using FakeHttp2Node node = new(Http2Reaction.FallSilent, Http2Reaction.Answer);

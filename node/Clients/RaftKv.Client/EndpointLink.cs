@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Net.Sockets;
 
 namespace RaftKv.Client;
@@ -12,13 +13,16 @@ internal sealed class EndpointLink
     /// <summary>Says whether a request is still under way.</summary>
     public static readonly HttpRequestOptionsKey<Func<bool>> IsWaiting = new("RaftKv-Waiting");
 
-    /// <summary>The client tries HTTP/2 again after this time, because a node that is still starting refuses it too.</summary>
-    private const int Http1Seconds = 60;
+    /// <summary>Marks a request that must not share the fate of others, such as the renewal of a lease.</summary>
+    public static readonly HttpRequestOptionsKey<bool> IsUrgent = new("RaftKv-Urgent");
+
+    private static readonly TimeSpan s_refusalLasts = TimeSpan.FromMilliseconds(20);
 
     private int _open;
     private int _made;
     private int _calls;
     private long _http1Until = long.MinValue;
+    private volatile Refusal? _refusal;
 
     public HandshakeGate Handshakes { get; } = new(TimeProvider.System);
 
@@ -34,8 +38,16 @@ internal sealed class EndpointLink
 
     public bool AvoidsHttp2(TimeProvider time) => time.GetTimestamp() < Volatile.Read(ref _http1Until);
 
-    public void OnHttp2Refused(TimeProvider time) =>
-        Volatile.Write(ref _http1Until, time.GetTimestamp() + (Http1Seconds * time.TimestampFrequency));
+    public void AvoidHttp2(TimeProvider time, int seconds) =>
+        Volatile.Write(ref _http1Until, time.GetTimestamp() + (seconds * time.TimestampFrequency));
+
+    public void OnConnectFailed(SocketException failure) => _refusal = new(failure.SocketErrorCode, Stopwatch.GetTimestamp());
+
+    /// <summary>.NET connects once for each queued HTTP/2 request, in turn. This fails them all after one round trip.</summary>
+    public void ThrowIfJustRefused()
+    {
+        if (_refusal is var (error, at) && Stopwatch.GetElapsedTime(at) < s_refusalLasts) throw new SocketException((int)error);
+    }
 
     /// <summary>A connection counts from the end of its handshake until its stream is disposed of.</summary>
     public void Open(LinkStream stream)
@@ -44,6 +56,8 @@ internal sealed class EndpointLink
         Interlocked.Increment(ref _made);
         stream.Link = this;
     }
+
+    private sealed record Refusal(SocketError Error, long Timestamp);
 
     public sealed class LinkStream(Socket socket) : NetworkStream(socket, ownsSocket: true)
     {

@@ -18,11 +18,18 @@ internal sealed class Http2Handler : DelegatingHandler
     /// </summary>
     public const int MaxHttp1Calls = 4;
 
+    /// <summary>A node refuses an overlong request over HTTP/1.1, but closes an HTTP/2 connection with all its streams.</summary>
+    private const int MaxUriChars = 16_000;
+
+    /// <summary>The client tries HTTP/2 again after this time, because a node that is still starting refuses it too.</summary>
+    private const int AfterRefusalSeconds = 60;
+    private const int AfterSilenceSeconds = 2;
     private const long RefusedStream = 7;
     private const byte SettingsFrame = 4;
 
     private static readonly byte[] s_preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8.ToArray();
     private static readonly TimeSpan s_pingDelay = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan s_pingTimeout = TimeSpan.FromSeconds(5);
 
     private readonly RaftKvClientOptions _options;
     private readonly TimeProvider _time;
@@ -42,7 +49,8 @@ internal sealed class Http2Handler : DelegatingHandler
     {
         EndpointLink link = LinkOf(request);
         bool isCall = request is not EventRequest;
-        bool shares = !isCall || link.BeginCall() > MaxHttp1Calls;
+        bool shares = (!isCall || link.BeginCall() > MaxHttp1Calls)
+            && !request.Options.TryGetValue(EndpointLink.IsUrgent, out _) && request.RequestUri!.OriginalString.Length <= MaxUriChars;
         try
         {
             if (shares && !link.AvoidsHttp2(_time)
@@ -92,7 +100,7 @@ internal sealed class Http2Handler : DelegatingHandler
         {
             // The server has no free streams, or demands HTTP/1.1. The attempt counts as lost, because .NET does not say whether the
             // error concerns this stream or the whole connection.
-            LinkOf(request).OnHttp2Refused(_time);
+            LinkOf(request).AvoidHttp2(_time, AfterRefusalSeconds);
             throw;
         }
     }
@@ -106,7 +114,7 @@ internal sealed class Http2Handler : DelegatingHandler
 
         // A call that times out leaves its connection open, so only pings can detect a dead one.
         handler.KeepAlivePingDelay = s_pingDelay;
-        handler.KeepAlivePingTimeout = _options.Timeout > s_pingDelay ? _options.Timeout : s_pingDelay;
+        handler.KeepAlivePingTimeout = s_pingTimeout;
         return new HttpMessageInvoker(handler);
     }
 
@@ -114,7 +122,25 @@ internal sealed class Http2Handler : DelegatingHandler
     {
         EndpointLink link = LinkOf(context.InitialRequestMessage);
         if (link.AvoidsHttp2(_time)) throw new NoHttp2Exception(); // .NET starts another connection for each queued request.
-        return await HttpConnections.ConnectAsync(context, _options.Tls, RequireHttp2Async, cancellation).ConfigureAwait(false);
+        link.ThrowIfJustRefused();
+
+        // All requests wait for this one connection, so they need time to try HTTP/1.1 if it hangs.
+        using CancellationTokenSource limited = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        limited.CancelAfter(_options.Timeout / 2);
+        try
+        {
+            return await HttpConnections.ConnectAsync(context, _options.Tls, RequireHttp2Async, limited.Token).ConfigureAwait(false);
+        }
+        catch (SocketException failure)
+        {
+            link.OnConnectFailed(failure);
+            throw;
+        }
+        catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
+        {
+            link.AvoidHttp2(_time, AfterSilenceSeconds);
+            throw new NoHttp2Exception();
+        }
 
         async Task RequireHttp2Async(Stream stream)
         {
@@ -122,7 +148,7 @@ internal sealed class Http2Handler : DelegatingHandler
                 ? encrypted.NegotiatedApplicationProtocol == SslApplicationProtocol.Http2
                 : await AnswersPrefaceAsync((EndpointLink.LinkStream)stream, cancellation).ConfigureAwait(false);
             if (agrees) return;
-            link.OnHttp2Refused(_time);
+            link.AvoidHttp2(_time, AfterRefusalSeconds);
             throw new NoHttp2Exception();
         }
     }

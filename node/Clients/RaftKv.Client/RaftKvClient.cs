@@ -177,7 +177,7 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     /// <param name="mayRenew">Whether a refused token is replaced, once.</param>
     /// <param name="skipsQueue">
     /// Whether the request is exempt from <see cref="RequestTurns"/>. Lease renewals, revocations and lock checks are exempt, because a
-    /// burst of other requests must not cause a lock to be lost or held longer.
+    /// burst of other requests must not cause a lock to be lost or held longer. Nor must a dead shared connection, so they use HTTP/1.1.
     /// </param>
     /// <param name="batchSize">The number of operations in a batch or transaction, for its span.</param>
     private async Task<Run> RunAsync(
@@ -219,6 +219,7 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
                 (step, proof) = plan.Repeat(NowMicros) is { Outcome: null } later ? (later, proof) : (step, Proof.Late);
             using HttpRequestMessage request = makeRequest();
             writeKey?.AddTo(request);
+            if (skipsQueue) request.Options.Set(EndpointLink.IsUrgent, true);
             sent = (step.Endpoint, NowMicros);
             last = await TryAsync(request, routes[step.Endpoint], step, proof, cancellation).ConfigureAwait(false);
             if (proof?.Failure is null) routes[step.Endpoint].IsSuspect = last.Status is 0 or >= HttpStatusCode.InternalServerError;
@@ -275,7 +276,7 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
         proof.AddTo(request);
         HttpAttempt attempt = await SendAsync(request, route, step, cancellation).ConfigureAwait(false);
         if (attempt.IsUnauthenticated) _options.Credential!.OnRefused(proof);
-        else if (attempt.Error is null) _options.Credential!.OnAccepted();
+        else if (attempt.Error is null && request.RequestUri!.AbsolutePath != "/readyz") _options.Credential!.OnAccepted();
         return attempt with { Proof = proof };
     }
 

@@ -56,6 +56,7 @@ public sealed class ClusterIdentityTests
         ClusterIdentity restored = IdentityOf(s_first with { Reopening = done }, id: 2);
         Assert.True(restored.MayResume(IdentityOf(s_first).Current, Revision));
         Assert.False(restored.MayResume(IdentityOf(s_first).Current, Revision + 1));
+        Assert.False(restored.MayResume(IdentityOf(s_first).Current, revision: 0));
     }
 
     [Theory]

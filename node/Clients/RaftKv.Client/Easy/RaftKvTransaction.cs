@@ -94,6 +94,8 @@ public sealed class RaftKvTransaction
 
     internal static async Task<T> RunAsync<T>(IRaftKvClient client, Func<RaftKvTransaction, Task<T>> work, CancellationToken cancellation)
     {
+        // The work's own awaits must not capture the caller's context, because the caller may block it.
+        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         string[] wanted = [];
         for (int tries = 1; ; await Conflicts.BackOffAsync(tries++, cancellation).ConfigureAwait(false))
         {

@@ -37,8 +37,7 @@ public sealed class BlockingTests(SequencedNode node)
         Block("GetStringAsync", kv.GetStringAsync("blocking/a"));
         BlockOnFirst("ListJsonAsync", kv.ListJsonAsync<int>("blocking/"));
         Block("UpdateAsync", kv.UpdateAsync<int>("blocking/a", n => n + 1));
-        Block("TransactAsync", kv.TransactAsync(async tx =>
-            tx.PutJson("blocking/b", await tx.GetJsonAsync<int>("blocking/a").ConfigureAwait(false))));
+        Block("TransactAsync", kv.TransactAsync(async tx => tx.PutJson("blocking/b", await tx.GetJsonAsync<int>("blocking/a"))));
         Block("mirror dispose", Get("MirrorAsync", kv.MirrorAsync("blocking/")).DisposeAsync().AsTask());
         return deadlocks;
 
