@@ -14,8 +14,8 @@ namespace RaftKv.Caching;
 /// <see cref="RaftKvException"/>.
 /// </remarks>
 /// <param name="client">The caller disposes of it.</param>
-/// <param name="prefix">Stands before every key; <c>cache/</c> by default.</param>
-// The prefix is [Optional] and has no default value, so dependency injection skips this constructor. It would reject two that both fit.
+/// <param name="prefix">Stands before every key; <c>cache/</c> if it is null or omitted.</param>
+// Dependency injection fails if it can satisfy both constructors. It skips this one, because the optional prefix has no default value.
 public sealed class RaftKvCache(IRaftKvClient client, [Optional] string? prefix, TimeProvider? time = null) : IDistributedCache
 {
     private const string DefaultPrefix = "cache/";

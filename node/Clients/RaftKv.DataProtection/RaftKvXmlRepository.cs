@@ -14,7 +14,7 @@ public sealed class RaftKvXmlRepository : IDeletableXmlRepository
 
     private readonly IRaftKvClient _client;
 
-    /// <summary>Its hash tag keeps the ring in one shard. A list of several shards could see a key and miss its revocation.</summary>
+    /// <summary>This prefix has a hash tag, because a list of several shards could see a key and miss its revocation.</summary>
     private readonly string _prefix;
 
     /// <summary>Creates a repository for the keys that begin with <paramref name="prefix"/> and <c>{keys}/</c>.</summary>

@@ -9,9 +9,9 @@ namespace RaftKv.DistributedLock;
 
 /// <summary>Makes locks of any name. The name becomes the lock's {tag}, so locks spread over all shards. Thread-safe.</summary>
 /// <param name="client">The caller disposes of it.</param>
-/// <param name="prefix">Stands before every name. By default, <c>jobs</c> is the lock <c>locks/{jobs}</c>.</param>
+/// <param name="prefix">Stands before every name. If it is null or omitted, <c>jobs</c> is the lock <c>locks/{jobs}</c>.</param>
 /// <param name="ttl">How long a lock outlives a holder that dies; 10 s by default.</param>
-// The prefix is [Optional] and has no default value, so dependency injection skips this constructor. It would reject two that both fit.
+// Dependency injection fails if it can satisfy both constructors. It skips this one, because the optional prefix has no default value.
 public sealed class RaftKvLockProvider(IRaftKvClient client, [Optional] string? prefix, TimeSpan? ttl = null) : IDistributedLockProvider
 {
     private const string DefaultPrefix = "locks/";

@@ -51,7 +51,11 @@ internal sealed class ClientRegistration(string? key)
     {
         IOptionsFactory<RaftKvOptions> factory = services.GetRequiredService<IOptionsFactory<RaftKvOptions>>();
         RaftKvOptions given = key is null ? services.GetRequiredService<IOptions<RaftKvOptions>>().Value : factory.Create(key);
-        RaftKvClientOptions options = given.ToClientOptions(() => factory.Create(Name));
+
+        // A new password must take effect even if another option has become invalid, so this factory does not validate.
+        OptionsFactory<RaftKvOptions> reader =
+            new(services.GetServices<IConfigureOptions<RaftKvOptions>>(), services.GetServices<IPostConfigureOptions<RaftKvOptions>>());
+        RaftKvClientOptions options = given.ToClientOptions(() => reader.Create(Name));
         ILogger? logger = key is null
             ? services.GetService<ILogger<RaftKvClient>>()
             : services.GetService<ILoggerFactory>()?.CreateLogger($"{typeof(RaftKvClient).FullName}.{key}");

@@ -28,7 +28,7 @@ public sealed class RaftKvOptions
     public string? User { get; set; }
 
     /// <summary>
-    /// The password of <see cref="User"/>. A client that <c>AddRaftKv</c> has made reads it again when a node refuses it.
+    /// The password of <see cref="User"/>. If it comes from a configuration section, the client reads it again when a node refuses it.
     /// </summary>
     public string? Password { get; set; }
 

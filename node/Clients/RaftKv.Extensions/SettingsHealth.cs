@@ -38,6 +38,10 @@ internal sealed class SettingsHealth(IServiceProvider services, IServiceCollecti
     /// <summary>Returns null if all is well.</summary>
     public string? FindTrouble() => Providers.Select(static settings => settings.Trouble).OfType<string>().FirstOrDefault() ?? FindMisfit();
 
+    /// <summary>Recognizes a failed validation, conversion or setter. Other failures may only mean that no request is running.</summary>
+    private static bool IsAboutValue(Exception failure) =>
+        failure is OptionsValidationException or InvalidOperationException { InnerException: not null } or TargetInvocationException;
+
     private string? FindMisfit()
     {
         if (!Providers.Any()) return null;
@@ -62,17 +66,31 @@ internal sealed class SettingsHealth(IServiceProvider services, IServiceCollecti
     private string? FindMisfitOf<[DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicParameterlessConstructor)] T>()
         where T : class
     {
-        foreach (IOptionsChangeTokenSource<T> source in services.GetServices<IOptionsChangeTokenSource<T>>())
+        AsyncServiceScope scope = services.CreateAsyncScope(); // The options may be configured by scoped services.
+        try
+        {
+            return FindMisfitIn<T>(scope.ServiceProvider);
+        }
+        finally
+        {
+            _ = scope.DisposeAsync().AsTask();
+        }
+    }
+
+    private string? FindMisfitIn<[DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicParameterlessConstructor)] T>(
+        IServiceProvider scope) where T : class
+    {
+        foreach (IOptionsChangeTokenSource<T> source in scope.GetServices<IOptionsChangeTokenSource<T>>())
         {
             SettingsProvider.LastRead = null;
             try
             {
-                services.GetRequiredService<IOptionsFactory<T>>().Create(source.Name ?? Options.DefaultName);
+                scope.GetRequiredService<IOptionsFactory<T>>().Create(source.Name ?? Options.DefaultName);
             }
             catch (Exception refusal) when (refusal is not OutOfMemoryException)
             {
                 // Options that have read no live setting have failed for another reason, and the application may never use them.
-                if (SettingsProvider.LastRead is not { } settings) continue;
+                if (SettingsProvider.LastRead is not { } settings || !IsAboutValue(refusal)) continue;
                 _logger.SettingsDoNotFit(refusal, settings.Prefix, typeof(T).Name);
                 return $"the settings under '{settings.Prefix}' do not fit the options {typeof(T).Name}";
             }

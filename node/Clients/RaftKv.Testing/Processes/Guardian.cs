@@ -12,6 +12,7 @@ internal sealed class Guardian : IAsyncDisposable
 {
     /// <summary>The first rm can fail, because a killed process may still finish a system call that creates a file.</summary>
     private const string Guard = """
+        exec 2>&1
         directory=$(mktemp -d "$1") || exit
         echo "$directory"
         processes=
@@ -24,7 +25,7 @@ internal sealed class Guardian : IAsyncDisposable
     private const string Detach = """
         trap '' HUP INT QUIT TERM PIPE
         exec 3<&0
-        $(command -v setsid) /bin/sh -c "$1" raftkv-guardian "$2" <&3 2>&1 &
+        $(command -v setsid) /bin/sh -c "$1" raftkv-guardian "$2" <&3 2>/dev/null &
         """;
 
     private readonly HashSet<int> _processes = [];

@@ -28,6 +28,7 @@ internal sealed class NodeProcess(NodeSetup setup, Guardian? guardian)
         get { lock (_output) return string.Join('\n', _output); }
     }
 
+    /// <param name="variables">If there are any, they replace all inherited RAFTKV_ variables, which may be meant for a real node.</param>
     public void Start(string[] command, IReadOnlyDictionary<string, string>? variables = null)
     {
         ProcessStartInfo start = new("/bin/sh", ["-c", Gate, "sh", .. command])
@@ -36,7 +37,13 @@ internal sealed class NodeProcess(NodeSetup setup, Guardian? guardian)
             RedirectStandardOutput = true,
             RedirectStandardError = true,
         };
-        foreach ((string name, string value) in variables ?? new Dictionary<string, string>()) start.Environment[name] = value;
+        if (variables is not null)
+        {
+            foreach (string name in start.Environment.Keys.ToArray())
+                if (name.StartsWith("RAFTKV_", StringComparison.Ordinal)) start.Environment.Remove(name);
+            foreach ((string name, string value) in variables) start.Environment[name] = value;
+        }
+
         Process process = Process.Start(start)!;
         lock (_lock) Process = process;
         int id = process.Id;

@@ -82,7 +82,7 @@ internal static class PortBlocks
         const string Range = "/proc/sys/net/ipv4/ip_local_port_range";
         if (!File.Exists(Range)) return UsualEnd; // Some sandboxes have no such file.
         int first = int.Parse(File.ReadAllText(Range).Split('\t', ' ')[0], CultureInfo.InvariantCulture);
-        // On a machine where that is nearly every port there is no better place than the usual one.
+        // If outgoing connections may use nearly every port, no range is safer than the usual one.
         return first > First + 1000 ? first : UsualEnd;
     }
 }

@@ -53,6 +53,8 @@ public sealed class HostTests(SequencedNode node)
         {
             builder.Configuration.AddInMemoryCollection([new("Unused:Price", "not live")]).AddRaftKv(node.ConnectionString, prefix: name);
             builder.Services.Configure<Shop>(builder.Configuration.GetSection("Unused"));
+            builder.Services.AddOptions<Shop>("of a request").Configure(_ => Assert.NotNull(builder.Configuration["Shop:Price"]))
+                .Configure(_ => throw new InvalidOperationException("there is no HttpContext")).BindConfiguration("Shop");
             builder.Services.AddOptions<Shop>(name).BindConfiguration("Shop").Validate(shop => shop.Price > 0);
         });
         Assert.Contains($"Error: The settings under '{name}/' do not fit the options Shop", _log);

@@ -77,7 +77,7 @@ public sealed class RegistrationTests(SequencedNode node)
         IRaftKvClient kv = provider.GetRequiredKeyedService<IRaftKvClient>(key);
         Assert.Equal("green", await kv.GetStringAsync("color"));
 
-        (accepted, section["Password"]) = ("ada:new", "new");
+        (accepted, section["Password"], section["CaFile"]) = ("ada:new", "new", "a file that only a restart would need");
         Assert.Equal("green", await kv.GetStringAsync("color"));
 
         (accepted, section["User"], section["Password"]) = ("bob:his", "bob", "his");
