@@ -284,6 +284,27 @@ public sealed class SequencedShardTests : IDisposable
         Assert.Equal(1_000UL, _shard.Machine.Meta.Revision);
     }
 
+    [Fact]
+    public void The_response_to_a_delete_keeps_no_keys_in_memory_unless_a_later_operation_must_miss_them()
+    {
+        const int KeyBytes = 4_000;
+        var keys = Enumerable.Range(0, 400).Select(i => $"k{i}".PadRight(KeyBytes)).Where(key => KeyHash.Of(Entries.Bytes(key)) < Cut);
+        int count = keys.Select((key, i) => Put(key, 10 + (ulong)i)).Count(result => result is KvApplied);
+        RequestOp delete = new() { RequestDeleteRange = new() { Key = Etcd.Text("k"), RangeEnd = Etcd.Text("l") } };
+        Assert.Equal([count, 0], DeletedBy(delete, delete.Clone()));
+
+        long before = GC.GetAllocatedBytesForCurrentThread();
+        Assert.Equal([count], DeletedBy(delete));
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, count * KeyBytes / 2);
+
+        long[] DeletedBy(params RequestOp[] operations)
+        {
+            TxnPart part = PartOf(new TxnRequest { Success = { operations } }) with { Path = [true] };
+            StepApplied answer = Assert.IsType<StepApplied>(_shard.Machine.Evaluate(part.As(KvOperation.Evaluate)));
+            return [.. TxnResponse.Parser.ParseFrom(answer.Value.Span).Responses.Select(one => one.ResponseDeleteRange.Deleted)];
+        }
+    }
+
     private static ConflictKind KindOf(object? result) => Assert.IsType<Conflicted>(result).Conflict.Kind;
 
     private void ExpireForFiveMinutes()

@@ -212,8 +212,12 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
 
     private DeleteRangeResponse Delete(DeleteRangeRequest delete)
     {
-        var (rows, _) = RowsOf(EtcdRange.Of(delete.Key, delete.RangeEnd));
-        DeleteRangeResponse response = new() { Deleted = rows.Count };
+        // The response to a cross-shard delete is computed after its commit, while the rows that it has written still fill the memory.
+        // If no later operation can miss the deleted keys, they are only counted. The first one gives the header its revision.
+        bool onlyCounts = !Shard.IsApplying && !delete.PrevKv
+            && ReferenceEquals(EtcdParts.OperationsOn(request, _path).Last().RequestDeleteRange, delete);
+        var (rows, count) = RowsOf(EtcdRange.Of(delete.Key, delete.RangeEnd), wanted: onlyCounts ? 1 : 0);
+        DeleteRangeResponse response = new() { Deleted = onlyCounts ? count : rows.Count };
         foreach (FoundKey row in rows)
         {
             if (Refusal is not null) break;
