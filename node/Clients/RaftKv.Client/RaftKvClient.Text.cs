@@ -21,17 +21,18 @@ public sealed partial class RaftKvClient
 
     /// <inheritdoc cref="GetAsync(ReadOnlyMemory{byte}, GetOptions, CancellationToken)"/>
     [OverloadResolutionPriority(-1)]
-    public Task<GetResult> GetAsync(string key, GetOptions options = default, CancellationToken cancellation = default) => GetAsync(s_strict.GetBytes(key), options, cancellation);
+    public Task<GetResult> GetAsync(string key, GetOptions options = default, CancellationToken cancellation = default) =>
+        GetAsync(BytesOf(key), options, cancellation);
 
     /// <inheritdoc cref="PutAsync(ReadOnlyMemory{byte}, ReadOnlyMemory{byte}, WriteCondition, TimeSpan?, string?, CancellationToken)"/>
     [OverloadResolutionPriority(-1)]
     public Task<WriteResult> PutAsync(string key, string value, WriteCondition condition = default, TimeSpan? ttl = null, string? idempotencyKey = null, CancellationToken cancellation = default) =>
-        PutAsync(s_strict.GetBytes(key), s_strict.GetBytes(value), condition, ttl, idempotencyKey, cancellation);
+        PutAsync(BytesOf(key), BytesOf(value), condition, ttl, idempotencyKey, cancellation);
 
     /// <inheritdoc cref="DeleteAsync(ReadOnlyMemory{byte}, WriteCondition, string?, CancellationToken)"/>
     [OverloadResolutionPriority(-1)]
     public Task<WriteResult> DeleteAsync(string key, WriteCondition condition = default, string? idempotencyKey = null, CancellationToken cancellation = default) =>
-        DeleteAsync(s_strict.GetBytes(key), condition, idempotencyKey, cancellation);
+        DeleteAsync(BytesOf(key), condition, idempotencyKey, cancellation);
 
     private static ClientEndpoint[] Parse(string[] endpoints)
     {

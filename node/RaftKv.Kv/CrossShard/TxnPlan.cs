@@ -101,7 +101,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         {
             if (Divide(calls.Map).Participants.Length > 0)
             {
-                bool hasTurn = await coordinator.Queues.AwaitTurnAsync(_uses, calls.DeadlineMicros, finished);
+                bool hasTurn = await coordinator.Queues.AwaitTurnAsync(ContendedUses(), calls.DeadlineMicros, finished);
                 if (!hasTurn || calls.MustStop) return new Conflict(ConflictKind.Locked).ToResponse(calls.Host.Router.NodeName, default);
             }
 
@@ -132,6 +132,15 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         { Conflict: not null } or { IsMisrouted: true } => 1,
         _ => 0,
     };
+
+    /// <summary>
+    /// Transactions that compare a prefix and write below it all conflict, even if they write different keys. So they queue as writers of
+    /// the prefix.
+    /// </summary>
+    private UsedRange[] ContendedUses() => _write.Txn is not { ComparesPrefix: true } ? _uses : Array.ConvertAll(_uses, used =>
+        !used.Keys.IsOneKey && Array.Exists(_uses, one => (one.Use & KeyUse.Write) != 0 && used.Keys.Contains(one.Keys.Start.Span))
+            ? used with { Use = KeyUse.Write }
+            : used);
 
     private async Pending<KvResponse> RunAttemptsAsync()
     {

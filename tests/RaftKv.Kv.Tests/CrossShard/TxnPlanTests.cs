@@ -209,6 +209,22 @@ public sealed class TxnPlanTests
     }
 
     [Theory]
+    [InlineData("seats/", 1)]
+    [InlineData("other/", 2)]
+    public void Transactions_that_write_below_the_prefix_that_they_compare_take_turns(string written, int prepares)
+    {
+        KvCompare quota = new(Entries.Bytes("seats/"), KvTarget.PrefixCount, KvRelation.Less, 10);
+        foreach (string name in (string[])["ada", "grace"])
+        {
+            KvTxn txn = new([quota], [new KvRequest(KvOperation.Put, Entries.Bytes(written + name))], []);
+            KvRequest request = new(KvOperation.Txn, default, txn.Encode());
+            _ = new TxnPlan(_rig.NewCalls(), _rig.Coordinator, request.Encode(), hash: 0).RunAsync();
+        }
+
+        Assert.Equal(prepares, _rig.TakeSent().Length);
+    }
+
+    [Theory]
     [InlineData("deadline")]
     [InlineData("revision-compacted")]
     public void A_range_is_read_without_locks_after_the_commit_and_its_failure_makes_the_outcome_unknown(string cause)

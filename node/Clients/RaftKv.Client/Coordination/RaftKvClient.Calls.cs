@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Text.Json.Serialization.Metadata;
 
 namespace RaftKv.Client;
@@ -9,7 +10,8 @@ public sealed partial class RaftKvClient
 
     internal bool HasWrongCredential => _options.Credential is { IsWrong: true };
 
-    internal static byte[] BytesOf(string text) => s_strict.GetBytes(text);
+    internal static byte[] BytesOf(string text, [CallerArgumentExpression(nameof(text))] string? name = null) =>
+        s_strict.GetBytes(text ?? throw new ArgumentNullException(name));
 
     internal static string TextOf(byte[] bytes) => s_strict.GetString(bytes);
 

@@ -13,6 +13,8 @@ namespace RaftKv.Client;
 /// </summary>
 public static class RaftKvEasyCalls
 {
+    private const int MaxChangeMillis = 1_000;
+
     /// <summary>Reads a text. Null means that there is no such key; a failure throws.</summary>
     public static async Task<string?> GetStringAsync(this IRaftKvClient client, string key, CancellationToken cancellation = default) =>
         (await client.GetAsync(key, cancellation: cancellation).ConfigureAwait(false)).EnsureSuccess().Text();
@@ -80,12 +82,15 @@ public static class RaftKvEasyCalls
     /// <param name="change">Gets the type's default for an absent key. It may run many times.</param>
     public static Task<T> UpdateAsync<T>(
         this IRaftKvClient client, string key, Func<T?, T> change, JsonTypeInfo<T> type, TimeSpan? ttl = null, LeaseId? lease = null,
-        CancellationToken cancellation = default) => UpdateTurns.Of(client).RunAsync(key, async () =>
+        CancellationToken cancellation = default) => UpdateTurns.Of(client).RunAsync(key, async passTurn =>
     {
         for (int tries = 1; ; await Conflicts.BackOffAsync(tries++, cancellation).ConfigureAwait(false))
         {
             GetResult read = (await client.GetAsync(key, cancellation: cancellation).ConfigureAwait(false)).EnsureSuccess();
-            T changed = change(Read(key, read.Value, type));
+            T changed;
+
+            // The caller's function may block, even on another update of this key.
+            using (new Timer(_ => passTurn(), null, MaxChangeMillis, Timeout.Infinite)) changed = change(Read(key, read.Value, type));
             (string value, WriteCondition unchanged) = (JsonSerializer.Serialize(changed, type), WriteCondition.IfRevision(read.Revision));
             WriteResult written = await PutAsync(client, key, value, unchanged, ttl, lease, cancellation).ConfigureAwait(false);
             if (written.Outcome == RequestOutcome.Rejected && written.Error?.Code == ErrorCode.PreconditionFailed.Code) continue;

@@ -109,11 +109,28 @@ public sealed class RaftKvTransaction
             {
                 if (transaction._writes.Count == 0) return result!;
                 Txn commit = new([.. reads.Comparisons], [.. transaction._writes.Values], []);
-                if ((await client.TxnAsync(commit, cancellation).ConfigureAwait(false)).EnsureSuccess().Succeeded) return result!;
+                if (await TryCommitAsync(client, commit, cancellation).ConfigureAwait(false)) return result!;
             }
 
             wanted = [.. reads.Keys.Distinct()];
         }
+    }
+
+    /// <remarks>
+    /// A commit locks its prefixes in all shards, even if it then fails. Rivals that write below one prefix therefore take turns, and each
+    /// first makes sure by a read that it can still succeed.
+    /// </remarks>
+    private static Task<bool> TryCommitAsync(IRaftKvClient client, Txn commit, CancellationToken cancellation)
+    {
+        Compare? shared = commit.Compare.FirstOrDefault(compare => compare.Target == CompareTarget.PrefixCount
+            && commit.Then.Any(write => write.Key.Span.StartsWith(compare.Key.Span)));
+        if (shared is null) return HoldsAsync(commit);
+        return UpdateTurns.Of(client).RunAsync(RaftKvClient.TextOf(shared.Key.ToArray()), _ => CheckAndCommitAsync(), cancellation);
+
+        async Task<bool> CheckAndCommitAsync() =>
+            await HoldsAsync(commit with { Then = [] }).ConfigureAwait(false) && await HoldsAsync(commit).ConfigureAwait(false);
+
+        async Task<bool> HoldsAsync(Txn txn) => (await client.TxnAsync(txn, cancellation).ConfigureAwait(false)).EnsureSuccess().Succeeded;
     }
 
     private static byte[]? ValueOf(Operation write) => write.Kind == OperationKind.Put ? write.Value.ToArray() : null;

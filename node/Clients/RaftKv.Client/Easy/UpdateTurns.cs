@@ -20,7 +20,8 @@ internal sealed class UpdateTurns
 
     public static UpdateTurns Of(IRaftKvClient client) => (client as RaftKvClient)?.UpdateTurns ?? s_byClient.GetOrCreateValue(client);
 
-    public async Task<T> RunAsync<T>(string key, Func<Task<T>> update, CancellationToken cancellation)
+    /// <param name="update">It gets an action that passes the turn on early.</param>
+    public async Task<T> RunAsync<T>(string key, Func<Action, Task<T>> update, CancellationToken cancellation)
     {
         TaskCompletionSource<bool> ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
         Task<bool> before;
@@ -28,7 +29,7 @@ internal sealed class UpdateTurns
         try
         {
             if (!await before.WaitAsync(cancellation).ConfigureAwait(false)) End(takesTurns: false);
-            return await update().ConfigureAwait(false);
+            return await update(() => End(takesTurns: true)).ConfigureAwait(false);
         }
         catch (RaftKvException failure) when (failure.Error.Status is 0 or >= 500)
         {

@@ -19,6 +19,13 @@ public sealed class TransactionTests(SequencedNode node)
         Assert.Equal(60, traffic.Requests);
     }
 
+    [Fact, Trait("Stage", "long")]
+    public async Task An_update_whose_function_blocks_on_another_one_passes_its_turn_on()
+    {
+        Task<int> outer = _kv.UpdateAsync<int>("nest", n => n > 0 ? n + 10 : _kv.UpdateAsync<int>("nest", m => m + 1).Result);
+        Assert.Equal(11, await outer.WaitAsync(Wait.Limit));
+    }
+
     [Fact]
     public async Task Waiting_reads_share_a_request_and_reads_in_turn_repeat_nothing()
     {
@@ -91,6 +98,18 @@ public sealed class TransactionTests(SequencedNode node)
             Assert.Equal(expectedTries, tries);
             Assert.Equal((await _kv.CountAsync(ListQuery.OfPrefix(prefix))).Count, await _kv.GetJsonAsync<long>($"sum/{prefix}"));
         }
+    }
+
+    [Fact]
+    public async Task Rivals_for_a_quota_keep_it_and_send_no_commit_that_is_bound_to_fail()
+    {
+        Traffic traffic = new();
+        using RaftKvClient kv = traffic.ClientOf(node.Node.Endpoint);
+        await Task.WhenAll(Enumerable.Range(0, 8).Select(i => kv.TransactAsync(async tx =>
+        {
+            if (await tx.CountAsync("seats/") < 4) tx.PutString($"seats/{i}", "taken");
+        })));
+        Assert.Equal((4, 4), ((await kv.CountAsync(ListQuery.OfPrefix("seats/"))).Count, traffic.Writes));
     }
 
     [Fact]
@@ -195,7 +214,10 @@ public sealed class TransactionTests(SequencedNode node)
     private sealed class Traffic : DelegatingHandler
     {
         private int _requests;
+        private int _writes;
         private long _bytes;
+
+        public int Writes => _writes;
 
         public int Requests => _requests;
 
@@ -215,6 +237,7 @@ public sealed class TransactionTests(SequencedNode node)
         protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
         {
             if (request.RequestUri!.AbsolutePath is "/v1/kv" or "/v1/txn" or "/v1/batch") Interlocked.Increment(ref _requests);
+            if (request.Headers.Contains("Idempotency-Key")) Interlocked.Increment(ref _writes);
             Interlocked.Add(ref _bytes, request.Content?.Headers.ContentLength ?? 0);
             return base.SendAsync(request, cancellationToken);
         }
