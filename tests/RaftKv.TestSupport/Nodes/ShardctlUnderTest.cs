@@ -6,5 +6,8 @@ public static class ShardctlUnderTest
     /// <summary>The program that <c>RAFTKV_SHARDCTL</c> names, or null.</summary>
     public static string? Named { get; } = Environment.GetEnvironmentVariable("RAFTKV_SHARDCTL");
 
-    public static string Program { get; } = Named ?? Path.GetFullPath("../../shardctl/release/shardctl", AppContext.BaseDirectory);
+    /// <summary>The program of the ordinary build.</summary>
+    public static string Built { get; } = Path.GetFullPath("../../shardctl/release/shardctl", AppContext.BaseDirectory);
+
+    public static string Program { get; } = Named ?? Built;
 }

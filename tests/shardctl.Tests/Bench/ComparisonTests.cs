@@ -62,12 +62,12 @@ public sealed class ComparisonTests : IDisposable
         Assert.Empty(Directory.GetFileSystemEntries(_directory));
     }
 
-    /// <summary>This test needs the programs that shardctl/Bench/ClientLoad/build.sh builds.</summary>
+    /// <summary>As in make bench, the ordinary shardctl finds the programs of shardctl/Bench/ClientLoad/build.sh beside it.</summary>
     [Fact, Trait("Stage", "long")]
     public async Task The_client_bench_compares_three_client_libraries()
     {
-        using Process comparison = Start("client", "--rounds", "1", "--seconds", "0.2", "--warm-up", "0", "--first-warm-up", "0",
-            "--clients", "4");
+        using Process comparison = Start(ShardctlUnderTest.Built, [
+            "client", "--rounds", "1", "--seconds", "0.2", "--warm-up", "0", "--first-warm-up", "0", "--clients", "4"]);
         Task<string> output = comparison.StandardOutput.ReadToEndAsync();
         await LineAsync(comparison, "round 1 of 1");
         Assert.Equal(ExitCode.Ok, await EndAsync(comparison));
@@ -77,11 +77,13 @@ public sealed class ComparisonTests : IDisposable
         Assert.Empty(Directory.GetFileSystemEntries(_directory));
     }
 
+    private Process Start(params string[] arguments) => Start(ShardctlUnderTest.Program, arguments);
+
     /// <summary>
     /// Started through env, because a test program in the background of a script ignores SIGINT, and its children inherit that.
     /// </summary>
-    private Process Start(params string[] arguments) => Process.Start(new ProcessStartInfo(
-        "env", ["--default-signal=INT", ShardctlUnderTest.Program, "bench", "compare", "--dir", _directory, .. arguments])
+    private Process Start(string program, string[] arguments) => Process.Start(new ProcessStartInfo(
+        "env", ["--default-signal=INT", program, "bench", "compare", "--dir", _directory, .. arguments])
     {
         RedirectStandardOutput = true,
         RedirectStandardError = true,
