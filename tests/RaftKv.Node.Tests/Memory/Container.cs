@@ -10,6 +10,7 @@ internal sealed class Container : IAsyncDisposable
     private readonly ControlGroup _group;
     private readonly bool _isUnified;
     private readonly Timer _sampler;
+    private volatile bool _isKilled;
     private long _anonymous;
     private long _total;
 
@@ -47,7 +48,18 @@ internal sealed class Container : IAsyncDisposable
     }
 
     /// <summary>The process enters the group before it becomes the node, which looks for its limit only once.</summary>
-    public void Start() => Node.Start(before: ["/bin/sh", "-c", "echo $$ > \"$0/cgroup.procs\" && exec \"$@\"", _group.Path]);
+    public void Start()
+    {
+        Node.Start(before: ["/bin/sh", "-c", "echo $$ > \"$0/cgroup.procs\" && exec \"$@\"", _group.Path]);
+        _isKilled = false;
+    }
+
+    /// <summary>A concurrent <see cref="AssertUnharmed"/> does not take this end for a crash.</summary>
+    public Task KillAsync()
+    {
+        _isKilled = true;
+        return Node.KillAsync();
+    }
 
     /// <summary>The peaks since the last call. The total includes the page cache, which the kernel takes back when it must.</summary>
     public string TakePeaks() =>
@@ -57,7 +69,8 @@ internal sealed class Container : IAsyncDisposable
     {
         Assert.True(_group.OutOfMemoryKills == 0, $"the kernel has killed {Node.Name}");
         string output = Node.Output;
-        Assert.False(output.Contains("OutOfMemory", StringComparison.Ordinal) || Node is { IsRunning: true, HasEnded: true }, output);
+        Assert.False(output.Contains("OutOfMemory", StringComparison.Ordinal), output);
+        Assert.False(!_isKilled && Node is { IsRunning: true, HasEnded: true }, output);
     }
 
     public async ValueTask DisposeAsync()

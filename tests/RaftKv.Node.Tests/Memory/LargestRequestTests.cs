@@ -60,7 +60,7 @@ public sealed class LargestRequestTests
             for (int i = 0; i < cluster.Nodes.Length; i++) _ = await load.WatchAsync(i, "big/", cancel);
             Task applied = request();
             await HoldsLargeRowsAsync(victim.Node, shard);
-            await victim.Node.KillAsync();
+            await victim.KillAsync();
             await applied;
         });
         await cluster.StepAsync("replay", async cancel =>

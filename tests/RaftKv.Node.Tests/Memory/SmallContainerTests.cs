@@ -27,7 +27,7 @@ public sealed class SmallContainerTests
             RpcException refusal = await Assert.ThrowsAsync<RpcException>(() => all.EtcdAsync(() => etcd.CallAsync<RangeRequest, RangeResponse>("KV", "Range", sorted), cancel));
             Assert.Contains($"may keep {80 * Limits.Mebi} bytes", refusal.Status.Detail, StringComparison.Ordinal);
         });
-        await away.Node.KillAsync();
+        await away.KillAsync();
         await cluster.StepAsync("one node is away", cancel => two.LargePutsAsync(64, 384, cancel));
         away.Start();
         await cluster.StepAsync("it catches up by snapshots", async cancel =>

@@ -3,7 +3,7 @@ using System.Runtime.CompilerServices;
 namespace RaftKv.Client;
 
 /// <summary>
-/// Runs one client's updates of a key one after another, because updates that overlap only defeat each other. Thread-safe.
+/// Runs one client's updates of a key, or commits below a prefix, one after another, because they would defeat each other. Thread-safe.
 /// </summary>
 /// <remarks>
 /// When an update finds the cluster unavailable, all that wait start at once. Otherwise the last would fail after the sum of all timeouts.
