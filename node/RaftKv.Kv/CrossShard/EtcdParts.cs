@@ -40,15 +40,6 @@ internal static class EtcdParts
     /// </summary>
     public static byte[] PartOf(TxnRequest txn, HashRange owned) => Project(txn, owned).ToByteArray();
 
-    /// <summary>
-    /// Returns the operations that the transaction runs, given whether it and each nested transaction takes its success branch.
-    /// </summary>
-    public static IEnumerable<RequestOp> OperationsOn(TxnRequest txn, List<bool> path)
-    {
-        int step = 0;
-        return EtcdTxn.Follow(txn, _ => path[step++]).ToArray();
-    }
-
     /// <summary>Merges the shards' responses into the response of the whole transaction, and returns it with its header revision.</summary>
     /// <param name="parts">
     /// The responses of the shards that the executed operations touch. A put needs no response unless it returns the previous value.

@@ -77,7 +77,7 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     /// <param name="path">Whether the comparisons held, for the transaction and each nested one that runs, in execution order.</param>
     public async Pending<KvResponse> ReadResultsAsync(TxnRequest txn, List<bool> path, ulong readRevision)
     {
-        RequestOp[] reads = [.. EtcdParts.OperationsOn(txn, path).Where(static operation => operation.RequestPut is not { PrevKv: false })];
+        RequestOp[] reads = [.. EtcdTxn.OperationsOn(txn, path).Where(static operation => operation.RequestPut is not { PrevKv: false })];
         if (reads.Length > 0) await calls.NewestRevisionAsync(readRevision);
         KvResponse[] answers = await EvaluateAsync(reads.Select(EtcdParts.KeysOf), owned => RequestFor(txn, owned), path, readRevision);
         return _header with { Items = [.. answers], Merge = Merge };

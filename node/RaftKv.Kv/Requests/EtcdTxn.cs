@@ -152,6 +152,15 @@ public static class EtcdTxn
     internal static IEnumerable<RequestOp> Follow(TxnRequest txn, Func<TxnRequest, bool> holds) =>
         (holds(txn) ? txn.Success : txn.Failure).SelectMany(step => step.RequestTxn is { } nested ? Follow(nested, holds) : [step]);
 
+    /// <summary>
+    /// Returns the operations that the transaction runs, given whether it and each nested transaction takes its success branch.
+    /// </summary>
+    internal static IEnumerable<RequestOp> OperationsOn(TxnRequest txn, List<bool> path)
+    {
+        int step = 0;
+        return Follow(txn, _ => path[step++]).ToArray();
+    }
+
     internal static bool IsMet(Compare compare, int difference) => compare.Result switch
     {
         Compare.Types.CompareResult.Equal => difference == 0,

@@ -214,7 +214,8 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
     {
         // The response to a cross-shard delete is computed after its commit, while the rows that it has written still fill the memory.
         // If no later operation can miss the deleted keys, they are only counted. The first one gives the header its revision.
-        bool onlyCounts = !Shard.IsApplying && !delete.PrevKv && ReferenceEquals(LastOperation().RequestDeleteRange, delete);
+        bool onlyCounts = !Shard.IsApplying && !delete.PrevKv
+            && ReferenceEquals(EtcdTxn.OperationsOn(request, _path).Last().RequestDeleteRange, delete);
         var (rows, count) = RowsOf(EtcdRange.Of(delete.Key, delete.RangeEnd), wanted: onlyCounts ? 1 : 0);
         DeleteRangeResponse response = new() { Deleted = onlyCounts ? count : rows.Count };
         foreach (FoundKey row in rows)
@@ -226,12 +227,6 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
 
         response.Header = new ResponseHeader { Revision = Now };
         return response;
-    }
-
-    private RequestOp LastOperation()
-    {
-        int step = 0;
-        return EtcdTxn.Follow(request, _ => _path[step++]).Last();
     }
 
     /// <summary>Counts a key's bytes in the answer. Returns null if nobody waits for the answer.</summary>
