@@ -59,6 +59,13 @@ internal sealed class ControllerClient(ClusterAgent agent, GroupWorker worker)
         return isPosted && await read.IsServedAsync(timeoutMillis / 5) ? null : await AskAsync(new Command(CommandKind.Look), timeoutMillis);
     }
 
+    /// <summary>Tells whether the cluster has this version. If not, it asks the controller, which may be about to raise it.</summary>
+    public async Task<bool> HasVersionAsync(byte version, int timeoutMillis)
+    {
+        if (State.Version < version) await AskAsync(new Command(CommandKind.Look), timeoutMillis);
+        return State.Version >= version;
+    }
+
     /// <summary>
     /// Returns the controller's leader and its term, or no leader if none is known. A local replica of shard 0 knows them at once. Without
     /// one this asks the controller, and a new leader answers only when the nodes have reported to it.

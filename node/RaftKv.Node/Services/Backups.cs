@@ -55,8 +55,7 @@ internal sealed class Backups(
     {
         // Each base and each start of an agent asks for the users. So the audit log gets a line for those, and not one for each page.
         access.CheckBackup(caller, $"backup: {AdminJson.WordOf(asked.Topic)}", isAlwaysAudited: asked.Topic == BackupTopic.Access);
-        if (controller.State.Version < ClusterState.BudgetVersion)
-            await controller.AskAsync(new Command(CommandKind.Look), caller.RemainingMillis / 2); // It may only be about to raise the version.
+        await controller.HasVersionAsync(ClusterState.BudgetVersion, caller.RemainingMillis / 2); // BackupAnswers refuses an older one.
 
         // The answer would have a position from after the reopening, and settings that do not tell of it.
         ClusterState state = controller.State;

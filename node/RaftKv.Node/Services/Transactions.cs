@@ -19,9 +19,11 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         ulong user = access.Check(caller, AccessAction.Use, Footprint.Of(txn) with { Fence = fence });
         if (txn.ComparesPrefix)
         {
-            await ExpectUpgradedAsync(caller);
+            if (!await controller.HasVersionAsync(ClusterState.UniqueLeasesVersion, caller.RemainingMillis / 2))
+                throw new ApiException(ErrorCode.UpgradeUnfinished, "a transaction can compare a prefix once the upgrade to 1.3 is final");
             var prefixes = txn.Compare.Where(static one => one.IsOfPrefix).DistinctBy(static one => ByteString.CopyFrom(one.Key.Span));
-            if (SpanOf(txn) is null) await ChargeComparedKeysAsync(caller, prefixes.Select(static compare => compare.Keys));
+            if (PaysForReads(caller) && SpanOf(txn) is null)
+                await ChargeComparedKeysAsync(caller, prefixes.Select(static compare => compare.Keys));
         }
 
         // A transaction without writes is a read. It may be repeated at will, so it needs no idempotency key.
@@ -54,7 +56,7 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
     {
         Footprint keys = Footprint.Of(txn) with { Fence = fence };
         ulong user = access.Check(caller, IsResignation(txn) ? AccessAction.Release : AccessAction.Use, keys);
-        if (keys.HasRanges)
+        if (PaysForReads(caller) && keys.HasRanges)
             await ChargeComparedKeysAsync(caller, EtcdTxn.Compares(txn).Select(static one => EtcdRange.Of(one.Key, one.RangeEnd)));
         if (fence is null && EtcdTxn.AsConditionalPut(txn) is { } put && await TryPutAsync(caller, put with { User = user }) is { } written) return written;
         KvRequest request = EtcdTxn.HasWrites(txn)
@@ -68,6 +70,8 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         caller.Identity.Usage?.OnServed(bytes: 0, FurtherKeysIn(response));
         return response;
     }
+
+    private static bool PaysForReads(Caller caller) => caller.Identity.Usage is { Limits.Reads: > 0 };
 
     private static ResponseHeader HeaderOf(KvResponse answer) => new() { Revision = (long)answer.Revision, RaftTerm = answer.Term.Value };
 
@@ -85,7 +89,6 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
     /// </summary>
     private async Task ChargeComparedKeysAsync(Caller caller, IEnumerable<EtcdRange> compared)
     {
-        if (caller.Identity.Usage is not { Limits.Reads: > 0 }) return;
         long left = EtcdTxn.MaxKeysOfRanges;
         foreach (var (start, end) in compared)
         {
@@ -95,15 +98,6 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
             using RangeReader reader = new(dispatcher, shards, count, caller);
             left -= await reader.CountUpToAsync(left);
         }
-    }
-
-    /// <summary>Release 1.2 cannot apply the comparison of a prefix. A new cluster may only be about to raise its version.</summary>
-    private async Task ExpectUpgradedAsync(Caller caller)
-    {
-        if (controller.State.Version >= ClusterState.UniqueLeasesVersion) return;
-        await controller.AskAsync(new Command(CommandKind.Look), caller.RemainingMillis / 2);
-        if (controller.State.Version < ClusterState.UniqueLeasesVersion)
-            throw new ApiException(ErrorCode.UpgradeUnfinished, "a transaction can compare a prefix once the upgrade to 1.3 is final");
     }
 
     /// <summary>The keys that its ranges have listed or counted, but for the first of each: that was paid for beforehand.</summary>

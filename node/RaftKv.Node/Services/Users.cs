@@ -223,8 +223,7 @@ internal sealed class Users(
     {
         if (controller.State.Version >= version) return;
         access.Demand(caller, AccessAction.Administer);
-        await controller.AskAsync(new Command(CommandKind.Look), caller.RemainingMillis / 2); // It may only be about to raise the version.
-        if (controller.State.Version < version)
+        if (!await controller.HasVersionAsync(version, caller.RemainingMillis / 2))
             throw new ApiException(ErrorCode.UpgradeUnfinished, $"not every node is known to run a release with {feature}");
     }
 
