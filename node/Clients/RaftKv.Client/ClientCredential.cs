@@ -81,7 +81,7 @@ public sealed class ClientCredential
         }
     }
 
-    /// <summary>Of many requests that were refused with one secret, only the first makes the callback run.</summary>
+    /// <summary>If nodes refuse the same secret in several requests, the callback runs only once.</summary>
     internal void OnRefused(Proof proof)
     {
         _isRefused = true;

@@ -223,10 +223,7 @@ public sealed class UpgradeTests
         string old = await BuildAsync(Release12);
         await using TestCluster cluster = TestCluster.Make(3, shards: 2);
         (NodeUnderTest[] nodes, NodeUnderTest n1) = (cluster.Nodes, cluster.Nodes[0]);
-        CertificateFolder certs = new(Path.Combine(cluster.DirectoryPath, "certs"));
-        certs.AddAuthority();
-        certs.IssueUser("root");
-        foreach (NodeUnderTest node in nodes) certs.IssueNode([node.Name], []);
+        CertificateFolder certs = IssueCertificates(cluster);
         using NodeClients root = new(nodes, RawSocket.Tls(certs.AuthorityPath, certs.PathOf("root")));
         using NodeClients alice = new(nodes, RawSocket.Tls(certs.AuthorityPath), "alice:secret");
         await Task.WhenAll(nodes.Select(node => StartAsync(node, old)));
@@ -301,10 +298,7 @@ public sealed class UpgradeTests
         string old = await BuildAsync(Release11);
         await using TestCluster cluster = TestCluster.Make(3, shards: 2);
         (NodeUnderTest[] nodes, NodeUnderTest n1) = (cluster.Nodes, cluster.Nodes[0]);
-        CertificateFolder certs = new(Path.Combine(cluster.DirectoryPath, "certs"));
-        certs.AddAuthority();
-        certs.IssueUser("root");
-        foreach (NodeUnderTest node in nodes) certs.IssueNode([node.Name], []);
+        CertificateFolder certs = IssueCertificates(cluster);
         foreach (NodeUnderTest node in nodes) node.Start(program: old);
         await cluster.WaitReadyAsync();
         await n1.ControlledAsync();
@@ -360,6 +354,15 @@ public sealed class UpgradeTests
             foreach (NodeUnderTest node in nodes)
                 await Wait.UntilAsync(what, async () => holds(security = (await root.DoAsync(node, "GET /v1/status")).GetProperty("security")), () => $"{security}");
         }
+    }
+
+    private static CertificateFolder IssueCertificates(TestCluster cluster)
+    {
+        CertificateFolder certs = new(Path.Combine(cluster.DirectoryPath, "certs"));
+        certs.AddAuthority();
+        certs.IssueUser("root");
+        foreach (NodeUnderTest node in cluster.Nodes) certs.IssueNode([node.Name], []);
+        return certs;
     }
 
     /// <summary>Adds root and alice, and returns a token of root.</summary>
