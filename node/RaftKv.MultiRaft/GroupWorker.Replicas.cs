@@ -50,6 +50,12 @@ public sealed partial class GroupWorker
         if (_replicas.GetValueOrDefault(group) is { PendingProposals: 0 } replica && replica.Group.TryLearnRemoval(applied)) Touch(replica);
     }
 
+    /// <summary>Removes this node's replica of a group that no longer exists, even if the replica has stopped.</summary>
+    public void Retire(GroupId group)
+    {
+        if ((_replicas.GetValueOrDefault(group) ?? _stopped.GetValueOrDefault(group)) is { } replica) Remove(replica);
+    }
+
     private bool HasTombstone(GroupId group, ReplicaId replica) =>
 #if MUTANTS
         !Mutants.On(Mutant.TombstoneForgotten) &&

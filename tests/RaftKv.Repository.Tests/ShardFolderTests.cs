@@ -11,7 +11,10 @@ public sealed partial class ShardFolderTests
     private const string Tree = "node/RaftKv.Kv/Shard/";
 
     private static readonly string[] s_folders =
-        ["Rows", "Batch", "Versions", "Expiry", "Leases", "Writes", "Idempotency", "Transactions", "Parts", "History", "Splits", "Building", "Check", ""];
+    [
+        "Rows", "Batch", "Versions", "Expiry", "Leases", "Writes", "Idempotency", "Transactions", "Parts", "History", "Splits", "Merges",
+        "Building", "Check", "",
+    ];
 
     /// <summary>The code is without comments and strings, because both may name anything.</summary>
     private static readonly (string Path, int Rank, string Code)[] s_files =

@@ -15,12 +15,13 @@ internal sealed class HistoryOracle(World world)
         Invariant.Holds(result.Verdict == Verdict.Linearizable, $"{result.Verdict}: {result}");
 
         // The second check trusts the positions that the answers carry, and so verifies them. Lists have none, nor have reads at a mark
-        // and cross-shard calls.
+        // and cross-shard calls. The positions of a key that a merge has moved are in two unrelated logs.
         IEnumerable<Operation> placed = answered.Where(operation => operation.Position is not null || operation.Request.Kind != RequestKind.Get);
         string pair = "k" + world.Prefix("pair");
         ReplayViolation? violation = ReplayChecker.Check(
         [
             .. placed.Select(InLastShard).Concat(open)
+                .Where(operation => world.Cluster?.Merges.HasMoved(Contracts.KeyHash.Of(Encoding.UTF8.GetBytes(operation.Key))) != true)
                 .Where(operation => !world.Options.IsUntagged || !operation.Key.StartsWith(pair, StringComparison.Ordinal)),
         ]);
         Invariant.Holds(violation is null, $"by the order that the answers claim: {violation}");

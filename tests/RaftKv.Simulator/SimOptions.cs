@@ -172,6 +172,7 @@ internal sealed partial record SimOptions
     /// <param name="theme">The theme instead of a drawn one: to look for something rare where it is less so.</param>
     public static SimOptions Draw(ulong seed, long durationMicros, SimTheme? theme = null)
     {
+        if (theme == SimTheme.Merges) return DrawMerges(seed, durationMicros);
         if (theme == SimTheme.Crowds) return DrawCrowd(seed);
         if (theme == SimTheme.GrayFailures) return DrawGrayFailure(seed, durationMicros);
         if (theme == SimTheme.Backups) return WithBackups(seed, durationMicros);

@@ -90,6 +90,9 @@ internal enum SimTheme
 
     /// <summary>This is <see cref="CrossShard"/> without faults, which one in eight of its worlds is by chance.</summary>
     CalmSequence,
+
+    /// <summary>Only asked for: a world of another theme with one sequence, in which shards merge and split all the time.</summary>
+    Merges,
 }
 
 /// <summary>What the nemesis does to the world.</summary>

@@ -955,6 +955,75 @@ public enum Mutant
 
     /// <summary>A node that has missed the switch to one sequence answers a read with its shard's own revision.</summary>
     ReadMissesAdoption,
+
+    /// <summary>The sealed source of a merge applies a Fill, and so reaches the watermarks of the merged shard.</summary>
+    SealedShardFills,
+
+    /// <summary>The sealed source of a merge goes on serving reads.</summary>
+    SealedShardServesReads,
+
+    /// <summary>The sealed source of a merge applies the writes that were already on their way.</summary>
+    SealedShardTakesWrites,
+
+    /// <summary>The source of a merge is sealed while it has parts or decisions.</summary>
+    SealedWithUndecidedParts,
+
+    /// <summary>The source of a merge exports changes beyond a part that may still write before them.</summary>
+    ExportPassesUndecidedPart,
+
+    /// <summary>The source of a merge sweeps history that it has not exported yet.</summary>
+    SweepIgnoresHold,
+
+    /// <summary>The target of a merge keeps the changes that a split has left it.</summary>
+    MergeKeepsForeignChanges,
+
+    /// <summary>The target of a merge applies a page that does not continue its cursor.</summary>
+    ImportRepeats,
+
+    /// <summary>Imported changes take the item numbers of the target's own changes.</summary>
+    ImportOverwritesItem,
+
+    /// <summary>The target of a merge forgets the ttl of an imported key that passes before Absorb.</summary>
+    ImportedTtlDropped,
+
+    /// <summary>Imported deadlines stay in the source's shard time.</summary>
+    DeadlineKeptInSourceTime,
+
+    /// <summary>The target of a merge does not store the source's idempotency records.</summary>
+    MergeForgetsIdempotencyRecords,
+
+    /// <summary>The target of a merge absorbs while it has a part.</summary>
+    AbsorbPassesPart,
+
+    /// <summary>The merged shard keeps caches that know nothing, or something outdated, of the source's keys.</summary>
+    AbsorbKeepsCaches,
+
+    /// <summary>The merged shard accepts tickets of leases that have ended in the source.</summary>
+    AbsorbForgetsEndedLeases,
+
+    /// <summary>A write behind Absorb raises only the watermark of the target's old range.</summary>
+    NarrowReservationBehindAbsorb,
+
+    /// <summary>A node that joins two shards in its map forgets the source's watermark.</summary>
+    MergedShardKeepsItsWatermark,
+
+    /// <summary>The feed of all shards skips a merged shard because the target was quiet before the merge.</summary>
+    QuietShardStaysQuietAfterMerge,
+
+    /// <summary>A node takes a split after a cancelled merge for that merge.</summary>
+    AnyVersionProvesMerge,
+
+    /// <summary>A cancelled merge lets its source serve again while the target can still absorb it.</summary>
+    SourceReleasedFirst,
+
+    /// <summary>The target of a cancelled merge keeps the changes and ttl rows that it has imported.</summary>
+    ReleaseKeepsImports,
+
+    /// <summary>The replicas of an absorbed shard are never deleted.</summary>
+    MergedSourceStays,
+
+    /// <summary>A recovery says that a sealed source has all writes, although its lost target may have absorbed it.</summary>
+    SealedSourceCountsAsWhole,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

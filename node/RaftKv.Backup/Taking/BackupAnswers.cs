@@ -81,12 +81,17 @@ public sealed class BackupAnswers(ulong cluster, LiveMap map, ClusterState state
         return piece.Chunk.Revision >= asked.After ? page : throw Behind(piece.Chunk.Revision, asked.After);
     }
 
-    /// <remarks>The cursor is <c>revision u64 | item u32</c>.</remarks>
+    /// <remarks>
+    /// The cursor is <c>revision u64 | item u32 | version u64</c>. The version is that of the shard that has counted the items. Release 1.2
+    /// leaves it out.
+    /// </remarks>
     private async Task<BackupPage> ChangesAsync(BackupQuestion asked)
     {
         ByteReader cursor = new(asked.Cursor);
         (ulong first, uint item) = asked.Cursor.IsEmpty ? (asked.After + 1, 0) : (cursor.U64(), cursor.U32());
+        ulong countedAt = cursor.Remaining > 0 ? cursor.U64() : 0;
         HashRange hashes = asked.Hashes.IsFull && item == 0 && first >= map.Since ? asked.Hashes : FirstShardOf(asked.Hashes);
+        ulong version = 0;
         ChangesChunk chunk = await ReadAsync();
 
         // All shards together give only whole revisions of a bounded size. A single shard gives one of any size, in parts.
@@ -96,9 +101,16 @@ public sealed class BackupAnswers(ulong cluster, LiveMap map, ClusterState state
             chunk = await ReadAsync();
         }
 
+        // A merge gives the items new numbers, so the revision is read again from its start.
+        if (item > 0 && countedAt != 0 && countedAt != version)
+        {
+            item = 0;
+            chunk = await ReadAsync();
+        }
+
         if (chunk.Next == 0) throw new BackupRefusedException(ErrorCode.RevisionCompacted, $"revision {first} is older than the history kept, which begins at {chunk.Oldest}");
         if ((chunk.Next, chunk.NextItem) == (first, item)) throw Behind(chunk.Newest, asked.Last);
-        ByteWriter records = new(chunk.Bytes), next = new(12);
+        ByteWriter records = new(chunk.Bytes), next = new(20);
         foreach (WatchEvent change in chunk.Events)
         {
             // An event without a previous value is a record, after the two bytes that call it a delete.
@@ -108,10 +120,16 @@ public sealed class BackupAnswers(ulong cluster, LiveMap map, ClusterState state
 
         next.U64(chunk.Next);
         next.U32(chunk.NextItem);
+        next.U64(version);
         return new BackupPage(cluster, records.WrittenMemory) { Covered = hashes, Next = chunk.Next <= asked.Last ? next.WrittenMemory : default };
 
-        async Task<ChangesChunk> ReadAsync() => ChangesChunk.Of(Accepted(await read(
-            new ChangesRequest(hashes, s_allKeys, first, asked.MaxBytes) { Item = item, WantsTtl = true }.ToRequest(), hashes.Start)));
+        async Task<ChangesChunk> ReadAsync()
+        {
+            ChangesRequest request = new(hashes, s_allKeys, first, asked.MaxBytes) { Item = item, WantsTtl = true };
+            KvResponse answer = Accepted(await read(request.ToRequest(), hashes.Start));
+            version = answer.Epoch.Version;
+            return ChangesChunk.Of(answer);
+        }
     }
 
     /// <remarks>The cursor is the last id, i64.</remarks>
@@ -123,7 +141,8 @@ public sealed class BackupAnswers(ulong cluster, LiveMap map, ClusterState state
 
         // Only the map says for which hashes the shard has answered.
         ShardDescription shard = map.Current.ByHash(asked.Hashes.Start);
-        if (answer.Epoch.Version > shard.Epoch.Version) throw new BackupRefusedException(ErrorCode.WrongShard, $"shard {shard.Id} was split meanwhile");
+        if (answer.Epoch.Version != shard.Epoch.Version)
+            throw new BackupRefusedException(ErrorCode.WrongShard, $"shard {shard.Id} was split or merged meanwhile");
         HashRange covered = shard.Range.Intersect(asked.Hashes)!.Value;
         LeaseAnswer found = LeaseAnswer.Decode(answer.Value);
         ByteWriter next = new(8);

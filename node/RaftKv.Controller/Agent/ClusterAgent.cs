@@ -20,6 +20,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     private readonly Silences _peers;
     private readonly Upgrade _upgrade;
     private readonly OperationDriver _driver;
+    private readonly MergeDriver _merges;
     private readonly HistoryDriver _history;
     private readonly ReopeningDriver _reopening;
     private readonly CheckAgent _checks;
@@ -48,10 +49,11 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         _driver = new OperationDriver(options, worker, _links, router.Sequence);
         router.Sequence.Link = _sequence = new SequenceAgent(options, worker, router.Sequence, _links, () => _state);
         _crossShard = new CrossShardCalls(router, worker, options.Limits);
+        _merges = new MergeDriver(worker, _crossShard, _links);
         _history = new HistoryDriver(options, worker);
         _reopening = new ReopeningDriver(options, worker, _links);
         _checks = new CheckAgent(options, worker);
-        _reporter = new Reporter(options, worker, router, _crossShard, _driver, _checks, _peers, _links);
+        _reporter = new Reporter(options, worker, router, _crossShard, _driver, _merges, _checks, _peers, _links);
         _commands = new CommandClient(options, _links);
         Access = new AccessAgent(options, worker, _links, router, () => _state);
         router.Tables.LeaseLimitOf = user => Access.Copy.State.UserOf(user)?.Limits.Leases ?? 0;
@@ -150,9 +152,13 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         Lead(now);
         if (!_hasFounded) TryFound(now);
         foreach (ClusterOperation open in _state.Open)
-            if (open.Kind == OperationKind.Split && _worker.MembersOf(open.Shard) is { } parent) _router.Map.TryReach(open.Shard, parent.Epoch.Version);
+        {
+            if (open.Kind is OperationKind.Split or OperationKind.Merge && _worker.MembersOf(open.Shard) is { } here)
+                _router.Map.TryReach(open.Shard, here.Epoch);
+        }
 
         _driver.OnTick(now, _state);
+        _merges.OnTick(now, _state);
         _history.OnTick(now, _state);
         _reopening.OnTick(now, _state);
         _checks.OnTick(now, _state);
@@ -164,6 +170,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         _router.OnTick(now);
         if (now < _vitalsAt) return;
         _vitalsAt = now + (_options.RoundMicros / 2);
+        RetireMergedShards();
         _vitals = Vitals.Of(now, _options.Own.Id, _state, _worker, _peers);
         if (_router.Tables.Measure(now) is { } full)
             _links.Send(_state.Members.Select(static node => node.Id).Except([_options.Own.Id]), ControlKind.FullTables, full.Write);
@@ -211,6 +218,9 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
                 break;
             case ControlKind.Reopened:
                 _leader?.OnReopened(reader.Group());
+                break;
+            case ControlKind.Merged:
+                _router.Map.TryReach(reader.Group(), reader.Epoch());
                 break;
             case ControlKind.FullTables:
                 _router.Tables.OnPeerFull(from, FullTables.Read(ref reader), untilMicros: now + (2 * _options.RoundMicros));
@@ -264,7 +274,9 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         // A node that saw the first split before the end of the adoption would take the two shards to count by themselves.
         _router.UpdateMap(
             state.Descriptions(),
-            state.Open.Where(open => open.Kind == OperationKind.Split && !state.IsAdopting).ToDictionary(split => split.Shard, OperationDriver.EntryOf));
+            state.Open.Where(open => open.Kind == OperationKind.Split && !state.IsAdopting)
+                .ToDictionary(split => split.Shard, OperationDriver.EntryOf),
+            [.. state.Open.Where(open => open.Kind == OperationKind.Merge).Select(state.MergeOf)]);
     }
 
     /// <summary>

@@ -64,8 +64,11 @@ internal enum ControlKind : byte
     /// <summary>shard u64: it has applied the cluster's <see cref="Reopening"/>.</summary>
     Reopened = 18,
 
-    /// <summary>The body is a <see cref="Kv.FullTables"/>. This kind goes only to nodes of protocol 5.</summary>
+    /// <summary>The body is a <see cref="Kv.FullTables"/>. This kind and the next one go only to nodes of protocol 5.</summary>
     FullTables = 19,
+
+    /// <summary>shard u64 | epoch: the target of a merge has absorbed its source, and has this epoch now.</summary>
+    Merged = 20,
 }
 
 /// <summary>Sends control frames, also to this node itself. On the STEP thread.</summary>

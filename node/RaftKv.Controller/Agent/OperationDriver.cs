@@ -4,7 +4,7 @@ using RaftKv.MultiRaft;
 namespace RaftKv.Controller;
 
 /// <summary>
-/// Takes the steps of open operations, for the shards that this node leads. It needs no word from the controller, and its copy of the
+/// Takes the steps of open moves and splits, for the shards that this node leads. It needs no word from the controller, and its copy of the
 /// state may be old: each step is valid at one epoch only. On the STEP thread.
 /// </summary>
 internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, ControlLinks links, SequenceRouting sequence)
@@ -15,12 +15,6 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
 
     /// <summary>See <see cref="ShardReport.WaitsFor"/>.</summary>
     public string WaitsFor(GroupId shard) => _runs.GetValueOrDefault(shard)?.WaitsFor ?? "";
-
-    /// <summary>
-    /// Whether a shard that has waited this long for its split refuses new transactions. It does so only half of the time, so that one
-    /// transaction that cannot end does not keep all others out. The periods grow, so that slow transactions can drain too.
-    /// </summary>
-    public static bool HoldsOffTransactions(long rounds) => rounds / (rounds < 16 ? 2 : 8) % 2 == 0;
 
     /// <summary>The scheduler's hints are not worth a slow election. Only an operator or a drain moves the controller's leader.</summary>
     public void MoveLeader(long now, GroupId shard, Term term, NodeId to)
@@ -37,7 +31,8 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
 
         foreach (ClusterOperation operation in state.Open)
         {
-            if (!operation.IsOnShard || worker.MembersOf(operation.Shard) is not { } applied) continue;
+            if (operation.Kind is not (OperationKind.Move or OperationKind.Split) || worker.MembersOf(operation.Shard) is not { } applied)
+                continue;
             if (!_runs.TryGetValue(operation.Shard, out Run? run)) _runs[operation.Shard] = run = new Run(operation.Id, now);
             RaftGroup group = worker.Find(operation.Shard)!;
             if (state.IsDisputed(operation.Shard) && operation.State == OperationState.Running)
@@ -79,7 +74,7 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
 #endif
         if (mayHaveParts && group.IsSettledLeader && worker.MachineOf(split.Shard) is KvStateMachine shard)
         {
-            if (HoldsOffTransactions(rounds: tenths / 10)) sequence.Close(split.Shard, now + (options.RoundMicros / 2));
+            if (Draining.HoldsOffTransactions(rounds: tenths / 10)) sequence.Close(split.Shard, now + (options.RoundMicros / 2));
             if (shard.Unfinished.HasTransactions) return "its transactions over shards to end";
         }
 

@@ -44,6 +44,7 @@ internal sealed class ReportBook(AgentOptions options)
             else nodes.Add(new Heard(node.Id, _silences.MillisOf(now, node.Id), isOfOtherDisk ? null : report));
         }
 
+        foreach (GroupId merged in _shards.Keys.Where(shard => !state.Shards.ContainsKey(shard)).ToArray()) _shards.Remove(merged);
         List<ShardTimes> times = new(_shards.Count);
         foreach (var (shard, since) in _shards)
         {

@@ -5,8 +5,8 @@ namespace RaftKv.Controller;
 
 /// <summary>Sends this node's report once a round, and sooner when a leadership or an epoch here has changed. On the STEP thread.</summary>
 internal sealed class Reporter(
-    AgentOptions options, GroupWorker worker, Router router, CrossShardCalls crossShard, OperationDriver driver, CheckAgent checks,
-    Silences peers, ControlLinks links)
+    AgentOptions options, GroupWorker worker, Router router, CrossShardCalls crossShard, OperationDriver driver, MergeDriver merges,
+    CheckAgent checks, Silences peers, ControlLinks links)
 {
     private readonly ShardSizes _sizes = new(worker);
     private readonly Dictionary<(GroupId, ReplicaId), long> _damagedAt = [];
@@ -46,13 +46,19 @@ internal sealed class Reporter(
         ulong mark = 0;
         foreach (ClusterOperation open in state.Open)
         {
-            GroupId shard = open.Kind == OperationKind.Split ? open.Child : open.Shard;
-            if (worker.Find(shard) is { IsSettledLeader: true }) mark = (mark * 31) + open.Id + worker.MembersOf(shard)!.Epoch.ConfVersion;
+            Mark(open, open.Kind == OperationKind.Split ? open.Child : open.Shard);
+            if (open.Kind == OperationKind.Merge) Mark(open, open.Source);
         }
 
         bool isNew = mark != _reportedMark;
         _reportedMark = mark;
         return isNew;
+
+        void Mark(ClusterOperation open, GroupId shard)
+        {
+            if (worker.Find(shard) is { IsSettledLeader: true } && worker.MembersOf(shard) is { Epoch: var epoch })
+                mark = (mark * 31) + open.Id + epoch.Version + epoch.ConfVersion;
+        }
     }
 
     private NodeReport Make(long now, ClusterState state) => new(options.Own, RoomBytes)
@@ -94,7 +100,7 @@ internal sealed class Reporter(
         ShardReport report = new(group.Group, group.Term, applied.Epoch, applied.Configuration)
         {
             Lags = lags,
-            WaitsFor = driver.WaitsFor(group.Group),
+            WaitsFor = merges.WaitsFor(group.Group) ?? driver.WaitsFor(group.Group),
         };
         return worker.MachineOf(group.Group) is KvStateMachine machine ? _sizes.AddTo(report, machine, group.IsAsleep, state) : report;
     }

@@ -27,6 +27,8 @@ public static class Bookkeeping
             {
                 OperationKind.Move => FollowMove(view, operation),
                 OperationKind.Split => FollowSplit(view, operation, change),
+                OperationKind.Merge => Merges.Follow(view, operation, change),
+                OperationKind.MergeDown => MergeDown.Follow(view, operation, change),
                 OperationKind.Drain or OperationKind.Remove => FollowDrain(view, operation, change),
                 _ => throw new InvariantViolatedException($"operation {operation.Id} is an open {operation.Kind}"),
             };

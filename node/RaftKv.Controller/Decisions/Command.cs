@@ -31,10 +31,18 @@ public enum CommandKind : byte
 
     /// <summary>Moves a held upgrade to the newest version. Only a controller of release 1.3 knows it.</summary>
     Finalize,
+
+    /// <summary>Merges the shard with a neighbour. This kind and the next one need a controller of release 1.3.</summary>
+    Merge,
+
+    /// <summary>Merges shards until <see cref="Command.ShardCount"/> are left.</summary>
+    MergeDown,
 }
 
 /// <summary>What an operator or a new node asks of the controller. Each kind reads only the members that name it.</summary>
-/// <remarks>On the wire: the kind, u8, and all members in their order; the alarm only in the kinds that have one.</remarks>
+/// <remarks>
+/// On the wire: the kind, u8, and all members in their order; the alarm and the shard count only in the kinds that have one.
+/// </remarks>
 public sealed record Command(CommandKind Kind)
 {
     /// <summary>Drain, Undrain, Remove: the node's name. Move: from where.</summary>
@@ -43,7 +51,7 @@ public sealed record Command(CommandKind Kind)
     /// <summary>Move, NoteTransfer.</summary>
     public string To { get; init; } = "";
 
-    /// <summary>Move, Split, NoteTransfer.</summary>
+    /// <summary>Move, Split, Merge, NoteTransfer.</summary>
     public GroupId Shard { get; init; }
 
     /// <summary>Split: rounded down to a multiple of <see cref="ShardRecord.CutStep"/>. Null: the middle of the range.</summary>
@@ -70,6 +78,9 @@ public sealed record Command(CommandKind Kind)
     /// <summary>RaiseAlarm, DisarmAlarm.</summary>
     public Alarm? Alarm { get; init; }
 
+    /// <summary>MergeDown.</summary>
+    public int ShardCount { get; init; }
+
     private bool HasAlarm => Kind is CommandKind.RaiseAlarm or CommandKind.DisarmAlarm;
 
     internal void Write(ByteWriter writer)
@@ -90,11 +101,13 @@ public sealed record Command(CommandKind Kind)
         });
         writer.Optional(Joiner, StateCodec.Write);
         if (HasAlarm) Alarm.Write(writer, Alarm!);
+        if (Kind == CommandKind.MergeDown) writer.U32((uint)ShardCount);
     }
 
     internal static Command Read(ref ByteReader reader)
     {
         Command command = ReadCommon(ref reader);
+        if (command.Kind == CommandKind.MergeDown) return command with { ShardCount = (int)reader.U32() };
         return command.HasAlarm ? command with { Alarm = Alarm.Read(ref reader) } : command;
     }
 

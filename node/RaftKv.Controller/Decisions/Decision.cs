@@ -45,6 +45,8 @@ public sealed partial class Decision
             CommandKind.Remove => OnNode(command.Node, node => Remove(node, ReasonToRemove(node), command.IsConfirmed)),
             CommandKind.Move => OnNode(command.Node, from => OnNode(command.To, to => OnShard(command, shard => Move(shard, from, to)))),
             CommandKind.Split => OnShard(command, shard => Split(shard, command)),
+            CommandKind.Merge => OnShard(command, shard => RefusalOfMerging(outdated) ?? Merge(shard)),
+            CommandKind.MergeDown => MergeDownTo(command.ShardCount, outdated),
             CommandKind.Configure => Configure(command.Settings, command.IsConfirmed),
             CommandKind.RaiseAlarm or CommandKind.DisarmAlarm when command.Alarm is { } alarm =>
                 SetAlarm(alarm, isRaised: command.Kind == CommandKind.RaiseAlarm),
@@ -117,6 +119,40 @@ public sealed partial class Decision
         return Refused("this is the only shard, and a split cannot be undone. Afterwards transactions and etcd's Range, DeleteRange and "
             + "Txn work only on one key or on keys with the same {tag}, and etcd's Compact and HashKV end. Watches of ranges, "
             + "leases and locks need a {tag} too: the others are cancelled, and their leases run out. Confirm it with --confirm");
+    }
+
+    private CommandResult? RefusalOfMerging(string[] outdated) =>
+        State.Open.FirstOrDefault(static open => open.Kind == OperationKind.MergeDown) is { } first
+            ? new(ErrorCode.ShardBusy, $"operation {first.Id} is merging the shards down to {first.ShardCount}", first)
+            : Merges.RefusalOf(State, outdated);
+
+    /// <summary>A shard merges into its lower neighbour. The first shard has none, and absorbs its upper one.</summary>
+    private CommandResult Merge(ShardStatus named)
+    {
+        if (named.Id.IsController) return Refused("shard 0 is the controller, and owns no keys");
+        ShardStatus[] shards = Merges.InOrder(_view);
+        int at = Math.Max(1, Array.FindIndex(shards, shard => shard.Id == named.Id));
+        (ShardStatus target, ShardStatus source) = (shards[at - 1], shards[at]);
+        return OnShard(new Command(CommandKind.Merge) { Shard = named.Id == source.Id ? target.Id : source.Id }, _ =>
+        {
+            if (shards.Length - State.Open.Count(static open => open.Kind == OperationKind.Merge) <= Merges.MinShards)
+                return Refused($"the open merges will leave {Merges.MinShards} shards, which is the minimum");
+            string? obstacle = LostQuorum(target.Record) ?? LostQuorum(source.Record) ?? Merges.ObstacleTo(_view, target, source);
+            return obstacle is null
+                ? Begin(ClusterOperation.Merge(target.Record, source.Record, OperationReason.Operator))
+                : Refused(obstacle);
+        });
+    }
+
+    private CommandResult MergeDownTo(int count, string[] outdated)
+    {
+        if (count < Merges.MinShards)
+            return new(ErrorCode.BadArgument, $"the number of shards is {count}, and must be at least {Merges.MinShards}");
+        if (RefusalOfMerging(outdated) is { } refusal) return refusal;
+        if (count >= State.DataShards)
+            return Refused($"the cluster has {State.DataShards} shards, so there is nothing to merge down to {count}");
+        if (MergeDown.ObstacleTo(_view, count) is { } obstacle) return Refused(obstacle);
+        return Begin(new ClusterOperation(OperationKind.MergeDown, OperationReason.Operator) { ShardCount = count });
     }
 
     private string? LostQuorum(ShardRecord shard)
@@ -223,11 +259,24 @@ public sealed partial class Decision
         if (operation.State is OperationState.Cancelling or OperationState.Undone) return Accepted(operation);
         if (operation.State == OperationState.Done) return Refused($"operation {id} is done");
         if (operation.Kind == OperationKind.Split) return Refused($"operation {id} is a split, which only goes forward");
-        if (!operation.IsOnShard && State.Nodes[operation.From] is { IsLost: true } lost) return RefusedAsLost(lost);
+        if (State.Nodes.GetValueOrDefault(operation.From) is { IsLost: true } lost && !operation.IsOnShard) return RefusedAsLost(lost);
 
         const string Note = "cancelled by an operator";
-        if (operation.Kind == OperationKind.Move) Change.Operations.Add(operation with { State = OperationState.Cancelling, Note = Note });
-        else SetState(_view.Nodes[operation.From], NodeState.Active, Note);
+        if (operation.Kind == OperationKind.MergeDown)
+        {
+            var merges = State.Open.Where(open => MergeDown.IsPartOf(operation, open) && open.State == OperationState.Running);
+            Change.Operations.AddRange(merges.Select(static merge => merge with { State = OperationState.Cancelling, Note = Note }));
+            Change.Operations.Add(operation with { State = OperationState.Undone, Note = Note, EndedMillis = _view.WallMillis });
+        }
+        else if (operation.IsOnShard)
+        {
+            Change.Operations.Add(operation with { State = OperationState.Cancelling, Note = Note });
+        }
+        else
+        {
+            SetState(_view.Nodes[operation.From], NodeState.Active, Note);
+        }
+
         return Accepted(Change.Operations[^1]);
     }
 

@@ -27,9 +27,9 @@ public static class Risks
             (Setting.Replicas, 1) when state.Members.Count() > 1 =>
                 "with replicas=1 all copies of a shard but one are deleted at once. If a disk is lost, its keys are lost",
             (Setting.Replicas, 2) => "with replicas=2 a shard needs both voters. It stops when either fails, and is lost with either disk",
-            (Setting.MaxShardBytes, < SmallShardBytes) => $"{when}every shard above {Size(value)} is split, and shards never merge. "
+            (Setting.MaxShardBytes, < SmallShardBytes) => $"{when}every shard above {Size(value)} is split, and shards merge only by hand. "
                 + $"Each GiB of data makes {(Limits.Gibi + value - 1) / value} shards or more, and a node holds {BoardNode.MaxReplicas}",
-            (Setting.SplitLoad, < LowSplitLoad) => $"{when}every shard above {value} requests/s is split, and shards never merge",
+            (Setting.SplitLoad, < LowSplitLoad) => $"{when}every shard above {value} requests/s is split, and shards merge only by hand",
             (Setting.HistoryMillis, 0) => "with history=until-compact old versions stay until a client compacts, or a disk is at its floor"
                 + (state.HasOneShard || state.Since is not null ? "" : ". No client can compact a cluster of several shards"),
             _ => null,

@@ -1,3 +1,5 @@
+using RaftKv.Kv;
+
 namespace RaftKv.Controller;
 
 /// <summary>Some hashes that get a new shard, and the replica that this is made of.</summary>
@@ -16,7 +18,7 @@ public sealed record RangeChoice(HashRange Range, NodeId Node, ReplicaStanding? 
 /// <summary>Decides from the reports of all survivors which shards can go on, and what the other hashes are made of. Pure.</summary>
 /// <remarks>
 /// A shard goes on only if it has a majority and is just as the cluster's state says. Any other gets a new id, which fences its old replicas.
-/// So no move or split has to be continued or undone.
+/// So no move, split or merge has to be continued or undone.
 /// </remarks>
 public sealed class Assessment
 {
@@ -172,7 +174,8 @@ public sealed class Assessment
 #endif
         if (replicas.Length == 0 || State.OpenOn(shard.Id) is not null) return false;
         ReplicaStanding best = BestOf([.. _byGroup[shard.Id]]).Replica;
-        bool isAsRecorded = best.Epoch == shard.Epoch && best.IsNumbered == IsNumbered && best is { IsChanging: false, Split.Index.Value: 0 }
+        bool isAsRecorded = best.Epoch == shard.Epoch && best.IsNumbered == IsNumbered
+            && best is { IsChanging: false, Split.Index.Value: 0, Merge: MergeStage.None }
             && !_all.Any(one => !one.Replica.Group.IsController && one.Replica.Epoch.Version > shard.Epoch.Version && one.Replica.Range.Overlaps(shard.Range));
         return isAsRecorded && HasMajority(best);
     }
@@ -206,10 +209,40 @@ public sealed class Assessment
         {
             HashRange range = new(cuts[i], i + 1 < cuts.Length ? cuts[i + 1] : 0);
             if (Kept.Any(shard => shard.Range.Contains(range))) continue;
-            choices.Add(ChoiceFor(range, Array.FindAll(holders, one => one.Replica.Range.Contains(range))));
+            RangeChoice choice = ChoiceFor(range, HoldersOf(range));
+            RangeChoice? below = choices.LastOrDefault() is { } last && last.Range.End == range.Start ? last : null;
+
+            // A replica from before a merge must not cut the merged shard in two.
+            if (below?.Source is { } lower && (lower.Group, lower.Epoch.Version) == (choice.Source?.Group, choice.Source?.Epoch.Version))
+            {
+                choices.RemoveAt(choices.Count - 1);
+                range = new HashRange(below.Range.Start, range.End);
+                choice = ChoiceFor(range, HoldersOf(range));
+            }
+
+            choices.Add(choice);
         }
 
-        return choices;
+        return [.. choices.Select((choice, i) => DoubtIfAbsorbed(choice, choices.ElementAtOrDefault(i - 1)))];
+
+        (NodeId, ReplicaStanding)[] HoldersOf(HashRange range) => Array.FindAll(holders, one => one.Replica.Range.Contains(range));
+    }
+
+    /// <summary>
+    /// A sealed source lacks the writes that its target has taken after Absorb. Only a whole target that is still in the merge proves
+    /// that there are none.
+    /// </summary>
+    private static RangeChoice DoubtIfAbsorbed(RangeChoice choice, RangeChoice? below)
+    {
+        if (choice is not { Survives: null, Source: { Merge: MergeStage.Sealed } source }) return choice;
+        bool isAwaited =
+            below is { Survives: null, Source: { Merge: >= MergeStage.Clearing } target } && target.Range.End == choice.Range.Start;
+#if MUTANTS
+        isAwaited |= Mutants.On(Mutant.SealedSourceCountsAsWhole);
+#endif
+        return isAwaited
+            ? choice
+            : choice with { Survives = source.Parts.Select(static part => part.Number).Append(source.Revision).Min() };
     }
 
     /// <summary>A replica that has applied a later split has all that the others have of these hashes.</summary>

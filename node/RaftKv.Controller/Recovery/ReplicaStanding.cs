@@ -45,8 +45,13 @@ public sealed record ReplicaStanding(
     /// <summary>Its log has a change of members that it has not applied.</summary>
     public bool IsChanging { get; init; }
 
-    /// <summary>The first split in its log that it has not applied, and the shard that this would make; 0 if there is none.</summary>
+    /// <summary>
+    /// The first split or Absorb in its log that it has not applied, and the shard that this would make or remove; 0 if there is none.
+    /// </summary>
     public (LogIndex Index, GroupId Child) Split { get; init; }
+
+    /// <summary>Its stage in a merge. Steps in its log count as having begun a merge, or as having sealed it.</summary>
+    public MergeStage Merge { get; init; }
 
     public ulong Revision { get; init; }
 
@@ -64,7 +69,7 @@ public sealed record ReplicaStanding(
 
     /// <summary>
     /// How much of the log a recovery can use. It ends before a split: whether that happens shows only when it is applied, and if it did,
-    /// the later writes to the other half were refused.
+    /// the later writes to the other half were refused. It ends before an Absorb too, which would change the range.
     /// </summary>
     public LogPlace UsableLast =>
 #if MUTANTS
@@ -75,18 +80,29 @@ public sealed record ReplicaStanding(
     /// <summary>Whether it has an entry that another replica of its group has applied.</summary>
     public bool Holds(LogPlace entry) => entry.Index <= Applied.Index || (entry.Index <= Last.Index && PlaceOf(entry.Index) == entry);
 
-    internal static ReplicaStanding Read(ref ByteReader reader) => new(
-        reader.Group(), new ReplicaId(reader.U64()), new Term(reader.U64()), ShardMeta.ReadRange(ref reader), reader.Epoch(),
-        ConfigurationCodec.Read(ref reader), reader.List(LogPlace.Read))
+    /// <remarks>
+    /// The stage of a merge shares a byte with <see cref="IsChanging"/>, so a report without a merge is as release 1.2 has it.
+    /// </remarks>
+    internal static ReplicaStanding Read(ref ByteReader reader)
     {
-        IsChanging = reader.Flag(),
-        Split = (new LogIndex(reader.U64()), reader.Group()),
-        Revision = reader.U64(),
-        IsNumbered = reader.Flag(),
-        LongestTtlMillis = reader.U64(),
-        Parts = reader.List(static (ref from) => new UndecidedPart(from.U64(), from.U64(), from.List(static (ref keys) => keys.Block().ToArray()))),
-        Commits = reader.List(static (ref from) => new UnconfirmedCommit(from.U64(), from.List(static (ref parts) => parts.U64()))),
-    };
+        ReplicaStanding head = new(reader.Group(), new ReplicaId(reader.U64()), new Term(reader.U64()), ShardMeta.ReadRange(ref reader),
+            reader.Epoch(), ConfigurationCodec.Read(ref reader), reader.List(LogPlace.Read));
+        byte flags = reader.U8();
+        return head with
+        {
+            IsChanging = (flags & 1) != 0,
+            Merge = (MergeStage)(flags >> 1) is var stage && Enum.IsDefined(stage)
+                ? stage
+                : throw new MalformedException($"merge stage {flags >> 1}"),
+            Split = (new LogIndex(reader.U64()), reader.Group()),
+            Revision = reader.U64(),
+            IsNumbered = reader.Flag(),
+            LongestTtlMillis = reader.U64(),
+            Parts = reader.List(static (ref from) =>
+                new UndecidedPart(from.U64(), from.U64(), from.List(static (ref keys) => keys.Block().ToArray()))),
+            Commits = reader.List(static (ref from) => new UnconfirmedCommit(from.U64(), from.List(static (ref parts) => parts.U64()))),
+        };
+    }
 
     internal static void Write(ByteWriter writer, ReplicaStanding replica)
     {
@@ -95,7 +111,7 @@ public sealed record ReplicaStanding(
         writer.Epoch(replica.Epoch);
         ConfigurationCodec.Write(writer, replica.Members);
         writer.List(replica.Terms, LogPlace.Write);
-        writer.Flag(replica.IsChanging);
+        writer.U8((byte)((replica.IsChanging ? 1 : 0) | ((int)replica.Merge << 1)));
         writer.U64(replica.Split.Index.Value);
         writer.U64(replica.Split.Child.Value);
         writer.U64(replica.Revision);

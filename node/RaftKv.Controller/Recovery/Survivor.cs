@@ -98,18 +98,23 @@ public sealed class Survivor(
         AppliedMembers members = (machine as KvStateMachine)?.Members ?? ((ControllerMachine)machine).Members;
         List<LogPlace> terms = [new(appliedTerm, group.Applied)];
         (bool isChanging, LogIndex split, GroupId child) = (false, default, default);
+        MergeStage stage = (machine as KvStateMachine)?.MergeStage ?? MergeStage.None;
         foreach (Entry entry in NewShards.Read(log, group.Group, group.Applied.Next, group.DurableIndex))
         {
             if (terms.Count > 1 && terms[^1].Term == entry.Term) terms.RemoveAt(terms.Count - 1);
             terms.Add(new LogPlace(entry.Term, entry.Index));
             isChanging |= entry.Kind == EntryKind.Configuration;
             if (split == LogIndex.Zero && !group.Group.IsController && ShardSplit.In(entry) is { } planned) (split, child) = (entry.Index, planned.Child);
+            if (group.Group.IsController || ShardMerge.In(group.Group, entry) is not var (merge, next)) continue;
+            if (stage == MergeStage.None || next == MergeStage.Sealed) stage = next;
+            if (split == LogIndex.Zero && next == MergeStage.Complete) (split, child) = (entry.Index, merge.Source.Shard);
         }
 
         ReplicaStanding standing = new(group.Group, group.Replica, group.Term, members.Range, members.Epoch, group.Configuration, terms)
         {
             IsChanging = isChanging,
             Split = (split, child),
+            Merge = stage,
         };
         return machine is not KvStateMachine shard ? standing : standing with
         {

@@ -15,13 +15,23 @@ internal sealed partial class Board
 
         Dictionary<GroupId, ClusterOperation> open = [];
         foreach (ClusterOperation operation in view.State.Open)
+        {
             if (operation.IsOnShard) open[operation.Shard] = operation;
+            if (operation.Kind == OperationKind.Merge) open[operation.Source] = operation;
+        }
+
         Shards = new BoardShard[view.Shards.Count];
         for (int i = 0; i < Shards.Length; i++)
             Shards[i] = Add(view.Shards.GetValueAtIndex(i), open.GetValueOrDefault(view.Shards.GetKeyAtIndex(i)));
 
-        foreach (ClusterOperation ended in view.State.Ended)
+        foreach (ClusterOperation ended in view.State.Ended.Where(ended => view.Shards.ContainsKey(ended.Shard)))
+        {
             if (ended.Kind == OperationKind.Move) Remember(ended);
+            if (ended is { Kind: OperationKind.Merge, State: OperationState.Done }
+                && Math.Abs(view.WallMillis - ended.EndedMillis) < PinMillis)
+                Shard(ended.Shard).IsFreshlyMerged = true;
+        }
+
         _awaitedDisks.UnionWith(view.State.Operations.Where(IsFreshReplacement).Select(removal => removal.From));
         SetShares();
     }

@@ -25,7 +25,7 @@ internal sealed partial class Board
 
     public List<LeaderMove> LeaderMoves { get; } = [];
 
-    /// <summary>For how long the balance leaves an operator's move alone: an hour at the default pace.</summary>
+    /// <summary>For how long the scheduler leaves an operator's move or merge alone: an hour at the default pace.</summary>
     public long PinMillis => 120 * View.Pace.SettleMillis;
 
     public BoardNode Node(NodeId id) => _nodes[id];

@@ -59,6 +59,9 @@ internal sealed class BoardShard(ShardStatus status, BoardNode[] voters, BoardNo
     /// <summary>The last move that an operator made, if it is recent.</summary>
     public ClusterOperation? OperatorsMove { get; set; }
 
+    /// <summary>Whether it has recently absorbed another shard.</summary>
+    public bool IsFreshlyMerged { get; set; }
+
     /// <summary>The target of its last move that was undone.</summary>
     public NodeId FailedTarget { get; set; }
 

@@ -15,7 +15,7 @@ public static partial class Explanations
     {
         Board board = Scheduler.Round(view, view.State.Number);
         BoardShard shard = board.Shard(id);
-        List<string> lines = [.. Voters(board, shard), .. Activity(board, on => on.Shard == id, move => move.Shard == id)];
+        List<string> lines = [.. Voters(board, shard), .. Activity(board, on => on.Occupies(id), move => move.Shard == id)];
         if (Wait(shard) is { } wait) lines.Add($"It {wait}.");
         lines.AddRange(Sequence(view, id));
         if (shard.IsController) lines.Add("It is the controller: it never splits, and does not count in the balance.");

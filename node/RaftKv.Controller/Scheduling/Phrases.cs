@@ -32,6 +32,7 @@ internal static class Phrases
         string action = operation switch
         {
             { Kind: OperationKind.Split } => $"split {shard} at {operation.At:x16}",
+            { Kind: OperationKind.Merge } => $"merge shard {operation.Source.Value} into {shard}",
             { From.Value: 0 } => $"add a replica of {shard} on {state.NameOf(operation.To)}",
             { To.Value: 0 } => $"remove the replica of {shard} on {state.NameOf(operation.From)}",
             _ => $"move {shard} from {state.NameOf(operation.From)} to {state.NameOf(operation.To)}",
@@ -43,6 +44,7 @@ internal static class Phrases
     public static string Cause(OperationReason reason, string? from) => reason switch
     {
         OperationReason.Operator => "an operator asked for it",
+        OperationReason.MergeDown => "an operator asked for fewer shards",
         OperationReason.Down => $"{from} is down",
         OperationReason.Damaged => $"its store on {from} is damaged",
         OperationReason.Drain => $"{from} is draining",

@@ -19,6 +19,8 @@ internal static class Splits
     public static Cut Judge(Board board, BoardShard shard)
     {
         if (board.View.State.HasOneShard) return No("a cluster's only shard is split only by an operator");
+        if (shard.IsFreshlyMerged && shard.LiveBytes / 2 <= board.Settings.MaxShardBytes)
+            return No($"an operator has merged it less than {Phrases.Time(board.PinMillis)} ago");
         if (shard.Unmet?.Lack == Lack.Turn) return No("a move comes first");
         if (shard.Voters.Any(voter => voter.Replicas >= BoardNode.MaxReplicas))
             return No($"one of its nodes has reached the limit of {BoardNode.MaxReplicas} replicas");

@@ -1,6 +1,6 @@
 namespace RaftKv.Controller;
 
-/// <summary>An entry of shard 0: the records that a decision adds or replaces.</summary>
+/// <summary>An entry of shard 0: the records that a decision adds or replaces. A merge that is done removes its source.</summary>
 /// <param name="basis">The number of the state that it was decided on. Applied to any other state, it changes nothing.</param>
 public sealed class ClusterChange(ulong basis)
 {

@@ -15,7 +15,7 @@ public enum OperationKind : byte
     /// <summary>Node <c>From</c> is emptied and then removed.</summary>
     Remove,
 
-    /// <summary>Node <c>To</c> was admitted. This kind and the following ones are done when they are recorded.</summary>
+    /// <summary>Node <c>To</c> was admitted. This kind and the next three are done when they are recorded.</summary>
     Join,
 
     /// <summary>Node <c>To</c> takes replicas again.</summary>
@@ -24,6 +24,12 @@ public enum OperationKind : byte
 
     /// <summary>The shard's leader has handed over to <c>To</c>, as an operator asked it to.</summary>
     Transfer,
+
+    /// <summary>A shard absorbs its upper neighbour <c>Source</c>. This kind and the next one need cluster version 4.</summary>
+    Merge,
+
+    /// <summary>Shards merge until <c>ShardCount</c> are left, by merges that are operations of their own.</summary>
+    MergeDown,
 }
 
 /// <summary>Why an operation was begun. The numbers are in log entries.</summary>
@@ -51,6 +57,9 @@ public enum OperationReason : byte
 
     /// <summary>Another disk wants to join under the node's name.</summary>
     NewDisk,
+
+    /// <summary>An operator has asked for fewer shards.</summary>
+    MergeDown,
 }
 
 /// <summary>The numbers are in log entries.</summary>
@@ -58,7 +67,9 @@ public enum OperationState : byte
 {
     Running,
 
-    /// <summary>It is being taken back. A move whose voters are already being swapped still ends as done.</summary>
+    /// <summary>
+    /// It is being taken back. A move whose voters are already being swapped, or a merge that has happened, still ends as done.
+    /// </summary>
     Cancelling,
     Done,
     Undone,
@@ -88,6 +99,14 @@ public sealed record ClusterOperation(OperationKind Kind, OperationReason Reason
     /// <summary>Given together with <see cref="Id"/>, and never used again.</summary>
     public GroupId Child { get; init; }
 
+    /// <summary>The shard that a merge removes.</summary>
+    public GroupId Source { get; init; }
+
+    /// <summary>The source's epoch when the merge was decided.</summary>
+    public ShardEpoch SourceEpoch { get; init; }
+
+    public int ShardCount { get; init; }
+
     /// <summary>For people: why it was cancelled, or which settings it changed.</summary>
     public string Note { get; init; } = "";
 
@@ -103,7 +122,12 @@ public sealed record ClusterOperation(OperationKind Kind, OperationReason Reason
     public bool IsOpen => State is OperationState.Running or OperationState.Cancelling;
 
     /// <summary>A shard has at most one such operation open.</summary>
-    public bool IsOnShard => Kind is OperationKind.Move or OperationKind.Split;
+    public bool IsOnShard => Kind is OperationKind.Move or OperationKind.Split or OperationKind.Merge;
+
+    public bool Occupies(GroupId shard) => IsOnShard && (Shard == shard || (Kind == OperationKind.Merge && Source == shard));
+
+    public static ClusterOperation Merge(ShardRecord target, ShardRecord source, OperationReason reason) =>
+        new(OperationKind.Merge, reason) { Shard = target.Id, Epoch = target.Epoch, Source = source.Id, SourceEpoch = source.Epoch };
 
     public static ClusterOperation Move(ShardRecord shard, NodeId from, NodeId to, OperationReason reason) =>
         new(OperationKind.Move, reason) { Shard = shard.Id, Epoch = shard.Epoch, From = from, To = to };

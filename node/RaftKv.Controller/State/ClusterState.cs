@@ -78,6 +78,9 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>Such a cluster serves all of etcd's calls, so it never splits by itself.</summary>
     public bool HasOneShard => Shards.Count == 2;
 
+    /// <summary>The number of shards that own keys.</summary>
+    public int DataShards => Shards.Count - 1;
+
     /// <summary>The state that every founder begins with. It depends on nothing but its arguments, and not on the order of names.</summary>
     public static ClusterState Initial(ShardMap map, IEnumerable<string> founders)
     {
@@ -129,7 +132,14 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>The node's name, or its id if this state does not know it.</summary>
     public string NameOf(NodeId node) => Nodes.GetValueOrDefault(node)?.Name ?? node.ToString();
 
-    public ClusterOperation? OpenOn(GroupId shard) => Open.FirstOrDefault(operation => operation.IsOnShard && operation.Shard == shard);
+    public ClusterOperation? OpenOn(GroupId shard) => Open.FirstOrDefault(operation => operation.Occupies(shard));
+
+    /// <summary>Describes an open merge.</summary>
+    public Kv.ShardMerge MergeOf(ClusterOperation merge) =>
+        new(new(merge.Shard, merge.Epoch, Shards[merge.Shard].Range), new(merge.Source, merge.SourceEpoch, Shards[merge.Source].Range));
+
+    /// <summary>Tells whether the shard has existed, and a merge or a recovery has given its hashes to another one.</summary>
+    public bool HasRetired(GroupId shard) => shard.Value <= LastShardId && Expected(shard) is null;
 
     /// <summary>The record of a shard, also of one that an open split is about to make.</summary>
     public ShardRecord? Expected(GroupId shard)
@@ -144,6 +154,8 @@ public sealed record ClusterState(ClusterSettings Settings)
         HashSet<ulong> changed = [.. change.Operations.Select(operation => operation.Id)];
         IEnumerable<ClusterOperation> open = Open.Where(old => !changed.Contains(old.Id)).Concat(change.Operations.Where(o => o.IsOpen));
         IEnumerable<GroupId> ids = change.Shards.Select(shard => shard.Id).Concat(change.Operations.Select(operation => operation.Child));
+        GroupId[] merged =
+            [.. change.Operations.Where(one => one is { Kind: OperationKind.Merge, State: OperationState.Done }).Select(one => one.Source)];
         return new ClusterState(change.Settings ?? Settings)
         {
             Number = number,
@@ -151,11 +163,11 @@ public sealed record ClusterState(ClusterSettings Settings)
             LastOperationId = changed.Append(LastOperationId).Max(),
             LastShardId = ids.Select(id => id.Value).Append(LastShardId).Max(),
             Alarms = change.Alarms ?? Alarms,
-            Comparisons = Comparisons.SetItems(change.Comparisons.Select(one => KeyValuePair.Create(one.Shard, one))),
+            Comparisons = Comparisons.SetItems(change.Comparisons.Select(one => KeyValuePair.Create(one.Shard, one))).RemoveRange(merged),
             Since = change.Since ?? Since,
             Reopening = change.Reopening ?? Reopening,
             Nodes = Nodes.SetItems(change.Nodes.Select(node => KeyValuePair.Create(node.Id, node))),
-            Shards = Shards.SetItems(change.Shards.Select(shard => KeyValuePair.Create(shard.Id, shard))),
+            Shards = Shards.SetItems(change.Shards.Select(shard => KeyValuePair.Create(shard.Id, shard))).RemoveRange(merged),
             Open = [.. open.OrderBy(operation => operation.Id)],
             Ended = Remembered([.. Ended, .. change.Operations.Where(operation => !operation.IsOpen)]),
         };

@@ -101,7 +101,11 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, FeedR
 #endif
         // A low watermark alone does not prove that the shard has no new events. A participant in a cross-shard transaction applies the
         // transaction's writes without raising its own watermark.
-        if (!rounds.Standings.TryGetValue(shard.Id, out ShardStanding last)) return false;
+        var (version, last) = rounds.Standings.GetValueOrDefault(shard.Id);
+#if MUTANTS
+        if (Mutants.On(Mutant.QuietShardStaysQuietAfterMerge) && version != 0) version = shard.Epoch.Version;
+#endif
+        if (version != shard.Epoch.Version) return false;
         bool isUpToDate = last.Settled >= Math.Min(readRevision, calls.Watermarks.WatermarkOf(shard));
         return isUpToDate && (last.LastWritten < request.Revision || request.AsksForLocks);
     }
@@ -120,7 +124,7 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, FeedR
             var read = next.Item == 0 ? SendAsync(next, shard, readRevision) : ContinueAsync(next, shard, readRevision);
             if (await read is not [var answer]) return null;
             ChangesChunk chunk = ChangesChunk.Of(answer, isExact: true);
-            rounds.Standings[shard.Id] = chunk.Standing!.Value;
+            rounds.Standings[shard.Id] = (shard.Epoch.Version, chunk.Standing!.Value);
             _term = answer.Term;
             if (chunk.Next == 0 && first != 0 && request.Waits && next is { Waits: false, Item: 0 })
             {

@@ -47,6 +47,13 @@ public sealed class CrossShardCalls : ICrossShardCalls
     /// <summary>The admission window's size in steps, and the number of waiting transactions. Any thread may read them.</summary>
     public (int Size, int Waiting) Window => (_host.Window.Size, _host.Window.Waiting);
 
+    /// <summary>Begins to carry out a merge whose target this node leads.</summary>
+    public MergePlan BeginMerge(long now, ShardMerge merge, Action onAbsorbed)
+    {
+        _host.Now = now;
+        return new MergePlan(_host, merge, onAbsorbed);
+    }
+
     public void OnWoken(long now) => _host.OnWoken(now);
 
     public void OnTick(long now)
@@ -283,7 +290,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
         ulong newest = await calls.NewestRevisionAsync();
         calls.ThrowIfUnreadable(KvRequest.NumberOf(KvRequest.Decode(encoded)), newest);
 
-        // A shard that a split creates meanwhile may miss the compaction, so the loop repeats until the number of shards is stable.
+        // A shard that a split creates meanwhile may miss the compaction, so the loop repeats until the map has no new shard.
         List<KvResponse> answers = [];
         ShardMap map;
         do
@@ -292,7 +299,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
             var compactions = map.Shards.Select(shard => new TxnPlan(calls, _coordinator, encoded, shard.Range.Start).RunAsync());
             answers.AddRange(await Pending.WhenAll(compactions));
         }
-        while (map.Shards.Length != calls.Map.Shards.Length);
+        while (calls.Map.Shards.Any(shard => map.ById(shard.Id) is null));
 
         KvResponse? compacted = answers.Find(static answer => answer.Error is null);
         KvResponse? failed = answers.Find(static answer => answer.Error is { } error && error != ErrorCode.RevisionCompacted);

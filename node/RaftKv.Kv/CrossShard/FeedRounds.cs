@@ -13,10 +13,10 @@ internal sealed class FeedRounds
     private long _emptyRounds;
 
     /// <summary>
-    /// Two revisions from each shard's last answer, by shard id: the revision that the shard had reached, and the revision of its last
-    /// write. A round uses them to skip shards that have no new events.
+    /// Two revisions from each shard's last answer, by shard id and version: the revision that the shard had reached, and the revision of
+    /// its last write. A round uses them to skip shards that have no new events.
     /// </summary>
-    public Dictionary<ulong, ShardStanding> Standings { get; } = [];
+    public Dictionary<ulong, (ulong Version, ShardStanding Standing)> Standings { get; } = [];
 
     /// <summary>The feed's next round does not begin before this time.</summary>
     public long PausedUntil { get; private set; }

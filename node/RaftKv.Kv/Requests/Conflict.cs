@@ -34,6 +34,11 @@ public enum ConflictKind : byte
 
     /// <summary>The transaction's read revision was compacted while the transaction was being read.</summary>
     Compacted,
+
+    /// <summary>
+    /// The shard is the sealed source of a merge. A retry goes to the merged shard, or to this one if the merge is undone.
+    /// </summary>
+    Sealed,
 }
 
 /// <summary>
@@ -64,6 +69,7 @@ public sealed record Conflict(ConflictKind Kind, TxnId Holder = default, ulong S
         ConflictKind.NoTicket =>
             (ErrorCode.LeaseElsewhere, "no lease of this id has the key's tag: grant it with the {tag} that its keys have"),
         ConflictKind.Spread => (ErrorCode.Deadline, "the lease needs further shards, and no time was left to ask them"),
+        ConflictKind.Sealed => (ErrorCode.Deadline, "its shard is being merged, and the merge has not ended in time"),
         ConflictKind.Compacted => (ErrorCode.Deadline, "a compaction has overtaken the read"),
         _ => (ErrorCode.Deadline, "the transaction took so long between its shards that it was aborted"),
     };

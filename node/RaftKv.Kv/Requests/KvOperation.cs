@@ -105,6 +105,12 @@ public enum KvOperation : byte
     /// <summary>Ends the expired leases of a <see cref="LeaseBatch"/>. It occurs only inside a <see cref="TxnPart"/>.</summary>
     EndLeases = 36,
 
+    /// <summary>A <see cref="MergeStep"/> that changes one of the two shards of a merge.</summary>
+    Merge = 37,
+
+    /// <summary>A <see cref="MergeStep"/> that only reads.</summary>
+    MergeRead = 38,
+
     /// <summary>Replicas are compared at this entry. Its value, u64, is the id of a deep check, or 0.</summary>
     Check = 40,
 }
@@ -151,6 +157,10 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
     public static OperationInfo Of(KvOperation operation) =>
         s_byCode[(byte)operation] ?? throw new InvariantViolatedException($"operation {(byte)operation}, which Decode refuses");
 
+    /// <summary>Tells whether the sealed source of a merge still applies the operation. Neither raises its revision.</summary>
+    /// <remarks>Even Resolve is refused, because its transaction may belong to the shard that has taken over the source's hashes.</remarks>
+    public static bool PassesSeal(KvOperation operation) => operation is KvOperation.Merge or KvOperation.Check;
+
     private static OperationInfo? RowOf(KvOperation operation) => operation switch
     {
         KvOperation.Put or KvOperation.Delete => new(Write, First) { IsOnOneKey = true, NeedsRevision = true },
@@ -167,6 +177,8 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
         KvOperation.Adopt => new(Write, WithBudget) { LeaderCommand = "an adoption" },
         KvOperation.Reopen => new(Write, WithBudget, r => Reopen.Decode(r.Value)) { LeaderCommand = "a reopening" },
         KvOperation.EndLeases => new(Write, WithUniqueLeases, r => LeaseBatch.Decode(r.Value)) { LeaderCommand = "a batch of leases" },
+        KvOperation.Merge => new(RepeatableWrite, WithUniqueLeases, MergeStep.Validate),
+        KvOperation.MergeRead => new(LeaderRead, WithUniqueLeases, MergeStep.Validate),
         KvOperation.Fill => new(Write, WithBudget) { LeaderCommand = "a fill", NeedsRevision = true },
         KvOperation.Check => new(Write, WithBudget, ExpectNumber) { LeaderCommand = "a check" },
         KvOperation.Admit => new(RepeatableWrite, WithBudget, r => LeaseTicket.Decode(r.Value)) { NeedsRevision = true },

@@ -119,6 +119,10 @@ public sealed record LeaseAnswer(IReadOnlyList<LeaseState> Leases, IReadOnlyList
     /// <summary>One for each lease, or none.</summary>
     public IReadOnlyList<ulong> Homes { get; init; } = [];
 
+    /// <summary>Returns the leases whose homes are in the range. The answer must have the homes.</summary>
+    public LeaseAnswer Within(Contracts.HashRange hashes) =>
+        this with { Leases = [.. Leases.Where((_, i) => hashes.Contains(Homes[i]))], Homes = [.. Homes.Where(hashes.Contains)] };
+
     public ReadOnlyMemory<byte> Encode()
     {
         ByteWriter writer = new(8 + (24 * Leases.Count) + Keys.Sum(key => 4 + key.Length));

@@ -148,6 +148,8 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     private KvResponse? ServeOrWait(KvStateMachine state, GroupId group, Term term, in KvRequest read)
     {
         ShardAnswers answers = AnswersOf(group, term);
+        if (read.Operation == KvOperation.MergeRead) return answers.Describe(state.Applied, state.ReadMerge(read, TimeMillis));
+        if (state.IsSealed) return answers.Describe(state.Applied, new Conflicted(new Conflict(ConflictKind.Sealed), state.Meta.Epoch));
         bool isSequenced = state.Meta.IsSequenced || Barrier is not null;
 
         // The node that routed this read does not know yet that the shard has split. The requested keys may now be in other shards, so that

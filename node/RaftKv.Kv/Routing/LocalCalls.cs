@@ -19,6 +19,7 @@ internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunne
             Barrier = barrier,
         };
         if (barrier is not null && !TryClaimReplica(call)) return false;
+        if (call.IsStaleRead && call.Attempts > 1 && LacksMerge(call)) return false;
         if (call.SeesOwnWrites && !ownWrites.TryCatchUp(call, attempt)) return false;
 
         RunStatus status = runner.TryRun(now, call.Group, call.Operation, call.Consistency, call.Request, attempt);
@@ -43,6 +44,11 @@ internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunne
         if (isScan && !worker.Health.IsDegraded && now - call.Timer.StartedAt < _retryMicros) return true;
         return call.IsStaleRead ? replica.Applied >= call.Read.MinIndex : replica.Role == Role.Leader && !call.Proposal.IsLost(worker);
     }
+
+    /// <summary>Tells whether the local replica has yet to apply the merge that has given its shard the call's hash.</summary>
+    private bool LacksMerge(KvCall call) =>
+        worker.MachineOf(call.Group) is KvStateMachine { Members: var here }
+        && here.Epoch.Version < call.RoutedVersion && !here.Range.Contains(call.Hash);
 
     /// <summary>
     /// Returns true if the local replica should try a read that has a read revision. A leader always tries. A follower may be lagging, so

@@ -212,9 +212,10 @@ public sealed class Router : IRouter
     }
 
     /// <inheritdoc cref="LiveMap.Update"/>
-    public void UpdateMap(IEnumerable<ShardDescription> shards, IReadOnlyDictionary<GroupId, ShardSplit> planned)
+    public void UpdateMap(
+        IEnumerable<ShardDescription> shards, IReadOnlyDictionary<GroupId, ShardSplit> planned, IReadOnlyList<ShardMerge>? merges = null)
     {
-        Map.Update(shards, planned);
+        Map.Update(shards, planned, merges);
         _leaders.ForgetFormerMembers();
         _ownWrites.ForgetShardsOutside(Map.Current);
     }
@@ -408,7 +409,7 @@ public sealed class Router : IRouter
     /// </summary>
     private void OnMisrouted(long now, KvCall call, KvResponse response)
     {
-        if (!Map.TryReach(response.Group, response.Epoch.Version))
+        if (!Map.TryReach(response.Group, response.Epoch))
         {
             call.WaitForMap(response);
             return;
@@ -416,7 +417,11 @@ public sealed class Router : IRouter
 
         bool hasMoved = Map.Current.ByHash(call.Hash).Id != response.Group.Value;
         bool mayNeedPlan = Map.IsAdopted && call.RoutedVersion < response.Epoch.Version;
+
+        // A stale read may have met a replica that has not applied a merge yet.
+        bool hasLagged = call.IsStaleRead && response.Epoch.Version < call.RoutedVersion;
         if (response.Error is not null && (hasMoved || mayNeedPlan)) RetryNotApplied(now, call);
+        else if (response.Error is not null && hasLagged) PauseBriefly(now, call);
         else call.TryComplete(response);
     }
 
@@ -431,8 +436,9 @@ public sealed class Router : IRouter
         if (kind == ConflictKind.Late && call.ImmediateRetries++ < MaxImmediateRetries) Route(now, call);
         else if (kind is ConflictKind.Late or ConflictKind.NoSequencer) call.Become(CallState.WaitingForLeader);
         else if (kind == ConflictKind.Locked && call.Operation is not (KvOperation.Prepare or KvOperation.Finish)) RetryLocked(now, call);
+        else if (kind == ConflictKind.Sealed && call.Operation is not (KvOperation.Prepare or KvOperation.Finish)) PauseBriefly(now, call);
         else if (call is InternalCall) call.TryComplete(response);
-        else if (!Map.TryReach(response.Group, response.Epoch.Version)) call.WaitForMap(response);
+        else if (!Map.TryReach(response.Group, response.Epoch)) call.WaitForMap(response);
         else if (!Map.HasOneSequence && kind is ConflictKind.Spread or ConflictKind.NoTicket) call.WaitForMap(response);
         else if (!Map.HasOneSequence || !Sequence.CrossShard!.TryTake(now, call, conflict)) call.TryComplete(response);
     }

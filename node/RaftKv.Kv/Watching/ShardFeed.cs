@@ -169,7 +169,7 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     {
         if (error == ErrorCode.WrongShard && !hub.Map.Current.ByHash(shard.Start).Range.Contains(shard))
         {
-            OnSplit();
+            FollowMap();
 #if MUTANTS
             if (Raft.Mutants.On(Raft.Mutant.FeedEndsAtAnySplit)) return;
 #endif
@@ -198,9 +198,10 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         _awaitingProgress.Clear();
         if (Next > chunk.Newest) DropUnwatchedKeys();
         Read(waits: (hasWaited || Next > chunk.Newest) && Next > _goal);
+        if (!shard.IsFull && chunk.Shard != shard && hub.Map.Current.ByHash(shard.Start).Range == chunk.Shard) FollowMap();
         if (!shard.IsFull || _hasSeenSplit || !hub.Map.HasOneSequence) return;
         _hasSeenSplit = true;
-        OnSplit();
+        FollowMap();
     }
 
     private void Offer(ChangesChunk chunk)
@@ -222,9 +223,10 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     }
 
     /// <summary>
-    /// Both halves have the history, and count on from the same revision. With one sequence the feed of all hashes goes on over all shards.
+    /// Moves each watcher to the feed of its shard, after a split or a merge. That shard has the history, and counts on from the same
+    /// revision. With one sequence the feed of all hashes goes on over all shards.
     /// </summary>
-    private void OnSplit()
+    private void FollowMap()
     {
         foreach (Watcher watcher in _watchers.ToArray())
         {

@@ -107,16 +107,20 @@ public sealed class WatchHub(WatchOptions options, LiveMap map, ShardRead read, 
     {
         List<WatchEvent> events = [];
         (long bytes, bool hadOneSequence) = (0, map.HasOneSequence);
+        ulong version = 0;
         Ask(request);
 
         void Ask(ChangesRequest asked, bool mayRetry = false) =>
             read(asked.ToRequest(), asked.Hashes.Start, asked.Waits ? options.QuietMicros : confirmMicros, answer =>
             {
-                // The items of a revision are counted in one shard. All shards together answer with whole revisions.
-                bool hasSplit = asked.Item > 0 && asked.Hashes.IsFull && map.HasOneSequence != hadOneSequence;
+                // The items of a revision are counted in one shard, and anew after a merge. All shards together answer with whole
+                // revisions.
+                bool isRenumbered =
+                    asked.Item > 0 && (asked.Hashes.IsFull ? map.HasOneSequence != hadOneSequence : answer.Epoch.Version != version);
+                if (answer.Error is null) version = answer.Epoch.Version;
                 if (mayRetry && ChangesRequest.HasTimedOut(answer.Error)) Ask(asked with { Waits = false });
                 else if (answer.Error is not null) onDone(answer.Error, null);
-                else if (hasSplit) ReadRevisions(request, confirmMicros, onDone);
+                else if (isRenumbered) ReadRevisions(request, confirmMicros, onDone);
                 else Take(asked, ChangesChunk.Of(answer));
             });
 

@@ -137,14 +137,18 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
         for (Stack<(HashRange Hashes, long After)> left = new([(HashRange.Full, 0)]); left.TryPop(out var next);)
         {
             using AnswerMemory memory = new(caller.Memory!.Share);
-            LeaseRequest list = new([new LeaseName(next.After, next.Hashes.Start)]) { WantsHomes = wantsHomes };
+
+            // After a merge the shard also has leases that were listed already. Their homes tell which.
+            bool hasMerged = !next.Hashes.Contains(shards.Map.ByHash(next.Hashes.Start).Range);
+            LeaseRequest list = new([new LeaseName(next.After, next.Hashes.Start)]) { WantsHomes = wantsHomes || hasMerged };
             Caller reader = Caller.OfNode(caller.Deadline) with { Memory = memory };
             KvResponse answer = await dispatcher.AskAsync(reader, list.As(KvOperation.ListLeases), next.Hashes.Start);
 
             // Only the map says for which hashes the shard has answered. What a split has taken from it is listed from the same id on.
             ShardDescription shard = shards.Map.ByHash(next.Hashes.Start);
-            if (answer.Epoch.Version > shard.Epoch.Version) throw new ApiException(ErrorCode.WrongShard, $"shard {shard.Id} was split meanwhile");
-            if (answer.Epoch.Version < shard.Epoch.Version)
+            if (answer.Epoch.Version > shard.Epoch.Version)
+                throw new ApiException(ErrorCode.WrongShard, $"shard {shard.Id} was split or merged meanwhile");
+            if (answer.Epoch.Version < shard.Epoch.Version || hasMerged == next.Hashes.Contains(shard.Range))
             {
                 left.Push(next);
                 continue;
@@ -152,8 +156,8 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
 
             LeaseAnswer page = LeaseAnswer.Decode(answer.Value);
             if (shard.Range.Last < next.Hashes.Last) left.Push((new HashRange(shard.Range.End, next.Hashes.End), next.After));
-            if (page.Leases.Count == LeaseRequest.MaxLeases) left.Push((shard.Range, page.Leases[^1].Id));
-            yield return (page, answer);
+            if (page.Leases.Count == LeaseRequest.MaxLeases) left.Push((shard.Range.Intersect(next.Hashes)!.Value, page.Leases[^1].Id));
+            yield return (hasMerged ? page.Within(next.Hashes) : page, answer);
         }
     }
 

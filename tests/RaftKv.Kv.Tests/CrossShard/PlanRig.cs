@@ -122,7 +122,7 @@ internal sealed class PlanRig : IRouter
         LiveMap map = Host.Router.Map;
         ShardEpoch epoch = map.Current.Shards[1].Epoch;
         map.Update(map.Current.Shards, new Dictionary<GroupId, ShardSplit> { [new(2)] = new(epoch, 3UL << 62, new GroupId(3)) });
-        Assert.True(map.TryReach(new GroupId(2), epoch.Version + 1));
+        Assert.True(map.TryReach(new GroupId(2), epoch with { Version = epoch.Version + 1 }));
     }
 
     /// <summary>Moves the clock past the longest backoff of a plan.</summary>

@@ -24,13 +24,13 @@ public sealed class LiveMapTests
     [Fact]
     public void A_split_shows_when_it_is_both_planned_and_applied_and_a_state_that_lags_does_not_hide_it()
     {
-        Assert.False(_map.TryReach(Shard.Id, 2));
+        Assert.False(_map.TryReach(Shard.Id, new ShardEpoch(2, 1)));
         _map.Update(Initial.Shards, Planned);
         Assert.Single(_map.Current.Shards);
-        Assert.True(_map.TryReach(Shard.Id, 2));
+        Assert.True(_map.TryReach(Shard.Id, new ShardEpoch(2, 1)));
         _map.Update(Initial.Shards, Planned);
         Assert.Equal((1UL, 2UL), (_map.Current.ByHash(Cut - 1).Id, _map.Current.ByHash(Cut).Id));
-        Assert.False(_map.TryReach(Shard.Id, 3));
+        Assert.False(_map.TryReach(Shard.Id, new ShardEpoch(3, 1)));
     }
 
     [Theory]
@@ -43,7 +43,7 @@ public sealed class LiveMapTests
         KvBatchPlan plan = new([new KvRequest(operation, lower), new KvRequest(operation, upper)], default, 0, _map, 1_000);
         KvBatchPart both = Assert.Single(plan.TakeParts());
         _map.Update(Initial.Shards, Planned);
-        _map.TryReach(Shard.Id, 2);
+        _map.TryReach(Shard.Id, new ShardEpoch(2, 1));
         plan.OnAnswer(both, new KvResponse { Items = [new() { Revision = 5 }, KvResponse.Fail(ErrorCode.WrongShard, "", "n1", Shard.Id)] });
 
         KvBatchPart again = Assert.Single(plan.TakeParts());

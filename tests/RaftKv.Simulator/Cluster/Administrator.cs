@@ -70,8 +70,11 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
     {
         ShardRecord shard = Any([.. State.Shards.Values])!;
         if (world.Options.HasSequence && State.Since is null && random.Chance(300_000)) return Adopt() ?? (WouldPartUntagged ? null : Split(shard));
+        if (world.Options.MergesOften && random.Chance(700_000) && !WouldPartUntagged)
+            return random.Below(MaxShards) + 2 > State.DataShards ? Split(shard) : Merge(shard);
         return random.Below(20) switch
         {
+            < 2 when world.Options.HasSequence => Merge(shard),
             < 7 => new Command(CommandKind.Move)
             {
                 Shard = shard.Id,
@@ -95,6 +98,11 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
     private Command? Adopt() => world.Options.HasSequence && State.Revisions == RevisionScope.Shard
         ? new Command(CommandKind.Configure) { Settings = [(Setting.Revisions, (long)RevisionScope.Cluster)], IsConfirmed = true }
         : null;
+
+    private Command Merge(ShardRecord shard) =>
+        random.Chance(850_000)
+            ? new(CommandKind.Merge) { Shard = shard.Id }
+            : new(CommandKind.MergeDown) { ShardCount = 2 + (int)random.Below(2) };
 
     private Command Split(ShardRecord shard) => new(CommandKind.Split)
     {

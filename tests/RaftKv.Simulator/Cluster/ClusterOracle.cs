@@ -33,6 +33,8 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
 
     public SplitOracle Splits { get; } = new(world);
 
+    public MergeOracle Merges => field ??= new(world, Splits.Map);
+
     public WatermarkOracle Watermarks { get; } = new(world);
 
     public IEnumerable<ClusterOperation> Operations => _operations.Values;
@@ -84,6 +86,7 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
         foreach (KvStateMachine machine in node.Host.Machines.OfType<KvStateMachine>())
         {
             CheckMembers(machine.Group, machine.Members);
+            Merges.AfterApply(machine);
             Splits.AfterApply(node, machine);
             if (machine.Meta.IsSequenced || machine.Meta.Revision <= _counted.GetValueOrDefault(machine.Group, 1UL)) continue;
             _counted[machine.Group] = machine.Meta.Revision;
@@ -105,6 +108,7 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
             if (!node.IsRunning || node.Known!.Number != Newest.Number) return $"{node.Name} lacks map {Newest.Number}";
             if (Newest.Nodes[node.Id].State != NodeState.Active) return $"{node.Name} is not active";
             if (node.Host!.Worker.Stopped.Any()) return $"{node.Name} has a damaged replica";
+            if (Merges.Unsettled(node) is { } left) return left;
             foreach (KvStateMachine shard in node.Host.Machines.OfType<KvStateMachine>().Where(shard => Newest.Shards[shard.Group].IsOn(node.Id)))
                 if (Newest.Settings.History is { } rule && shard.HistoryRule != rule && HasHeardAll(shard)) return $"{shard.Group} lacks {rule} on {node.Name}";
         }
@@ -133,7 +137,7 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
         _ = new ShardMap(state.Descriptions()); // Throws unless the ranges tile the hash space.
         foreach (ShardRecord shard in state.Shards.Values)
         {
-            Invariant.Holds(state.Open.Count(open => open.IsOnShard && open.Shard == shard.Id) <= 1, $"{shard.Id} has two operations");
+            Invariant.Holds(state.Open.Count(open => open.Occupies(shard.Id)) <= 1, $"{shard.Id} has two operations");
             foreach (Member member in shard.Members.Members)
                 Invariant.Holds(state.Nodes[member.Node].State != NodeState.Removed, $"{shard} has a member on a removed node");
         }
@@ -163,6 +167,8 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
         Invariant.Holds(before is not null || operation.RequestId == 0 || _requests.Add(operation.RequestId), $"{operation} runs twice");
         if (before is null && operation.Reason == OperationReason.Down) ExpectMissed(world.NodeOf(operation.From));
         if (before is null && operation.Kind == OperationKind.Split) Splits.OnPlanned(operation, state.Shards[operation.Shard]);
+        if (before is null && operation.Kind == OperationKind.Merge) Merges.OnPlanned(state.MergeOf(operation));
+        if (operation is { Kind: OperationKind.Merge, IsOpen: false }) Merges.OnEnded(operation);
         if (operation is not { Kind: OperationKind.Move, IsOpen: false } || !_members.TryGetValue(operation.Shard, out AppliedMembers? applied)) return;
 
         Configuration members = applied.Configuration;

@@ -135,6 +135,28 @@ internal sealed partial record SimOptions
         };
     }
 
+    /// <summary>Most of the administrator's commands are merges and splits.</summary>
+    public bool MergesOften { get; private init; }
+
+    private static SimOptions DrawMerges(ulong seed, long durationMicros)
+    {
+        SplitMix random = new SplitMix(seed).Fork(64);
+        SimTheme[] themes =
+        [
+            SimTheme.CrossShard, SimTheme.CrossShard, SimTheme.Coordinators, SimTheme.Coordinators, SimTheme.CalmSequence, SimTheme.Backups,
+            SimTheme.Adoption, SimTheme.FirstSplit, SimTheme.GrayFailures, SimTheme.Disasters,
+        ];
+        SimOptions world = Draw(seed, durationMicros, themes[seed % (ulong)themes.Length]);
+        return !world.HasSequence ? world : world with
+        {
+            MergesOften = true,
+            CommandMicros = Pick(random, 300_000, 1_000_000),
+            RoundMillis = 250,
+            HasRelease12 = false,
+            Settings = world.Settings! with { MaxShardBytes = int.MaxValue },
+        };
+    }
+
     /// <summary>See <see cref="DifferenceOracle"/>.</summary>
     public bool PlantsDifferences { get; private init; }
 

@@ -11,7 +11,7 @@ internal sealed class SplitOracle(World world)
     private readonly SortedDictionary<GroupId, Split> _byChild = [];
     private readonly Dictionary<(int Node, GroupId Shard, ReplicaId Replica), ulong> _versions = [];
 
-    /// <summary>With every split of which some node has made the child.</summary>
+    /// <summary>With every split of which some node has made the child, and every merge that some node has applied.</summary>
     public LiveMap Map { get; } = new(world.Map);
 
     public void OnPlanned(ClusterOperation operation, ShardRecord parent) => _byChild.Add(operation.Child, new Split(operation, parent));
@@ -26,7 +26,8 @@ internal sealed class SplitOracle(World world)
         split.Index = group.SnapshotIndex;
         ClusterOperation operation = split.Operation;
         Map.Update(Map.Current.Shards, new Dictionary<GroupId, ShardSplit> { [operation.Shard] = new(operation.Epoch, operation.At, operation.Child) });
-        Invariant.Holds(Map.TryReach(operation.Shard, operation.Epoch.Version + 1), $"{operation} is of no version of its shard");
+        ShardEpoch next = operation.Epoch with { Version = operation.Epoch.Version + 1 };
+        Invariant.Holds(Map.TryReach(operation.Shard, next), $"{operation} is of no version of its shard");
     }
 
     /// <summary>A member gives up the child's keys in its parent only when it has the child, or a majority has had it.</summary>
@@ -41,7 +42,7 @@ internal sealed class SplitOracle(World world)
         {
             ShardRecord parent = split.Parent;
             if (parent.Id != machine.Group || parent.Epoch.Version < before || parent.Epoch.Version >= version) continue;
-            if (!parent.Members.Contains(replica) || world.Cluster!.Newest.Shards.ContainsKey(child)) continue;
+            if (!parent.Members.Contains(replica) || world.Cluster!.Newest.OpenOn(parent.Id)?.Child != child) continue;
             int copies = parent.Voters.Count(voter => Holds(world.NodeOf(voter.Node)));
             Invariant.Holds(Holds(node) || copies >= parent.Members.Incoming.Majority, $"{node.Name} has given up {child}, which has {copies} copies");
 
@@ -52,6 +53,7 @@ internal sealed class SplitOracle(World world)
     /// <summary>A shard has served a key at that index of its log.</summary>
     public void OnServed(GroupId shard, LogIndex index, ulong hash)
     {
+        if (world.Cluster!.Merges.HasAbsorbed(shard, hash)) return;
         foreach (var (child, split) in _byChild)
         {
             bool isOfChild = new HashRange(split.Operation.At, split.Parent.Range.End).Contains(hash);

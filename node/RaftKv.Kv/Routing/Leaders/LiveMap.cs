@@ -4,14 +4,15 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// The shard map that a node routes by. The map comes from the controller. When a shard reports that it has completed a split, the node
-/// updates its own copy at once, so requests find the new shard even while the controller is down. STEP updates the map, and any thread may
-/// read it.
+/// The shard map that a node routes by. The map comes from the controller. When a shard reports that it has completed a split or a merge,
+/// the node updates its own copy at once, so requests find the new shard even while the controller is down. STEP updates the map, and any
+/// thread may read it.
 /// </summary>
 public sealed class LiveMap(ShardMap initial)
 {
     private volatile ShardMap _current = initial;
     private IReadOnlyDictionary<GroupId, ShardSplit>? _planned;
+    private IReadOnlyList<ShardMerge> _merges = [];
     private ulong _since = ulong.MaxValue;
     private ulong _newestRevision;
 
@@ -48,30 +49,52 @@ public sealed class LiveMap(ShardMap initial)
     internal bool HasController => _planned is not null;
 
     /// <summary>
-    /// Replaces this node's shard map with the controller's. This node can learn of a completed split before the controller does, and such
-    /// a split stays in the map.
+    /// Replaces this node's shard map with the controller's. This node can learn of a completed split or merge before the controller
+    /// does, and such a change stays in the map.
     /// </summary>
     /// <param name="planned">The splits that the controller considers in progress. The key is the shard that is being split.</param>
-    public void Update(IEnumerable<ShardDescription> shards, IReadOnlyDictionary<GroupId, ShardSplit> planned)
+    /// <param name="merges">The merges that the controller considers in progress.</param>
+    public void Update(
+        IEnumerable<ShardDescription> shards, IReadOnlyDictionary<GroupId, ShardSplit> planned, IReadOnlyList<ShardMerge>? merges = null)
     {
-        _planned = planned;
+        (_planned, _merges) = (planned, merges ?? []);
+        shards = _merges.Where(merge => _current.ById(merge.Target.Shard.Value)?.Epoch == merge.MergedEpoch).Aggregate(shards, Joined);
         Set(shards.SelectMany(shard => _current.ById(shard.Id)?.Epoch.Version > shard.Epoch.Version ? Halves(shard) : [shard]));
     }
 
     /// <summary>
-    /// Tries to bring the map up to the version that a shard has reported. Each split increments a shard's version, so a higher version
-    /// than the map's means that the shard has split. The controller announces splits in advance, which lets this method apply the split to
-    /// the map. Returns false if the map still lacks the reported version.
+    /// Tries to bring the map up to the epoch that a shard has reported. A higher version than the map's means that the shard has split or
+    /// has absorbed another one. The controller announces both in advance, which lets this method apply the change to the map. Returns
+    /// false if the map still lacks the reported version.
     /// </summary>
-    public bool TryReach(GroupId group, ulong version)
+    /// <param name="group">A shard that is or was in the map. If it has gone, a merge has taken the map past all its versions.</param>
+    public bool TryReach(GroupId group, ShardEpoch epoch)
     {
-        if (_current.ById(group.Value) is not { } known) return false;
-        if (known.Epoch.Version >= version) return true;
+        ulong version = epoch.Version;
+        if (_current.ById(group.Value) is not { } known || known.Epoch.Version >= version) return true;
+        if (_merges.FirstOrDefault(merge => merge.Target.Shard == group) is { } merge)
+        {
+            // The merge may have been undone, and a split may have raised the version since. The conf version would then be higher too.
+            bool isProof = epoch == merge.MergedEpoch;
+#if MUTANTS
+            isProof |= Mutants.On(Mutant.AnyVersionProvesMerge) && known.Epoch == merge.Target.Epoch;
+#endif
+            if (isProof) Set(Joined(_current.Shards, merge));
+            return isProof;
+        }
+
         if (_planned is null || !_planned.TryGetValue(group, out ShardSplit split)) return false;
         if (split.Epoch.Version != known.Epoch.Version) return false;
         Set(_current.Shards.SelectMany(shard => shard.Id == known.Id ? Halves(shard) : [shard]));
         return version == known.Epoch.Version + 1;
     }
+
+    private static IEnumerable<ShardDescription> Joined(IEnumerable<ShardDescription> shards, ShardMerge merge) =>
+        from shard in shards
+        where shard.Id != merge.Source.Shard.Value
+        select shard.Id == merge.Target.Shard.Value
+            ? new ShardDescription(shard.Id, merge.Joined, merge.MergedEpoch, shard.Replicas)
+            : shard;
 
     private ShardDescription[] Halves(ShardDescription shard)
     {

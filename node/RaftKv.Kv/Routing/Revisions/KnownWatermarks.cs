@@ -16,7 +16,7 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
     /// The watermarks by shard id, for the shard map in <see cref="_indexedBy"/>. For a shard without an entry, the watermark is the
     /// revision at which the current sequencer started.
     /// </summary>
-    private readonly Dictionary<ulong, ulong> _watermarks = [];
+    private Dictionary<ulong, ulong> _watermarks = [];
     private ShardMap _indexedBy = map.Current;
     private List<(KvCall Call, ulong Revision)> _waiting = [];
     private (SequencerPosition Known, long At)? _awaited;
@@ -36,7 +36,7 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
 
     public ulong WatermarkOf(ShardDescription shard)
     {
-        FollowSplits();
+        FollowMap();
         return _watermarks.GetValueOrDefault(shard.Id, Position.Base);
     }
 
@@ -52,7 +52,7 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
         hasGap &= !Mutants.On(Mutant.FrameOfEarlierLifeTaken);
 #endif
         if (hasGap) return [];
-        FollowSplits();
+        FollowMap();
         if (update.Position.Base > Position.Base)
         {
             // A new sequencer has taken over. It starts above all revisions of the previous one, so the old watermarks are obsolete.
@@ -98,15 +98,17 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
         }
     }
 
-    /// <summary>Gives each newly split shard the watermark of its parent, which has covered both halves until now.</summary>
-    private void FollowSplits()
+    /// <summary>Gives each shard the highest watermark of the shards that have owned its hashes before a split or a merge.</summary>
+    private void FollowMap()
     {
         if (map.Current is var current && ReferenceEquals(current, _indexedBy)) return;
 #if MUTANTS
-        if (Mutants.On(Mutant.ChildWithoutMark)) _indexedBy = current;
+        if (Mutants.On(Mutant.ChildWithoutMark) && current.Shards.Length > _indexedBy.Shards.Length) _indexedBy = current;
+        if (Mutants.On(Mutant.MergedShardKeepsItsWatermark) && current.Shards.Length < _indexedBy.Shards.Length) _indexedBy = current;
 #endif
-        foreach (ShardDescription shard in current.Shards)
-            if (_watermarks.TryGetValue(_indexedBy.ByHash(shard.Range.Start).Id, out ulong watermark)) _watermarks[shard.Id] = watermark;
-        _indexedBy = current;
+        (Dictionary<ulong, ulong> known, ShardMap before) = (_watermarks, _indexedBy);
+        (_watermarks, _indexedBy) = ([], current);
+        foreach (ShardDescription shard in before.Shards)
+            if (known.TryGetValue(shard.Id, out ulong watermark)) Raise(new Watermark(shard.Range, watermark));
     }
 }

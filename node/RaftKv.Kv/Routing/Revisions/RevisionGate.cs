@@ -100,7 +100,7 @@ internal sealed class RevisionGate(
 #if MUTANTS
         if (Mutants.On(Mutant.NobodyFills)) return;
 #endif
-        if (_shards.GetValueOrDefault(leader.Group)?.HasAppended(leader.Term, watermark) == true) return;
+        if (_shards.GetValueOrDefault(leader.Group)?.HasAppended(LeadershipOf(leader.Group), watermark) == true) return;
         ShardQueue shard = Enqueue(leader.Group);
         shard.RequiredWatermark = Math.Max(shard.RequiredWatermark, watermark);
         _hasDemand = true;
@@ -180,7 +180,14 @@ internal sealed class RevisionGate(
 #endif
         _patienceMicros = Math.Clamp(2 * (now - batch.FirstSentAt), options.LeaderlessMicros, MaxPatienceFactor * options.LeaderlessMicros);
         IsStalled = false;
-        for (int i = 0; i < batch.Shards.Count; i++) Append(now, batch.Shards[i].Shard, batch.Shards[i].Writes, answer.FirstRevisions[i]);
+        for (int i = 0; i < batch.Shards.Count; i++)
+        {
+            var (shard, writes) = batch.Shards[i];
+            if (Covers(batch.Request!.Reservations[i].Hashes, shard.Group)) Append(now, shard, writes, answer.FirstRevisions[i]);
+            else Enqueue(shard.Group).Waiting.InsertRange(0, writes);
+            shard.OnAnswered(writes);
+        }
+
         batch.Shards.Clear();
         foreach (KvCall read in batch.Reads) onReadRevision(now, read);
         batch.Reads.Clear();
@@ -196,6 +203,10 @@ internal sealed class RevisionGate(
         !Mutants.On(Mutant.OneRequestOnSlowLinks) &&
 #endif
         WaitedMicros(now) < NetworkMicros && now - _inFlight[^1].FirstSentAt >= ResendMicros);
+
+    /// <summary>A sealed shard uses up no revisions, so what was appended before a merge was undone may never be reached.</summary>
+    private (Term Term, ulong ConfVersion) LeadershipOf(GroupId group) =>
+        (worker.Find(group)!.Term, ((KvStateMachine)worker.MachineOf(group)!).Members.Epoch.ConfVersion);
 
     private void Send(long now, Batch batch, bool isRepeated)
     {
@@ -230,7 +241,7 @@ internal sealed class RevisionGate(
             return true;
         }
 
-        if (shard.Waiting.Count == 0 && machine.CommittedRevision < watermark && !shard.HasAppended(leader.Term, watermark))
+        if (shard.Waiting.Count == 0 && machine.CommittedRevision < watermark && !shard.HasAppended(LeadershipOf(shard.Group), watermark))
         {
             shard.Waiting.Add(new WaitingWrite(null, s_fill, FeatureLevel.WithBudget, 1));
             Counts.Fills++;
@@ -242,16 +253,27 @@ internal sealed class RevisionGate(
 #if MUTANTS
         if (Mutants.On(Mutant.LaterWriteTakesNumber)) count++;
 #endif
-        reservations.Add(new RevisionReservation(machine.Members.Range, machine.CommittedRevision, count));
+        reservations.Add(new RevisionReservation(machine.ReservedRange, machine.CommittedRevision, count));
         batch.Shards.Add((shard, shard.TakeWaiting()));
         return true;
     }
+
+    /// <summary>
+    /// Tells whether a reservation has raised the watermarks of all keys that a write appended now may change. A merge may have widened the
+    /// shard since the request was sent, and a new leader cannot know that before it has applied its predecessor's entries.
+    /// </summary>
+    private bool Covers(HashRange reserved, GroupId group) =>
+#if MUTANTS
+        Mutants.On(Mutant.NarrowReservationBehindAbsorb) ||
+#endif
+        (worker.Find(group) is { IsSettledLeader: true } && worker.MachineOf(group) is KvStateMachine machine
+            && reserved.Contains(machine.ReservedRange));
 
     private void Append(long now, ShardQueue shard, List<WaitingWrite> writes, ulong revision)
     {
         foreach (WaitingWrite write in writes)
         {
-            if (TryAppend(now, shard, write, revision)) shard.Appended = (worker.Find(shard.Group)!.Term, revision + write.Count - 1);
+            if (TryAppend(now, shard, write, revision)) shard.Appended = (LeadershipOf(shard.Group), revision + write.Count - 1);
             revision += write.Count;
         }
 
@@ -259,7 +281,6 @@ internal sealed class RevisionGate(
         if (Mutants.On(Mutant.LaterWriteTakesNumber)) shard.Spare = revision;
 #endif
         Counts.Writes += writes.Count;
-        shard.OnAnswered(writes);
     }
 
     private bool TryAppend(long now, ShardQueue shard, in WaitingWrite write, ulong revision)
@@ -358,10 +379,11 @@ internal sealed class RevisionGate(
         public ulong Spare { get; set; }
 #endif
 
-        /// <summary>The last revision that this node has appended to the shard's log, and the term in which it did so.</summary>
-        public (Term Term, ulong Revision) Appended { get; set; }
+        /// <summary>The last revision that this node has appended to the shard's log, and the term and conf version of that time.</summary>
+        public ((Term, ulong) Leadership, ulong Revision) Appended { get; set; }
 
-        public bool HasAppended(Term term, ulong watermark) => Appended.Term == term && Appended.Revision >= watermark;
+        public bool HasAppended((Term, ulong) leadership, ulong watermark) =>
+            Appended.Leadership == leadership && Appended.Revision >= watermark;
 
         public List<WaitingWrite> TakeWaiting()
         {

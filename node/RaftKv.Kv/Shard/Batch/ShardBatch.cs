@@ -24,6 +24,7 @@ internal sealed class ShardBatch
         (Group, Store, Limits) = (group, store, limits);
         Meta = ShardMeta.ReadFrom(store, group);
         Reopened = Reopened.ReadFrom(store);
+        Merge = MergeRow.ReadFrom(store);
         Work = new EntryWork(Rows, limits.MaxEntryBytes);
         Revisions = new EntryRevisions(this);
         (_writtenApplied, LastWritten) = (Meta.Applied, Meta.Revision);
@@ -44,6 +45,11 @@ internal sealed class ShardBatch
     public long MaxRowsBytes { get; set; } = Array.MaxLength;
 
     public Reopened Reopened { get; set; }
+
+    public MergeRow Merge { get; private set; }
+
+    /// <summary>Whether a merge keeps new cross-shard transactions out.</summary>
+    public bool IsDraining => Merge.Stage == MergeStage.Complete || Meta.ShardTimeMillis < Merge.DrainsUntilMillis;
 
     public EntryWork Work { get; }
 
@@ -85,6 +91,8 @@ internal sealed class ShardBatch
 
     /// <summary>Without the bound, a seek past the tag's last row would step over every deleted row of the next tag.</summary>
     public IOrderedCursor OpenCursor(byte tag) => Store.OpenCursor([(byte)(tag + 1)]);
+
+    public void SetMerge(MergeRow merge) => (Merge = merge).WriteTo(Rows);
 
     public void BeginEntry(in Entry entry)
     {

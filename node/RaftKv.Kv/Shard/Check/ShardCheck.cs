@@ -32,9 +32,16 @@ public static class ShardCheck
     /// <summary>Returns the row count. Throws <see cref="StoreFailedException"/> if the meta or configuration row is damaged.</summary>
     public static long Run(IOrderedStore store, RecoveredGroup group, Action<StoreProblem> report)
     {
-        CheckedShard shard = new(store, Summarise(store, group.Group).Meta, report);
+        ShardMeta meta = Summarise(store, group.Group).Meta;
+        foreach (string what in AgainstLog(group, meta.Applied, meta.AppliedTerm, meta.Epoch)) report(new StoreProblem(null, what));
+        return CheckRows(store, meta, report);
+    }
+
+    /// <summary>Checks only the store against itself, and returns the row count.</summary>
+    public static long CheckRows(IOrderedStore store, in ShardMeta meta, Action<StoreProblem> report)
+    {
+        CheckedShard shard = new(store, meta, report);
         var (versions, records, leases) = (new VersionCheck(shard), new RecordCheck(shard), new LeaseCheck(shard));
-        foreach (string what in AgainstLog(group, shard.Meta.Applied, shard.Meta.AppliedTerm, shard.Meta.Epoch)) shard.Report(what);
         long rows = 0;
         using IOrderedCursor cursor = store.OpenCursor();
         for (cursor.Seek([]); cursor.IsValid; cursor.Next(), rows++)
@@ -64,6 +71,9 @@ public static class ShardCheck
             RowLayout.LeasePauseTag when key.Length == 1 =>
                 value.Length == LeaseTable.PauseRowBytes ? null : "a lease pause that does not parse",
             RowLayout.ReopenedTag when key.Length == 1 => value.Length == Reopened.Bytes ? null : "a reopening that does not parse",
+            RowLayout.MergeTag when key.Length == 1 => null,
+            RowLayout.ParkedTtlTag when key.Length > 17 =>
+                shard.IsOfOtherHalf(RowLayout.TtlKeyOf(key)) ? null : "a parked ttl deadline of a key that the shard owns",
             RowLayout.LeaseTag => leases.OfLease(key, value),
             RowLayout.AttachmentTag => leases.OfAttachment(key),
             RowLayout.PartTag or RowLayout.DecisionTag or RowLayout.TxnFloorTag or RowLayout.EndedTag => OfNumbered(shard.Meta, key, value),
@@ -120,9 +130,15 @@ internal sealed record CheckedShard(IOrderedStore Store, ShardMeta Meta, Action<
 {
     public void Report(string what, byte[]? key = null) => OnProblem(new StoreProblem(key, what));
 
-    public bool HasSplit => Meta.Epoch.Version > ShardEpoch.Initial.Version;
+    public MergeRow Merge { get; } = MergeRow.ReadFrom(Store);
 
-    /// <summary>A split has left this key's rows behind. Its versions may be purged while its other rows still point to them.</summary>
+    /// <summary>Also true if the shard is or may have been the target of a merge, which leaves foreign rows when it is undone.</summary>
+    public bool HasSplit => Meta.Epoch.Version > ShardEpoch.Initial.Version || Merge.Stage != MergeStage.None
+        || (Meta is { HasUniqueLeases: true, IsSequenced: true } && Meta.Epoch.ConfVersion > ShardEpoch.Initial.ConfVersion);
+
+    /// <summary>
+    /// A split or a merge has left this key's rows here. Its versions may be purged while its other rows still point to them.
+    /// </summary>
     public bool IsOfOtherHalf(ReadOnlySpan<byte> key) => HasSplit && !Meta.Range.Contains(KeyHash.Of(key));
 
     public string? OfRange(ReadOnlySpan<byte> key) =>

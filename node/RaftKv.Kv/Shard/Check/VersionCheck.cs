@@ -37,7 +37,8 @@ internal sealed class VersionCheck(CheckedShard shard)
         _lastKey = user;
         ulong revision = RowLayout.RevisionOf(key);
         KeyVersion version = RowLayout.ReadVersion(revision, value);
-        if (revision == 0 || version.Revision > shard.Meta.Revision)
+        if (shard.Merge.Imports(user)) return null;
+        if (revision == 0 || (version.Revision > shard.Meta.Revision && !shard.IsOfOtherHalf(user)))
             return $"revision {version.Revision}, the shard's newest is {shard.Meta.Revision}";
         if (version.Created > version.Revision) return $"created at {version.Created}, after its revision {version.Revision}";
         if (shard.IsOfOtherHalf(user))
@@ -137,8 +138,8 @@ internal sealed class VersionCheck(CheckedShard shard)
         bool isSwept = row.Revision <= shard.Meta.SweptRevision;
         if (isSwept && !row.HasVersion && !MayStayForWatches(row.Revision))
             return $"{name}, and history is swept up to {shard.Meta.SweptRevision}";
-        if (row.Revision > shard.Meta.Revision) return $"{name}, the shard's newest is {shard.Meta.Revision}";
         if (shard.IsOfOtherHalf(row.Key)) return null;
+        if (row.Revision > shard.Meta.Revision) return $"{name}, the shard's newest is {shard.Meta.Revision}";
         KeyVersion? version = row.HasVersion ? RowLayout.ReadVersion(row.Revision, row.Version) : Alone(row.Key, row.Revision);
         if (version is null) return $"{name} without its version";
         if (row.HasVersion) _inChanges++;

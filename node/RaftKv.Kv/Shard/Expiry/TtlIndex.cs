@@ -3,6 +3,10 @@ using RaftKv.MultiRaft.Wire;
 namespace RaftKv.Kv;
 
 /// <summary>The keys with a ttl, by deadline. Invariant: one deadline row for each live key with a ttl. Owned by APPLY.</summary>
+/// <remarks>
+/// The target of a merge must not expire a key that it is still importing. It parks the key's row under another tag, where the row holds
+/// up no other expiry.
+/// </remarks>
 internal sealed class TtlIndex(ShardBatch shard)
 {
     private readonly ByteWriter _key = new();
@@ -27,4 +31,43 @@ internal sealed class TtlIndex(ShardBatch shard)
         shard.Rows.Put(RowLayout.TtlDeadlineKey(_key, key, version), default);
         Deadlines.Note(version.DeadlineMillis);
     }
+
+    /// <summary>Like <see cref="Replace"/>, for a key whose row may be parked.</summary>
+    public void Import(ReadOnlySpan<byte> key, in KeyVersion replaced, in KeyVersion version)
+    {
+        if (replaced.DeadlineMillis != 0) shard.Rows.Delete(WithTag(RowLayout.ParkedTtlTag, RowLayout.TtlDeadlineKey(_key, key, replaced)));
+        Replace(key, replaced, version);
+    }
+
+    /// <summary>Removes the passed deadline of a key that the shard does not own.</summary>
+    public void DropForeign(byte[] row)
+    {
+        shard.Rows.Delete(row);
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.ImportedTtlDropped)) return;
+#endif
+        if (shard.Merge.Imports(RowLayout.TtlKeyOf(row))) shard.Rows.Put(WithTag(RowLayout.ParkedTtlTag, row), default);
+    }
+
+    /// <summary>Restores all parked rows. Returns false instead if they have more than so many bytes.</summary>
+    public bool TryUnpark(long maxBytes)
+    {
+        List<byte[]> parked = [];
+        foreach (var (row, _) in shard.RowsOf(RowLayout.ParkedTtlTag))
+        {
+            if ((maxBytes -= 2 * row.Length) < 0) return false;
+            parked.Add(row);
+        }
+
+        foreach (byte[] row in parked)
+        {
+            shard.Rows.Delete(row);
+            shard.Rows.Put(WithTag(RowLayout.TtlDeadlineTag, row), default);
+            Deadlines.Note(RowLayout.DeadlineOf(row, RowLayout.ParkedTtlTag)!.Value);
+        }
+
+        return true;
+    }
+
+    private static byte[] WithTag(byte tag, ReadOnlySpan<byte> row) => [tag, .. row[1..]];
 }

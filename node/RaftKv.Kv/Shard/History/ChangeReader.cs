@@ -68,14 +68,20 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
         if (asked.Revision < kept) return chunk;
 
         cursor.Seek(ChangeRow.StartKey(_key, asked.Revision, asked.Item));
+        ulong previous = asked.Item > 0 ? asked.Revision : 0;
+        bool wantsAll = asked.Hashes.Contains(shard.Meta.Range);
         for (long steps = 0, bytes = 0, passed = 0; cursor.IsValid; steps++, cursor.Next())
         {
             ChangeRow row = new(cursor.Key, cursor.Value);
             if (row.Revision > last) break;
-            int factor = row.Item == 0 ? 1 : 2;
+
+            // After a merge the items of a revision have gaps, and need not begin at 0.
+            bool isFirst = row.Revision != previous;
+            (int factor, previous) = (isFirst ? 1 : 2, row.Revision);
             bool isEnough = steps >= factor * KeyReader.MaxListSteps || bytes > factor * asked.MaxBytes || passed >= MaxPassedBytes;
-            if (isEnough || (row.Item == 0 && asked.Item > 0)) return chunk with { Next = row.Revision, NextItem = row.Item };
-            if (!asked.Keys.Contains(row.Key) || asked.Only?.Contains(row.Key) == false || !shard.Owns(row.Key))
+            if (isEnough || (isFirst && asked.Item > 0)) return chunk with { Next = row.Revision, NextItem = isFirst ? 0 : row.Item };
+            bool isWanted = asked.Keys.Contains(row.Key) && asked.Only?.Contains(row.Key) != false && shard.Owns(row.Key);
+            if (!isWanted || (!wantsAll && !asked.Hashes.Contains(KeyHash.Of(row.Key))))
             {
                 if (row.HasVersion) passed += row.Version.Length;
                 continue;

@@ -104,8 +104,12 @@ internal sealed class FeedReserve(Func<ChangesRequest, ChangesChunk> read)
                 && KeyRanges.AreEqual(asked.Only, First.Only);
             if (!hasSameKeys || (asked.WantsPrevious, asked.WantsTtl) != (First.WantsPrevious, First.WantsTtl)) return null;
 
+            // The shard may have absorbed another one since, whose events were not kept.
+            if (First.Hashes.Intersect(Chunk.Shard) is not { } kept || asked.Hashes.Intersect(refusal.Shard) is not { } wanted) return null;
+            if (!kept.Contains(wanted)) return null;
+
             // The shard may have split since. The feed of all shards gets the events of the other half from there.
-            bool IsWanted(WatchEvent change) => change.Revision >= asked.Revision && refusal.Shard.Contains(KeyHash.Of(change.Key.Span));
+            bool IsWanted(WatchEvent change) => change.Revision >= asked.Revision && wanted.Contains(KeyHash.Of(change.Key.Span));
             return refusal with { Next = Chunk.Next, Events = Chunk.Events.FindAll(IsWanted) };
         }
     }

@@ -128,6 +128,12 @@ internal sealed class History(Limits limits)
     /// <summary>Marks up to the revision are of no use any more.</summary>
     public void Forget(ulong revision) => _marks.RemoveAll(mark => mark.Revision <= revision);
 
+    /// <summary>Counts so many bytes as written before all marks.</summary>
+    public void ShiftBytes(ulong bytes)
+    {
+        for (int i = 0; i < _marks.Count; i++) _marks[i] = _marks[i] with { WrittenBytes = _marks[i].WrittenBytes + bytes };
+    }
+
     private bool MayGo(in Mark mark, in ShardMeta meta)
     {
         bool isTooMuch = meta.WrittenBytes - mark.WrittenBytes >= (ulong)(_rule.Bytes - (_rule.Bytes / Steps));

@@ -36,7 +36,14 @@ internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
 
     private ref ShardMeta Meta => ref shard.Meta;
 
-    private bool IsPlanned => Meta.Sweep.NextLimit > Meta.Sweep.Limit;
+    private bool IsPlanned => NextLimit > Meta.Sweep.Limit;
+
+    /// <summary>A merge holds the sweep at its base.</summary>
+    private ulong NextLimit =>
+#if MUTANTS
+        Mutants.On(Mutant.SweepIgnoresHold) && shard.Merge.Stage == MergeStage.Held ? Meta.Sweep.NextLimit :
+#endif
+        Math.Min(Meta.Sweep.NextLimit, shard.Merge.SweepBound);
 
     public void SetRule(HistoryRule rule)
     {
@@ -58,6 +65,15 @@ internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
         return null;
     }
 
+    /// <summary>The shard has absorbed another one. The bytes that it has imported do not make its own history any larger.</summary>
+    public void OnAbsorbed(ulong compactRevision, ulong importedBytes)
+    {
+        Meta.WrittenBytes += importedBytes;
+        _history.ShiftBytes(importedBytes);
+        if (compactRevision > Meta.CompactRevision) GiveUp(compactRevision);
+        else PutHistory();
+    }
+
     /// <summary>Compacts as far as the rule allows, and sweeps what is due. No rows of earlier entries may be held.</summary>
     public void Step()
     {
@@ -70,7 +86,7 @@ internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
 
         if (!Meta.IsSweeping && IsPlanned && Meta.Sweep.NextMillis <= Meta.ShardTimeMillis)
         {
-            Meta.Sweep = Meta.Sweep with { Limit = Meta.Sweep.NextLimit };
+            Meta.Sweep = Meta.Sweep with { Limit = NextLimit };
             PlanSweep();
         }
 

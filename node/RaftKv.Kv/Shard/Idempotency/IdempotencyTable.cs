@@ -77,8 +77,8 @@ internal sealed class IdempotencyTable
     public Recollection? Recall(in WriteName name)
     {
         if (name.Spelled.IsEmpty) return null;
-        if (!Meta.IsFirstLevel && !_recent.IsSurelyNew(name.Id) && _records.Find(name.Id) is { } row)
-            return WriteRecord.Read(row) is var record && record.Fingerprint == name.Fingerprint ? new(First: record) : Recollection.Reused;
+        if (!Meta.IsFirstLevel && Find(name.Id) is { } record)
+            return record.Fingerprint == name.Fingerprint ? new(First: record) : Recollection.Reused;
         if (_old.Recall(name) is { } old) return old;
         if (name.KeyAheadMillis > _limits.MaxIdempotencyKeyAheadMillis)
             return Over(ErrorCode.IdempotencyKeyAhead, LimitKind.KeyAheadMillis, _limits.MaxIdempotencyKeyAheadMillis, name.KeyAheadMillis);
@@ -111,14 +111,30 @@ internal sealed class IdempotencyTable
         _row.Clear();
         WriteRecord.WriteHeader(_row, name.Fingerprint, entry);
         result.WriteAsRecord(_row);
-        _recent.Add(name.Id);
-        ExpiringRecord expiring = new(name.IsShort, (ulong)(1 + WriteId.Bytes + _row.Length), name.Id);
-        ulong deadline = Meta.ShardTimeMillis + KeptMillis(name) + name.KeyAheadMillis;
-        _records.Add(name.Id, _row.Written, mayPack: _openDeadline.Add(deadline, expiring) >= PackedFrom);
-        _deadlines.Note(deadline);
-        Meta.OnRecorded(name.IsShort, expiring.Bytes);
+        AddRow(name.Id, name.IsShort, Meta.ShardTimeMillis + KeptMillis(name) + name.KeyAheadMillis);
         return result;
     }
+
+    public WriteRecord? Find(in WriteId id) => !_recent.IsSurelyNew(id) && _records.Find(id) is { } row ? WriteRecord.Read(row) : null;
+
+    /// <summary>Adds a record of another shard, as if this entry had made it. A record that the shard has already counts once.</summary>
+    /// <returns>False if the shard still has the record of an earlier write with the same name. That record is about to expire.</returns>
+    public bool TryImport(in CopiedRecord record, in Entry entry)
+    {
+        if (Find(record.Id) is { } known)
+            return known.Fingerprint == record.Fingerprint && known.Result.Span.SequenceEqual(record.Result.Span);
+        _row.Clear();
+        WriteRecord.WriteHeader(_row, record.Fingerprint, entry);
+        _row.Raw(record.Result.Span);
+        AddRow(record.Id, record.IsShort, record.DeadlineMillis);
+        return true;
+    }
+
+    /// <summary>Returns the bounds of the deadlines that records get at this shard time.</summary>
+    public (ulong FirstShort, ulong LastShort, ulong FirstLong) DeadlinesOfRecordsMadeAt(ulong millis) => (
+        millis + (ulong)(_limits.ShortIdempotencyWindowMillis / 2),
+        millis + (ulong)(_limits.ShortIdempotencyWindowMillis + _limits.MaxIdempotencyKeyAheadMillis),
+        millis + (ulong)_limits.IdempotencyWindowMillis);
 
     /// <summary>Deletes the records that are due. A deadline row goes whole, so the last may pass the bound by a few records.</summary>
     public void Expire()
@@ -149,6 +165,16 @@ internal sealed class IdempotencyTable
 
     private static Recollection Over(ErrorCode error, LimitKind kind, long limit, ulong actual) =>
         new(new ShardRefusal(error, new(kind, limit, (long)actual)));
+
+    /// <summary>Stores the record in <see cref="_row"/>.</summary>
+    private void AddRow(in WriteId id, bool isShort, ulong deadlineMillis)
+    {
+        _recent.Add(id);
+        ExpiringRecord expiring = new(isShort, (ulong)(1 + WriteId.Bytes + _row.Length), id);
+        _records.Add(id, _row.Written, mayPack: _openDeadline.Add(deadlineMillis, expiring) >= PackedFrom);
+        _deadlines.Note(deadlineMillis);
+        Meta.OnRecorded(isShort, expiring.Bytes);
+    }
 
     private static int FilterWordsFor(long cacheBytes) => (int)Math.Max(1, cacheBytes / 2048);
 

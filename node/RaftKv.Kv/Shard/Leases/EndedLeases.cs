@@ -17,11 +17,16 @@ internal sealed class EndedLeases(ShardBatch shard)
 
     public ulong RevisionOf(long id) => _bySlot.GetValueOrDefault(SlotOf(id));
 
-    public void Raise(long id, ulong revision)
+    /// <summary>Each slot that is in use, with its revision, in ascending order.</summary>
+    public List<KeyValuePair<ulong, ulong>> Slots() => [.. _bySlot.OrderBy(static slot => slot.Key)];
+
+    public void Raise(long id, ulong revision) => RaiseSlot(SlotOf(id), revision);
+
+    public void RaiseSlot(ulong slot, ulong revision)
     {
         Span<byte> value = stackalloc byte[sizeof(ulong)];
-        BinaryPrimitives.WriteUInt64LittleEndian(value, _bySlot[SlotOf(id)] = Math.Max(RevisionOf(id), revision));
-        shard.Rows.Put(RowLayout.NumberedKey(_key, RowLayout.EndedTag, SlotOf(id)), value);
+        BinaryPrimitives.WriteUInt64LittleEndian(value, _bySlot[slot] = Math.Max(_bySlot.GetValueOrDefault(slot), revision));
+        shard.Rows.Put(RowLayout.NumberedKey(_key, RowLayout.EndedTag, slot), value);
     }
 
     private static ulong SlotOf(long id) => unchecked((ulong)id * 0x9E3779B97F4A7C15) >> 54;

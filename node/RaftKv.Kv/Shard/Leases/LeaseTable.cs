@@ -77,6 +77,9 @@ internal sealed class LeaseTable : ILeaseCounts
     /// <summary>When <see cref="TakeDue"/> has something to do, in shard time.</summary>
     public ulong? NextMillis => _leases.Count == 0 ? null : IsNewTerm ? _shard.Meta.ShardTimeMillis : DueMillis;
 
+    /// <summary>No lease ends before this shard time.</summary>
+    public ulong PausedUntilMillis => _pause.UntilMillis;
+
     private bool IsNewTerm => _pause.Term != _shard.Meta.AppliedTerm;
 
     private ulong DueMillis => Math.Max(_byDeadline.Min.DeadlineMillis, _pause.UntilMillis);

@@ -29,7 +29,9 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
 
     public ulong? NextMillis => _table.NextMillis;
 
-    public ILeaseCounts Counts => _table;
+    public LeaseTable Table => _table;
+
+    public EndedLeases Ended => _ended;
 
     /// <summary>Of the entry that is being applied. <see cref="LacksTicket"/> has accepted them.</summary>
     public List<LeaseTicket> Tickets { get; set; } = [];
@@ -186,6 +188,16 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
 
     /// <summary>A lease whose keys had no need of a tag in the only shard may have them anywhere.</summary>
     public ulong SpreadOf(in LeaseRow lease) => lease.IsLoose && shard.Meta.Adopted is { IsFull: true } ? ulong.MaxValue : lease.Spread;
+
+    /// <summary>
+    /// Spells out what a row means only together with <see cref="ShardMeta.Adopted"/>, so that it can move to another shard.
+    /// </summary>
+    public LeaseRow Explicit(in LeaseRow row)
+    {
+        bool isForeign = !shard.Meta.Range.Contains(row.Home), isGuest = isForeign && IsGuest(row);
+        bool runsOut = IsParted(row) || (isForeign && !isGuest);
+        return row with { IsLoose = false, Spread = SpreadOf(row), IsGuest = isGuest, IsFinal = row.IsFinal || runsOut };
+    }
 
     /// <summary>Widens the spread of a lease of this shard.</summary>
     public EtcdApplied Admit(LeaseTicket wanted)

@@ -32,7 +32,7 @@ internal sealed class Participant(
         if (RefusalOf(part, inner, covered: null) is { } refusal) return refusal;
         if (parts.Find(part.Id) is not { } prepared)
         {
-            if (parts.IsFull) return guard.Refuse(ConflictKind.Locked);
+            if (parts.IsFull || shard.IsDraining) return guard.Refuse(ConflictKind.Locked);
             if (inner.Request.Operation == KvOperation.Grant && leases.RefusalOfReservation(inner.Footprint.Leases[0]) is { } taken)
                 return shard.Answer(taken);
             prepared = inner.LeaseBatch is { } batch ? AddBatch(part, batch) : Add(part, parts.LocksOf(inner), encoded);
@@ -53,6 +53,7 @@ internal sealed class Participant(
         ParsedWrite inner = new(KvRequest.Decode(part.Request) with { KeyAheadMillis = request.KeyAheadMillis });
         List<Vote> votes = part.Votes.ConvertAll(Vote.Decode);
         if (votes.Count > 0 && !decisions.Floor.IsOlderThan(part.Id)) return guard.Refuse(ConflictKind.Aborted, decisions.Floor);
+        if (votes.Count > 0 && shard.Merge.Stage == MergeStage.Held && shard.IsDraining) return guard.Refuse(ConflictKind.Locked);
         if (RefusalOf(part, inner, [shard.Meta.Range, .. votes.Select(static vote => vote.Hashes)]) is { } refusal) return refusal;
 
         var (result, path) = inner.LeaseBatch is { } batch ? (shard.Answer(null), _batches.Finish(batch, votes))

@@ -73,7 +73,8 @@ internal sealed class WaitingReads(ShardBatch shard, Parts parts)
         HashSet<ulong> held = [.. parts.All.Select(static prepared => prepared.Number)];
         foreach (var read in reads)
         {
-            if (!read.Wait.IsReached(shard.Meta) || (read.Wait.Part is { } part && held.Contains(part))) _reads.Add(read);
+            bool mustWait = !read.Wait.IsReached(shard.Meta) || (read.Wait.Part is { } part && held.Contains(part));
+            if (mustWait && !shard.Merge.IsSealed) _reads.Add(read);
             else if (read.IsWanted()) read.Serve();
         }
     }

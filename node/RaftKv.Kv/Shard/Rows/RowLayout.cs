@@ -21,6 +21,7 @@ namespace RaftKv.Kv;
 /// decision          0B | <see cref="TxnId"/>                         see <see cref="Decisions"/>
 /// ended leases      0C | slot (u64 BE)                               revision u64: see <see cref="EndedLeases"/>
 /// reopened          0D                                               see <see cref="Reopened"/>
+/// merge             0E                                               see <see cref="MergeRow"/>
 /// version           10 | escaped key | ~revision (u64 BE)            kind u8 (0 put, 1 delete) | created u64 LE | version u64 LE | deadline ms u64 LE | value
 ///                   (kind 2 is a put with a lease, whose id stands in the place of the deadline)
 ///                   (with 4 added to the kind it is a run's row, whose key has the run's first revision: see <see cref="ValuePlacement"/>.
@@ -29,6 +30,7 @@ namespace RaftKv.Kv;
 /// dedup record      30 | escaped key | length u8 | idempotency key | item (u32 BE)      see <see cref="DedupRecord"/>; made at feature level 0 only
 /// dedup deadline    31 | deadline ms (u64 BE) | dedup record's key without its tag      empty
 /// ttl deadline      32 | deadline ms (u64 BE) | revision (u64 BE) | key                  empty
+/// parked ttl        33 | as a ttl deadline                           empty: see <see cref="TtlIndex"/>
 /// lease             40 | id (u64 BE)                                 see <see cref="LeaseRow"/>
 /// attachment        41 | id (u64 BE) | key                           empty
 ///
@@ -54,11 +56,13 @@ internal static class RowLayout
     public const byte DecisionTag = 0x0B;
     public const byte EndedTag = 0x0C;
     public const byte ReopenedTag = 0x0D;
+    public const byte MergeTag = 0x0E;
     public const byte VersionTag = 0x10;
     public const byte ChangeTag = 0x20;
     public const byte DedupTag = 0x30;
     public const byte DedupDeadlineTag = 0x31;
     public const byte TtlDeadlineTag = 0x32;
+    public const byte ParkedTtlTag = 0x33;
     public const byte LeaseTag = 0x40;
     public const byte AttachmentTag = 0x41;
     public const int LeaseKeyBytes = 9;

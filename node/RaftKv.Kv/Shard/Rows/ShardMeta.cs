@@ -81,7 +81,10 @@ public record struct ShardMeta(
 
     public SweepState Sweep { get; set; }
 
-    /// <summary>The hashes that the shard owned when it adopted the sequence. Null: it counts its revisions by itself.</summary>
+    /// <summary>
+    /// The hashes that the shard, and those that it has absorbed, owned when they adopted the sequence. Null: it counts its revisions by
+    /// itself.
+    /// </summary>
     public HashRange? Adopted { get; set; }
 
     /// <summary>In a sequenced shard: at how many revisions it has written.</summary>
@@ -138,9 +141,13 @@ public record struct ShardMeta(
     /// <summary>Reads the meta row as a crash right now would leave it.</summary>
     public static ShardMeta ReadFlushed(IOrderedStore store, GroupId group) => Parse(store.GetPersisted(RowLayout.MetaKey), group);
 
-    private static ShardMeta Parse(byte[]? row, GroupId group) => RowLayout.Parse($"{group}: meta row", () =>
+    private static ShardMeta Parse(byte[]? row, GroupId group) =>
+        RowLayout.Parse($"{group}: meta row", () => Decode(row ?? throw new StoreDamagedException($"{group}: the store has no meta row")));
+
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    internal static ShardMeta Decode(ReadOnlyMemory<byte> row)
     {
-        ByteReader reader = new(row ?? throw new StoreDamagedException($"{group}: the store has no meta row"));
+        ByteReader reader = new(row);
         byte format = reader.U8();
         if (format is < WithoutHistory or > FormatVersion)
             throw new MalformedException($"meta format {format}, this build knows {WithoutHistory} to {FormatVersion}");
@@ -158,7 +165,7 @@ public record struct ShardMeta(
         if (isNumbered) (meta.NumberedWrites, meta.Adopted) = (reader.U64(), ReadRange(ref reader));
         reader.ExpectEnd();
         return meta;
-    });
+    }
 
     /// <summary>Reads start and end, u64 each. Throws <see cref="MalformedException"/>.</summary>
     public static HashRange ReadRange(ref ByteReader reader)
@@ -173,6 +180,13 @@ public record struct ShardMeta(
 
     /// <summary>Keys up to this time are refused from now on, unless they have a record.</summary>
     internal void RaiseDedupFloors(ulong millis) => SetTally(isShort: false, LongWindows with { FloorMillis = Math.Max(DedupFloorMillis, millis) });
+
+    /// <summary>Takes the higher floor of each kind of window.</summary>
+    internal void RaiseDedupFloors(in ShardMeta other)
+    {
+        RaiseDedupFloors(other.DedupFloorMillis);
+        ShortWindows = ShortWindows with { FloorMillis = Math.Max(ShortWindows.FloorMillis, other.ShortWindows.FloorMillis) };
+    }
 
     internal void OnRecorded(bool isShort, ulong bytes) => SetTally(isShort, TallyOf(isShort).Plus(bytes));
 

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 
@@ -10,39 +11,54 @@ internal sealed class VersionStore : IDisposable
     private readonly ShardBatch _shard;
     private readonly WriteBatch _rows;
     private readonly HeldVersions _held;
-    private readonly NewestVersions _newest;
-    private readonly KnownKeys _known;
     private readonly Runs _runs;
-    private readonly EmptyRanges _emptyRanges;
-    private readonly FolderFilters _folders;
+    private readonly int _shortcutKeys;
     private readonly ByteWriter _key = new();
 
     /// <summary>Only what stands before a user's value, or each shard would keep room for its largest one.</summary>
     private readonly ByteWriter _value = new();
+    private NewestVersions _newest;
+    private KnownKeys _known;
+    private EmptyRanges _emptyRanges;
+    private FolderFilters _folders;
+    private long _cacheBytes;
     private IOrderedCursor? _cursor;
 
     public VersionStore(ShardBatch shard, long cacheBytes, int shortcutKeys)
     {
-        (_shard, _rows) = (shard, shard.Rows);
+        (_shard, _rows, _cacheBytes, _shortcutKeys) = (shard, shard.Rows, cacheBytes, shortcutKeys);
         _held = new HeldVersions(_rows);
-        _newest = new NewestVersions(cacheBytes);
-        FitToStore();
-        _known = new KnownKeys(shard, _newest, _held);
         _runs = new Runs(shard.Store, shard.Group, cacheBytes);
-        _emptyRanges = new EmptyRanges(shortcutKeys);
-        AgeIndexes = new AgeIndexes(cacheBytes, shortcutKeys);
-        Blocks = new KeyBlocks(cacheBytes, shortcutKeys);
-        _folders = new FolderFilters(shard.Store, _held, cacheBytes, shortcutKeys);
-        Scan = new KeyScan(shard.Store, _emptyRanges, _folders, _runs);
+        DropCaches();
         shard.Writing += Rest;
         shard.Writing += _held.Clear;
     }
 
-    public AgeIndexes AgeIndexes { get; }
+    public AgeIndexes AgeIndexes { get; private set; }
 
-    public KeyBlocks Blocks { get; }
+    public KeyBlocks Blocks { get; private set; }
 
-    public KeyScan Scan { get; }
+    public KeyScan Scan { get; private set; }
+
+    /// <summary>
+    /// Begins with empty caches, because the shard owns keys that they know nothing or something outdated of. The old ones stay as they
+    /// are, since the child of an earlier split may still read them. No versions may be among the held rows.
+    /// </summary>
+    [MemberNotNull(nameof(_newest), nameof(_known), nameof(_emptyRanges), nameof(_folders))]
+    [MemberNotNull(nameof(AgeIndexes), nameof(Blocks), nameof(Scan))]
+    public void DropCaches()
+    {
+        long cacheBytes = Volatile.Read(ref _cacheBytes);
+        _known?.IsClosed = true;
+        _newest = new NewestVersions(cacheBytes);
+        FitToStore();
+        _known = new KnownKeys(_shard, _newest, _held);
+        _emptyRanges = new EmptyRanges(_shortcutKeys);
+        AgeIndexes = new AgeIndexes(cacheBytes, _shortcutKeys);
+        Blocks = new KeyBlocks(cacheBytes, _shortcutKeys);
+        _folders = new FolderFilters(_shard.Store, _held, cacheBytes, _shortcutKeys);
+        Scan = new KeyScan(_shard.Store, _emptyRanges, _folders, _runs);
+    }
 
     public bool WarmUp() => _known.WarmUp();
 
@@ -51,6 +67,7 @@ internal sealed class VersionStore : IDisposable
     /// <summary>From any thread.</summary>
     public void Resize(long cacheBytes)
     {
+        Volatile.Write(ref _cacheBytes, cacheBytes);
         _newest.Resize(cacheBytes);
         _runs.Resize(cacheBytes);
         AgeIndexes.Resize(cacheBytes);
@@ -105,6 +122,21 @@ internal sealed class VersionStore : IDisposable
         _newest.Set(key, version);
     }
 
+    /// <summary>
+    /// Writes a version of a key that the shard does not own yet. The rows must go to the store before the next entry or read.
+    /// </summary>
+    /// <param name="change">Null for a version from before the kept history.</param>
+    public void Import(ReadOnlySpan<byte> key, in KeyVersion version, ReadOnlySpan<byte> value, Change? change, uint item)
+    {
+        if (change is { } kept) PutAlone(key, version, value, kept, item);
+        else PutVersion(key, version, value);
+
+        // Scans count foreign keys too, so a cache that hid this one would change the result of an entry.
+        if (version.IsDelete) return;
+        _emptyRanges.OnCreated(key);
+        _folders.OnCreated(key);
+    }
+
     /// <summary>Deletes the version that a change superseded. A run's row goes with the run's last version.</summary>
     public void DeleteSuperseded(ReadOnlySpan<byte> key, in Change change)
     {
@@ -146,7 +178,11 @@ internal sealed class VersionStore : IDisposable
         if (FindRow(RowLayout.VersionKey(_key, key, revision)) is { } row && !RowLayout.IsRunValue(row))
             return RowLayout.ValueOf(row).ToArray();
         ReadOnlySpan<byte> rowKey = ChangeRow.StartKey(_key, revision);
-        return FindRow(rowKey) is { } change ? RowLayout.ValueOf(new ChangeRow(rowKey, change).Version).ToArray() : null;
+        if (FindRow(rowKey) is not { } found) return null;
+
+        // After a merge the revision may also have changed another key.
+        ChangeRow change = new(rowKey, found);
+        return change.Key.SequenceEqual(key) ? RowLayout.ValueOf(change.Version).ToArray() : null;
     }
 
     /// <summary>Header and value of a version that the store holds.</summary>
@@ -166,11 +202,17 @@ internal sealed class VersionStore : IDisposable
     /// <summary>Returns where in the batch key and value end.</summary>
     private (int, int) PutAlone(ReadOnlySpan<byte> key, in KeyVersion version, ReadOnlySpan<byte> value, in Change change, uint item)
     {
-        _value.Clear();
-        RowLayout.WriteVersionValue(_value, version, value: []);
-        int valueEnd = _rows.Put(RowLayout.VersionKey(_key, key, version.Revision), _value.Written, value) + _value.Length + value.Length;
+        int valueEnd = PutVersion(key, version, value);
         ChangeRow.WriteKey(_key, version.Revision, item, change);
         return (_rows.Put(_key.Written, key) + key.Length, valueEnd);
+    }
+
+    /// <summary>Returns where in the batch the value ends.</summary>
+    private int PutVersion(ReadOnlySpan<byte> key, in KeyVersion version, ReadOnlySpan<byte> value)
+    {
+        _value.Clear();
+        RowLayout.WriteVersionValue(_value, version, value: []);
+        return _rows.Put(RowLayout.VersionKey(_key, key, version.Revision), _value.Written, value) + _value.Length + value.Length;
     }
 
     /// <inheritdoc cref="PutAlone"/>

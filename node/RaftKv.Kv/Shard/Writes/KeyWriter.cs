@@ -112,7 +112,7 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
             ReadOnlySpan<byte> key = RowLayout.TtlKeyOf(row);
             if (!shard.Owns(key))
             {
-                shard.Rows.Delete(row); // The key expires in the other half of a split.
+                ttls.DropForeign(row); // The key expires in the shard that owns it.
                 continue;
             }
 

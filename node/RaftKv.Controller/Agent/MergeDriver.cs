@@ -1,0 +1,56 @@
+using RaftKv.Kv;
+using RaftKv.MultiRaft;
+
+namespace RaftKv.Controller;
+
+/// <summary>Runs a <see cref="MergePlan"/> for each open merge whose target this node leads. On the STEP thread.</summary>
+internal sealed class MergeDriver(GroupWorker worker, CrossShardCalls crossShard, ControlLinks links)
+{
+    private readonly SortedDictionary<GroupId, (ulong Operation, Term Term, MergePlan Plan)> _plans = [];
+
+    /// <summary>Completes "waits for", or says why the merge was given up. It is null if this node runs no merge into the shard.</summary>
+    public string? WaitsFor(GroupId target) => _plans.GetValueOrDefault(target).Plan switch
+    {
+        null => null,
+        { Phase: MergePhase.Clearing } => "the target to sweep its history and delete the rows that a split has left",
+        { Phase: MergePhase.Copying } plan => $"the copy, which has reached {Phrases.Size((long)plan.CopiedBytes)}",
+        { Phase: MergePhase.Draining } => "the cross-shard transactions of both shards to end",
+        { Phase: MergePhase.Switching } => "the last changes to be copied",
+        var plan => plan.Obstacle,
+    };
+
+    public void OnTick(long now, ClusterState state)
+    {
+        if (_plans.Count == 0 && state.Open.IsEmpty) return;
+        foreach (var (target, run) in _plans.ToArray())
+        {
+            if (state.OpenOn(target)?.Id == run.Operation && worker.Find(target) is { Role: Role.Leader } leader && leader.Term == run.Term)
+                continue;
+            run.Plan.Stop();
+            _plans.Remove(target);
+        }
+
+        foreach (ClusterOperation operation in state.Open)
+        {
+            if (operation.Kind != OperationKind.Merge || worker.Find(operation.Shard) is not { IsSettledLeader: true } leader) continue;
+            if (!_plans.TryGetValue(operation.Shard, out var run))
+            {
+                ShardMerge merge = state.MergeOf(operation);
+                run = _plans[operation.Shard] =
+                    (operation.Id, leader.Term, crossShard.BeginMerge(now, merge, () => Announce(state, merge)));
+            }
+
+            if (operation.State == OperationState.Cancelling) run.Plan.Cancel();
+        }
+    }
+
+    /// <summary>
+    /// Calls for the source's keys wait until their node knows of the merge, and the controller's record would come later.
+    /// </summary>
+    private void Announce(ClusterState state, ShardMerge merge) =>
+        links.Send(state.Members.Select(static node => node.Id), ControlKind.Merged, writer =>
+    {
+        writer.U64(merge.Target.Shard.Value);
+        writer.Epoch(merge.MergedEpoch);
+    });
+}

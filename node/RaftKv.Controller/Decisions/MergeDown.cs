@@ -1,0 +1,84 @@
+using static RaftKv.Controller.Phrases;
+
+namespace RaftKv.Controller;
+
+/// <summary>Chooses the merges of an operation that reduces the number of shards. The narrowest neighbours merge first. Pure.</summary>
+internal static class MergeDown
+{
+    /// <summary>Each merge copies a shard through a log as fast as it can, so few run at once.</summary>
+    private const int MaxOpenMerges = 2;
+
+    /// <summary>Returns why no sequence of merges leads to this number of shards, or null if the planned one does.</summary>
+    public static string? ObstacleTo(ClusterView view, int count)
+    {
+        List<Piece> pieces = PiecesOf(view);
+        while (pieces.Count > count && NextPair(view, pieces) is { } at) Join(pieces, at);
+        string limit = Size(view.State.Settings.MaxShardBytes);
+        return pieces.Count > count
+            ? $"with fewer than {Count(pieces.Count, "shard")}, one would be larger than max-shard-size, which is {limit}"
+            : null;
+    }
+
+    /// <summary>Begins the next merges, and ends the operation when it has reached its goal or cannot reach it.</summary>
+    public static ClusterOperation Follow(ClusterView view, ClusterOperation operation, ClusterChange change)
+    {
+        ClusterState state = view.State;
+        if (state.Ended.FirstOrDefault(ended => IsPartOf(operation, ended) && ended.State == OperationState.Undone) is { } undone)
+            return operation with { State = OperationState.Undone, Note = $"operation {undone.Id} was undone: {undone.Note}" };
+        int open = state.Open.Count(static one => one.Kind == OperationKind.Merge);
+        if (state.DataShards <= operation.ShardCount) return open == 0 ? operation with { State = OperationState.Done } : operation;
+        if (ObstacleTo(view, operation.ShardCount) is { } obstacle)
+            return open == 0 ? operation with { State = OperationState.Undone, Note = obstacle } : operation;
+
+        // The records that this change updates would give a new merge outdated epochs.
+        if (open < MaxOpenMerges && change.IsEmpty && Next(view, operation.ShardCount) is { Merge: { } merge })
+            change.Begin(state, merge, view.WallMillis);
+        return operation;
+    }
+
+    public static bool IsPartOf(ClusterOperation mergeDown, ClusterOperation merge) =>
+        merge is { Kind: OperationKind.Merge, Reason: OperationReason.MergeDown } && merge.Id > mergeDown.Id;
+
+    /// <summary>Returns the next merge, or what keeps it from beginning. Both are null if the open merges will reach the goal.</summary>
+    public static (ClusterOperation? Merge, string? Obstacle) Next(ClusterView view, int count)
+    {
+        List<Piece> pieces = PiecesOf(view);
+        if (pieces.Count <= count || NextPair(view, pieces) is not { } at) return default;
+        (ShardStatus target, ShardStatus source) = (pieces[at].First, pieces[at + 1].First);
+        if ((view.State.OpenOn(target.Id) ?? view.State.OpenOn(source.Id)) is { } busy) return (null, $"operation {busy.Id} comes first");
+        return Merges.ObstacleTo(view, target, source) is { } obstacle
+            ? (null, obstacle)
+            : (ClusterOperation.Merge(target.Record, source.Record, OperationReason.MergeDown), null);
+    }
+
+    /// <summary>Returns the shards as they will be when the open merges are done.</summary>
+    private static List<Piece> PiecesOf(ClusterView view)
+    {
+        List<Piece> pieces =
+            [.. Merges.InOrder(view).Select(static shard => new Piece(shard, shard.Record.Range.Last, Merges.BytesOf(shard)))];
+        foreach (ClusterOperation merge in view.State.Open.Where(static open => open.Kind == OperationKind.Merge))
+        {
+            // The target's size already includes a part of the source's.
+            int at = pieces.FindIndex(piece => piece.First.Id == merge.Shard);
+            long bytes = Math.Max(pieces[at].Bytes, pieces[at + 1].Bytes);
+            Join(pieces, at);
+            pieces[at] = pieces[at] with { Bytes = bytes };
+        }
+
+        return pieces;
+    }
+
+    private static int? NextPair(ClusterView view, List<Piece> pieces) => Enumerable.Range(0, pieces.Count - 1)
+        .Where(at => pieces[at].Bytes + pieces[at + 1].Bytes <= view.State.Settings.MaxShardBytes)
+        .OrderBy(at => (pieces[at + 1].Last - pieces[at].First.Record.Range.Start) / ShardRecord.CutStep)
+        .Select(static at => (int?)at).FirstOrDefault();
+
+    private static void Join(List<Piece> pieces, int at)
+    {
+        pieces[at] = pieces[at] with { Last = pieces[at + 1].Last, Bytes = pieces[at].Bytes + pieces[at + 1].Bytes };
+        pieces.RemoveAt(at + 1);
+    }
+
+    /// <param name="Last">The last hash.</param>
+    private readonly record struct Piece(ShardStatus First, ulong Last, long Bytes);
+}

@@ -1,0 +1,98 @@
+using static RaftKv.Controller.Phrases;
+
+namespace RaftKv.Controller;
+
+/// <summary>Decides which shards may merge, and follows a merge to its end. Pure.</summary>
+internal static class Merges
+{
+    /// <summary>Cross-shard calls, and so merges, need a cluster of at least two shards.</summary>
+    public const int MinShards = 2;
+
+    /// <summary>Returns why this cluster cannot merge any shards, or null if it can.</summary>
+    /// <param name="outdated">The nodes that are not known to run the newest release.</param>
+    public static CommandResult? RefusalOf(ClusterState state, string[] outdated)
+    {
+        if (state.Version < ClusterState.UniqueLeasesVersion || outdated.Length > 0)
+        {
+            string why = outdated.Length > 0
+                ? $"these nodes are not known to run it: {string.Join(", ", outdated)}"
+                : "the upgrade is not final";
+            return new(ErrorCode.UpgradeUnfinished, $"a merge needs release 1.3, and {why}");
+        }
+
+        string? refusal =
+            state.DataShards <= MinShards ? $"the cluster has {Count(state.DataShards, "shard")}, and a merge must leave {MinShards}"
+            : state.IsAdopting ? "the shards are still adopting one sequence of revisions"
+            : state.Since is null ? "a merge needs revisions=cluster, and this cluster has revisions=shard"
+            : state.IsReopening ? "the cluster has not reopened yet"
+            : null;
+        return refusal is null ? null : new(ErrorCode.ChangeRefused, refusal);
+    }
+
+    /// <summary>Returns the shards that own keys, in the order of their ranges.</summary>
+    public static ShardStatus[] InOrder(ClusterView view) =>
+        [.. view.Shards.Values.Where(static shard => !shard.Id.IsController).OrderBy(static shard => shard.Record.Range.Start)];
+
+    /// <summary>
+    /// A leader counts the live bytes only of a shard that may be near its limit. The store's size also includes history.
+    /// </summary>
+    public static long BytesOf(ShardStatus shard) => shard.Report is { LiveBytes: > 0 } counted ? counted.LiveBytes : shard.Bytes;
+
+    /// <summary>Returns why two free neighbours cannot merge now, or null if they can.</summary>
+    public static string? ObstacleTo(ClusterView view, ShardStatus target, ShardStatus source)
+    {
+        foreach (ShardStatus shard in (ShardStatus[])[target, source])
+            if (shard.Report?.Epoch != shard.Record.Epoch)
+                return $"shard {shard.Id.Value} has no leader that has reported its current state";
+        (long bytes, long limit) = (BytesOf(target) + BytesOf(source), view.State.Settings.MaxShardBytes);
+        if (bytes > limit)
+            return $"shards {target.Id.Value} and {source.Id.Value} take {Size(bytes)} together, and max-shard-size is {Size(limit)}";
+        return TroubleOf(view, target, source, neededBytes: source.Bytes);
+    }
+
+    /// <summary>Follows an open merge. When it is done, <see cref="ClusterState.With"/> removes the source.</summary>
+    public static ClusterOperation Follow(ClusterView view, ClusterOperation operation, ClusterChange change)
+    {
+        Kv.ShardMerge merge = view.State.MergeOf(operation);
+        (ShardStatus target, ShardStatus source) = (view.Shards[operation.Shard], view.Shards[operation.Source]);
+        if (target.Report?.Epoch == merge.MergedEpoch)
+        {
+            change.Shards.Add(target.Record with { Range = merge.Joined, Epoch = merge.MergedEpoch });
+            return operation with { State = OperationState.Done, Note = "" };
+        }
+
+        bool isVoid = merge.Target.IsReleasedAt(target.Report?.Epoch ?? target.Record.Epoch);
+        if (isVoid && operation.State == OperationState.Running)
+        {
+            string why = target.Report is { WaitsFor.Length: > 0 } report ? report.WaitsFor : "the target's leader has given it up";
+            operation = operation with { State = OperationState.Cancelling, Note = why };
+        }
+
+        if (isVoid && merge.Source.IsReleasedAt(source.Report?.Epoch ?? source.Record.Epoch))
+            return operation with { State = OperationState.Undone };
+        return operation.State == OperationState.Running && TroubleOf(view, target, source, neededBytes: 0) is { } trouble
+            ? operation with { State = OperationState.Cancelling, Note = trouble }
+            : operation;
+    }
+
+    /// <summary>An open merge keeps the scheduler from repairing its shards, so it yields to whatever needs a repair.</summary>
+    private static string? TroubleOf(ClusterView view, ShardStatus target, ShardStatus source, long neededBytes)
+    {
+        foreach (ShardStatus shard in (ShardStatus[])[target, source])
+        {
+            if (view.State.IsDisputed(shard.Id)) return $"the replicas of shard {shard.Id.Value} differ";
+            foreach (NodeStatus node in shard.Record.Members.Members.Select(member => view.Nodes[member.Node]))
+            {
+                if (node.Health == NodeHealth.Down) return $"node {node.Name}, which has a replica of shard {shard.Id.Value}, is down";
+                if (node.DamagedMillis(shard.Record) is not null)
+                    return $"the store of shard {shard.Id.Value} on node {node.Name} is damaged";
+                if (shard.Id != target.Id || node.Report is not { } report || report.RoomBytes > neededBytes) continue;
+                return report.RoomBytes <= 0
+                    ? $"the disk of node {node.Name} is full"
+                    : $"shard {source.Id.Value} takes {Size(neededBytes)}, and node {node.Name} has room for {Size(report.RoomBytes)}";
+            }
+        }
+
+        return null;
+    }
+}

@@ -1,0 +1,11 @@
+namespace RaftKv.Kv;
+
+/// <summary>A split or a merge needs a moment in which its shards have no cross-shard transaction.</summary>
+public static class Draining
+{
+    /// <summary>
+    /// Tells whether a shard that has waited this many rounds refuses new transactions. It does so only half of the time, so that one
+    /// transaction that cannot end does not keep all others out. The periods grow, so that slow transactions can drain too.
+    /// </summary>
+    public static bool HoldsOffTransactions(long rounds) => rounds / (rounds < 16 ? 2 : 8) % 2 == 0;
+}

@@ -1,0 +1,131 @@
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>Lists the steps of a merge. The numbers are in log entries and on the wire.</summary>
+internal enum MergeStepKind : byte
+{
+    /// <summary>The source stops its sweep at the base.</summary>
+    Hold,
+
+    /// <summary>The target fixes the base, and begins to clear its store of keys that it does not own.</summary>
+    Accept,
+
+    /// <summary>The body is a <see cref="VersionPage"/>.</summary>
+    Import,
+
+    /// <summary>The body is a <see cref="RecordPage"/>.</summary>
+    ImportRecords,
+
+    /// <summary>The shard refuses new cross-shard transactions for a moment. It succeeds once the running ones have ended.</summary>
+    Drain,
+    Seal,
+
+    /// <summary>The body is a <see cref="SourceRest"/>.</summary>
+    Absorb,
+    Release,
+
+    /// <summary>This kind and the following ones are reads. The body is a <see cref="VersionCursor"/>.</summary>
+    ExportVersions,
+
+    /// <summary>The body is a <see cref="RecordCursor"/>.</summary>
+    ExportRecords,
+    ExportRest,
+
+    /// <summary>Asks the target whether it could absorb the <see cref="SourceRest"/> in the body.</summary>
+    Judge,
+}
+
+/// <summary>A request to one shard of a merge. It does nothing unless that shard still has the epoch with which the merge began.</summary>
+/// <param name="Base">The lowest base that the sender allows. Only Hold and Accept use it.</param>
+/// <remarks><code>kind u8 | target | source | base u64 | body</code></remarks>
+internal sealed record MergeStep(MergeStepKind Kind, ShardMerge Merge, ulong Base = 0, ReadOnlyMemory<byte> Body = default)
+{
+    private bool IsRead => Kind >= MergeStepKind.ExportVersions;
+
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static MergeStep Decode(ReadOnlyMemory<byte> bytes)
+    {
+        ByteReader reader = new(bytes);
+        return new MergeStep(reader.OneOf<MergeStepKind>(), ShardMerge.Read(ref reader), reader.U64(), reader.Rest);
+    }
+
+    /// <summary>Parses a request with its body, so that nothing in it can fail later. Throws <see cref="MalformedException"/>.</summary>
+    public static void Validate(KvRequest request)
+    {
+        MergeStep step = Decode(request.Value);
+        if (step.IsRead != (request.Operation == KvOperation.MergeRead))
+            throw new MalformedException($"a {request.Operation} of kind {step.Kind}");
+        ByteReader body = new(step.Body);
+        _ = step.Kind switch
+        {
+            MergeStepKind.Import => VersionPage.Decode(step.Body),
+            MergeStepKind.ImportRecords => RecordPage.Decode(step.Body),
+            MergeStepKind.Absorb or MergeStepKind.Judge => SourceRest.Decode(step.Body),
+            MergeStepKind.ExportVersions => VersionCursor.Read(ref body),
+            MergeStepKind.ExportRecords => RecordCursor.Read(ref body),
+            _ => (object?)null,
+        };
+    }
+
+    public KvRequest ToRequest()
+    {
+        ByteWriter writer = new(96 + Body.Length);
+        writer.U8((byte)Kind);
+        Merge.Write(writer);
+        writer.U64(Base);
+        writer.Raw(Body.Span);
+        return new KvRequest(IsRead ? KvOperation.MergeRead : KvOperation.Merge, default, writer.WrittenMemory);
+    }
+}
+
+/// <summary>A shard's answer to a <see cref="MergeStep"/>.</summary>
+/// <param name="IsDone">Whether the step has had its effect, now or earlier. Otherwise it must be sent again later.</param>
+/// <remarks><code>is done u8 | base u64 | imported bytes u64 | version cursor | obstacle (text) | page</code></remarks>
+internal sealed record MergeAnswer(bool IsDone)
+{
+    public static MergeAnswer Done { get; } = new(IsDone: true);
+
+    public static MergeAnswer NotYet { get; } = new(IsDone: false);
+
+    public ulong Base { get; init; }
+
+    /// <summary>The size of the keys and values that the target has imported.</summary>
+    public ulong ImportedBytes { get; init; }
+
+    /// <summary>Where the target's next import must begin.</summary>
+    public VersionCursor Cursor { get; init; }
+
+    /// <summary>Says why the merge must be given up, or is empty.</summary>
+    public string Obstacle { get; init; } = "";
+
+    /// <summary>What the source has exported.</summary>
+    public ReadOnlyMemory<byte> Page { get; init; }
+
+    public static MergeAnswer Refusal(string obstacle) => NotYet with { Obstacle = obstacle };
+
+    public static MergeAnswer Decode(ReadOnlyMemory<byte> bytes)
+    {
+        ByteReader reader = new(bytes);
+        return new MergeAnswer(reader.Flag())
+        {
+            Base = reader.U64(),
+            ImportedBytes = reader.U64(),
+            Cursor = VersionCursor.Read(ref reader),
+            Obstacle = reader.Text(),
+            Page = reader.Rest,
+        };
+    }
+
+    public ReadOnlyMemory<byte> Encode()
+    {
+        ByteWriter writer = new(64 + Page.Length);
+        writer.Flag(IsDone);
+        writer.U64(Base);
+        writer.U64(ImportedBytes);
+        Cursor.Write(writer);
+        writer.Text(Obstacle);
+        writer.Raw(Page.Span);
+        return writer.WrittenMemory;
+    }
+}

@@ -1,0 +1,65 @@
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>A position in one pass over the idempotency records of a merge's source. The default begins a pass over all records.</summary>
+/// <param name="After">The pass copies the records of entries after this one.</param>
+/// <param name="AfterMillis">The source's shard time at that entry.</param>
+/// <param name="Row">The key of the deadline row at which the pass resumes. It is empty at the start of a pass.</param>
+/// <remarks><code>after u64 | after ms u64 | row (block)</code></remarks>
+internal readonly record struct RecordCursor(LogIndex After, ulong AfterMillis, ReadOnlyMemory<byte> Row = default)
+{
+    public static RecordCursor Read(ref ByteReader reader) => new(new LogIndex(reader.U64()), reader.U64(), reader.Block().ToArray());
+
+    public void Write(ByteWriter writer)
+    {
+        writer.U64(After.Value);
+        writer.U64(AfterMillis);
+        writer.Block(Row.Span);
+    }
+}
+
+/// <param name="DeadlineMillis">In the source's shard time.</param>
+/// <param name="Result">See <see cref="WriteRecord.Result"/>.</param>
+internal readonly record struct CopiedRecord(
+    WriteId Id, bool IsShort, ulong DeadlineMillis, ulong Fingerprint, ReadOnlyMemory<byte> Result);
+
+/// <summary>Some idempotency records of a merge's source.</summary>
+/// <param name="Now">Where the source stood when it read the page. A pass that starts there finds all later records.</param>
+/// <param name="Next">The <see cref="RecordCursor.Row"/> of the next page. It is empty at the end of the pass.</param>
+/// <param name="TimeMillis">The source's shard time when it read the page.</param>
+/// <remarks>
+/// <code>
+/// now | next (block) | time ms u64 | list of (id | is short u8 | deadline ms u64 | fingerprint u64 | result (block))
+/// </code>
+/// </remarks>
+internal sealed record RecordPage(RecordCursor Now, ReadOnlyMemory<byte> Next, ulong TimeMillis, List<CopiedRecord> Records)
+{
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static RecordPage Decode(ReadOnlyMemory<byte> bytes)
+    {
+        ByteReader reader = new(bytes);
+        RecordPage page = new(RecordCursor.Read(ref reader), reader.Block(), reader.U64(),
+            reader.List(static (ref from) => new CopiedRecord(WriteId.Read(ref from), from.Flag(), from.U64(), from.U64(), from.Block())));
+        reader.ExpectEnd();
+        return page;
+    }
+
+    public ReadOnlyMemory<byte> Encode()
+    {
+        ByteWriter writer = new();
+        Now.Write(writer);
+        writer.Block(Next.Span);
+        writer.U64(TimeMillis);
+        writer.List(Records, static (to, record) =>
+        {
+            record.Id.Write(to);
+            to.Flag(record.IsShort);
+            to.U64(record.DeadlineMillis);
+            to.U64(record.Fingerprint);
+            to.Block(record.Result.Span);
+        });
+        return writer.WrittenMemory;
+    }
+}

@@ -1,0 +1,58 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>One of the two shards of a merge, as it was when the merge began.</summary>
+/// <remarks><code>shard u64 | version u64 | conf version u64 | range start u64 | range end u64</code></remarks>
+public readonly record struct MergeSide(GroupId Shard, ShardEpoch Epoch, HashRange Range)
+{
+    /// <summary>Tells whether a shard with this epoch has left the merge without absorbing, and will take no further step of it.</summary>
+    public bool IsReleasedAt(ShardEpoch epoch) => epoch.Version == Epoch.Version && epoch.ConfVersion > Epoch.ConfVersion;
+
+    internal static MergeSide Read(ref ByteReader reader) =>
+        new(new GroupId(reader.U64()), new ShardEpoch(reader.U64(), reader.U64()), ShardMeta.ReadRange(ref reader));
+
+    internal void Write(ByteWriter writer)
+    {
+        foreach (ulong number in (ReadOnlySpan<ulong>)[Shard.Value, Epoch.Version, Epoch.ConfVersion, Range.Start, Range.End])
+            writer.U64(number);
+    }
+}
+
+/// <summary>Joins the source shard to its lower neighbour, the target. docs/internals/merges.md describes the protocol.</summary>
+public sealed record ShardMerge(MergeSide Target, MergeSide Source)
+{
+    public HashRange Joined => new(Target.Range.Start, Source.Range.End);
+
+    /// <summary>The target's epoch once it has absorbed the source. No other sequence of events gives the target this epoch.</summary>
+    public ShardEpoch MergedEpoch => Target.Epoch with { Version = Math.Max(Target.Epoch.Version, Source.Epoch.Version) + 1 };
+
+    /// <summary>Returns the merge of which the entry is a step, and the stage that it may bring. Any other entry is not decoded.</summary>
+    /// <returns>The stage is Sealed for Seal, Complete for Absorb, and otherwise the first stage of the shard's role.</returns>
+    public static (ShardMerge Merge, MergeStage Stage)? In(GroupId shard, in Entry entry)
+    {
+        if (entry.Kind != EntryKind.Command || entry.Payload.Span is not [_, (byte)KvOperation.Merge, ..]) return null;
+        MergeStep step = MergeStep.Decode(KvRequest.Decode(entry.Payload).Value);
+        return (step.Merge, step.Kind switch
+        {
+            MergeStepKind.Seal => MergeStage.Sealed,
+            MergeStepKind.Absorb => MergeStage.Complete,
+            _ => shard == step.Merge.Source.Shard ? MergeStage.Held : MergeStage.Clearing,
+        });
+    }
+
+    internal static ShardMerge Read(ref ByteReader reader)
+    {
+        ShardMerge merge = new(MergeSide.Read(ref reader), MergeSide.Read(ref reader));
+        bool areNeighbours = merge.Target.Range.End == merge.Source.Range.Start && merge.Source.Range.Start != 0;
+        return areNeighbours ? merge : throw new MalformedException($"a merge of {merge.Source.Range} into {merge.Target.Range}");
+    }
+
+    internal void Write(ByteWriter writer)
+    {
+        Target.Write(writer);
+        Source.Write(writer);
+    }
+}

@@ -1,0 +1,82 @@
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>A position in the copy of a merge's source. The copy first passes the keys as of the base, and then the changes.</summary>
+/// <param name="Revision">The revision of the next change, or 0 while the keys are being copied.</param>
+/// <param name="Key">The key at which the copy of the keys resumes.</param>
+/// <remarks><code>revision u64 | item u32 | key (block)</code></remarks>
+internal readonly record struct VersionCursor(ulong Revision, uint Item = 0, ReadOnlyMemory<byte> Key = default)
+{
+    public static VersionCursor Read(ref ByteReader reader) => new(reader.U64(), reader.U32(), reader.Block().ToArray());
+
+    public bool IsAt(in VersionCursor other) => (Revision, Item) == (other.Revision, other.Item) && Key.Span.SequenceEqual(other.Key.Span);
+
+    public void Write(ByteWriter writer)
+    {
+        writer.U64(Revision);
+        writer.U32(Item);
+        writer.Block(Key.Span);
+    }
+}
+
+/// <param name="Superseded">The revision of the value that this version has replaced, or 0 if the copy has no such value.</param>
+/// <param name="Version">Its deadline is in the source's shard time.</param>
+internal readonly record struct CopiedVersion(ReadOnlyMemory<byte> Key, KeyVersion Version, ulong Superseded, ReadOnlyMemory<byte> Value);
+
+/// <summary>Some versions of a merge's source: either keys as of the base, or changes in their order.</summary>
+/// <param name="TimeMillis">The source's shard time when it read the page.</param>
+/// <remarks>
+/// <code>
+/// base u64 | from | next | time ms u64 | is current u8 | is last u8 | versions (list)
+/// version: key (block) | revision u64 | is delete u8 | created u64 | version u64 | deadline ms u64 | lease i64
+///          | superseded u64 | value (block)
+/// </code>
+/// </remarks>
+internal sealed record VersionPage(ulong Base, VersionCursor From, VersionCursor Next, ulong TimeMillis)
+{
+    /// <summary>Whether the source had no further change to export.</summary>
+    public bool IsCurrent { get; init; }
+
+    /// <summary>Whether the source is also sealed, so that it will never have a further change.</summary>
+    public bool IsLast { get; init; }
+
+    public List<CopiedVersion> Versions { get; init; } = [];
+
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static VersionPage Decode(ReadOnlyMemory<byte> bytes)
+    {
+        ByteReader reader = new(bytes);
+        VersionPage page = new(reader.U64(), VersionCursor.Read(ref reader), VersionCursor.Read(ref reader), reader.U64())
+        {
+            IsCurrent = reader.Flag(),
+            IsLast = reader.Flag(),
+            Versions = reader.List(static (ref from) => new CopiedVersion(
+                from.Block(), new KeyVersion(from.U64(), from.Flag(), from.U64(), from.U64(), from.U64(), from.I64()),
+                from.U64(), from.Block())),
+        };
+        reader.ExpectEnd();
+        return page;
+    }
+
+    public ReadOnlyMemory<byte> Encode()
+    {
+        ByteWriter writer = new(256 + Versions.Sum(static copied => 64 + copied.Key.Length + copied.Value.Length));
+        writer.U64(Base);
+        From.Write(writer);
+        Next.Write(writer);
+        writer.U64(TimeMillis);
+        writer.Flag(IsCurrent);
+        writer.Flag(IsLast);
+        writer.List(Versions, static (to, copied) =>
+        {
+            var (revision, isDelete, created, version, deadline, lease) = copied.Version;
+            to.Block(copied.Key.Span);
+            to.U64(revision);
+            to.Flag(isDelete);
+            foreach (ulong number in (ReadOnlySpan<ulong>)[created, version, deadline, (ulong)lease, copied.Superseded]) to.U64(number);
+            to.Block(copied.Value.Span);
+        });
+        return writer.WrittenMemory;
+    }
+}

@@ -1,0 +1,16 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Kv;
+
+/// <summary>Bounds the work of one step of a merge, because all other requests of the node wait meanwhile.</summary>
+internal static class MergeLimits
+{
+    /// <summary>One step looks at this many rows at most.</summary>
+    public const int MaxRows = 2_000;
+
+    /// <summary>A page ends once its versions or records have this many bytes.</summary>
+    public static long PageBytes(Limits limits) => Math.Min(Limits.Mebi, limits.MaxEntryBytes / 16);
+
+    /// <summary>Absorb takes this many bytes of leases and attachments at most, and as many bytes of parked ttls.</summary>
+    public static long RestBytes(Limits limits) => Math.Min(16 * Limits.Mebi, limits.MaxEntryBytes / 4);
+}

@@ -1,0 +1,149 @@
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>Holds, exports and seals the shard that a merge removes. Owned by APPLY.</summary>
+/// <remarks>Invariant: while the shard is held or sealed, it keeps every version that stood at the base, and every later change.</remarks>
+internal sealed class MergeSource(ShardBatch shard, VersionStore versions, IdempotencyTable idempotency, LeaseJoin leases)
+{
+    /// <summary>A version costs about this much in a page and in the target's rows, besides its value and two copies of its key.</summary>
+    private const int VersionBytes = 128;
+
+    private readonly ByteWriter _key = new();
+
+    private bool IsSource => shard.Merge.Stage is MergeStage.Held or MergeStage.Sealed;
+
+    /// <summary>No entry or undecided part can write at or below this revision any more.</summary>
+    private ulong CompleteRevision =>
+#if MUTANTS
+        Raft.Mutants.On(Raft.Mutant.ExportPassesUndecidedPart) ? shard.Meta.Revision :
+#endif
+        Math.Min(shard.Meta.Revision, shard.Held);
+
+    public MergeAnswer Hold(MergeStep step)
+    {
+        MergeRow merge = shard.Merge;
+        if (!IsSource) merge = new MergeRow(MergeStage.Held, shard.Meta.Range, shard.Meta.CompactRevision) { ClearFrom = merge.ClearFrom };
+        if (!merge.IsSealed)
+        {
+            shard.SetMerge(merge = merge with { Base = Math.Max(merge.Base, step.Base) });
+            shard.Meta.Revision = Math.Max(shard.Meta.Revision, merge.Base);
+        }
+
+        return MergeAnswer.Done with { Base = merge.Base };
+    }
+
+    /// <param name="isIdle">Whether the shard has neither a part nor a decision. Those do not travel.</param>
+    public MergeAnswer Seal(bool isIdle)
+    {
+#if MUTANTS
+        isIdle |= Raft.Mutants.On(Raft.Mutant.SealedWithUndecidedParts);
+#endif
+        if (shard.Merge.Stage == MergeStage.Held && isIdle)
+            shard.SetMerge(shard.Merge with { Stage = MergeStage.Sealed, SealedAtMillis = shard.Meta.ShardTimeMillis });
+        return new MergeAnswer(shard.Merge.IsSealed);
+    }
+
+    public MergeAnswer ExportVersions(VersionCursor from, ulong timeMillis)
+    {
+        if (!IsSource || CompleteRevision < shard.Merge.Base) return MergeAnswer.NotYet;
+        VersionPage page = new(shard.Merge.Base, from, from, timeMillis);
+        page = from.Revision == 0 ? ReadKeys(page) : ReadChanges(page);
+        versions.Rest();
+        return MergeAnswer.Done with { Page = page.Encode() };
+    }
+
+    /// <summary>Exports the records of the entries after the cursor's, and reads only the deadlines that such a record can have.</summary>
+    public MergeAnswer ExportRecords(RecordCursor from, ulong timeMillis)
+    {
+        var (firstShort, _, firstLong) = from.AfterMillis == 0 ? default : idempotency.DeadlinesOfRecordsMadeAt(from.AfterMillis);
+        ulong lastShort = idempotency.DeadlinesOfRecordsMadeAt(shard.Meta.ShardTimeMillis).LastShort;
+        RecordPage page = new(new RecordCursor(shard.Meta.Applied, shard.Meta.ShardTimeMillis), default, timeMillis, []);
+        using IOrderedCursor cursor = shard.OpenCursor(RowLayout.RecordDeadlineTag);
+        cursor.Seek(from.Row.IsEmpty ? DeadlineKey(Math.Min(firstShort, firstLong)) : from.Row.Span);
+        for (long steps = 0, bytes = 0; cursor.IsValid && !IsFull(steps, bytes); steps++)
+        {
+            ulong deadline = RowLayout.DeadlineOf(cursor.Key, RowLayout.RecordDeadlineTag)!.Value;
+            if (deadline > lastShort && deadline < firstLong)
+            {
+                cursor.Seek(DeadlineKey(firstLong));
+                continue;
+            }
+
+            foreach (var (isShort, size, id) in ExpiringRecord.AllOf(cursor.Key.ToArray(), cursor.Value.ToArray()))
+            {
+                if (!isShort && deadline < firstLong) continue;
+                WriteRecord record =
+                    idempotency.Find(id) ?? throw new StoreDamagedException($"{shard.Group}: a deadline without its record");
+                steps++;
+                if (record.Index <= from.After) continue;
+                page.Records.Add(new CopiedRecord(id, isShort, deadline, record.Fingerprint, record.Result));
+                bytes += (long)size;
+            }
+
+            cursor.Next();
+        }
+
+        return MergeAnswer.Done with { Page = (page with { Next = cursor.IsValid ? cursor.Key.ToArray() : default }).Encode() };
+    }
+
+    /// <summary>A shard that is not sealed answers too, so that the target can judge a merge before it begins.</summary>
+    public MergeAnswer ExportRest()
+    {
+        if (!leases.TryExport(out List<CopiedLease> all, out string obstacle)) return MergeAnswer.Refusal(obstacle);
+        ShardMeta meta = shard.Merge.IsSealed ? shard.Meta with { ShardTimeMillis = shard.Merge.SealedAtMillis } : shard.Meta;
+        SourceRest rest = new(meta, shard.Merge.IsSealed, shard.Reopened.FenceFloor, leases.Ended, all);
+        return MergeAnswer.Done with { Page = rest.Encode() };
+    }
+
+    private ReadOnlySpan<byte> DeadlineKey(ulong millis) => RowLayout.NumberedKey(_key, RowLayout.RecordDeadlineTag, millis);
+
+    private bool IsFull(long steps, long bytes) => steps >= MergeLimits.MaxRows || bytes >= MergeLimits.PageBytes(shard.Limits);
+
+    /// <summary>The versions of the base itself travel as changes, because a watch may begin there.</summary>
+    private VersionPage ReadKeys(VersionPage page)
+    {
+        if (page.Base == 0) return page with { Next = new VersionCursor(1) };
+        using KeyScan scan = versions.Scan.Open(page.From.Key.Span, default, page.Base);
+        for (long steps = 0, bytes = 0; scan.MoveNext(); steps++)
+        {
+            if (IsFull(steps, bytes)) return page with { Next = new VersionCursor(0, 0, scan.Key.ToArray()) };
+            if (!shard.Owns(scan.Key) || scan.Find() is not { HasValue: true } version || version.Revision == page.Base) continue;
+            bytes += Add(page, scan.Key, version, superseded: 0, scan.ValueOf(version));
+        }
+
+        return page with { Next = new VersionCursor(page.Base) };
+    }
+
+    private VersionPage ReadChanges(VersionPage page)
+    {
+        ulong last = CompleteRevision;
+        using IOrderedCursor cursor = shard.OpenCursor(RowLayout.ChangeTag);
+        cursor.Seek(ChangeRow.StartKey(_key, page.From.Revision, page.From.Item));
+        for (long steps = 0, bytes = 0; cursor.IsValid; steps++, cursor.Next())
+        {
+            ChangeRow row = new(cursor.Key, cursor.Value);
+            if (row.Revision > last) break;
+            if (IsFull(steps, bytes)) return page with { Next = new VersionCursor(row.Revision, row.Item) };
+            if (!shard.Owns(row.Key))
+            {
+                bytes += cursor.Value.Length;
+                continue;
+            }
+
+            ulong superseded = row.Revision == page.Base ? 0 : versions.ChangeOf(row).Superseded;
+            ReadOnlySpan<byte> stored = row.HasVersion ? row.Version : versions.RowAt(row.Key, row.Revision, isInRun: false);
+            bytes += Add(page, row.Key, RowLayout.ReadVersion(row.Revision, stored), superseded, RowLayout.ValueOf(stored));
+        }
+
+        VersionCursor next = new(last + 1);
+        return page with { Next = next, IsCurrent = true, IsLast = shard.Merge.IsSealed };
+    }
+
+    private static int Add(VersionPage page, ReadOnlySpan<byte> key, in KeyVersion version, ulong superseded, ReadOnlySpan<byte> value)
+    {
+        page.Versions.Add(new CopiedVersion(key.ToArray(), version, superseded, value.ToArray()));
+        return VersionBytes + (2 * key.Length) + value.Length;
+    }
+}

@@ -1,0 +1,81 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>Checks that a step of a merge is meant for this shard, and passes it to the shard's role. Owned by APPLY.</summary>
+/// <remarks>Invariant: a step has an effect only at the epoch with which its merge began. No rows of earlier entries may be held.</remarks>
+internal sealed class ShardMerges(ShardBatch shard, MergeSource source, MergeTarget target, Parts parts, Decisions decisions)
+{
+    /// <summary>One Drain keeps new transactions out for this long, so a merge that loses its leader does not keep them out.</summary>
+    private const ulong DrainMillis = 500;
+
+    public MergeTarget Target => target;
+
+    public StepApplied Apply(in Entry entry, MergeStep step)
+    {
+        MergeAnswer? answer = step.Kind switch
+        {
+            MergeStepKind.Hold when Is(step.Merge.Source) => source.Hold(step),
+            MergeStepKind.Drain when Is(step.Merge.Source) => Drain(isIdle: parts.IsEmpty && decisions.IsEmpty),
+            MergeStepKind.Seal when Is(step.Merge.Source) => source.Seal(isIdle: parts.IsEmpty && decisions.IsEmpty),
+            MergeStepKind.Accept when Is(step.Merge.Target) => target.Accept(step),
+            MergeStepKind.Import when Is(step.Merge.Target) => target.Import(VersionPage.Decode(step.Body)),
+            MergeStepKind.ImportRecords when Is(step.Merge.Target) => target.Import(RecordPage.Decode(step.Body), entry),
+            MergeStepKind.Drain when Is(step.Merge.Target) => Drain(isIdle: parts.IsEmpty),
+            MergeStepKind.Absorb when Is(step.Merge.Target) =>
+                target.Absorb(step.Merge, SourceRest.Decode(step.Body), isIdle: parts.IsEmpty),
+            MergeStepKind.Release when Is(step.Merge.Source) || Is(step.Merge.Target) => Release(),
+            _ => null,
+        };
+        return Answer(answer);
+    }
+
+    /// <summary>Serves a read between batches.</summary>
+    /// <param name="timeMillis">The leader's shard time.</param>
+    public StepApplied Read(MergeStep step, ulong timeMillis)
+    {
+        shard.WriteHeld();
+        timeMillis = Math.Max(timeMillis, shard.Meta.ShardTimeMillis);
+        ByteReader body = new(step.Body);
+        return Answer(step.Kind switch
+        {
+            MergeStepKind.ExportVersions when Is(step.Merge.Source) => source.ExportVersions(VersionCursor.Read(ref body), timeMillis),
+            MergeStepKind.ExportRecords when Is(step.Merge.Source) => source.ExportRecords(RecordCursor.Read(ref body), timeMillis),
+            MergeStepKind.ExportRest when Is(step.Merge.Source) => source.ExportRest(),
+            MergeStepKind.Judge when Is(step.Merge.Target) => target.Judge(SourceRest.Decode(step.Body)),
+            _ => null,
+        });
+    }
+
+    /// <summary>Ends the shard's part in a merge, if it has one. A target then deletes what it has imported.</summary>
+    public void Leave()
+    {
+        if (shard.Merge.Stage >= MergeStage.Copying) target.Discard();
+        else if (shard.Merge.Stage != MergeStage.None) shard.SetMerge(MergeRow.None with { ClearFrom = shard.Merge.ClearFrom });
+    }
+
+    private bool Is(in MergeSide side) =>
+        side.Shard == shard.Group && side.Epoch == shard.Meta.Epoch && shard.Meta.IsSequenced;
+
+    private StepApplied Answer(MergeAnswer? answer) => new(shard.Answer(null), Value: (answer ?? MergeAnswer.NotYet).Encode());
+
+    private MergeAnswer Drain(bool isIdle)
+    {
+        if (shard.Merge.Stage == MergeStage.None) return MergeAnswer.NotYet;
+        shard.SetMerge(shard.Merge with { DrainsUntilMillis = shard.Meta.ShardTimeMillis + DrainMillis });
+        return new MergeAnswer(isIdle);
+    }
+
+    private MergeAnswer Release()
+    {
+        Leave();
+        ShardEpoch epoch = shard.Meta.Epoch;
+#if MUTANTS
+        if (Mutants.On(Mutant.ReleaseKeepsImports)) shard.SetMerge(MergeRow.None);
+#endif
+        shard.Meta.Epoch = epoch with { ConfVersion = epoch.ConfVersion + 1 };
+        return MergeAnswer.Done;
+    }
+}
