@@ -9,6 +9,12 @@ namespace RaftKv.Simulator;
 /// <summary>Stands in for a node's threads: each turn of a pump is an event that runs after a random delay.</summary>
 internal sealed class SimPumps(World world, SimNode node, SplitMix random)
 {
+    /// <summary>
+    /// In a world with <see cref="SimOptions.EntryMicros"/>, time passes after this many items of APPLY's work. If a whole backlog were
+    /// finished in an instant, the node would measure no lag after each turn, and would not hand its leaders to nodes that keep up.
+    /// </summary>
+    private const int MaxApplyItems = 16;
+
     private readonly bool[] _isScheduled = new bool[4];
     private long _pausedUntil;
     private long _applyBusyUntil;
@@ -140,12 +146,12 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
         world.Note((ulong)pump + 1, (ulong)node.Index);
     }
 
-    /// <summary>Runs a turn of APPLY. The next turn waits for the time that these entries take, so work queues up.</summary>
+    /// <summary>Runs a turn of APPLY, or a part of one. APPLY then waits for the time that these entries take, so work queues up.</summary>
     private void Apply()
     {
         long entryMicros = world.Options.EntryMicros + _extraEntryMicros;
         var before = entryMicros == 0 ? [] : Host.Machines.Select(static machine => (machine, machine.Applied)).ToArray();
-        Host.Applier.RunOnce();
+        Host.Applier.RunUpTo(world.Options.EntryMicros == 0 ? int.MaxValue : MaxApplyItems);
         long entries = before.Sum(static one => (long)(one.machine.Applied.Value - one.Applied.Value));
         _applyBusyUntil = world.Now + (entries * entryMicros);
     }

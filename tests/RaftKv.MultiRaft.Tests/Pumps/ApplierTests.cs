@@ -190,6 +190,26 @@ public sealed class ApplierTests : IDisposable
     }
 
     [Fact]
+    public void An_interrupted_turn_keeps_its_lag_and_ends_before_newer_work_begins()
+    {
+        Scan("a");
+        Add([Some.Entry(11)]);
+        Add([Some.Entry(12)]);
+        _applier.Lag.Tick(now: 100);
+        Assert.True(_applier.RunUpTo(2));
+        Assert.Equal(["s1 applied 11..11"], _trace.Take());
+        Assert.True(_applier.HasWork);
+        Assert.Equal(400, _applier.Lag.Tick(now: 500));
+
+        Add([Some.Entry(13)]);
+        _applier.RunOnce();
+        Assert.Equal(["s1 applied 12..12", "a scanned"], _trace.Take());
+        _applier.RunOnce();
+        Assert.Equal(["s1 applied 13..13"], _trace.Take());
+        Assert.False(_applier.HasWork);
+    }
+
+    [Fact]
     public void It_is_full_once_the_bytes_that_wait_reach_the_bound()
     {
         SnapshotStreamer snapshots = new(HostFixture.Options, _step, new FakeMachines(_trace), new FakeLinks(_trace));
