@@ -656,6 +656,9 @@ public enum Mutant
     /// <summary>Background work that has timed out starts again with the same timeout.</summary>
     RetryHasSameTimeout,
 
+    /// <summary>A home shard repeats a commit that all participants have confirmed at every tick, until the decision is deleted.</summary>
+    ConfirmedCommitRepeated,
+
     /// <summary>A write of single keys is not compared with the parts that have locked ranges.</summary>
     LockIndexMissesRanges,
 

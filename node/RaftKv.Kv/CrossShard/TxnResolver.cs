@@ -94,7 +94,7 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
 
     private Job Track(long now, JobKey key, ulong? homeHash)
     {
-        if (!_jobs.TryGetValue(key, out Job? job)) _jobs[key] = job = new Job(now, homeHash);
+        if (!_jobs.TryGetValue(key, out Job? job)) _jobs[key] = job = new Job(host, now, homeHash);
         job.LastSeenTick = _ticks;
         return job;
     }
@@ -115,9 +115,15 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
     private readonly record struct JobKey(GroupId Shard, TxnId Id, bool IsDecision);
 
     /// <summary>Tracks one unresolved transaction in one shard, and allows only one attempt at a time to resolve it.</summary>
-    private sealed class Job(long firstSeenAt, ulong? homeHash)
+    private sealed class Job(PlanHost host, long firstSeenAt, ulong? homeHash)
     {
         private bool _isRunning;
+
+        /// <summary>
+        /// The time of the last successful attempt, from which the timeout starts again. A decision stays in its shard until the entry that
+        /// deletes it is applied. Its commits would otherwise be repeated at every tick, and a busy shard would fall further behind.
+        /// </summary>
+        private long? _succeededAt;
 
         public long FirstSeenAt => firstSeenAt;
 
@@ -132,7 +138,7 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
         /// <summary>The number of attempts that have failed. Each one gives the next attempt more time.</summary>
         public int Failures { get; private set; }
 
-        public bool IsDue(long now, long timeoutMicros) => !_isRunning && now - firstSeenAt >= timeoutMicros;
+        public bool IsDue(long now, long timeoutMicros) => !_isRunning && now - (_succeededAt ?? firstSeenAt) >= timeoutMicros;
 
         public void Run(Pending<bool> attempt)
         {
@@ -140,7 +146,11 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
             attempt.OnCompleted(() =>
             {
                 _isRunning = false;
-                if (!attempt.GetResult()) Failures++;
+                if (attempt.GetResult()) _succeededAt = host.Now;
+                else Failures++;
+#if MUTANTS
+                if (Mutants.On(Mutant.ConfirmedCommitRepeated)) _succeededAt = null;
+#endif
             });
         }
     }

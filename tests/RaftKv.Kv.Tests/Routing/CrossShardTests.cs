@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv.Tests.Routing;
@@ -77,6 +78,28 @@ public sealed class CrossShardTests
         node.Prepare(new TxnId(5, 1, 1, 0), node.Put());
         node.Pass(3_500_000);
         Assert.InRange(node.TakeForwards()[^1].RemainingMicros, 3_000_000UL, 4_000_000UL);
+    }
+
+    [Fact]
+    public void A_home_does_not_repeat_a_confirmed_commit_while_its_decision_waits_to_be_deleted()
+    {
+        SequencedNode node = new();
+        TxnPart part = new(new TxnId(5, 1, 1, 0), 1, new KvRequest(KvOperation.Txn, default, node.Put().Encode()).Encode())
+        {
+            Votes = [new Vote(node.Router.Map.Current.Shards[1].Range).Encode()],
+        };
+        Assert.NotNull(node.Send(part.As(KvOperation.Finish))!.Decision);
+        node.Host.Worker.Propose(node.Now, node.Group.Group, FeatureLevel.WithUniqueLeases, KvRequest.AdoptCommand, null);
+        node.Pass(1_100_000);
+        SentForward commit = Assert.Single(node.TakeForwards());
+        node.Answered(commit.To, commit.Number, new KvResponse());
+
+        // Confirmed decisions are deleted together, 200 ms later.
+        node.Pass(100_000);
+        Assert.Single(node.Shard.Unfinished.Decisions);
+        node.Pass(2_000_000);
+        Assert.Empty(node.TakeForwards());
+        Assert.Empty(node.Shard.Unfinished.Decisions);
     }
 
     [Theory]
