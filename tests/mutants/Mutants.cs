@@ -659,6 +659,9 @@ public enum Mutant
     /// <summary>A home shard repeats a commit that all participants have confirmed at every tick, until the decision is deleted.</summary>
     ConfirmedCommitRepeated,
 
+    /// <summary>A transaction that keeps meeting a lock in one shard prepares and aborts in all other shards at every retry.</summary>
+    LockedRetryPreparesEverywhere,
+
     /// <summary>A write of single keys is not compared with the parts that have locked ranges.</summary>
     LockIndexMissesRanges,
 

@@ -31,6 +31,9 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     /// <summary>Whether a shard has made the current attempt fail, so that waiting for locks in other shards is pointless.</summary>
     private bool _hasAttemptFailed;
 
+    /// <summary>The participant in which an older transaction's lock has ended the last retry, or null.</summary>
+    private ulong? _lockedShard;
+
     /// <summary>The background work that sends the last attempt's commit or abort to its participants.</summary>
     private Pending<bool>? _resolving;
 
@@ -267,14 +270,40 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     {
         _hasAttemptFailed = false;
         _extraTimeoutMillis = (uint)(ExtraTimeoutMicros(division) / 1_000);
-        var prepares = division.Participants.Select(shard => SendAsync(division, PartFor(division, shard).As(KvOperation.Prepare), shard));
-        KvResponse[] votes = await Pending.WhenAll(prepares);
+        KvResponse[] votes = await CollectVotesAsync(division);
+        _lockedShard = _id.Retries > 0 ? Array.Find(votes, IsLockedByOlder)?.Group.Value : null;
+#if MUTANTS
+        if (Mutants.On(Mutant.LockedRetryPreparesEverywhere)) _lockedShard = null;
+#endif
         KvResponse? refusal = votes.Where(static vote => vote.Error is not null).MinBy(RankOf);
         HasAskedHome |= refusal is null;
         KvResponse answer = refusal is null ? await SendAsync(division, FinishFor(division, votes), division.Home) : AsNotApplied(refusal);
         if (votes.Length > 0) StartResolving(division, votes, answer);
         return answer;
     }
+
+    /// <summary>
+    /// Asks the participants to prepare, and returns their votes in order. A transaction that keeps meeting a lock asks that lock's shard
+    /// first. Each retry would otherwise cost every other participant a Prepare and an abort, and slow down the lock's holder.
+    /// </summary>
+    /// <remarks>If the first shard refuses, its refusal also stands for the participants that were not asked.</remarks>
+    private async Pending<KvResponse[]> CollectVotesAsync(Division division)
+    {
+        ShardDescription[] shards = division.Participants;
+        if (_lockedShard is not { } id || shards.FirstOrDefault(shard => shard.Id == id) is not { } locked)
+            return await Pending.WhenAll(shards.Select(Prepare));
+
+        KvResponse first = await Prepare(locked);
+        if (first.Error is not null) return [.. shards.Select(_ => first)];
+        KvResponse[] others = await Pending.WhenAll(shards.Where(shard => shard.Id != id).Select(Prepare));
+        int position = Array.IndexOf(shards, locked);
+        return [.. others[..position], first, .. others[position..]];
+
+        Pending<KvResponse> Prepare(ShardDescription shard) => SendAsync(division, PartFor(division, shard).As(KvOperation.Prepare), shard);
+    }
+
+    private bool IsLockedByOlder(KvResponse vote) =>
+        vote.Conflict is { Kind: ConflictKind.Locked, Holder: var holder } && !_id.IsOlderThan(holder);
 
     /// <summary>
     /// Returns how much longer than usual the participants should wait for this attempt before they abort it. It needs more time if steps

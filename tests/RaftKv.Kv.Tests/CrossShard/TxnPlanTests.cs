@@ -114,6 +114,37 @@ public sealed class TxnPlanTests
         Assert.Equal(finish.Part.Id with { Retries = 1 }, _rig.Expect(KvOperation.Prepare, 2).Part.Id);
     }
 
+    [Theory]
+    [InlineData(2UL, 3UL)]
+    [InlineData(3UL, 2UL)]
+    public void A_transaction_that_keeps_meeting_a_lock_prepares_nothing_else_until_it_has_that_lock(ulong locked, ulong free)
+    {
+        _rig.SplitShard2();
+        PutIn(1, 2, 3);
+        for (int attempt = 0; attempt < 2; attempt++)
+        {
+            SentCall[] prepares = _rig.ExpectAll(KvOperation.Prepare, 2, 3);
+            prepares[free - 2].VoteYes();
+            prepares[locked - 2].Refuse(s_lockedByOlder);
+            _rig.Expect(ResolutionKind.Abort, free).Succeed();
+            _rig.PassBackoff();
+        }
+
+        _rig.Expect(KvOperation.Prepare, locked).Refuse(s_lockedByOlder);
+        _rig.ExpectNothing();
+        _rig.PassBackoff();
+        _rig.Expect(KvOperation.Prepare, locked).VoteYes();
+        _rig.Expect(KvOperation.Prepare, free).Refuse(s_lockedByOlder);
+        _rig.Expect(ResolutionKind.Abort, locked).Succeed();
+        _rig.PassBackoff();
+
+        // The lock that ended the last attempt now goes first.
+        _rig.Expect(KvOperation.Prepare, free).VoteYes();
+        _rig.Expect(KvOperation.Prepare, locked).VoteYes();
+        _rig.Expect(KvOperation.Finish, 1).Decide(revision: 50);
+        _rig.ExpectAll(KvOperation.Resolve, 2, 3);
+    }
+
     [Fact]
     public void A_final_error_in_one_participant_ends_the_wait_for_a_lock_in_another()
     {
