@@ -17,6 +17,8 @@ namespace RaftKv.Client;
 [JsonSerializable(typeof(OperationInfos))]
 [JsonSerializable(typeof(ChangeRequest))]
 [JsonSerializable(typeof(SplitRequest))]
+[JsonSerializable(typeof(MergeRequest))]
+[JsonSerializable(typeof(MergeDownRequest))]
 [JsonSerializable(typeof(MoveRequest))]
 [JsonSerializable(typeof(TrustRequest))]
 [JsonSerializable(typeof(ConfigRequest))]

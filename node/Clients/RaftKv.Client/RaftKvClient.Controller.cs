@@ -63,6 +63,14 @@ public sealed partial class RaftKvClient
     public Task<AdminResult<OperationInfo>> SplitShardAsync(ulong shard, SplitRequest split, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Post, $"shards/{shard}/split", split, AdminJson.Default.SplitRequest, cancellation);
 
+    /// <summary>Starts to merge a shard with its neighbour. Use <see cref="GetOperationAsync"/> to follow the progress.</summary>
+    public Task<AdminResult<OperationInfo>> MergeShardAsync(ulong shard, MergeRequest merge, CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Post, $"shards/{shard}/merge", merge, AdminJson.Default.MergeRequest, cancellation);
+
+    /// <summary>Starts to merge shards down to a given number. Use <see cref="GetOperationAsync"/> to follow the progress.</summary>
+    public Task<AdminResult<OperationInfo>> MergeShardsAsync(MergeDownRequest merge, CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Post, "shards/merge", merge, AdminJson.Default.MergeDownRequest, cancellation);
+
     /// <summary>Starts to move a replica to another node. Use <see cref="GetOperationAsync"/> to follow the progress.</summary>
     public Task<AdminResult<OperationInfo>> MoveShardAsync(ulong shard, MoveRequest move, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Post, $"shards/{shard}/move", move, AdminJson.Default.MoveRequest, cancellation);
@@ -83,7 +91,7 @@ public sealed partial class RaftKvClient
     public Task<AdminResult<OperationInfo>> SetConfigAsync(ConfigRequest config, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Patch, "config", config, AdminJson.Default.ConfigRequest, cancellation);
 
-    /// <summary>Takes back a move, a drain or a removal that is still open.</summary>
+    /// <summary>Takes back a move, a merge, a drain or a removal that is still open.</summary>
     public Task<AdminResult<OperationInfo>> CancelOperationAsync(ulong id, bool dryRun = false, CancellationToken cancellation = default) =>
         PostAsync($"operations/{id}/cancel", dryRun, cancellation);
 

@@ -26,7 +26,7 @@ public sealed record NodeInfos(IReadOnlyList<NodeInfo> Nodes);
 /// <summary>A shard as the controller sees it.</summary>
 /// <param name="Start">16 hex digits, like <paramref name="End"/>. Both are null for shard 0, which owns no keys.</param>
 /// <param name="Bytes">About what one replica takes. Null without a leader.</param>
-/// <param name="Operation">The id of the move or split that is under way.</param>
+/// <param name="Operation">The id of the move, split or merge that is under way.</param>
 public sealed record ShardInfo(
     ulong Id, uint Keyspace, string? Start, string? End, ulong Version, ulong ConfVersion, string? Leader, long? Bytes, long ReadsPerSecond,
     long WritesPerSecond, ulong? Operation, IReadOnlyList<ReplicaInfo> Replicas)
@@ -87,7 +87,7 @@ public sealed record ClusterConfig(int Replicas, long MaxShardBytes, long SplitL
 
 /// <summary>One change of the cluster.</summary>
 /// <param name="Id">Counts from 1. It is 0 for an operation that a dry run has only planned.</param>
-/// <param name="Kind">move, split, drain, remove, join, undrain, configure or transfer.</param>
+/// <param name="Kind">move, split, merge, merge-down, drain, remove, join, undrain, configure or transfer.</param>
 /// <param name="State">One of <see cref="OperationStates"/>.</param>
 /// <param name="Reason">operator, or why the controller began it.</param>
 /// <param name="Node">The node that is drained, removed, admitted or undrained.</param>
@@ -96,7 +96,7 @@ public sealed record ClusterConfig(int Replicas, long MaxShardBytes, long SplitL
 /// <param name="At">Of a split: the first hash of the new shard <paramref name="Child"/>.</param>
 /// <param name="Note">For people: why it is undone, or which settings it changes.</param>
 /// <param name="Stage">Of an open move whose shard has a leader: add-learner, catch-up, change-voters or finish.</param>
-/// <param name="WaitsFor">For people: what an open move or split waits for.</param>
+/// <param name="WaitsFor">For people: what an open move, split or merge waits for.</param>
 /// <param name="Remaining">Of an open or planned drain or removal: the replicas that are still on the node.</param>
 public sealed record OperationInfo(
     ulong Id, string Kind, string State, string Reason, string? Node, ulong? Shard, string? From, string? To, string? At, ulong? Child,
@@ -106,6 +106,26 @@ public sealed record OperationInfo(
     /// <summary>For people: what safety the change gives up. Only in the answer to the change or its dry run; null if none.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public IReadOnlyList<string>? Warnings { get; init; }
+
+    /// <summary>Of a merge: the shard that <see cref="Shard"/> absorbs.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public ulong? Source { get; init; }
+
+    /// <summary>Of an open or planned merge: the approximate size of the source's store, which is what the merge copies.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public long? Bytes { get; init; }
+
+    /// <summary>Of a merge: the oldest revision that the merged shard will serve. Only in the answer to the change or its dry run.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public ulong? OldestRevision { get; init; }
+
+    /// <summary>Of a merge-down: the number of shards to reach.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public int? DownTo { get; init; }
+
+    /// <summary>Of an open or planned merge-down: the current number of shards, without shard 0.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public int? ShardCount { get; init; }
 
     [JsonIgnore]
     public bool IsOpen => State is OperationStates.Running or OperationStates.Cancelling;
@@ -124,7 +144,7 @@ public static class OperationStates
     public const string Planned = "planned";
     public const string Running = "running";
 
-    /// <summary>It is being taken back. A move whose voters are already being swapped still ends as done.</summary>
+    /// <summary>It is being taken back. A move that is swapping its voters, or a merge that has happened, still ends as done.</summary>
     public const string Cancelling = "cancelling";
     public const string Done = "done";
     public const string Undone = "undone";

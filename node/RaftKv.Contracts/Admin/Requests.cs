@@ -13,6 +13,13 @@ public record ChangeRequest
 /// <param name="Confirm">Split even the cluster's only shard. Without it, the refusal says what that changes.</param>
 public sealed record SplitRequest(string? At = null, bool ByLoad = false, bool Confirm = false) : ChangeRequest;
 
+/// <summary>Merges a shard into its lower neighbour. The first shard has none, and absorbs its upper neighbour instead.</summary>
+public sealed record MergeRequest : ChangeRequest;
+
+/// <summary>Merges neighbouring shards, the narrowest first, until <paramref name="DownTo"/> are left.</summary>
+/// <param name="DownTo">At least 2. Shard 0 does not count.</param>
+public sealed record MergeDownRequest(int DownTo) : ChangeRequest;
+
 /// <summary>Names the node that gives up its replica, and the node that gets one.</summary>
 public sealed record MoveRequest(string From, string To) : ChangeRequest;
 

@@ -22,6 +22,8 @@ internal static class AdminCommands
             Call.Undrain => Read(body, json.ChangeRequest, _ => new(CommandKind.Undrain) { Node = NodeName(subject) }),
             Call.Remove => Read(body, json.ChangeRequest, _ => new(CommandKind.Remove) { Node = NodeName(subject) }),
             Call.Split => Read(body, json.SplitRequest, split => Split(ShardId(subject), split)),
+            Call.Merge => Read(body, json.MergeRequest, _ => new(CommandKind.Merge) { Shard = ShardId(subject) }),
+            Call.MergeDown => Read(body, json.MergeDownRequest, MergeDown),
             Call.Move => Read(body, json.MoveRequest, move => Move(ShardId(subject), move)),
             Call.Check => Read(body, json.ChangeRequest, _ => new(CommandKind.Check)),
             Call.Trust => Read(body, json.TrustRequest, trust => new(CommandKind.Trust)
@@ -64,6 +66,10 @@ internal static class AdminCommands
             ? command with { At = at }
             : throw Bad($"at '{Shown(split.At)}' is not a hash of 16 hex digits");
     }
+
+    private static Command MergeDown(MergeDownRequest merge) => merge.DownTo >= 2
+        ? new(CommandKind.MergeDown) { ShardCount = merge.DownTo }
+        : throw Bad("downTo must be the number of shards to keep, and at least 2");
 
     private static Command Move(GroupId shard, MoveRequest move) => new(CommandKind.Move)
     {

@@ -52,6 +52,8 @@ internal sealed record GrantJson([property: Required] long? Ttl, string? Tag);
 [JsonSerializable(typeof(ForgetRequestJson))]
 [JsonSerializable(typeof(ChangeRequest))]
 [JsonSerializable(typeof(SplitRequest))]
+[JsonSerializable(typeof(MergeRequest))]
+[JsonSerializable(typeof(MergeDownRequest))]
 [JsonSerializable(typeof(MoveRequest))]
 [JsonSerializable(typeof(TrustRequest))]
 [JsonSerializable(typeof(ConfigRequest))]

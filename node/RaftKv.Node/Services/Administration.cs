@@ -103,14 +103,43 @@ internal sealed class Administration(
         if (command.Kind == CommandKind.Trust) await ExpectComparingAsync(leftMillis);
 
         // A controller of release 1.2 drops a command that it does not know, and would seem to be down.
-        if (command.Kind == CommandKind.Finalize)
-            Accepted(new Decision(await ViewAsync(caller), command, outdated: await controller.OutdatedNodesAsync()).Result);
+        ulong? oldestRevision = null;
+        if (command.Kind is CommandKind.Finalize or CommandKind.Merge or CommandKind.MergeDown)
+        {
+            ClusterView before = await ViewAsync(caller);
+            CommandResult plan = Accepted(new Decision(before, command, outdated: await controller.OutdatedNodesAsync()).Result);
+            if (command.Kind == CommandKind.Merge) oldestRevision = await ProbeMergeAsync(caller, before.State, plan.Operation!);
+            leftMillis = caller.RemainingMillis;
+        }
+
         CommandResult result = Accepted(await controller.AskAsync(isDryRun ? s_look : command, leftMillis));
         ClusterView view = result.Census!.ToView();
         OperationInfo operation = isDryRun
             ? OperationDocuments.Planned(view, Accepted(new Decision(view, command).Result).Operation!)
             : OperationDocuments.Find(result.Operation!.Id, view); // The answer to a repetition is older than its census.
-        return Risks.Of(view, command) is { Count: > 0 } risks ? operation with { Warnings = risks } : operation;
+        return operation with { OldestRevision = oldestRevision, Warnings = Risks.Of(view, command) is { Count: > 0 } risks ? risks : null };
+    }
+
+    /// <summary>Returns the oldest revision that the merged shard would serve. Throws if the two shards cannot be joined.</summary>
+    private async Task<ulong> ProbeMergeAsync(Caller caller, ClusterState state, ClusterOperation planned)
+    {
+        ShardMerge merge = state.MergeOf(planned);
+        KvResponse answer = await AskAsync(MergeProbe.ToSource(merge), merge.Source);
+        if (MergeProbe.ToTarget(merge, answer) is { } request) answer = await AskAsync(request, merge.Target);
+        MergeVerdict verdict = MergeProbe.VerdictOf(answer);
+        return verdict.Obstacle.Length == 0
+            ? Math.Max(verdict.OldestRevision, state.Since ?? 0)
+            : throw new ApiException(ErrorCode.ChangeRefused, verdict.Obstacle);
+
+        async Task<KvResponse> AskAsync(KvRequest step, MergeSide side)
+        {
+            KvResponse response = await dispatcher.CallAsync(step.Encode(), step.Operation, side.Range.Start, caller.Deadline);
+
+            // The merge has not begun, so the caller must not be told that its outcome is unknown.
+            return response.Error is { } error
+                ? throw new ApiException(ErrorCode.ChangeRefused, $"shard {side.Shard.Value} could not check the merge ({error.Code})")
+                : response;
+        }
     }
 
     private async Task<bool> SubmitAlarmAsync(Caller caller, Command command, bool isRaised)

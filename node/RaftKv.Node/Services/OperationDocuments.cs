@@ -28,6 +28,8 @@ internal static class OperationDocuments
     {
         OperationInfo recorded = Recorded(view.State, operation);
         if (!operation.IsOpen) return recorded;
+        if (operation.Kind == OperationKind.MergeDown)
+            return recorded with { ShardCount = view.State.DataShards, WaitsFor = Explanations.AwaitedByMergeDown(view, operation) };
         if (!operation.IsOnShard)
         {
             NodeState state = operation.Kind == OperationKind.Remove ? NodeState.Removing : NodeState.Draining;
@@ -36,6 +38,7 @@ internal static class OperationDocuments
             return recorded with { Remaining = [.. remaining] };
         }
 
+        if (operation.Kind == OperationKind.Merge) recorded = recorded with { Bytes = view.Shards[operation.Source].Report?.Bytes };
         if (view.Shards[operation.Shard].Report is not { } report) return recorded with { WaitsFor = "the shard to have a leader" };
         string? stage = operation.Kind == OperationKind.Move ? StageOf(operation.StageAt(report.Epoch, report.Members)) : null;
         return recorded with { Stage = stage, WaitsFor = OrNull(report.WaitsFor) };
@@ -58,7 +61,11 @@ internal static class OperationDocuments
             Note: OrNull(operation.Note),
             StartedAt: DateTimeOffset.FromUnixTimeMilliseconds(operation.StartedMillis),
             EndedAt: operation.IsOpen ? null : DateTimeOffset.FromUnixTimeMilliseconds(operation.EndedMillis),
-            Stage: null, WaitsFor: null, Remaining: null);
+            Stage: null, WaitsFor: null, Remaining: null)
+        {
+            Source = operation.Kind == OperationKind.Merge ? operation.Source.Value : null,
+            DownTo = operation.Kind == OperationKind.MergeDown ? operation.ShardCount : null,
+        };
     }
 
     private static string StageOf(MoveStage stage) => stage switch

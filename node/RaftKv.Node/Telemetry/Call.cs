@@ -51,6 +51,8 @@ internal enum Call
     Undrain,
     Remove,
     Split,
+    Merge,
+    MergeDown,
     Move,
     LastCheck,
     Check,

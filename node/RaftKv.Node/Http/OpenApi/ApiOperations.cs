@@ -119,6 +119,11 @@ internal static class ApiOperations
         Of<ShardInfos>("GET /v1/admin/shards", "listShards", "The shards as the controller sees them"),
         Of<ShardInfo>("GET /v1/admin/shards/{id}", "getShard", "One shard, with the scheduler's reasons", ShardId),
         Order<SplitRequest>("POST /v1/admin/shards/{id}/split", "splitShard", "Cut it in two", ShardId),
+        Order<MergeRequest>("POST /v1/admin/shards/{id}/merge", "mergeShard", "Merge it with its neighbour", ShardId),
+        Of<OperationInfo>("POST /v1/admin/shards/merge", "mergeShards", "Merge shards until a given number are left") with
+        {
+            Request = Json<MergeDownRequest>(),
+        },
         Of<OperationInfo>("POST /v1/admin/shards/{id}/move", "moveShard", "Move one replica", ShardId) with
         {
             Request = Json<MoveRequest>(),
