@@ -7,7 +7,11 @@ namespace RaftKv.Checking;
 /// <param name="Index">In the raft log.</param>
 /// <param name="Item">The operation's number within a batch or transaction. 0 for a single write, <see cref="BehindEntry"/> for a single
 /// read.</param>
-public readonly record struct Position(ulong Shard, ulong Index, int Item) : IComparable<Position>
+/// <param name="Epoch">
+/// The version of the shard's range, which rises whenever a key changes its shard. It is 0 in a history without merges, where all positions
+/// of a key count in one log: see <see cref="Histories.LastShards"/>.
+/// </param>
+public readonly record struct Position(ulong Shard, ulong Index, int Item, ulong Epoch = 0) : IComparable<Position>
 {
     /// <summary>After everything that the entry did.</summary>
     public const int BehindEntry = int.MaxValue;
@@ -16,12 +20,8 @@ public readonly record struct Position(ulong Shard, ulong Index, int Item) : ICo
 
     public static Position OfRead(ulong shard, ulong appliedIndex) => new(shard, appliedIndex, BehindEntry);
 
-    /// <summary>Compares positions within one shard.</summary>
-    public int CompareTo(Position other)
-    {
-        int byIndex = Index.CompareTo(other.Index);
-        return byIndex != 0 ? byIndex : Item.CompareTo(other.Item);
-    }
+    /// <summary>Compares two positions of one shard, or of one key.</summary>
+    public int CompareTo(Position other) => (Epoch, Index, Item).CompareTo((other.Epoch, other.Index, other.Item));
 
     public static bool operator <(Position left, Position right) => left.CompareTo(right) < 0;
 

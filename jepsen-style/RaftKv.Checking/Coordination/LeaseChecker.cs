@@ -76,7 +76,7 @@ public static class LeaseChecker
         int lives = 1 + lease.Calls.Count(call => call is { Kind: CallKind.Renew, Outcome: OutcomeKind.Unknown });
         long since = lease.LastRenewal.Return;
         long allowed = (lives * (clocks.AtMost(lease.TtlMicros) + graceMicros))
-            + silent.MicrosOfLeaseWithin(last.Teller.Results[0].Position?.Shard, since, last.From);
+            + silent.MicrosOfLeaseWithin(Owner.AllOf(last.Teller).Take(1), since, last.From);
         if (last.From - since <= allowed) return null;
         string sentence =
             $"late: {lease} had a key {CallText.For(last.From - since)} after it got its time; {CallText.For(allowed)} are allowed";

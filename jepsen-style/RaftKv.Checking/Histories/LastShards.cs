@@ -4,6 +4,9 @@ namespace RaftKv.Checking.Histories;
 /// The shard that had each key last. The child of a split goes on at its parent's log index and revision, so all positions of a key are in
 /// the order of that shard. A child's id is above its parent's, so the answers alone say which one it is.
 /// </summary>
+/// <remarks>
+/// A merge moves a key to an unrelated log. Positions that have a <see cref="Position.Epoch"/> therefore stay as they are.
+/// </remarks>
 internal sealed class LastShards
 {
     private readonly Dictionary<string, ulong> _ofKeys = new(StringComparer.Ordinal);
@@ -34,5 +37,5 @@ internal sealed class LastShards
     }
 
     public Position? Place(string key, Position? position) =>
-        position is { } at ? at with { Shard = _ofKeys.GetValueOrDefault(key, at.Shard) } : null;
+        position is { Epoch: 0 } at ? at with { Shard = _ofKeys.GetValueOrDefault(key, at.Shard) } : position;
 }

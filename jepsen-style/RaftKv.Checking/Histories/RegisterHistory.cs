@@ -22,6 +22,7 @@ public sealed class RegisterHistory
 
     private RegisterHistory(IReadOnlyList<ClientCall> history, ValueNumbers values)
     {
+        history = MergedPositions.RemoveUncertain(history);
         _values = values;
         _lastShards = new LastShards(history);
         KeysWithTtl = history.SelectMany(call => call.Operations.Concat(call.Else)).Where(operation => operation.TtlSeconds is not null).Select(operation => operation.Key).ToHashSet(StringComparer.Ordinal);
@@ -93,13 +94,12 @@ public sealed class RegisterHistory
     private void AddList(ClientCall list)
     {
         if (list.Freshness == Freshness.Stale) return;
-        Dictionary<ulong, ulong> indexes = [];
-        foreach (KvResult found in list.Results)
-            if (found.Position is { } position) indexes[position.Shard] = Math.Min(position.Index, indexes.GetValueOrDefault(position.Shard, ulong.MaxValue));
+        Dictionary<Owner, Position> states = list.Results.Select(found => found.Position).OfType<Position>().GroupBy(Owner.Of)
+            .ToDictionary(same => same.Key, same => same.Min() with { Item = Position.BehindEntry });
         foreach (KvResult found in list.Results)
         {
             if (KeysWithTtl.Contains(found.Key) || found.Value is null) continue;
-            Position? at = found.Position is { } position ? Position.OfRead(position.Shard, indexes[position.Shard]) : null;
+            Position? at = found.Position is { } position ? states[Owner.Of(position)] : null;
             Keep(new Operation(found.Key, list.Process, list.Call, list.Return, RegisterRequest.Get, RegisterOutcome.Found(_values.Of(found.Value), found.Revision), "in a list", at), [list]);
         }
     }

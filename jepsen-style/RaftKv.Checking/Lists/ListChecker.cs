@@ -20,6 +20,7 @@ public static class ListChecker
 
     public static CheckVerdict Check(IReadOnlyList<ClientCall> history)
     {
+        history = MergedPositions.RemoveUncertain(history);
         Truth truth = new(history);
         ClientCall[] lists = [.. history.Where(call => call is { Kind: CallKind.List, Outcome: OutcomeKind.Ok }).OrderBy(list => list.Call)];
         long items = 0;
@@ -43,9 +44,8 @@ public static class ListChecker
             if (FindingOfItem(list, item, truth) is { } wrong) return wrong;
         }
 
-        Dictionary<ulong, KvResult> newest = [];
-        foreach (KvResult item in list.Results)
-            if (item.Position is { } position && (!newest.TryGetValue(position.Shard, out KvResult? top) || top.Revision < item.Revision)) newest[position.Shard] = item;
+        Dictionary<Owner, KvResult> newest = list.Results.Where(item => item.Position is not null)
+            .GroupBy(item => Owner.Of(item.Position!.Value)).ToDictionary(same => same.Key, same => same.MaxBy(item => item.Revision)!);
         foreach (KeyTruth key in truth.Under(list.Prefix))
             if (FindingOfKey(list, key, items.GetValueOrDefault(key.Key), newest) is { } missing) return missing;
         return null;
@@ -90,16 +90,19 @@ public static class ListChecker
     }
 
     /// <summary>Checks that a key that existed is listed, in the state that the other keys of its shard show.</summary>
-    private static Finding? FindingOfKey(ClientCall list, KeyTruth key, KvResult? item, Dictionary<ulong, KvResult> newest)
+    private static Finding? FindingOfKey(ClientCall list, KeyTruth key, KvResult? item, Dictionary<Owner, KvResult> newest)
     {
         if (key.LastReturnedBefore(list.Call) is { Asked.Kind: RequestKind.Put } put && item is null && !key.MayBeGoneAfter(put, list))
             return Find($"the list called at {CallText.At(list.Call)} lacks {CallText.Quoted(key.Key)}, whose put had returned {CallText.For(list.Call - put.Return)} before, and which nobody can have deleted since", put.Answer, list);
-        if ((item?.Position?.Shard ?? key.Shard) is not { } shard) return null;
-        if (!newest.TryGetValue(shard, out KvResult? top) || key.LastUpTo(top.Revision) is not { } last) return null;
+        if ((item?.Position is { } at ? Owner.Of(at) : key.OwnerAmong(newest.Keys)) is not { } owner) return null;
+        if (!newest.TryGetValue(owner, out KvResult? top) || key.LastUpTo(top.Revision) is not { } last) return null;
         bool isDeleted = last.Asked.Kind == RequestKind.Delete;
         bool isRight = item is null ? isDeleted || key.MayBeGoneAfter(last, list) : item.Revision >= last.Result!.Revision;
         return isRight ? null : Find(
-            $"the list called at {CallText.At(list.Call)} mixes states of shard {shard}: it shows {CallText.Quoted(top.Key)} at revision {top.Revision}, but {CallText.Quoted(key.Key)} without its {(isDeleted ? "delete" : "write")} at {last.Result!.Revision}", last.Answer, list);
+            $"the list called at {CallText.At(list.Call)} mixes states of shard {owner.Shard}: "
+            + $"it shows {CallText.Quoted(top.Key)} at revision {top.Revision}, "
+            + $"but {CallText.Quoted(key.Key)} without its {(isDeleted ? "delete" : "write")} at {last.Result!.Revision}",
+            last.Answer, list);
     }
 
     private static Finding Find(string sentence, params ClientCall[] calls)
@@ -114,12 +117,12 @@ public static class ListChecker
         private readonly Dictionary<ulong, LogicalOperation> _byRevision = [];
         private readonly List<LogicalOperation> _inRevisions = [];
         private readonly List<(long Return, LogicalOperation Write)> _inReturns = [];
+
+        /// <summary>The shard that has written the key last, in each epoch. A history without merges has only epoch 0.</summary>
+        private readonly Dictionary<ulong, ulong> _shards = [];
         private bool _mayExpire;
 
         public string Key { get; } = key;
-
-        /// <summary>The last one that has written it.</summary>
-        public ulong? Shard { get; private set; }
 
         /// <summary>Writes that may or may not have happened.</summary>
         public List<LogicalOperation> Open { get; } = [];
@@ -133,7 +136,7 @@ public static class ListChecker
                 return;
             }
 
-            if (write.Result!.Position is { } position) Shard = Math.Max(Shard ?? 0, position.Shard);
+            if (write.Result!.Position is { } at) _shards[at.Epoch] = Math.Max(_shards.GetValueOrDefault(at.Epoch), at.Shard);
             _byRevision.TryAdd(write.Result!.Revision, write);
             _inRevisions.Add(write);
             _inReturns.Add((write.Return, write));
@@ -146,6 +149,10 @@ public static class ListChecker
             for (int i = 1; i < _inReturns.Count; i++)
                 if (_inReturns[i].Write.Result!.Revision < _inReturns[i - 1].Write.Result!.Revision) _inReturns[i] = _inReturns[i] with { Write = _inReturns[i - 1].Write };
         }
+
+        /// <summary>Returns the one of these owners that is known to have had the key. Null if there is none, or more than one.</summary>
+        public Owner? OwnerAmong(IEnumerable<Owner> owners) =>
+            owners.Where(owner => _shards.GetValueOrDefault(owner.Epoch) == owner.Shard).ToArray() is [var only] ? only : null;
 
         public LogicalOperation? At(ulong revision) => _byRevision.GetValueOrDefault(revision);
 

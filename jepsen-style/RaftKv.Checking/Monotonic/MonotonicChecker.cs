@@ -21,7 +21,7 @@ public static class MonotonicChecker
     /// <param name="clocks">The node that answers a stale read measures its age by its own clock.</param>
     public static CheckVerdict Check(IReadOnlyList<ClientCall> history, ClockError clocks)
     {
-        history = LastShards.Rewrite(history);
+        history = MergedPositions.RemoveUncertain(LastShards.Rewrite(history));
         long looked = 0;
         if (GoingBack(history, ref looked) is { } back) return new CheckVerdict(Name, looked, back);
         StaleReads stale = new(history, clocks);
@@ -107,7 +107,7 @@ public static class MonotonicChecker
                 if (Wrong(read, found, position) is { } wrong) return wrong;
                 if (read.AgeMillis is not { } age) continue; // Whoever has not heard its leader since it started does not know.
                 Checked++;
-                if (TooOld(read, position, age) is { } tooOld) return tooOld;
+                if ((TooOld(read, position, age) ?? OfFormerOwner(read, position, age)) is { } tooOld) return tooOld;
             }
 
             return null;
@@ -133,14 +133,27 @@ public static class MonotonicChecker
             return Find($"older than it says: a stale read called at {CallText.At(read.Call)}, at most {ageMillis} ms old, is of index {position.Index} of shard {position.Shard}, but a write at index {index} had returned {CallText.For(read.Call - teller.Return)} before", teller, read);
         }
 
+        /// <summary>A shard that has lost a key never applies the key's later writes, so its index says nothing about them.</summary>
+        private Finding? OfFormerOwner(ClientCall read, Position position, long ageMillis)
+        {
+            long asOf = read.Call - _clocks.AtMost(ageMillis * 1_000);
+            if (!_placed.TryGetValue(read.Results[0].Key, out List<PlacedWrite>? writes)) return null;
+            int later = FirstFrom(writes.Count, i => writes[i].Position.Epoch > position.Epoch);
+            if (writes.Skip(later).FirstOrDefault(write => write.Operation.Return < asOf) is not { Operation: { } missed } placed)
+                return null;
+            string sentence = $"older than it says: a stale read called at {CallText.At(read.Call)}, at most {ageMillis} ms old, is of "
+                + $"{position}, but a write at {placed.Position} had returned {CallText.For(read.Call - missed.Return)} before";
+            return Find(sentence, missed.Answer, read);
+        }
+
         /// <summary>
         /// Compares the read with the last known write at or below its index. Only a write of unknown outcome can explain a difference.
         /// </summary>
         private Finding? Wrong(ClientCall read, KvResult found, Position position)
         {
             if (_expiring.Contains(found.Key)) return null;
-            List<PlacedWrite> writes = _placed.TryGetValue(found.Key, out List<PlacedWrite>? placed) ? [.. placed.Where(write => write.Position.Shard == position.Shard)] : [];
-            Position end = Position.OfRead(position.Shard, position.Index);
+            List<PlacedWrite> writes = _placed.GetValueOrDefault(found.Key) ?? [];
+            Position end = position with { Item = Position.BehindEntry };
             int after = FirstFrom(writes.Count, i => writes[i].Position > end);
             LogicalOperation? last = after > 0 ? writes[after - 1].Operation : null;
             LogicalOperation? later = writes.Skip(after).Select(write => write.Operation).FirstOrDefault(write => found.Existed && write.Result!.Revision == found.Revision);

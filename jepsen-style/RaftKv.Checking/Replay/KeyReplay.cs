@@ -14,6 +14,9 @@ internal sealed class KeyReplay
     private readonly OpenWrites _unknownPuts = new();
     private readonly OpenWrites _unknownDeletes = new();
     private readonly Queue<Operation> _latest = new(Remembered);
+
+    /// <summary>The first write to return in each epoch that was the key's highest so far.</summary>
+    private readonly List<Operation> _arrivals = [];
     private int _namelessPuts;
     private int _deletesUsed;
     private bool _exists;
@@ -33,6 +36,22 @@ internal sealed class KeyReplay
     {
         if (write.Request.Kind == RequestKind.Put) _unknownPuts.Add(write);
         else _unknownDeletes.Add(write);
+    }
+
+    /// <summary>
+    /// Notes the epoch of an answered operation. Call it in the order of returns. Returns a write of a later epoch that had returned before
+    /// the operation was called, or null if there is none.
+    /// </summary>
+    public Operation? NoteOwner(Operation operation)
+    {
+        ulong newest = _arrivals.Count == 0 ? 0 : EpochOf(_arrivals[^1]);
+        if (EpochOf(operation) < newest)
+            return _arrivals.Find(write => EpochOf(write) > EpochOf(operation) && write.Return < operation.Call);
+        if (EpochOf(operation) > newest && operation is { Request.Kind: not RequestKind.Get, Outcome.Kind: OutcomeKind.Ok })
+            _arrivals.Add(operation);
+        return null;
+
+        static ulong EpochOf(Operation one) => one.Position!.Value.Epoch;
     }
 
     /// <summary>

@@ -15,6 +15,7 @@ public sealed class ReplayChecker
 {
     private readonly SortedDictionary<ulong, ShardReplay> _shards = [];
     private readonly Dictionary<string, KeyReplay> _keys = new(StringComparer.Ordinal);
+    private readonly SortedSet<ulong> _epochs = [];
     private long _lastReturn = long.MinValue;
 
     /// <summary>The first contradiction. Nothing after it is checked.</summary>
@@ -57,6 +58,15 @@ public sealed class ReplayChecker
             return;
         }
 
+        if (KeyOf(operation).NoteOwner(operation) is { } moved)
+        {
+            string sentence = $"{position}: the shard answered for \"{operation.Key}\" after shard {moved.Position!.Value.Shard} had "
+                + "acknowledged a write of it in a later epoch";
+            Violation = new ReplayViolation(ReplayFault.RealTime, sentence, operation, [moved]);
+            return;
+        }
+
+        _epochs.Add(position.Epoch);
         shard.Add(operation);
     }
 
@@ -66,10 +76,14 @@ public sealed class ReplayChecker
     /// </summary>
     public void Advance(long oldestCall)
     {
-        foreach (ShardReplay shard in _shards.Values)
+        // A key has one shard in each epoch, so this replays a key that has moved in its own order too.
+        foreach (ulong epoch in _epochs)
         {
-            ulong? last = shard.SettledUpTo(oldestCall);
-            while (Violation is null && shard.TryTake(last, out Operation? operation)) Replay(shard, operation);
+            foreach (ShardReplay shard in _shards.Values)
+            {
+                ulong? last = shard.SettledUpTo(oldestCall);
+                while (Violation is null && shard.TryTake(last, epoch, out Operation? operation)) Replay(shard, operation);
+            }
         }
     }
 

@@ -51,10 +51,11 @@ internal sealed class ShardReplay
         return _heights[0].Position!.Value.Index;
     }
 
-    /// <summary>Takes the next operation in the shard's order, up to the index. Null means no limit.</summary>
-    public bool TryTake(ulong? last, [MaybeNullWhen(false)] out Operation operation)
+    /// <summary>Takes the next operation in the shard's order, up to the index and the epoch. A null index means no limit.</summary>
+    public bool TryTake(ulong? last, ulong epoch, [MaybeNullWhen(false)] out Operation operation)
     {
-        if (_waiting.TryPeek(out operation, out (ulong Index, int Item, long Call) place) && (last is null || place.Index <= last))
+        if (_waiting.TryPeek(out operation, out (ulong Index, int Item, long Call) place) && (last is null || place.Index <= last)
+            && operation.Position!.Value.Epoch <= epoch)
         {
             _waiting.Dequeue();
             return true;

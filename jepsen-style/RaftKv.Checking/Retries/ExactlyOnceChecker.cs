@@ -71,7 +71,9 @@ public static class ExactlyOnceChecker
         return null;
     }
 
-    private static bool Differ(Position? left, Position? right) => left is { } one && right is { } other && (one.Shard, one.Index) != (other.Shard, other.Index);
+    /// <summary>After a merge, a replay names the entry that imported its record. So only answers of one epoch must agree.</summary>
+    private static bool Differ(Position? left, Position? right) =>
+        left is { } one && right is { } other && one.Epoch == other.Epoch && (one.Shard, one.Index) != (other.Shard, other.Index);
 
     /// <summary>Checks that no two requests of a shard share a revision, and no two items of a batch.</summary>
     private static Finding? FindingOfRevisions(IReadOnlyList<LogicalRequest> requests)

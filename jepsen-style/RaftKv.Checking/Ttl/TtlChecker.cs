@@ -76,7 +76,7 @@ public static class TtlChecker
         private readonly List<LogicalOperation> _deletes = [];
         private readonly List<Read> _reads = [];
         private readonly SilentTimes _silent;
-        private ulong? _shard;
+        private readonly HashSet<Owner> _owners = [];
 
         private KeyLife(string key, long graceMicros, long fastestClockPerMille, SilentTimes silent) => (_key, _graceMicros, _fastestClockPerMille, _silent) = (key, graceMicros, fastestClockPerMille, silent);
 
@@ -117,7 +117,7 @@ public static class TtlChecker
 
         private void Add(LogicalOperation operation)
         {
-            _shard ??= operation.Result?.Position?.Shard;
+            if (operation.Result?.Position is { } position) _owners.Add(Owner.Of(position));
             if (!operation.IsWrite)
             {
                 bool isStale = operation.Answer is { Kind: CallKind.Get, Freshness: Freshness.Stale };
@@ -177,7 +177,7 @@ public static class TtlChecker
                 if (read.Call <= end) continue;
                 LateReads++;
                 if (read.Value != put.Value) continue;
-                long silent = _silent.MicrosWithin(_shard, put.LatestEffect, read.Call);
+                long silent = _silent.MicrosWithin(_owners, put.LatestEffect, read.Call);
                 if (read.Call <= end + silent) continue;
                 return Find(
                     $"late: {CallText.Quoted(_key)} = {CallText.Quoted(put.Value)} was put for {ttl / 1_000_000} s by {CallText.At(put.LatestEffect)} at the latest, and {CallText.For(read.Call - put.LatestEffect)} after that it was still there; {CallText.For(_graceMicros + silent)} of delay are allowed",
