@@ -59,7 +59,7 @@ sim-scheduler: ## Simulate the scheduler through node losses, growth, a hot spot
 	@$(simulator) scheduler $(if $(NODES),--nodes $(NODES)) $(if $(SHARDS),--shards $(SHARDS)) $(if $(SEED),--seed $(SEED))
 
 etcd-diff: ## Send SEEDS=2000 random sequences of 200 requests to etcd and to RaftKv, and compare every response
-## SEED=n replays one sequence; with SHARDS=8, only the order of revisions is compared
+## SEED=n replays one sequence; with SHARDS=8, shards merge and split, and only the order of revisions is compared
 	@tests/deps.sh test
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
 	@ETCD_DIFF_START=$(or $(SEED),$(START),1) ETCD_DIFF_SEEDS=$(if $(SEED),1,$(if $(filter file,$(origin SEEDS)),2000,$(SEEDS))) \
@@ -118,11 +118,11 @@ failover: ## Measure how long writes stall when a leader fails, compared with et
 	@$(MAKE) --no-print-directory build
 	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/jepsen-style failover $(if $(REPS),--reps $(REPS)) $(if $(FAULTS),--faults $(FAULTS)) $(if $(SEED),--seed $(SEED)) $(if $(FRESH),--fresh)
 
-changes: ## Measure how clients are affected by splitting, moving and rebuilding 1 GiB, and by 1,000 small changes
-## ROUNDS=3; takes about 25 minutes
+changes: ## Measure how clients are affected by splits, merges, moves and rebuilds of large shards, and by 1,000 small changes
+## ROUNDS=3; takes about 30 minutes; pass other flags in OPTIONS
 	@tests/deps.sh run
 	@$(MAKE) --no-print-directory build
-	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/jepsen-style changes $(if $(ROUNDS),--rounds $(ROUNDS))
+	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/jepsen-style changes $(if $(ROUNDS),--rounds $(ROUNDS)) $(OPTIONS)
 
 kill-table: ## Check that jepsen-style detects nodes with deliberate bugs; MUTANT="AckBeforeSync" selects one
 	@$(MAKE) --no-print-directory build

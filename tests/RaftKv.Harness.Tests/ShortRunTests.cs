@@ -22,6 +22,12 @@ public sealed class ShortRunTests : IDisposable
         RunAsync("append", "kill-leader,split");
 
     [Fact, Trait("Stage", "long")]
+    public Task The_total_of_a_bank_stays_while_leaders_are_killed_and_shards_merge() => RunAsync("bank", "kill-leader,merge", shards: 4);
+
+    [Fact, Trait("Stage", "long")]
+    public Task Repeated_writes_happen_once_while_shards_merge_and_split() => RunAsync("idempotent-retry", "merge,split");
+
+    [Fact, Trait("Stage", "long")]
     public Task Shards_that_count_by_themselves_keep_the_totals_of_banks() => RunAsync("bank", "kill-leader", revisions: "shard");
 
     [Fact, Trait("Stage", "long")]

@@ -37,6 +37,7 @@ public sealed class SoakTests : IDisposable
                 Assert.InRange(faults.Length, 4, 8);
                 Assert.All(faults, fault => Assert.Null(fault.UnfitFor(plan.Nodes)));
                 Assert.True(!plan.Faults.Contains(RotateCaFault.Title) || faults.All(fault => fault.FitsSecure));
+                Assert.True(!plan.Faults.Contains(MergeFault.Title) || plan.HasOneSequence);
                 Assert.True(faults.DistinctBy(fault => fault.Track).Count() > 1);
                 Assert.NotEmpty(FaultSchedule.Draw(faults, TimeSpan.FromSeconds(plan.Seconds), plan.Seed)); // It throws if a fault has no time to happen.
             }

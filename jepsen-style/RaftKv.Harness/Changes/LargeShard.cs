@@ -1,7 +1,6 @@
 using System.Collections.Immutable;
 using System.Diagnostics;
 using RaftKv.Bench;
-using RaftKv.Bench.Meters;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
 using RaftKv.Harness.Cluster;
@@ -16,7 +15,6 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
     private const ulong Shard = 1;
     private const int FillValueBytes = 4096;
     private const int LoadKeys = 100_000;
-    private const long QuietCpuMicros = 200_000;
     private static readonly TimeSpan s_second = TimeSpan.FromSeconds(1);
     private readonly Steering _steering = cluster.Steering;
     private readonly int _fillKeys = settings.ShardMebibytes * (Limits.Mebi / FillValueBytes);
@@ -30,15 +28,15 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
         await _steering.ConfigureAsync(new ConfigRequest(DownAfterMillis: 4_000));
         progress.Step("rebuilding it while idle");
         double idleRate = await RebuildAsync();
-        await WaitForQuietAsync(); // A control run that is slowed by the rebuild, or by cold caches, would flatter every ratio.
+        await cluster.WaitForQuietAsync(); // A control run that is slowed by the rebuild or by cold caches would flatter every ratio.
         await WatchAsync("warming up", () => Task.FromResult(0.0), settings.Watch);
         Watched move = await WatchAsync("moving it", MoveAsync, s_second);
-        await WaitForQuietAsync();
+        await cluster.WaitForQuietAsync();
         // The longer a run, the worse its worst second. So each change is held against as long a time of the control run.
         Watched control = await WatchAsync("the control run", () => Task.FromResult(0.0), Max(move.Length, settings.Watch));
         OperationInfo repair = await KillFollowerAsync();
         Watched rebuild = await WatchAsync("rebuilding it", () => RateOfAsync(repair), s_second);
-        await WaitForQuietAsync(); // The new replica may still be applying what it has missed.
+        await cluster.WaitForQuietAsync(); // The new replica may still be applying what it has missed.
         Watched split = await WatchAsync("splitting it", SplitAsync, settings.Watch);
         return
         [
@@ -67,19 +65,7 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
         await LoadRun.FillAsync(await PlanAsync(clients: 64) with { Keys = _fillKeys, ValueBytes = FillValueBytes }, progress.Detail, stop);
         await _steering.ConfigureAsync(new ConfigRequest(Replicas: 3));
         await _steering.AskAsync("copies", client => client.GetShardAsync(Shard), now => now is { Replicas.Count: 3, Operation: null });
-        await WaitForQuietAsync();
-    }
-
-    private async Task WaitForQuietAsync()
-    {
-        await _steering.WaitAsync("the end of background work", async () =>
-        {
-            long before = CpuMicros();
-            await Task.Delay(s_second, stop);
-            return CpuMicros() - before < QuietCpuMicros;
-        });
-
-        long CpuMicros() => cluster.Nodes.Where(node => node.IsRunning).Sum(node => ProcessFigures.Read(node.ProcessId).CpuMicros);
+        await cluster.WaitForQuietAsync();
     }
 
     /// <summary>Half of the clients write to each half of the hashes. They leave the large values alone.</summary>

@@ -1,3 +1,4 @@
+using RaftKv.Bench.Meters;
 using RaftKv.Client;
 using RaftKv.Contracts.Admin;
 using RaftKv.Harness.Cluster;
@@ -8,6 +9,7 @@ namespace RaftKv.Harness.Changes;
 internal sealed class PlainCluster : IAsyncDisposable
 {
     private const string Host = "127.0.0.1";
+    private const long QuietCpuMicros = 200_000;
     private static readonly TimeSpan s_longestLife = TimeSpan.FromMinutes(30);
     private readonly ChangesSettings _settings;
     private readonly FreePorts _ports = new();
@@ -50,6 +52,13 @@ internal sealed class PlainCluster : IAsyncDisposable
     /// <summary>Adds a node with a new name, as the last of <see cref="Nodes"/>.</summary>
     public Task JoinAsync() => StartAsync(Add($"{Host}:{_ports.Next()}", "--join", _founders[0]));
 
+    public Task WaitForQuietAsync() => Steering.WaitAsync("the end of background work", async () =>
+    {
+        long before = CpuMicros();
+        await Task.Delay(TimeSpan.FromSeconds(1), _end.Token);
+        return CpuMicros() - before < QuietCpuMicros;
+    });
+
     /// <summary>Only the logs stay.</summary>
     public async ValueTask DisposeAsync()
     {
@@ -64,6 +73,8 @@ internal sealed class PlainCluster : IAsyncDisposable
         _end.Dispose();
         _made.Forget();
     }
+
+    private long CpuMicros() => Nodes.Where(node => node.IsRunning).Sum(node => ProcessFigures.Read(node.ProcessId).CpuMicros);
 
     private HarnessNode Add(string peer, params string[] options)
     {

@@ -154,7 +154,7 @@ internal sealed class ApiClient : IDisposable
         return closed;
     }
 
-    private static KvResult ResultOf(KvOperation operation, OperationResult item, bool isOneEntry, int ordinal)
+    private KvResult ResultOf(KvOperation operation, OperationResult item, bool isOneEntry, int ordinal)
     {
         bool isRefused = item.Error?.Status == 412;
         OutcomeKind outcome = isRefused ? OutcomeKind.Refused : item.Outcome == RequestOutcome.Rejected ? OutcomeKind.Failed : OutcomeOf(item.Outcome);
@@ -163,14 +163,16 @@ internal sealed class ApiClient : IDisposable
         bool isKnown = isRefused || isChange || item.Value is not null;
         RaftKv.Client.Position at = item.Position;
         CheckingPosition? position = at.Index == 0 ? null // In a transaction over shards only the results of its home have one.
-            : isOneEntry ? CheckingPosition.OfWrite(at.Shard, at.Index, at.Item ?? ordinal) : CheckingPosition.OfRead(at.Shard, at.Index);
+            : PositionOf(at, isOneEntry ? at.Item ?? ordinal : CheckingPosition.BehindEntry);
         return new KvResult(operation.Key, outcome, item.Existed, Text(item.Value), isKnown ? item.Revision : 0, item.PrevRevision, item.Version, position);
     }
 
     private static OutcomeKind OutcomeOf(RequestOutcome outcome) => outcome switch { RequestOutcome.Applied => OutcomeKind.Ok, RequestOutcome.Unknown => OutcomeKind.Unknown, _ => OutcomeKind.Failed };
 
-    private static CheckingPosition? PositionOf(RaftKv.Client.Position at, RequestKind kind) =>
-        at.Shard == 0 ? null : kind == RequestKind.Get ? CheckingPosition.OfRead(at.Shard, at.Index) : CheckingPosition.OfWrite(at.Shard, at.Index);
+    private CheckingPosition? PositionOf(RaftKv.Client.Position at, RequestKind kind) =>
+        at.Shard == 0 ? null : PositionOf(at, kind == RequestKind.Get ? CheckingPosition.BehindEntry : 0);
+
+    private CheckingPosition PositionOf(RaftKv.Client.Position at, int item) => _recorder.InEpoch(new(at.Shard, at.Index, item), at.Epoch);
 
     private static WriteCondition ConditionOf(KvOperation operation) => operation.Condition switch
     {

@@ -145,12 +145,14 @@ internal sealed class CoordinationClient(
         return Request(HttpMethod.Post, "txn", new JsonObject { ["then"] = new JsonArray(then) });
     }
 
-    private static ClientCall ReadTxn(ClientCall call, JsonNode answer) =>
+    private ClientCall ReadTxn(ClientCall call, JsonNode answer) =>
         call with { Succeeded = true, Revision = Number(answer, "revision"), Results = [.. answer["results"]!.AsArray().Select(ResultOf)] };
 
-    private static KvResult ResultOf(JsonNode? put, int item) => new(
+    private KvResult ResultOf(JsonNode? put, int item) => new(
         (string)put!["key"]!, OutcomeKind.Ok, Number(put, "prevRevision") > 0, null, Number(put, "revision"), Number(put, "prevRevision"), 0,
-        Number(put, "index") is > 0 and var index ? Position.OfWrite(Number(put, "shard"), index, item) : null);
+        Number(put, "index") is > 0 and var index
+            ? recorder.InEpoch(Position.OfWrite(Number(put, "shard"), index, item), (string?)put["epoch"])
+            : null);
 
     private static async Task<JsonNode> BodyOfAsync(HttpResponseMessage response, CancellationToken stop) =>
         await response.Content.ReadAsStringAsync(stop) is ['{', ..] text ? JsonNode.Parse(text)! : new JsonObject();

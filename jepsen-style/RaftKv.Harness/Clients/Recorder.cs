@@ -1,5 +1,6 @@
 using RaftKv.Checking;
 using RaftKv.Checking.Histories;
+using RaftKv.Contracts;
 using RaftKv.Harness.Histories;
 
 namespace RaftKv.Harness.Clients;
@@ -9,7 +10,10 @@ namespace RaftKv.Harness.Clients;
 /// the history file at once, so that a run that dies leaves its history behind. It also reads the clock when a call begins and ends. So no
 /// call can appear later with a time before the calls already known to be open. Thread-safe.
 /// </summary>
-internal sealed class Recorder(HistoryWriter writer, RunClock clock)
+/// <param name="hasMerges">
+/// Whether positions keep their epochs. Without epochs, the checkers also verify that the child of a split continues its parent's log.
+/// </param>
+internal sealed class Recorder(HistoryWriter writer, RunClock clock, bool hasMerges = false)
 {
     private readonly Lock _lock = new();
     private readonly List<ClientCall> _calls = [];
@@ -21,6 +25,11 @@ internal sealed class Recorder(HistoryWriter writer, RunClock clock)
     private readonly List<long> _open = [];
 
     public long NowMicros => clock.NowMicros;
+
+    /// <summary>Returns the position as the history keeps it.</summary>
+    /// <param name="epoch">The shard's epoch as the answer writes it.</param>
+    public Position InEpoch(Position position, string? epoch) =>
+        hasMerges && ShardEpoch.TryParse(epoch, out ShardEpoch parsed) ? position with { Epoch = parsed.Version } : position;
 
     /// <summary>Notes that a call begins, and returns the time.</summary>
     public long Begin()

@@ -18,6 +18,7 @@ internal sealed class LeaderWatch : IAsyncDisposable
     private readonly Task _watching;
     private readonly Lock _lock = new();
     private readonly Dictionary<ulong, (string Leader, ulong Term)> _leaders = [];
+    private readonly HashSet<ulong> _absorbed = [];
     private readonly List<LeaderChange> _changes = [];
     private readonly OutageLog _outages = new();
 
@@ -58,16 +59,35 @@ internal sealed class LeaderWatch : IAsyncDisposable
         lock (_lock) return _leaders.Values.Count(leader => leader.Leader == name);
     }
 
-    /// <summary>The shards that are known to have had a leader.</summary>
+    /// <summary>The shards that are known to have had a leader, and that no merge has absorbed.</summary>
     public ulong[] Shards()
     {
         lock (_lock) return [.. _leaders.Keys.Order()];
     }
 
+    public bool HasHadLeader(ulong shard)
+    {
+        lock (_lock) return _leaders.ContainsKey(shard) || _absorbed.Contains(shard);
+    }
+
+    /// <summary>Notes that a merge has ended a shard, so that its last leader no longer counts.</summary>
+    public void OnAbsorbed(ulong shard)
+    {
+        lock (_lock)
+        {
+            _absorbed.Add(shard);
+            _leaders.Remove(shard);
+        }
+    }
+
     /// <summary>Call it before a new cluster starts on the same nodes, because its terms count anew.</summary>
     public void Forget()
     {
-        lock (_lock) _leaders.Clear();
+        lock (_lock)
+        {
+            _leaders.Clear();
+            _absorbed.Clear();
+        }
     }
 
     public async ValueTask DisposeAsync()
@@ -106,6 +126,7 @@ internal sealed class LeaderWatch : IAsyncDisposable
             {
                 foreach (GroupStatus group in status.Groups)
                 {
+                    if (_absorbed.Contains(group.Shard)) continue;
                     if (!group.IsLeader || (_leaders.TryGetValue(group.Shard, out var known) && known.Term >= group.Term)) continue;
                     _leaders[group.Shard] = (node.Name, group.Term);
                     _changes.Add(new LeaderChange(now, group.Shard, node.Name, group.Term));

@@ -118,11 +118,12 @@ internal abstract class Disaster(string name, RunPlan plan, Shardctl shardctl) :
         return patience;
     }
 
-    /// <summary>If the run has splits or moves, asks for one more of each and does not wait. Returns how many have begun, or null.</summary>
+    /// <summary>Asks for one more move, merge and split if the run has them, and does not wait. Returns how many began, or null.</summary>
     protected async Task<int?> BeginChangesAsync(FaultScene scene, Steering steering)
     {
         int begun = 0;
         if (plan.Faults.Contains("move") && await ChangeFault.TryMoveAsync(scene, steering, scene.Shuffled()[0]) is not null) begun++;
+        if (plan.Faults.Contains(MergeFault.Title) && await MergeFault.TryMergeAsync(scene, steering) is not null) begun++;
         if (plan.Faults.Contains("split") && (await steering.ShardsAsync()).FirstOrDefault(shard => shard.Operation is null) is { } whole
             && (await steering.Client.SplitShardAsync(whole.Id, new SplitRequest(Confirm: true))).Value is not null)
         {

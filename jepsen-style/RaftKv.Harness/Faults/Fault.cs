@@ -21,6 +21,7 @@ internal enum FaultTrack
     Split,
     Move,
     Certificates,
+    Merge,
     Disaster,
 }
 

@@ -48,6 +48,7 @@ internal static class FaultCatalog
         new DrainFault(),
         new ReplaceNodeFault(),
         new SplitFault(),
+        new MergeFault(),
         new MoveFault(),
         new PowerCutFault("power-cut", "the power of one node fails: what it had written and not synced is gone", hitsAll: false),
         new PowerCutFault("power-cut-all", "the power of all nodes fails at the same moment", hitsAll: true),
@@ -85,7 +86,7 @@ internal static class FaultCatalog
     /// <summary>Faults that need something RaftKv or this harness does not have yet: the name, and what is missing.</summary>
     public static IReadOnlyList<(string Name, string Missing)> NotYet { get; } =
     [
-        ("merge", "shards that merge"), ("upgrade, downgrade", "a second release"),
+        ("upgrade, downgrade", "a second release"),
         ("old-disk-votes", "nodes that know how far a peer's disk had come: today an old one of the right id votes, and acknowledged writes can be lost"),
     ];
 

@@ -48,12 +48,10 @@ internal sealed class SplitFault() : ChangeFault("split", FaultTrack.Split, "one
             requests = RequestsOf(shard);
             return await client.SplitShardAsync(shard.Id, new SplitRequest(Confirm: true));
         }));
-        await steering.WaitAsync($"a leader of shard {split.Child}", () => Task.FromResult(scene.Leaders.Shards().Any(IsChild)));
+        await steering.WaitAsync($"a leader of shard {split.Child}", () => Task.FromResult(scene.Leaders.HasHadLeader(split.Child!.Value)));
         return FaultBite.Of(
             $"shard {split.Child} off shard {split.Shard}", split.State == OperationStates.Done, ("new shards that had a leader", 1),
             ("requests a second before", requests));
-
-        bool IsChild(ulong shard) => shard == split.Child;
     }
 
     private static long RequestsOf(ShardInfo shard) => shard.ReadsPerSecond + shard.WritesPerSecond;

@@ -43,6 +43,9 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
         bool isSecure = plan.Secure || faults.Any(fault => fault.Needs.HasFlag(FaultNeeds.Secure));
         if (isSecure && faults.FirstOrDefault(fault => !fault.FitsSecure) is { } plain)
             throw new CommandException(ExitCode.Usage, $"fault '{plain.Name}' needs a cluster without TLS: leave out --secure and {RotateCaFault.Title}");
+        bool hasMerges = plan.Faults.Contains(MergeFault.Title);
+        if (hasMerges && !plan.HasOneSequence)
+            throw new CommandException(ExitCode.Usage, $"fault '{MergeFault.Title}' needs --revisions {RunPlan.SharedRevisions}");
         TimeSpan time = TimeSpan.FromSeconds(plan.Seconds);
         IReadOnlyList<PlannedFault> schedule = FaultSchedule.Draw(faults, time, plan.Seed, plan.FaultSeconds);
         using Disaster? disaster = DisasterCatalog.Make(plan, workload, isSecure, directory);
@@ -50,7 +53,7 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
         RunFiles.MakeDirectory(directory);
         MadeThings made = MadeThings.Begin(string.Create(CultureInfo.InvariantCulture, $"{Environment.ProcessId}-{Path.GetFileName(directory)}"));
         using HistoryWriter history = new(Path.Combine(directory, "history.jsonl"), plan.Workload, plan.Seed, clocks, plan.Revisions);
-        Recorder recorder = new(history, _clock);
+        Recorder recorder = new(history, _clock, hasMerges);
         FaultNeeds needs = faults.Aggregate(plan.Namespaces ? FaultNeeds.Namespaces : FaultNeeds.Nothing, (all, fault) => all | fault.Needs);
         await using TestedCluster cluster = await StartAsync(needs, made, stop);
         await using LeaderWatch leaders = new(cluster, _clock);

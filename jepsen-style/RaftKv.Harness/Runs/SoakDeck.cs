@@ -42,6 +42,7 @@ internal sealed class SoakDeck(int seed, double seconds, IReadOnlyList<Fault> fa
                 workload, nodes, Shards: random.Next(1, MostShards + 1), Faults: [.. Deal(random.Next(LeastFaults, MostFaults + 1), nodes)], Seconds: seconds, Rate: s_rates[random.Next(s_rates.Length)],
                 Concurrency: random.Next(5, 31), Seed: random.Next(1, 1_000_000), NodeOptions: random.Next(3) == 0 ? [.. s_smallLogs] : [],
                 Revisions: random.Next(4) == 0 ? RunPlan.OwnRevisions : RunPlan.SharedRevisions);
+            if (plan.Faults.Contains(MergeFault.Title)) plan = plan with { Revisions = RunPlan.SharedRevisions };
             yield return (FormattableString.Invariant($"{number:D3} {workload}"), plan);
         }
     }

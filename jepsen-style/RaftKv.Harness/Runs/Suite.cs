@@ -36,12 +36,12 @@ internal static class Suite
         [
             ["kill-leader", "partition"], ["pause-leader", "one-way"], ["kill-all", "isolate-leader"], ["crash-loop", "flapping"], ["stop", "transfer-storm"],
             ["kill-majority", "reset"], ["pause", "slow-links"], ["isolate-leader", "kill"], ["kill-all", "corrupt"], ["kill-leader", "bridge"],
-            ["kill", "partition", "split"], ["pause-leader", "kill-leader"], ["pause", "partition"],
+            ["kill", "partition", "split", "merge"], ["pause-leader", "kill-leader"], ["pause", "partition"],
         ];
         RunPlan changes = RunPlan.Of("register") with
         {
             Nodes = 5,
-            Faults = ["join", "drain", "replace-node", "split", "move", "kill", "partition"],
+            Faults = ["join", "drain", "replace-node", "split", "merge", "move", "kill", "partition"],
             Seconds = 90,
             Seed = seed,
         };
@@ -53,7 +53,7 @@ internal static class Suite
         ];
 
         RunPlan DisasterOf(string workload, string name) =>
-            RunPlan.Of(workload) with { Faults = [name, "split", "kill"], Seconds = 20, Seed = seed };
+            RunPlan.Of(workload) with { Faults = [name, "split", "merge", "kill"], Seconds = 20, Seed = seed };
 
         RunPlan PlanOf(string workload, int i) =>
             RunPlan.Of(workload) with { Faults = [.. faults[i % faults.Length]], Seconds = 45, Seed = Seeds.Of(seed, i) };

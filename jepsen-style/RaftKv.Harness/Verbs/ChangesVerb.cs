@@ -9,7 +9,7 @@ using RaftKv.Harness.Runs;
 
 namespace RaftKv.Harness.Verbs;
 
-/// <summary><c>jepsen-style changes</c>: measures what clients notice of splits, moves and rebuilds.</summary>
+/// <summary><c>jepsen-style changes</c>: measures what clients notice of splits, merges, moves and rebuilds.</summary>
 internal static class ChangesVerb
 {
     public static Command Create(Screen screen)
@@ -17,6 +17,8 @@ internal static class ChangesVerb
         Option<int?> rounds = RunVerb.Number("--rounds", "Number of rounds, each on new clusters. [default: 3]");
         Option<int?> size = RunVerb.Number("--shard-mib", "Size of the large shard in MiB; 0 skips that test. [default: 1024]");
         Option<int?> changes = RunVerb.Number("--changes", "Number of changes to small shards; 0 skips that test. [default: 1000]");
+        Option<int?> mergeSize = RunVerb.Number("--merge-mib", "Size of each shard that merges in MiB; 0 skips that test. [default: 256]");
+        Option<int?> mergeRate = RunVerb.Number("--merge-rate", "Puts per second on the two shards that merge. [default: 2000]");
         Option<int?> clients = RunVerb.Number("--clients", "Number of clients, each with one request in flight. [default: 64]");
         Option<int?> rate = RunVerb.Number("--rate", "Puts per second on the large shard; 0 means no limit. [default: 0]");
         Option<int?> seconds =
@@ -27,16 +29,17 @@ internal static class ChangesVerb
             HelpName = "DIR",
             DefaultValueFactory = _ => "out/changes",
         };
-        Command command = new("changes", "Measure how splits, moves and rebuilds affect clients. A round takes about eight minutes.")
+        Command command = new("changes", "Measure how splits, merges, moves and rebuilds affect clients. A round takes about ten minutes.")
         {
-            rounds, size, changes, clients, rate, seconds, output,
+            rounds, size, changes, mergeSize, mergeRate, clients, rate, seconds, output,
         };
         command.SetAction((result, _) =>
         {
             ChangesSettings settings = new(
                 Value(size, 1024, 0, 16_384), Value(clients, 64, 2, 1_000), Value(rate, 0, 0, 1_000_000),
                 TimeSpan.FromSeconds(Value(seconds, 30, 1, 300)),
-                Value(changes, 1000, 0, 5_000), NodeProgramFile.Find(Environment.GetEnvironmentVariable(NodeProgramFile.Variable)),
+                Value(changes, 1000, 0, 5_000), Value(mergeSize, 256, 0, 4_096), Value(mergeRate, 2_000, 1, 1_000_000),
+                NodeProgramFile.Find(Environment.GetEnvironmentVariable(NodeProgramFile.Variable)),
                 Path.GetFullPath(Path.Combine(result.GetValue(output)!, $"{DateTime.UtcNow:yyyyMMdd-HHmmss}-{Environment.ProcessId}")));
             return RunAsync(screen, settings, Value(rounds, 3, 1, 100));
 
@@ -48,8 +51,8 @@ internal static class ChangesVerb
 
     private static async Task<int> RunAsync(Screen screen, ChangesSettings settings, int rounds)
     {
-        if (settings is { ShardMebibytes: 0, Changes: 0 })
-            throw new CommandException(ExitCode.Usage, "--shard-mib 0 and --changes 0 leave nothing to measure");
+        if (settings is { ShardMebibytes: 0, Changes: 0, MergeMebibytes: 0 })
+            throw new CommandException(ExitCode.Usage, "--shard-mib 0, --changes 0 and --merge-mib 0 leave nothing to measure");
         RunFiles.MakeDirectory(settings.Directory);
         if (BlockDevice.Under(settings.Directory).IsInMemory)
             throw new CommandException(ExitCode.Usage, $"--out: {settings.Directory} is in memory, where a sync costs nothing");
@@ -61,6 +64,7 @@ internal static class ChangesVerb
             {
                 if (settings.ShardMebibytes > 0) await MeasureAsync($"large-{round}", LargeAsync);
                 if (settings.Changes > 0) await MeasureAsync($"many-{round}", ManyAsync);
+                if (settings.MergeMebibytes > 0) await MeasureAsync($"merge-{round}", MergeAsync);
             }
 
             return ExitCode.Valid;
@@ -90,6 +94,13 @@ internal static class ChangesVerb
             await using PlainCluster cluster = new(settings, name, ManyChanges.Nodes, ManyChanges.Shards, replicas: 3, signals.Stop);
             await cluster.StartAsync();
             return await new ManyChanges(settings, cluster, progress, signals.Stop).RunAsync();
+        }
+
+        async Task<Figure[]> MergeAsync(string name, StepProgress progress)
+        {
+            await using PlainCluster cluster = new(settings, name, LargeMerge.Nodes, LargeMerge.Shards, replicas: 3, signals.Stop);
+            await cluster.StartAsync();
+            return await new LargeMerge(settings, cluster, progress, signals.Stop).RunAsync();
         }
     }
 
