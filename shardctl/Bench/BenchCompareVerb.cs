@@ -48,6 +48,8 @@ internal static class BenchCompareVerb
             HasPeer: false, ScaleOutSuite.RunAsync, ScaleOutSuite.WhyMissing, IsUsual: false),
         new(LargeSuite.Name, "puts, pages, watches and memory with 10 GiB vs. 1 GiB; runs only if named",
             HasPeer: false, LargeSuite.RunAsync, IsUsual: false),
+        new(MergedSuite.Name, "puts and small ranges on 64 shards merged down to 8 vs. 8 from the start; runs only if named",
+            HasPeer: false, MergedSuite.RunAsync, IsUsual: false),
         new(SecureSuite.Name, "puts and gets with TLS and tokens, vs. etcd and vs. plaintext; needs etcd 3.5, and runs only if named",
             HasPeer: true, SecureSuite.RunAsync, IsUsual: false),
         new(GrpcSuite.SecureOnShards, "like grpc-shards, with TLS and tokens; needs etcd 3.5, and runs only if named", HasPeer: true,
