@@ -22,17 +22,18 @@ public sealed class EtcdDiffTests
     public Task A_few_random_sequences_are_answered_as_etcd_answers_them() => CompareAsync(first: 1, count: 4);
 
     [Fact, Trait("Stage", "long")]
-    public Task One_shard_that_splits_again_and_again_answers_as_etcd() => CompareAsync(first: 101, count: 4, splitsEvery: 1);
+    public Task One_shard_that_splits_again_and_again_answers_as_etcd() => CompareAsync(first: 101, count: 4, changesEvery: 1);
 
     [Fact, Trait("Stage", "long")]
-    public Task Eight_shards_answer_as_etcd() => CompareAsync(first: 1, count: 20, shards: 8, splitsEvery: 10);
+    public Task Eight_shards_that_merge_and_split_answer_as_etcd() => CompareAsync(first: 1, count: 20, shards: 8, changesEvery: 3);
 
     [Fact, Trait("Stage", "long")]
     public Task Random_calls_are_answered_as_etcd_answers_them() => CompareAsync(first: 1, count: 20);
 
     [Fact(Explicit = true)]
     public Task Many_random_calls_are_answered_as_etcd_answers_them() => CompareAsync(
-        Number("ETCD_DIFF_START", 1), Number("ETCD_DIFF_SEEDS", 2_000), Number("SHARDS", 1), splitsEvery: Number("SHARDS", 1) == 1 ? 0 : 50);
+        Number("ETCD_DIFF_START", 1), Number("ETCD_DIFF_SEEDS", 2_000), Number("SHARDS", 1),
+        changesEvery: Number("SHARDS", 1) == 1 ? 0 : 3);
 
     /// <summary>A twentieth of the sequences, because each hashes a dozen passwords.</summary>
     [Fact(Explicit = true)]
@@ -57,35 +58,38 @@ public sealed class EtcdDiffTests
 
     private static int Number(string variable, int otherwise) => Environment.GetEnvironmentVariable(variable) is { Length: > 0 } text ? int.Parse(text, CultureInfo.InvariantCulture) : otherwise;
 
-    /// <param name="splitsEvery">A shard splits during every so many sequences; 0: never.</param>
-    private static async Task CompareAsync(int first, int count, int shards = 1, int splitsEvery = 0)
+    /// <param name="changesEvery">A shard splits or merges during every so many sequences; 0: never.</param>
+    private static async Task CompareAsync(int first, int count, int shards = 1, int changesEvery = 0)
     {
         await using EtcdServer etcd = await EtcdServer.StartAsync();
         await using TestCluster cluster = await TestCluster.StartAsync(1, shards);
         using EtcdClient theirs = new(etcd.Url);
         using EtcdClient ours = new(cluster.Nodes[0].Url);
-        RevisionRanks? ranks = shards == 1 && splitsEvery == 0 ? null : new();
+        RevisionRanks? ranks = shards == 1 && changesEvery == 0 ? null : new();
+        ShardChanges changes = new(cluster.Nodes[0], shards);
         for (int seed = first; seed < first + count; seed++)
         {
             using ComparedServers servers = new(seed, theirs, ours, ranks);
-            bool splits = splitsEvery > 0 && seed % splitsEvery == 0;
-            await CompareAsync(new RandomCoordination(seed), servers, theirs, splits ? () => cluster.Nodes[0].SplitAsync(1 + (shards / 2), ++shards) : null);
+            Func<Task>? change = changesEvery > 0 && seed % changesEvery == 0 ? () => changes.ChangeAsync(seed) : null;
+            await CompareAsync(new RandomCoordination(seed), servers, theirs, change);
             int done = seed - first + 1;
-            if (done % 50 == 0) TestContext.Current.TestOutputHelper?.WriteLine($"{done} of {count} sequences were answered alike");
+            if (done % 50 != 0 && done != count) continue;
+            TestContext.Current.TestOutputHelper?.WriteLine(
+                $"{done} of {count} sequences were answered alike, through {changes.Merges} merges and {changes.Splits} splits");
         }
     }
 
     /// <summary>Both servers are at the same revision and have no keys and leases, before and after.</summary>
-    /// <param name="split">Begins in the middle. The calls go on for as long as it takes.</param>
-    private static async Task CompareAsync(RandomCoordination calls, ComparedServers servers, EtcdClient theirs, Func<Task>? split)
+    /// <param name="change">Begins in the middle. The calls go on for as long as it takes.</param>
+    private static async Task CompareAsync(RandomCoordination calls, ComparedServers servers, EtcdClient theirs, Func<Task>? change)
     {
         await servers.BeginAsync();
         for (int left = CallsOfSequence; left > 0; left--)
         {
-            Task splitting = left == CallsOfSequence / 2 && split is not null ? split() : Task.CompletedTask;
+            Task changing = left == CallsOfSequence / 2 && change is not null ? change() : Task.CompletedTask;
             do await servers.SendAsync(left > CallsWithPast ? calls.Next(theirs.Revision) : calls.NextWithPast(theirs.Revision, servers.Compacted));
-            while (!splitting.IsCompleted);
-            await splitting;
+            while (!changing.IsCompleted);
+            await changing;
         }
 
         foreach (long lease in RandomCoordination.Leases) await servers.SendAsync(new LeaseRevokeRequest { ID = lease });

@@ -80,6 +80,36 @@ public sealed class KubernetesTests : RealProgramTest
     }
 
     [Fact(Explicit = true)]
+    public async Task The_API_server_lists_nothing_again_when_eight_shards_merge_to_two_and_split_back()
+    {
+        ControlPlane kubernetes = new(Scenario);
+        var (store, tls) = await StartStoreAsync(onCompactKey: Permission.Types.Type.Read, shards: 8);
+        using HttpClient api = await kubernetes.StartApiServerAsync(store.Urls, tls, compactEvery: "0");
+        JsonNode counter = await api.JsonAsync($"POST {ConfigMaps}", """{"metadata":{"name":"counter"},"data":{"n":"0"}}""");
+        int last = int.MaxValue;
+        Task<List<int>> watched = WatchAsync(api, (string)counter["metadata"]!["resourceVersion"]!, () => last);
+        string[] before = await CacheFillsAsync(api);
+
+        // These updates are never repeated, so none of them may fail.
+        Task changing = store.MergeAndSplitAgainAsync(downTo: 2);
+        while (await Task.WhenAny(changing, Task.Delay(50, TestContext.Current.CancellationToken)) != changing)
+        {
+            counter["data"]!["n"] = $"{CountOf(counter) + 1}";
+            counter = await api.JsonAsync($"PUT {ConfigMaps}/counter", counter.ToJsonString());
+        }
+
+        await changing;
+        last = CountOf(counter) + 1;
+        await CountToAsync(api, last);
+        await Scenario.UntilAsync("the watch has come to the last count", () => Task.FromResult(watched.IsCompleted));
+        Assert.Equal(Enumerable.Range(1, last), await watched);
+        await api.JsonAsync($"GET {Pods}");
+        Assert.NotEmpty(before);
+        Assert.Subset((await CacheFillsAsync(api)).ToHashSet(), before.ToHashSet());
+        Assert.Empty(kubernetes.ApiServer.LinesWith(Denied));
+    }
+
+    [Fact(Explicit = true)]
     public async Task The_API_server_moves_from_etcd_without_a_new_list_and_back_with_one()
     {
         ControlPlane kubernetes = new(Scenario);
@@ -119,10 +149,10 @@ public sealed class KubernetesTests : RealProgramTest
         (await api.JsonAsync($"GET {ConfigMaps}?fieldSelector=metadata.name%3D{name}&resourceVersion=0"))["items"]!.AsArray().SingleOrDefault();
 
     /// <param name="onCompactKey">API servers agree on compactions through this key, and follow it also if they do not compact.</param>
-    private async Task<(Store Store, KubeadmFiles Tls)> StartStoreAsync(Permission.Types.Type onCompactKey)
+    private async Task<(Store Store, KubeadmFiles Tls)> StartStoreAsync(Permission.Types.Type onCompactKey, int? shards = null)
     {
         KubeadmFiles tls = await KubeadmFiles.MakeAsync(Scenario);
-        Store store = await Store.StartAsync(Scenario, tls);
+        Store store = await Store.StartAsync(Scenario, tls, shards);
         Permission compactKey = new() { PermType = onCompactKey, Key = EtcdClient.Bytes("compact_rev_key") };
         await store.EnableAuthAsync(KubeadmFiles.User, password: null, Store.Below("/registry"), compactKey);
         return (store, tls);
@@ -160,7 +190,8 @@ public sealed class KubernetesTests : RealProgramTest
     });
 
     /// <summary>The counts after this version. Like Kubernetes' own clients, it resumes a watch that the server has closed.</summary>
-    private static async Task<List<int>> WatchAsync(HttpClient api, string version)
+    /// <param name="last">Returns the count at which the watch ends, if that is not <see cref="LastCount"/>.</param>
+    private static async Task<List<int>> WatchAsync(HttpClient api, string version, Func<int>? last = null)
     {
         List<int> counts = [];
         while (true)
@@ -173,7 +204,7 @@ public sealed class KubernetesTests : RealProgramTest
                 Assert.True((string?)change["type"] == "MODIFIED", line);
                 version = (string)change["object"]!["metadata"]!["resourceVersion"]!;
                 counts.Add(CountOf(change["object"]!));
-                if (counts[^1] == LastCount) return counts;
+                if (counts[^1] == (last?.Invoke() ?? LastCount)) return counts;
             }
         }
     }

@@ -34,13 +34,16 @@ internal sealed class Store
     private static string Shards => Environment.GetEnvironmentVariable("SHARDS") is { Length: > 0 } shards ? shards : "1";
 
     /// <param name="tls">Of the client ports. Null: they speak plain text.</param>
-    public static async Task<Store> StartAsync(Scenario scenario, KubeadmFiles? tls = null)
+    /// <param name="shards">For a scenario that needs this many, whatever <c>SHARDS</c> says.</param>
+    public static async Task<Store> StartAsync(Scenario scenario, KubeadmFiles? tls = null, int? shards = null)
     {
-        Func<Member, Member[], KubeadmFiles?, string[]> command = IsEtcd ? EtcdCommand : RaftKvCommand;
         Member[] all = [.. Enumerable.Range(1, 3).Select(i => new Member($"n{i}", FreePorts.Next(), FreePorts.Next()))];
-        Store store = new(scenario, [.. all.Select(member => (scenario.Start(member.Name, command(member, all, tls)), member.ClientPort))], tls);
+        Store store = new(scenario, [.. all.Select(member => (scenario.Start(member.Name, CommandOf(member)), member.ClientPort))], tls);
         await store.ServesAsync();
         return store;
+
+        string[] CommandOf(Member member) =>
+            IsEtcd ? EtcdCommand(member, all, tls) : RaftKvCommand(member, all, tls, shards is null ? Shards : $"{shards}");
     }
 
     /// <summary>The right to read and write the keys below <c>folder/</c>.</summary>
@@ -81,13 +84,18 @@ internal sealed class Store
     }
 
     /// <summary>Splits shard 1, which may be the only one. etcd has nothing to split, and shows what a program does without it.</summary>
-    public async Task SplitAsync()
+    public Task SplitAsync() => IsEtcd ? Task.CompletedTask : SplitAsync(shard: 1);
+
+    /// <summary>Merges the shards down to this number, and then splits each of them until there are as many as before.</summary>
+    public async Task MergeAndSplitAgainAsync(int downTo)
     {
         if (IsEtcd) return;
-        using HttpClient admin = AdminClient();
-        JsonNode split = await admin.JsonAsync("POST /v1/admin/shards/1/split", """{"confirm":true}""");
-        await _scenario.UntilAsync("a shard has split", async () =>
-            (string?)(await admin.JsonAsync($"GET /v1/admin/operations/{split["id"]}"))["state"] == "done");
+        int before = (await ShardIdsAsync()).Length;
+        await OperateAsync($"{before} shards have merged down to {downTo}", "POST /v1/admin/shards/merge", $$"""{"downTo":{{downTo}}}""");
+        int[] shards = await ShardIdsAsync();
+        Assert.Equal(downTo, shards.Length);
+        for (; shards.Length < before; shards = await ShardIdsAsync())
+            foreach (int shard in shards.Take(before - shards.Length)) await SplitAsync(shard);
     }
 
     /// <summary>Returns as soon as the leader is dead: the election is yet to come. Of several shards it is the sequencer.</summary>
@@ -133,6 +141,27 @@ internal sealed class Store
         return true;
     });
 
+    private Task SplitAsync(int shard) =>
+        OperateAsync($"shard {shard} has split", $"POST /v1/admin/shards/{shard}/split", """{"confirm":true}""");
+
+    /// <summary>Begins an operation of the controller, which must end as done.</summary>
+    private async Task OperateAsync(string what, string request, string body)
+    {
+        using HttpClient admin = AdminClient();
+        JsonNode operation = await admin.JsonAsync(request, body);
+        await _scenario.UntilAsync(what, async () =>
+            (string?)(operation = await admin.JsonAsync($"GET /v1/admin/operations/{operation["id"]}"))["state"] is "done" or "undone");
+        Assert.True((string?)operation["state"] == "done", operation.ToJsonString());
+    }
+
+    /// <summary>Returns the shards that own keys.</summary>
+    private async Task<int[]> ShardIdsAsync()
+    {
+        using HttpClient admin = AdminClient();
+        JsonArray shards = (await admin.JsonAsync("GET /v1/admin/shards"))["shards"]!.AsArray();
+        return [.. shards.Select(one => (int)one!["id"]!).Where(id => id > 0)];
+    }
+
     private Task ServesAsync() => _scenario.UntilAsync("the store serves", async () =>
     {
         foreach (var (_, port) in _members)
@@ -158,9 +187,9 @@ internal sealed class Store
 
     private static string UrlOf(int port, KubeadmFiles? tls) => $"{(tls is null ? "http" : "https")}://127.0.0.1:{port}";
 
-    private static string[] RaftKvCommand(Member member, Member[] all, KubeadmFiles? tls) =>
+    private static string[] RaftKvCommand(Member member, Member[] all, KubeadmFiles? tls, string shards) =>
     [
-        NodeUnderTest.Program, "--name", member.Name, "--data-dir", member.Name, "--initial-shards", Shards,
+        NodeUnderTest.Program, "--name", member.Name, "--data-dir", member.Name, "--initial-shards", shards,
         "--listen-client", $"127.0.0.1:{member.ClientPort}", "--listen-peer", $"127.0.0.1:{member.PeerPort}",
         "--initial-cluster", string.Join(',', all.Select(one => $"{one.Name}=127.0.0.1:{one.PeerPort}")), .. tls?.StoreOptions ?? [],
     ];
