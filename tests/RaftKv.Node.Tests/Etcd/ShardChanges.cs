@@ -47,7 +47,7 @@ internal sealed class ShardChanges(NodeUnderTest node, int initialShards)
         await Wait.UntilAsync(
             $"{path} is possible", async () => (plan = await node.PostAsync(path, dryRun)).Status == 200, () => plan!.Text);
         RawResponse answer = await node.PostAsync(path, body);
-        Assert.True(answer.Status == 202, answer.Text);
+        Assert.True(answer.Status == 200, answer.Text);
         JsonElement operation = JsonElement.Parse(answer.Text);
         await Wait.UntilAsync($"{path} has ended", HasEndedAsync, () => node.Output);
         Assert.True(State() == "done", operation.ToString());
