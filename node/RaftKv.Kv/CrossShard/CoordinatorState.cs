@@ -12,9 +12,9 @@ internal sealed class CoordinatorState(PlanHost host)
     /// <summary>
     /// The shards that <see cref="GrantPlan"/> can skip when it searches for a duplicate lease id. A lease normally reserves its id in the
     /// shard that the id hashes to, so only leases without a reservation have to be searched for. Each shard in this set has reported that
-    /// it stores no such lease.
+    /// it stores no such lease. That holds for one version of the shard, because a merge may bring it some.
     /// </summary>
-    public HashSet<ulong> ShardsWithoutUnreservedIds { get; } = [];
+    public HashSet<(ulong Id, ulong Version)> ShardsWithoutUnreservedIds { get; } = [];
 
     public KeyQueues Queues { get; } = new(host);
 

@@ -34,7 +34,8 @@ internal sealed class GrantPlan(PlanCalls calls, CoordinatorState coordinator, K
 #if MUTANTS
         if (Raft.Mutants.On(Raft.Mutant.UnreservedLeaseMissed)) return null;
 #endif
-        ShardDescription[] shards = [.. calls.Map.Shards.Where(shard => !coordinator.ShardsWithoutUnreservedIds.Contains(shard.Id))];
+        ShardDescription[] shards =
+            [.. calls.Map.Shards.Where(shard => !coordinator.ShardsWithoutUnreservedIds.Contains((shard.Id, shard.Epoch.Version)))];
         foreach (Pending<KvResponse> pending in Array.ConvertAll(shards, shard => calls.Send(SearchIn(shard), shard)))
         {
             KvResponse found = await pending;
@@ -46,7 +47,7 @@ internal sealed class GrantPlan(PlanCalls calls, CoordinatorState coordinator, K
 
             // The search is only needed for leases that have not reserved their ids against duplicates, such as leases restored from a
             // backup. An empty list, unlike "lease not found", means that this shard stores no such lease. Later grants can skip the shard.
-            coordinator.ShardsWithoutUnreservedIds.Add(found.Group.Value);
+            coordinator.ShardsWithoutUnreservedIds.Add((found.Group.Value, found.Epoch.Version));
         }
 
         return null;

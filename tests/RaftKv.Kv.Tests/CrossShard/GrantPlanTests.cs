@@ -24,6 +24,19 @@ public sealed class GrantPlanTests
     }
 
     [Fact]
+    public void A_shard_is_searched_again_when_it_has_absorbed_another()
+    {
+        _rig.SplitShard2();
+        Grant(LeaseName.Of(7));
+        SentCall[] searches = _rig.ExpectAll(KvOperation.ReadLease, 1, 2, 3);
+        foreach (SentCall search in searches) search.Succeed(new LeaseAnswer(search.Shard.Id == 3 ? [new(7, 1, 1)] : [], []).Encode());
+        ShardMerge merge = _rig.PlanMerge(3);
+        _rig.Host.Router.Map.TryReach(merge.Target.Shard, merge.MergedEpoch);
+        Grant(LeaseName.Of(7));
+        _rig.Expect(KvOperation.ReadLease, 2);
+    }
+
+    [Fact]
     public void Nothing_is_granted_if_a_shard_cannot_be_searched()
     {
         Pending<KvResponse> plan = Grant(LeaseName.Of(7));

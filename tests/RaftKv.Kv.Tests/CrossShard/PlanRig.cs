@@ -125,6 +125,16 @@ internal sealed class PlanRig : IRouter
         Assert.True(map.TryReach(new GroupId(2), epoch with { Version = epoch.Version + 1 }));
     }
 
+    /// <summary>Plans a merge of the shard into its lower neighbour, and returns it.</summary>
+    public ShardMerge PlanMerge(ulong source)
+    {
+        LiveMap map = Host.Router.Map;
+        ShardDescription upper = map.Current.ById(source)!, lower = map.Current.ByHash(upper.Range.Start - 1);
+        ShardMerge merge = new(new(new(lower.Id), lower.Epoch, lower.Range), new(new(upper.Id), upper.Epoch, upper.Range));
+        map.Update(map.Current.Shards, new Dictionary<GroupId, ShardSplit>(), [merge]);
+        return merge;
+    }
+
     /// <summary>Moves the clock past the longest backoff of a plan.</summary>
     public void PassBackoff() => Advance(32_000);
 
@@ -171,10 +181,10 @@ internal sealed class SentCall(PlanRig rig, InternalCall call, ShardDescription 
 
     public Resolution Resolution => Resolution.Decode(Request.Value);
 
-    public void Answer(KvResponse response)
+    public void Answer(KvResponse response, ShardEpoch? epoch = null)
     {
         Assert.False(call.IsCompleted);
-        call.TryComplete(response with { Group = new GroupId(shard.Id), Epoch = shard.Epoch });
+        call.TryComplete(response with { Group = new GroupId(shard.Id), Epoch = epoch ?? shard.Epoch });
         rig.Advance(0);
     }
 
