@@ -473,7 +473,7 @@ long_simulator() {
   if is_fresh; then simulate+=(--fresh); fi
   record simulator "${simulate[@]}" --seeds "$seeds"
   add_computed simulator
-  for theme in Backups PlantedDifferences OldDisks Disasters Crowds GrayFailures; do # No seed draws these by itself.
+  for theme in Backups PlantedDifferences OldDisks Disasters Crowds GrayFailures Merges; do # No seed draws these by itself.
     record "simulator-$theme" "${simulate[@]}" --seeds $(((seeds + 19) / 20)) --theme "$theme"
     add_computed "simulator-$theme"
   done

@@ -38,6 +38,8 @@ internal sealed class Script
             ByLoad = rest is ["by-load"],
             IsConfirmed = rest is ["confirm"],
         },
+        ["merge", var shard] => new(CommandKind.Merge) { Shard = Group(shard) },
+        ["merge-down", var count] => new(CommandKind.MergeDown) { ShardCount = int.Parse(count) },
         ["set", var name, var value] => new(CommandKind.Configure) { Settings = [(Enum.Parse<Setting>(name), long.Parse(value))] },
         ["cancel", var id] => new(CommandKind.Cancel) { OperationId = ulong.Parse(id) },
         ["join", var name, var disk, var address] => new(CommandKind.Join) { Joiner = new NodeFacts(name, ulong.Parse(disk), address) },

@@ -150,6 +150,9 @@ internal sealed class SafetyOracle(World world)
 
             // The newest configuration decides; it may have come into the log in the same turn, after the entry was committed.
             bool isHeld = IsHeldByMajority(group, group.Configuration, index, term) || IsHeldByMajority(group, group.ConfigurationAt(index), index, term);
+
+            // The followers of an absorbed shard may delete their replicas right after they have acknowledged an entry.
+            isHeld |= world.Cluster?.Newest.HasRetired(group.Group) == true;
             Invariant.Holds(isHeld, $"{group.Group} at {index}: {node.Name} has committed {term}, which no majority of disks of {group.Configuration} holds");
             committed.Add((term, group.Term));
         }

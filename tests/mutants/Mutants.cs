@@ -989,6 +989,9 @@ public enum Mutant
     /// <summary>Imported changes take the item numbers of the target's own changes.</summary>
     ImportOverwritesItem,
 
+    /// <summary>The imported events of a revision follow the target's own, although watchers have seen them sorted by key.</summary>
+    ImportedEventsComeLast,
+
     /// <summary>The target of a merge forgets the ttl of an imported key that passes before Absorb.</summary>
     ImportedTtlDropped,
 

@@ -134,7 +134,11 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, FeedR
             }
 
             events.AddRange(chunk.Events);
-            if (chunk.NextItem == 0 || chunk.Next > first) return chunk with { Events = events, NextItem = 0 };
+            if (chunk.NextItem == 0 || chunk.Next > first)
+            {
+                if (next.Item >= ImportedChanges.MinItem) ImportedChanges.Sort(events);
+                return chunk with { Events = events, NextItem = 0 };
+            }
 
             _firstRevisionBytes += chunk.Events.Sum(static change => (long)change.Bytes);
             if (_firstRevisionBytes > calls.Host.Limits.MaxWatchRevisionBytes) return chunk with { Events = events };

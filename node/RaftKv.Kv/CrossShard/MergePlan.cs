@@ -141,7 +141,7 @@ public sealed class MergePlan
             if (page is { IsCurrent: true, IsLast: false, Versions: [] }) return pages;
             MergeAnswer target = await AskAsync(_merge.Target, MergeStepKind.Import, exported.Page);
             (_versions, CopiedBytes) = (target.Cursor, target.ImportedBytes);
-            if (page.IsCurrent && _versions.IsAt(page.Next)) return pages;
+            if (page.IsCurrent && target.IsDone) return pages;
         }
     }
 

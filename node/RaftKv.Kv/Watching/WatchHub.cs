@@ -138,6 +138,7 @@ public sealed class WatchHub(WatchOptions options, LiveMap map, ShardRead read, 
             {
                 // A revision that is not whole is read again as the first one. So those before it arrive even if it is too large.
                 if (chunk.NextItem > 0) events.RemoveAll(change => change.Revision == chunk.Next);
+                if (asked.Item >= ImportedChanges.MinItem) ImportedChanges.Sort(events);
                 onDone(null, chunk with { Events = events });
             }
             else

@@ -8,7 +8,7 @@ public sealed class RiskTests
     [Theory]
     [InlineData(Zones, "set Replicas 1", "all copies of a shard but one are deleted")]
     [InlineData(Zones, "set Replicas 2", "needs both voters")]
-    [InlineData(Zones, "set MaxShardBytes 4096", "above 4 KiB is split, and shards never merge. Each GiB of data makes 262144 shards")]
+    [InlineData(Zones, "set MaxShardBytes 4096", "4 KiB is split, and shards merge only by hand. Each GiB of data makes 262144 shards")]
     [InlineData(Three, "set MaxShardBytes 4096", "after the first split by hand, every shard")]
     [InlineData(Zones, "set SplitLoad 10", "above 10 requests/s")]
     [InlineData(Zones, "drain c", "c is the last node of zone z. Without it each shard's 3 voters are in 2 zones, and the loss of one")]

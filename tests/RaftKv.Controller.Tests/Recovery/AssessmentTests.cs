@@ -49,6 +49,31 @@ public sealed class AssessmentTests
     }
 
     [Fact]
+    public void A_replica_from_before_a_merge_does_not_cut_the_merged_shard()
+    {
+        ReplicaStanding source = Replica(1, revision: 7, (6, 20)) with { Group = new(2), Range = HashRange.SplitFull(2)[1] };
+        RangeChoice choice = Assess(source, Replica(2, revision: 9, (6, 30)) with { Epoch = new(2, 1) }).Ranges.Single();
+        Assert.Equal((HashRange.Full, IdOf(2), 9UL), (choice.Range, choice.Node, choice.Survives!.Value));
+    }
+
+    [Theory]
+    [InlineData(3, null)]
+    [InlineData(2, 7UL)]
+    public void A_sealed_source_is_whole_only_if_its_target_is(int targets, ulong? survives)
+    {
+        HashRange[] halves = HashRange.SplitFull(2);
+        SurvivorReport[] reports =
+        [
+            .. from node in Enumerable.Range(1, 3)
+               let target = Replica((ulong)node, revision: 5, (6, 20)) with { Range = halves[0], Merge = Kv.MergeStage.Complete }
+               let source =
+                   Replica((ulong)node, revision: 7, (6, 20)) with { Group = new(2), Range = halves[1], Merge = Kv.MergeStage.Sealed }
+               select ReportOf(source) with { Replicas = node <= targets ? [target, source] : [source] },
+        ];
+        Assert.Equal(survives, new Assessment(reports).Ranges[1].Survives);
+    }
+
+    [Fact]
     public void A_shard_with_its_majority_loses_nothing_and_keeps_its_id_unless_it_is_changing()
     {
         ReplicaStanding[] three = [Replica(1, revision: 7, (6, 20)), Replica(2, revision: 7, (6, 20)), Replica(3, revision: 7, (6, 20), (6, 21))];

@@ -34,6 +34,19 @@ public sealed class ChangesPlanTests
     }
 
     [Fact]
+    public void A_quiet_shard_is_asked_again_when_it_has_absorbed_another()
+    {
+        _rig.SplitShard2();
+        Start();
+        foreach (SentCall read in _rig.ExpectAll(KvOperation.Changes, 1, 2, 3))
+            Answer(read, Chunk(next: 51) with { Standing = new(Settled: 50, LastWritten: read.Shard.Id == 3 ? 20UL : 19) });
+        ShardMerge merge = _rig.PlanMerge(3);
+        _rig.Host.Router.Map.TryReach(merge.Target.Shard, merge.MergedEpoch);
+        Start();
+        _rig.Expect(KvOperation.Changes, 2);
+    }
+
+    [Fact]
     public void A_revision_that_needs_several_answers_is_read_to_its_end()
     {
         Pending<KvResponse> plan = Start();
@@ -43,6 +56,17 @@ public sealed class ChangesPlanTests
         SentCall rest = _rig.Expect(KvOperation.Changes, 1);
         Assert.Equal(1U, ChangesRequest.Decode(rest.Request.Value).Item);
         Answer(rest, Chunk(next: 21, (20, "b")));
+        Assert.Equal(("a b", 21UL, 0U), ChangesOf(plan));
+    }
+
+    [Fact]
+    public void A_revision_whose_pieces_include_imported_changes_is_sorted_by_key()
+    {
+        Pending<KvResponse> plan = Start();
+        SentCall[] reads = _rig.ExpectAll(KvOperation.Changes, 1, 2);
+        Answer(reads[0], Chunk(next: 20, (20, "b")) with { NextItem = ImportedChanges.MinItem });
+        Answer(reads[1], Chunk(next: 51));
+        Answer(_rig.Expect(KvOperation.Changes, 1), Chunk(next: 21, (20, "a")));
         Assert.Equal(("a b", 21UL, 0U), ChangesOf(plan));
     }
 

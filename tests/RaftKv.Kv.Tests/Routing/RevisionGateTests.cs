@@ -59,6 +59,30 @@ public sealed class RevisionGateTests : ISequencerLink
     }
 
     [Fact]
+    public void A_write_is_asked_for_again_if_a_merge_has_widened_the_shard_since_its_reservation()
+    {
+        var (lower, upper) = (_shards.Map.Shards[0], _shards.Map.Shards[1]);
+        ShardMerge merge = new(new(s_first, lower.Epoch, lower.Range), new(s_second, upper.Epoch, upper.Range));
+        Write write = Add(s_first);
+        RevisionRequest narrow = Turn();
+        Propose(new MergeStep(MergeStepKind.Accept, merge));
+        Propose(new MergeStep(MergeStepKind.Import, merge, Body: new VersionPage(0, default, new(1), 0) { IsLast = true }.Encode()));
+        Answer(narrow, 10);
+        Assert.False(write.IsAppended);
+
+        RevisionRequest wide = Turn();
+        Assert.Equal(merge.Joined, Assert.Single(wide.Reservations).Hashes);
+        Answer(wide, 11);
+        Assert.Equal(11UL, write.Response?.Revision);
+
+        void Propose(MergeStep step)
+        {
+            _shards.Host.Worker.Propose(Now, s_first, FeatureLevel.Newest, step.ToRequest().Encode(), null);
+            for (int i = 0; i < 3; i++) _shards.Tick();
+        }
+    }
+
+    [Fact]
     public void On_a_slow_network_a_further_request_leaves_before_the_first_is_answered()
     {
         _roundTripMicros = 1_000_000;

@@ -12,12 +12,14 @@ internal sealed class DrivenShard : IDisposable
     private readonly Limits _limits;
     private ulong _last = 10;
 
-    public DrivenShard(Limits? limits = null, long maxRowsBytes = int.MaxValue, int shortcutKeys = KvStateMachine.ShortcutKeys)
+    public DrivenShard(
+        Limits? limits = null, long maxRowsBytes = int.MaxValue, int shortcutKeys = KvStateMachine.ShortcutKeys, ulong id = 1)
     {
         KvStateMachine.InitialiseStore(Store, Shard.BirthMeta(HashRange.Full), Configuration.Empty);
         Counted = new CountingStore(Store);
         _limits = limits ?? Limits.Default;
-        Machine = new KvStateMachine(Shard.Id, Counted, _limits, heldBytes: Limits.Mebi, shortcutKeys: shortcutKeys) { MaxRowsBytes = maxRowsBytes };
+        Machine =
+            new(new GroupId(id), Counted, _limits, heldBytes: Limits.Mebi, shortcutKeys: shortcutKeys) { MaxRowsBytes = maxRowsBytes };
     }
 
     public SimStore Store { get; } = new();
@@ -62,7 +64,7 @@ internal sealed class DrivenShard : IDisposable
     public void Restart()
     {
         Machine.Flush();
-        Machine = new KvStateMachine(Shard.Id, Counted, _limits, heldBytes: Limits.Mebi);
+        Machine = new KvStateMachine(Machine.Group, Counted, _limits, heldBytes: Limits.Mebi);
     }
 
     public List<string> Check()

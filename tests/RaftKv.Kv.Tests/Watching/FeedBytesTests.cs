@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using RaftKv.Contracts;
+using RaftKv.Kv.Tests.StateMachine;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv.Tests.Watching;
@@ -35,7 +36,7 @@ public sealed class FeedBytesTests
             FeedReserve reserve = ReserveOf(shard.Range, revisions);
             reserve.OnWaiting(s_ofAllShards);
             reserve.BeforeSweep(revisions);
-            bytes += KeptBytes(reserve, s_ofAllShards);
+            bytes += KeptBytes(reserve, s_ofAllShards, shard.Range);
         }
 
         Assert.Equal(keptMebi, bytes / Limits.Mebi);
@@ -49,7 +50,7 @@ public sealed class FeedBytesTests
         reserve.OnWaiting(own);
         reserve.OnWaiting(s_ofAllShards);
         reserve.BeforeSweep(100);
-        Assert.Equal((2, 0), (KeptBytes(reserve, own) / Limits.Mebi, KeptBytes(reserve, s_ofAllShards)));
+        Assert.Equal((2, 0), (KeptBytes(reserve, own, own.Hashes) / Limits.Mebi, KeptBytes(reserve, s_ofAllShards, own.Hashes)));
     }
 
     [Fact]
@@ -59,17 +60,31 @@ public sealed class FeedBytesTests
         reserve.OnWaiting(s_ofAllShards);
         reserve.BeforeSweep(2);
         reserve.BeforeSweep(3);
-        Assert.Equal(2, KeptBytes(reserve, s_ofAllShards) / Limits.Mebi);
+        Assert.Equal(2, KeptBytes(reserve, s_ofAllShards, HashRange.Full) / Limits.Mebi);
         reserve.BeforeSweep(4);
-        Assert.Equal(0, KeptBytes(reserve, s_ofAllShards));
+        Assert.Equal(0, KeptBytes(reserve, s_ofAllShards, HashRange.Full));
+    }
+
+    [Fact]
+    public void What_was_kept_before_a_merge_does_not_answer_for_the_joined_range()
+    {
+        FeedReserve reserve = ReserveOf(new HashRange(0, 1UL << 62), revisions: 1);
+        reserve.OnWaiting(s_ofAllShards);
+        reserve.BeforeSweep(1);
+        Assert.NotEqual(0, KeptBytes(reserve, s_ofAllShards, new HashRange(0, 1UL << 62)));
+        Assert.Null(reserve.Find(s_ofAllShards, new ChangesChunk(new HashRange(0, 1UL << 63), 0, 0, 0, 0, [])));
     }
 
     private static WatchEvent Event(ulong revision, int bytes) => new(revision, false, "k"u8.ToArray(), s_value.AsMemory(0, bytes), bytes);
 
     /// <summary>Each revision of the shard has one value of 1 MiB, which fills a read.</summary>
-    private static FeedReserve ReserveOf(HashRange owned, ulong revisions) =>
-        new(asked => new ChangesChunk(owned, 0, revisions, asked.Revision + 1, 0, [Event(asked.Revision, Limits.Mebi)]));
+    private static FeedReserve ReserveOf(HashRange owned, ulong revisions)
+    {
+        byte[] key = Enumerable.Range(0, 1_000).Select(i => Entries.Bytes($"k{i}")).First(key => owned.Contains(KeyHash.Of(key)));
+        return new(asked =>
+            new ChangesChunk(owned, 0, revisions, asked.Revision + 1, 0, [Event(asked.Revision, Limits.Mebi) with { Key = key }]));
+    }
 
-    private static int KeptBytes(FeedReserve reserve, ChangesRequest asked) =>
-        reserve.Find(asked, new ChangesChunk(HashRange.Full, 0, 0, 0, 0, []))?.Events.Sum(change => change.Bytes) ?? 0;
+    private static int KeptBytes(FeedReserve reserve, ChangesRequest asked, HashRange owned) =>
+        reserve.Find(asked, new ChangesChunk(owned, 0, 0, 0, 0, []))?.Events.Sum(change => change.Bytes) ?? 0;
 }

@@ -70,6 +70,7 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
         cursor.Seek(ChangeRow.StartKey(_key, asked.Revision, asked.Item));
         ulong previous = asked.Item > 0 ? asked.Revision : 0;
         bool wantsAll = asked.Hashes.Contains(shard.Meta.Range);
+        (int firstOfRevision, bool hasImported) = (0, false);
         for (long steps = 0, bytes = 0, passed = 0; cursor.IsValid; steps++, cursor.Next())
         {
             ChangeRow row = new(cursor.Key, cursor.Value);
@@ -78,7 +79,12 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
             // After a merge the items of a revision have gaps, and need not begin at 0.
             bool isFirst = row.Revision != previous;
             (int factor, previous) = (isFirst ? 1 : 2, row.Revision);
+            if (isFirst) EndRevision();
             bool isEnough = steps >= factor * KeyReader.MaxListSteps || bytes > factor * asked.MaxBytes || passed >= MaxPassedBytes;
+
+            // A reader that takes a revision in pieces must sort it, and learns that from a piece that begins with an imported change.
+            bool isImported = row.Item >= ImportedChanges.MinItem;
+            isEnough |= isImported && asked.Item is > 0 and < ImportedChanges.MinItem;
             if (isEnough || (isFirst && asked.Item > 0)) return chunk with { Next = row.Revision, NextItem = isFirst ? 0 : row.Item };
             bool isWanted = asked.Keys.Contains(row.Key) && asked.Only?.Contains(row.Key) != false && shard.Owns(row.Key);
             if (!isWanted || (!wantsAll && !asked.Hashes.Contains(KeyHash.Of(row.Key))))
@@ -89,9 +95,17 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
 
             chunk.Events.Add(EventOf(row, asked.WantsPrevious ? versions.ChangeOf(row) : default, asked.WantsTtl));
             bytes += chunk.Events[^1].Bytes;
+            hasImported |= isImported;
         }
 
+        EndRevision();
         return chunk with { Next = Math.Max(asked.Revision, last + 1) };
+
+        void EndRevision()
+        {
+            if (hasImported) ImportedChanges.Sort(chunk.Events, firstOfRevision);
+            (firstOfRevision, hasImported) = (chunk.Events.Count, false);
+        }
     }
 
     /// <summary>The changes of the last swept revision may still be there: see <see cref="HistorySweep"/>.</summary>

@@ -13,9 +13,6 @@ internal sealed class MergeTarget(
     ShardBatch shard, VersionStore versions, TtlIndex ttls, IdempotencyTable idempotency, HistorySweep history, SplitPurge purge,
     ForeignRows foreign, LeaseJoin leases)
 {
-    /// <summary>No entry can write this many keys, so the shard's own changes never get an item number from here on.</summary>
-    private const uint MinImportedItem = 1 << 28;
-
     private readonly ByteWriter _key = new();
 
     /// <summary>Whether <see cref="Clear"/> has work, or waits for a sweep or a purge that should hurry.</summary>
@@ -37,8 +34,8 @@ internal sealed class MergeTarget(
     {
         ulong @base = Math.Max(step.Base, shard.Meta.CompactRevision);
         if (shard.Merge.Stage != MergeStage.None || @base > shard.Held) return Standing;
-        shard.SetMerge(
-            new MergeRow(MergeStage.Clearing, step.Merge.Source.Range, @base) { ClearFrom = foreign.First, FirstItem = MinImportedItem });
+        MergeRow clearing = new(MergeStage.Clearing, step.Merge.Source.Range, @base);
+        shard.SetMerge(clearing with { ClearFrom = foreign.First, FirstItem = ImportedChanges.MinItem });
         shard.Meta.Revision = Math.Max(shard.Meta.Revision, @base);
         history.CompactTo(@base);
         return Standing;
@@ -55,38 +52,15 @@ internal sealed class MergeTarget(
         shard.SetMerge(merge with { Stage = stage, ClearFrom = next, FirstItem = Math.Max(merge.FirstItem, lastItem + 1) });
     }
 
+    /// <summary>The step is done if the target stands at the page's end. After the last page, it must also be complete.</summary>
     public MergeAnswer Import(VersionPage page)
     {
-        MergeRow merge = shard.Merge;
-        bool continues = page.From.IsAt(merge.Cursor);
+        bool continues = page.From.IsAt(shard.Merge.Cursor);
 #if MUTANTS
         continues |= Mutants.On(Mutant.ImportRepeats);
 #endif
-        if (merge.Stage != MergeStage.Copying || page.Base != merge.Base || !continues) return Standing;
-
-        // The store has the versions of earlier pages. Of this page's versions, only those with a ttl must be found again.
-        var withTtl = new Dictionary<byte[], KeyVersion>(ByteArrayComparer.Instance).GetAlternateLookup<ReadOnlySpan<byte>>();
-        var (last, bytes) = (merge.Last, merge.ImportedBytes);
-        foreach (var (key, copied, superseded, value) in page.Versions)
-        {
-            KeyVersion version =
-                copied with { DeadlineMillis = copied.DeadlineMillis == 0 ? 0 : InOwnTime(copied.DeadlineMillis, page.TimeMillis) };
-            if (version.Revision != last.Revision) last = (version.Revision, merge.FirstItem);
-#if MUTANTS
-            if (Mutants.On(Mutant.ImportOverwritesItem)) last.NextItem = 0;
-#endif
-            Change? change = page.From.Revision == 0 ? null : new Change(superseded, version.IsDelete);
-            versions.Import(key.Span, version, value.Span, change, last.NextItem++);
-            if (!withTtl.Remove(key.Span, out _, out KeyVersion replaced) && superseded != 0)
-                replaced = StoredVersion(key.Span, superseded);
-            ttls.Import(key.Span, replaced, version);
-            if (version.DeadlineMillis != 0) withTtl[key.Span] = version;
-            bytes += (ulong)(key.Length + value.Length);
-        }
-
-        shard.SetMerge(
-            merge with { Stage = page.IsLast ? MergeStage.Complete : merge.Stage, Cursor = page.Next, Last = last, ImportedBytes = bytes });
-        return Standing;
+        if (shard.Merge.Stage == MergeStage.Copying && page.Base == shard.Merge.Base && continues) Store(page);
+        return Standing with { IsDone = page.IsLast ? shard.Merge.Stage == MergeStage.Complete : page.Next.IsAt(shard.Merge.Cursor) };
     }
 
     public MergeAnswer Import(RecordPage page, in Entry entry)
@@ -143,6 +117,34 @@ internal sealed class MergeTarget(
     {
         shard.SetMerge(MergeRow.None with { ClearFrom = foreign.First });
         purge.Keep(shard.Meta.Range);
+    }
+
+    private void Store(VersionPage page)
+    {
+        MergeRow merge = shard.Merge;
+
+        // The store has the versions of earlier pages. Of this page's versions, only those with a ttl must be found again.
+        var withTtl = new Dictionary<byte[], KeyVersion>(ByteArrayComparer.Instance).GetAlternateLookup<ReadOnlySpan<byte>>();
+        var (last, bytes) = (merge.Last, merge.ImportedBytes);
+        foreach (var (key, copied, superseded, value) in page.Versions)
+        {
+            KeyVersion version =
+                copied with { DeadlineMillis = copied.DeadlineMillis == 0 ? 0 : InOwnTime(copied.DeadlineMillis, page.TimeMillis) };
+            if (version.Revision != last.Revision) last = (version.Revision, merge.FirstItem);
+#if MUTANTS
+            if (Mutants.On(Mutant.ImportOverwritesItem)) last.NextItem = 0;
+#endif
+            Change? change = page.From.Revision == 0 ? null : new Change(superseded, version.IsDelete);
+            versions.Import(key.Span, version, value.Span, change, last.NextItem++);
+            if (!withTtl.Remove(key.Span, out _, out KeyVersion replaced) && superseded != 0)
+                replaced = StoredVersion(key.Span, superseded);
+            ttls.Import(key.Span, replaced, version);
+            if (version.DeadlineMillis != 0) withTtl[key.Span] = version;
+            bytes += (ulong)(key.Length + value.Length);
+        }
+
+        shard.SetMerge(
+            merge with { Stage = page.IsLast ? MergeStage.Complete : merge.Stage, Cursor = page.Next, Last = last, ImportedBytes = bytes });
     }
 
     /// <summary>Converts a deadline of the source by its remaining time, so that it never passes early.</summary>

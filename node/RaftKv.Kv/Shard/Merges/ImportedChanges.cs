@@ -1,0 +1,27 @@
+using System.Runtime.InteropServices;
+using RaftKv.Contracts;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Orders the events of a revision that a merge has imported. They may come from several former shards, and watchers have seen those
+/// sorted by key. Keys with one hash were always in one shard, so they keep the order of their operations.
+/// </summary>
+internal static class ImportedChanges
+{
+    /// <summary>No entry can write this many keys, so a shard's own changes never get an item number from here on.</summary>
+    public const uint MinItem = 1 << 28;
+
+    /// <summary>Sorts the events from index <paramref name="first"/> on, which all have one revision.</summary>
+    public static void Sort(List<WatchEvent> events, int first = 0)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.ImportedEventsComeLast)) return;
+#endif
+        WatchEvent[] revision = [.. CollectionsMarshal.AsSpan(events)[first..]];
+        if (revision.Length < 2) return;
+        ulong hash = KeyHash.Of(revision[0].Key.Span);
+        if (Array.TrueForAll(revision, change => KeyHash.Of(change.Key.Span) == hash)) return;
+        foreach (WatchEvent change in revision.OrderBy(static change => change.Key, ByteArrayComparer.InOrder)) events[first++] = change;
+    }
+}

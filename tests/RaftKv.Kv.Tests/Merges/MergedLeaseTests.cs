@@ -1,0 +1,139 @@
+using RaftKv.Contracts;
+using RaftKv.Kv.Tests.StateMachine;
+using static RaftKv.Kv.Tests.Merges.ShardPair;
+
+namespace RaftKv.Kv.Tests.Merges;
+
+public sealed class MergedLeaseTests : IDisposable
+{
+    private const ulong TtlMillis = 60_000;
+
+    private static readonly LeaseName s_lower = LeaseName.Make(0, 1), s_upper = LeaseName.Make(Cut, 2);
+
+    private readonly ShardPair _pair = new(Limits.Default with { MaxKeysPerLease = 3, MaxEntryBytes = 64 * Limits.Kibi });
+
+    private DrivenShard Target => _pair.Target;
+
+    private DrivenShard Source => _pair.Source;
+
+    public void Dispose() => _pair.Dispose();
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_lease_with_keys_in_both_shards_keeps_its_time_and_ends_them_at_one_revision(bool isHomeInSource)
+    {
+        (LeaseName lease, DrivenShard home, DrivenShard guest) = isHomeInSource ? (s_upper, Source, Target) : (s_lower, Target, Source);
+        _pair.Split();
+        Source.Now += 3_600_000;
+        Grant(home, lease);
+        Attach(Target, LowerKeys[0], lease);
+        Attach(Source, UpperKeys[0], lease);
+        (home.Now, guest.Now) = (home.Now + 20_000, guest.Now + 20_000);
+        ulong before = Target.Now;
+        Assert.True(_pair.MergeAll().IsDone);
+        Assert.Empty(Target.Check());
+
+        ulong left = 40_000 - (isHomeInSource ? 0 : Target.Now - before);
+        _pair.Expire(Target, left - 1);
+        Assert.True(Target.Has(UpperKeys[0]));
+        ulong first = _pair.Newest + 1;
+        _pair.Expire(Target, 1);
+        ChangesChunk ends = Target.Machine.Changes(new ChangesRequest(HashRange.Full, EtcdRange.OfPrefix(default), first, Limits.Mebi));
+        Assert.Equal([(first, true), (first, true)], ends.Events.Select(end => (end.Revision, end.IsDelete)));
+        Assert.Empty(Target.Check());
+    }
+
+    [Fact]
+    public void The_rows_that_a_split_has_left_revive_no_lease_and_attach_no_key()
+    {
+        foreach (DrivenShard shard in (DrivenShard[])[Target, Source, _pair.Reference]) Grant(shard, s_upper);
+        _pair.Write(PutOf(UpperKeys[0]) with { Lease = s_upper.Id });
+        _pair.Split();
+        _pair.Write(PutOf(UpperKeys[0]));
+        _pair.Apply(Source, new TxnPart(default, Source.Machine.Meta.Epoch.Version, RevokeOf(s_upper).Encode())
+        {
+            IsWhole = true,
+            Votes = [new Vote(Target.Machine.Meta.Range).Encode()],
+            Id = new TxnId(1, 1, 1, 0),
+        }.As(KvOperation.Finish));
+        Source.Apply(new Resolution(ResolutionKind.Forget, new TxnId(1, 1, 1, 0), Cut).ToRequest().Encode());
+        Assert.True(_pair.MergeAll().IsDone);
+        Assert.Equal(0, Target.Machine.Leases.Count);
+        Assert.Empty(Target.Check());
+    }
+
+    [Fact]
+    public void A_ticket_of_a_lease_that_has_ended_in_the_source_stays_void()
+    {
+        // The second split takes the home away again, so that a put needs a ticket.
+        _pair.Split();
+        Grant(Source, s_upper);
+        ulong ticket = _pair.Reserve();
+        _pair.Apply(Source, RevokeOf(s_upper));
+        _pair.MergeAll();
+        Target.Apply(new ShardSplit(Target.Machine.Meta.Epoch, Cut, new Raft.GroupId(9)).ToCommand());
+        Assert.Equal(ConflictKind.NoTicket, Assert.IsType<Conflicted>(Attach(Target, LowerKeys[0], s_upper, ticket)).Conflict.Kind);
+    }
+
+    [Fact]
+    public void Two_leases_with_one_id_are_refused_beforehand_and_by_Absorb()
+    {
+        _pair.Split();
+        Grant(Target, s_lower);
+        _pair.Apply(
+            Source, new TxnPart(new TxnId(1, 1, 1, 0), Source.Machine.Meta.Epoch.Version, GrantOf(s_lower with { Home = Cut }).Encode())
+        {
+            IsWhole = true,
+            Votes = [new Vote(Target.Machine.Meta.Range).Encode()],
+        }.As(KvOperation.Finish));
+        Source.Apply(new Resolution(ResolutionKind.Forget, new TxnId(1, 1, 1, 0), Cut).ToRequest().Encode());
+        string expected = $"both shards have a lease with the id {s_lower.Id:x}; revoke one of them";
+        Assert.Equal((expected, expected), (_pair.Judge().Obstacle, _pair.MergeAll().Obstacle));
+    }
+
+    [Fact]
+    public void A_lease_that_would_exceed_its_limit_is_refused()
+    {
+        _pair.Split();
+        Grant(Target, s_lower);
+        foreach (string key in LowerKeys[..2]) Attach(Target, key, s_lower);
+        Attach(Source, UpperKeys[0], s_lower);
+        Assert.True(_pair.Judge().IsDone);
+        Attach(Source, UpperKeys[1], s_lower);
+        Assert.Contains("has 4 keys in the two shards, and the limit for one shard is 3", _pair.Judge().Obstacle, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Keys_of_a_lease_that_its_home_has_lost_keep_the_shards_apart()
+    {
+        _pair.Split();
+        Attach(Source, UpperKeys[0], s_lower);
+        Assert.Contains("has ended", _pair.MergeAll().Obstacle, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void More_leases_than_one_entry_takes_are_refused()
+    {
+        _pair.Split();
+        for (uint i = 1; i <= 300; i++) Grant(Source, LeaseName.Make(Cut, i));
+        Assert.Equal(
+            "the 300 leases of shard 2 and their keys take more than 16384 bytes", _pair.Step(Source, MergeStepKind.ExportRest).Obstacle);
+    }
+
+    private static KvRequest GrantOf(LeaseName lease) => new LeaseRequest([lease], TtlMillis).As(KvOperation.Grant);
+
+    private static KvRequest RevokeOf(LeaseName lease) => new LeaseRequest([lease]).As(KvOperation.Revoke);
+
+    private static void Grant(DrivenShard home, LeaseName lease) => Assert.Null(home.Apply<EtcdApplied>(GrantOf(lease)).Error);
+
+    private object? Attach(DrivenShard shard, string key, LeaseName lease, ulong? ticket = null)
+    {
+        TxnPart put = new(default, shard.Machine.Meta.Epoch.Version, (PutOf(key) with { Lease = lease.Id }).Encode())
+        {
+            IsWhole = true,
+            Tickets = [new LeaseTicket(lease, ticket ?? _pair.Reserve(), ulong.MaxValue)],
+        };
+        return _pair.Apply(shard, put.As(KvOperation.Finish));
+    }
+}

@@ -1,0 +1,68 @@
+using RaftKv.Contracts;
+using RaftKv.Kv.Tests.CrossShard;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv.Tests.Merges;
+
+/// <summary>A node with three shards, of which shard 3 is about to merge into shard 2.</summary>
+public sealed class MergedMapTests
+{
+    private readonly PlanRig _rig = new();
+    private readonly ShardMerge _merge;
+
+    public MergedMapTests()
+    {
+        _rig.SplitShard2();
+        _merge = _rig.PlanMerge(3);
+    }
+
+    private LiveMap Map => _rig.Host.Router.Map;
+
+    [Fact]
+    public void Only_the_merged_epoch_proves_the_merge_and_a_state_that_lags_does_not_hide_it()
+    {
+        ShardMap before = Map.Current;
+        Assert.False(Map.TryReach(_merge.Target.Shard, _merge.MergedEpoch with { ConfVersion = 2 }));
+        Assert.Equal(3, Map.Current.Shards.Length);
+        Assert.True(Map.TryReach(_merge.Target.Shard, _merge.MergedEpoch));
+        Map.Update(before.Shards, new Dictionary<GroupId, ShardSplit>(), [_merge]);
+        Assert.Equal((2UL, _merge.Joined), (Map.Current.ByHash(ulong.MaxValue).Id, Map.Current.ByHash(ulong.MaxValue).Range));
+        Assert.True(Map.TryReach(_merge.Source.Shard, _merge.Source.Epoch));
+    }
+
+    [Fact]
+    public void The_merged_shard_has_the_higher_watermark()
+    {
+        SequenceRouting sequence = _rig.Host.Router.Sequence;
+        sequence.OnUpdate(0, new WatermarkUpdate(new(1, 30), PlanRig.Since, [new(_merge.Target.Range, 20), new(_merge.Source.Range, 30)]));
+        Map.TryReach(_merge.Target.Shard, _merge.MergedEpoch);
+        Assert.Equal(30UL, sequence.WatermarkOf(_merge.Target.Range.Start));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_cancelled_plan_releases_the_source_only_after_the_target_and_never_after_Absorb(bool hasAbsorbed)
+    {
+        int announcements = 0;
+        MergePlan plan = new(_rig.Host, _merge, () => announcements++);
+        plan.Cancel();
+        _rig.Expect(KvOperation.MergeRead, 3).Fail(ErrorCode.NoLeader);
+        _rig.PassBackoff();
+        _rig.Expect(KvOperation.Merge, 2).Answer(
+            new KvResponse(), hasAbsorbed ? _merge.MergedEpoch : _merge.Target.Epoch with { ConfVersion = 2 });
+        _rig.PassBackoff();
+        _rig.ExpectAll(KvOperation.Merge, hasAbsorbed ? [] : [3]);
+        Assert.Equal(hasAbsorbed ? 1 : 0, announcements);
+    }
+
+    [Fact]
+    public void A_plan_gives_the_merge_up_with_the_reason_that_a_shard_names()
+    {
+        MergePlan plan = new(_rig.Host, _merge, () => { });
+        _rig.Expect(KvOperation.MergeRead, 3).Succeed(MergeAnswer.Refusal("too many leases").Encode());
+        _rig.PassBackoff();
+        Assert.Equal(MergeStepKind.Release, MergeStep.Decode(_rig.Expect(KvOperation.Merge, 2).Request.Value).Kind);
+        Assert.Equal((MergePhase.Releasing, "too many leases"), (plan.Phase, plan.Obstacle));
+    }
+}
