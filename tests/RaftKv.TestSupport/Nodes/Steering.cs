@@ -29,9 +29,12 @@ public static class Steering
             $"{node.Name} says '{text}'", () => Task.FromResult(node.Output.Contains(text, StringComparison.Ordinal)), () => node.Output);
 
     /// <summary>Until the controller has begun, and would take commands.</summary>
-    public static Task ControlledAsync(this NodeUnderTest node) => Wait.UntilAsync(
-        "the controller has begun",
-        async () => (await node.PostAsync($"/v1/admin/nodes/{node.Name}/drain", """{"dryRun":true}""")).Status == 200,
+    public static Task ControlledAsync(this NodeUnderTest node) => node.WouldAcceptAsync($"/v1/admin/nodes/{node.Name}/drain");
+
+    /// <summary>Waits until the dry run of an order succeeds. The controller counts a new node only after its first report.</summary>
+    public static Task WouldAcceptAsync(this NodeUnderTest node, string path) => Wait.UntilAsync(
+        $"the controller would accept {path}",
+        async () => (await node.PostAsync(path, """{"dryRun":true}""")).Status == 200,
         () => node.Output);
 
     public static Task<RawResponse> PostAsync(this NodeUnderTest node, string path, string body, params (string, string)[] headers) =>
