@@ -17,6 +17,9 @@ internal static class ClusterReport
     public const string Down = "down";
     public const string Unknown = "unknown";
 
+    /// <summary>The controller advises no merge in a cluster with fewer shards, so it is not asked.</summary>
+    private const int MinShardsForAdvice = 16;
+
     /// <summary>The status is needed most when the controller has no leader, so it does not wait for one.</summary>
     private static readonly TimeSpan ControllerTimeout = TimeSpan.FromMilliseconds(500);
 
@@ -31,6 +34,7 @@ internal static class ClusterReport
 
         using RaftKvClient controller = ClusterAccess.Of(client).Connect([node], ControllerTimeout);
         Task<AdminResult<NodeInfos>> members = controller.ListNodesAsync(cancellation);
+        Task<AdminResult<ShardInfos>>? shards = status.Shards.Length < MinShardsForAdvice ? null : controller.ListShardsAsync(cancellation);
         if (status.Operations.Count > 0)
         {
             status = (await controller.ListOperationsAsync(openOnly: true, cancellation)).Value is { } open
@@ -38,6 +42,7 @@ internal static class ClusterReport
                 : status with { Warnings = status.Warnings.Add("the controller has not answered, so the progress of operations is unknown") };
         }
 
+        if (shards is not null) status = status with { Advice = (await shards).Value?.Advice };
         IReadOnlyList<NodeInfo> seen = (await members).Value?.Nodes ?? [];
         return status with { Nodes = [.. status.Nodes.Select(one => one with { Seen = seen.FirstOrDefault(info => info.Name == one.Name) })] };
     }
@@ -73,9 +78,7 @@ internal static class ClusterReport
         // Nobody can say which node a silent endpoint is. But if there are as many endpoints as nodes, every node was asked.
         string silent = answers.Count >= members.Length ? Down : Unknown;
         ImmutableArray<NodeOutput> nodes = [.. members.Select(member => NodeOf(member, statuses.GetValueOrDefault(member.Name), silent, answers))];
-        // A node that holds no replica of a shard learns of its changes later than those that do.
-        IEnumerable<ShardEntry> newest = answers.SelectMany(answer => answer.Shards?.Shards ?? []).GroupBy(shard => shard.Id).OrderBy(shard => shard.Key).Select(shard => shard.MaxBy(entry => (entry.Version, entry.ConfVersion))!);
-        ImmutableArray<ShardOutput> shards = [.. newest.Select(shard => ShardOf(shard, statuses))];
+        ImmutableArray<ShardOutput> shards = [.. NewestShards(answers).Select(shard => ShardOf(shard, statuses))];
         ClusterCondition condition = Conditions.Of(answers, statuses.Values, nodes, shards);
         ILookup<bool, string> findings = new Diagnosis(condition).Findings()
             .ToLookup(finding => finding.Kind.IsProblem, finding => finding.Line);
@@ -87,6 +90,23 @@ internal static class ClusterReport
             Backups = condition.Backups,
             HasTls = statuses.Values.Any(status => status.Security?.Clients is not null),
         };
+    }
+
+    /// <summary>
+    /// A node that holds no replica of a shard learns of its changes later than those that do. Its map may also list a shard that has been
+    /// merged. Another map then has a shard with a higher version in that place.
+    /// </summary>
+    private static IEnumerable<ShardEntry> NewestShards(IReadOnlyList<EndpointAnswer> answers)
+    {
+        ImmutableArray<ShardEntry>[] maps = [.. answers.Select(answer => answer.Shards).OfType<ShardList>().Select(map => map.Shards)];
+        return from entries in maps.SelectMany(static map => map).GroupBy(static shard => shard.Id)
+               let newest = entries.MaxBy(static entry => (entry.Version, entry.ConfVersion))!
+               where entries.Count() == maps.Length || !maps.Any(map => OwnerOf(newest.Start, map)?.Version > newest.Version)
+               orderby newest.Id
+               select newest;
+
+        static ShardEntry? OwnerOf(string hash, ImmutableArray<ShardEntry> map) =>
+            map.Where(shard => string.CompareOrdinal(shard.Start, hash) <= 0).MaxBy(static shard => shard.Start, StringComparer.Ordinal);
     }
 
     /// <summary>A node that says of itself that it leads is believed first.</summary>

@@ -72,6 +72,9 @@ internal sealed record StatusOutput(
     /// <summary>The destinations of backups, each as the node with the newest report knows it.</summary>
     public IReadOnlyList<Contracts.Health.BackupDestination> Backups { get; init; } = [];
 
+    /// <summary>A suggestion to merge shards, if the controller has one. It is no warning, because nothing is wrong.</summary>
+    public string? Advice { get; init; }
+
     internal bool HasTls { get; init; }
 
     /// <summary>Why the user may not see the operations; null if it may.</summary>

@@ -59,6 +59,7 @@ internal static class StatusVerb
             screen.Line($"\nNot asked: {unasked}. Name all nodes in --endpoints or {GlobalOptions.EndpointsVariable} to see them.");
         if (status.Denial is { } denial) screen.Line($"\nOpen operations and the controller's view of the nodes are not shown: {denial}");
         foreach (string warning in status.Warnings) screen.Line($"\nWarning: {warning}", "yellow");
+        if (status.Advice is { } advice) screen.Line($"\nAdvice: {advice}");
     }
 
     internal static void DrawTables(Screen screen, StatusOutput status)

@@ -25,6 +25,7 @@ internal static class OperationText
             _ => $"would cancel operation {plan.Id}: {What(plan)}",
         });
         DrawRemaining(screen, plan);
+        if (plan.State == OperationStates.Planned) DrawMerge(screen, plan);
         foreach (string warning in plan.Warnings ?? []) screen.Line($"Warning: {warning}", "yellow");
         screen.Line(DryRunNote, "grey");
     }
@@ -37,7 +38,7 @@ internal static class OperationText
     {
         if (operation.State == OperationStates.Done) return "";
         if (operation.Remaining is { } remaining) return ProgressOfDrain(remaining);
-        string? step = operation.Note ?? operation.Stage switch
+        string? step = operation.Note ?? ProgressOfMerge(operation) ?? operation.Stage switch
         {
             "add-learner" => "step 1 of 4, add a replica",
             "catch-up" => "step 2 of 4, copy the data",
@@ -47,6 +48,13 @@ internal static class OperationText
         };
         return string.Join("; ", new[] { step, operation.WaitsFor is null ? null : $"waits for {operation.WaitsFor}" }.OfType<string>());
     }
+
+    private static string? ProgressOfMerge(OperationInfo operation) => operation switch
+    {
+        { ShardCount: { } count } => $"{count} shards left",
+        { Bytes: { } bytes } => $"shard {operation.Source} takes {StatusVerb.Size(bytes)}",
+        _ => null,
+    };
 
     private static string ProgressOfDrain(IReadOnlyList<RemainingReplica> remaining)
     {
@@ -62,10 +70,22 @@ internal static class OperationText
         { Kind: "move" } => $"move shard {operation.Shard} from {operation.From} to {operation.To}",
         { Kind: "split", Child: null } => $"split shard {operation.Shard} at {StatusVerb.Short(operation.At!)}",
         { Kind: "split" } => $"split shard {operation.Shard} at {StatusVerb.Short(operation.At!)}, making shard {operation.Child}",
+        { Kind: "merge" } => $"merge shard {operation.Source} into shard {operation.Shard}",
+        { Kind: "merge-down" } => $"merge down to {operation.DownTo} shards",
         { Kind: "transfer" } => $"hand shard {operation.Shard} to {operation.To}",
         { Kind: "configure" } => $"set {operation.Note}",
         _ => $"{operation.Kind} {operation.Node}",
     };
+
+    private static void DrawMerge(Screen screen, OperationInfo plan)
+    {
+        if (plan.Bytes is { } bytes) screen.Line($"Shard {plan.Source} takes about {StatusVerb.Size(bytes)}, which would be copied.");
+        if (plan.OldestRevision is { } oldest) screen.Line($"The oldest readable revision of the merged shard would be {oldest}.");
+        if (plan.ShardCount is not { } count) return;
+        int merges = count - plan.DownTo!.Value;
+        screen.Line($"The cluster has {count} shards, so this takes {merges} {(merges == 1 ? "merge" : "merges")}.");
+        if (plan.WaitsFor is { } awaited) screen.Line($"It would wait for {awaited}.");
+    }
 
     private static void DrawRemaining(Screen screen, OperationInfo operation)
     {

@@ -12,8 +12,8 @@ internal static class OperationVerb
         Option<bool> open = new("--open") { Description = "Show only operations in progress." };
         Command list = new("list", "List the operations in progress and the last 200 finished ones.") { open };
         Command show = new("show", "Show the progress or result of an operation.") { id, Change.Wait };
-        Command cancel = new("cancel", "Cancel a move, drain or removal that is in progress.") { id };
-        return new Command("op", "Track and cancel operations: moves, splits, drains and removals.")
+        Command cancel = new("cancel", "Cancel a move, merge, drain or removal that is in progress.") { id };
+        return new Command("op", "Track and cancel operations: moves, splits, merges, drains and removals.")
         {
             Session.Verb(list, session => ListAsync(session, session.Line.GetValue(open))),
             Session.Verb(show, session =>

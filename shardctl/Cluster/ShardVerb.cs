@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
+using System.Globalization;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
 
@@ -8,10 +9,11 @@ namespace RaftKv.Shardctl.Cluster;
 /// <summary><c>shardctl shard …</c>: what is done to one shard.</summary>
 internal static class ShardVerb
 {
-    public static Command Create() => new("shard", "Split, move or check a shard, or transfer its leadership. 'status' lists all shards.")
-    {
-        CreateSplit(), CreateMove(), TransferVerb.Create(), CheckVerb.CreateCheck(), CheckVerb.CreateTrust(),
-    };
+    public static Command Create() =>
+        new("shard", "Split, merge, move or check a shard, or transfer its leadership. 'status' lists all shards.")
+        {
+            CreateSplit(), CreateMerge(), CreateMove(), TransferVerb.Create(), CheckVerb.CreateCheck(), CheckVerb.CreateTrust(),
+        };
 
     private static Command CreateSplit()
     {
@@ -27,7 +29,7 @@ internal static class ShardVerb
         {
             Description = "Confirm splitting a cluster's only shard. Without this option, the command explains the consequences.",
         };
-        Command command = new("split", "Split a shard in two, by default in the middle of its hash range. This cannot be undone.")
+        Command command = new("split", "Split a shard in two, by default in the middle of its hash range.")
         {
             shard, at, byLoad, confirm,
         };
@@ -43,6 +45,30 @@ internal static class ShardVerb
         });
     }
 
+    private static Command CreateMerge()
+    {
+        Argument<ulong> shard = Subjects.Shard();
+        shard.Arity = ArgumentArity.ZeroOrOne;
+        Option<int?> downTo = new("--down-to")
+        {
+            Description = "Merge neighbouring shards, the narrowest first, until this many are left. The minimum is 2.",
+            HelpName = "COUNT",
+            CustomParser = ShardCount,
+        };
+        Command command = new("merge", "Merge a shard into its lower neighbour. The first shard absorbs its upper neighbour instead.")
+        {
+            shard, downTo,
+        };
+        command.Validators.Add(line =>
+        {
+            bool hasShard = line.GetResult(shard) is { Tokens.Count: > 0 };
+            if (hasShard == (line.GetResult(downTo) is not null)) line.AddError("Give either a shard or --down-to.");
+        });
+        return Change.Verb(command, (session, isDryRun) => session.Line.GetValue(downTo) is { } count
+            ? session.Client.MergeShardsAsync(new MergeDownRequest(count) { DryRun = isDryRun })
+            : session.Client.MergeShardAsync(session.Line.GetValue(shard), new MergeRequest { DryRun = isDryRun }));
+    }
+
     private static Command CreateMove()
     {
         Argument<ulong> shard = Subjects.Shard();
@@ -54,6 +80,14 @@ internal static class ShardVerb
             MoveRequest move = new(session.Line.GetValue(from)!, session.Line.GetValue(to)!) { DryRun = isDryRun };
             return session.Client.MoveShardAsync(session.Line.GetValue(shard), move);
         });
+    }
+
+    private static int? ShardCount(ArgumentResult argument)
+    {
+        string text = argument.Tokens[0].Value;
+        if (int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int count) && count >= 2) return count;
+        argument.AddError($"--down-to {text}: must be a number of shards, and at least 2.");
+        return null;
     }
 
     private static string Hash(ArgumentResult argument)

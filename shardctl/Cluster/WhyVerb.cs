@@ -10,7 +10,8 @@ internal static class WhyVerb
     {
         Argument<ulong> id = Subjects.Shard();
         Argument<string> name = Subjects.Node();
-        Command shard = new("shard", "Explain a shard's placement, and what prevents it from moving or splitting.") { id };
+        Command shard =
+            new("shard", "Explain a shard's placement, what prevents it from moving or splitting, and when to merge it.") { id };
         Command node = new("node", "Explain why a node has its current replicas and leaders.") { name };
         return new Command("why", "Explain the placement decisions for a shard or a node.")
         {

@@ -153,7 +153,7 @@ internal sealed class StoppedKeys : IDisposable
         KvStateMachine Over(OverlayStore rows) => new(group.Group, rows, Limits.Default, versionCacheBytes: 0);
     }
 
-    /// <summary>Around a split two replicas may have a hash. The one that has seen more splits has its newer keys.</summary>
+    /// <summary>Around a split or a merge, two replicas may have a hash. The one with the higher version has its newer keys.</summary>
     private void Tile()
     {
         ulong[] starts = [.. _replicas.SelectMany(replica => (ulong[])[replica.Meta.Range.Start, replica.Meta.Range.End]).Append(0UL).Distinct().Order()];

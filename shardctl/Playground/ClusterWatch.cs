@@ -73,6 +73,7 @@ internal sealed class ClusterWatch
             return events;
         }
 
+        ForgetMerged(sights);
         ObserveLeaders(LeadersIn(sights), events);
         ObserveMissing(now, events);
         return events;
@@ -86,6 +87,15 @@ internal sealed class ClusterWatch
             .SelectMany(sight => sight.Status!.Groups.Where(group => group.IsLeader).Select(group => (sight.Name, group.Shard, group.Term)))
             .GroupBy(claim => claim.Shard)
             .ToDictionary(claims => claims.Key, claims => claims.MaxBy(claim => claim.Term).Name);
+
+    /// <summary>A shard has been merged if its last leader answers, and neither that node nor another one has a replica of it.</summary>
+    private void ForgetMerged(IReadOnlyList<NodeSight> sights)
+    {
+        HashSet<ulong> hosted = [.. sights.SelectMany(sight => sight.Status?.Groups ?? []).Select(group => group.Shard)];
+        hosted.UnionWith(sights.SelectMany(sight => sight.Status?.Stopped ?? []).Select(replica => replica.Shard));
+        foreach (var (shard, leader) in _leaders)
+            if (!hosted.Contains(shard) && sights.Any(sight => sight.Name == leader && sight.Status is not null)) _leaders.Remove(shard);
+    }
 
     private void ObserveLeaders(Dictionary<ulong, string> leaders, List<WatchEvent> events)
     {

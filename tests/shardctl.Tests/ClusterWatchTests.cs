@@ -31,6 +31,15 @@ public sealed class ClusterWatchTests
     }
 
     [Fact]
+    public void A_merged_shard_does_not_count_as_leaderless()
+    {
+        Look(Up("n1", 1, 2));
+        NodeSight node = Up("n1", 1);
+        Look(node with { Status = node.Status! with { Groups = [.. node.Status.Groups.Where(group => group.Shard == 1)] } });
+        Assert.False(_watch.HasMissingLeaders);
+    }
+
+    [Fact]
     public void What_stays_is_no_news()
     {
         Look(Up("n1", 1, 2), Up("n2"));

@@ -58,7 +58,12 @@ public sealed record ReplicaInfo(string Node, string ReplicaId, string Role, boo
     public bool IsDiskFull { get; init; }
 }
 
-public sealed record ShardInfos(IReadOnlyList<ShardInfo> Shards);
+public sealed record ShardInfos(IReadOnlyList<ShardInfo> Shards)
+{
+    /// <summary>For people: a suggestion to merge shards. Null unless many shards have long been small and idle.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? Advice { get; init; }
+}
 
 /// <summary>The load on a key, estimated from a sample.</summary>
 /// <param name="Key">Its first 128 bytes. Null if they are not UTF-8; then they are in <paramref name="KeyBase64"/>.</param>

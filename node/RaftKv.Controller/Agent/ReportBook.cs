@@ -4,6 +4,7 @@ namespace RaftKv.Controller;
 internal sealed class ReportBook(AgentOptions options)
 {
     private readonly Silences _silences = new(options.Pace);
+    private readonly IdleShards _idle = new(options.Pace);
     private readonly Dictionary<NodeId, NodeReport> _reports = [];
     private readonly SortedDictionary<GroupId, Since> _shards = [];
 
@@ -52,11 +53,15 @@ internal sealed class ReportBook(AgentOptions options)
             times.Add(new ShardTimes(shard, since.Term, (now - since.LedAt) / 1000, isHot ? (now - since.HotAt!.Value) / 1000 : 0));
         }
 
-        return new Census(state, options.Pace, options.WallClock.GetUtcNow().ToUnixTimeMilliseconds(), nodes, times);
+        return new Census(state, options.Pace, options.WallClock.GetUtcNow().ToUnixTimeMilliseconds(), nodes, times)
+        {
+            IdleShards = _idle.At(now, state),
+        };
     }
 
     public void NoteTimes(long now, ClusterView view)
     {
+        _idle.Note(now, view);
         foreach (ShardStatus shard in view.Shards.Values)
         {
             if (shard.Report is not { } report) continue;

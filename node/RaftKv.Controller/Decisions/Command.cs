@@ -129,7 +129,7 @@ public sealed record Command(CommandKind Kind)
 /// <param name="Operation">What the command began or changed. With <see cref="ErrorCode.ShardBusy"/>, the operation that is in its way.</param>
 /// <remarks>
 /// On the wire: error code (text; empty for none) | detail (text) | operation (optional) | census (optional) | the census's waiting disks
-/// (list of node u64). That list is there only if it is not empty. Release 1.1 neither writes it nor reads so far.
+/// (list of node u64) | its idle shards (list of shard u64). Empty lists at the end are left out. Release 1.1 knows neither list.
 /// </remarks>
 public sealed record CommandResult(ErrorCode? Error, string Detail = "", ClusterOperation? Operation = null)
 {
@@ -142,7 +142,9 @@ public sealed record CommandResult(ErrorCode? Error, string Detail = "", Cluster
         writer.Text(Detail);
         writer.Optional(Operation, StateCodec.Write);
         writer.Optional(Census, ReportCodec.Write);
-        if (Census is { WaitingDisks.Count: > 0 }) writer.List(Census.WaitingDisks, static (to, node) => to.U64(node.Value));
+        if (Census is null or { WaitingDisks.Count: 0, IdleShards.Count: 0 }) return;
+        writer.List(Census.WaitingDisks, static (to, node) => to.U64(node.Value));
+        if (Census.IdleShards.Count > 0) writer.List(Census.IdleShards, static (to, shard) => to.U64(shard.Value));
     }
 
     internal static CommandResult Read(ref ByteReader reader)
@@ -151,6 +153,7 @@ public sealed record CommandResult(ErrorCode? Error, string Detail = "", Cluster
         CommandResult result = new(error, reader.Text(), reader.Optional(StateCodec.ReadOperation));
         Census? census = reader.Optional(ReportCodec.ReadCensus);
         if (census is not null && reader.Remaining > 0) census = census with { WaitingDisks = reader.List(Fields.Node).ToHashSet() };
+        if (census is not null && reader.Remaining > 0) census = census with { IdleShards = reader.List(Fields.Group).ToHashSet() };
         return result with { Census = census };
     }
 }

@@ -15,9 +15,12 @@ public sealed record Census(ClusterState State, Pace Pace, long WallMillis, IRea
     /// <inheritdoc cref="ClusterView.WaitingDisks"/>
     public IReadOnlySet<NodeId> WaitingDisks { get; init; } = ImmutableHashSet<NodeId>.Empty;
 
+    /// <inheritdoc cref="ClusterView.IdleShards"/>
+    public IReadOnlySet<GroupId> IdleShards { get; init; } = ImmutableHashSet<GroupId>.Empty;
+
     public ClusterView ToView()
     {
-        ClusterView view = new(State, Pace, WallMillis, [], []) { WaitingDisks = WaitingDisks };
+        ClusterView view = new(State, Pace, WallMillis, [], []) { WaitingDisks = WaitingDisks, IdleShards = IdleShards };
         foreach (ShardRecord shard in State.Shards.Values) view.Shards.Add(shard.Id, new ShardStatus(shard, default, null));
         foreach (Heard heard in Nodes)
         {

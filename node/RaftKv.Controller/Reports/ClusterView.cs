@@ -65,6 +65,9 @@ public sealed record ClusterView(
     /// <summary>Members that are not up, and under whose name a new disk asks to join.</summary>
     public IReadOnlySet<NodeId> WaitingDisks { get; init; } = ImmutableHashSet<NodeId>.Empty;
 
+    /// <summary>The shards that have been small and idle for a day.</summary>
+    public IReadOnlySet<GroupId> IdleShards { get; init; } = ImmutableHashSet<GroupId>.Empty;
+
     /// <summary>Whether a shard's member on that node can vote and store.</summary>
     public bool IsHealthy(ShardRecord shard, NodeId node) =>
         Nodes.TryGetValue(node, out NodeStatus? status) && status.IsUp && status.DamagedMillis(shard) is null;

@@ -1,8 +1,34 @@
+using static RaftKv.Controller.Phrases;
+
 namespace RaftKv.Controller;
 
-/// <content>What merges wait for.</content>
+/// <content>What merges wait for, and when they are worth it.</content>
 public static partial class Explanations
 {
+    /// <summary>The default number of shards. The advice never leads below it.</summary>
+    private const int FewShards = 8;
+
+    /// <summary>This many idle shards fill at most half of one shard.</summary>
+    private const int IdleShardsPerShard = IdleShards.SizeDivisor / 2;
+
+    /// <summary>Returns a clause that advises a merge, or null unless many shards have long been small and idle.</summary>
+    public static string? MergeAdvice(ClusterView view)
+    {
+        if (!MayAdviseMerge(view)) return null;
+        ShardStatus[] shards = Merges.InOrder(view);
+        if (view.IdleShards.Count == shards.Length)
+        {
+            int goal = Math.Max(FewShards, (shards.Length + IdleShardsPerShard - 1) / IdleShardsPerShard);
+            return $"all {shards.Length} shards have been small and idle for a day; consider 'shardctl shard merge --down-to {goal}'";
+        }
+
+        // A merge-down goes by the width of the ranges, so it could merge the busy shards.
+        return IdleSources(view, shards).FirstOrDefault() is { } source
+            ? $"{view.IdleShards.Count} of {shards.Length} shards have been small and idle for a day; "
+                + $"consider 'shardctl shard merge {source.Id.Value}'"
+            : null;
+    }
+
     /// <summary>Completes "waits for" for an open or planned merge-down. Returns null if its next merge can begin.</summary>
     public static string? AwaitedByMergeDown(ClusterView view, ClusterOperation mergeDown)
     {
@@ -14,4 +40,22 @@ public static partial class Explanations
         if (merges.Length > 0) return string.Join(" and ", merges);
         return MergeDown.Next(view, mergeDown.ShardCount).Obstacle is { } obstacle ? $"its next merge to be possible: {obstacle}" : null;
     }
+
+    private static IEnumerable<string> Merging(ClusterView view, GroupId id)
+    {
+        if (!MayAdviseMerge(view)) yield break;
+        ShardStatus[] shards = Merges.InOrder(view);
+        GroupId source = shards[0].Id == id ? shards[1].Id : id;
+        if (IdleSources(view, shards).All(shard => shard.Id != source)) yield break;
+        yield return $"It is one of {Count(view.IdleShards.Count, "shard")} that have been small and idle for a day, and so is its "
+            + $"neighbour. To merge the two, run: shardctl shard merge {id.Value}";
+    }
+
+    private static bool MayAdviseMerge(ClusterView view) =>
+        view.IdleShards.Count >= 2 * FewShards && Merges.RefusalOf(view.State, outdated: []) is null
+        && !view.State.Open.Any(static open => open.Kind is OperationKind.Merge or OperationKind.MergeDown);
+
+    /// <summary>Returns the idle shards whose lower neighbour is idle too.</summary>
+    private static IEnumerable<ShardStatus> IdleSources(ClusterView view, ShardStatus[] inOrder) =>
+        inOrder.Where((shard, at) => at > 0 && view.IdleShards.Contains(shard.Id) && view.IdleShards.Contains(inOrder[at - 1].Id));
 }

@@ -30,12 +30,21 @@ internal static class ClusterDocuments
         return Of(node, held) with { Why = [.. Explanations.OfNode(view, node.Id)] };
     }
 
-    public static ShardInfos Shards(ClusterView view) => new([.. view.Shards.Values.Select(shard => Of(view, shard))]);
+    public static ShardInfos Shards(ClusterView view) =>
+        new([.. view.Shards.Values.Select(shard => Of(view, shard))]) { Advice = Explanations.MergeAdvice(view) };
 
     public static ShardInfo Shard(GroupId id, ClusterView view) => Of(view, StatusOf(id, view)) with { Why = [.. Explanations.OfShard(view, id)] };
 
-    public static ShardStatus StatusOf(GroupId id, ClusterView view) =>
-        view.Shards.GetValueOrDefault(id) ?? throw new ApiException(ErrorCode.NoSuchShard, $"there is no shard {id.Value}");
+    public static ShardStatus StatusOf(GroupId id, ClusterView view)
+    {
+        if (view.Shards.TryGetValue(id, out ShardStatus? shard)) return shard;
+        ClusterOperation? merge =
+            view.State.Ended.FirstOrDefault(
+                ended => ended is { Kind: OperationKind.Merge, State: OperationState.Done } && ended.Source == id);
+        throw new ApiException(ErrorCode.NoSuchShard, merge is null
+            ? $"there is no shard {id.Value}"
+            : $"shard {id.Value} was merged into shard {merge.Shard.Value} by operation {merge.Id}");
+    }
 
     public static HotKeys Keys(ClusterView view, bool isByWrites, int limit)
     {

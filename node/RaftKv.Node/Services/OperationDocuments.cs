@@ -41,7 +41,7 @@ internal static class OperationDocuments
         if (operation.Kind == OperationKind.Merge) recorded = recorded with { Bytes = view.Shards[operation.Source].Report?.Bytes };
         if (view.Shards[operation.Shard].Report is not { } report) return recorded with { WaitsFor = "the shard to have a leader" };
         string? stage = operation.Kind == OperationKind.Move ? StageOf(operation.StageAt(report.Epoch, report.Members)) : null;
-        return recorded with { Stage = stage, WaitsFor = OrNull(report.WaitsFor) };
+        return recorded with { Stage = stage, WaitsFor = report.WaitsFor == operation.Note ? null : OrNull(report.WaitsFor) };
     }
 
     /// <summary>What the cluster's state alone says of an operation.</summary>

@@ -219,7 +219,7 @@ internal static class MetricTable
         "raftkv.health");
     public static readonly MetricName ClusterShards = Gauge(
         "raftkv.cluster.shards", "{shard}", "Number of data shards",
-        "Fast growth means that `max-shard-size` or `split-load` is too low. Shards never merge.");
+        "Fast growth means that `max-shard-size` or `split-load` is too low. Shards do not merge by themselves.");
     public static readonly MetricName ClusterLeaderless = Gauge(
         "raftkv.cluster.shards.leaderless", "{shard}", "Shards without a known leader",
         "If this stays above 0 for longer than an election, some keys are unavailable. Run `shardctl why shard`.");
@@ -233,7 +233,7 @@ internal static class MetricTable
         "raftkv.cluster.replicas", "{replica}", "Configured number of replicas per shard",
         "If this is below 3 and you have at least three nodes, run `shardctl config set replicas=3`.");
     public static readonly MetricName ClusterOperations = Gauge(
-        "raftkv.cluster.operations.open", "{operation}", "Moves, splits, drains and removals in progress",
+        "raftkv.cluster.operations.open", "{operation}", "Moves, splits, merges, drains and removals in progress",
         "If this stays above 0 for hours, `shardctl op list` shows what the operations are waiting for.");
     public static readonly MetricName ClusterMismatched = Gauge(
         "raftkv.cluster.shards.mismatched", "{shard}",

@@ -4,6 +4,7 @@ using RaftKv.CommandLine;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
+using RaftKv.Node.Tests.Cluster;
 using RaftKv.Node.Tests.CrossShard;
 using RaftKv.Node.Tests.Etcd;
 using RaftKv.Node.Tests.Support;
@@ -215,6 +216,42 @@ public sealed class UpgradeTests
 
         Task<string> ShardctlAsync(params string[] words) =>
             Programs.RunAsync(["env", $"SHARDCTL_ENDPOINTS={n1.Url.Authority}", ShardctlUnderTest.Program, .. words]);
+    }
+
+    [Fact(Explicit = true)]
+    public async Task Shards_of_release_1_2_merge_under_load_once_the_last_node_is_upgraded()
+    {
+        string old = await BuildAsync(Release12);
+        await using TestCluster cluster = TestCluster.Make(3, shards: 4);
+        NodeUnderTest n1 = cluster.Nodes[0];
+        foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
+        await cluster.WaitReadyAsync();
+        await n1.ControlledAsync();
+        OldData data = await OldData.WriteAsync(n1, tag: "");
+        WriteLoad load = new(cluster.Nodes, clients: 2);
+        foreach (NodeUnderTest node in cluster.Nodes)
+        {
+            foreach (string what in (string[])["2", "--down-to 2"])
+            {
+                string reason = node == n1 ? "runs a release without merges" : "a merge needs release 1.3";
+                Assert.Contains(reason, await MergeTests.TypeAsync(n1, $"shard merge {what}"), StringComparison.Ordinal);
+            }
+
+            await node.TerminateAsync();
+            node.Start();
+            await node.WaitReadyAsync();
+        }
+
+        await MergeTests.CanMergeAsync(n1);
+        using ServerEvents watch = await data.WatchAsync(cluster.Nodes[1]);
+        Assert.EndsWith("exit 0", await MergeTests.TypeAsync(n1, "shard merge --down-to 2 --wait"), StringComparison.Ordinal);
+        await load.MoreAppliedAsync(10);
+        await load.StopAsync();
+        await load.CheckAsync(cluster.Nodes);
+        await data.WriteWatchedAsync(n1);
+        await data.ExpectWatchedAsync(watch);
+        await data.ExpectHistoryAndETagsAsync(n1);
+        await data.ExpectLeaseToSpreadAndEndAsync(n1);
     }
 
     [Fact(Explicit = true)]

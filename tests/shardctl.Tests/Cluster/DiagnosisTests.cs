@@ -94,6 +94,18 @@ public sealed class DiagnosisTests
             },
         }));
 
+    [Fact]
+    public void A_merged_shard_in_an_outdated_map_is_not_missed()
+    {
+        NodeList members = new([.. Names.Select(name => new NodeMember(name, "", "", null, null, false))]);
+        ShardEntry first = new(1, "0", "8", 1, 1, "n1", [.. Names.Select(name => new ReplicaEntry(name, "", "voter"))]);
+        ShardList before = new([first, first with { Id = 2, Start = "8", End = "0", Leader = null }]);
+        ShardList after = new([first with { End = "0", Version = 2 }]);
+        StatusOutput status = ClusterReport.Compose(
+            [.. Names.Select(name => new EndpointAnswer(new(name, 1), Sound(name), members, name == "n3" ? before : after, null))]);
+        Assert.Equal((true, 1UL), (status.Healthy, Assert.Single(status.Shards).Id));
+    }
+
     private static Func<NodeStatus, NodeStatus> On(string name, Func<NodeStatus, NodeStatus> change) => node => node.Node == name ? change(node) : node;
 
     private static string Findings(Func<NodeStatus, NodeStatus> change, int voters = 3)

@@ -7,7 +7,7 @@ export const listNodes = async (signal: AbortSignal) => (await json<{ nodes: Adm
 
 export const readNode = (name: string, signal: AbortSignal) => json<AdminNode>(`admin/nodes/${encodeURIComponent(name)}`, { signal });
 
-export const listShards = async (signal: AbortSignal) => (await json<{ shards: Shard[] }>("admin/shards", { signal })).shards;
+export const listShards = (signal: AbortSignal) => json<{ shards: Shard[]; advice?: string }>("admin/shards", { signal });
 
 export const readShard = (id: string, signal: AbortSignal) => json<Shard>(`admin/shards/${encodeURIComponent(id)}`, { signal });
 
@@ -22,10 +22,14 @@ export const listHotKeys = async (signal: AbortSignal) => (await json<{ keys: Ho
 export type ClusterChange = (dryRun: boolean, signal?: AbortSignal) => Promise<Operation>;
 
 const change =
-    (path: string): ClusterChange =>
+    (path: string, body: object = {}): ClusterChange =>
     (dryRun, signal) =>
-        json(`admin/${path}`, { method: "POST", body: JSON.stringify({ dryRun }), signal });
+        json(`admin/${path}`, { method: "POST", body: JSON.stringify({ ...body, dryRun }), signal });
 
 export const changeNode = (name: string, verb: "drain" | "undrain" | "remove") => change(`nodes/${encodeURIComponent(name)}/${verb}`);
+
+export const mergeShard = (id: string) => change(`shards/${encodeURIComponent(id)}/merge`);
+
+export const mergeDown = (downTo: number) => change("shards/merge", { downTo });
 
 export const cancelOperation = (id: number) => change(`operations/${id}/cancel`);

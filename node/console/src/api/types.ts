@@ -130,6 +130,11 @@ export interface Operation {
     from: string | null;
     to: string | null;
     child: number | null;
+    source?: number;
+    bytes?: number;
+    oldestRevision?: number;
+    downTo?: number;
+    shardCount?: number;
     note: string | null;
     warnings?: string[];
     startedAt: string;

@@ -1,7 +1,7 @@
 // The cluster's states, in the words that the console uses for them.
 
 import type { AdminNode, Finding, Member, Operation, Overview } from "../api/types";
-import { plural } from "./format";
+import { plural, size } from "./format";
 
 /** Colour has only these meanings. */
 export type Tone = "good" | "warning" | "problem" | "changing" | "plain";
@@ -44,13 +44,17 @@ export function nodeStateOf(member: Member | undefined, node: AdminNode | undefi
     return node.replicas === 0 && !node.isController ? { text: "Drained", tone: "plain" } : { text: "Draining", tone: "changing" };
 }
 
-export function titleOf({ kind, node, shard, from, to, child }: Operation): string {
+export function titleOf({ kind, node, shard, from, to, child, source, downTo }: Operation): string {
     switch (kind) {
         case "move":
             if (from && to) return `Move shard ${shard} from ${from} to ${to}`;
             return to ? `Copy shard ${shard} to ${to}` : `Drop shard ${shard} from ${from}`;
         case "split":
             return child === null ? `Split shard ${shard}` : `Split shard ${shard} into ${shard} and ${child}`;
+        case "merge":
+            return `Merge shard ${source} into shard ${shard}`;
+        case "merge-down":
+            return `Merge down to ${downTo} shards`;
         case "transfer":
             return `Let ${to} lead shard ${shard}`;
         case "drain":
@@ -81,6 +85,7 @@ const reasons: Record<string, string> = {
     load: "The shard is busy",
     "hot-key": "One key is busy",
     "new-disk": "A node has a new disk",
+    "merge-down": "An operator asked for fewer shards",
 };
 
 export const reasonOf = (operation: Operation) => reasons[operation.reason] ?? operation.reason;
@@ -97,7 +102,25 @@ export const stateOf = (operation: Operation) => states[operation.state];
 
 export const isOpen = (operation: Operation) => operation.state === "running" || operation.state === "cancelling";
 
-export const canCancel = (operation: Operation) => operation.state === "running" && ["move", "drain", "remove"].includes(operation.kind);
+const afterEmptying = "the node takes replicas again. Those that have moved stay where they are.";
+
+/** What cancelling does, for each kind of operation that can be cancelled. */
+export const effectsOfCancel: Record<string, string> = {
+    move: "the shard stays where it was. A move that has come too far ends all the same.",
+    merge: "both shards stay. A merge that has come too far ends all the same.",
+    "merge-down": "its open merges are cancelled, and no others begin. Shards that have merged stay merged.",
+    drain: afterEmptying,
+    remove: afterEmptying,
+};
+
+export const canCancel = (operation: Operation) => operation.state === "running" && operation.kind in effectsOfCancel;
+
+/** How much a running operation without stages has left to do. */
+export function workOf({ remaining, shardCount, downTo, bytes }: Operation): string {
+    if (remaining) return `${replicasOf(remaining)} to go`;
+    if (shardCount !== undefined && downTo !== undefined) return `${plural(Math.max(0, shardCount - downTo), "merge")} to go`;
+    return bytes === undefined ? "Running" : `Copying about ${size(bytes)}`;
+}
 
 /** The stages of a move, in their order. */
 export const stages = [

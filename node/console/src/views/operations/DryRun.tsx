@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import type { ClusterChange } from "../../api/cluster";
 import type { Operation } from "../../api/types";
-import { sentence } from "../../logic/format";
+import { plural, sentence, size } from "../../logic/format";
 import { to } from "../../logic/links";
 import { replicasOf } from "../../logic/words";
 import { Dialog, Form, verbatim } from "../../parts/Controls";
@@ -67,7 +67,19 @@ export function DryRun({ title, effect, change, mustType, onClose }: Props) {
     );
 }
 
-function Plan({ operation: { state, remaining, warnings }, isSent }: { operation: Operation; isSent: boolean }) {
+function mergesOf({ state, source, shard, bytes, oldestRevision, shardCount, downTo, waitsFor }: Operation): string {
+    if (state !== "planned") return "";
+    if (source !== undefined) {
+        const copy = `Shard ${source} would merge into shard ${shard}, which copies about ${size(bytes)}.`;
+        return `${copy} The oldest readable revision would be ${oldestRevision}. `;
+    }
+    if (shardCount === undefined || downTo === undefined) return "";
+    const wait = waitsFor ? `It would wait for ${waitsFor}. ` : "";
+    return `The cluster has ${shardCount} shards, so this takes ${plural(shardCount - downTo, "merge")}. ${wait}`;
+}
+
+function Plan({ operation, isSent }: { operation: Operation; isSent: boolean }) {
+    const { state, remaining, warnings } = operation;
     const leaving = state === "planned" ? (remaining ?? []) : [];
     const moving = leaving.filter((replica) => replica.to);
     const waiting = leaving.filter((replica) => !replica.to && replica.waitsFor);
@@ -78,6 +90,7 @@ function Plan({ operation: { state, remaining, warnings }, isSent }: { operation
                 <Notice tone="plain" title="This was a dry run.">
                     {moving.length > 0 && `${replicasOf(moving)} would move. `}
                     {dropped.length > 0 && `${replicasOf(dropped)} would be dropped without a successor. `}
+                    {mergesOf(operation)}
                     Nothing has changed yet.
                 </Notice>
             )}

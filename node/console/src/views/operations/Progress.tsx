@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { cancelOperation } from "../../api/cluster";
 import type { Operation } from "../../api/types";
 import { to } from "../../logic/links";
-import { canCancel, reasonOf, replicasOf, stages, stateOf, titleOf } from "../../logic/words";
+import { canCancel, effectsOfCancel, reasonOf, stages, stateOf, titleOf, workOf } from "../../logic/words";
 import { Card, Empty, Meter, Status } from "../../parts/Page";
 import { Table } from "../../parts/Table";
 import { DryRun } from "./DryRun";
@@ -20,7 +20,7 @@ export function Progress({ operation }: { operation: Operation }) {
                     Step {step + 1} of {stages.length}: {stages[step]?.text.toLowerCase()}
                 </span>
             ) : (
-                <Status tone="changing" text={operation.remaining ? `${replicasOf(operation.remaining)} to go` : "Running"} />
+                <Status tone="changing" text={workOf(operation)} />
             )}
             {waitsFor && <p class="faint">Waits for: {waitsFor}</p>}
         </>
@@ -30,11 +30,7 @@ export function Progress({ operation }: { operation: Operation }) {
 export const Cancel = ({ operation, onClose }: { operation: Operation; onClose: () => void }) => (
     <DryRun
         title={`Cancel operation ${operation.id}`}
-        effect={`${titleOf(operation)}: ${
-            operation.kind === "move"
-                ? "the shard stays where it was. A move that has come too far ends all the same."
-                : "the node takes replicas again. Those that have moved stay where they are."
-        }`}
+        effect={`${titleOf(operation)}: ${effectsOfCancel[operation.kind]}`}
         change={cancelOperation(operation.id)}
         onClose={onClose}
     />

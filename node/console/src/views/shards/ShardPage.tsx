@@ -1,4 +1,5 @@
-import { readShard } from "../../api/cluster";
+import { useState } from "preact/hooks";
+import { mergeShard, readShard } from "../../api/cluster";
 import type { Replica } from "../../api/types";
 import { count, rate, size } from "../../logic/format";
 import { to } from "../../logic/links";
@@ -8,6 +9,7 @@ import { Loaded } from "../../parts/Loaded";
 import { Card, Fact, Facts, Heading, Status, Why } from "../../parts/Page";
 import { Table } from "../../parts/Table";
 import { useLoad } from "../../state/useLoad";
+import { DryRun } from "../operations/DryRun";
 import { roleOf, ShardState } from "./Placement";
 
 function stateOf(replica: Replica): Label {
@@ -17,13 +19,28 @@ function stateOf(replica: Replica): Label {
 
 export function ShardPage({ id }: { id: string }) {
     const load = useLoad(id, (signal) => readShard(id, signal), 1000);
+    const [isMerging, setMerging] = useState(false);
     return (
         <>
             <Heading
                 title={`Shard ${id}`}
                 above={<a href={to.shards}>Shards</a>}
                 below={id === "0" && "The controller. It keeps the cluster's own state, and no keys."}
-            />
+            >
+                {load.data?.start && (
+                    <button type="button" onClick={() => setMerging(true)}>
+                        Merge…
+                    </button>
+                )}
+            </Heading>
+            {isMerging && (
+                <DryRun
+                    title={`Merge shard ${id}`}
+                    effect="It becomes one shard with its neighbour. Requests for the copied keys pause for a moment at the end."
+                    change={mergeShard(id)}
+                    onClose={() => setMerging(false)}
+                />
+            )}
             <Loaded of={load}>
                 {(shard) => (
                     <>
