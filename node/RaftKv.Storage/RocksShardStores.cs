@@ -60,7 +60,11 @@ public sealed class RocksShardStores(string directory, RocksEnvironment environm
     /// <summary>Deletes what a crash left of checkpoints that were being sent.</summary>
     public void DeleteCheckpoints()
     {
-        foreach (GroupId group in _directories.Groups()) RocksCheckpoint.DeleteLeftovers(_directories.OfGroup(group));
+        foreach (GroupId group in _directories.Groups().ToArray())
+        {
+            RocksCheckpoint.DeleteLeftovers(_directories.OfGroup(group));
+            DeleteIfEmpty(group);
+        }
     }
 
     /// <inheritdoc/>
@@ -69,6 +73,7 @@ public sealed class RocksShardStores(string directory, RocksEnvironment environm
         string path = _directories.Of(group, generation);
         if (Quarantine.ReasonOf(path) is null) Directory.Delete(path, recursive: true);
         else new Quarantine(new NodeLayout(Path.GetDirectoryName(directory)!).Quarantine, () => RoomBytes).Take(path, group, generation);
+        DeleteIfEmpty(group);
         NoteChange(group);
     }
 
@@ -79,6 +84,13 @@ public sealed class RocksShardStores(string directory, RocksEnvironment environm
         foreach (string changed in _changed.OrderByDescending(path => path.Length).ThenBy(path => path, StringComparer.Ordinal))
             if (Directory.Exists(changed)) PosixDisk.SyncDirectory(changed);
         _changed.Clear();
+    }
+
+    /// <summary>A shard that has been merged or has moved away leaves no directory.</summary>
+    private void DeleteIfEmpty(GroupId group)
+    {
+        string path = _directories.OfGroup(group);
+        if (!Directory.EnumerateFileSystemEntries(path).Any()) Directory.Delete(path);
     }
 
     private void NoteChange(GroupId group)

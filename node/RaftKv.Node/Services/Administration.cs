@@ -128,7 +128,7 @@ internal sealed class Administration(
         if (MergeProbe.ToTarget(merge, answer) is { } request) answer = await AskAsync(request, merge.Target);
         MergeVerdict verdict = MergeProbe.VerdictOf(answer);
         return verdict.Obstacle.Length == 0
-            ? Math.Max(verdict.OldestRevision, state.Since ?? 0)
+            ? Math.Max(verdict.OldestRevision, Math.Max(state.Since ?? 0, 1))
             : throw new ApiException(ErrorCode.ChangeRefused, verdict.Obstacle);
 
         async Task<KvResponse> AskAsync(KvRequest step, MergeSide side)
