@@ -132,7 +132,10 @@ public sealed class StatusVerbTests
         Shardctl.Ended ended = await Shardctl.RunAsync("status", "-o", "json", "--endpoints", n1.Endpoint.ToString());
         using JsonDocument document = JsonDocument.Parse(ended.Out);
         Assert.Equal(
-            ["clusterId", "healthy", "problems", "nodes", "shards", "warnings", "operations", "sequence", "authEnabled", "backups", "advice"],
+            [
+                "clusterId", "healthy", "problems", "nodes", "shards", "warnings", "operations", "sequence", "authEnabled", "backups",
+                "advice"
+            ],
             Names(document.RootElement));
         Assert.Equal(["name", "id", "state", "clientUrl", "peerAddress", "uptimeMillis", "leads", "replicas", "fileBytes", "logBytes", "release"], Names(document.RootElement.GetProperty("nodes")[1]));
         JsonElement shard = document.RootElement.GetProperty("shards")[1];
