@@ -19,7 +19,8 @@ public static partial class Explanations
         if (Wait(shard) is { } wait) lines.Add($"It {wait}.");
         lines.AddRange(Sequence(view, id));
         if (shard.IsController) lines.Add("It is the controller: it never splits, and does not count in the balance.");
-        else if (shard.IsFree) lines.AddRange([Splitting(board, shard), .. Merging(view, id), .. Balancing(board, shard)]);
+        else if (shard.IsFree) lines.AddRange([Splitting(board, shard), .. Balancing(board, shard)]);
+        lines.AddRange(Merging(view, id));
         return lines;
     }
 
