@@ -64,6 +64,9 @@ public sealed partial class ClusterAgent
 #endif
         IEnumerable<GroupId> hosted =
             _worker.Groups.Select(static group => group.Group).Concat(_worker.Stopped.Select(static one => one.Group));
-        foreach (GroupId retired in hosted.Where(_state.HasRetired).ToArray()) _worker.Retire(retired);
+        foreach (GroupId retired in hosted.Where(_state.HasRetired).ToArray())
+            if (_worker.MembersOf(retired) is not { } old || !Merges.HasLaggingHeir(_state, old.Range, VersionOf)) _worker.Retire(retired);
+
+        ulong? VersionOf(GroupId shard) => _worker.Find(shard) is null ? null : _worker.MembersOf(shard)?.Epoch.Version;
     }
 }

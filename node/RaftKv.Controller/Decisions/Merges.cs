@@ -34,16 +34,25 @@ internal static class Merges
         [.. view.Shards.Values.Where(static shard => !shard.Id.IsController).OrderBy(static shard => shard.Record.Range.Start)];
 
     /// <summary>
-    /// A leader counts the live bytes only of a shard that may be near its limit. The store's size also includes history.
+    /// A leader counts the live bytes only while a shard may be near its limit, so the count does not fall when keys are deleted. The
+    /// store's size does, but it also includes history.
     /// </summary>
-    public static long BytesOf(ShardStatus shard) => shard.Report is { LiveBytes: > 0 } counted ? counted.LiveBytes : shard.Bytes;
+    public static long BytesOf(ShardStatus shard) =>
+        shard.Report is { LiveBytes: > 0 } counted ? Math.Min(counted.LiveBytes, shard.Bytes) : shard.Bytes;
 
     /// <summary>Returns why two free neighbours cannot merge now, or null if they can.</summary>
     public static string? ObstacleTo(ClusterView view, ShardStatus target, ShardStatus source)
     {
         foreach (ShardStatus shard in (ShardStatus[])[target, source])
+        {
             if (shard.Report?.Epoch != shard.Record.Epoch)
                 return $"shard {shard.Id.Value} has no leader that has reported its current state";
+
+            // A silent member may run an older release. Its shard would then refuse every step, and so the cancellation too.
+            if (NodesOf(view, shard).FirstOrDefault(static node => node.Health == NodeHealth.Suspect) is { } silent)
+                return $"node {silent.Name}, which has a replica of shard {shard.Id.Value}, has not reported lately";
+        }
+
         (long bytes, long limit) = (BytesOf(target) + BytesOf(source), view.State.Settings.MaxShardBytes);
         if (bytes > limit)
             return $"shards {target.Id.Value} and {source.Id.Value} take {Size(bytes)} together, and max-shard-size is {Size(limit)}";
@@ -75,18 +84,29 @@ internal static class Merges
             : operation;
     }
 
+    /// <summary>
+    /// Tells whether a node must keep its replica of an absorbed range. Until its replica of the merged shard has caught up, a recovery
+    /// would find the range only in the old one.
+    /// </summary>
+    /// <param name="versionOf">Returns the epoch version of the node's running replica of a shard, or null if it has none.</param>
+    public static bool HasLaggingHeir(ClusterState state, HashRange absorbed, Func<GroupId, ulong?> versionOf) => state.Shards.Values
+        .Any(heir => !heir.Id.IsController && heir.Range.Contains(absorbed.Start) && versionOf(heir.Id) < heir.Epoch.Version);
+
+    private static IEnumerable<NodeStatus> NodesOf(ClusterView view, ShardStatus shard) =>
+        shard.Record.Members.Members.Select(member => view.Nodes[member.Node]);
+
     /// <summary>An open merge keeps the scheduler from repairing its shards, so it yields to whatever needs a repair.</summary>
     private static string? TroubleOf(ClusterView view, ShardStatus target, ShardStatus source, long neededBytes)
     {
         foreach (ShardStatus shard in (ShardStatus[])[target, source])
         {
             if (view.State.IsDisputed(shard.Id)) return $"the replicas of shard {shard.Id.Value} differ";
-            foreach (NodeStatus node in shard.Record.Members.Members.Select(member => view.Nodes[member.Node]))
+            foreach (NodeStatus node in NodesOf(view, shard))
             {
                 if (node.Health == NodeHealth.Down) return $"node {node.Name}, which has a replica of shard {shard.Id.Value}, is down";
                 if (node.DamagedMillis(shard.Record) is not null)
                     return $"the store of shard {shard.Id.Value} on node {node.Name} is damaged";
-                if (shard.Id != target.Id || node.Report is not { } report || report.RoomBytes > neededBytes) continue;
+                if (node.Report is not { } report || report.RoomBytes > (shard.Id == target.Id ? neededBytes : 0)) continue;
                 return report.RoomBytes <= 0
                     ? $"the disk of node {node.Name} is full"
                     : $"shard {source.Id.Value} takes {Size(neededBytes)}, and node {node.Name} has room for {Size(report.RoomBytes)}";

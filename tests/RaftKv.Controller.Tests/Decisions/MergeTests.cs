@@ -27,6 +27,7 @@ public sealed class MergeTests
     [InlineData("shard 1,2 size 600", "merge 2", "take 1.2 GiB together, and max-shard-size is 1 GiB")]
     [InlineData("shard 2 size 5; room b 4", "merge 2", "shard 2 takes 5 MiB, and node b has room for 4 MiB")]
     [InlineData("damage 2 c 0", "merge 2", "on node c is damaged")]
+    [InlineData("silence c; pass 10", "merge 2", "node c, which has a replica of shard 1, has not reported lately")]
     [InlineData("silence a; silence b", "merge 2", "no quorum")]
     [InlineData("ask split 1", "merge 2", "shard 1 is busy")]
     [InlineData("ask merge-down 3", "merge 2", "is merging the shards down to 3")]
@@ -68,6 +69,28 @@ public sealed class MergeTests
         StateCodec.Write(bytes, State);
         ByteReader reader = new(bytes.ToArray());
         Assert.Equal<ClusterOperation>(State.Ended, StateCodec.ReadState(ref reader).Ended);
+    }
+
+    [Theory]
+    [InlineData(600, 900, 600)]
+    [InlineData(600, 5, 5)]
+    [InlineData(0, 5, 5)]
+    public void A_shard_counts_with_its_live_bytes_unless_its_store_has_shrunk_below_them(long live, long stored, long expected)
+    {
+        ShardStatus shard = _script.Cluster.View().Shards[new GroupId(1)];
+        Assert.Equal(expected, Merges.BytesOf(shard with { Report = shard.Report! with { LiveBytes = live, Bytes = stored } }));
+    }
+
+    [Fact]
+    public void A_node_keeps_its_replica_of_the_source_while_its_replica_of_the_target_has_not_absorbed()
+    {
+        ClusterOperation merge = Ask("merge 2").Operation!;
+        (HashRange range, ulong before) = (State.Shards[merge.Source].Range, State.Shards[merge.Shard].Epoch.Version);
+        Absorb(merge);
+        ulong?[] versions = [before, State.Shards[merge.Shard].Epoch.Version, null];
+        Assert.Equal(
+            [true, false, false],
+            versions.Select(version => Merges.HasLaggingHeir(State, range, shard => shard == merge.Shard ? version : 0)));
     }
 
     [Fact]
