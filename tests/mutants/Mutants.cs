@@ -989,6 +989,12 @@ public enum Mutant
     /// <summary>Imported changes take the item numbers of the target's own changes.</summary>
     ImportOverwritesItem,
 
+    /// <summary>The source of a merge exports a key of the base revision only if it has a change for it.</summary>
+    BaseTravelsOnlyAsChanges,
+
+    /// <summary>After a cancelled merge, the source ends the leases whose renewals it has refused.</summary>
+    ReleasedSourceGivesNoGrace,
+
     /// <summary>The imported events of a revision follow the target's own, although watchers have seen them sorted by key.</summary>
     ImportedEventsComeLast,
 

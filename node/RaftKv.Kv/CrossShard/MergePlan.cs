@@ -22,7 +22,7 @@ public sealed class MergePlan
 {
     private const long ShortPauseMicros = 10_000, LongPauseMicros = 100_000;
 
-    /// <summary>The merge is given up if a part in the target keeps the source sealed for this many rounds.</summary>
+    /// <summary>The merge is given up if the source stays sealed for this many rounds.</summary>
     private const int MaxSealedRounds = 5;
 
     private readonly PlanHost _host;
@@ -30,6 +30,7 @@ public sealed class MergePlan
     private readonly Action _onAbsorbed;
     private VersionCursor _versions;
     private RecordCursor _records;
+    private long _sealedAt;
     private bool _isStopped;
 
     internal MergePlan(PlanHost host, ShardMerge merge, Action onAbsorbed)
@@ -91,10 +92,13 @@ public sealed class MergePlan
         await CatchUpAsync();
         ReadOnlyMemory<byte> rest = (await AskAsync(_merge.Source, MergeStepKind.ExportRest)).Page;
 
-        // The answer to a successful Absorb has the merged epoch, which ends the plan.
-        for (long since = _host.Now; _host.Now - since < MaxSealedRounds * RoundMicros; await PauseAsync(ShortPauseMicros))
+        // The answer to a successful Absorb has the merged epoch, which ends the plan. Absorb is large, so Drain waits for a part.
+        while (true)
+        {
             await AskAsync(_merge.Target, MergeStepKind.Absorb, rest);
-        throw GiveUp($"a cross-shard transaction in shard {_merge.Target.Shard.Value} has not ended in time");
+            do await PauseAsync(ShortPauseMicros);
+            while (!(await AskAsync(_merge.Target, MergeStepKind.Drain)).IsDone);
+        }
     }
 
     /// <summary>Agrees on the base, and waits until the target takes imports.</summary>
@@ -185,6 +189,13 @@ public sealed class MergePlan
     private async Pending<MergeAnswer> AskAsync(MergeSide side, MergeStepKind kind, ReadOnlyMemory<byte> body = default, ulong @base = 0)
     {
         if (Phase == MergePhase.Releasing) throw Retry();
+        if (Phase == MergePhase.Switching && _host.Now - _sealedAt >= MaxSealedRounds * RoundMicros)
+        {
+            throw GiveUp(kind == MergeStepKind.Drain
+                ? $"a cross-shard transaction in shard {_merge.Target.Shard.Value} has not ended in time"
+                : $"shard {_merge.Target.Shard.Value} has not taken the last changes in time");
+        }
+
         KvResponse response = await SendAsync(side, new MergeStep(kind, _merge, @base, body));
         if (response.Group != side.Shard || response.Epoch != side.Epoch) throw GiveUp("");
         MergeAnswer answer = MergeAnswer.Decode(response.Value);
@@ -203,7 +214,12 @@ public sealed class MergePlan
         throw Retry();
     }
 
-    private void Enter(MergePhase phase) => Phase = Phase > phase ? Phase : phase;
+    private void Enter(MergePhase phase)
+    {
+        if (phase <= Phase) return;
+        Phase = phase;
+        if (phase == MergePhase.Switching) _sealedAt = _host.Now;
+    }
 
     private async Pending<bool> PauseAsync(long micros) => !await _host.TimeoutAt(_host.Now + micros);
 

@@ -1,6 +1,7 @@
 using System.Text;
 using RaftKv.Contracts;
 using RaftKv.Kv.Tests.StateMachine;
+using RaftKv.MultiRaft.Ports;
 using static RaftKv.Kv.Tests.Merges.ShardPair;
 
 namespace RaftKv.Kv.Tests.Merges;
@@ -129,6 +130,33 @@ public sealed class MergedHistoryTests : IDisposable
         Commit(Source, part, revision);
         _pair.Finish();
         ExpectHistoryFrom(1);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_key_of_the_base_revision_survives_although_the_source_has_no_change_for_it(bool hasChange)
+    {
+        _pair.Split();
+        _pair.Write(PutOf(UpperKeys[0]) with { TtlMillis = 60_000 });
+        Source.Apply(KvRequest.CompactTo(_pair.Newest).Encode());
+        Source.ExpireAfter(2_000);
+        Source.Machine.Flush();
+
+        // A shard that was restored without history has no changes.
+        WriteBatch changes = new();
+        foreach (var row in Shard.RowsOf(Source.Store).Where(row => !hasChange && row.Key[0] == RowLayout.ChangeTag))
+            changes.Delete(row.Key);
+        Source.Store.Write(changes);
+        Assert.Equal(_pair.Newest, _pair.Begin());
+        _pair.CopyPage();
+        Target.Now += 500;
+        _pair.Finish();
+        Assert.True(Target.Has(UpperKeys[0]));
+        Assert.Empty(Target.Check());
+        _pair.Expire(Target, 60_000);
+        Assert.False(Target.Has(UpperKeys[0]));
+        Assert.DoesNotContain(RowLayout.TtlDeadlineTag, TagsOf(Target));
     }
 
     [Fact]

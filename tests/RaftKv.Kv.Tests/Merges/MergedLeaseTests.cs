@@ -45,6 +45,23 @@ public sealed class MergedLeaseTests : IDisposable
     }
 
     [Fact]
+    public void A_lease_that_could_not_be_renewed_in_the_sealed_source_gets_a_grace_when_the_merge_is_cancelled()
+    {
+        _pair.Split();
+        Grant(Source, s_upper);
+        Attach(Source, UpperKeys[0], s_upper);
+        _pair.Expire(Source, TtlMillis - 5_000);
+        _pair.Begin();
+        _pair.Step(Source, MergeStepKind.Seal);
+        Source.Now += 5_100;
+        _pair.Step(Source, MergeStepKind.Release);
+        _pair.Expire(Source, 2_000);
+        Assert.True(Source.Has(UpperKeys[0]));
+        _pair.Expire(Source, 1_000);
+        Assert.False(Source.Has(UpperKeys[0]));
+    }
+
+    [Fact]
     public void The_rows_that_a_split_has_left_revive_no_lease_and_attach_no_key()
     {
         foreach (DrivenShard shard in (DrivenShard[])[Target, Source, _pair.Reference]) Grant(shard, s_upper);

@@ -56,6 +56,38 @@ public sealed class MergedMapTests
         Assert.Equal(hasAbsorbed ? 1 : 0, announcements);
     }
 
+    [Theory]
+    [InlineData(false, "a cross-shard transaction in shard 2 has not ended in time")]
+    [InlineData(true, "shard 2 has not taken the last changes in time")]
+    public void A_source_stays_sealed_for_five_rounds_at_most(bool isOverloaded, string obstacle)
+    {
+        MergePlan plan = new(_rig.Host, _merge, () => { });
+        long deadline = _rig.Host.Now + (6 * _rig.Host.Router.Options.LeaderlessMicros);
+        int absorbs = 0;
+        for (; plan.Phase != MergePhase.Releasing; _rig.PassBackoff())
+        {
+            Assert.InRange(_rig.Host.Now, 0, deadline);
+            while (_rig.TakeSent() is [var sent] && plan.Phase != MergePhase.Releasing)
+                Answer(sent, MergeStep.Decode(sent.Request.Value).Kind);
+        }
+
+        Assert.Equal((obstacle, isOverloaded), (plan.Obstacle, absorbs > 1));
+
+        // The source is sealed already, and the target has a part until the end, or refuses the large entry.
+        void Answer(SentCall sent, MergeStepKind kind)
+        {
+            if (kind == MergeStepKind.Absorb && ++absorbs > 0 && isOverloaded) sent.Fail(ErrorCode.Overloaded);
+            else sent.Succeed((kind switch
+            {
+                MergeStepKind.ExportVersions =>
+                    MergeAnswer.Done with { Page = new VersionPage(0, default, default, 0) { IsCurrent = true, IsLast = true }.Encode() },
+                MergeStepKind.ExportRecords => MergeAnswer.Done with { Page = new RecordPage(default, default, 0, []).Encode() },
+                MergeStepKind.Drain or MergeStepKind.Absorb => MergeAnswer.NotYet,
+                _ => MergeAnswer.Done,
+            }).Encode());
+        }
+    }
+
     [Fact]
     public void A_plan_gives_the_merge_up_with_the_reason_that_a_shard_names()
     {

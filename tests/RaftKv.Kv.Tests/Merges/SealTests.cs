@@ -37,6 +37,14 @@ public sealed class SealTests : IDisposable
     }
 
     [Fact]
+    public void A_step_also_applies_under_another_shard_id_as_when_a_recovery_replays_the_log()
+    {
+        ShardMerge original = _pair.Merge with { Source = _pair.Merge.Source with { Shard = new(9) } };
+        Source.Apply(new MergeStep(MergeStepKind.Seal, original).ToRequest().Encode());
+        Assert.Equal(MergeStage.Sealed, Source.Machine.MergeStage);
+    }
+
+    [Fact]
     public void A_sealed_source_serves_no_read_and_wakes_those_that_wait()
     {
         int woken = 0;

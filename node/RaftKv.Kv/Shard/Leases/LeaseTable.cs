@@ -135,6 +135,15 @@ internal sealed class LeaseTable : ILeaseCounts
         _shard.Rows.Delete(RowLayout.LeaseKey(_key, id));
     }
 
+    /// <summary>Gives the holders time to renew, after the shard has refused their renewals.</summary>
+    public void BeginGrace()
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.ReleasedSourceGivesNoGrace)) return;
+#endif
+        if (Count > 0) Pause(_shard.Meta.ShardTimeMillis + GraceMillis, isGrace: true);
+    }
+
     /// <summary>The leases that this entry ends, within half of its budget but at least one. The caller removes them.</summary>
     public List<long> TakeDue()
     {

@@ -101,7 +101,7 @@ internal sealed class MergeSource(ShardBatch shard, VersionStore versions, Idemp
 
     private bool IsFull(long steps, long bytes) => steps >= MergeLimits.MaxRows || bytes >= MergeLimits.PageBytes(shard.Limits);
 
-    /// <summary>The versions of the base itself travel as changes, because a watch may begin there.</summary>
+    /// <summary>A version of the base itself may have no change, as in a shard that was restored without history.</summary>
     private VersionPage ReadKeys(VersionPage page)
     {
         if (page.Base == 0) return page with { Next = new VersionCursor(1) };
@@ -109,7 +109,10 @@ internal sealed class MergeSource(ShardBatch shard, VersionStore versions, Idemp
         for (long steps = 0, bytes = 0; scan.MoveNext(); steps++)
         {
             if (IsFull(steps, bytes)) return page with { Next = new VersionCursor(0, 0, scan.Key.ToArray()) };
-            if (!shard.Owns(scan.Key) || scan.Find() is not { HasValue: true } version || version.Revision == page.Base) continue;
+            if (!shard.Owns(scan.Key) || scan.Find() is not { HasValue: true } version) continue;
+#if MUTANTS
+            if (Raft.Mutants.On(Raft.Mutant.BaseTravelsOnlyAsChanges) && version.Revision == page.Base) continue;
+#endif
             bytes += Add(page, scan.Key, version, superseded: 0, scan.ValueOf(version));
         }
 

@@ -128,14 +128,21 @@ internal sealed class MergeTarget(
         var (last, bytes) = (merge.Last, merge.ImportedBytes);
         foreach (var (key, copied, superseded, value) in page.Versions)
         {
-            KeyVersion version =
-                copied with { DeadlineMillis = copied.DeadlineMillis == 0 ? 0 : InOwnTime(copied.DeadlineMillis, page.TimeMillis) };
+            // The base's changes follow its keys, because a watch may begin there. Such a version keeps the deadline that it has got.
+            bool isKnown = page.From.Revision != 0 && copied.Revision == page.Base && !copied.IsDelete;
+#if MUTANTS
+            isKnown &= !Mutants.On(Mutant.BaseTravelsOnlyAsChanges);
+#endif
+            KeyVersion version = isKnown
+                ? StoredVersion(key.Span, page.Base)
+                : copied with { DeadlineMillis = copied.DeadlineMillis == 0 ? 0 : InOwnTime(copied.DeadlineMillis, page.TimeMillis) };
             if (version.Revision != last.Revision) last = (version.Revision, merge.FirstItem);
 #if MUTANTS
             if (Mutants.On(Mutant.ImportOverwritesItem)) last.NextItem = 0;
 #endif
             Change? change = page.From.Revision == 0 ? null : new Change(superseded, version.IsDelete);
             versions.Import(key.Span, version, value.Span, change, last.NextItem++);
+            if (isKnown) continue;
             if (!withTtl.Remove(key.Span, out _, out KeyVersion replaced) && superseded != 0)
                 replaced = StoredVersion(key.Span, superseded);
             ttls.Import(key.Span, replaced, version);

@@ -6,7 +6,8 @@ namespace RaftKv.Kv;
 
 /// <summary>Checks that a step of a merge is meant for this shard, and passes it to the shard's role. Owned by APPLY.</summary>
 /// <remarks>Invariant: a step has an effect only at the epoch with which its merge began. No rows of earlier entries may be held.</remarks>
-internal sealed class ShardMerges(ShardBatch shard, MergeSource source, MergeTarget target, Parts parts, Decisions decisions)
+internal sealed class ShardMerges(
+    ShardBatch shard, MergeSource source, MergeTarget target, Parts parts, Decisions decisions, LeaseTable leases)
 {
     /// <summary>One Drain keeps new transactions out for this long, so a merge that loses its leader does not keep them out.</summary>
     private const ulong DrainMillis = 500;
@@ -52,12 +53,14 @@ internal sealed class ShardMerges(ShardBatch shard, MergeSource source, MergeTar
     /// <summary>Ends the shard's part in a merge, if it has one. A target then deletes what it has imported.</summary>
     public void Leave()
     {
+        if (shard.Merge.IsSealed) leases.BeginGrace();
         if (shard.Merge.Stage >= MergeStage.Copying) target.Discard();
         else if (shard.Merge.Stage != MergeStage.None) shard.SetMerge(MergeRow.None with { ClearFrom = shard.Merge.ClearFrom });
     }
 
+    /// <summary>The shard's id is not compared, because a recovery replays the log in a copy that has another id.</summary>
     private bool Is(in MergeSide side) =>
-        side.Shard == shard.Group && side.Epoch == shard.Meta.Epoch && shard.Meta.IsSequenced;
+        side.Range == shard.Meta.Range && side.Epoch == shard.Meta.Epoch && shard.Meta.IsSequenced;
 
     private StepApplied Answer(MergeAnswer? answer) => new(shard.Answer(null), Value: (answer ?? MergeAnswer.NotYet).Encode());
 
