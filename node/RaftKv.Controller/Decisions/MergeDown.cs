@@ -8,10 +8,16 @@ internal static class MergeDown
     /// <summary>Each merge copies a shard through a log as fast as it can, so few run at once.</summary>
     private const int MaxOpenMerges = 2;
 
-    /// <summary>Returns why no sequence of merges leads to this number of shards, or null if the planned one does.</summary>
+    /// <summary>
+    /// Returns why no sequence of merges leads to this number of shards, or why its next merge cannot be done before a repair. Otherwise
+    /// it returns null.
+    /// </summary>
     public static string? ObstacleTo(ClusterView view, int count)
     {
         List<Piece> pieces = PiecesOf(view);
+        if (pieces.Count > count && NextPair(view, pieces) is { } next
+            && Merges.TroubleOf(view, pieces[next].First, pieces[next + 1].First, pieces[next + 1].First.Bytes) is { } trouble)
+            return trouble;
         while (pieces.Count > count && NextPair(view, pieces) is { } at) Join(pieces, at);
         string limit = Size(view.State.Settings.MaxShardBytes);
         return pieces.Count > count

@@ -96,7 +96,7 @@ internal static class Merges
         shard.Record.Members.Members.Select(member => view.Nodes[member.Node]);
 
     /// <summary>An open merge keeps the scheduler from repairing its shards, so it yields to whatever needs a repair.</summary>
-    private static string? TroubleOf(ClusterView view, ShardStatus target, ShardStatus source, long neededBytes)
+    public static string? TroubleOf(ClusterView view, ShardStatus target, ShardStatus source, long neededBytes)
     {
         foreach (ShardStatus shard in (ShardStatus[])[target, source])
         {

@@ -31,6 +31,7 @@ public sealed class MergeTests
     [InlineData("silence a; silence b", "merge 2", "no quorum")]
     [InlineData("ask split 1", "merge 2", "shard 1 is busy")]
     [InlineData("ask merge-down 3", "merge 2", "is merging the shards down to 3")]
+    [InlineData("damage 2 c 0", "merge-down 2", "on node c is damaged")]
     [InlineData("", "merge-down 1", "must be at least 2")]
     [InlineData("", "merge-down 4", "nothing to merge")]
     [InlineData("shard 1,2,3 size 600", "merge-down 2", "with fewer than 3 shards, one would be larger than max-shard-size")]
@@ -120,6 +121,19 @@ public sealed class MergeTests
 
         Assert.Equal(HashRange.SplitFull(8), State.Descriptions().Select(shard => shard.Range));
         Assert.Equal((OperationKind.MergeDown, OperationState.Done), (State.Ended[^1].Kind, State.Ended[^1].State));
+    }
+
+    [Fact]
+    public void A_merge_down_waits_for_a_silent_node_and_stops_when_the_node_is_down()
+    {
+        _script.Run("silence c; pass 10");
+        Ask("merge-down 2");
+        KeepBooks();
+        Assert.Equal([OperationKind.MergeDown], State.Open.Select(open => open.Kind));
+        _script.Run("pass 3600");
+        KeepBooks();
+        ClusterOperation ended = State.Ended[^1];
+        Assert.Equal((OperationState.Undone, "node c, which has a replica of shard 1, is down"), (ended.State, ended.Note));
     }
 
     [Fact]
