@@ -23,12 +23,12 @@ public sealed class LongRunTests : IDisposable
     [Fact]
     public async Task Only_stages_that_have_passed_on_the_same_sources_are_skipped_and_they_still_count()
     {
-        const string AllAgain = "exit 0; 17 passed, 0 failed; ran mutants simulator";
+        const string AllAgain = "exit 0; 19 passed, 0 failed; ran mutants simulator";
         Prerequisites.Program("git", "git");
         await BashAsync(Stubs);
-        Assert.Equal("exit 1; 17 passed, 1 failed; ran mutants simulator", await RunAsync("UNCAUGHT=1"));
-        Assert.Equal("exit 0; 17 passed, 0 failed; ran mutants", await RunAsync());
-        Assert.Equal("exit 0; 17 passed, 0 failed; ran", await RunAsync());
+        Assert.Equal("exit 1; 19 passed, 1 failed; ran mutants simulator", await RunAsync("UNCAUGHT=1"));
+        Assert.Equal("exit 0; 19 passed, 0 failed; ran mutants", await RunAsync());
+        Assert.Equal("exit 0; 19 passed, 0 failed; ran", await RunAsync());
         Assert.Equal(AllAgain, await RunAsync("FRESH=1"));
         Assert.Equal(AllAgain, await RunAsync("echo >>tests/deps.sh;"));
         Assert.Equal(AllAgain, await RunAsync("touch new-file;"));

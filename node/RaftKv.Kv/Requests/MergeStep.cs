@@ -50,22 +50,12 @@ internal sealed record MergeStep(MergeStepKind Kind, ShardMerge Merge, ulong Bas
         return new MergeStep(reader.OneOf<MergeStepKind>(), ShardMerge.Read(ref reader), reader.U64(), reader.Rest);
     }
 
-    /// <summary>Parses a request with its body, so that nothing in it can fail later. Throws <see cref="MalformedException"/>.</summary>
+    /// <summary>Parses a request up to its body. Throws <see cref="MalformedException"/>.</summary>
     public static void Validate(KvRequest request)
     {
         MergeStep step = Decode(request.Value);
         if (step.IsRead != (request.Operation == KvOperation.MergeRead))
             throw new MalformedException($"a {request.Operation} of kind {step.Kind}");
-        ByteReader body = new(step.Body);
-        _ = step.Kind switch
-        {
-            MergeStepKind.Import => VersionPage.Decode(step.Body),
-            MergeStepKind.ImportRecords => RecordPage.Decode(step.Body),
-            MergeStepKind.Absorb or MergeStepKind.Judge => SourceRest.Decode(step.Body),
-            MergeStepKind.ExportVersions => VersionCursor.Read(ref body),
-            MergeStepKind.ExportRecords => RecordCursor.Read(ref body),
-            _ => (object?)null,
-        };
     }
 
     public KvRequest ToRequest()

@@ -92,7 +92,7 @@ public sealed class KubernetesTests : RealProgramTest
 
         // These updates are never repeated, so none of them may fail.
         Task changing = store.MergeAndSplitAgainAsync(downTo: 2);
-        while (await Task.WhenAny(changing, Task.Delay(50, TestContext.Current.CancellationToken)) != changing)
+        while (!changing.IsCompleted)
         {
             counter["data"]!["n"] = $"{CountOf(counter) + 1}";
             counter = await api.JsonAsync($"PUT {ConfigMaps}/counter", counter.ToJsonString());

@@ -14,6 +14,21 @@ internal sealed class ShardMerges(
 
     public MergeTarget Target => target;
 
+    /// <summary>Parses a step's body, so that nothing in it can fail later. Throws <see cref="MalformedException"/>.</summary>
+    public static void ValidateBody(MergeStep step)
+    {
+        ByteReader body = new(step.Body);
+        _ = step.Kind switch
+        {
+            MergeStepKind.Import => VersionPage.Decode(step.Body),
+            MergeStepKind.ImportRecords => RecordPage.Decode(step.Body),
+            MergeStepKind.Absorb or MergeStepKind.Judge => SourceRest.Decode(step.Body),
+            MergeStepKind.ExportVersions => VersionCursor.Read(ref body),
+            MergeStepKind.ExportRecords => RecordCursor.Read(ref body),
+            _ => (object?)null,
+        };
+    }
+
     public StepApplied Apply(in Entry entry, MergeStep step)
     {
         MergeAnswer? answer = step.Kind switch

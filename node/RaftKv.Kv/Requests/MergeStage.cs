@@ -1,0 +1,22 @@
+namespace RaftKv.Kv;
+
+/// <summary>Says where a shard stands in a merge. The numbers are stored.</summary>
+public enum MergeStage : byte
+{
+    None,
+
+    /// <summary>The shard is the source, and keeps its history from the base on.</summary>
+    Held,
+
+    /// <summary>The shard is the source. It serves nothing, expires nothing, and never raises its revision.</summary>
+    Sealed,
+
+    /// <summary>The shard is the target. It sweeps up to the base, and deletes the rows of keys that it does not own.</summary>
+    Clearing,
+
+    /// <summary>The shard is the target, and takes imports.</summary>
+    Copying,
+
+    /// <summary>The shard is the target, and has all versions of the sealed source. It reserves revisions for the joined range.</summary>
+    Complete,
+}
