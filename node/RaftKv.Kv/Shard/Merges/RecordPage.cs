@@ -20,11 +20,6 @@ internal readonly record struct RecordCursor(LogIndex After, ulong AfterMillis, 
     }
 }
 
-/// <param name="DeadlineMillis">In the source's shard time.</param>
-/// <param name="Result">See <see cref="WriteRecord.Result"/>.</param>
-internal readonly record struct CopiedRecord(
-    WriteId Id, bool IsShort, ulong DeadlineMillis, ulong Fingerprint, ReadOnlyMemory<byte> Result);
-
 /// <summary>Some idempotency records of a merge's source.</summary>
 /// <param name="Now">Where the source stood when it read the page. A pass that starts there finds all later records.</param>
 /// <param name="Next">The <see cref="RecordCursor.Row"/> of the next page. It is empty at the end of the pass.</param>
