@@ -12,7 +12,7 @@ internal sealed class MergeDriver(GroupWorker worker, CrossShardCalls crossShard
     public string? WaitsFor(GroupId target) => _plans.GetValueOrDefault(target).Plan switch
     {
         null => null,
-        { Phase: MergePhase.Clearing } => "the target to sweep its history and delete the rows that a split has left",
+        { Phase: MergePhase.Clearing } => $"shard {target.Value} to prepare for the copy",
         { Phase: MergePhase.Copying } plan => $"the copy, which has reached {Phrases.Size((long)plan.CopiedBytes)}",
         { Phase: MergePhase.Draining } => "the cross-shard transactions of both shards to end",
         { Phase: MergePhase.Switching } => "the last changes to be copied",

@@ -71,7 +71,7 @@ public sealed partial class Decision
     private CommandResult OnShard(Command command, Func<ShardStatus, CommandResult> decide)
     {
         ulong id = command.Shard.Value;
-        if (!_view.Shards.TryGetValue(command.Shard, out ShardStatus? shard)) return new(ErrorCode.NoSuchShard, $"there is no shard {id}");
+        if (!_view.Shards.TryGetValue(command.Shard, out ShardStatus? shard)) return NoSuchShard(command.Shard);
         if (State.IsDisputed(shard.Id)) return Refused($"shard {id} waits for {Phrases.AwaitedTrust(shard.Id)}");
 
         ClusterOperation? first = State.OpenOn(shard.Id);
@@ -224,7 +224,7 @@ public sealed partial class Decision
             return new CommandResult(ErrorCode.UpgradeUnfinished, "not every node is known to run a release that compares replicas");
         if (id.IsController) return Refused("shard 0 is the controller, and its replicas are not compared");
 
-        return State.Shards.TryGetValue(id, out ShardRecord? shard) ? decide(shard) : new(ErrorCode.NoSuchShard, $"there is no shard {id.Value}");
+        return State.Shards.TryGetValue(id, out ShardRecord? shard) ? decide(shard) : NoSuchShard(id);
     }
 
     /// <summary>A deep check that is open serves this request too.</summary>
@@ -279,6 +279,8 @@ public sealed partial class Decision
 
         return Accepted(Change.Operations[^1]);
     }
+
+    private CommandResult NoSuchShard(GroupId id) => new(ErrorCode.NoSuchShard, Explanations.OfMissingShard(State, id));
 
     private CommandResult Begin(ClusterOperation planned) =>
         Accepted(Change.Begin(State, planned with { RequestId = _requestId }, _view.WallMillis));

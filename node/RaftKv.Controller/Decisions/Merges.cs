@@ -67,7 +67,8 @@ internal static class Merges
         if (target.Report?.Epoch == merge.MergedEpoch)
         {
             change.Shards.Add(target.Record with { Range = merge.Joined, Epoch = merge.MergedEpoch });
-            return operation with { State = OperationState.Done, Note = "" };
+            string note = operation.State == OperationState.Cancelling ? "the shards had joined before the cancellation reached them" : "";
+            return operation with { State = OperationState.Done, Note = note };
         }
 
         bool isVoid = merge.Target.IsReleasedAt(target.Report?.Epoch ?? target.Record.Epoch);

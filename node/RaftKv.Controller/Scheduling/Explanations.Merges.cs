@@ -41,6 +41,13 @@ public static partial class Explanations
         return MergeDown.Next(view, mergeDown.ShardCount).Obstacle is { } obstacle ? $"its next merge to be possible: {obstacle}" : null;
     }
 
+    /// <summary>Says where a shard has gone, as long as the record of its merge is kept.</summary>
+    public static string OfMissingShard(ClusterState state, GroupId id) =>
+        state.Ended.FirstOrDefault(ended => ended is { Kind: OperationKind.Merge, State: OperationState.Done } && ended.Source == id)
+            is { } merge
+            ? $"shard {id.Value} was merged into shard {merge.Shard.Value} by operation {merge.Id}"
+            : $"there is no shard {id.Value}";
+
     private static IEnumerable<string> Merging(ClusterView view, GroupId id)
     {
         if (!MayAdviseMerge(view)) yield break;

@@ -35,16 +35,8 @@ internal static class ClusterDocuments
 
     public static ShardInfo Shard(GroupId id, ClusterView view) => Of(view, StatusOf(id, view)) with { Why = [.. Explanations.OfShard(view, id)] };
 
-    public static ShardStatus StatusOf(GroupId id, ClusterView view)
-    {
-        if (view.Shards.TryGetValue(id, out ShardStatus? shard)) return shard;
-        ClusterOperation? merge =
-            view.State.Ended.FirstOrDefault(
-                ended => ended is { Kind: OperationKind.Merge, State: OperationState.Done } && ended.Source == id);
-        throw new ApiException(ErrorCode.NoSuchShard, merge is null
-            ? $"there is no shard {id.Value}"
-            : $"shard {id.Value} was merged into shard {merge.Shard.Value} by operation {merge.Id}");
-    }
+    public static ShardStatus StatusOf(GroupId id, ClusterView view) =>
+        view.Shards.GetValueOrDefault(id) ?? throw new ApiException(ErrorCode.NoSuchShard, Explanations.OfMissingShard(view.State, id));
 
     public static HotKeys Keys(ClusterView view, bool isByWrites, int limit)
     {

@@ -63,6 +63,8 @@ public sealed class MergeTests
         Absorb(merge);
         Assert.Equal(OperationState.Done, State.Ended[^1].State);
         Assert.Equal((3, new HashRange(0, 1UL << 63)), (State.DataShards, State.Shards[merge.Shard].Range));
+        Assert.Equal("the shards had joined before the cancellation reached them", State.Ended[^1].Note);
+        Assert.Equal($"shard 2 was merged into shard 1 by operation {merge.Id}", Ask("merge 2").Detail);
         Assert.True(State.HasRetired(merge.Source));
         Assert.False(State.HasRetired(new GroupId(5)));
 

@@ -98,8 +98,8 @@ public sealed class MergedLeaseTests : IDisposable
     {
         _pair.Split();
         Grant(Target, s_lower);
-        _pair.Apply(
-            Source, new TxnPart(new TxnId(1, 1, 1, 0), Source.Machine.Meta.Epoch.Version, GrantOf(s_lower with { Home = Cut }).Encode())
+        byte[] grant = GrantOf(s_lower with { Home = Cut }).Encode();
+        _pair.Apply(Source, new TxnPart(new TxnId(1, 1, 1, 0), Source.Machine.Meta.Epoch.Version, grant)
         {
             IsWhole = true,
             Votes = [new Vote(Target.Machine.Meta.Range).Encode()],
