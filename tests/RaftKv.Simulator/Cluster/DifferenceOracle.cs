@@ -27,7 +27,15 @@ internal sealed class DifferenceOracle(World world, ClusterOracle cluster, Split
 
     private ulong _judged;
 
-    public bool MayDiffer(HashRange range) => _tainted.Exists(one => one.Overlaps(range));
+    /// <summary>The target of a merge keeps its store, and so extends its difference to the source's hashes.</summary>
+    public bool MayDiffer(HashRange range)
+    {
+        if (_tainted.Count == 0) return false;
+        List<HashRange> tainted = [.. _tainted];
+        foreach (ShardMerge merge in cluster.Merges.Happened)
+            if (tainted.Exists(one => one.Overlaps(merge.Target.Range))) tainted.Add(merge.Joined);
+        return tainted.Exists(one => one.Overlaps(range));
+    }
 
     public void Start()
     {

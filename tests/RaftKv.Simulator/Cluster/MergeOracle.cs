@@ -14,6 +14,8 @@ internal sealed class MergeOracle(World world, LiveMap map)
     /// <summary>By source and its epoch: the revision at which it was sealed.</summary>
     private readonly Dictionary<(GroupId, ShardEpoch), ulong> _sealedAt = [];
 
+    public IReadOnlyList<ShardMerge> Happened => _happened;
+
     public void OnPlanned(ShardMerge merge) => _planned.Add(merge);
 
     /// <summary>Tells whether a merge has ever moved the hash to another shard.</summary>
