@@ -198,7 +198,7 @@ internal sealed class BodyReader(Limits limits)
     {
         try
         {
-            await using CancellationTokenRegistration end = deadline.UnsafeRegister(static reader => ((PipeReader)reader!).CancelPendingRead(), http.BodyReader);
+            await using CancellationTokenRegistration end = deadline.UnsafeRegister(Interrupt, http.BodyReader);
             ReadResult read = await http.BodyReader.ReadAsync(CancellationToken.None);
             if (!read.IsCanceled) return read;
             http.BodyReader.AdvanceTo(read.Buffer.Start);
@@ -210,6 +210,19 @@ internal sealed class BodyReader(Limits limits)
         }
 
         throw new ApiException(ErrorCode.Deadline, "the body was not complete when the deadline passed");
+    }
+
+    /// <summary>Runs on a timer's thread, where an exception would end the process.</summary>
+    private static void Interrupt(object? reader)
+    {
+        try
+        {
+            ((PipeReader)reader!).CancelPendingRead();
+        }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            // Kestrel throws whatever has aborted the request. The pending read fails with the same exception.
+        }
     }
 
     private static CancellationTokenSource TimerUntil(long deadline) => new(TimeSpan.FromMicroseconds(Math.Max(0, deadline - BootClock.NowMicros)));

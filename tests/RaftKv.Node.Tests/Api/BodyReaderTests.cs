@@ -1,5 +1,6 @@
 using System.IO.Pipelines;
 using System.Text;
+using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using RaftKv.Contracts;
@@ -112,11 +113,47 @@ public sealed class BodyReaderTests
         Assert.Equal((false, true), (small.IsAborted, large.IsAborted));
     }
 
+    /// <summary>If the exception left the timer's callback, it would end this process, as it would end a node.</summary>
+    [Fact]
+    public async Task A_deadline_that_passes_just_after_an_abort_ends_only_the_request()
+    {
+        Arriving body = new(5) { Reader = new AbortedReader() };
+        await Assert.ThrowsAsync<ConnectionAbortedException>(() => _reader.ReadPutAsync(body.Request, s_put, BootClock.DeadlineIn(1)).AsTask());
+        Assert.True(body.IsAborted);
+    }
+
     private Task<string> ReadAsync(Arriving body) => ReadAsync(_reader, body);
 
     /// <summary>The value that the put would store.</summary>
     private static async Task<string> ReadAsync(BodyReader reader, Arriving body) =>
         Encoding.ASCII.GetString(KvRequest.Decode(await reader.ReadPutAsync(body.Request, s_put, BootClock.DeadlineIn(10_000))).Value.Span);
+
+    /// <summary>Behaves like Kestrel's reader between an abort and the failure of the pending read.</summary>
+    private sealed class AbortedReader : PipeReader
+    {
+        private readonly TaskCompletionSource<ReadResult> _read = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        public override ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default) => new(_read.Task);
+
+        public override void CancelPendingRead()
+        {
+            ConnectionAbortedException abort = new();
+            _read.SetException(abort);
+            throw abort;
+        }
+
+        public override bool TryRead(out ReadResult result)
+        {
+            result = default;
+            return false;
+        }
+
+        public override void AdvanceTo(SequencePosition consumed) => throw new NotSupportedException();
+
+        public override void AdvanceTo(SequencePosition consumed, SequencePosition examined) => throw new NotSupportedException();
+
+        public override void Complete(Exception? exception = null) => throw new NotSupportedException();
+    }
 
     /// <summary>A request whose body comes piece by piece.</summary>
     private sealed class Arriving : IRequestBodyPipeFeature, IHttpRequestLifetimeFeature
@@ -136,7 +173,7 @@ public sealed class BodyReaderTests
 
         public HttpRequest Request { get; }
 
-        public PipeReader Reader => _pipe.Reader;
+        public PipeReader Reader { get => field ?? _pipe.Reader; init; }
 
         public CancellationToken RequestAborted { get; set; }
 
