@@ -51,8 +51,8 @@ internal static class OperationText
 
     private static string? ProgressOfMerge(OperationInfo operation) => operation switch
     {
-        { ShardCount: { } count } => $"{count} shards left",
-        { Bytes: { } bytes } => $"shard {operation.Source} takes {StatusVerb.Size(bytes)}",
+        { ShardCount: { } count } => $"the cluster has {count} shards",
+        { Bytes: { } bytes } => $"copying about {StatusVerb.Size(bytes)}",
         _ => null,
     };
 
@@ -79,7 +79,7 @@ internal static class OperationText
 
     private static void DrawMerge(Screen screen, OperationInfo plan)
     {
-        if (plan.Bytes is { } bytes) screen.Line($"Shard {plan.Source} takes about {StatusVerb.Size(bytes)}, which would be copied.");
+        if (plan.Bytes is { } bytes) screen.Line($"Shard {plan.Source} holds about {StatusVerb.Size(bytes)}, which would be copied.");
         if (plan.OldestRevision is { } oldest) screen.Line($"The oldest readable revision of the merged shard would be {oldest}.");
         if (plan.ShardCount is not { } count) return;
         int merges = count - plan.DownTo!.Value;

@@ -74,7 +74,7 @@ public sealed record BackupQuestion(BackupTopic Topic, ulong Cluster)
         if (reader.U8() is var format && format != Format) throw new MalformedException($"format {format}, this node knows {Format}");
         return new BackupQuestion(reader.OneOf<BackupTopic>(), reader.U64())
         {
-            Hashes = ReadRange(ref reader),
+            Hashes = reader.Hashes(),
             After = reader.U64(),
             Last = reader.U64(),
             AgeMillis = reader.U64(),
@@ -92,12 +92,6 @@ public sealed record BackupQuestion(BackupTopic Topic, ulong Cluster)
         writer.U32(MaxBytes);
         writer.Raw(Cursor.Span);
         return writer.ToArray();
-    }
-
-    internal static HashRange ReadRange(ref ByteReader reader)
-    {
-        (ulong start, ulong end) = (reader.U64(), reader.U64());
-        return end == 0 || start < end ? new HashRange(start, end) : throw new MalformedException($"hashes from {start:x16} to {end:x16}");
     }
 }
 
@@ -124,7 +118,7 @@ public sealed record BackupPage(ulong Cluster, ReadOnlyMemory<byte> Records)
     public static BackupPage Decode(ReadOnlyMemory<byte> bytes)
     {
         ByteReader reader = new(bytes);
-        var (cluster, covered, number, next) = (reader.U64(), BackupQuestion.ReadRange(ref reader), reader.U64(), reader.Block());
+        var (cluster, covered, number, next) = (reader.U64(), reader.Hashes(), reader.U64(), reader.Block());
         return new BackupPage(cluster, reader.Rest) { Covered = covered, Number = number, Next = next };
     }
 

@@ -112,23 +112,23 @@ public sealed record OperationInfo(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public IReadOnlyList<string>? Warnings { get; init; }
 
-    /// <summary>Of a merge: the shard that <see cref="Shard"/> absorbs.</summary>
+    /// <summary>The shard that <see cref="Shard"/> absorbs in a merge.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public ulong? Source { get; init; }
 
-    /// <summary>Of an open or planned merge: the approximate size of the source's store, which is what the merge copies.</summary>
+    /// <summary>The approximate size of the source's store, which an open or planned merge copies.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public long? Bytes { get; init; }
 
-    /// <summary>Of a merge: the oldest revision that the merged shard will serve. Only in the answer to the change or its dry run.</summary>
+    /// <summary>The oldest revision that a merged shard will serve. Only the answer to the merge or to its dry run has it.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public ulong? OldestRevision { get; init; }
 
-    /// <summary>Of a merge-down: the number of shards to reach.</summary>
+    /// <summary>The number of shards that a merge-down is to reach.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public int? DownTo { get; init; }
 
-    /// <summary>Of an open or planned merge-down: the current number of shards, without shard 0.</summary>
+    /// <summary>The current number of shards, without shard 0, while a merge-down is open or planned.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public int? ShardCount { get; init; }
 

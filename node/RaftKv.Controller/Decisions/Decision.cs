@@ -280,7 +280,7 @@ public sealed partial class Decision
         return Accepted(Change.Operations[^1]);
     }
 
-    private CommandResult NoSuchShard(GroupId id) => new(ErrorCode.NoSuchShard, Explanations.OfMissingShard(State, id));
+    private CommandResult NoSuchShard(GroupId id) => new(ErrorCode.NoSuchShard, MergeExplanations.OfMissingShard(State, id));
 
     private CommandResult Begin(ClusterOperation planned) =>
         Accepted(Change.Begin(State, planned with { RequestId = _requestId }, _view.WallMillis));

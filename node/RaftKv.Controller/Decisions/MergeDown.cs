@@ -21,7 +21,7 @@ internal static class MergeDown
         while (pieces.Count > count && NextPair(view, pieces) is { } at) Join(pieces, at);
         string limit = Size(view.State.Settings.MaxShardBytes);
         return pieces.Count > count
-            ? $"with fewer than {Count(pieces.Count, "shard")}, one would be larger than max-shard-size, which is {limit}"
+            ? $"merges cannot go below {Count(pieces.Count, "shard")}, because one would exceed max-shard-size, which is {limit}"
             : null;
     }
 

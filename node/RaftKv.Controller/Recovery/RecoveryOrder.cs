@@ -12,7 +12,7 @@ public sealed record ShardBirth(GroupId Group, HashRange Range, ShardEpoch Epoch
     public bool HasSource => !Source.IsController;
 
     internal static ShardBirth Read(ref ByteReader reader) =>
-        new(reader.Group(), ShardMeta.ReadRange(ref reader), reader.Epoch(), reader.Node(), reader.Flag(), reader.Group(), new LogIndex(reader.U64()));
+        new(reader.Group(), reader.Hashes(), reader.Epoch(), reader.Node(), reader.Flag(), reader.Group(), new LogIndex(reader.U64()));
 
     internal static void Write(ByteWriter writer, ShardBirth birth)
     {

@@ -85,7 +85,7 @@ public sealed record ReplicaStanding(
     /// </remarks>
     internal static ReplicaStanding Read(ref ByteReader reader)
     {
-        ReplicaStanding head = new(reader.Group(), new ReplicaId(reader.U64()), new Term(reader.U64()), ShardMeta.ReadRange(ref reader),
+        ReplicaStanding head = new(reader.Group(), new ReplicaId(reader.U64()), new Term(reader.U64()), reader.Hashes(),
             reader.Epoch(), ConfigurationCodec.Read(ref reader), reader.List(LogPlace.Read));
         byte flags = reader.U8();
         return head with

@@ -20,7 +20,7 @@ public static partial class Explanations
         lines.AddRange(Sequence(view, id));
         if (shard.IsController) lines.Add("It is the controller: it never splits, and does not count in the balance.");
         else if (shard.IsFree) lines.AddRange([Splitting(board, shard), .. Balancing(board, shard)]);
-        lines.AddRange(Merging(view, id));
+        lines.AddRange(MergeExplanations.AdviceFor(view, id));
         return lines;
     }
 

@@ -221,7 +221,7 @@ public static class StateCodec
     }
 
     private static ShardRecord ReadShard(ref ByteReader reader) =>
-        new(reader.Group(), ShardMeta.ReadRange(ref reader), reader.Epoch(), ConfigurationCodec.Read(ref reader), reader.U32())
+        new(reader.Group(), reader.Hashes(), reader.Epoch(), ConfigurationCodec.Read(ref reader), reader.U32())
         {
             LastLeft = reader.Node(),
         };

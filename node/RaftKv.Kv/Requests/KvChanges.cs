@@ -75,7 +75,7 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
         ByteReader reader = new(bytes);
         byte flags = reader.U8();
         if (flags > 31) throw new MalformedException($"flags {flags:x2} of a request for changes");
-        HashRange hashes = KvListRequest.ReadRange(ref reader);
+        HashRange hashes = reader.Hashes();
         EtcdRange keys = new(reader.Block(), reader.Block());
         ChangesRequest request = new(hashes, (flags & 1) != 0 ? keys with { End = null } : keys, reader.U64(), reader.U32())
         {
@@ -140,7 +140,7 @@ public sealed record ChangesChunk(HashRange Shard, ulong Oldest, ulong Newest, u
         if (answer.Changes is { } own) return own;
         ByteReader reader = new(answer.Value);
         ShardStanding? standing = isExact ? new(reader.U64(), reader.U64()) : null;
-        ChangesChunk chunk = new(KvListRequest.ReadRange(ref reader), reader.U64(), reader.U64(), reader.U64(), reader.U32(), []) { Standing = standing };
+        ChangesChunk chunk = new(reader.Hashes(), reader.U64(), reader.U64(), reader.U64(), reader.U32(), []) { Standing = standing };
         if (chunk.Next == NextOfLocks) return chunk with { Locked = KeyRanges.Decode(reader.Rest) };
         while (reader.Remaining > 0)
             chunk.Events.Add(new(reader.U64(), reader.U8() != 0, Own(reader.Block()), Own(reader.Block()), (int)reader.U32()));

@@ -89,7 +89,7 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
     {
         ByteReader reader = new(bytes);
         byte flags = reader.U8();
-        HashRange range = ReadRange(ref reader);
+        HashRange range = reader.Hashes();
         ulong revision = reader.U64();
         uint maxRows = reader.U32();
         if (maxRows == 0) throw new MalformedException("a list of no rows");
@@ -105,14 +105,6 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
         };
         reader.ExpectEnd();
         return request;
-    }
-
-    internal static HashRange ReadRange(ref ByteReader reader)
-    {
-        ulong start = reader.U64();
-        ulong end = reader.U64();
-        if (end != 0 && start >= end) throw new MalformedException($"hash range from {start:x16} to {end:x16}");
-        return new HashRange(start, end);
     }
 
     private static ImmutableArray<Piggyback> ReadPiggybacks(ref ByteReader reader)
@@ -199,7 +191,7 @@ public sealed record KvListChunk(HashRange Covered, ulong Revision, ReadOnlyMemo
     public static KvListChunk Decode(ReadOnlyMemory<byte> bytes)
     {
         ByteReader reader = new(bytes);
-        HashRange covered = KvListRequest.ReadRange(ref reader);
+        HashRange covered = reader.Hashes();
         ulong revision = reader.U64();
         byte flags = reader.U8();
         ReadOnlyMemory<byte> block = reader.Block();

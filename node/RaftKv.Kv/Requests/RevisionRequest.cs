@@ -46,7 +46,7 @@ public sealed record WatermarkUpdate(SequencerPosition Position, ulong? Since, I
 
     public static WatermarkUpdate Read(ref ByteReader reader) => new(
         SequencerPosition.Read(ref reader), reader.OptionalU64(),
-        reader.List(static (ref from) => new Watermark(KvListRequest.ReadRange(ref from), from.U64())),
+        reader.List(static (ref from) => new Watermark(from.Hashes(), from.U64())),
         reader.U64());
 }
 
@@ -79,7 +79,7 @@ public sealed record RevisionRequest(ulong Id, SequencerPosition Known, IReadOnl
     public static RevisionRequest Read(ref ByteReader reader) => new(
         reader.U64(),
         SequencerPosition.Read(ref reader),
-        reader.List(static (ref from) => new RevisionReservation(KvListRequest.ReadRange(ref from), from.U64(), from.U32())));
+        reader.List(static (ref from) => new RevisionReservation(from.Hashes(), from.U64(), from.U32())));
 
     internal static void Write(ByteWriter writer, HashRange hashes, ulong revision)
     {

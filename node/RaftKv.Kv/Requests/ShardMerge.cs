@@ -12,7 +12,7 @@ public readonly record struct MergeSide(GroupId Shard, ShardEpoch Epoch, HashRan
     public bool IsReleasedAt(ShardEpoch epoch) => epoch.Version == Epoch.Version && epoch.ConfVersion > Epoch.ConfVersion;
 
     internal static MergeSide Read(ref ByteReader reader) =>
-        new(new GroupId(reader.U64()), new ShardEpoch(reader.U64(), reader.U64()), KvListRequest.ReadRange(ref reader));
+        new(new GroupId(reader.U64()), new ShardEpoch(reader.U64(), reader.U64()), reader.Hashes());
 
     internal void Write(ByteWriter writer)
     {

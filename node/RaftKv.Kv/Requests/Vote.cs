@@ -55,7 +55,7 @@ internal sealed record Vote(HashRange Hashes)
     public static Vote Decode(ReadOnlyMemory<byte> bytes)
     {
         ByteReader reader = new(bytes);
-        Vote vote = new(KvListRequest.ReadRange(ref reader)) { IsFenced = reader.Flag(), Refusal = reader.Optional(ReadRefusal) };
+        Vote vote = new(reader.Hashes()) { IsFenced = reader.Flag(), Refusal = reader.Optional(ReadRefusal) };
         for (int left = reader.Count(5); left > 0; left--) vote.Compares[(int)reader.U32()] = reader.Flag();
         for (int left = reader.Count(5); left > 0; left--) vote.Operations[(int)reader.U32()] = ReadVerdict(ref reader);
         for (int left = reader.Remaining > 0 ? reader.Count(12) : 0; left > 0; left--) vote.Prefixes[(int)reader.U32()] = reader.U64();

@@ -29,7 +29,7 @@ internal static class OperationDocuments
         OperationInfo recorded = Recorded(view.State, operation);
         if (!operation.IsOpen) return recorded;
         if (operation.Kind == OperationKind.MergeDown)
-            return recorded with { ShardCount = view.State.DataShards, WaitsFor = Explanations.AwaitedByMergeDown(view, operation) };
+            return recorded with { ShardCount = view.State.DataShards, WaitsFor = MergeExplanations.AwaitedByMergeDown(view, operation) };
         if (!operation.IsOnShard)
         {
             NodeState state = operation.Kind == OperationKind.Remove ? NodeState.Removing : NodeState.Draining;

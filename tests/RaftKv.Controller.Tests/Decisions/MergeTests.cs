@@ -34,7 +34,7 @@ public sealed class MergeTests
     [InlineData("damage 2 c 0", "merge-down 2", "on node c is damaged")]
     [InlineData("", "merge-down 1", "must be at least 2")]
     [InlineData("", "merge-down 4", "nothing to merge")]
-    [InlineData("shard 1,2,3 size 600", "merge-down 2", "with fewer than 3 shards, one would be larger than max-shard-size")]
+    [InlineData("shard 1,2,3 size 600", "merge-down 2", "merges cannot go below 3 shards, because one would exceed max-shard-size")]
     public void A_refusal_gives_its_reason(string setup, string request, string reason)
     {
         _script.Run(setup);

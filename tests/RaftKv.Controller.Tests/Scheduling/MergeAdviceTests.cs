@@ -20,10 +20,10 @@ public sealed class MergeAdviceTests
     [Fact]
     public void Shards_that_have_all_been_idle_for_a_day_should_merge_down()
     {
-        Assert.Null(Explanations.MergeAdvice(ViewAt(DayMicros - 1)));
+        Assert.Null(MergeExplanations.Advice(ViewAt(DayMicros - 1)));
         Assert.Equal(
             "all 18 shards have been small and idle for a day; consider 'shardctl shard merge --down-to 8'",
-            Explanations.MergeAdvice(ViewAt(DayMicros)));
+            MergeExplanations.Advice(ViewAt(DayMicros)));
     }
 
     [Theory]
@@ -36,7 +36,7 @@ public sealed class MergeAdviceTests
         _script.Run($"shard 2 {calm}");
         ClusterView view = ViewAt(DayMicros);
         Assert.Equal(
-            "17 of 18 shards have been small and idle for a day; consider 'shardctl shard merge 4'", Explanations.MergeAdvice(view));
+            "17 of 18 shards have been small and idle for a day; consider 'shardctl shard merge 4'", MergeExplanations.Advice(view));
         Assert.Equal([4UL, 5UL], new ulong[] { 1, 2, 3, 4, 5 }.Where(id => IsAdvised(view, id)));
     }
 
@@ -45,7 +45,7 @@ public sealed class MergeAdviceTests
     {
         _script.Run("shard 1,2,3 load 1000");
         ClusterView view = ViewAt(DayMicros);
-        Assert.Null(Explanations.MergeAdvice(view));
+        Assert.Null(MergeExplanations.Advice(view));
         Assert.False(IsAdvised(view, 10));
     }
 
@@ -53,7 +53,7 @@ public sealed class MergeAdviceTests
     public void A_cluster_that_cannot_merge_gets_no_advice()
     {
         _script.Cluster.State = _script.Cluster.State with { Since = null };
-        Assert.Null(Explanations.MergeAdvice(ViewAt(DayMicros)));
+        Assert.Null(MergeExplanations.Advice(ViewAt(DayMicros)));
     }
 
     [Fact]

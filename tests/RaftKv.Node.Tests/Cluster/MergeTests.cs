@@ -32,7 +32,7 @@ public sealed class MergeTests
         RawResponse page = await n2.DoAsync("GET /v1/kv?prefix=list/&limit=10");
 
         Assert.Matches(
-            @"\Awould merge shard 2 into shard 1\nShard 2 takes about \S+, which would be copied\.\nThe oldest readable .* \d+\.\n",
+            @"\Awould merge shard 2 into shard 1\nShard 2 holds about \S+, which would be copied\.\nThe oldest readable .* \d+\.\n",
             await TypeAsync(n1, "shard merge 2 --dry-run"));
         WriteLoad load = new(cluster.Nodes, clients: 2);
         await n1.PutAsync($"{s_source}short?ttl=8");
@@ -129,7 +129,7 @@ public sealed class MergeTests
         await CanMergeAsync(node, shard: 2);
         Assert.Contains("so this takes 2 merges", await TypeAsync(node, "shard merge --down-to 2 --dry-run"), StringComparison.Ordinal);
         Assert.Matches(
-            @"(?s)shards left.*is done: merge down to 2 shards\nexit 0", await TypeAsync(node, "shard merge --down-to 2 --wait"));
+            @"(?s)the cluster has \d shards.*is done: merge down to 2 shards\nexit 0", await TypeAsync(node, "shard merge --down-to 2 --wait"));
         Assert.Matches("merge shard 4 into shard 3 +merge-down", await TypeAsync(node, "op list"));
         await node.DoAsync("GET /v1/admin/operations");
         Assert.Equal(Keys, (await node.DoAsync("GET /v1/kv?countOnly")).Number("count"));

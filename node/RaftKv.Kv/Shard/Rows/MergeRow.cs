@@ -45,7 +45,7 @@ internal sealed record MergeRow(MergeStage Stage, HashRange Source, ulong Base)
         : RowLayout.Parse("the row of a merge", () =>
         {
             ByteReader reader = new(row);
-            return new MergeRow(reader.OneOf<MergeStage>(), ShardMeta.ReadRange(ref reader), reader.U64())
+            return new MergeRow(reader.OneOf<MergeStage>(), reader.Hashes(), reader.U64())
             {
                 DrainsUntilMillis = reader.U64(),
                 SealedAtMillis = reader.U64(),

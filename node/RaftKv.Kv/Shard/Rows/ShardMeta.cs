@@ -152,7 +152,7 @@ public record struct ShardMeta(
         if (format is < WithoutHistory or > FormatVersion)
             throw new MalformedException($"meta format {format}, this build knows {WithoutHistory} to {FormatVersion}");
         ShardMeta meta = new(new LogIndex(reader.U64()), new Term(reader.U64()), reader.U64(), reader.U64(), reader.U64(),
-            ReadRange(ref reader), new ShardEpoch(reader.U64(), reader.U64()), reader.U64(), reader.U64(), reader.U64());
+            reader.Hashes(), new ShardEpoch(reader.U64(), reader.U64()), reader.U64(), reader.U64(), reader.U64());
         if (format != WithoutHistory)
             (meta.CompactRevision, meta.SweptRevision, meta.WrittenBytes) = (reader.U64(), reader.U64(), reader.U64());
         if (format >= WithoutSweepState)
@@ -162,18 +162,9 @@ public record struct ShardMeta(
         if (meta.FeatureLevel > MultiRaft.FeatureLevel.Newest)
             throw new MalformedException($"feature level {meta.FeatureLevel}, this build knows 0 to {MultiRaft.FeatureLevel.Newest}");
         bool isNumbered = format == FormatVersion ? reader.Flag() : format == WithNumbers;
-        if (isNumbered) (meta.NumberedWrites, meta.Adopted) = (reader.U64(), ReadRange(ref reader));
+        if (isNumbered) (meta.NumberedWrites, meta.Adopted) = (reader.U64(), reader.Hashes());
         reader.ExpectEnd();
         return meta;
-    }
-
-    /// <summary>Reads start and end, u64 each. Throws <see cref="MalformedException"/>.</summary>
-    public static HashRange ReadRange(ref ByteReader reader)
-    {
-        ulong start = reader.U64();
-        ulong end = reader.U64();
-        if (end != 0 && start >= end) throw new MalformedException($"range from {start:x16} to {end:x16}");
-        return new HashRange(start, end);
     }
 
     internal readonly IdempotencyTally TallyOf(bool isShort) => isShort ? ShortWindows : LongWindows;

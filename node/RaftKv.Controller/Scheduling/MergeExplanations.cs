@@ -2,8 +2,8 @@ using static RaftKv.Controller.Phrases;
 
 namespace RaftKv.Controller;
 
-/// <content>What merges wait for, and when they are worth it.</content>
-public static partial class Explanations
+/// <summary>Explains what merges wait for, and when they are worth it.</summary>
+public static class MergeExplanations
 {
     /// <summary>The default number of shards. The advice never leads below it.</summary>
     private const int FewShards = 8;
@@ -12,7 +12,7 @@ public static partial class Explanations
     private const int IdleShardsPerShard = IdleShards.SizeDivisor / 2;
 
     /// <summary>Returns a clause that advises a merge, or null unless many shards have long been small and idle.</summary>
-    public static string? MergeAdvice(ClusterView view)
+    public static string? Advice(ClusterView view)
     {
         if (!MayAdviseMerge(view)) return null;
         ShardStatus[] shards = Merges.InOrder(view);
@@ -48,7 +48,8 @@ public static partial class Explanations
             ? $"shard {id.Value} was merged into shard {merge.Shard.Value} by operation {merge.Id}"
             : $"there is no shard {id.Value}";
 
-    private static IEnumerable<string> Merging(ClusterView view, GroupId id)
+    /// <summary>Returns the advice for one shard: a sentence, or none.</summary>
+    internal static IEnumerable<string> AdviceFor(ClusterView view, GroupId id)
     {
         if (!MayAdviseMerge(view)) yield break;
         ShardStatus[] shards = Merges.InOrder(view);
