@@ -347,6 +347,12 @@ public enum Mutant
     /// <summary>A lease is renewed although a split has given some of its keys to another shard.</summary>
     PartedLeaseRenewed,
 
+    /// <summary>A renewal says that an expired lease is gone while its keys in other shards still exist.</summary>
+    DueLeaseCalledGone,
+
+    /// <summary>PERSIST writes any backlog as one batch.</summary>
+    LogBatchUnbounded,
+
     /// <summary>The keys of a lease are deleted at a revision each.</summary>
     LeaseEndsKeyByKey,
 

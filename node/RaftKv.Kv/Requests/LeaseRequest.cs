@@ -99,6 +99,15 @@ public readonly record struct LeaseState(long Id, ulong TtlMillis, ulong Remaini
 {
     public const string OfAnotherUser = "the lease belongs to another user";
 
+    /// <summary>
+    /// Whether a renewal has found the lease expired, but not yet ended. Its keys still exist, so the client is not told that it is gone
+    /// until a repeated renewal says so.
+    /// </summary>
+    public bool IsEnding => TtlMillis == 0 && RemainingMillis > 0;
+
+    /// <summary>Release 1.2 reads this answer as a lease that is gone.</summary>
+    public static LeaseState Ending(long id) => new(id, 0, 1);
+
     /// <param name="user">See <see cref="KvRequest.User"/>.</param>
     public static bool Excludes(ulong owner, ulong user) => owner != 0 && user != 0 && owner != user;
 }

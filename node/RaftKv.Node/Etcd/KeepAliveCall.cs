@@ -11,7 +11,7 @@ namespace RaftKv.Node.Etcd;
 
 /// <summary>
 /// One stream of etcd's LeaseKeepAlive. A client has one for all its leases, so each shard's answers leave as they come: a shard without a
-/// leader must not cost the leases of others. As in etcd, its own renewals wait for one.
+/// leader must not cost the leases of others. As in etcd, its own renewals wait for one, and that of an expired lease waits for its end.
 /// </summary>
 internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, EtcdAnswers answers, EtcdCall call) : IDisposable
 {
@@ -80,17 +80,17 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
             await _answered.Reader.ReadAsync(end);
             await answers.StartAsync();
             ErrorCode? failure = null;
+            bool mustPause = false;
             foreach (var (batch, own) in TakeAnswered())
             {
                 KvResponse answer = await batch.Answer.Task;
                 failure ??= answer.Error;
-                foreach (var (position, isRepetition) in own) Answer(new Renewal(batch, position), isRepetition, answer);
+                foreach (var (position, isRepetition) in own) mustPause |= !TryAnswer(new Renewal(batch, position), isRepetition, answer);
             }
 
             await answers.FlushAsync(end);
-            if (failure is null) continue;
-            call.ThrowUnlessPatient(failure);
-            await Task.Delay(Watches.RetryPause, end);
+            if (failure is not null) call.ThrowUnlessPatient(failure);
+            if (mustPause) await Task.Delay(Watches.RetryPause, end);
         }
     }
 
@@ -105,19 +105,22 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
         }
     }
 
-    private void Answer(Renewal renewal, bool isRepetition, KvResponse answer)
+    /// <summary>Returns false if the renewal has no answer yet, and is repeated.</summary>
+    private bool TryAnswer(Renewal renewal, bool isRepetition, KvResponse answer)
     {
         long id = renewal.Lease.Id;
         if (isRepetition) _repeating.Remove(id);
-        if (answer.Error is null)
+        bool hasAnswer = answer.Error is null && !renewal.IsEnding;
+        if (hasAnswer)
             answers.Write(new LeaseKeepAliveResponse { Header = headers.OfLease(answer), ID = id, TTL = renewals.TtlSecondsOf(call.Caller, renewal) });
-        if (answer.Error is not null && _repeating.Add(id))
+        if (!hasAnswer && _repeating.Add(id))
         {
             Add(renewals.Begin(call.Caller, renewal.Lease), isRepetition: true);
-            return;
+            return false;
         }
 
         _share.GiveBack(RenewalBytes);
         _room.Release();
+        return hasAnswer;
     }
 }

@@ -44,7 +44,8 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
             KvResponse answer = await renewal.Batch.Answer.Task.WaitAsync(cancellation);
             if (answer.Error == ErrorCode.WrongShard) continue; // A split has parted the batch. The map shows that by now.
             ApiException.ThrowIfFailed(answer);
-            return TtlSecondsOf(caller, renewal);
+            if (!renewal.IsEnding) return TtlSecondsOf(caller, renewal);
+            await Task.Delay(Watches.RetryPause, cancellation);
         }
     }
 
@@ -108,4 +109,7 @@ internal sealed class RenewalBatch
 internal readonly record struct Renewal(RenewalBatch Batch, int Position)
 {
     public LeaseName Lease => Batch.Leases[Position];
+
+    /// <summary>Whether it must be repeated, although its batch was answered without an error: see <see cref="LeaseState.IsEnding"/>.</summary>
+    public bool IsEnding => Batch.States[Position].IsEnding;
 }

@@ -41,6 +41,19 @@ public sealed class LeaseBatchTests : IDisposable
         }
     }
 
+    [Fact]
+    public void A_renewal_finds_an_expired_lease_gone_only_when_its_keys_are()
+    {
+        ExpireLeases();
+        Assert.Equal(LeaseState.Ending(s_leases[0].Id), Renew());
+        ReadOnlyMemory<byte> vote = Prepare();
+        Assert.True(Renew().IsEnding);
+        EndAndExpect(vote, true, true, true);
+        Assert.Equal(new LeaseState(s_leases[0].Id, 0, 0), Renew());
+
+        LeaseState Renew() => _home.Apply<EtcdApplied>(new LeaseRequest([s_leases[0]]).As(KvOperation.Renew)).Leases!.Leases[0];
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

@@ -23,6 +23,7 @@ internal sealed class LeaseClient(World world, CoordinationOracle oracle, SplitM
     private bool _isLoose;
     private bool _wasRenewed;
     private bool _wasRevoked;
+    private bool _isToldGone;
 
     public void Start() => world.After(random.Below(300_000), Grant);
 
@@ -36,7 +37,7 @@ internal sealed class LeaseClient(World world, CoordinationOracle oracle, SplitM
         Send(new LeaseRequest([_lease], (ulong)ttlMillis).As(KvOperation.Grant), granted =>
         {
             _life = new Lifetime(world, $"lease {_lease.Id:x}", _lease.Home, ttlMillis, sentAt);
-            (_renewsUntil, _wasRenewed, _wasRevoked) = (world.Now + (random.Below(3) * ttlMillis * 1_500), false, false);
+            (_renewsUntil, _wasRenewed, _wasRevoked, _isToldGone) = (world.Now + (random.Below(3) * ttlMillis * 1_500), false, false, false);
             if (granted.Error is null) Attach();
             else Start();
         });
@@ -92,10 +93,14 @@ internal sealed class LeaseClient(World world, CoordinationOracle oracle, SplitM
         (_wasRenewed, long sentAt) = (true, world.Now);
         Send(new LeaseRequest([_lease]).As(KvOperation.Renew), answer =>
         {
-            ulong? ttl = answer.Error is null ? LeaseAnswer.Decode(answer.Value).Leases[0].TtlMillis : null;
-            if (ttl > 0) _life.SentAt = sentAt;
-            if (ttl == 0 && !_isLoose) _life.ExpectNotEarly();
-            Later();
+            LeaseState? lease = answer.Error is null ? LeaseAnswer.Decode(answer.Value).Leases[0] : null;
+            if (lease?.TtlMillis > 0) _life.SentAt = sentAt;
+            if (lease?.TtlMillis == 0 && !_isLoose) _life.ExpectNotEarly();
+
+            // A lease that a split or a reopening has made final refuses renewals while its keys exist.
+            _isToldGone |= lease is { TtlMillis: 0, IsEnding: false } && !_isLoose && !world.Options.HasDisaster;
+            if (_isToldGone) Look(_keys[0]);
+            else Later();
         });
     }
 
@@ -110,6 +115,7 @@ internal sealed class LeaseClient(World world, CoordinationOracle oracle, SplitM
         Action expectNotLate = _life.BeginLook(GraceMicros);
         SimCall.Send(world, world.AnyNode(random), new KvRequest(KvOperation.Get, key).Encode(), KeyHash.Of(key), 2_000_000, found =>
         {
+            Invariant.Holds(!(_isToldGone && found is { Error: null, Existed: true }), $"{_life} has a key after a renewal found it gone");
             if (found is { Error: null, Existed: true } && !_wasRenewed) expectNotLate();
             if (found is { Error: null, Existed: false } && _keys.Remove(key) && !_wasRevoked) _life.ExpectNotEarly();
             Later();

@@ -143,7 +143,11 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
 
     public LeaseState Renew(LeaseName name, ulong user)
     {
-        if (Find(name.Id) is not { IsDue: false, IsFinal: false } lease || IsParted(lease)) return new LeaseState(name.Id, 0, 0);
+        if (Find(name.Id) is not { IsFinal: false } lease || IsParted(lease)) return new LeaseState(name.Id, 0, 0);
+#if MUTANTS
+        if (lease.IsDue && Mutants.On(Mutant.DueLeaseCalledGone)) return new LeaseState(name.Id, 0, 0);
+#endif
+        if (lease.IsDue) return LeaseState.Ending(name.Id);
         if (LeaseState.Excludes(lease.Owner, user)) return new LeaseState(name.Id, 0, 0, lease.Owner);
         LeaseState renewed = new(name.Id, lease.TtlMillis, lease.TtlMillis);
 #if MUTANTS
