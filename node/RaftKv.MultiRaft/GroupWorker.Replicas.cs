@@ -102,7 +102,7 @@ public sealed partial class GroupWorker
         replica.Reads.Clear();
         if (replica.Staged is { } staged) Refuse(staged);
         replica.Staged = null;
-        _logWriter.Add(new PersistWork(replica, 0, null, null, default, []) { IsRemoval = true }, 0);
+        _logWriter.Add(new PersistWork(replica, 0, null, null, default, []) { IsRemoval = true });
     }
 
     /// <summary>Offers a whole snapshot to its group. Busy: again when what is being applied is.</summary>

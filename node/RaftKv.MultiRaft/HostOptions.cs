@@ -52,6 +52,12 @@ public sealed record HostOptions
     /// <summary>Entry bytes that may wait for PERSIST before STEP takes no more proposals and appends.</summary>
     public long MaxPersistQueueBytes { get; init; } = 32 * 1024 * 1024;
 
+    /// <summary>
+    /// Entry bytes in one batch of the log, unless one Ready has more. A turn of STEP can overfill the queue of PERSIST several times, and
+    /// the log copies each batch into one array.
+    /// </summary>
+    public long MaxBatchBytes { get; init; } = 16 * 1024 * 1024;
+
     /// <summary>Entry bytes that may wait for APPLY before STEP takes no more proposals and appends.</summary>
     public long MaxApplyQueueBytes { get; init; } = 32 * 1024 * 1024;
 

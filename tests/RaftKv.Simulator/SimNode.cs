@@ -295,6 +295,7 @@ internal sealed partial class SimNode
             MaxAppendBytes = world.MaxAppendBytes,
             MaxCachedBytes = world.MaxCachedBytes,
             MaxUncommittedBytes = world.MaxUncommittedBytes,
+            MaxBatchBytes = world.MaxUncommittedBytes / 8,
             SnapshotEntries = (ulong)world.SnapshotEntries,
             CatchUpEntries = (ulong)world.CatchUpEntries,
             SnapshotChunkBytes = world.SnapshotChunkBytes,

@@ -67,9 +67,11 @@ public sealed class ByteWriter(int capacity = 256)
 
     /// <summary>Doubles an array, as far as one can grow. Throws <see cref="OverflowException"/> if none holds what is needed.</summary>
     [MethodImpl(MethodImplOptions.NoInlining)]
-    internal static void Grow(ref byte[] bytes, long needed)
+    internal static void Grow(ref byte[] bytes, long needed) => Resize(ref bytes, GrownLength(bytes.Length, needed));
+
+    /// <summary>Resizes an array that may be large for a limited heap.</summary>
+    public static void Resize(ref byte[] bytes, int length)
     {
-        int length = GrownLength(bytes.Length, needed);
         try
         {
             Array.Resize(ref bytes, length);

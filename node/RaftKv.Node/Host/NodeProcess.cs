@@ -340,6 +340,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         MaxInFlightBytes = options.MaxInflightBytes,
         MaxInboxBytes = options.Resources.Scaled(64 * Limits.Mebi, floor: 16 * Limits.Mebi),
         MaxPersistQueueBytes = Math.Max(options.Resources.Scaled(32 * Limits.Mebi, floor: 8 * Limits.Mebi), options.MaxInflightBytes),
+        MaxBatchBytes = options.Resources.Scaled(16 * Limits.Mebi, floor: 4 * Limits.Mebi),
         MaxApplyQueueBytes = options.Resources.Scaled(32 * Limits.Mebi, floor: 8 * Limits.Mebi),
         SnapshotEntries = (ulong)options.SnapshotEntries,
         SnapshotBytes = options.SnapshotBytes,

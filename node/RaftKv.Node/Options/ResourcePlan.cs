@@ -31,6 +31,12 @@ internal sealed record ResourcePlan(long? MemoryBytes, int Processors)
 
     private const long Mebi = Limits.Mebi;
 
+    /// <summary>
+    /// What a small node keeps outside its heap. It uses about half of this under load, and the page cache gets the rest. The heap needs
+    /// all that is left, because the budgets together can hold 260 MiB of it.
+    /// </summary>
+    private const long OutsideHeapBytes = 160 * Mebi;
+
     /// <summary>A lease takes up to 256 bytes of the heap, so all leases together get a sixteenth of the node's memory.</summary>
     private const long MemoryBytesPerLease = 16 * 256;
 
@@ -48,7 +54,7 @@ internal sealed record ResourcePlan(long? MemoryBytes, int Processors)
     public long? HeapBytes => MemoryBytes switch
     {
         null or >= PlentyBytes => null,
-        < LargestRequestBytes and long few => Math.Min(few / 8 * 5, LargestRequestBytes / 2),
+        < LargestRequestBytes and long few => Math.Min(Math.Max(few / 8 * 5, few - OutsideHeapBytes), LargestRequestBytes / 2),
         long more => Math.Max(more / 2, more - Limits.Gibi), // The rows of the largest request lie both in the heap and in a memtable.
     };
 

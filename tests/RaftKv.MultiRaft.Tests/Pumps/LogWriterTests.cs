@@ -84,6 +84,25 @@ public sealed class LogWriterTests
     }
 
     [Fact]
+    public void A_backlog_is_written_in_batches_of_a_bounded_size()
+    {
+        HostFixture follower = new(HostFixture.Options with { MaxBatchBytes = 2_500 }, Some.Recovered(1, 3));
+        for (ulong index = 11; index <= 15; index++)
+        {
+            follower.Arrive(Some.Message(MessageKind.Append, 2, 1, 6, index - 1, index == 11 ? 5UL : 6UL, 10, Some.Entry(index, 6, 1_000)));
+            follower.Step();
+        }
+
+        follower.Log.BeforeCommit = () => Assert.Empty(follower.Links.Sent);
+        follower.Persist();
+        Assert.Equal(
+            ["entries 11..11", "entries 12..12", "commit", "entries 13..13", "entries 14..14", "commit", "entries 15..15", "commit"],
+            follower.Trace.Take().Select(line => line.Replace("s1/r1 ", "", StringComparison.Ordinal)).Skip(1).Take(8));
+        follower.Step();
+        Assert.Equal(15UL, follower.Group.DurableIndex.Value);
+    }
+
+    [Fact]
     public void Entries_that_were_replaced_before_they_were_written_are_not_passed_off_as_durable()
     {
         HostFixture follower = new(Some.Recovered(1, 3));

@@ -6,7 +6,7 @@ using RaftKv.Contracts;
 namespace RaftKv.Node.Tests.Memory;
 
 /// <summary>Three nodes with eight shards, each in a <see cref="Container"/>. MEMORY_MIB=768 tries another size than the test's.</summary>
-internal sealed class ContainedCluster(TestCluster cluster) : IAsyncDisposable
+internal sealed class ContainedCluster(TestCluster cluster, long bytes) : IAsyncDisposable
 {
     private static readonly TimeSpan s_stepLimit = TimeSpan.FromMinutes(5);
 
@@ -14,12 +14,15 @@ internal sealed class ContainedCluster(TestCluster cluster) : IAsyncDisposable
 
     public NodeUnderTest[] Nodes => cluster.Nodes;
 
+    /// <summary>The memory of each node.</summary>
+    public long Bytes => bytes;
+
     public static async Task<ContainedCluster> StartAsync(long bytes, params string[] options)
     {
         if (Environment.GetEnvironmentVariable("MEMORY_MIB") is { } other) bytes = long.Parse(other, CultureInfo.InvariantCulture) * Limits.Mebi;
 
         // The long times keep leaders in place while nodes and clients overload one machine.
-        ContainedCluster made = new(TestCluster.Make(3, shards: 8, ["--time-scale-percent", "600", .. options]));
+        ContainedCluster made = new(TestCluster.Make(3, shards: 8, ["--time-scale-percent", "600", .. options]), bytes);
         try
         {
             foreach (NodeUnderTest node in made.Nodes) made.Containers.Add(Container.Around(node, bytes));
