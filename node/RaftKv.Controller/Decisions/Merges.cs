@@ -90,8 +90,16 @@ internal static class Merges
     /// would find the range only in the old one.
     /// </summary>
     /// <param name="versionOf">Returns the epoch version of the node's running replica of a shard, or null if it has none.</param>
-    public static bool HasLaggingHeir(ClusterState state, HashRange absorbed, Func<GroupId, ulong?> versionOf) => state.Shards.Values
-        .Any(heir => !heir.Id.IsController && heir.Range.Contains(absorbed.Start) && versionOf(heir.Id) < heir.Epoch.Version);
+    public static bool HasLaggingHeir(ClusterState state, HashRange absorbed, Func<GroupId, ulong?> versionOf)
+    {
+        ShardRecord[] lower = [.. state.Shards.Values.Where(shard => !shard.Id.IsController && shard.Range.Start <= absorbed.Start)];
+        ShardRecord heir = lower.MaxBy(static shard => shard.Range.Start)!;
+
+        // The heir may be the child of a later split. The node gets its replica only when one of the lower shards has caught up.
+        return versionOf(heir.Id) is null ? lower.Any(Lags) : Lags(heir);
+
+        bool Lags(ShardRecord shard) => versionOf(shard.Id) < shard.Epoch.Version;
+    }
 
     private static IEnumerable<NodeStatus> NodesOf(ClusterView view, ShardStatus shard) =>
         shard.Record.Members.Members.Select(member => view.Nodes[member.Node]);
