@@ -36,7 +36,8 @@ internal static class ClusterDocuments
     public static ShardInfo Shard(GroupId id, ClusterView view) => Of(view, StatusOf(id, view)) with { Why = [.. Explanations.OfShard(view, id)] };
 
     public static ShardStatus StatusOf(GroupId id, ClusterView view) =>
-        view.Shards.GetValueOrDefault(id) ?? throw new ApiException(ErrorCode.NoSuchShard, MergeExplanations.OfMissingShard(view.State, id));
+        view.Shards.GetValueOrDefault(id)
+        ?? throw new ApiException(ErrorCode.NoSuchShard, MergeExplanations.OfMissingShard(view.State, id));
 
     public static HotKeys Keys(ClusterView view, bool isByWrites, int limit)
     {

@@ -46,6 +46,7 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
             ApiException.ThrowIfFailed(answer);
             if (!renewal.IsEnding) return TtlSecondsOf(caller, renewal);
             await Task.Delay(Watches.RetryPause, cancellation);
+            caller.Gone.ThrowIfCancellationRequested();
         }
     }
 
@@ -110,6 +111,6 @@ internal readonly record struct Renewal(RenewalBatch Batch, int Position)
 {
     public LeaseName Lease => Batch.Leases[Position];
 
-    /// <summary>Whether it must be repeated, although its batch was answered without an error: see <see cref="LeaseState.IsEnding"/>.</summary>
+    /// <summary>See <see cref="LeaseState.IsEnding"/>. Its batch must have been answered without an error.</summary>
     public bool IsEnding => Batch.States[Position].IsEnding;
 }

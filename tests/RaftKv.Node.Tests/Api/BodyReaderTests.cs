@@ -118,7 +118,8 @@ public sealed class BodyReaderTests
     public async Task A_deadline_that_passes_just_after_an_abort_ends_only_the_request()
     {
         Arriving body = new(5) { Reader = new AbortedReader() };
-        await Assert.ThrowsAsync<ConnectionAbortedException>(() => _reader.ReadPutAsync(body.Request, s_put, BootClock.DeadlineIn(1)).AsTask());
+        Task reading = _reader.ReadPutAsync(body.Request, s_put, BootClock.DeadlineIn(1)).AsTask();
+        await Assert.ThrowsAsync<ConnectionAbortedException>(() => reading);
         Assert.True(body.IsAborted);
     }
 

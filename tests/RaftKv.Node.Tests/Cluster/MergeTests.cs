@@ -129,7 +129,8 @@ public sealed class MergeTests
         await CanMergeAsync(node, shard: 2);
         Assert.Contains("so this takes 2 merges", await TypeAsync(node, "shard merge --down-to 2 --dry-run"), StringComparison.Ordinal);
         Assert.Matches(
-            @"(?s)the cluster has \d shards.*is done: merge down to 2 shards\nexit 0", await TypeAsync(node, "shard merge --down-to 2 --wait"));
+            @"(?s)the cluster has \d shards.*is done: merge down to 2 shards\nexit 0",
+            await TypeAsync(node, "shard merge --down-to 2 --wait"));
         Assert.Matches("merge shard 4 into shard 3 +merge-down", await TypeAsync(node, "op list"));
         await node.DoAsync("GET /v1/admin/operations");
         Assert.Equal(Keys, (await node.DoAsync("GET /v1/kv?countOnly")).Number("count"));

@@ -25,7 +25,8 @@ public sealed class SmallContainerTests
             using EtcdClient etcd = new(away.Node.Url);
             RangeRequest sorted = new() { Key = EtcdClient.Bytes("large/"), RangeEnd = EtcdClient.Bytes("large0"), SortOrder = RangeRequest.Types.SortOrder.Descend };
             RpcException refusal = await Assert.ThrowsAsync<RpcException>(() => all.EtcdAsync(() => etcd.CallAsync<RangeRequest, RangeResponse>("KV", "Range", sorted), cancel));
-            Assert.Contains($"may keep {new ResourcePlan(cluster.Bytes, 1).HeapBytes / 4} bytes", refusal.Status.Detail, StringComparison.Ordinal);
+            long? heapBytes = new ResourcePlan(cluster.Bytes, Processors: 1).HeapBytes;
+            Assert.Contains($"may keep {heapBytes / 4} bytes", refusal.Status.Detail, StringComparison.Ordinal);
         });
         await away.KillAsync();
         await cluster.StepAsync("one node is away", cancel => two.LargePutsAsync(64, 384, cancel));

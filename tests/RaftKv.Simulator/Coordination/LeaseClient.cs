@@ -37,7 +37,8 @@ internal sealed class LeaseClient(World world, CoordinationOracle oracle, SplitM
         Send(new LeaseRequest([_lease], (ulong)ttlMillis).As(KvOperation.Grant), granted =>
         {
             _life = new Lifetime(world, $"lease {_lease.Id:x}", _lease.Home, ttlMillis, sentAt);
-            (_renewsUntil, _wasRenewed, _wasRevoked, _isToldGone) = (world.Now + (random.Below(3) * ttlMillis * 1_500), false, false, false);
+            _renewsUntil = world.Now + (random.Below(3) * ttlMillis * 1_500);
+            (_wasRenewed, _wasRevoked, _isToldGone) = (false, false, false);
             if (granted.Error is null) Attach();
             else Start();
         });
