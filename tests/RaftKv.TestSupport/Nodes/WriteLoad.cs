@@ -4,10 +4,14 @@ namespace RaftKv.TestSupport.Nodes;
 /// Clients that write, each key once, and remember what they were told. Afterwards every write said to be applied must be there, and
 /// every one said not to be must not.
 /// </summary>
-/// <remarks>Bounded: each client ends after a number of writes even if nobody stops it.</remarks>
+/// <remarks>
+/// Each client slows down after <see cref="FastWritesPerClient"/> writes, so that it outlasts a long test on a fast machine and leaves
+/// little to read back. It ends after some minutes even if nobody stops it.
+/// </remarks>
 public sealed class WriteLoad
 {
-    private const int MaxWritesPerClient = 5_000;
+    private const int FastWritesPerClient = 5_000;
+    private const int MaxWritesPerClient = 20_000;
     private const int TimeoutMillis = 2_000;
     private const int ReadersAtOnce = 8;
 
@@ -49,7 +53,15 @@ public sealed class WriteLoad
     {
         TaskCompletionSource reached = new(TaskCreationOptions.RunContinuationsAsynchronously);
         lock (_lock) _waiting.Add((_applied + more, reached));
-        await reached.Task.WaitAsync(Wait.Limit);
+        try
+        {
+            await reached.Task.WaitAsync(Wait.Limit);
+        }
+        catch (TimeoutException)
+        {
+            lock (_lock)
+                Wait.Fail($"{more} more writes", $"{_history.Count} were sent. Failed last:\n{string.Join('\n', _failures.TakeLast(5))}");
+        }
     }
 
     public async Task StopAsync()
@@ -78,8 +90,10 @@ public sealed class WriteLoad
     private async Task RunAsync(string prefix, int client)
     {
         int endpoint = client;
+        using PeriodicTimer pace = new(TimeSpan.FromMilliseconds(20));
         for (int i = 0; i < MaxWritesPerClient && !_isStopping; i++)
         {
+            if (i >= FastWritesPerClient) await pace.WaitForNextTickAsync();
             string key = $"{prefix}/{client}/{i}";
             DateTime began = DateTime.UtcNow;
             string problem = "no answer";
