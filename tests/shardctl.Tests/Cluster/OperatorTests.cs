@@ -120,6 +120,10 @@ public sealed partial class OperatorTests(FourNodes cluster) : IClassFixture<Fou
         Assert.Equal("running", Assert.Single((await node.OpenOperationsAsync(busy.Endpoint)).Operations).State);
         Shardctl.Ended ended = await cluster.RunAsync($"op cancel {id} --wait=30s");
         Assert.Equal((0, $"operation {id} is undone: move shard 1 from n3 to n4\ncancelled by an operator\n"), (ended.ExitCode, ended.Out));
+
+        // Otherwise n4's last report could make the cluster look steady while a shard that it led elects another leader.
+        await Wait.UntilAsync("other nodes lead all shards", async () =>
+            (await cluster.Client.ListShardsAsync()).Value?.Shards.All(shard => shard.Leader is not (null or "n4")) == true);
         cluster.N4.Signal(Posix.Continue);
     }
 
