@@ -86,8 +86,7 @@ public sealed class HandshakeTests
     {
         await using TestNode first = await TestNode.ListenAsync(1);
         await using TestNode second = await TestNode.ListenAsync(TestNode.HelloOf(2) with { ClusterId = 0xC2 });
-        first.Start(null, second.Address);
-        second.Start(null, first.Address);
+        TestNode.StartPair(first, second);
         foreach (TestNode node in new[] { first, second })
         {
             await node.Metrics.UntilAsync(5, "connections.refused", "direction=dialled");
@@ -103,8 +102,7 @@ public sealed class HandshakeTests
     {
         await using TestNode first = await TestNode.ListenAsync(TestNode.HelloOf(1) with { ClientUrl = "http://one:1" });
         await using TestNode second = await TestNode.ListenAsync(TestNode.HelloOf(2));
-        first.Start(null, second.Address);
-        second.Start(null, first.Address);
+        TestNode.StartPair(first, second);
         await first.Metrics.UntilAsync(1, "connections.opened", "direction=dialled");
         await second.Metrics.UntilAsync(1, "connections.opened", "direction=dialled");
         Assert.Equal("http://one:1", second.Links.ClientUrlOf(first.Hello.Node));

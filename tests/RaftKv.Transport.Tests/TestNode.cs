@@ -69,11 +69,19 @@ internal sealed class TestNode : IAsyncDisposable
     {
         TestNode first = await ListenAsync(1);
         TestNode second = await ListenAsync(2);
-        first.Start(options, second.Address);
-        second.Start(options, first.Address);
+        StartPair(first, second, options);
         await first.UpAsync(second);
         await second.UpAsync(first);
         return (first, second);
+    }
+
+    /// <summary>Both nodes accept before either dials, so that no first attempt fails.</summary>
+    public static void StartPair(TestNode first, TestNode second, TransportOptions? options = null)
+    {
+        first.Prepare(options, second.Address);
+        second.Prepare(options, first.Address);
+        first.Links.Start();
+        second.Links.Start();
     }
 
     public void Start(TransportOptions? options, params PeerAddress[] peers)
