@@ -875,6 +875,9 @@ public enum Mutant
     /// <summary>A chosen lease id is granted without a search for leases that have no reservation.</summary>
     UnreservedLeaseMissed,
 
+    /// <summary>The search for a chosen lease id skips shards although the lease's home may not reserve ids yet.</summary>
+    SearchTrustsOlderHome,
+
     /// <summary>A put attaches its key to any lease of that id in its shard.</summary>
     StoredTwinTakesAnyKey,
 

@@ -34,8 +34,13 @@ internal sealed class GrantPlan(PlanCalls calls, CoordinatorState coordinator, K
 #if MUTANTS
         if (Raft.Mutants.On(Raft.Mutant.UnreservedLeaseMissed)) return null;
 #endif
-        ShardDescription[] shards =
-            [.. calls.Map.Shards.Where(shard => !coordinator.ShardsWithoutUnreservedIds.Contains((shard.Id, shard.Epoch.Version)))];
+        // A skipped shard may have the id, so the grant itself must meet it. Shards reach feature level 3 one by one, and a shard that has
+        // not reached it grants a displaced lease without asking the shard that the id names.
+        bool grantChecksId = !_lease.IsDisplaced || HasOnlyReservedIds(calls.Map.ByHash(_lease.Home));
+#if MUTANTS
+        grantChecksId |= Raft.Mutants.On(Raft.Mutant.SearchTrustsOlderHome);
+#endif
+        ShardDescription[] shards = [.. calls.Map.Shards.Where(shard => !grantChecksId || !HasOnlyReservedIds(shard))];
         foreach (Pending<KvResponse> pending in Array.ConvertAll(shards, shard => calls.Send(SearchIn(shard), shard)))
         {
             KvResponse found = await pending;
@@ -52,6 +57,9 @@ internal sealed class GrantPlan(PlanCalls calls, CoordinatorState coordinator, K
 
         return null;
     }
+
+    private bool HasOnlyReservedIds(ShardDescription shard) =>
+        coordinator.ShardsWithoutUnreservedIds.Contains((shard.Id, shard.Epoch.Version));
 
     private KvRequest SearchIn(ShardDescription shard) =>
         new LeaseRequest([_lease with { Home = shard.Range.Start }]) { ChecksAllHomes = true }.As(KvOperation.ReadLease);

@@ -24,6 +24,29 @@ public sealed class GrantPlanTests
     }
 
     [Fact]
+    public void No_shard_is_skipped_until_the_home_of_a_displaced_lease_is_known_to_reserve_ids()
+    {
+        // Shard 1 reserves ids and grants the lease. Shard 2 has not reached feature level 3.
+        Grant(LeaseName.Of(7));
+        SentCall[] searches = _rig.ExpectAll(KvOperation.ReadLease, 1, 2);
+        searches[0].Succeed(new LeaseAnswer([], []).Encode());
+        searches[1].Fail(ErrorCode.LeaseNotFound);
+        _rig.Expect(KvOperation.Grant, 1).Succeed();
+
+        Pending<KvResponse> twin = Grant(LeaseName.Of(7, tagHash: ulong.MaxValue));
+        searches = _rig.ExpectAll(KvOperation.ReadLease, 1, 2);
+        searches[0].Succeed(new LeaseAnswer([new LeaseState(7, 1, 1)], []).Encode());
+        Assert.Equal(ErrorCode.LeaseExists, ResultOf(twin).Error);
+
+        // Once shard 2 reserves ids too, no grant searches any more.
+        Grant(LeaseName.Of(8));
+        _rig.Expect(KvOperation.ReadLease, 2).Succeed(new LeaseAnswer([], []).Encode());
+        _rig.Expect(KvOperation.Grant, 1).Succeed();
+        Grant(LeaseName.Of(9, tagHash: ulong.MaxValue));
+        _rig.Expect(KvOperation.Grant, 2);
+    }
+
+    [Fact]
     public void A_shard_is_searched_again_when_it_has_absorbed_another()
     {
         _rig.SplitShard2();
