@@ -214,8 +214,14 @@ internal sealed class SimCall : KvCall
 
         // A transaction over shards reads its answer afterwards, and another client's compaction may come first.
         isFailure &= !(IsCrossShard && response.Error == ErrorCode.OutcomeUnknown && response.Detail.Contains(ErrorCode.RevisionCompacted.Code, StringComparison.Ordinal));
+
+        // A backup asks for the changes of one shard's range. If a split comes first, its agent asks again for the new ranges.
+        isFailure &= !(response.Error == ErrorCode.WrongShard && NamesRangeOfShard());
         Invariant.Holds(!isFailure || !isHealthy, $"a {Operation} without faults ends in {response}");
     }
+
+    private bool NamesRangeOfShard() => Operation == KvOperation.Changes
+        && ChangesRequest.Decode(KvRequest.Decode(Request).Value) is { Hashes.IsFull: false, Keys.Hashes.IsFull: true };
 
     private void Answer(CallEnd end, KvResponse response)
     {
