@@ -1048,6 +1048,9 @@ public enum Mutant
 
     /// <summary>A recovery says that a sealed source has all writes, although its lost target may have absorbed it.</summary>
     SealedSourceCountsAsWhole,
+
+    /// <summary>A node deletes its replica of an absorbed range before it has one of the child of a later split.</summary>
+    UnbornHeirCountsAsCaughtUp,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

@@ -94,6 +94,9 @@ internal static class Merges
     {
         ShardRecord[] lower = [.. state.Shards.Values.Where(shard => !shard.Id.IsController && shard.Range.Start <= absorbed.Start)];
         ShardRecord heir = lower.MaxBy(static shard => shard.Range.Start)!;
+#if MUTANTS
+        if (Mutants.On(Mutant.UnbornHeirCountsAsCaughtUp)) return Lags(heir);
+#endif
 
         // The heir may be the child of a later split. The node gets its replica only when one of the lower shards has caught up.
         return versionOf(heir.Id) is null ? lower.Any(Lags) : Lags(heir);

@@ -45,6 +45,10 @@ public sealed class ResourcePlanTests
     public void The_budget_of_leases_follows_the_limit_or_else_the_machine(long? limit, long machine, int leases) =>
         Assert.Equal(leases, new ResourcePlan(limit, 2) { MachineBytes = machine }.Fit(Limits.Default).MaxLeasesPerNode);
 
+    /// <summary>All budgets together hold about 255 MiB there, and a heap of 320 MiB runs out under load.</summary>
+    [Fact]
+    public void A_node_with_512_MiB_has_a_heap_of_352_MiB() => Assert.Equal(352 * Mebi, new ResourcePlan(512 * Mebi, 1).HeapBytes);
+
     [Fact]
     public void More_memory_never_makes_anything_smaller()
     {
