@@ -1051,6 +1051,9 @@ public enum Mutant
 
     /// <summary>A node deletes its replica of an absorbed range before it has one of the child of a later split.</summary>
     UnbornHeirCountsAsCaughtUp,
+
+    /// <summary>The late answer of a read's attempt without a read revision ends a call that has got one since.</summary>
+    EarlierAttemptSpeaksForRevision,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

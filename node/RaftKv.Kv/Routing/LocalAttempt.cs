@@ -47,7 +47,7 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
         // STEP knows about the other attempts, so the error goes to the router on STEP instead of straight to the client. The answer to a
         // batch goes there too, because its items may contain errors.
         bool needsCertainty = call.IsWrite && call.IsRepeatable && (response.Error is not null || !response.Items.IsEmpty);
-        if (needsCertainty || AsksForRetry(response) || Router.Sequence.MustRereadAtRevision(call, response)) PostToRouter(response);
+        if (needsCertainty || AsksForRetry(response) || Router.Sequence.MayNeedRevision(call, response)) PostToRouter(response);
         else call.TryComplete(response);
     }
 
@@ -57,6 +57,16 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
     {
         // The router gets every answer of the current attempt. From an earlier attempt it gets only a final answer, because the call has
         // already been retried.
-        if (call.Attempts == _number || !AsksForRetry(response)) Router.OnAnswer(now, call, response);
+        if (call.Attempts == _number || !(AsksForRetry(response) || IsOutdated(response))) Router.OnAnswer(now, call, response);
     });
+
+    /// <summary>
+    /// Tells whether the answer asks for a read revision, and the call has taken another one since this attempt began. The router would
+    /// take the answer for one at that revision, and might tell the client that a revision which it has seen does not exist yet.
+    /// </summary>
+    private bool IsOutdated(KvResponse response) =>
+#if MUTANTS
+        !Raft.Mutants.On(Raft.Mutant.EarlierAttemptSpeaksForRevision) &&
+#endif
+        call.ReadRevision != (Barrier?.At ?? 0) && Router.Sequence.MayNeedRevision(call, response);
 }

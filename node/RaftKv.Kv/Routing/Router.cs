@@ -252,7 +252,7 @@ public sealed class Router : IRouter
 
         bool hasTime = now < call.DeadlineMicros;
         if (hasTime && response.Conflict is { } conflict) OnConflict(now, call, response, conflict);
-        else if (!call.HasReadRevision && Sequence.MustRereadAtRevision(call, response)) RereadAtRevision(now, call);
+        else if (Sequence.MustRereadAtRevision(call, response)) RereadAtRevision(now, call);
 #if MUTANTS
         else if (Mutants.On(Mutant.SplitShownToClients) && response.IsMisrouted) call.TryComplete(response);
 #endif

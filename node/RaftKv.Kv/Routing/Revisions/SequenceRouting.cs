@@ -127,10 +127,17 @@ public sealed class SequenceRouting
         Math.Min(Math.Max(readRevision, horizon), Watermarks.WatermarkOf(shard));
 
     /// <summary>
-    /// Some reads are sent to a shard without asking the sequencer first. Returns true if the shard's response shows that the read did need
-    /// a read revision from the sequencer, and must be repeated with one. Any thread may call this.
+    /// Tells whether the read must be repeated with a read revision. It keeps an answer that only lacks one if the sequencer has said that
+    /// it has none to give yet.
     /// </summary>
-    internal bool MustRereadAtRevision(KvCall call, KvResponse response)
+    internal bool MustRereadAtRevision(KvCall call, KvResponse response) => !call.HasReadRevision && MayNeedRevision(call, response)
+        && (!call.Read.HasSequencerAnswered || (_map.HasOneSequence && response.IsFutureRevision));
+
+    /// <summary>
+    /// Some reads are sent to a shard without asking the sequencer first. Returns true if the shard's response shows that the read may need
+    /// a read revision from the sequencer. Any thread may call this.
+    /// </summary>
+    internal bool MayNeedRevision(KvCall call, KvResponse response)
     {
         if (call.IsWrite) return false;
 
@@ -142,9 +149,10 @@ public sealed class SequenceRouting
 #endif
 
         // Once a cluster starts to use the sequencer, linearizable etcd reads need a read revision. If this node had not yet learned of
-        // that change, it sent the read without a read revision, and must repeat the read with one.
+        // that change, it sent the read without a read revision, and must repeat the read with one. The same holds for a read of a revision
+        // that the shard has not reached.
         return response.LacksReadRevision && _map.Current.Shards.Length > 1 && call is not InternalCall
-            && call is { NeedsReadRevision: true, Read.HasSequencerAnswered: false, Operation: not KvOperation.Changes };
+            && call.Operation != KvOperation.Changes && (call.NeedsReadRevision || response.IsFutureRevision);
     }
 
     /// <summary>Makes the call wait if it lacks a read revision that it needs. Returns true if it waits.</summary>
