@@ -109,6 +109,8 @@ internal sealed class EtcdOracle(World world)
     /// <summary>History goes when a client asks for that, when it is far back, or when other clients' values take too much room.</summary>
     private bool MayBeGone(long past, long revision)
     {
+        // The response has the revision at which the read began. If faults delayed the read, the shard may be far beyond that.
+        if (past < world.Safety.Expired) return true;
         long mostBytes = (revision - past) * 2 * world.Options.MaxPaddingBytes; // They put two values at a revision at most.
         return MayBeShortened || past < (long)world.Since || past < _highestCompactionAsked || past + World.Limits.HistoryRevisions < revision || mostBytes > World.Limits.MaxHistoryBytes / 2;
     }
