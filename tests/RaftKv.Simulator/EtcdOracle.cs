@@ -28,6 +28,13 @@ internal sealed class EtcdOracle(World world)
     private int _clients = world.Options.EtcdClients;
     private long _highestCompactionAsked;
 
+    /// <summary>The hashes of the clients' keys: one if the keys have a tag, else all.</summary>
+    private readonly HashRange _hashes =
+        EtcdRange.Of(ByteString.CopyFromUtf8(world.Prefix("etcd")), ByteString.CopyFromUtf8(world.Prefix("etcd") + "~")).Hashes;
+
+    /// <summary>A shard with keys of the clients has discarded the revisions below this one, and was far enough beyond them.</summary>
+    private long _expired;
+
     public EtcdKnowledge Known { get; private set; }
 
     /// <summary>A disk has been at its floor in a cluster with a controller, which then shortens the history.</summary>
@@ -41,6 +48,14 @@ internal sealed class EtcdOracle(World world)
 
     /// <summary>A client makes no more calls. True for the last one, which reads the receipts.</summary>
     public bool Leave() => --_clients == 0;
+
+    /// <summary>Shards that hold none of the clients' keys do not count, or their compactions would excuse an early one elsewhere.</summary>
+    public void AfterApply(in ShardMeta shard)
+    {
+        if (!shard.IsSequenced || !shard.Range.Overlaps(_hashes)) return;
+        long mustKeepFrom = (long)shard.Revision - World.Limits.HistoryRevisions;
+        _expired = Math.Max(_expired, Math.Min(mustKeepFrom, (long)shard.CompactRevision));
+    }
 
     public void OnCompactionAsked(long revision) => _highestCompactionAsked = Math.Max(_highestCompactionAsked, revision);
 
@@ -110,7 +125,7 @@ internal sealed class EtcdOracle(World world)
     private bool MayBeGone(long past, long revision)
     {
         // The response has the revision at which the read began. If faults delayed the read, the shard may be far beyond that.
-        if (past < world.Safety.Expired) return true;
+        if (past < _expired) return true;
         long mostBytes = (revision - past) * 2 * world.Options.MaxPaddingBytes; // They put two values at a revision at most.
         return MayBeShortened || past < (long)world.Since || past < _highestCompactionAsked || past + World.Limits.HistoryRevisions < revision || mostBytes > World.Limits.MaxHistoryBytes / 2;
     }

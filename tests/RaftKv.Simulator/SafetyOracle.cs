@@ -24,9 +24,6 @@ internal sealed class SafetyOracle(World world)
     /// <summary>The highest revision up to which any shard has given up its history.</summary>
     public ulong Compacted { get; private set; }
 
-    /// <summary>Revisions of the shared sequence below this one are old enough to be discarded, and a shard has discarded them.</summary>
-    public long Expired { get; private set; }
-
     /// <summary>After a STEP turn of <paramref name="node"/>.</summary>
     public void AfterStep(SimNode node)
     {
@@ -52,8 +49,7 @@ internal sealed class SafetyOracle(World world)
             ExpectDurable(node, machine.Group, machine.Applied, machine.Meta.AppliedTerm, "has applied");
             ExpectOneConfiguration(node, machine);
             Compacted = Math.Max(Compacted, machine.Meta.CompactRevision);
-            long mustKeepFrom = (long)machine.Meta.Revision - (long)World.Limits.HistoryRevisions;
-            if (machine.Meta.IsSequenced) Expired = Math.Max(Expired, Math.Min(mustKeepFrom, (long)machine.Meta.CompactRevision));
+            world.Etcd.AfterApply(machine.Meta);
             ExpectWithinBudget(node, machine);
             if (world.Differences?.MayDiffer(machine.Meta.Range) == true) continue;
 

@@ -1054,6 +1054,9 @@ public enum Mutant
 
     /// <summary>The late answer of a read's attempt without a read revision ends a call that has got one since.</summary>
     EarlierAttemptSpeaksForRevision,
+
+    /// <summary>A shard that takes its revisions from the shared sequence discards its history at every mark, however recent.</summary>
+    SharedHistoryEndsEarly,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>
