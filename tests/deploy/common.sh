@@ -86,7 +86,7 @@ need() {
 }
 
 need_image() {
-  need podman="Debian's podman" runc="Debian's runc"
+  need podman="Debian's podman" runc="Debian's runc" pgrep="Debian's procps"
   podman image exists "$image" || { echo "failed: $part: podman has no image $image; run make image ENGINE=podman"; exit 1; }
 }
 
@@ -100,6 +100,8 @@ isolate() {
   fi
   ip link set lo up
 }
+
+nothing_uses_the_place() { ! pgrep --full "$place/"; }
 
 # From here on podman has a store in $place with only the image in it, and needs no systemd.
 use_own_podman() {
@@ -127,6 +129,8 @@ network_config_dir = "$place/networks"
 END
   export CONTAINERS_CONF=$place/containers.conf CONTAINERS_STORAGE_CONF=$place/storage.conf
   at_exit umount --lazy "$place/store/overlay"
+  # When a container ends, its monitor starts another podman to clean up. That can outlast podman rm, and it mounts the store again.
+  at_exit wait_until 30 nothing_uses_the_place
   at_exit podman rm --all --force --time 0
   podman load --quiet --input "$place/image.tar" >/dev/null
   rm "$place/image.tar"
