@@ -353,6 +353,9 @@ public enum Mutant
     /// <summary>PERSIST writes any backlog as one batch.</summary>
     LogBatchUnbounded,
 
+    /// <summary>A JSON answer writes a large value in one piece.</summary>
+    JsonValueInOneArray,
+
     /// <summary>The keys of a lease are deleted at a revision each.</summary>
     LeaseEndsKeyByKey,
 

@@ -17,6 +17,10 @@ namespace RaftKv.Node.Http;
 internal sealed class JsonBody : IDisposable
 {
     private const int FlushBytes = 32 * Limits.Kibi;
+
+    /// <summary>In base64, a segment of this size nearly fills a pooled array of 16 KiB.</summary>
+    private const int SegmentBytes = 12_000;
+
     private static readonly JsonWriterOptions s_options = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
     private readonly HttpContext _http;
     private readonly Utf8JsonWriter _json;
@@ -46,10 +50,25 @@ internal sealed class JsonBody : IDisposable
     /// Writes the bytes as text under <paramref name="name"/> if they are UTF-8, otherwise as base64 under the name with "Base64" behind
     /// it.
     /// </summary>
+    /// <remarks>
+    /// A large value is written in segments. In one piece it would need a pooled array of two to eight times its size, and the shared pool
+    /// keeps dozens of such arrays outside of every budget.
+    /// </remarks>
     public void Bytes(string name, ReadOnlySpan<byte> bytes)
     {
-        if (Utf8.IsValid(bytes)) _json.WriteString(name, bytes);
-        else _json.WriteBase64String(name + "Base64", bytes);
+        bool isText = Utf8.IsValid(bytes);
+        _json.WritePropertyName(isText ? name : name + "Base64");
+        do
+        {
+            int length = Math.Min(bytes.Length, SegmentBytes);
+#if MUTANTS
+            if (Raft.Mutants.On(Raft.Mutant.JsonValueInOneArray)) length = bytes.Length;
+#endif
+            if (isText) _json.WriteStringValueSegment(bytes[..length], isFinalSegment: length == bytes.Length);
+            else _json.WriteBase64StringSegment(bytes[..length], isFinalSegment: length == bytes.Length);
+            bytes = bytes[length..];
+        }
+        while (!bytes.IsEmpty);
     }
 
     /// <summary>The position of a result. Every item of every answer has the same members for it.</summary>
