@@ -356,6 +356,12 @@ public enum Mutant
     /// <summary>A JSON answer writes a large value in one piece.</summary>
     JsonValueInOneArray,
 
+    /// <summary>The version cache grows with the store even on a node with little memory.</summary>
+    VersionCacheAlwaysGrows,
+
+    /// <summary>APPLY keeps the entries that it has applied until its next turn.</summary>
+    AppliedEntriesKeptForTheTurn,
+
     /// <summary>The keys of a lease are deleted at a revision each.</summary>
     LeaseEndsKeyByKey,
 

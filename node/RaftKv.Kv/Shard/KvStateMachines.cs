@@ -20,6 +20,9 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
         set => Volatile.Write(ref _versionCacheBytes, value);
     }
 
+    /// <summary>Whether a shard with a large store may take several times its <see cref="VersionCacheBytes"/>.</summary>
+    public bool MayGrowVersionCache { get; init; } = true;
+
     public ValuePlacement Placement { get; init; } = ValuePlacement.Default;
 
     public int ShortcutKeys { get; init; } = KvStateMachine.ShortcutKeys;
@@ -87,7 +90,7 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
     }
 
     private KvStateMachine Over(GroupId group, IOrderedStore store) =>
-        new(group, store, limits, VersionCacheBytes, heldBytes, ShortcutKeys) { Placement = Placement };
+        new(group, store, limits, VersionCacheBytes, heldBytes, ShortcutKeys, MayGrowVersionCache) { Placement = Placement };
 #if MUTANTS
 
     private static void Forget(IOrderedStore store, params ReadOnlySpan<byte> tags)

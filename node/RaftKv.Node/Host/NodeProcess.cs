@@ -111,7 +111,10 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         HostOptions hostOptions = HostOptionsOf(options, identity, bootId) with { Observer = _pumpTelemetry, HasLeases = node.Map.LeaseReads, Lives = lives };
         _handOverTimeout = HandOverTimeoutOf(hostOptions);
         long cacheBytes = VersionCacheShare(node.Recovered.Groups.Count(group => !group.Group.IsController));
-        _shardMachines = new KvStateMachines(stores, Limits.Default, cacheBytes, HeldRowBytes);
+        _shardMachines = new KvStateMachines(stores, Limits.Default, cacheBytes, HeldRowBytes)
+        {
+            MayGrowVersionCache = _resources.MayGrowVersionCache,
+        };
         NodeMachines machines = new(stores, _shardMachines);
         _host = MultiRaftHost.Start(hostOptions, node.Recovered, node.Log, machines, _links, BootClock.NowMicros);
         Router router = new(RouterOptionsOf(options, identity, bootId), node.Map, _host.Worker, _links);

@@ -69,6 +69,9 @@ internal sealed record ResourcePlan(long? MemoryBytes, int Processors)
     /// <summary>The shards share this cache equally. 64 MiB hold a million short keys, and a large limit allows more.</summary>
     public long VersionCacheBytes => Scaled(64 * Mebi, floor: 4 * Mebi) + Math.Min(SpareBytes / 128, 128 * Mebi);
 
+    /// <summary>Large stores may multiply the version cache by eight. A smaller heap needs that room for the clients' budgets.</summary>
+    public bool MayGrowVersionCache => MemoryBytes is null or >= 2L * Limits.Gibi;
+
     public int CompactionThreads => Math.Clamp(Processors / 4, 1, 8);
 
     /// <summary>The other half of the cores is for the pumps and the stores.</summary>

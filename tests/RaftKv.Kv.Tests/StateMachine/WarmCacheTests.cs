@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv.Tests.StateMachine;
@@ -49,6 +50,28 @@ public sealed class WarmCacheTests
         KvStateMachine child = Split();
         AssertPutsMake(version: 2, child);
         AssertPutsMake(version: 3, child);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_large_store_grows_the_cache_only_if_the_node_allows_it(bool mayGrow)
+    {
+        byte[] value = new byte[Limits.Mebi];
+        _first.Begin();
+        for (int i = 0; i < 17; i++)
+            _first.Apply(Next(_first, new KvRequest(KvOperation.Put, Entries.Bytes($"v{i}"), value).Encode()), true);
+        _first.Commit();
+        _first.Flush();
+
+        // The versions of all keys need more than this share, and less than eight times as much.
+        KvStateMachines machines = new(_stores, Limits.Default, 128 * Limits.Kibi, Limits.Mebi) { MayGrowVersionCache = mayGrow };
+        KvStateMachine opened = (KvStateMachine)machines.Open(Shard.Id, 1);
+        AssertPutsMake(version: 2, opened);
+        opened.Flush();
+        ((SimStore)_stores.Open(Shard.Id, 1)).IsRotten = true;
+        if (mayGrow) AssertPutsMake(version: 3, opened);
+        else Assert.ThrowsAny<StoreFailedException>(() => AssertPutsMake(version: 3, opened));
     }
 
     private static Entry Next(KvStateMachine machine, byte[] command) =>

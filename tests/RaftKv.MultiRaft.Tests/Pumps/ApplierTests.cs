@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Snapshots;
 using RaftKv.Raft;
@@ -207,6 +208,23 @@ public sealed class ApplierTests : IDisposable
         _applier.RunOnce();
         Assert.Equal(["s1 applied 13..13"], _trace.Take());
         Assert.False(_applier.HasWork);
+    }
+
+    [Fact]
+    public void An_applied_entry_is_released_before_its_turn_ends()
+    {
+        WeakReference applied = AddWatched(11), waiting = AddWatched(12);
+        Assert.True(_applier.RunUpTo(1));
+        GC.Collect();
+        Assert.Equal((false, true), (applied.IsAlive, waiting.IsAlive));
+
+        [MethodImpl(MethodImplOptions.NoInlining)]
+        WeakReference AddWatched(ulong index)
+        {
+            byte[] payload = new byte[8];
+            Add([new Entry(new LogIndex(index), new Term(5), EntryKind.Command, 0, 0, 0, payload)]);
+            return new WeakReference(payload);
+        }
     }
 
     [Fact]

@@ -49,6 +49,14 @@ public sealed class ResourcePlanTests
     [Fact]
     public void A_node_with_512_MiB_has_a_heap_of_352_MiB() => Assert.Equal(352 * Mebi, new ResourcePlan(512 * Mebi, 1).HeapBytes);
 
+    [Theory]
+    [InlineData(ResourcePlan.LoadBytes, false)]
+    [InlineData(ResourcePlan.LargestRequestBytes, false)]
+    [InlineData(2L * Limits.Gibi, true)]
+    [InlineData(null, true)]
+    public void The_version_cache_may_grow_from_2_GiB_on(long? limit, bool mayGrow) =>
+        Assert.Equal(mayGrow, new ResourcePlan(limit, 2).MayGrowVersionCache);
+
     [Fact]
     public void More_memory_never_makes_anything_smaller()
     {

@@ -21,11 +21,16 @@ internal sealed class VersionStore : IDisposable
     private KnownKeys _known;
     private EmptyRanges _emptyRanges;
     private FolderFilters _folders;
+    private readonly bool _mayGrowCache;
     private long _cacheBytes;
     private IOrderedCursor? _cursor;
 
-    public VersionStore(ShardBatch shard, long cacheBytes, int shortcutKeys)
+    public VersionStore(ShardBatch shard, long cacheBytes, int shortcutKeys, bool mayGrowCache = true)
     {
+        _mayGrowCache = mayGrowCache;
+#if MUTANTS
+        _mayGrowCache |= Raft.Mutants.On(Raft.Mutant.VersionCacheAlwaysGrows);
+#endif
         (_shard, _rows, _cacheBytes, _shortcutKeys) = (shard, shard.Rows, cacheBytes, shortcutKeys);
         _held = new HeldVersions(_rows);
         _runs = new Runs(shard.Store, shard.Group, cacheBytes);
@@ -76,7 +81,10 @@ internal sealed class VersionStore : IDisposable
     }
 
     /// <summary>Call this now and then while the store grows.</summary>
-    public void FitToStore() => _newest.OnStoreSize(_shard.Store.Size.FileBytes);
+    public void FitToStore()
+    {
+        if (_mayGrowCache) _newest.OnStoreSize(_shard.Store.Size.FileBytes);
+    }
 
     /// <summary>Call this after each batch and each transaction that reads: an open cursor keeps files from being deleted.</summary>
     public void Rest()
