@@ -1,4 +1,5 @@
 using System.Text;
+using System.Text.RegularExpressions;
 using Google.Protobuf;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Support;
@@ -50,7 +51,7 @@ public sealed class EqualAnswersTests(EqualAnswersTests.Twins twins) : IClassFix
             RawResponse expected = await AskAsync(twins.Kestrel, version, isDirect: false, line, body, headers);
             RawResponse actual = await AskAsync(twins.Direct, version, isDirect, line, body, headers);
             Assert.Equal(HeadOf(expected), HeadOf(actual));
-            Assert.Equal(expected.Text, actual.Text);
+            Assert.Equal(TextOf(expected), TextOf(actual));
         }
     }
 
@@ -130,8 +131,17 @@ public sealed class EqualAnswersTests(EqualAnswersTests.Twins twins) : IClassFix
     }
 
     private static string HeadOf(RawResponse answer) => $"{answer.Status} " + string.Join(", ", answer.Headers
-        .Select(header => s_moving.Contains(header.Key, StringComparer.OrdinalIgnoreCase) ? header.Key : $"{header.Key}: {header.Value}")
+        .Select(header => s_moving.Contains(header.Key, StringComparer.OrdinalIgnoreCase) || IsLengthOf(answer, header.Key, header.Value)
+            ? header.Key
+            : $"{header.Key}: {header.Value}")
         .Order());
+
+    /// <summary>Two bodies may differ in the digits of an index, so each length is compared with its own body.</summary>
+    private static bool IsLengthOf(RawResponse answer, string name, string value) =>
+        name.Equals("Content-Length", StringComparison.OrdinalIgnoreCase) && value == $"{answer.Body.Length}";
+
+    /// <summary>Leaders also append entries by the clock, so the log indexes of two clusters can differ.</summary>
+    private static string TextOf(RawResponse answer) => Regex.Replace(answer.Text, @"(?<=at index )\d+", "N");
 
     /// <summary>Without what tells the two clusters apart.</summary>
     private static IMessage? MessageOf(IMessage request, RawResponse answer)
