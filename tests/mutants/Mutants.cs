@@ -356,7 +356,7 @@ public enum Mutant
     /// <summary>A JSON answer writes a large value in one piece.</summary>
     JsonValueInOneArray,
 
-    /// <summary>The version cache grows with the store even on a node with little memory.</summary>
+    /// <summary>The version cache grows to its largest size even on a node with little memory.</summary>
     VersionCacheAlwaysGrows,
 
     /// <summary>APPLY keeps the entries that it has applied until its next turn.</summary>

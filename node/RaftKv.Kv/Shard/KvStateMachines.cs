@@ -20,8 +20,8 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
         set => Volatile.Write(ref _versionCacheBytes, value);
     }
 
-    /// <summary>Whether a shard with a large store may take several times its <see cref="VersionCacheBytes"/>.</summary>
-    public bool MayGrowVersionCache { get; init; } = true;
+    /// <summary>A shard with a large store may take up to this many times its <see cref="VersionCacheBytes"/>.</summary>
+    public int VersionCacheGrowth { get; init; } = KvStateMachine.MaxVersionCacheGrowth;
 
     public ValuePlacement Placement { get; init; } = ValuePlacement.Default;
 
@@ -90,7 +90,7 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
     }
 
     private KvStateMachine Over(GroupId group, IOrderedStore store) =>
-        new(group, store, limits, VersionCacheBytes, heldBytes, ShortcutKeys, MayGrowVersionCache) { Placement = Placement };
+        new(group, store, limits, VersionCacheBytes, heldBytes, ShortcutKeys, VersionCacheGrowth) { Placement = Placement };
 #if MUTANTS
 
     private static void Forget(IOrderedStore store, params ReadOnlySpan<byte> tags)

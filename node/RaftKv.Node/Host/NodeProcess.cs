@@ -113,7 +113,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         long cacheBytes = VersionCacheShare(node.Recovered.Groups.Count(group => !group.Group.IsController));
         _shardMachines = new KvStateMachines(stores, Limits.Default, cacheBytes, HeldRowBytes)
         {
-            MayGrowVersionCache = _resources.MayGrowVersionCache,
+            VersionCacheGrowth = _resources.VersionCacheGrowth,
         };
         NodeMachines machines = new(stores, _shardMachines);
         _host = MultiRaftHost.Start(hostOptions, node.Recovered, node.Log, machines, _links, BootClock.NowMicros);

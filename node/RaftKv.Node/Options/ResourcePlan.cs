@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.Kv;
 
 namespace RaftKv.Node.Options;
 
@@ -69,8 +70,12 @@ internal sealed record ResourcePlan(long? MemoryBytes, int Processors)
     /// <summary>The shards share this cache equally. 64 MiB hold a million short keys, and a large limit allows more.</summary>
     public long VersionCacheBytes => Scaled(64 * Mebi, floor: 4 * Mebi) + Math.Min(SpareBytes / 128, 128 * Mebi);
 
-    /// <summary>Large stores may multiply the version cache by eight. A smaller heap needs that room for the clients' budgets.</summary>
-    public bool MayGrowVersionCache => MemoryBytes is null or >= 2L * Limits.Gibi;
+    /// <summary>
+    /// The factor by which large stores may multiply the version cache. At <see cref="LoadBytes"/>, the clients' budgets leave no room for
+    /// growth. At <see cref="LargestRequestBytes"/>, growth adds at most 26 MiB, which still leaves room for the largest request.
+    /// </summary>
+    public int VersionCacheGrowth =>
+        (int)Math.Clamp(((MemoryBytes ?? PlentyBytes) - StartBytes) / (256 * Mebi), 1, KvStateMachine.MaxVersionCacheGrowth);
 
     public int CompactionThreads => Math.Clamp(Processors / 4, 1, 8);
 

@@ -53,9 +53,10 @@ public sealed class WarmCacheTests
     }
 
     [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public void A_large_store_grows_the_cache_only_if_the_node_allows_it(bool mayGrow)
+    [InlineData(1, false)]
+    [InlineData(2, false)]
+    [InlineData(5, true)]
+    public void A_large_store_grows_the_cache_only_as_far_as_the_node_allows(int growth, bool holdsAllKeys)
     {
         byte[] value = new byte[Limits.Mebi];
         _first.Begin();
@@ -64,13 +65,13 @@ public sealed class WarmCacheTests
         _first.Commit();
         _first.Flush();
 
-        // The versions of all keys need more than this share, and less than eight times as much.
-        KvStateMachines machines = new(_stores, Limits.Default, 128 * Limits.Kibi, Limits.Mebi) { MayGrowVersionCache = mayGrow };
+        // The versions of all keys need more than twice this share, and less than five times as much.
+        KvStateMachines machines = new(_stores, Limits.Default, 128 * Limits.Kibi, Limits.Mebi) { VersionCacheGrowth = growth };
         KvStateMachine opened = (KvStateMachine)machines.Open(Shard.Id, 1);
         AssertPutsMake(version: 2, opened);
         opened.Flush();
         ((SimStore)_stores.Open(Shard.Id, 1)).IsRotten = true;
-        if (mayGrow) AssertPutsMake(version: 3, opened);
+        if (holdsAllKeys) AssertPutsMake(version: 3, opened);
         else Assert.ThrowsAny<StoreFailedException>(() => AssertPutsMake(version: 3, opened));
     }
 

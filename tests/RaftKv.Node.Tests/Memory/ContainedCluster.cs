@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
 using RaftKv.Contracts;
+using RaftKv.Node.Options;
 
 namespace RaftKv.Node.Tests.Memory;
 
@@ -26,7 +27,12 @@ internal sealed class ContainedCluster(TestCluster cluster, long bytes) : IAsync
         try
         {
             foreach (NodeUnderTest node in made.Nodes) made.Containers.Add(Container.Around(node, bytes));
-            foreach (Container container in made.Containers) container.Start();
+            foreach (Container container in made.Containers)
+            {
+                container.HeapBytes = HeapBesideGrownCache(new ResourcePlan(bytes, Processors: 1));
+                container.Start();
+            }
+
             foreach (NodeUnderTest node in made.Nodes) await node.WaitReadyAsync();
             foreach (NodeUnderTest node in made.Nodes) await node.SaysAsync($"Memory: {bytes / Limits.Mebi} MiB (the container's limit)");
             return made;
@@ -73,4 +79,8 @@ internal sealed class ContainedCluster(TestCluster cluster, long bytes) : IAsync
         foreach (Container container in Containers) await container.DisposeAsync();
         await cluster.DisposeAsync();
     }
+
+    /// <summary>A test's stores are too small to grow the version cache fully, so the heap gives up what growth could take.</summary>
+    private static long? HeapBesideGrownCache(ResourcePlan plan) =>
+        plan.VersionCacheGrowth > 1 ? plan.HeapBytes - ((plan.VersionCacheGrowth - 1) * plan.VersionCacheBytes) : null;
 }

@@ -22,6 +22,9 @@ internal sealed class Container : IAsyncDisposable
 
     public NodeUnderTest Node { get; }
 
+    /// <summary>A heap limit below the one that the node would choose, or null.</summary>
+    public long? HeapBytes { get; set; }
+
     /// <summary>Skips the test where no group can be made.</summary>
     public static Container Around(NodeUnderTest node, long bytes)
     {
@@ -50,7 +53,8 @@ internal sealed class Container : IAsyncDisposable
     /// <summary>The process enters the group before it becomes the node, which looks for its limit only once.</summary>
     public void Start()
     {
-        Node.Start(before: ["/bin/sh", "-c", "echo $$ > \"$0/cgroup.procs\" && exec \"$@\"", _group.Path]);
+        string[] heapLimit = HeapBytes is { } bytes ? ["env", $"DOTNET_GCHeapHardLimit={bytes:x}"] : [];
+        Node.Start(before: ["/bin/sh", "-c", "echo $$ > \"$0/cgroup.procs\" && exec \"$@\"", _group.Path, .. heapLimit]);
         _isKilled = false;
     }
 

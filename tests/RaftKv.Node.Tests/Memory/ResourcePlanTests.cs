@@ -50,12 +50,16 @@ public sealed class ResourcePlanTests
     public void A_node_with_512_MiB_has_a_heap_of_352_MiB() => Assert.Equal(352 * Mebi, new ResourcePlan(512 * Mebi, 1).HeapBytes);
 
     [Theory]
-    [InlineData(ResourcePlan.LoadBytes, false)]
-    [InlineData(ResourcePlan.LargestRequestBytes, false)]
-    [InlineData(2L * Limits.Gibi, true)]
-    [InlineData(null, true)]
-    public void The_version_cache_may_grow_from_2_GiB_on(long? limit, bool mayGrow) =>
-        Assert.Equal(mayGrow, new ResourcePlan(limit, 2).MayGrowVersionCache);
+    [InlineData(ResourcePlan.StartBytes, 4)]
+    [InlineData(ResourcePlan.LoadBytes, 4)]
+    [InlineData(ResourcePlan.LargestRequestBytes, 38)]
+    [InlineData(ResourcePlan.PlentyBytes, 512)]
+    [InlineData(null, 512)]
+    public void The_version_cache_grows_only_as_far_as_the_heap_has_room(long? limit, long mebibytes)
+    {
+        ResourcePlan plan = new(limit, 2);
+        Assert.Equal(mebibytes, plan.VersionCacheGrowth * plan.VersionCacheBytes / Mebi);
+    }
 
     [Fact]
     public void More_memory_never_makes_anything_smaller()

@@ -8,12 +8,12 @@ namespace RaftKv.Kv;
 /// old ones, in any level, and no filter tells where. Owned by APPLY.
 /// </summary>
 /// <param name="maxBytes">For the versions. The values take up to half as much again. 0 keeps nothing.</param>
-internal sealed class NewestVersions(long maxBytes)
+/// <param name="maxGrowth">The versions of a large store take at most this many times <paramref name="maxBytes"/>.</param>
+internal sealed class NewestVersions(long maxBytes, int maxGrowth = NewestVersions.MaxGrowth)
 {
-    private const int MaxValueBytes = 2048;
+    public const int MaxGrowth = 8;
 
-    /// <summary>The versions of a large store take at most so many times <c>maxBytes</c>.</summary>
-    private const int MaxGrowth = 8;
+    private const int MaxValueBytes = 2048;
 
     /// <summary>
     /// Mostly short: revision, created, and in a half each the version and the revisions that its run spans. Else all fields, one by one.
@@ -32,7 +32,7 @@ internal sealed class NewestVersions(long maxBytes)
     public void Resize(long bytes)
     {
         Volatile.Write(ref _maxBytes, bytes);
-        _versions.Resize(Math.Clamp(Volatile.Read(ref _wantedBytes), bytes, MaxGrowth * bytes));
+        _versions.Resize(Math.Clamp(Volatile.Read(ref _wantedBytes), bytes, maxGrowth * bytes));
         _values.Resize(bytes / 2);
     }
 

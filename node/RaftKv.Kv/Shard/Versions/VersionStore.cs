@@ -21,15 +21,15 @@ internal sealed class VersionStore : IDisposable
     private KnownKeys _known;
     private EmptyRanges _emptyRanges;
     private FolderFilters _folders;
-    private readonly bool _mayGrowCache;
+    private readonly int _cacheGrowth;
     private long _cacheBytes;
     private IOrderedCursor? _cursor;
 
-    public VersionStore(ShardBatch shard, long cacheBytes, int shortcutKeys, bool mayGrowCache = true)
+    public VersionStore(ShardBatch shard, long cacheBytes, int shortcutKeys, int cacheGrowth = NewestVersions.MaxGrowth)
     {
-        _mayGrowCache = mayGrowCache;
+        _cacheGrowth = cacheGrowth;
 #if MUTANTS
-        _mayGrowCache |= Raft.Mutants.On(Raft.Mutant.VersionCacheAlwaysGrows);
+        if (Raft.Mutants.On(Raft.Mutant.VersionCacheAlwaysGrows)) _cacheGrowth = NewestVersions.MaxGrowth;
 #endif
         (_shard, _rows, _cacheBytes, _shortcutKeys) = (shard, shard.Rows, cacheBytes, shortcutKeys);
         _held = new HeldVersions(_rows);
@@ -55,7 +55,7 @@ internal sealed class VersionStore : IDisposable
     {
         long cacheBytes = Volatile.Read(ref _cacheBytes);
         _known?.IsClosed = true;
-        _newest = new NewestVersions(cacheBytes);
+        _newest = new NewestVersions(cacheBytes, _cacheGrowth);
         FitToStore();
         _known = new KnownKeys(_shard, _newest, _held);
         _emptyRanges = new EmptyRanges(_shortcutKeys);
@@ -81,10 +81,7 @@ internal sealed class VersionStore : IDisposable
     }
 
     /// <summary>Call this now and then while the store grows.</summary>
-    public void FitToStore()
-    {
-        if (_mayGrowCache) _newest.OnStoreSize(_shard.Store.Size.FileBytes);
-    }
+    public void FitToStore() => _newest.OnStoreSize(_shard.Store.Size.FileBytes);
 
     /// <summary>Call this after each batch and each transaction that reads: an open cursor keeps files from being deleted.</summary>
     public void Rest()
