@@ -26,13 +26,9 @@ internal sealed class ContainedCluster(TestCluster cluster, long bytes) : IAsync
         ContainedCluster made = new(TestCluster.Make(3, shards: 8, ["--time-scale-percent", "600", .. options]), bytes);
         try
         {
-            foreach (NodeUnderTest node in made.Nodes) made.Containers.Add(Container.Around(node, bytes));
-            foreach (Container container in made.Containers)
-            {
-                container.HeapBytes = HeapBesideGrownCache(new ResourcePlan(bytes, Processors: 1));
-                container.Start();
-            }
-
+            long? heapBytes = HeapBesideGrownCache(new ResourcePlan(bytes, Processors: 1));
+            foreach (NodeUnderTest node in made.Nodes) made.Containers.Add(Container.Around(node, bytes, heapBytes));
+            foreach (Container container in made.Containers) container.Start();
             foreach (NodeUnderTest node in made.Nodes) await node.WaitReadyAsync();
             foreach (NodeUnderTest node in made.Nodes) await node.SaysAsync($"Memory: {bytes / Limits.Mebi} MiB (the container's limit)");
             return made;

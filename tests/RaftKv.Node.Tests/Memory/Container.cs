@@ -9,24 +9,23 @@ internal sealed class Container : IAsyncDisposable
 {
     private readonly ControlGroup _group;
     private readonly bool _isUnified;
+    private readonly long? _heapBytes;
     private readonly Timer _sampler;
     private volatile bool _isKilled;
     private long _anonymous;
     private long _total;
 
-    private Container(NodeUnderTest node, ControlGroup group, bool isUnified)
+    private Container(NodeUnderTest node, ControlGroup group, bool isUnified, long? heapBytes)
     {
-        (Node, _group, _isUnified) = (node, group, isUnified);
+        (Node, _group, _isUnified, _heapBytes) = (node, group, isUnified, heapBytes);
         _sampler = new Timer(_ => Sample(), null, 0, 50);
     }
 
     public NodeUnderTest Node { get; }
 
-    /// <summary>A heap limit below the one that the node would choose, or null.</summary>
-    public long? HeapBytes { get; set; }
-
     /// <summary>Skips the test where no group can be made.</summary>
-    public static Container Around(NodeUnderTest node, long bytes)
+    /// <param name="heapBytes">A heap limit below the one that the node would choose, or null.</param>
+    public static Container Around(NodeUnderTest node, long bytes, long? heapBytes = null)
     {
         Prerequisites.Root();
         GroupTree? tree = GroupTree.Of(GroupController.Memory);
@@ -47,13 +46,13 @@ internal sealed class Container : IAsyncDisposable
         Assert.True(group.TryLimitMemory(bytes));
         string swap = Path.Combine(group.Path, tree.IsUnified ? "memory.swap.max" : "memory.swappiness");
         if (File.Exists(swap)) File.WriteAllText(swap, "0");
-        return new Container(node, group, tree.IsUnified);
+        return new Container(node, group, tree.IsUnified, heapBytes);
     }
 
     /// <summary>The process enters the group before it becomes the node, which looks for its limit only once.</summary>
     public void Start()
     {
-        string[] heapLimit = HeapBytes is { } bytes ? ["env", $"DOTNET_GCHeapHardLimit={bytes:x}"] : [];
+        string[] heapLimit = _heapBytes is { } bytes ? ["env", $"DOTNET_GCHeapHardLimit={bytes:x}"] : [];
         Node.Start(before: ["/bin/sh", "-c", "echo $$ > \"$0/cgroup.procs\" && exec \"$@\"", _group.Path, .. heapLimit]);
         _isKilled = false;
     }

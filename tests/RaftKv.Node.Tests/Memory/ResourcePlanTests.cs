@@ -61,6 +61,13 @@ public sealed class ResourcePlanTests
         Assert.Equal(mebibytes, plan.VersionCacheGrowth * plan.VersionCacheBytes / Mebi);
     }
 
+    [Theory]
+    [InlineData(1024, 3)]
+    [InlineData(2303, 7)]
+    [InlineData(2304, 8)]
+    public void The_version_cache_can_triple_with_1_GiB_and_grow_eightfold_with_2304_MiB(long mebibytes, int growth) =>
+        Assert.Equal(growth, new ResourcePlan(mebibytes * Mebi, 2).VersionCacheGrowth);
+
     [Fact]
     public void More_memory_never_makes_anything_smaller()
     {
