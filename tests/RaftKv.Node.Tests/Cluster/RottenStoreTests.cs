@@ -43,47 +43,61 @@ public sealed class RottenStoreTests
         Assert.Equal(["2"], (await Client.GetJsonAsync(rotten.Url, "/v1/status")).GetProperty("groups").EnumerateArray().Select(group => group.GetProperty("shard").ToString()));
     }
 
-    // A sector that cannot be read is damage too, also if it is a compaction that meets it: then the next write to the store is refused
-    // with what the compaction was told.
-    [Theory, Trait("Stage", "long")]
-    [InlineData(false)]
-    [InlineData(true, Explicit = true)]
-    public async Task A_replica_whose_table_files_cannot_be_read_stops_and_the_nodes_others_go_on(bool isMetByCompaction)
+    [Fact, Trait("Stage", "long")]
+    public async Task A_replica_whose_table_files_cannot_be_read_stops_and_the_nodes_others_go_on()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 2);
+        NodeUnderTest broken = cluster.Nodes[0];
+        string[] keys = [.. Enumerable.Range(0, 20).Select(i => $"key-{i}")];
+        string value = new('v', 50_000);
+        foreach (string key in keys) Assert.Equal(Outcome.Applied, await Client.PutAsync(broken.Url, key, value));
+        foreach (string key in keys) Assert.Equal(value, await Client.GetAsync(broken.Url, key));
+
+        // A flush reads table files too. After a clean restart, none is under way that could fail before a client's read does.
+        broken.Signal(Posix.Terminate);
+        Assert.Equal(0, await broken.WaitForExitAsync());
+        broken.Start();
+        await broken.WaitReadyAsync();
+
+        string store = Directory.GetDirectories(Path.Combine(broken.Directory, "shards", "1")).Single();
+        string trace = Path.Combine(cluster.DirectoryPath, "strace.txt");
+        await Strace.AttachAsync(trace, broken, new FailingCall("pread64", "EIO", 1, Directory.GetFiles(store, "*.sst")));
+        await Wait.UntilAsync("replica 1 of shard 1 is stopped", async () =>
+        {
+            foreach (string key in keys) await Client.Http.GetAsync(new Uri(broken.Url, $"/v1/kv/{key}?consistency=stale"));
+            return (await StoppedAsync(broken)).Length == 1;
+        }, () => $"{Strace.InjectedAt(trace).Length} reads have failed. {broken.Output}");
+        await AssertOnlyShard1StoppedAsync(broken, $"store {store}: (get|scan)", keys);
+    }
+
+    // If a compaction cannot read a sector, the next write to the store is refused with the compaction's error.
+    [Fact(Explicit = true), Trait("Stage", "long")]
+    public async Task A_replica_whose_compaction_cannot_read_stops_and_the_nodes_others_go_on()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3, 2, "--snapshot-entries", "20", "--catch-up-entries", "0");
         NodeUnderTest broken = cluster.Nodes[0];
         string[] keys = [.. Enumerable.Range(0, 8).Select(i => $"key-{i}")];
         string store = Directory.GetDirectories(Path.Combine(broken.Directory, "shards", "1")).Single();
         string[] tables = [];
-        int rounds = 0;
-        string value = new('v', isMetByCompaction ? 2_000 : 50_000); // Compactions pass values of 2 KiB by.
-        while (tables.Length != 3) // The first is of the store's birth, small and in the block cache.
+        string value = new('v', 2_000); // Compactions pass values of 2 KiB by.
+        for (int round = 0; tables.Length != 3; round++) // The first is of the store's birth, small and in the block cache.
         {
             broken.Signal(Posix.Continue);
-            foreach (string key in keys) Assert.Equal(Outcome.Applied, await Client.PutAsync(broken.Url, $"{key}-{rounds}", value));
-            rounds++;
+            foreach (string key in keys) Assert.Equal(Outcome.Applied, await Client.PutAsync(broken.Url, $"{key}-{round}", value));
             await broken.PauseAsync();
             tables = [.. Directory.GetFiles(store, "*.sst").Order(StringComparer.Ordinal)];
         }
 
         // Only a compaction reads an old table for what the newest has as well.
         string trace = Path.Combine(cluster.DirectoryPath, "strace.txt");
-        await Strace.AttachAsync(trace, broken, new FailingCall("pread64", "EIO", 1, isMetByCompaction ? tables[..2] : tables));
+        await Strace.AttachAsync(trace, broken, new FailingCall("pread64", "EIO", 1, tables[..2]));
         broken.Signal(Posix.Continue);
         await Wait.UntilAsync("replica 1 of shard 1 is stopped", async () =>
         {
-            if (isMetByCompaction) foreach (string key in keys) await Client.PutAsync(broken.Url, key, "again");
-            else foreach (string key in keys.SelectMany(key => Enumerable.Range(0, rounds).Select(round => $"{key}-{round}"))) await Client.Http.GetAsync(new Uri(broken.Url, $"/v1/kv/{key}?consistency=stale"));
+            foreach (string key in keys) await Client.PutAsync(broken.Url, key, "again");
             return (await StoppedAsync(broken)).Length == 1;
         }, () => $"{Strace.InjectedAt(trace).Length} reads have failed. {broken.Output}");
-        JsonElement stopped = (await StoppedAsync(broken)).Single();
-        Assert.Equal(1, stopped.GetProperty("shard").GetInt32());
-        string asked = isMetByCompaction ? "(write|flush|background work)" : "(get|scan)";
-        Assert.Matches($"^store {store}: {asked} failed: IO error: While pread .*: Input/output error$", stopped.GetProperty("reason").GetString());
-        foreach (string key in keys) Assert.Equal(Outcome.Applied, await Client.PutAsync(broken.Url, key, "it goes on"));
-        foreach (string key in keys) Assert.Equal("it goes on", await Client.GetAsync(broken.Url, key));
-        Assert.Equal(["2"], (await Client.GetJsonAsync(broken.Url, "/v1/status")).GetProperty("groups").EnumerateArray().Select(group => group.GetProperty("shard").ToString()));
-        Assert.False(broken.HasEnded);
+        await AssertOnlyShard1StoppedAsync(broken, $"store {store}: (write|flush|background work)", keys);
     }
 
     // RocksDB reads what it has flushed once. Damage that shows when a node stops is no reason to stop less cleanly.
@@ -106,6 +120,19 @@ public sealed class RottenStoreTests
         node.Start(); // The log still has it, and the disk reads again.
         await node.WaitReadyAsync();
         foreach (string key in keys) Assert.Equal("value", await Client.GetAsync(node.Url, key));
+    }
+
+    /// <param name="operation">A pattern for the store and the operation whose read has failed.</param>
+    private static async Task AssertOnlyShard1StoppedAsync(NodeUnderTest node, string operation, string[] keys)
+    {
+        JsonElement stopped = (await StoppedAsync(node)).Single();
+        Assert.Equal(1, stopped.GetProperty("shard").GetInt32());
+        Assert.Matches($"^{operation} failed: IO error: While pread .*: Input/output error$", stopped.GetProperty("reason").GetString());
+        foreach (string key in keys) Assert.Equal(Outcome.Applied, await Client.PutAsync(node.Url, key, "it goes on"));
+        foreach (string key in keys) Assert.Equal("it goes on", await Client.GetAsync(node.Url, key));
+        JsonElement groups = (await Client.GetJsonAsync(node.Url, "/v1/status")).GetProperty("groups");
+        Assert.Equal(["2"], groups.EnumerateArray().Select(group => group.GetProperty("shard").ToString()));
+        Assert.False(node.HasEnded);
     }
 
     private static async Task<JsonElement[]> StoppedAsync(NodeUnderTest node) =>
