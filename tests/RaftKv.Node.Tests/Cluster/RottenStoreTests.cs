@@ -27,7 +27,7 @@ public sealed class RottenStoreTests
         Rot(file, isManifest ? 20 : new FileInfo(file).Length / 2);
         rotten.Start();
 
-        // Reading as it is finds the rot; whoever asks is answered by others.
+        // Stale reads go to the local store and hit the corruption. From then on, other nodes answer them.
         await Wait.UntilAsync("replica 1 of shard 1 is stopped", async () =>
         {
             foreach (string key in keys) await Client.Http.GetAsync(new Uri(rotten.Url, $"/v1/kv/{key}?consistency=stale"));
@@ -79,8 +79,10 @@ public sealed class RottenStoreTests
         string[] keys = [.. Enumerable.Range(0, 8).Select(i => $"key-{i}")];
         string store = Directory.GetDirectories(Path.Combine(broken.Directory, "shards", "1")).Single();
         string[] tables = [];
-        string value = new('v', 2_000); // Compactions pass values of 2 KiB by.
-        for (int round = 0; tables.Length != 3; round++) // The first is of the store's birth, small and in the block cache.
+        string value = new('v', 2_000); // Values of 2 KiB or more are stored apart from their keys, and compactions skip them.
+
+        // The first table is written when the store is created. It is small and stays in the block cache, so two more are needed.
+        for (int round = 0; tables.Length != 3; round++)
         {
             broken.Signal(Posix.Continue);
             foreach (string key in keys) Assert.Equal(Outcome.Applied, await Client.PutAsync(broken.Url, $"{key}-{round}", value));
@@ -117,7 +119,7 @@ public sealed class RottenStoreTests
         Assert.Contains("Stopped", node.Output, StringComparison.Ordinal);
         Assert.False(File.Exists(Path.Combine(node.Directory, "node.pid")));
 
-        node.Start(); // The log still has it, and the disk reads again.
+        node.Start(); // The log still has the writes, and the disk is readable again.
         await node.WaitReadyAsync();
         foreach (string key in keys) Assert.Equal("value", await Client.GetAsync(node.Url, key));
     }
