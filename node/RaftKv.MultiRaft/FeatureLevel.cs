@@ -16,6 +16,7 @@ namespace RaftKv.MultiRaft;
 /// <item><term>3</term><description>protocol 5: with one sequence, a lease id is unique in the cluster; a guest row names the user who
 /// caused it; a split drops the copies of leases that a half does not need; one transaction may end many expired
 /// leases</description></item>
+/// <item><term>4</term><description>protocol 6: the rules of release 1.4</description></item>
 /// </list>
 /// <list type="bullet">
 /// <item>An entry names the level that its leader wrote it at. A replica that applies it raises its shard's level to that, and applies
@@ -35,12 +36,14 @@ public static class FeatureLevel
     public const byte WithEtcd = 1;
     public const byte WithBudget = 2;
     public const byte WithUniqueLeases = 3;
-    public const byte Newest = WithUniqueLeases;
+    public const byte WithClusterTime = 4;
+    public const byte Newest = WithClusterTime;
 
     /// <summary>The newest level that a node of this protocol knows.</summary>
     public static byte Of(ushort protocol) => protocol switch
     {
-        >= Hello.UniqueLeasesProtocol => WithUniqueLeases,
+        >= Hello.ClusterTimeProtocol => WithClusterTime,
+        Hello.UniqueLeasesProtocol => WithUniqueLeases,
         Hello.BudgetProtocol => WithBudget,
         >= Hello.EtcdProtocol => WithEtcd,
         _ => First,

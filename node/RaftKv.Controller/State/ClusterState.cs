@@ -16,7 +16,10 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>From this cluster version on, every node speaks protocol 5, so the entries and formats of release 1.3 may be used.</summary>
     public const byte UniqueLeasesVersion = 4;
 
-    public const byte NewestVersion = UniqueLeasesVersion;
+    /// <summary>From this cluster version on, every node speaks protocol 6, so the entries and formats of release 1.4 may be used.</summary>
+    public const byte ClusterTimeVersion = 5;
+
+    public const byte NewestVersion = ClusterTimeVersion;
 
     /// <summary>Operations that have ended are forgotten when so many have ended after them.</summary>
     public const int MaxEndedOperations = 200;

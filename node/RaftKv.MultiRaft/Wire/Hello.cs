@@ -19,7 +19,7 @@ namespace RaftKv.MultiRaft.Wire;
 /// | client url (block; absent: empty) | channel u8 (absent: 0, messages) | met disk id u64 (absent: 0)
 /// | if protocol max is 3 or more: map number u64 | peer address (block)
 /// | if protocol max is 4 or more: release (block) | seen position (absent: none)
-/// | if it holds an upgrade, which only protocol 5 can: 1 u8
+/// | if it holds an upgrade, which needs protocol 5: 1 u8
 /// </code>
 /// </remarks>
 public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong ClusterId, ulong MapDigest, NodeId Node, ulong DiskId, ulong BootId, NodeId Addressee, string Name, string ClientUrl = "",
@@ -39,7 +39,10 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
     /// <summary>Release 1.3 speaks this protocol, which has <see cref="FeatureLevel.WithUniqueLeases"/>.</summary>
     public const ushort UniqueLeasesProtocol = 5;
 
-    public const ushort NewestProtocol = UniqueLeasesProtocol;
+    /// <summary>Release 1.4 speaks this protocol, which has <see cref="FeatureLevel.WithClusterTime"/>.</summary>
+    public const ushort ClusterTimeProtocol = 6;
+
+    public const ushort NewestProtocol = ClusterTimeProtocol;
     private const uint Magic = 0x50564B52; // "RKVP"
 
     /// <summary>The number of the newest state of the cluster that the node has.</summary>
