@@ -95,8 +95,8 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     public void Ask(long now, Command command, long deadlineMicros, Action<CommandResult> onDone) =>
         _commands.Ask(now, _state, command, deadlineMicros, onDone);
 
-    /// <summary>Returns the nodes that keep an upgrade from being finalized. On the STEP thread.</summary>
-    public string[] OutdatedNodes(long now) => _upgrade.Outdated(now, _state);
+    /// <summary>Returns the nodes whose release may be too old for the command. On the STEP thread.</summary>
+    public string[] OutdatedNodes(long now, CommandKind command) => _upgrade.OutdatedFor(now, _state, command);
 
     /// <inheritdoc cref="ControlLinks.SendMoveLeader"/>
     public void MoveLeader(LeaderMove move, Term term) => _links.SendMoveLeader(move, term);

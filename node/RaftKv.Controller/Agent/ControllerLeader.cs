@@ -122,7 +122,8 @@ internal sealed class ControllerLeader(AgentOptions options, GroupWorker worker,
         while (_waiting.TryDequeue(out Request? request))
         {
             CommandResult? earlier = _answered.FirstOrDefault(answered => answered.Id == request.Id).Result;
-            Decision? decision = earlier is null ? new(view, request.Command, request.Id, upgrade.Outdated(now, view.State)) : null;
+            string[] outdated = upgrade.OutdatedFor(now, view.State, request.Command.Kind);
+            Decision? decision = earlier is null ? new(view, request.Command, request.Id, outdated) : null;
             if (decision is { Change.IsEmpty: false })
             {
                 Propose(now, decision.Change, request, decision.Result);

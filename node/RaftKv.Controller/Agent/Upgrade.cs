@@ -7,6 +7,19 @@ namespace RaftKv.Controller;
 /// <remarks>A handshake tells both a node's protocol and its hold, so nobody can see the new release without the hold.</remarks>
 internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences silences)
 {
+    /// <summary>Each release has a cluster version, and features that wait until the cluster has reached it.</summary>
+    private static readonly (byte Version, string Name, string[] Features)[] s_releases =
+    [
+        (ClusterState.ControlledVersion, "1.1", []),
+        (ClusterState.BudgetVersion, "1.2", ["users", "backups", "cross-shard requests", "history settings", "replica checks"]),
+        (ClusterState.UniqueLeasesVersion, "1.3",
+        [
+            "merges", "unique lease IDs across shards", "limits on a user's leases", "transactions on prefixes",
+            "the controller's view of degraded nodes",
+        ]),
+        (ClusterState.ClusterTimeVersion, "1.4", ["one Raft term in etcd's API", "idempotency records that follow the majority's clock"]),
+    ];
+
     /// <summary>Returns the newest version that every node knows, or the current one while a node holds the upgrade.</summary>
     public byte NextVersion(long now, ClusterState state)
     {
@@ -19,7 +32,7 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
     }
 
     /// <summary>Returns the nodes that are not known to speak the version's protocol. A node that is down does not count.</summary>
-    public string[] Outdated(long now, ClusterState state, byte version = ClusterState.NewestVersion) =>
+    public string[] Outdated(long now, ClusterState state, byte version) =>
     [
         .. from node in state.Members
         where node.Id != options.Own.Id && links.ProtocolOf(node.Id) < Admission.ProtocolOf(version)
@@ -27,19 +40,21 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
         select node.Name,
     ];
 
+    /// <summary>Returns the nodes that are not known to run the release that a merge, or the end of an upgrade, needs.</summary>
+    public string[] OutdatedFor(long now, ClusterState state, CommandKind command) => command switch
+    {
+        CommandKind.Finalize => Outdated(now, state, ClusterState.NewestVersion),
+        CommandKind.Merge or CommandKind.MergeDown => Outdated(now, state, ClusterState.UniqueLeasesVersion),
+        _ => [],
+    };
+
     /// <summary>Any thread may call this. A cluster of release 1.0 cannot be held, because it has no controller to finalize it.</summary>
     public UpgradeHold? HoldOf(ClusterState state)
     {
         if (state.Version is < ClusterState.ControlledVersion or ClusterState.NewestVersion) return null;
         var holders = state.Members.Where(node => node.Id == options.Own.Id ? options.HoldsUpgrade : links.HoldsUpgrade(node.Id));
         if (holders.Select(static node => node.Name).Order(StringComparer.Ordinal).ToArray() is not [_, ..] names) return null;
-        string[] ofNewest =
-        [
-            "unique lease IDs across shards", "limits on a user's leases", "transactions on prefixes",
-            "the controller's view of degraded nodes",
-        ];
-        return state.Version == ClusterState.BudgetVersion
-            ? new("1.2", names, ofNewest)
-            : new("1.1", names, ["users", "backups", "cross-shard requests", "history settings", "replica checks", .. ofNewest]);
+        var later = s_releases.Where(release => release.Version > state.Version);
+        return new(s_releases.Last(release => release.Version <= state.Version).Name, names, [.. later.SelectMany(one => one.Features)]);
     }
 }

@@ -29,7 +29,7 @@ public enum CommandKind : byte
     /// <summary>Says that the shard's replica on the node is right.</summary>
     Trust,
 
-    /// <summary>Moves a held upgrade to the newest version. Only a controller of release 1.3 knows it.</summary>
+    /// <summary>Moves a held upgrade to the newest version. A controller before release 1.3 does not know it.</summary>
     Finalize,
 
     /// <summary>Merges the shard with a neighbour. This kind and the next one need a controller of release 1.3.</summary>

@@ -10,7 +10,7 @@ public sealed partial class Decision
     private readonly ulong _requestId;
 
     /// <param name="requestId">A repeated command with the same id finds the operation that it began. 0 for a dry run.</param>
-    /// <param name="outdated">The nodes that are not known to run the newest release.</param>
+    /// <param name="outdated">The nodes that are not known to run the release that the command needs.</param>
     public Decision(ClusterView view, Command command, ulong requestId = 0, string[]? outdated = null)
     {
         _view = view;

@@ -9,7 +9,7 @@ internal static class Merges
     public const int MinShards = 2;
 
     /// <summary>Returns why this cluster cannot merge any shards, or null if it can.</summary>
-    /// <param name="outdated">The nodes that are not known to run the newest release.</param>
+    /// <param name="outdated">The nodes that are not known to run release 1.3 or later.</param>
     public static CommandResult? RefusalOf(ClusterState state, string[] outdated)
     {
         if (state.Version < ClusterState.UniqueLeasesVersion || outdated.Length > 0)

@@ -30,7 +30,8 @@ internal sealed class ControllerClient(ClusterAgent agent, GroupWorker worker)
     public UpgradeHold? Hold => agent.Hold;
 
     /// <inheritdoc cref="ClusterAgent.OutdatedNodes"/>
-    public Task<string[]> OutdatedNodesAsync() => worker.OnStepAsync<string[]>((now, done) => done(agent.OutdatedNodes(now)));
+    public Task<string[]> OutdatedNodesAsync(CommandKind command) =>
+        worker.OnStepAsync<string[]>((now, done) => done(agent.OutdatedNodes(now, command)));
 
     /// <summary>Hands over a state that was fetched from another node. An older one changes nothing.</summary>
     public void Offer(ClusterState state) => worker.PostCompletion(state);

@@ -44,7 +44,7 @@ public sealed class MergeTests
     }
 
     [Fact]
-    public void A_merge_needs_one_sequence_and_the_newest_release_and_leaves_two_shards()
+    public void A_merge_needs_one_sequence_and_release_1_3_and_leaves_two_shards()
     {
         Command merge = Script.Parse(["merge", "2"]);
         Assert.Contains("not known to run it: c", new Decision(_script.Cluster.View(), merge, outdated: ["c"]).Result.Detail);

@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.Kv.Tests.StateMachine;
+using RaftKv.MultiRaft;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv.Tests.Routing;
@@ -32,10 +33,15 @@ public sealed class MixedClusterTests
         Assert.Equal(1, current.FeatureLevel);
         Assert.Equal(put.Encode(), current.Payload.ToArray());
 
-        node.Links.OlderProtocols.Clear();
+        node.Links.OlderProtocols[RouterNode.N3] = 5;
         node.Post(put);
         node.Step();
         Assert.Equal(3, Appended(node).FeatureLevel);
+
+        node.Links.OlderProtocols.Clear();
+        node.Post(put);
+        node.Step();
+        Assert.Equal(FeatureLevel.Newest, Appended(node).FeatureLevel);
     }
 
     /// <summary>The leader keeps sending entries to the removed replica until the removal is applied.</summary>
@@ -51,7 +57,7 @@ public sealed class MixedClusterTests
         Assert.Equal(0, node.Host.Worker.FeatureLevelOf(node.Group.Group));
 
         node.Receive(node.From(2, MessageKind.AppendResponse, 6) with { Index = node.Group.LastIndex });
-        Assert.Equal(3, node.Host.Worker.FeatureLevelOf(node.Group.Group));
+        Assert.Equal(FeatureLevel.Newest, node.Host.Worker.FeatureLevelOf(node.Group.Group));
     }
 
     /// <summary>A node that this one has not met yet may be of any release.</summary>
@@ -70,8 +76,8 @@ public sealed class MixedClusterTests
     {
         RouterNode node = RouterNode.Alone();
         node.Put();
-        Assert.Equal(3, node.Host.Worker.FeatureLevelOf(new GroupId(1)));
-        Assert.All(node.Host.Worker.Machines, machine => Assert.Equal(3, machine.FeatureLevel));
+        Assert.Equal(FeatureLevel.Newest, node.Host.Worker.FeatureLevelOf(new GroupId(1)));
+        Assert.All(node.Host.Worker.Machines, machine => Assert.Equal(FeatureLevel.Newest, machine.FeatureLevel));
     }
 
     /// <summary>The first release's state machine believes any time in a key, so this leader must not let a wrong one in.</summary>

@@ -60,6 +60,10 @@ public sealed class FakeLinks(Trace trace) : IPeerLinks
 
     public ushort ProtocolOf(NodeId node) => !BootIds.ContainsKey(node) ? (ushort)0 : OlderProtocols.GetValueOrDefault(node, Hello.NewestProtocol);
 
+    public HashSet<NodeId> UpgradeHolders { get; } = [];
+
+    public bool HoldsUpgrade(NodeId node) => UpgradeHolders.Contains(node);
+
     public SentFrame[] Take()
     {
         SentFrame[] taken = [.. _sent];

@@ -1,0 +1,43 @@
+using RaftKv.Contracts.Health;
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Controller.Tests;
+
+public sealed class HeldUpgradeTests
+{
+    [Theory]
+    [InlineData(ClusterState.ControlledVersion, "1.1", FeatureLevel.WithEtcd, "users")]
+    [InlineData(ClusterState.BudgetVersion, "1.2", FeatureLevel.WithBudget, "merges")]
+    [InlineData(ClusterState.UniqueLeasesVersion, "1.3", FeatureLevel.WithUniqueLeases, "one Raft term in etcd's API")]
+    public void A_hold_keeps_the_level_of_its_release_and_lists_all_later_features(byte version, string release, byte level, string first)
+    {
+        AgentNode node = HeldAt(version);
+        var (heldAt, _, features) = Assert.IsType<UpgradeHold>(node.Agent.Hold);
+        Assert.Equal((release, level, first), (heldAt, node.Host.Worker.FeatureLevelOf(AgentNode.Shard), features[0]));
+        Assert.Contains("idempotency records that follow the majority's clock", features);
+    }
+
+    [Fact]
+    public void A_final_upgrade_is_not_held() => Assert.Null(HeldAt(ClusterState.NewestVersion).Agent.Hold);
+
+    [Theory]
+    [InlineData(CommandKind.Merge, "n2")]
+    [InlineData(CommandKind.MergeDown, "n2")]
+    [InlineData(CommandKind.Finalize, "n2 n3")]
+    public void A_node_of_release_1_3_prevents_finalizing_but_not_merging(CommandKind command, string outdated)
+    {
+        AgentNode node = HeldAt(ClusterState.BudgetVersion);
+        node.Links.OlderProtocols[AgentNode.N2] = Hello.BudgetProtocol;
+        node.Links.OlderProtocols[AgentNode.N3] = Hello.UniqueLeasesProtocol;
+        Assert.Equal(outdated, string.Join(' ', node.Agent.OutdatedNodes(node.Now, command).Order(StringComparer.Ordinal)));
+    }
+
+    private static AgentNode HeldAt(byte version)
+    {
+        AgentNode node = new(state => state with { Version = version });
+        node.Links.UpgradeHolders.Add(AgentNode.N3);
+        node.Pass(100);
+        return node;
+    }
+}
