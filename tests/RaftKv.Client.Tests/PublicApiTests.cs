@@ -5,6 +5,7 @@ using RaftKv.Contracts;
 using RaftKv.DataProtection;
 using RaftKv.DistributedLock;
 using RaftKv.Extensions;
+using RaftKv.Testing;
 
 namespace RaftKv.Client.Tests;
 
@@ -19,7 +20,7 @@ public sealed class PublicApiTests
     private static readonly Type[] s_types =
     [
         .. new[] { typeof(RaftKvClient), typeof(ErrorCode), typeof(RaftKvCache), typeof(RaftKvLock), typeof(RaftKvOptions) }
-            .Append(typeof(RaftKvXmlRepository))
+            .Concat([typeof(RaftKvXmlRepository), typeof(RaftKvTestCluster)])
             .SelectMany(type => type.Assembly.GetExportedTypes())
             .OrderBy(type => type.FullName, StringComparer.Ordinal),
     ];

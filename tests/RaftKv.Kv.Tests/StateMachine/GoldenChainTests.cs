@@ -21,6 +21,10 @@ public sealed class GoldenChainTests
     public void Entries_of_feature_level_2_leave_exactly_the_state_that_release_1_2_made_of_them() =>
         GoldenHex.AssertEqual("chain-level-2.txt", Chains(static i => i < 150 ? (byte)1 : (byte)2, maxEntryBytes: 900));
 
+    [Fact]
+    public void Entries_of_feature_level_3_leave_exactly_the_state_that_release_1_3_made_of_them() =>
+        GoldenHex.AssertEqual("chain-level-3.txt", Chains(static i => i < 150 ? (byte)2 : (byte)3, maxEntryBytes: 900));
+
     /// <summary>Also shows that the entries reach what the golden files are meant to pin.</summary>
     private static List<(string, byte[])> Chains(Func<int, byte> levelAt, long maxEntryBytes)
     {

@@ -6,16 +6,18 @@ using RaftKv.Raft;
 namespace RaftKv.Kv.Tests.StateMachine;
 
 /// <summary>
-/// Pins what release 1.2 makes of the entries of a shard that takes its revisions from the sequencer: cross-shard transactions and leases,
+/// Pins what a release makes of the entries of a shard that takes its revisions from the sequencer: cross-shard transactions and leases,
 /// owners of leases, and a reopening. A seed must yield the same entries forever.
 /// </summary>
 public sealed class GoldenSequenceTests
 {
-    [Fact]
-    public void Cross_shard_entries_of_feature_level_2_leave_exactly_the_state_that_release_1_2_made_of_them()
+    [Theory]
+    [InlineData(2, "chain-sequence.txt")]
+    [InlineData(3, "chain-sequence-level-3.txt")]
+    public void Cross_shard_entries_of_a_feature_level_leave_exactly_the_state_that_its_release_made_of_them(byte level, string file)
     {
         HashSet<string> seen = [];
-        GoldenHex.AssertEqual("chain-sequence.txt", [.. Enumerable.Range(1, 20).Select(seed => ($"seed {seed}", ChainOf(seed, seen)))]);
+        GoldenHex.AssertEqual(file, [.. Enumerable.Range(1, 20).Select(seed => ($"seed {seed}", ChainOf(level, seed, seen)))]);
         string[] wanted =
         [
             "Put writes", "Finish writes", "Resolve writes", "Revoke writes", "Expire writes", "Locked", "NoTicket", "Spread", "Aborted",
@@ -24,9 +26,9 @@ public sealed class GoldenSequenceTests
         Assert.Empty(wanted.Except(seen));
     }
 
-    private static byte[] ChainOf(int seed, HashSet<string> seen)
+    private static byte[] ChainOf(byte level, int seed, HashSet<string> seen)
     {
-        using DrivenShard shard = new() { Level = 2 };
+        using DrivenShard shard = new() { Level = level };
         new LowerHalf(shard, new Random(seed), seen).Run();
         byte[] hash = new byte[8];
         BinaryPrimitives.WriteUInt64BigEndian(hash, shard.Machine.Meta.ChainHash);
@@ -101,7 +103,10 @@ public sealed class GoldenSequenceTests
             TxnPart part = random.Next(2) == 0 ? PartOf(Revoke(Lease())) with { IsWhole = true } : PartOf(Transaction());
             if (random.Next(5) == 0) Apply(new Resolution(ResolutionKind.Outcome, part.Id, 0).ToRequest());
             Apply((part with { Votes = [new Vote(new HashRange(Cut, 0)).Encode()] }).As(KvOperation.Finish));
-            Apply(new Resolution(ResolutionKind.Forget, part.Id, 0).ToRequest());
+            Resolution forget = shard.Level < 3
+                ? new(ResolutionKind.Forget, part.Id, 0)
+                : new(ResolutionKind.Forget, new TxnId(1, 1, 1, 0), 0) { FurtherIds = [part.Id] };
+            Apply(forget.ToRequest());
         }
 
         private object? Apply(KvRequest request)
