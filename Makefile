@@ -11,7 +11,7 @@ export DOTNET_NOLOGO = 1
 export DOTNET_CLI_TELEMETRY_OPTOUT = 1
 
 .DEFAULT_GOAL := help
-.PHONY: help build up test test-long faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak bad-days failover changes kill-table microbench console console-test dist dist-test image release deploy-test fmt clean
+.PHONY: help build up test test-long faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak bad-days failover changes kill-table microbench console console-test dist dist-test image release deploy-test audit fmt clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "%-14s %s\n", $$1, $$2 } \
@@ -38,7 +38,7 @@ faults: ## Test real nodes with full disks, stalled clients, and a failure of ea
 ## Takes about ten minutes and requires strace
 	@FRESH=1 tests/run.sh --long faults
 
-upgrade-test: ## Test rolling upgrades from releases 1.2 and 1.1 under load, and rollbacks; builds those releases from git once
+upgrade-test: ## Test rolling upgrades from releases 1.1 to 1.3 under load, and rollbacks; builds those releases from git once
 	@dotnet build shardctl --configuration Release --verbosity quiet
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
 	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class '*.UpgradeTests' -showLiveOutput
@@ -158,6 +158,9 @@ release: ## Build everything that a release publishes, in dist/release/; needs h
 deploy-test: ## Test the image, Compose file, systemd units, Helm chart and workflows; requires root
 ## ONLY=compose selects one part; ONLY="chart release" needs no image
 	@tests/deploy/run.sh $(ONLY)
+
+audit: ## Fail if NuGet has a security advisory for a dependency; other builds only warn
+	@dotnet restore --force --property:StrictAudit=true
 
 fmt: ## Format the code
 	dotnet format RaftKv.sln
