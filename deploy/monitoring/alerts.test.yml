@@ -362,6 +362,32 @@ tests:
             exp_annotations:
               summary: "leaders avoid n2: cut-link to n3"
               runbook: docs/operating/degraded-nodes.md#causes
+  - name: ClockDiffers
+    interval: 1m
+    input_series:
+      - { series: 'raftkv_clock_offset_seconds{job="raftkv",instance="n1"}', values: -300x12 }
+      - { series: 'raftkv_clock_offset_seconds{job="raftkv-well",instance="n1"}', values: 1x12 }
+    alert_rule_test:
+      - alertname: ClockDiffers
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: raftkv, instance: n1 }
+            exp_annotations:
+              summary: the clock of n1 differs from other nodes' clocks by 300 s
+              runbook: docs/operating/clocks.md#a-clock-that-differs
+  - name: FloorInFuture
+    interval: 1m
+    input_series:
+      - { series: 'raftkv_idempotency_floor_ahead_seconds{job="raftkv",instance="n1"}', values: 900x12 }
+      - { series: 'raftkv_idempotency_floor_ahead_seconds{job="raftkv-well",instance="n1"}', values: 0x12 }
+    alert_rule_test:
+      - alertname: FloorInFuture
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: page, job: raftkv }
+            exp_annotations:
+              summary: a shard of raftkv refuses new idempotency keys for another 900 s
+              runbook: docs/operating/clocks.md#a-floor-in-the-future
   - name: AlarmRaised
     interval: 1m
     input_series:

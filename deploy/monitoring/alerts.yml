@@ -181,6 +181,20 @@ groups:
           summary: >-
             leaders avoid {{ $labels.instance }}: {{ $labels.raftkv_cause }}{{ if ne $labels.peer "none" }} to {{ $labels.peer }}{{ end }}
           runbook: docs/operating/degraded-nodes.md#causes
+      - alert: ClockDiffers
+        expr: abs(raftkv_clock_offset_seconds) >= 2
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "the clock of {{ $labels.instance }} differs from other nodes' clocks by {{ $value }} s"
+          runbook: docs/operating/clocks.md#a-clock-that-differs
+      - alert: FloorInFuture
+        expr: max by (job) (raftkv_idempotency_floor_ahead_seconds) > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "a shard of {{ $labels.job }} refuses new idempotency keys for another {{ $value }} s"
+          runbook: docs/operating/clocks.md#a-floor-in-the-future
       - alert: AlarmRaised
         expr: max by (job) (raftkv_cluster_alarms) > 0
         labels: { severity: page }

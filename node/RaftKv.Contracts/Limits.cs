@@ -83,7 +83,7 @@ public sealed record Limits
     /// <summary>The longest time that counts as short: its records are bounded apart from all others. They are kept for at least half of this.</summary>
     public long ShortIdempotencyWindowMillis { get; init; } = 2 * 60 * 1000;
 
-    /// <summary>How far a UUIDv7 idempotency key may be ahead of the clock of the shard's leader.</summary>
+    /// <summary>How far a UUIDv7 idempotency key may be ahead of the cluster's time.</summary>
     public long MaxIdempotencyKeyAheadMillis { get; init; } = 60 * 1000;
 
     /// <summary>Idempotency records a shard keeps, of short windows and again of all others; beyond them keyed writes are refused, none is evicted early.</summary>

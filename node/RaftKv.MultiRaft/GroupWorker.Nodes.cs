@@ -29,6 +29,9 @@ public sealed partial class GroupWorker
     /// <summary>How this node compares with its peers. On the STEP thread.</summary>
     public HealthVerdict Health => _health.Verdict;
 
+    /// <inheritdoc cref="HostOptions.ClusterClock"/>
+    public ClusterClock? ClusterClock => _options.ClusterClock;
+
     /// <inheritdoc cref="HealthModel.RoundTripMicros"/>
     public long RoundTripMicros => _health.RoundTripMicros;
 
@@ -117,25 +120,40 @@ public sealed partial class GroupWorker
         return mayVote;
     }
 
+    private ClockReading? CompareClocks(long now)
+    {
+        if (ClusterClock is not { } clock) return null;
+        bool wasSkewed = clock.IsSkewed;
+        ClockReading own = clock.Compare(
+            now, hasPeers: _nodes.Nodes.Any(node => _cluster?.HasRemoved(node) != true),
+            keepsRecords: _cluster is null || _cluster.MaxFeatureLevel >= FeatureLevel.WithClusterTime);
+        if (clock.IsSkewed != wasSkewed) _options.Observer.OnClockSkewed(wasSkewed ? null : clock.AheadMillis);
+        return own;
+    }
+
     private void SendNodeHeartbeats(long now)
     {
         _nextNodeHeartbeat = now + (_isQuiet ? _options.QuietHeartbeatMicros : _options.HeartbeatIntervalMicros);
         NodeCondition condition = (YieldsToPeers ? NodeCondition.DiskStalled : 0) | (_isLeaving ? NodeCondition.Leaving : 0)
             | (_evacuation.IsDiskFull ? NodeCondition.DiskFull : 0);
+        ClockReading? wallClock = CompareClocks(now);
         foreach (NodeId node in _nodes.Nodes)
         {
             if (_cluster?.HasRemoved(node) == true)
             {
                 _options.Lives?.OnRemoved(node);
                 _health.Forget(node);
+                ClusterClock?.Forget(node);
                 continue;
             }
 
             ushort protocol = _links.ProtocolOf(node);
+            if (protocol is > 0 and < Hello.ClusterTimeProtocol) ClusterClock?.OnOlderPeer();
             _health.Watch(now, node, mayBeSilent: protocol is > 0 and < Hello.ControllerProtocol);
             byte[] heartbeat = _nodes.HeartbeatTo(
                 now, node, _options.BootId, condition, _stoppedVersion, _cluster?.MapNumber ?? 0, _options.Lives?.Position ?? default,
-                protocol >= Hello.UniqueLeasesProtocol ? _health.ReportTo(node) : null);
+                protocol >= Hello.UniqueLeasesProtocol ? _health.ReportTo(node) : null,
+                protocol >= Hello.ClusterTimeProtocol ? wallClock : null);
             if (_links.Send(node, heartbeat) != SendStatus.Queued) _options.Observer.OnHeartbeatNotSent(node);
         }
     }
@@ -145,6 +163,9 @@ public sealed partial class GroupWorker
         NodeNews news = _nodes.OnHeartbeat(now, from, body);
         if (news.IsOvertaken) return;
         _health.OnHeartbeat(now, from, news.Health, news.RoundTripMicros, news.HasRestarted);
+        if (news.WallClock is { } reading)
+            ClusterClock?.OnHeartbeat(now, from, reading, news.RoundTripMicros, validMicros: 4 * _options.ElectionTimeoutMicros);
+        if (ClusterClock is { AwaitsPeers: true }) CompareClocks(now);
         if (news.RoundTripMicros is { } micros) _options.Observer.OnRoundTrip(from, micros);
         if (news.IsGone) OnNodeGone(now, from);
         if (news.HasLostUs) OnNodeHasLostUs(now, from);

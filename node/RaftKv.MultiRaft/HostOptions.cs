@@ -109,6 +109,9 @@ public sealed record HostOptions
     /// <summary>The clock that the pumps' <c>now</c> comes from, in µs; read again to see whether a lease still holds. Unless given, none does.</summary>
     public Func<long> Clock { get; init; } = static () => long.MaxValue;
 
+    /// <summary>The time of day, which the host compares with its peers. If this is null, heartbeats and entries carry none.</summary>
+    public ClusterClock? ClusterClock { get; init; }
+
     /// <summary>Null: the node does not look for an older copy of its disk, or of its peers' disks.</summary>
     public NodeLives? Lives { get; init; }
 

@@ -21,6 +21,9 @@ internal readonly record struct NodeNews(
 
     /// <summary>This is null if the node runs release 1.2 or older.</summary>
     public HealthReport? Health { get; init; }
+
+    /// <summary>This is null if the node runs release 1.3 or older.</summary>
+    public ClockReading? WallClock { get; init; }
 }
 
 /// <summary>What a node says of its condition in its heartbeats. The numbers are on the wire; a node ignores those it does not know.</summary>
@@ -52,7 +55,7 @@ internal enum NodeCondition : byte
 /// frame NodeHeartbeat: boot id u64 | condition u8 | how many of its replicas have stopped since it started u64
 ///                    | how often it has taken the addressee for gone u32 | number of its newest map u64 (absent: 0)
 ///                    | the sender's clock in µs u64 | echo u64 (both absent: 0) | position of its raft log (absent: none)
-///                    | health report (only to a node of protocol 5)
+///                    | health report (from protocol 5 on) | wall clock in Unix ms i64 | it is confirmed u8 (both from protocol 6 on)
 /// </code>
 /// The echo is the clock in the addressee's last heartbeat, plus the time since that arrived. So the addressee's clock at the echo's
 /// arrival is ahead of it by one round trip.
@@ -66,17 +69,17 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
 
     public byte[] HeartbeatTo(
         long now, NodeId node, ulong bootId, NodeCondition condition, ulong stoppedVersion = 0, ulong mapNumber = 0,
-        DiskPosition position = default, HealthReport? health = null)
+        DiskPosition position = default, HealthReport? health = null, ClockReading? wallClock = null)
     {
         Peer peer = _peers[node];
         peer.FirstSentAt = Math.Min(peer.FirstSentAt, now);
         long echo = peer.Clock == 0 ? 0 : peer.Clock + (now - peer.ClockHeardAt);
-        return Heartbeat(bootId, condition, peer.Losses, stoppedVersion, mapNumber, now, echo, position, health);
+        return Heartbeat(bootId, condition, peer.Losses, stoppedVersion, mapNumber, now, echo, position, health, wallClock);
     }
 
     public static byte[] Heartbeat(
         ulong bootId, NodeCondition condition, uint losses, ulong stoppedVersion = 0, ulong mapNumber = 0, long clock = 0, long echo = 0,
-        DiskPosition position = default, HealthReport? health = null)
+        DiskPosition position = default, HealthReport? health = null, ClockReading? wallClock = null)
     {
         ByteWriter writer = new(144);
         PeerFrame.Begin(writer, FrameKind.NodeHeartbeat);
@@ -91,6 +94,11 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
             writer.U64((ulong)echo);
             if (position != default || health is not null) position.Write(writer);
             health?.Write(writer);
+            if (health is not null && wallClock is var (millis, isConfirmed))
+            {
+                writer.I64(millis);
+                writer.Flag(isConfirmed);
+            }
         }
 
         PeerFrame.Finish(writer);
@@ -123,6 +131,7 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
         (long clock, long echo) = reader.Remaining >= 16 ? ((long)reader.U64(), (long)reader.U64()) : default;
         DiskPosition position = DiskPosition.Read(ref reader);
         HealthReport? health = reader.Remaining >= HealthReport.Bytes ? HealthReport.Read(ref reader) : null;
+        ClockReading? wallClock = health is not null && reader.Remaining >= 9 ? new(reader.I64(), reader.Flag()) : null;
         if (!_peers.TryGetValue(node, out Peer? peer)) return default;
         if (IsOvertaken(now, peer, bootId, clock)) return new NodeNews { IsOvertaken = true };
         bool isReborn = peer.BootId != 0 && peer.BootId != bootId;
@@ -142,6 +151,7 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
         {
             HasRestarted = isReborn,
             Health = health,
+            WallClock = wallClock,
         };
     }
 

@@ -118,7 +118,7 @@ internal sealed class ClusterBackup(
                 if (follower.Position is not null) await Task.Delay(pause, stop);
                 TimeMark mark = await follower.StepAsync(writer);
                 (_position, _unbrokenFrom, hasMark) = (_position ?? mark.Position, _unbrokenFrom ?? mark.Position, true);
-                await SeeToChoresAsync(stop);
+                await SeeToChoresAsync(follower.ClusterTime, stop);
             }
         }
         catch (Exception failure) when (hasMark && failure is not IOException)
@@ -142,7 +142,7 @@ internal sealed class ClusterBackup(
     }
 
     /// <summary>Call it after a step. A base that begins then ends within the logs.</summary>
-    private async Task SeeToChoresAsync(CancellationToken stop)
+    private async Task SeeToChoresAsync(DateTimeOffset? clusterTime, CancellationToken stop)
     {
         if (_chore is { IsCompleted: false }) return;
         (Task<SavedFile?>? ended, _chore) = (_chore, null);
@@ -152,12 +152,13 @@ internal sealed class ClusterBackup(
             reporter.OnRestorable(saved.Index.Last);
         }
 
-        bool wantsBase = !IsRestorable || DateTimeOffset.UtcNow - _base!.Last.Time >= settings.BaseEvery
+        // A base that a wrong clock has dated in the future must not put off the next one.
+        bool wantsBase = !IsRestorable || (DateTimeOffset.UtcNow - _base!.Last.Time).Duration() >= settings.BaseEvery
             || _bytesSinceBase > Math.Max(LeastLogsForBase, _base.KeyBytes);
         if (_clock.Elapsed >= _tidyAt && IsRestorable)
         {
             _tidyAt = _clock.Elapsed + (settings.Keep < TidyEvery ? settings.Keep : TidyEvery);
-            Begin("retention has stopped", () => Task.FromResult(Tidy()));
+            Begin("retention has stopped", () => Task.FromResult(Tidy(clusterTime)));
         }
         else if (wantsBase && _clock.Elapsed >= _baseAllowedAt)
         {
@@ -198,9 +199,11 @@ internal sealed class ClusterBackup(
         return saved;
     }
 
-    private SavedFile? Tidy()
+    /// <summary>Deletes only what is too old by both clocks, because one that is ahead would delete all but the newest base.</summary>
+    private SavedFile? Tidy(DateTimeOffset? clusterTime)
     {
-        DateTimeOffset since = DateTimeOffset.UtcNow - settings.Keep;
+        DateTimeOffset own = DateTimeOffset.UtcNow;
+        DateTimeOffset since = (clusterTime < own ? clusterTime.Value : own) - settings.Keep;
         foreach (BackupCatalog catalog in BackupCatalog.Load(place.Store, place.Key, cluster, Warn))
         {
             if (_retention.Apply(catalog, since) is > 0 and var count)

@@ -34,6 +34,8 @@ internal static class Conditions
     {
         Controllers = node.Cluster is { } cluster ? new ControllerContact(cluster.Controllers.Length, cluster.HeardControllers) : null,
         IsDiskStalled = node.Disk is { IsStalled: true },
+        ClockSkew = node.ClockSkew,
+        FutureFloors = node.FutureFloors,
         MissedFloorBytes = node.Disk is { TakesPuts: false } disk ? disk.FloorBytes : null,
         IsFrozen = node.IsFrozen,
         ApplyStall = node.ApplyStall is { } stall ? new StallCondition(stall.Shard, stall.Index) : null,

@@ -77,6 +77,14 @@ public sealed class ServerClockTests
     }
 
     [Fact]
+    public async Task A_clock_that_agrees_with_the_servers_is_not_blamed()
+    {
+        await using FakeNode node = new(_ => Refusal("idempotency-window-passed"));
+        using RaftKvClient client = ClientOf(0, node);
+        Assert.DoesNotContain("this machine", (await client.PutAsync(Key, default)).Error!.Detail, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task Where_the_servers_time_cannot_be_learned_the_message_names_the_clock()
     {
         await using FakeNode node = new(FakeReply.Problem(400, "idempotency-key-ahead", "not-applied", retryable: false));

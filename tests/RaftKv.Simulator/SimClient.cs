@@ -81,7 +81,8 @@ internal sealed class SimClient(World world, SplitMix random, PlannedRequests? p
         bool isKeyed = request.Kind != RequestKind.Get && random.Below(100) < world.Options.KeyedPercent;
         byte[] keyBytes = Encoding.UTF8.GetBytes(World.KeyName(key));
         KvRequest asked = Encode(world, random, keyBytes, request);
-        if (isKeyed) asked = asked with { IdempotencyKey = NewUuid7(world, random, _clockErrorMillis), IdempotencyWindowMillis = DrawWindow(_naming) };
+        long error = _clockErrorMillis == 0 && world.Options.HasWrongClocks ? DateErrorMillisOf(node) : _clockErrorMillis;
+        if (isKeyed) asked = asked with { IdempotencyKey = NewUuid7(world, random, error), IdempotencyWindowMillis = DrawWindow(_naming) };
         byte[] encoded = asked.Encode();
         Operation open = new(World.KeyName(key), _process, world.Now, Operation.Never, request, RegisterOutcome.Unknown, node.Name);
         world.Open(open);
@@ -133,6 +134,9 @@ internal sealed class SimClient(World world, SplitMix random, PlannedRequests? p
     /// </summary>
     private byte[] Spelled(KvRequest asked) =>
         (asked.IdempotencyKey.IsEmpty || world.Options.IsUpgraded || _naming.Below(2) == 0 ? asked : asked with { IdempotencyKey = IdempotencyKey.Quoted(asked.IdempotencyKey.Span) }).Encode();
+
+    /// <summary>The real client adopts the time in a node's Date header, even if its own clock is right.</summary>
+    private long DateErrorMillisOf(SimNode node) => node.ClusterClock?.ForKeys.GetUtcNow().ToUnixTimeMilliseconds() - world.WallMillis ?? 0;
 
     /// <summary>What a client asks for: nothing, a short window, or a long one that is not the whole.</summary>
     internal static uint DrawWindow(SplitMix random) => ((uint[])[0, 1_000, 6_000, 8_000, 9_000])[(int)random.Below(5)];

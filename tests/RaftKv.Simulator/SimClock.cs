@@ -22,6 +22,9 @@ internal sealed class SimClock
 
     public long Now => _current.ReadingAt(_world.Now);
 
+    /// <summary>How far the node's wall clock is ahead of the true time of day. It does not affect the monotonic clock.</summary>
+    public long WallErrorMillis { get; set; }
+
     public bool HasNormalRate => _current.PerMille == _normalPerMille;
 
     /// <summary>Returns what the clock showed at a world time that is not in the future.</summary>

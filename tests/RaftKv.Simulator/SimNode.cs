@@ -44,10 +44,9 @@ internal sealed partial class SimNode
             world.After(1 + random.Fork(9).Below(world.Options.DurationMicros / 2), () => RestartWith(Hello.NewestProtocol));
     }
 
-    /// <summary>The nodes' wall clocks agree, as they do in a cluster that is run well. Those of clients may be wrong.</summary>
-    private sealed class WallClock(World world) : TimeProvider
+    private sealed class WallClock(World world, SimClock clock) : TimeProvider
     {
-        public override DateTimeOffset GetUtcNow() => DateTimeOffset.FromUnixTimeMilliseconds(world.WallMillis);
+        public override DateTimeOffset GetUtcNow() => DateTimeOffset.FromUnixTimeMilliseconds(world.WallMillis + clock.WallErrorMillis);
     }
 
     public int Index { get; }
@@ -57,6 +56,9 @@ internal sealed partial class SimNode
     public NodeId Id { get; }
 
     public SimStorage Storage { get; }
+
+    /// <summary>This is null while the node is down.</summary>
+    public ClusterClock? ClusterClock => Host?.Worker.ClusterClock;
 
     public SimClock Clock { get; }
 
@@ -304,6 +306,7 @@ internal sealed partial class SimNode
             ManyFollowers = world.ManyFollowers,
             HasLeases = world.HasLeases,
             Clock = () => Now,
+            ClusterClock = new ClusterClock(new WallClock(_world, Clock), () => Now),
             Lives = Links.Lives,
         };
         KvStateMachines shards = new(
@@ -316,7 +319,7 @@ internal sealed partial class SimNode
         Host = MultiRaftHost.Start(options, recovered, log, machines, Links, Now);
         RouterOptions router = new(Name, BootId)
         {
-            WallClock = new WallClock(_world),
+            WallClock = options.ClusterClock.ForKeys,
             MaxKeyAheadMillis = World.Limits.MaxIdempotencyKeyAheadMillis,
             MaxLeases = _world.Options.HasSmallNode && Index == 0 ? 12 : World.Limits.MaxLeasesPerNode,
         };

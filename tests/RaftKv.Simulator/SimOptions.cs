@@ -113,6 +113,10 @@ internal sealed partial record SimOptions
 
     public int ClockRateSpreadPerMille { get; private init; }
 
+    /// <summary>Whether wall clocks are set wrong. That needs a majority of nodes that compare their clocks.</summary>
+    public bool HasWrongClocks =>
+        Replicas >= 3 && !(IsUpgraded || HasRelease11 || HasRelease12 || HasDisaster) && new SplitMix(Seed).Fork(890).Below(3) > 0;
+
     public int MaxAppendBytes { get; private init; }
 
     public int MaxCachedBytes { get; private init; }
@@ -267,6 +271,7 @@ internal sealed partial record SimOptions
         (Watches is null ? "" : $"watches, leases and locks with {Watches}; ") +
         (Overload == Overload.None ? "" : $"overload by {Overload}, {EntryMicros} µs an entry; ") +
         (HasUsers ? "users; " : "") +
+        (HasWrongClocks ? "wrong wall clocks; " : "") +
         (GrayFault is null ? "" : $"{GrayFault} stays; ") +
         (HoldsUpgrade ? "upgraded from 1.2 with a hold; " : HasRelease12 ? "upgraded from 1.2; " : "") +
         (HasSmallNode ? "one small node; " : "") +

@@ -59,6 +59,15 @@ public enum Mutant
     /// <summary>A key whose time is far ahead is taken: when its record expires, the keys of all other clients are refused.</summary>
     DedupFloorRaisedByClient,
 
+    /// <summary>A node takes its own wall clock for the cluster's time, whatever its peers say.</summary>
+    OwnClockCountsAsMajority,
+
+    /// <summary>Of two clocks that differ, the later one may expire idempotency records.</summary>
+    DisputedClockExpiresRecords,
+
+    /// <summary>A record expires although its key lies in the future, so the floor refuses all new keys.</summary>
+    RecordExpiresBeforeItsKey,
+
     /// <summary>A leader stamps its own clock instead of the group's replicated time: expiry by a local clock.</summary>
     StampIsLocalClock,
 

@@ -29,6 +29,12 @@ public sealed record NodeStatus(
     /// <summary>Why the node's leaders move to other nodes, or null if it is healthy or runs release 1.2 or older.</summary>
     public Contracts.Health.Degradation? Degradation { get; init; }
 
+    /// <summary>How the node's clock differs from the others, or null if it agrees or the node runs release 1.3 or older.</summary>
+    public Contracts.Health.ClockSkew? ClockSkew { get; init; }
+
+    /// <summary>The node's shards that refuse new idempotency keys because of a wrong clock, or null if there are none.</summary>
+    public IReadOnlyList<Contracts.Health.FutureFloor>? FutureFloors { get; init; }
+
     /// <summary>A recovery that has not ended keeps the node from serving.</summary>
     public bool IsFrozen { get; init; }
 

@@ -242,7 +242,8 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     }
 
     /// <summary>The server speaks of the time in a key, which the caller has never seen. What the caller can mend is the clock.</summary>
-    private RequestError WithClock(RequestError error) => error with { Detail = $"{error.Detail}; {DescribeClock(_serverClock.OwnError)}" };
+    private RequestError WithClock(RequestError error) =>
+        _serverClock.Agrees ? error : error with { Detail = $"{error.Detail}; {DescribeClock(_serverClock.OwnError)}" };
 
     private static string DescribeClock(TimeSpan ahead)
     {

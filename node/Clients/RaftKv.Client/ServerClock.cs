@@ -30,6 +30,9 @@ internal sealed class ServerClock(TimeProvider time)
     /// </summary>
     public TimeSpan OwnError => _newest?.ErrorOf(time.GetUtcNow(), time) ?? TimeSpan.Zero;
 
+    /// <summary>Whether a response has shown that this machine's clock is right.</summary>
+    public bool Agrees => _newest is not null && OwnError == TimeSpan.Zero;
+
     /// <summary>Takes the time from an answer.</summary>
     /// <param name="date">The header; null if it was missing.</param>
     /// <param name="sentAt">When the request was sent, by the time provider's timestamp: the server wrote the header after that.</param>

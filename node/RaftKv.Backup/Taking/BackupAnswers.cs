@@ -12,6 +12,9 @@ public sealed class BackupAnswers(ulong cluster, LiveMap map, ClusterState state
 {
     private static readonly EtcdRange s_allKeys = EtcdRange.OfPrefix(default);
 
+    /// <summary>The cluster's time of day, for the mark of a head. Nodes of release 1.3 or older always send the default.</summary>
+    public DateTimeOffset Time { get; init; } = DateTimeOffset.UnixEpoch;
+
     /// <summary>Throws <see cref="BackupRefusedException"/>, and <see cref="MalformedException"/> for a bad cursor.</summary>
     public async Task<BackupPage> AnswerAsync(BackupQuestion asked)
     {
@@ -61,7 +64,7 @@ public sealed class BackupAnswers(ulong cluster, LiveMap map, ClusterState state
             LeaseElectionMicros = shards.LeaseElectionMicros,
             FenceFloor = state.Reopening?.FenceFloor ?? 0,
         };
-        TimeMark mark = new(DateTimeOffset.UnixEpoch, new ClusterPosition(steps), isShared, shards.Shards.Length);
+        TimeMark mark = new(Time, new ClusterPosition(steps), isShared, shards.Shards.Length);
         return PageOf([new BackupNote.Settings(settings), new BackupNote.Mark(mark)]) with { Number = access.Number };
     }
 

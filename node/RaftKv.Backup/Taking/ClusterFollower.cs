@@ -40,6 +40,9 @@ public sealed class ClusterFollower(IBackupSource source, TakingOptions options,
     /// <summary>Every version up to here went to a sink. During a step it is that step's goal, unless the step has failed.</summary>
     public ClusterPosition? Position { get; private set; } = after;
 
+    /// <summary>The cluster's time of day at the last step, or null if the node runs release 1.3 or older.</summary>
+    public DateTimeOffset? ClusterTime { get; private set; }
+
     /// <summary>The highest revision that the cluster was seen to reach, even in a step that has failed.</summary>
     public ulong Seen { get; private set; }
 
@@ -92,6 +95,7 @@ public sealed class ClusterFollower(IBackupSource source, TakingOptions options,
         Cluster = head.Cluster;
         if (BackupRecords.NotesOf(head.Records) is not [BackupNote.Settings settings, BackupNote.Mark mark])
             throw new MalformedException("a head without settings and a position");
+        ClusterTime = mark.Value.Time > DateTimeOffset.UnixEpoch ? mark.Value.Time : null;
         if (settings != _settings) sink.OnNote(_settings = settings);
         if (_accessNumber is null || head.Number > _accessNumber)
         {

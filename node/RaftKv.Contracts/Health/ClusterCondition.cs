@@ -60,6 +60,12 @@ public sealed record NodeCondition(
     /// <summary>This is null while the node is healthy.</summary>
     public Degradation? Degradation { get; init; }
 
+    /// <summary>This is null while the node's clock agrees with the others.</summary>
+    public ClockSkew? ClockSkew { get; init; }
+
+    /// <summary>This is null if none of the node's shards has such a floor.</summary>
+    public IReadOnlyList<FutureFloor>? FutureFloors { get; init; }
+
     /// <summary>For how long the sequencer has owed it an answer. Null unless the shards share one sequence.</summary>
     public long? WaitedMillis { get; init; }
 

@@ -22,7 +22,8 @@ public sealed class Diagnosis(ClusterCondition cluster)
     public IReadOnlyList<Finding> Findings() =>
     [
         .. Silences(), .. ControllerWithoutMajority(), .. MissingVoters(), .. _answering.SelectMany(Faults), .. Alarms(),
-        .. (_rules?.Disputes ?? []).Select(Of), .. Degradations().OrderByDescending(finding => finding.Kind.IsProblem),
+        .. (_rules?.Disputes ?? []).Select(Of), .. FutureFloors(),
+        .. Degradations().OrderByDescending(finding => finding.Kind.IsProblem), .. SkewedClocks(),
         .. LateNodes(), .. FullDisks(), .. FewReplicas(), .. FewControllers(), .. MixedReleases(), .. LargeOnlyShard(), .. OldBackup(),
         .. LateBackups(), .. HeldUpgrade(), .. SecurityAlarms(), .. PlainText(),
     ];
@@ -134,6 +135,25 @@ public sealed class Diagnosis(ClusterCondition cluster)
             _ => FindingKind.Degraded,
         }
         select new Finding(kind, $"leaders avoid {node.Node}, because {node.Degradation!.Describe()}");
+
+    private IEnumerable<Finding> SkewedClocks() =>
+        from node in _answering
+        where node.ClockSkew is not null
+        let skew = node.ClockSkew!
+        let amount = $"{Amounts.Duration(Math.Abs(skew.AheadMillis) + 500)} {(skew.AheadMillis > 0 ? "ahead of" : "behind")}"
+        let other = skew.IsDisputed ? "another node's, and no majority says which is right" : "the cluster's time"
+        select new Finding(FindingKind.ClockDiffers, $"the clock of {node.Node} is {amount} {other}");
+
+    private IEnumerable<Finding> FutureFloors()
+    {
+        FutureFloor[] floors = [.. _answering.SelectMany(node => node.FutureFloors ?? [])];
+        if (floors.Length == 0) yield break;
+        string shards = Named([.. floors.Select(floor => floor.Shard).Distinct().Order()]);
+        yield return new(
+            FindingKind.FloorInFuture,
+            $"a wrong clock has left the idempotency floor of {shards} in the future, "
+            + $"so writes with UUIDv7 idempotency keys are refused until {floors.Max(floor => floor.Until).UtcDateTime:s}Z");
+    }
 
     private IEnumerable<Finding> FullDisks() =>
         from node in _answering

@@ -37,6 +37,8 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
     public static readonly FindingKind Stuck = Problem(
         "transaction-stuck", "Bring back the leader of the shard that it waits for. It then ends by itself.", "monitoring.md#what-status-finds");
     public static readonly FindingKind DiskFull = Problem("disk-full", "Free space on that disk, or add a node.", "disks.md#a-disk-that-fills-up");
+    public static readonly FindingKind FloorInFuture = Problem(
+        "floor-in-future", "Check the clocks. Then wait, or use idempotency keys without a timestamp.", "clocks.md#a-floor-in-the-future");
     public static readonly FindingKind Alarm = Problem("alarm", "Remove its cause, then disarm it.", "monitoring.md#what-status-finds");
     public static readonly FindingKind Disputed = Problem("replicas-differ", "Choose the right replica.", "replicas.md#a-disputed-shard");
 
@@ -44,6 +46,8 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
     public static readonly FindingKind Late = Warning("node-late", "Look at the node's processor and network.", "monitoring.md#why-is-it-slow");
     public static readonly FindingKind Degraded =
         Warning("node-degraded", "Look at the node's disk, network and host.", "degraded-nodes.md#causes");
+    public static readonly FindingKind ClockDiffers =
+        Warning("clock-differs", "Synchronize the host's clock with NTP.", "clocks.md#a-clock-that-differs");
     public static readonly FindingKind FewReplicas = Warning("few-replicas", "Set replicas to 3.", "shards.md#settings");
     public static readonly FindingKind FewControllers = Warning("few-controllers", "Wait for the open operations.", "monitoring.md#what-status-finds");
     public static readonly FindingKind MixedReleases = Warning("mixed-releases", "Finish the upgrade.", "upgrade.md");

@@ -14,6 +14,7 @@ internal sealed class ControllerLeader(AgentOptions options, GroupWorker worker,
 
     private readonly ReportBook _book = new(options);
     private readonly Standstill _standstill = new(options.Pace);
+    private long? _awaitsClocksSince;
     private readonly Queue<Request> _waiting = [];
 
     /// <summary>A command that was refused stays refused when its repetition arrives.</summary>
@@ -88,6 +89,10 @@ internal sealed class ControllerLeader(AgentOptions options, GroupWorker worker,
         Reopening reopening = state.Reopening!;
         bool isPlanned = reopening.Stage == ReopeningStage.Planned;
         if (!isPlanned && (state.IsSplitting || !state.Shards.Keys.All(shard => shard.IsController || _reopened.Contains(shard)))) return false;
+
+        // The time becomes a revision and a floor of idempotency keys, and neither ever falls. So other clocks get a moment to confirm it.
+        if (isPlanned && worker.ClusterClock is { AwaitsPeers: true } && state.Members.Any(node => worker.IsConnected(node.Id))
+            && now - (_awaitsClocksSince ??= now) < options.Pace.SuspectMillis * 1000) return false;
         long wallMillis = options.WallClock.GetUtcNow().ToUnixTimeMilliseconds();
         Propose(now, new ClusterChange(state.Number)
         {

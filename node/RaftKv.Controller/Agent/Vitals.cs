@@ -1,4 +1,5 @@
 using RaftKv.Contracts.Health;
+using RaftKv.Kv;
 using RaftKv.MultiRaft;
 
 namespace RaftKv.Controller;
@@ -11,6 +12,11 @@ public sealed record Vitals(ImmutableArray<NodeId> HeardControllers, bool HearsC
 {
     /// <summary>Why this node is worse than its peers. It is null while the node is healthy.</summary>
     public Degradation? Degradation { get; init; }
+
+    /// <summary>This is null while the node's wall clock agrees with the others.</summary>
+    public ClockSkew? ClockSkew { get; init; }
+
+    public ImmutableArray<FutureFloor> FutureFloors { get; init; } = [];
 
     /// <summary>Before the first tick a node has missed no other node, and knows no leader.</summary>
     internal static Vitals AtStart(ClusterState state) =>
@@ -29,6 +35,21 @@ public sealed record Vitals(ImmutableArray<NodeId> HeardControllers, bool HearsC
         return new Vitals(heard, hearsMajority, voters.Any() ? voters.All(group => !group.Leader.IsNone) : hearsMajority)
         {
             Degradation = Degradations.Of(worker.Health, state),
+            ClockSkew = worker.ClusterClock is { IsSkewed: true } clock ? new(clock.AheadMillis, clock.IsDisputed) : null,
+            FutureFloors = [.. FutureFloorsOf(worker)],
         };
+    }
+
+    private static IEnumerable<FutureFloor> FutureFloorsOf(GroupWorker worker)
+    {
+        if (worker.ClusterClock is not { } clock) return [];
+        long present = clock.ForKeys.GetUtcNow().ToUnixTimeMilliseconds() + ClusterClock.ToleranceMillis;
+
+        // Release 1.0 accepted any timestamp, even one after the year 9999.
+        return
+            from shard in worker.Machines.OfType<KvStateMachine>()
+            where (long)shard.DedupFloorMillis > present
+            let until = Math.Min((long)shard.DedupFloorMillis, DateTimeOffset.MaxValue.ToUnixTimeMilliseconds())
+            select new FutureFloor(shard.Group.Value, DateTimeOffset.FromUnixTimeMilliseconds(until));
     }
 }

@@ -7,13 +7,16 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Compares the time in UUIDv7 idempotency keys with this node's wall clock. A client with a wrong clock must not make the shard refuse the
-/// keys of others, and must be told what is wrong. Nothing else depends on a wall clock.
+/// Compares the time in UUIDv7 idempotency keys with the cluster's time. A client with a wrong clock must not make the shard refuse the
+/// keys of others, and must be told what is wrong.
 /// </summary>
 internal sealed class KeyClock(string nodeName, TimeProvider time, long maxAheadMillis)
 {
     /// <summary>What clocks that are set well may differ by. A key that is ahead by less is not worth a copy of its request.</summary>
     private const long ToleratedMillis = 1_000;
+
+    /// <summary>While clocks are right, no record expires before its key is this old.</summary>
+    private const long RecentMillis = 50_000;
 
     private long NowMillis => time.GetUtcNow().ToUnixTimeMilliseconds();
 
@@ -52,8 +55,10 @@ internal sealed class KeyClock(string nodeName, TimeProvider time, long maxAhead
         const string Passed = "the idempotency key is from a time whose records have expired here";
         ulong made = MillisOf(request) ?? 0;
         long now = NowMillis;
-        if (now - (long)made <= ToleratedMillis) return Passed;
-        return $"{Passed}: it was made at {Text(made)}, and on node {nodeName} it is {Text((ulong)now)}. If this is the request's first attempt, the client's clock is behind";
+        string cause = now - (long)made < RecentMillis
+            ? "The key is recent, so the nodes' clocks are or were wrong, or the cluster was just restored; see 'shardctl status'"
+            : "If this is the request's first attempt, the client's clock is behind";
+        return $"{Passed}: it was made at {Text(made)}, and on node {nodeName} it is {Text((ulong)now)}. {cause}";
     }
 
     private static ulong? MillisOf(ReadOnlyMemory<byte> request) => IdempotencyKey.TimestampMillis(IdempotencyKey.Unquote(KvRequest.IdempotencyKeyOf(request)).Span);

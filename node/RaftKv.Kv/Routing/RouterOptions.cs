@@ -24,7 +24,7 @@ public sealed record RouterOptions(string NodeName, ulong BootId)
     /// </summary>
     public long RetryMicros { get; init; } = 500_000;
 
-    /// <summary>The wall clock, which is used only to check the timestamps in idempotency keys.</summary>
+    /// <summary>The cluster's time of day, which is used only to check the timestamps in idempotency keys.</summary>
     public required TimeProvider WallClock { get; init; }
 
     /// <summary>The maximum time by which the timestamp in an idempotency key may be ahead of the wall clock.</summary>

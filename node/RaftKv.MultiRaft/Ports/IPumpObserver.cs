@@ -55,6 +55,11 @@ public interface IPumpObserver
     {
     }
 
+    /// <summary>STEP: this node's wall clock has begun to differ from other nodes' clocks. Null means that it agrees again.</summary>
+    void OnClockSkewed(long? aheadMillis)
+    {
+    }
+
     /// <summary>STEP: a heartbeat to this node and one from it were on their way for so long together.</summary>
     void OnRoundTrip(NodeId node, long micros)
     {

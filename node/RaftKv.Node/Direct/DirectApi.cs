@@ -24,7 +24,8 @@ namespace RaftKv.Node.Direct;
 /// <remarks>Any loop's thread. Hot path.</remarks>
 /// <param name="isOpen">False while every request must pass Kestrel, for example to be refused for want of a leader.</param>
 internal sealed class DirectApi(
-    Keys keys, Access access, KvAnswers answers, KvCalls etcd, NodeMetrics metrics, Limits limits, string nodeName, Func<bool> isOpen)
+    Keys keys, Access access, KvAnswers answers, KvCalls etcd, NodeMetrics metrics, Limits limits, string nodeName, DateHeader date,
+    Func<bool> isOpen)
 {
     /// <summary>As gRPC's server says it.</summary>
     public static readonly Status Late = new(StatusCode.DeadlineExceeded, "Deadline Exceeded");
@@ -83,10 +84,12 @@ internal sealed class DirectApi(
         return answer;
     }
 
+    public HeaderBlock BeginHeaders(bool isHttp2) => HeaderBlock.Begin(isHttp2, date.Text);
+
     /// <summary>The head of an answer over gRPC.</summary>
     public HeaderBlock BeginGrpc()
     {
-        HeaderBlock headers = HeaderBlock.Begin(isHttp2: true);
+        HeaderBlock headers = BeginHeaders(isHttp2: true);
         headers.Set("Cache-Control", ApiResponse.NoStore);
         headers.Set("RaftKv-Node", nodeName);
         headers.Set("Content-Type", "application/grpc");

@@ -15,28 +15,24 @@ internal sealed class HeaderBlock : IAnswerHeaders
     private static HeaderBlock? t_shared;
     private readonly ByteQueue _bytes = new();
     private bool _isHttp2;
-    private (long Second, string Text) _date;
 
     public Span<byte> Bytes => _bytes.Waiting;
 
     /// <summary>A block with the date, and for HTTP/2 with status 200. It is valid until this thread begins another.</summary>
-    public static HeaderBlock Begin(bool isHttp2)
+    public static HeaderBlock Begin(bool isHttp2, string date)
     {
         HeaderBlock block = t_shared ??= new HeaderBlock();
         block._isHttp2 = isHttp2;
         block._bytes.Clear();
         if (isHttp2) block._bytes.Add("\u0008\u0003200"u8); // Name 8 of the fixed table, and a value of 3 bytes.
-        DateTime now = DateTime.UtcNow;
-        long second = now.Ticks / TimeSpan.TicksPerSecond;
-        if (second != block._date.Second) block._date = (second, now.ToString("R", CultureInfo.InvariantCulture));
-        block.Set("Date", block._date.Text);
+        block.Set("Date", date);
         return block;
     }
 
     /// <summary>An empty block for HTTP/2, valid as long as one of <see cref="Begin"/>.</summary>
     public static HeaderBlock BeginTrailers()
     {
-        HeaderBlock block = Begin(isHttp2: true);
+        HeaderBlock block = Begin(isHttp2: true, date: "");
         block._bytes.Clear();
         return block;
     }

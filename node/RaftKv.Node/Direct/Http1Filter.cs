@@ -64,7 +64,7 @@ internal sealed class Http1Filter(IFilteredConnection connection, DirectApi api)
         }
 
         _isAnswered = true;
-        HeaderBlock headers = HeaderBlock.Begin(isHttp2: false);
+        HeaderBlock headers = api.BeginHeaders(isHttp2: false);
         Answer answer = api.AnswerHttp(headers, call, response);
         ByteQueue output = Connection.Output;
         if (answer.Status == StatusCodes.Status200OK) output.Add("HTTP/1.1 200 OK\r\n"u8);

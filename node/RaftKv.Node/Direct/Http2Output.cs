@@ -175,7 +175,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
             return;
         }
 
-        HeaderBlock headers = call.Call == Call.EtcdKv ? api.BeginGrpc() : HeaderBlock.Begin(isHttp2: true);
+        HeaderBlock headers = call.Call == Call.EtcdKv ? api.BeginGrpc() : api.BeginHeaders(isHttp2: true);
         ReadOnlySpan<byte> body =
             call.Call == Call.EtcdKv ? BodyOf(api.AnswerGrpc(headers, call, response)) : BodyOf(headers, call, response);
         SendHeaders(call.Stream, headers.Bytes, endsStream: body.IsEmpty);

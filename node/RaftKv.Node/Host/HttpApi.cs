@@ -24,7 +24,7 @@ namespace RaftKv.Node.Host;
 /// </remarks>
 internal sealed partial class HttpApi(
     KvEndpoint kv, BatchEndpoint batch, TxnEndpoint txn, ListEndpoint list, WatchEndpoint watch, LeaseEndpoint leases, LockEndpoint locks,
-    BackupEndpoint backup, RecoveryEndpoint recovery,
+    BackupEndpoint backup, RecoveryEndpoint recovery, DateHeader date,
     ShardsEndpoint shards, TransferEndpoint transfer, AdminEndpoint admin, UsersEndpoint users, NodeEndpoint node, ProbeEndpoint probes, GrpcApi grpc,
     JsonGateway etcdJson, CrossOrigin origins, Authentication authentication, RequestTelemetry telemetry, string nodeName, ILogger<HttpApi> logger)
 {
@@ -34,8 +34,8 @@ internal sealed partial class HttpApi(
     private volatile bool _isStopping;
     private long _drained;
 
-    /// <summary>Every request must come here: to be closed after its answer, to get a span, or to be logged.</summary>
-    public bool WantsAll => _isDraining || telemetry.IsDetailed;
+    /// <summary>Every request must come here: to be closed after its answer, to wait for the date, to get a span, or to be logged.</summary>
+    public bool WantsAll => _isDraining || !date.Known.IsCompleted || telemetry.IsDetailed;
 
     /// <summary>From now on the node is not ready, and closes each connection with its next answer.</summary>
     public void BeginDrain() => _isDraining = true;
@@ -63,6 +63,8 @@ internal sealed partial class HttpApi(
 
     public async Task HandleAsync(HttpContext http)
     {
+        await date.Known;
+        date.AddTo(http.Response);
         LoopConnection connection = http.Features.GetRequiredFeature<LoopConnection>();
         if (_isDraining) Interlocked.Increment(ref _drained);
         if (_isDraining || connection.Draining.IsCancellationRequested) CloseAfterAnswer(http);

@@ -17,13 +17,14 @@ internal sealed class NodeMonitoring : IAsyncDisposable
     private readonly TrafficSampler _sampler;
 
     public NodeMonitoring(
-        NodeView view, ControllerClient controller, IPeerLinks links, TrafficCounts traffic, DataDirectory directory, Access access, ILogger logger)
+        NodeView view, ControllerClient controller, IPeerLinks links, TrafficCounts traffic, DataDirectory directory, Access access,
+        TimeProvider time, ILogger logger)
     {
         Links = new MonitoringLinks(links);
         _backupFile = new("The time of the last backup", static _ => { }, at => directory.WriteBackedUp(at.Value), logger);
-        Backup = new LastBackup(directory.ReadBackedUp(), TimeProvider.System, Links.TellBackup, at => _backupFile.OnState(new(at)));
+        Backup = new LastBackup(directory.ReadBackedUp(), time, Links.TellBackup, at => _backupFile.OnState(new(at)));
         _destinationsFile = new("The list of backup destinations", static _ => { }, directory.WriteBackupDestinations, logger);
-        Destinations = new(directory.ReadBackupDestinations(), TimeProvider.System, Links.TellDestinations, _destinationsFile.OnState);
+        Destinations = new(directory.ReadBackupDestinations(), time, Links.TellDestinations, _destinationsFile.OnState);
         view.Backups = () => Destinations.List(Backup.AgeMillis is null ? ReopenedAt(controller.State) : null);
         _sampler = new TrafficSampler(traffic, controller, TellBackups);
         Overviews = new Overviews(view, controller, Links, _sampler, Backup, access);

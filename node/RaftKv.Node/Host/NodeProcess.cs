@@ -62,6 +62,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     private readonly HttpApi _api;
     private readonly WebApplication _web;
     private readonly NodeMetrics _metrics = new();
+    private readonly ClusterClock _clock = new(TimeProvider.System, static () => BootClock.NowMicros);
+    private readonly DateHeader _date;
     private readonly PumpTelemetry _pumpTelemetry;
     private readonly Exporters _exporters;
     private readonly ILogger _logger;
@@ -108,7 +110,13 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _links = new TcpPeerLinks(hello, [], receiver, loggers.CreateLogger<TcpPeerLinks>(), transport, membership: _membership);
         _pumpTelemetry = new PumpTelemetry(_metrics, loggers.CreateLogger<PumpTelemetry>());
         _exporters = new Exporters(identity.Name, NodeIdentity.FormatId(identity.ClusterId), options.OtlpEndpoint, _metrics.Grpc);
-        HostOptions hostOptions = HostOptionsOf(options, identity, bootId) with { Observer = _pumpTelemetry, HasLeases = node.Map.LeaseReads, Lives = lives };
+        HostOptions hostOptions = HostOptionsOf(options, identity, bootId) with
+        {
+            Observer = _pumpTelemetry,
+            HasLeases = node.Map.LeaseReads,
+            Lives = lives,
+            ClusterClock = _clock,
+        };
         _handOverTimeout = HandOverTimeoutOf(hostOptions);
         long cacheBytes = VersionCacheShare(node.Recovered.Groups.Count(group => !group.Group.IsController));
         _shardMachines = new KvStateMachines(stores, Limits.Default, cacheBytes, HeldRowBytes)
@@ -117,13 +125,13 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         };
         NodeMachines machines = new(stores, _shardMachines);
         _host = MultiRaftHost.Start(hostOptions, node.Recovered, node.Log, machines, _links, BootClock.NowMicros);
-        Router router = new(RouterOptionsOf(options, identity, bootId), node.Map, _host.Worker, _links);
+        Router router = new(RouterOptionsOf(options, identity, bootId, _clock.ForKeys), node.Map, _host.Worker, _links);
         bool isBeforeUsers = !directory.HasAccess && node.State.Version < ClusterState.BudgetVersion;
         AgentOptions agentOptions = new(node.Own, bootId)
         {
             Pace = options.Pace,
             Limits = options.Limits,
-            WallClock = TimeProvider.System,
+            WallClock = _clock,
             Initial = node.Initial,
             HoldsUpgrade = options.HoldsUpgrade,
             OnState = OnState,
@@ -161,25 +169,27 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         Renewals renewals = new(dispatcher, access, router.Map);
         Watches watches = new(dispatcher, access, shards, router.Map, WatchOptionsOf(options));
         _locks = new Locks(transactions, watches, leases, access, shards, limits, name, stopping);
-        _monitoring = new NodeMonitoring(view, controller, _links, _metrics.Traffic, directory, access, _logger);
+        _monitoring = new NodeMonitoring(view, controller, _links, _metrics.Traffic, directory, access, _clock, _logger);
         receiver.Monitoring = _monitoring.Links;
-        Backups backups = new(identity.ClusterId, dispatcher, access, controller, router.Map, _monitoring.Backup, _monitoring.Destinations);
+        Backups backups = new(identity.ClusterId, dispatcher, access, controller, router.Map, _monitoring.Backup, _monitoring.Destinations, _clock);
         Administration administration = new(controller, dispatcher, access, router.Map, options.ReplicatesEverywhere);
         Maintenance maintenance = new(dispatcher, access, shards, view, rocks, stopping);
         Diagnostics diagnostics = new(view, _host.Worker, access, options, levels, _exporters.Scrape, loggers.CreateLogger<Diagnostics>());
         LastReady lastReady = new(directory.Path);
-        _ = lastReady.RunAsync(view.IsInServiceAsync, stopping);
+        _ = lastReady.RunAsync(view.IsInServiceAsync, _clock, stopping);
         _recoveries = new Recoveries(survivor, view, lastReady, access, loggers.CreateLogger<Recoveries>());
         ClientBudgets clients = new(limits, _resources);
         _metrics.Watch(controller, () => view.PeersOfOtherRelease);
         _metrics.Watch(() => watches.Count, () => watches.HistoryReads, () => watches.UnsentBytes);
         _metrics.Watch(clients);
+        _metrics.Watch(_clock, controller);
         _metrics.WatchLeases(() => router.Tables.LeaseRows, limits.MaxLeasesPerNode);
         _metrics.WatchBackups(() => _monitoring.Backup.AgeMillis / 1000, view.Backups);
         _metrics.Watch(ports.Tls, alarms);
         _metrics.Watch(router.Sequence.Counts);
 
         // The ways in.
+        _date = new DateHeader(_clock.ForKeys);
         (BodyReader bodies, KvAnswers answers, EtcdHeaders headers) = (new(limits), new(name, router.Map), new(identity, router.Map));
         KvCalls etcdKv = new(keys, transactions, lists, leases, headers, limits);
         LeaderMonitor leader = new(() => router.HasNoLeader, () => view.HasBeenReady);
@@ -197,11 +207,13 @@ internal sealed partial class NodeProcess : IAsyncDisposable
             list: new(lists, answers, cluster, limits), watch: new(watches, cluster, limits, name, stopping),
             leases: new(leases, renewals, bodies, limits),
             locks: new(_locks, bodies, limits, name, stopping), backup: new(backups, bodies, limits), recovery: new(_recoveries, bodies, limits),
-            shards: new(view, limits), transfer: new(administration, bodies, answers, limits),
+            date: _date, shards: new(view, limits), transfer: new(administration, bodies, answers, limits),
             admin: new(administration, bodies, limits), users: new(_security.Users, _security.Logins, bodies, limits),
             node: new(view, _monitoring.Overviews, diagnostics, access, bodies, limits), probes: new(view, limits), grpc, new JsonGateway(methods, bodies),
             new CrossOrigin(options.AllowedOrigins), new Authentication(access, _security.Logins), new(_metrics, loggers.CreateLogger<RequestTelemetry>()), name, loggers.CreateLogger<HttpApi>());
-        DirectApi? direct = options.DirectPath ? new(keys, access, answers, etcdKv, _metrics, limits, name, () => !_api.WantsAll && !router.HasNoLeader) : null;
+        DirectApi? direct = options.DirectPath
+            ? new(keys, access, answers, etcdKv, _metrics, limits, name, _date, () => !_api.WantsAll && !router.HasNoLeader)
+            : null;
         _web = WebHost.Build(ports, limits, _resources, clients, _api, grpc, direct, new PeerConnectionHandler(_links), gate, loggers);
         if (files.Connections < options.Limits.MaxConnections) FewConnections(files.Connections, options.Limits.MaxConnections, files.Limit);
         Starts(
@@ -232,6 +244,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         NodeProcess process = new(options, files, ports, directory, rocks, node, stores, newShards, auditLog, alarms, loggers, levels);
         process._pumps.Start();
         process._links.Start();
+        process._date.Known = process.AwaitClocksAsync(BootClock.NowMicros + options.ScaledMicros(AwaitPeersMillis));
         await process._web.StartAsync();
         _ = process._security.Users.MakeMissingKeyAsync(process._stopping.Token);
         _ = process._settings.ApplyAsync(process._stopping.Token);
@@ -276,6 +289,12 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _directory.MoveOut();
         _stopping.Dispose();
         Stopped();
+    }
+
+    /// <summary>A host often boots with a wrong clock, and its first responses must not pass that time on to clients.</summary>
+    private async Task AwaitClocksAsync(long untilMicros)
+    {
+        while (_clock.AwaitsPeers && BootClock.NowMicros < untilMicros) await Task.Delay(5);
     }
 
     private long VersionCacheShare(int shards) => _resources.VersionCacheBytes / Math.Max(1, shards);
@@ -363,9 +382,10 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         UnsentBytes = WatchOptions.UnsentBytesOf(options.Limits),
     };
 
-    internal static RouterOptions RouterOptionsOf(NodeOptions options, DiskIdentity identity, ulong bootId) => new(identity.Name, bootId)
+    internal static RouterOptions RouterOptionsOf(NodeOptions options, DiskIdentity identity, ulong bootId, TimeProvider time) => new(
+        identity.Name, bootId)
     {
-        WallClock = TimeProvider.System,
+        WallClock = time,
         MaxKeyAheadMillis = options.Limits.MaxIdempotencyKeyAheadMillis,
         MaxCalls = options.Limits.MaxCallsAtOnce,
         MaxCallBytes = options.Limits.MaxCallBytes,

@@ -24,7 +24,8 @@ internal sealed record StatusJson(
     string Node, string NodeId, string DiskId, string BootId, string ClusterId, string ClientUrl, string PeerAddress, long UptimeMillis, SnapshotsJson Snapshots,
     GroupJson[] Groups, StoppedReplicaJson[] Stopped, ProcessJson Process, RaftLogJson RaftLog, DiskJson Disk, string Release,
     ClusterJson Cluster, ApplyStallJson? ApplyStall, SequenceJson? Sequence, SecurityJson Security, bool? IsFrozen,
-    Contracts.Health.Degradation? Degradation = null);
+    Contracts.Health.Degradation? Degradation = null,
+    Contracts.Health.ClockSkew? ClockSkew = null, Contracts.Health.FutureFloor[]? FutureFloors = null);
 
 /// <summary>Only in a cluster whose shards share one sequence of revisions.</summary>
 /// <param name="Sequencer">The leader of shard 0. Only a node with a replica of that knows it.</param>

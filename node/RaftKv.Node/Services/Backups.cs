@@ -12,7 +12,7 @@ namespace RaftKv.Node.Services;
 /// <summary>Answers the questions of backups, and passes their reports on. Any thread.</summary>
 internal sealed class Backups(
     ulong clusterId, RequestDispatcher dispatcher, Access access, ControllerClient controller, LiveMap map, LastBackup last,
-    BackupDestinations destinations)
+    BackupDestinations destinations, TimeProvider time)
 {
     /// <summary>For a backup that this node takes for a caller. Each question gets the caller's timeout, and none is tried twice.</summary>
     public IBackupSource SourceFor(Caller caller) => new Source(this, caller);
@@ -63,7 +63,10 @@ internal sealed class Backups(
         using AnswerMemory? memory = caller.Memory is { } shared ? new AnswerMemory(shared.Share) : null;
         Caller reader = caller with { Memory = memory };
         BackupAnswers answers = new(clusterId, map, state, access.State, (request, hash) =>
-            dispatcher.Begin(reader, request.Encode(), request.Operation, hash).Completion.AsTask());
+            dispatcher.Begin(reader, request.Encode(), request.Operation, hash).Completion.AsTask())
+        {
+            Time = time.GetUtcNow(),
+        };
         BackupPage page = await answers.AnswerAsync(asked);
         if (asked.Topic == BackupTopic.Saved) return page with { Number = Record(asked) ? 1UL : 0 };
         return asked.Topic == BackupTopic.Size ? page with { Number = await SizeAsync(caller) } : page;

@@ -49,6 +49,8 @@ internal sealed record NodeSummary(
     {
         Controllers = new ControllerContact(node.Cluster.Controllers.Length, node.Cluster.HeardControllers),
         IsDiskStalled = node.Disk.IsStalled,
+        ClockSkew = node.ClockSkew,
+        FutureFloors = node.FutureFloors,
         MissedFloorBytes = node.Disk.TakesPuts ? null : node.Disk.FloorBytes,
         IsFrozen = node.IsFrozen == true,
         ApplyStall = node.ApplyStall is { } stall ? new StallCondition(stall.Shard, stall.Index) : null,

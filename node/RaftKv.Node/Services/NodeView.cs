@@ -45,7 +45,8 @@ internal sealed class NodeView(
             [.. groups.Select(group => group.Group with { Store = StoreOf(group.Machine) })], stopped,
             ProcessFacts.Read(), new RaftLogJson(logDisk.Syncs, logDisk.WrittenBytes, log.Usage.Bytes), new DiskJson(disk.FreeBytes, disk.FloorBytes, disk.TakesPuts, isDiskStalled),
             Release.Own, Cluster(), stall, sequence, security.Describe(access.State.Settings.IsEnabled, caller.Identity.Grants),
-            isFrozen ? true : null, controller.Vitals.Degradation);
+            isFrozen ? true : null, controller.Vitals.Degradation,
+            controller.Vitals.ClockSkew, controller.Vitals.FutureFloors is { IsEmpty: false } floors ? [.. floors] : null);
     }
 
     /// <summary>

@@ -27,11 +27,11 @@ internal sealed class LastReady
     /// <summary>Unix time. Null if it is unknown.</summary>
     public long? AtMillis => Volatile.Read(ref _atMillis) is > 0 and var at ? at : null;
 
-    public async Task RunAsync(Func<Task<bool>> isReady, CancellationToken stopping)
+    public async Task RunAsync(Func<Task<bool>> isReady, TimeProvider time, CancellationToken stopping)
     {
         while (!stopping.IsCancellationRequested)
         {
-            OnProbe(DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), await isReady());
+            OnProbe(time.GetUtcNow().ToUnixTimeMilliseconds(), await isReady());
             await Task.Delay(s_interval, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }

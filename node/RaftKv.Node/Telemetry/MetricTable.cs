@@ -241,6 +241,13 @@ internal static class MetricTable
         "A mismatch means that a disk, memory or a bug corrupted data. "
         + "If `shardctl status` lists the shard, choose the correct replica with `shardctl shard trust`.");
 
+    public static readonly MetricName ClockOffset = Gauge(
+        "raftkv.clock.offset", "s", "How far this node's clock is ahead of the cluster's time. It is negative if the clock is behind",
+        "If this is 2 or more in either direction, synchronize the host's clock with NTP.");
+    public static readonly MetricName FloorAhead = Gauge(
+        "raftkv.idempotency.floor.ahead", "s", "How far the highest idempotency floor of this node's shards lies in the future",
+        "Above 0, a shard refuses writes with UUIDv7 idempotency keys for this long. `shardctl status` names the shard.");
+
     public static readonly MetricName BackupAge = Gauge(
         "raftkv.backup.age", "s", "Age of the latest restorable point that `shardctl backup` has reported to any node",
         "If this is absent or exceeds the data loss that you can accept, check the output of `shardctl backup run`.");
@@ -386,6 +393,7 @@ internal static class MetricTable
             "The cluster, on the controller's leader only",
             [ClusterNodes, ClusterShards, ClusterLeaderless, ClusterMissingVoters, ClusterDegraded, ClusterReplicas, ClusterOperations, ClusterLag, ClusterAlarms,
                 ClusterMismatched]),
+        new("Clocks", [ClockOffset, FloorAhead]),
         new("Backups", [BackupAge, DestinationAge, DestinationBehind, DestinationGaps]),
         new("Queues", [QueueLength, QueueSize, ApplyStalled, FramesDropped, LogLinesDropped]),
         new("Snapshots", [SnapshotsSent, SnapshotsInstalled, SnapshotsFailed, SnapshotsWaiting]),

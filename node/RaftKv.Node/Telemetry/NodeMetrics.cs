@@ -132,6 +132,13 @@ internal sealed class NodeMetrics : IDisposable
         new ClusterMetrics(controller).AddTo(_meter);
     }
 
+    public void Watch(ClusterClock clock, ControllerClient controller)
+    {
+        Gauge(MetricTable.ClockOffset, () => clock.AheadMillis / 1000);
+        Gauge(MetricTable.FloorAhead, () => controller.Vitals.FutureFloors
+            .Select(floor => (long)(floor.Until - clock.ForKeys.GetUtcNow()).TotalSeconds).Append(0).Max());
+    }
+
     public void Watch(Kv.GateCounts sequence)
     {
         Counter(MetricTable.SequenceQuestions, () => sequence.Requests);

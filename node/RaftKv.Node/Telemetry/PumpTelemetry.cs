@@ -114,6 +114,10 @@ internal sealed partial class PumpTelemetry : IPumpObserver, IAsyncDisposable
     public void OnRoundTrip(NodeId node, long micros) => _metrics.RoundTrip(node, micros);
 
     /// <inheritdoc/>
+    public void OnClockSkewed(long? aheadMillis) => Later(
+        aheadMillis is { } ahead ? () => ClockDiffers((Math.Abs(ahead) + 500) / 1000, ahead > 0 ? "ahead of" : "behind") : ClockAgrees);
+
+    /// <inheritdoc/>
     public void OnHeartbeatNotSent(NodeId node) => _metrics.HeartbeatNotSent(node);
 
     /// <inheritdoc/>
@@ -165,6 +169,12 @@ internal sealed partial class PumpTelemetry : IPumpObserver, IAsyncDisposable
 
     [LoggerMessage(21, LogLevel.Information, "This node is no longer degraded, and gets leaders again when it has stayed well")]
     private partial void NoLongerDegraded();
+
+    [LoggerMessage(30, LogLevel.Warning, "This node's clock is {Seconds} s {Direction} other nodes' clocks; synchronize them with NTP")]
+    private partial void ClockDiffers(long seconds, string direction);
+
+    [LoggerMessage(31, LogLevel.Information, "This node's clock no longer differs from the clocks of the nodes that it hears")]
+    private partial void ClockAgrees();
 
     [LoggerMessage(5, LogLevel.Information, "Shard {Shard}: replica {Replica} has installed a snapshot from here, term {Term}, index {Index}")]
     private partial void SnapshotSent(ulong shard, ulong term, ulong index, ulong replica);

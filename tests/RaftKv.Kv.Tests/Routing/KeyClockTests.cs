@@ -35,6 +35,8 @@ public sealed class KeyClockTests
         KvResponse late = node.Call(Put(node, Entries.Uuid7(made - 300_000))).Ended;
         Assert.Same(ErrorCode.IdempotencyWindowPassed, late.Error);
         Assert.EndsWith($": it was made at {Text(made - 300_000)}, and on node n1 it is {Text(node.WallMillis)}. If this is the request's first attempt, the client's clock is behind", late.Detail, StringComparison.Ordinal);
+        KvResponse recent = node.Call(Put(node, Entries.Uuid7(made, tail: 2))).Ended;
+        Assert.Contains("The key is recent, so the nodes' clocks are or were wrong", recent.Detail, StringComparison.Ordinal);
     }
 
     private static KvRequest Put(RouterNode node, byte[] key) => new(KvOperation.Put, node.KeyIn(1), "v"u8.ToArray(), IdempotencyKey: key);

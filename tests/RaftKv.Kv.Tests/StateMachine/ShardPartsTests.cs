@@ -136,7 +136,7 @@ public sealed class ShardPartsTests : IDisposable
 
         _shard.Write();
         NextEntry(stamp: 2 * (ulong)_shard.Limits.IdempotencyWindowMillis);
-        table.Expire();
+        table.Expire(passedMillis: ulong.MaxValue);
         _shard.Write();
         Assert.Same(ErrorCode.IdempotencyWindowPassed, table.Admit(name)?.Refusal?.Error);
     }

@@ -11,7 +11,7 @@ public sealed class ClockTests
     [Trait("Stage", "long")]
     public async Task The_clock_of_consensus_runs_faster_under_libfaketime()
     {
-        string? library = Directory.Exists("/usr/lib") ? Directory.EnumerateDirectories("/usr/lib").Select(directory => Path.Combine(directory, "faketime", "libfaketimeMT.so.1")).FirstOrDefault(File.Exists) : null;
+        string? library = ShiftedClock.Library;
         Prerequisites.Package(library is not null, "libfaketime", "libfaketime");
         await using TestCluster cluster = TestCluster.Make(1);
         NodeUnderTest node = cluster.Nodes[0];

@@ -84,7 +84,7 @@ internal sealed partial class SimNode
         {
             Pace = new Pace(_world.Options.RoundMillis),
             Limits = World.Limits with { MaxEntryBytes = _world.Options.MaxEntryBytes },
-            WallClock = new WallClock(_world),
+            WallClock = ClusterClock!,
             Initial = _isFounder ? _world.Cluster!.Initial : null,
             HoldsUpgrade = HoldsUpgrade,
             OnState = state =>

@@ -111,6 +111,28 @@ public sealed class BackupAgentTests : IDisposable
         await BackupFolder.SaysAsync(agent, "the backup goes on");
     }
 
+    /// <summary>Retention runs before the agent takes a base that is due.</summary>
+    [Fact]
+    public async Task An_agent_whose_clock_is_a_year_ahead_deletes_nothing_and_puts_off_no_later_base()
+    {
+        Prerequisites.Package(ShiftedClock.Library is not null, "libfaketime", "libfaketime");
+        await using TestCluster cluster = await TestCluster.StartAsync(1);
+        using RaftKvClient client = ShardedNode.ClientOf(cluster.Nodes[0]);
+        HashSet<string> files = [];
+        foreach (var (round, hours) in ((int[])[-48, 0, 365 * 24, 0]).Index())
+        {
+            await client.PutAsync($"k{round}", "v");
+            string prefix = string.Join(' ', new ShiftedClock(_folder.Root, hours).Prefix);
+            Process agent = _folder.Start($"{prefix} shardctl backup run b --base-every 1d --endpoints {cluster.Nodes[0].Url.Authority}");
+            await BackupFolder.SaysAsync(agent, $"saved {round + 1} key");
+            Posix.Signal(agent.Id, Posix.Terminate);
+            await agent.WaitForExitAsync();
+            files.UnionWith(Directory.GetFiles(_folder["b"], "*", SearchOption.AllDirectories));
+        }
+
+        Assert.All(files, file => Assert.True(File.Exists(file)));
+    }
+
     [Fact]
     public async Task The_agent_says_that_it_is_stuck_while_its_storage_hangs()
     {

@@ -50,6 +50,18 @@ public sealed class DiagnosisTests
     public void A_degraded_node_is_named_with_its_cause_until_the_cause_ends(string cause, bool isRecovering, string finding) =>
         Assert.Equal(finding, Findings(On("n2", node => node with { Degradation = new(cause, "n3", isRecovering) })));
 
+    [Theory]
+    [InlineData(-299_990, false, "warning: the clock of n2 is 5m 0s behind the cluster's time")]
+    [InlineData(3_000, true, "warning: the clock of n2 is 3s ahead of another node's, and no majority says which is right")]
+    public void A_clock_that_differs_is_a_warning(long aheadMillis, bool isDisputed, string finding) =>
+        Assert.Equal(finding, Findings(On("n2", node => node with { ClockSkew = new(aheadMillis, isDisputed) })));
+
+    [Fact]
+    public void A_floor_in_the_future_is_one_problem_for_all_replicas() => Assert.Equal(
+        "problem: a wrong clock has left the idempotency floor of shard 1 in the future, "
+        + "so writes with UUIDv7 idempotency keys are refused until 2070-01-01T00:00:00Z",
+        Findings(node => node with { FutureFloors = [new(1, DateTimeOffset.UnixEpoch.AddYears(100))] }));
+
     [Fact]
     public void A_frozen_node_is_a_problem() =>
         Assert.StartsWith("problem: a recovery has frozen n2;", Findings(On("n2", node => node with { IsFrozen = true })), StringComparison.Ordinal);

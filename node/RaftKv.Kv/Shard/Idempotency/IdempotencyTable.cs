@@ -11,8 +11,12 @@ namespace RaftKv.Kv;
 /// the time in the key of each record that expires raises a floor, and a key at or below the floor that has no record is refused.
 /// <para>
 /// No client may lock out others by that. Short and long windows each have a floor. Records of a kind stay for a least time, whatever their
-/// request asks for, and longer if their key's time was ahead of the leader's clock. So a floor is always that much older than now, and a
+/// request asks for, and longer if their key's time was ahead of the cluster's time. So a floor is always that much older than now, and a
 /// new write with a right clock is above it. Each kind also has its own bounds of number and size.
+/// </para>
+/// <para>
+/// The cluster's time may itself have been ahead when a key was accepted. From feature level 4 on, a record therefore also stays until
+/// the time of day has passed its key. It counts toward the bounds meanwhile.
 /// </para>
 /// </remarks>
 internal sealed class IdempotencyTable
@@ -137,23 +141,31 @@ internal sealed class IdempotencyTable
         millis + (ulong)_limits.IdempotencyWindowMillis);
 
     /// <summary>Deletes the records that are due. A deadline row goes whole, so the last may pass the bound by a few records.</summary>
-    public void Expire()
+    /// <param name="passedMillis">The Unix time in the entry. A record whose key is too recent for it gets a later deadline.</param>
+    public void Expire(ulong passedMillis)
     {
+#if MUTANTS
+        if (Mutants.On(Mutant.RecordExpiresBeforeItsKey)) passedMillis = ulong.MaxValue;
+#endif
+        List<(ExpiringRecord Expiring, byte[] Record, ulong Deadline)> kept = [];
         int count = 0;
         foreach (var (row, value) in _deadlines.Passed())
         {
             _shard.Rows.Delete(row);
             _openDeadline.OnPassed(row);
             int place = 0;
-            foreach (var (isShort, bytes, id) in ExpiringRecord.AllOf(row, value))
+            foreach (ExpiringRecord expiring in ExpiringRecord.AllOf(row, value))
             {
-                _records.Delete(id, mayBePacked: place++ >= PackedFrom);
-                Meta.OnRecordExpired(isShort, bytes, id.KeyMillis);
+                if (LaterDeadlineOf(expiring, passedMillis) is { } later) kept.Add((expiring, ReadToKeep(expiring), later));
+                else Meta.OnRecordExpired(expiring.IsShort, expiring.Bytes, expiring.Id.KeyMillis);
+                _records.Delete(expiring.Id, mayBePacked: place++ >= PackedFrom);
             }
 
             if ((count += place) >= DeadlineRows.MaxPerEntry) break;
         }
 
+        // The record is stored again too, because its place in the new deadline row decides whether it may be packed.
+        foreach (var (expiring, record, deadline) in kept) Store(expiring, record, deadline);
         _old.Expire();
     }
 
@@ -171,9 +183,33 @@ internal sealed class IdempotencyTable
     {
         _recent.Add(id);
         ExpiringRecord expiring = new(isShort, (ulong)(1 + WriteId.Bytes + _row.Length), id);
-        _records.Add(id, _row.Written, mayPack: _openDeadline.Add(deadlineMillis, expiring) >= PackedFrom);
-        _deadlines.Note(deadlineMillis);
+        Store(expiring, _row.Written, deadlineMillis);
         Meta.OnRecorded(isShort, expiring.Bytes);
+    }
+
+    private void Store(in ExpiringRecord expiring, ReadOnlySpan<byte> record, ulong deadlineMillis)
+    {
+        _records.Add(expiring.Id, record, mayPack: _openDeadline.Add(deadlineMillis, expiring) >= PackedFrom);
+        _deadlines.Note(deadlineMillis);
+    }
+
+    /// <summary>
+    /// Returns null if the record may go. Its key must be nearly as old as the least window of its kind, or the floor would refuse writes
+    /// in flight. A new deadline is at most that window away, because the time of day may be corrected meanwhile.
+    /// </summary>
+    private ulong? LaterDeadlineOf(in ExpiringRecord record, ulong passedMillis)
+    {
+        ulong window = (ulong)(record.IsShort ? _limits.ShortIdempotencyWindowMillis / 2 : _limits.IdempotencyWindowMillis);
+        ulong end = record.Id.KeyMillis + window;
+        if (record.Id.KeyMillis == 0 || end - (window / 10) <= passedMillis) return null;
+        return Meta.ShardTimeMillis + Math.Min(end - passedMillis, window);
+    }
+
+    /// <summary>Charges the entry's budget in advance for writing the record again.</summary>
+    private byte[] ReadToKeep(in ExpiringRecord record)
+    {
+        _shard.Work.OnRead(3 * (int)record.Bytes);
+        return _records.Find(record.Id) ?? throw new StoreDamagedException($"{_shard.Group}: an idempotency deadline without its record");
     }
 
     private static int FilterWordsFor(long cacheBytes) => (int)Math.Max(1, cacheBytes / 2048);

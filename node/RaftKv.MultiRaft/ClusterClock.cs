@@ -1,0 +1,148 @@
+using RaftKv.Raft;
+
+namespace RaftKv.MultiRaft;
+
+/// <summary>A node's own wall clock, as its heartbeats report it.</summary>
+/// <param name="IsConfirmed">Whether that clock agrees with the last majority that the node knows of.</param>
+internal readonly record struct ClockReading(long UnixMillis, bool IsConfirmed);
+
+/// <summary>The time of day that most nodes agree on, so that one wrong wall clock misleads nobody.</summary>
+/// <remarks>
+/// The node compares its own clock with those of the peers that it hears. Without a majority among them, it counts on from the last
+/// majority's time, or follows a peer that does. If that does not decide either, the time is disputed.
+/// <para>
+/// Each clock is kept as its origin: the Unix time in ms at which this node's monotonic clock was zero. An origin changes only when
+/// its clock is set or drifts. STEP updates this class, and any thread may read it.
+/// </para>
+/// </remarks>
+public sealed class ClusterClock : TimeProvider
+{
+    /// <summary>Clocks that differ by no more than this agree.</summary>
+    public const long ToleranceMillis = 2_000;
+
+    /// <summary>A node that has heard no peer for this long since its start lets its own clock expire records.</summary>
+    private const long AloneAfterMicros = 60_000_000;
+
+    private readonly TimeProvider _wall;
+    private readonly Func<long> _monotonicMicros;
+    private readonly long _startedAt;
+    private readonly SortedDictionary<NodeId, (long Origin, bool IsConfirmed, long ValidUntil)> _peers = [];
+    private readonly List<long> _origins = [];
+    private long? _majority;
+    private volatile Verdict _verdict;
+    private volatile bool _hasOlderPeer;
+
+    public ClusterClock(TimeProvider wall, Func<long> monotonicMicros)
+    {
+        (_wall, _monotonicMicros, _startedAt) = (wall, monotonicMicros, monotonicMicros());
+        long own = WallMillis - MonotonicMillis;
+        _verdict = new Verdict(own, Earliest: null, ForKeys: own);
+        ForKeys = new KeyTime(this);
+    }
+
+    /// <summary>
+    /// The time that clients are told, and that their idempotency keys are checked against. In a dispute it is the latest clock, so that
+    /// no key is refused, whichever clock is right.
+    /// </summary>
+    public TimeProvider ForKeys { get; }
+
+    /// <summary>The Unix time that has surely passed, or 0 if none is known. In a dispute it is the earliest clock.</summary>
+    public ulong PassedMillis => _verdict.Earliest is { } origin ? (ulong)MillisOf(origin) : 0;
+
+    /// <summary>How far this node's clock is ahead of the cluster's time or, in a dispute, of the clock that differs most.</summary>
+    public long AheadMillis => _verdict.AheadMillis;
+
+    public bool IsSkewed => !Agree(AheadMillis, 0);
+
+    /// <summary>Whether clocks differ, and nothing tells which one is right.</summary>
+    public bool IsDisputed => _verdict.IsDisputed;
+
+    /// <summary>Whether the time comes from a majority, present or past.</summary>
+    public bool IsConfirmed => _verdict.IsConfirmed;
+
+    /// <summary>Whether further heartbeats are likely to confirm the time. Peers of release 1.3 or older report no clock.</summary>
+    public bool AwaitsPeers => !IsConfirmed && !_hasOlderPeer;
+
+    private long WallMillis => _wall.GetUtcNow().ToUnixTimeMilliseconds();
+
+    private long MonotonicMillis => _monotonicMicros() / 1000;
+
+    public override DateTimeOffset GetUtcNow() => DateTimeOffset.FromUnixTimeMilliseconds(MillisOf(_verdict.Origin));
+
+    /// <param name="validMicros">How long the reading counts unless another one follows.</param>
+    internal void OnHeartbeat(long now, NodeId peer, ClockReading reading, long? roundTripMicros, long validMicros)
+    {
+        // A heartbeat that has waited in a queue would make its clock seem behind.
+        if (roundTripMicros / 1000 > ToleranceMillis / 2) return;
+        _peers[peer] = (reading.UnixMillis - (now / 1000), reading.IsConfirmed, now + validMicros);
+    }
+
+    internal void OnOlderPeer() => _hasOlderPeer = true;
+
+    internal void Forget(NodeId peer) => _peers.Remove(peer);
+
+    /// <summary>Compares the clocks, and returns what to tell the peers.</summary>
+    /// <param name="hasPeers">Whether the cluster has other members, heard or not.</param>
+    /// <param name="keepsRecords">Whether shards keep records until <see cref="PassedMillis"/>, so that future keys are harmless.</param>
+    internal ClockReading Compare(long now, bool hasPeers, bool keepsRecords)
+    {
+        long wall = WallMillis, own = wall - MonotonicMillis;
+        bool isContradicted = false;
+        _origins.Clear();
+        _origins.Add(own);
+        foreach (var (origin, isConfirmed, validUntil) in _peers.Values)
+        {
+            if (now >= validUntil) continue;
+            _origins.Add(origin);
+            if (isConfirmed) isContradicted |= !Agree(origin, _majority ??= origin);
+        }
+
+        _origins.Sort();
+        bool isCutOff = hasPeers && _origins.Count == 1;
+        if (!isCutOff && FindMajority(own) is { } found) (_majority, isContradicted) = (found, false);
+#if MUTANTS
+        if (Mutants.On(Mutant.OwnClockCountsAsMajority)) (_majority, isContradicted) = (own, false);
+#endif
+        if (_majority is { } time && !isContradicted)
+            _verdict = new Verdict(time, isCutOff ? Math.Min(own, time) : time, time, own - time, IsConfirmed: true);
+        else if (isCutOff)
+            _verdict = new Verdict(own, now - _startedAt < AloneAfterMicros ? null : own, own);
+        else
+            _verdict = Dispute(own, keepsRecords);
+        return new ClockReading(wall, _majority is { } last && Agree(own, last));
+    }
+
+    private static bool Agree(long one, long other) => Math.Abs(one - other) <= ToleranceMillis;
+
+    /// <summary>Returns the median if most clocks agree with it. Two clocks have no median, so each node keeps its own.</summary>
+    private long? FindMajority(long own)
+    {
+        long median = _origins.Count == 2 ? own : _origins[_origins.Count / 2];
+        return 2 * _origins.Count(origin => Agree(origin, median)) > _origins.Count ? median : null;
+    }
+
+    private Verdict Dispute(long own, bool keepsRecords)
+    {
+        (long earliest, long latest, long time) = (_origins[0], _origins[^1], _majority ?? own);
+        long farthest = own - earliest > latest - own ? earliest : latest;
+#if MUTANTS
+        if (Mutants.On(Mutant.DisputedClockExpiresRecords)) earliest = own;
+#endif
+        return new Verdict(time, earliest, keepsRecords ? latest : time, own - farthest, IsDisputed: true);
+    }
+
+    /// <summary>Prefers this node's own clock while it agrees. A jump of that clock never shows, even before the next comparison.</summary>
+    private long MillisOf(long origin)
+    {
+        long wall = WallMillis, counted = origin + MonotonicMillis;
+        return Math.Clamp(Agree(wall, counted) ? wall : counted, 0, DateTimeOffset.MaxValue.ToUnixTimeMilliseconds());
+    }
+
+    private sealed record Verdict(
+        long Origin, long? Earliest, long ForKeys, long AheadMillis = 0, bool IsConfirmed = false, bool IsDisputed = false);
+
+    private sealed class KeyTime(ClusterClock clock) : TimeProvider
+    {
+        public override DateTimeOffset GetUtcNow() => DateTimeOffset.FromUnixTimeMilliseconds(clock.MillisOf(clock._verdict.ForKeys));
+    }
+}
