@@ -20,8 +20,9 @@ Command replay = new("replay", "Replay one seed exactly, with its trace") { seed
 replay.SetAction(result => Runs.Replay(
     result.GetValue(seed), result.GetValue(seconds), !result.GetValue(noTrace), result.GetValue(mutant), result.GetValue(theme),
     result.GetValue(extraDraws)));
-Command fingerprints = new("fingerprints", "Print a hash of each seed's events, to compare two builds") { seeds, start, seconds };
-fingerprints.SetAction(result => Runs.PrintFingerprints(result.GetValue(start), result.GetValue(seeds), result.GetValue(seconds)));
+Command fingerprints = new("fingerprints", "Print a hash of each seed's events, to compare two builds") { seeds, start, seconds, theme };
+fingerprints.SetAction(result =>
+    Runs.PrintFingerprints(result.GetValue(start), result.GetValue(seeds), result.GetValue(seconds), result.GetValue(theme)));
 return new RootCommand("RaftKv's deterministic simulator: whole nodes under faults, one seed one run")
 {
     run, replay, fingerprints, MutantTrial.Subcommand(extraDraws), SchedulerTrial.Subcommand(),

@@ -73,12 +73,12 @@ internal static class Runs
     }
 
     /// <summary>Prints the fingerprint of each seed. Two builds that print the same lines behaved the same in these runs.</summary>
-    public static int PrintFingerprints(ulong start, int count, int seconds)
+    public static int PrintFingerprints(ulong start, int count, int seconds, SimTheme? theme)
     {
         bool hasFailed = false;
         for (ulong seed = start; seed < start + (ulong)count; seed++)
         {
-            (SimResult? result, Exception? failure) = TryRun(seed, seconds, null);
+            (SimResult? result, Exception? failure) = TryRun(seed, seconds, null, theme);
             Console.WriteLine(failure is null ? $"{seed} {result!.Fingerprint:x16}" : $"{seed} FAILED: {Shorten(failure.Message)}");
             hasFailed |= failure is not null;
         }

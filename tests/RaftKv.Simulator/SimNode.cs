@@ -39,7 +39,7 @@ internal sealed partial class SimNode
         (IsOutside, _saved) = (!_isFounder, world.Cluster?.Initial);
         if (_isFounder && world.Options.IsUpgraded) Protocol = Hello.OldestProtocol;
         if (_isFounder && world.Options.HasRelease11) Protocol = Hello.ControllerProtocol;
-        if (_isFounder && world.Options.HasRelease12) Protocol = Hello.BudgetProtocol;
+        if (_isFounder && world.Options.HasRecentRelease) Protocol = world.Options.RecentProtocol;
         if (Protocol < Hello.NewestProtocol)
             world.After(1 + random.Fork(9).Below(world.Options.DurationMicros / 2), () => RestartWith(Hello.NewestProtocol));
     }

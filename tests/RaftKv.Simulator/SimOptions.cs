@@ -273,7 +273,7 @@ internal sealed partial record SimOptions
         (HasUsers ? "users; " : "") +
         (HasWrongClocks ? "wrong wall clocks; " : "") +
         (GrayFault is null ? "" : $"{GrayFault} stays; ") +
-        (HoldsUpgrade ? "upgraded from 1.2 with a hold; " : HasRelease12 ? "upgraded from 1.2; " : "") +
+        (HasRecentRelease ? $"upgraded from {(HasRelease13 ? "1.3" : "1.2")}{(HoldsUpgrade ? " with a hold" : "")}; " : "") +
         (HasSmallNode ? "one small node; " : "") +
         (HasSmallWindow ? "small windows; " : "") +
         (HasBackups ? "backups; " : "") +

@@ -77,6 +77,12 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
             Invariant.Holds(!node.Host!.Machines.OfType<KvStateMachine>().Any(shard => shard.Meta.HasBudget), $"{node.Name} cannot go back to 1.1");
         if (Newest.Version < ClusterState.UniqueLeasesVersion)
             Invariant.Holds(!node.Host!.Machines.OfType<KvStateMachine>().Any(shard => shard.Meta.HasUniqueLeases), $"{node.Name} cannot go back to 1.2");
+        if (Newest.Version < ClusterState.ClusterTimeVersion)
+        {
+            bool mayGoBack = node.Host!.Machines.All(shard => shard.FeatureLevel < MultiRaft.FeatureLevel.WithClusterTime);
+            Invariant.Holds(mayGoBack, $"{node.Name} cannot go back to 1.3");
+        }
+
         if (node.Host!.Worker.MachineOf(GroupId.Controller) is ControllerMachine controller)
         {
             if (!ReferenceEquals(_checked.GetValueOrDefault(node.Index), controller.State)) Check(_checked[node.Index] = controller.State);

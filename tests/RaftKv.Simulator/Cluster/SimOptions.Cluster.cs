@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.Controller;
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
@@ -34,11 +35,16 @@ internal sealed partial record SimOptions
     /// <summary>Clients of transactions, watches, leases and locks use no tags, and so wait until calls may span shards.</summary>
     public bool IsUntagged { get; private init; }
 
-    /// <summary>The initial members speak the protocol of release 1.2 until they are upgraded, one by one.</summary>
-    public bool HasRelease12 { get; private init; }
+    /// <summary>The initial members speak <see cref="RecentProtocol"/> until they are upgraded, one by one.</summary>
+    public bool HasRecentRelease { get; private init; }
+
+    /// <summary>The recent release is 1.3 rather than 1.2. It always is in a world about merges, because 1.2 cannot merge.</summary>
+    public bool HasRelease13 => HasRecentRelease && (MergesOften || new SplitMix(Seed).Fork(130).Below(2) == 0);
+
+    public ushort RecentProtocol => HasRelease13 ? Hello.UniqueLeasesProtocol : Hello.BudgetProtocol;
 
     /// <summary>All upgraded nodes hold the upgrade, until <see cref="UpgradeOperator"/> finalizes it.</summary>
-    public bool HoldsUpgrade => HasRelease12 && new SplitMix(Seed).Fork(61).Below(2) == 0;
+    public bool HoldsUpgrade => HasRecentRelease && new SplitMix(Seed).Fork(61).Below(2) == 0;
 
     /// <summary>The first node has memory for only a few leases.</summary>
     public bool HasSmallNode { get; private init; }
@@ -89,7 +95,7 @@ internal sealed partial record SimOptions
             CommandMicros = hasFaults ? 3_000_000 : long.MaxValue / 4,
             FaultWeights = hasFaults ? world.FaultWeights : Only(),
             FaultIntervalMicros = 3_000_000,
-            HasRelease12 = hasFaults && world.HasRelease12,
+            HasRecentRelease = hasFaults && world.HasRecentRelease,
             HasSmallNode = false,
             HasSmallWindow = false,
             IsUntagged = true,
@@ -152,7 +158,6 @@ internal sealed partial record SimOptions
             MergesOften = true,
             CommandMicros = Pick(random, 300_000, 1_000_000),
             RoundMillis = 250,
-            HasRelease12 = false,
             Settings = world.Settings! with { MaxShardBytes = int.MaxValue },
         };
     }
@@ -183,7 +188,7 @@ internal sealed partial record SimOptions
             IsCalm = false,
             IsUpgraded = false,
             HasRelease11 = false,
-            HasRelease12 = false,
+            HasRecentRelease = false,
             LeavesOneDead = false,
         };
     }
@@ -247,7 +252,7 @@ internal sealed partial record SimOptions
         {
             world = world with
             {
-                HasRelease12 = random.Chance(250_000) && Replicas > 1,
+                HasRecentRelease = random.Chance(250_000) && Replicas > 1,
                 HasSmallNode = random.Chance(150_000),
                 HasSmallWindow = random.Chance(250_000),
             };
