@@ -16,13 +16,25 @@ public sealed class DataDirectoryGoldenTests
     private const string WithUsers = "data-v1.2";
 
     /// <summary>
+    /// Nodes of release 1.3 (29a749fc) wrote it, with users too. Shard 2 has absorbed shard 5, and shard 1 has imported a part of shard 4.
+    /// Then n2 and n3 were killed, and n1 was stopped.
+    /// </summary>
+    private const string WithMerges = "data-v1.3";
+
+    private const string MergeIsDone = "is done: merge shard 4 into shard 1";
+    private const int BulkyVersions = 24;
+
+    /// <summary>This key is in shard 4, and its history fills many pages of a merge.</summary>
+    private static readonly string s_bulky = $"/v1/kv/{{{StoredUsersAndLeases.TagInQuarter(1)}}}/bulky";
+
+    /// <summary>
     /// The fixtures with two shards and no users. No fixture is ever changed. Nodes of release 1.0 (d5c8987) wrote data-v1.0, with
     /// RocksDB 7.8.3; today's library opens their stores. Nodes of release 1.1 (d19a109) wrote data-v1.1.
     /// </summary>
     public static TheoryData<string> Fixtures => ["data-v1.0", "data-v1.1"];
 
     [Theory]
-    [MemberData(nameof(Fixtures)), InlineData(Early), InlineData(WithUsers)]
+    [MemberData(nameof(Fixtures)), InlineData(Early), InlineData(WithUsers), InlineData(WithMerges)]
     public async Task Directories_of_a_release_verify_and_hold_what_they_held(string fixture)
     {
         await using TestCluster cluster = TestCluster.Make(3);
@@ -42,7 +54,7 @@ public sealed class DataDirectoryGoldenTests
     {
         await using TestCluster cluster = TestCluster.Make(3);
         await StartOnAsync(fixture, cluster);
-        await ServeAndSplitAsync(cluster, fixture, shards: 2);
+        await ServeAndSplitAsync(cluster, fixture, shards: 2, nextShard: 3);
     }
 
     [Fact]
@@ -52,7 +64,7 @@ public sealed class DataDirectoryGoldenTests
         await StartOnAsync(WithUsers, cluster);
         string keys = DataDirectoryFixture.Text(WithUsers + ".keys.txt");
         foreach (NodeUnderTest node in cluster.Nodes) Assert.Equal(keys, await DataDirectoryFixture.KeysAsync(node, StoredUsersAndLeases.Root));
-        await new StoredUsersAndLeases(cluster.Nodes[0]).CheckAsync();
+        await new StoredUsersAndLeases(cluster.Nodes[0]).CheckAsync(hasTwins: true);
     }
 
     [Fact, Trait("Stage", "long")]
@@ -61,7 +73,40 @@ public sealed class DataDirectoryGoldenTests
         await using TestCluster cluster = TestCluster.Make(3);
         await StartOnAsync(WithUsers, cluster);
         await new StoredUsersAndLeases(cluster.Nodes[0]).DisableAuthenticationAsync();
-        await ServeAndSplitAsync(cluster, WithUsers, shards: 3);
+        await ServeAndSplitAsync(cluster, WithUsers, shards: 3, nextShard: 4);
+    }
+
+    [Fact]
+    public async Task A_merge_that_release_1_3_began_ends_and_keeps_all_keys_history_users_and_leases()
+    {
+        await using TestCluster cluster = TestCluster.Make(3);
+        await StartOnAsync(WithMerges, cluster);
+        string keys = DataDirectoryFixture.Text(WithMerges + ".keys.txt");
+        foreach (NodeUnderTest node in cluster.Nodes)
+        {
+            await node.SaysAsync(MergeIsDone);
+            Assert.Equal(keys, await DataDirectoryFixture.KeysAsync(node, StoredUsersAndLeases.Root));
+        }
+
+        NodeUnderTest n1 = cluster.Nodes[0];
+        RawResponse read = await SendAsync(n1, "GET", s_bulky, null, StoredUsersAndLeases.Root);
+        for (int version = BulkyVersions; version > 0; version--)
+        {
+            read = await SendAsync(n1, "GET", $"{s_bulky}?revision={RevisionOf(read) - 1}", null, StoredUsersAndLeases.Root);
+            Assert.Equal(BulkyValue(version), read.Text);
+        }
+
+        await new StoredUsersAndLeases(n1).CheckAsync(hasTwins: false);
+    }
+
+    [Fact, Trait("Stage", "long")]
+    public async Task Nodes_on_the_directories_of_release_1_3_split_the_merged_shards_under_load()
+    {
+        await using TestCluster cluster = TestCluster.Make(3);
+        await StartOnAsync(WithMerges, cluster);
+        await cluster.Nodes[0].SaysAsync(MergeIsDone);
+        await new StoredUsersAndLeases(cluster.Nodes[0]).DisableAuthenticationAsync();
+        await ServeAndSplitAsync(cluster, WithMerges, shards: 3, nextShard: 6);
     }
 
     private static Task StartOnAsync(string fixture, TestCluster cluster)
@@ -71,7 +116,7 @@ public sealed class DataDirectoryGoldenTests
         return cluster.WaitReadyAsync();
     }
 
-    private static async Task ServeAndSplitAsync(TestCluster cluster, string fixture, int shards)
+    private static async Task ServeAndSplitAsync(TestCluster cluster, string fixture, int shards, int nextShard)
     {
         string keys = DataDirectoryFixture.Text(fixture + ".keys.txt");
         foreach (NodeUnderTest node in cluster.Nodes) Assert.Equal(keys, await DataDirectoryFixture.KeysAsync(node));
@@ -86,10 +131,10 @@ public sealed class DataDirectoryGoldenTests
         await Task.WhenAll(Enumerable.Range(1, shards).Select(shard => AssertReplicasAreEqualAsync(cluster, shard)));
 
         keys = await DataDirectoryFixture.KeysAsync(cluster.Nodes[0]);
-        await cluster.Nodes[0].SplitAsync(1, child: shards + 1);
+        await cluster.Nodes[0].SplitAsync(1, child: nextShard);
         Assert.Equal(keys, await DataDirectoryFixture.KeysAsync(cluster.Nodes[1]));
         WriteLoad load = new(cluster.Nodes, clients: 3);
-        await cluster.Nodes[0].SplitAsync(2, child: shards + 2);
+        await cluster.Nodes[0].SplitAsync(2, child: nextShard + 1);
         await load.MoreAppliedAsync(30);
         await load.StopAsync();
         load.AssertAllAcknowledged();
@@ -163,6 +208,8 @@ public sealed class DataDirectoryGoldenTests
         await WriteWhatEtcdHasAsync(node);
         await node.SplitAsync(1, child: 2);
         await node.SplitAsync(2, child: 3);
+        await node.SplitAsync(1, child: 4);
+        await node.SplitAsync(2, child: 5);
         await WriteSomethingOfEverythingAsync(node);
         await StopAsync(cluster.Nodes[2]);
         for (int i = 0; i < 200; i++) await SendAsync(node, "PUT", $"/v1/kv/many/{i % 10}", $"value {i}"); // n3 is down and misses these entries, which the others then cut from their logs.
@@ -170,12 +217,31 @@ public sealed class DataDirectoryGoldenTests
         await cluster.WaitReadyAsync();
         await Wait.UntilAsync("n3 has got snapshots", async () => (await SendAsync(cluster.Nodes[2], "GET", "/v1/status")).Json.GetProperty("snapshots").GetProperty("installed").GetInt32() >= 2);
         for (int i = 0; i < 10; i++) await SendAsync(node, "PUT", $"/v1/kv/last/{i}", $"value {i}");
+        for (int i = 1; i <= BulkyVersions; i++) Assert.Equal(200, (await SendAsync(node, "PUT", s_bulky, BulkyValue(i))).Status);
+        await SendAsync(node, "PUT", s_bulky, "small");
         await cluster.WaitLevelAsync();
         await new StoredUsersAndLeases(node).WriteAsync();
+        await BeginMergeAsync(5);
+        await node.SaysAsync("is done: merge shard 5 into shard 2");
         await DataDirectoryFixture.SaveBackupAsync("data-vNEXT", node);
         string keys = await DataDirectoryFixture.KeysAsync(node, StoredUsersAndLeases.Root);
-        await Task.WhenAll(cluster.Nodes.Select(StopAsync));
+
+        // The target applies about four entries before its first import.
+        long before = await AppliedByTargetAsync();
+        await BeginMergeAsync(4);
+        await Wait.UntilAsync("the target has imported some pages", async () => await AppliedByTargetAsync() >= before + 8);
+        await Task.WhenAll(cluster.Others(node).Select(other => other.KillAsync()));
+        Assert.True(await AppliedByTargetAsync() < before + BulkyVersions, "the merge has come too far; run this again");
+        await StopAsync(node);
         await DataDirectoryFixture.WriteAsync("data-vNEXT", cluster, keys);
+
+        Task BeginMergeAsync(int source) => Wait.UntilAsync(
+            $"shard {source} begins to merge",
+            async () => (await node.PostAsync($"/v1/admin/shards/{source}/merge", "{}", StoredUsersAndLeases.Root)).Status < 300);
+
+        async Task<long> AppliedByTargetAsync() =>
+            (await SendAsync(node, "GET", "/v1/status", null, StoredUsersAndLeases.Root)).Json.GetProperty("groups").EnumerateArray()
+                .Single(group => group.GetProperty("shard").GetInt32() == 1).GetProperty("applied").GetInt64();
     }
 
     /// <summary>
@@ -243,6 +309,9 @@ public sealed class DataDirectoryGoldenTests
 
     /// <summary>Large enough for a run.</summary>
     private static string RunValue(int version) => $"{version}".PadLeft(2_100, '.');
+
+    /// <summary>Each such value fills one page of a merge.</summary>
+    private static string BulkyValue(int version) => $"{version}".PadLeft(1024 * 1024, '.');
 
     private static long RevisionOf(RawResponse read) => long.Parse(read.Headers["ETag"].Trim('"'));
 
