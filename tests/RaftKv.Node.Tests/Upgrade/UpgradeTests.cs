@@ -18,10 +18,15 @@ public sealed class UpgradeTests
 {
     private const string Release11 = "d19a109";
     private const string Release12 = "c5daea82";
+    private const string Release13 = "29a749fc";
     private const int SnapshotEntries = 200;
+
+    private static readonly string[] s_holding = ["env", "RAFTKV_HOLD_UPGRADE=true"];
 
     /// <param name="oldLevel">The newest feature level that the release knows.</param>
     [Theory(Explicit = true)]
+    [InlineData(Release13, 3, 1)]
+    [InlineData(Release13, 3, 4)]
     [InlineData(Release12, 2, 1)]
     [InlineData(Release12, 2, 4)]
     [InlineData(Release11, 1, 3)]
@@ -35,6 +40,7 @@ public sealed class UpgradeTests
         foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
         await cluster.WaitReadyAsync();
         await n1.ControlledAsync();
+        if (release == Release13) await ReachesVersionOf13Async(n1);
 
         // Release 1.1 has neither users nor cross-shard leases.
         bool hasUsers = release != Release11;
@@ -157,16 +163,20 @@ public sealed class UpgradeTests
     }
 
     [Theory(Explicit = true)]
-    [InlineData(true)]
-    [InlineData(false)]
-    public async Task A_held_upgrade_survives_load_a_split_and_a_backup_and_is_then_undone_or_finalized(bool goesBack)
+    [InlineData(Release13, "1.3", 3, true)]
+    [InlineData(Release13, "1.3", 3, false)]
+    [InlineData(Release12, "1.2", 2, true)]
+    [InlineData(Release12, "1.2", 2, false)]
+    public async Task A_held_upgrade_survives_load_a_split_and_a_backup_and_is_then_undone_or_finalized(
+        string release, string name, byte oldLevel, bool goesBack)
     {
-        string old = await BuildAsync(Release12);
+        string old = await BuildAsync(release);
         await using TestCluster cluster = TestCluster.Make(3, shards: 2, "--snapshot-entries", $"{SnapshotEntries}");
         (NodeUnderTest n1, string backups) = (cluster.Nodes[0], Path.Combine(cluster.DirectoryPath, "backups"));
         foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
         await cluster.WaitReadyAsync();
         await n1.ControlledAsync();
+        if (release == Release13) await ReachesVersionOf13Async(n1);
         using NodeClients clients = new(cluster.Nodes);
         GrantedLeases leases = new(clients);
         await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(cluster.Nodes, hasRelease11: false, compacts: false);
@@ -176,11 +186,12 @@ public sealed class UpgradeTests
         Assert.Contains("not known to run the new release: n", (await n1.AskAsync("POST /v1/admin/upgrade/finalize", "{}")).Text,
             StringComparison.Ordinal);
         foreach (NodeUnderTest node in cluster.Others(n1)) await RestartAsync(node, NodeUnderTest.Program);
-        await ShardctlAsync("shard", "split", "1", "--wait");
-        await ShardctlAsync("backup", "save", backups);
+        await ShardctlAsync(n1, "shard", "split", "1", "--wait");
+        await ShardctlAsync(n1, "backup", "save", backups);
         await traffic.MoreAsync(2 * SnapshotEntries);
         Assert.Contains(
-            "the upgrade is held by n1, n2, n3, so nodes can go back to 1.2", await ShardctlAsync("status"), StringComparison.Ordinal);
+            $"the upgrade is held by n1, n2, n3, so nodes can go back to {name}", await ShardctlAsync(n1, "status"),
+            StringComparison.Ordinal);
 
         if (goesBack)
         {
@@ -188,8 +199,8 @@ public sealed class UpgradeTests
         }
         else
         {
-            await ShardctlAsync("upgrade", "finalize");
-            Assert.DoesNotContain("held", await ShardctlAsync("status"), StringComparison.Ordinal);
+            await ShardctlAsync(n1, "upgrade", "finalize");
+            Assert.DoesNotContain("held", await ShardctlAsync(n1, "status"), StringComparison.Ordinal);
         }
 
         await load.StopAsync();
@@ -199,23 +210,18 @@ public sealed class UpgradeTests
         await traffic.CheckAsync();
         await Task.WhenAll(load.CheckAsync(cluster.Nodes), last.CheckAsync(cluster.Nodes));
         await leases.EndAllAsync(cluster.Nodes);
-        await ShardctlAsync("backup", "verify", backups);
+        await ShardctlAsync(n1, "backup", "verify", backups);
         await cluster.WaitLevelAsync();
         await Task.WhenAll(cluster.Nodes.Select(node => node.TerminateAsync()));
-        byte expected = goesBack ? FeatureLevel.WithBudget : FeatureLevel.Newest;
+        byte expected = goesBack ? oldLevel : FeatureLevel.Newest;
         Assert.Equal(Enumerable.Repeat(expected, 9), cluster.Nodes.SelectMany(LevelsOf));
 
         async Task RestartAsync(NodeUnderTest node, string program)
         {
             await traffic.MoreAsync(20);
-            await node.TerminateAsync();
-            node.Start(before: ["env", "RAFTKV_HOLD_UPGRADE=true"], program: program);
-            await node.WaitReadyAsync();
+            await RestartHoldingAsync(program, node);
             await leases.ChangeAsync(cluster.Nodes);
         }
-
-        Task<string> ShardctlAsync(params string[] words) =>
-            Programs.RunAsync(["env", $"SHARDCTL_ENDPOINTS={n1.Url.Authority}", ShardctlUnderTest.Program, .. words]);
     }
 
     [Fact(Explicit = true)]
@@ -252,6 +258,88 @@ public sealed class UpgradeTests
         await data.ExpectWatchedAsync(watch);
         await data.ExpectHistoryAndETagsAsync(n1);
         await data.ExpectLeaseToSpreadAndEndAsync(n1);
+    }
+
+    [Fact(Explicit = true)]
+    public async Task Shards_merge_under_load_throughout_a_held_upgrade_from_release_1_3_and_its_rollback()
+    {
+        (string old, string today) = (await BuildAsync(Release13), NodeUnderTest.Program);
+        await using TestCluster cluster = TestCluster.Make(3, shards: 6);
+        (NodeUnderTest n1, NodeUnderTest n2, NodeUnderTest n3) = (cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]);
+        foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
+        await cluster.WaitReadyAsync();
+        await ReachesVersionOf13Async(n1);
+        using NodeClients clients = new(cluster.Nodes);
+        GrantedLeases leases = new(clients);
+        OldData data = await OldData.WriteAsync(n1, tag: "");
+        WriteLoad load = new(cluster.Nodes, clients: 2);
+
+        await RestartHoldingAsync(today, n1);
+        await MergeAsync(2, targetLeader: n1, sourceLeader: n2);
+        await MergeAsync(3, targetLeader: n2, sourceLeader: n1);
+        await RestartHoldingAsync(today, n2, n3);
+        await MergeAsync(4, targetLeader: n1, sourceLeader: n2);
+        await RestartHoldingAsync(old, cluster.Nodes);
+        await MergeAsync(5, targetLeader: n1, sourceLeader: n2);
+
+        await load.StopAsync();
+        await load.CheckAsync(cluster.Nodes);
+        await data.ExpectHistoryAndETagsAsync(n1);
+        await data.ExpectLeaseToSpreadAndEndAsync(n1);
+        await leases.EndAllAsync(cluster.Nodes);
+
+        async Task MergeAsync(int source, NodeUnderTest targetLeader, NodeUnderTest sourceLeader)
+        {
+            await leases.ChangeAsync(cluster.Nodes);
+            await load.MoreAppliedAsync(30);
+            foreach (int shard in (int[])[0, 1]) await LeadAsync(clients, targetLeader, shard);
+            await LeadAsync(clients, sourceLeader, source);
+            await MergeTests.CanMergeAsync(n1, source);
+            await ShardctlAsync(n1, "shard", "merge", $"{source}", "--wait=60s");
+            await ShardctlAsync(n1, "shard", "check", "1");
+        }
+    }
+
+    [Fact(Explicit = true)]
+    public async Task A_cluster_that_is_recovered_or_restored_during_a_hold_can_go_back_to_release_1_3()
+    {
+        string old = await BuildAsync(Release13);
+        await using TestCluster cluster = TestCluster.Make(3, shards: 2);
+        NodeUnderTest n1 = cluster.Nodes[0];
+        (string backups, string plan) = (Path.Combine(cluster.DirectoryPath, "backups"), Path.Combine(cluster.DirectoryPath, "plan.json"));
+        foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
+        await cluster.WaitReadyAsync();
+        await ReachesVersionOf13Async(n1);
+        await RestartHoldingAsync(NodeUnderTest.Program, cluster.Nodes);
+        WriteLoad load = new(cluster.Nodes, clients: 2);
+        await load.MoreAppliedAsync(30);
+        await load.StopAsync();
+        await ShardctlAsync(n1, "backup", "save", backups);
+        await cluster.WaitLevelAsync();
+
+        await Task.WhenAll(cluster.Others(n1).Select(node => node.KillAsync()));
+        await Wait.UntilAsync("n1 has lost contact with the others", async () =>
+            (await MergeTests.TypeAsync(n1, "recover plan --lost n2,n3")).EndsWith("exit 0", StringComparison.Ordinal));
+        await File.WriteAllTextAsync(plan, await ShardctlAsync(n1, "recover", "plan", "--lost", "n2,n3"));
+        await ShardctlAsync(n1, "recover", "apply", plan, "--accept-loss");
+        await GoBackAsync(n1);
+
+        await using TestCluster restored = TestCluster.Make(1, shards: 2);
+        NodeUnderTest only = restored.Nodes[0];
+        string members = $"{only.Name}=127.0.0.1:{only.PeerPort}";
+        await File.WriteAllTextAsync(plan, await ShardctlAsync(only, "restore", "plan", backups, "--initial-cluster", members));
+        await ShardctlAsync(only, "restore", "apply", plan, "--name", only.Name, "--data-dir", only.Directory);
+        only.Start(s_holding);
+        await GoBackAsync(only);
+
+        async Task GoBackAsync(NodeUnderTest node)
+        {
+            await node.WaitReadyAsync();
+            await node.PutAsync("held");
+            await RestartHoldingAsync(old, node);
+            await load.CheckAsync([node]);
+            await node.DoAsync("DELETE /v1/kv/held");
+        }
     }
 
     [Fact(Explicit = true)]
@@ -292,7 +380,7 @@ public sealed class UpgradeTests
 
         Task StartAsync(NodeUnderTest node, string program)
         {
-            node.Start(["env", "RAFTKV_HOLD_UPGRADE=true"], [.. node.Arguments, "--tls-dir", certs.PathOf(node.Name)], program);
+            node.Start(s_holding, [.. node.Arguments, "--tls-dir", certs.PathOf(node.Name)], program);
             return Wait.UntilAsync($"{node.Name} is ready", async () => (await root.AskAsync(node, "GET /readyz")).Status == 200);
         }
 
@@ -392,6 +480,25 @@ public sealed class UpgradeTests
                 await Wait.UntilAsync(what, async () => holds(security = (await root.DoAsync(node, "GET /v1/status")).GetProperty("security")), () => $"{security}");
         }
     }
+
+    private static Task<string> ShardctlAsync(NodeUnderTest node, params string[] words) =>
+        Programs.RunAsync(["env", $"SHARDCTL_ENDPOINTS={node.Url.Authority}", ShardctlUnderTest.Program, .. words]);
+
+    private static async Task RestartHoldingAsync(string program, params NodeUnderTest[] nodes)
+    {
+        foreach (NodeUnderTest node in nodes)
+        {
+            await node.TerminateAsync();
+            node.Start(s_holding, program: program);
+            await node.WaitReadyAsync();
+        }
+    }
+
+    /// <summary>A new cluster begins at the version of release 1.2, which cannot compare a prefix.</summary>
+    private static Task ReachesVersionOf13Async(NodeUnderTest node) => Wait.UntilAsync(
+        "the cluster has the version of release 1.3",
+        async () => (await node.AskAsync("POST /v1/txn", """{"compare":[{"prefix":"none/","count":0}]}""")).Status == 200,
+        () => node.Output);
 
     private static CertificateFolder IssueCertificates(TestCluster cluster)
     {
