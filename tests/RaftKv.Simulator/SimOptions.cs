@@ -115,7 +115,7 @@ internal sealed partial record SimOptions
 
     /// <summary>Whether wall clocks are set wrong. That needs a majority of nodes that compare their clocks.</summary>
     public bool HasWrongClocks =>
-        Replicas >= 3 && !(IsUpgraded || HasRelease11 || HasRelease12 || HasDisaster) && new SplitMix(Seed).Fork(890).Below(3) > 0;
+        Replicas >= 3 && !(IsUpgraded || HasRelease11 || HasRecentRelease || HasDisaster) && new SplitMix(Seed).Fork(890).Below(3) > 0;
 
     public int MaxAppendBytes { get; private init; }
 
