@@ -62,7 +62,26 @@ public sealed class LearnerTests
     {
         Replica leader = Replica.LeadingOf(OneLearner);
         for (int i = 0; i < entries; i++) leader.Propose("x");
+        leader.Clock.Advance(500);
         leader.Receive(Some.Ack(2, 1, 6, leader.Last));
+        Assert.Equal(status, leader.Change(MemberChange.Promote(new ReplicaId(4))).Status);
+    }
+
+    [Theory]
+    [InlineData(80, ProposeStatus.Appended)]
+    [InlineData(600, ProposeStatus.Busy)]
+    public void A_distant_learner_of_a_busy_group_is_judged_by_its_lag_in_time(int lagMillis, ProposeStatus status)
+    {
+        Replica leader = Replica.LeadingOf(OneLearner);
+        for (int round = 0; round < 8; round++)
+        {
+            var arriving = leader.Last;
+            leader.Clock.Advance(lagMillis);
+            for (int i = 0; i < 1_100; i++) leader.Propose("x");
+            leader.Receive(Some.Ack(2, 1, 6, leader.Last));
+            leader.Receive(Some.Ack(4, 1, 6, arriving));
+        }
+
         Assert.Equal(status, leader.Change(MemberChange.Promote(new ReplicaId(4))).Status);
     }
 
