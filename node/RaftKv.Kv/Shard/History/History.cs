@@ -113,7 +113,7 @@ internal sealed class History(Limits limits)
         if (_rule.Millis == HistoryRule.UntilCompact) return null;
 
         // Without a mark after them, the last writes before a shard fell idle would never count as old.
-        ulong? note = _marks.Count > 0 && FarBack(meta) > _marks[^1].Revision ? _marks[^1].TimeMillis + StepMillis : null;
+        ulong? note = _marks is [.., var last] && NeedsMarkAfter(last, meta) ? last.TimeMillis + StepMillis : null;
         foreach (Mark mark in _marks)
         {
             if (mark.Revision <= meta.CompactRevision) continue;
@@ -142,6 +142,9 @@ internal sealed class History(Limits limits)
         bool isTooMuch = meta.WrittenBytes - mark.WrittenBytes >= (ulong)(_rule.Bytes - (_rule.Bytes / Steps));
         return (IsOld(mark, meta) && IsFarBack(mark, meta)) || isTooMuch;
     }
+
+    private bool NeedsMarkAfter(in Mark last, in ShardMeta meta) => FarBack(meta) > last.Revision
+        || (meta.IsSequenced && _rule.Revisions == 0 && meta.Writes > last.Writes && meta.Revision > last.Revision);
 
     private bool IsOld(in Mark mark, in ShardMeta meta) => mark.TimeMillis + (ulong)_rule.Millis <= meta.ShardTimeMillis;
 

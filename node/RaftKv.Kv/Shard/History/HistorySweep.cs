@@ -68,6 +68,8 @@ internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
     /// <summary>The shard has absorbed another one. The bytes that it has imported do not make its own history any larger.</summary>
     public void OnAbsorbed(ulong compactRevision, ulong importedBytes)
     {
+        // The imported history counts as one write. Otherwise a quiet shard would never mark it, and so never give it up.
+        if (Meta.FeatureLevel >= MultiRaft.FeatureLevel.WithClusterTime) Meta.NumberedWrites++;
         Meta.WrittenBytes += importedBytes;
         _history.ShiftBytes(importedBytes);
         if (compactRevision > Meta.CompactRevision) GiveUp(compactRevision);
