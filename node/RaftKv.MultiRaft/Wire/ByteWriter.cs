@@ -16,7 +16,7 @@ public sealed class ByteWriter(int capacity = 256)
 
     public ReadOnlySpan<byte> Written => _bytes.AsSpan(0, Length);
 
-    /// <summary>Valid until the next write.</summary>
+    /// <summary>The bytes stay valid until they are cleared or patched.</summary>
     public ReadOnlyMemory<byte> WrittenMemory => _bytes.AsMemory(0, Length);
 
     public void Clear() => Length = 0;

@@ -138,6 +138,26 @@ public sealed class MergedLeaseTests : IDisposable
             "the 300 leases of shard 2 and their keys take more than 16384 bytes", _pair.Step(Source, MergeStepKind.ExportRest).Obstacle);
     }
 
+    [Fact]
+    public void The_leases_are_exported_and_joined_without_a_cursor_for_each()
+    {
+        _pair.Split();
+        for (uint i = 0; i < 12; i++)
+        {
+            Grant(Source, LeaseName.Make(Cut, i + 1));
+            Attach(Source, UpperKeys[i], LeaseName.Make(Cut, i + 1));
+            Attach(Target, LowerKeys[i], LeaseName.Make(Cut, i + 1));
+        }
+
+        _pair.Begin();
+        _pair.Step(Source, MergeStepKind.Seal);
+        _pair.CopyVersions();
+        long before = Source.Counted.Cursors + Target.Counted.Cursors;
+        Assert.True(_pair.Step(Target, MergeStepKind.Absorb, _pair.Step(Source, MergeStepKind.ExportRest).Page).IsDone);
+        Assert.InRange(Source.Counted.Cursors + Target.Counted.Cursors - before, 1, 5);
+        Assert.Empty(Target.Check());
+    }
+
     private static KvRequest GrantOf(LeaseName lease) => new LeaseRequest([lease], TtlMillis).As(KvOperation.Grant);
 
     private static KvRequest RevokeOf(LeaseName lease) => new LeaseRequest([lease]).As(KvOperation.Revoke);

@@ -7,6 +7,8 @@ internal sealed class CountingStore(IOrderedStore store) : IOrderedStore
 {
     public long Reads { get; private set; }
 
+    public long Cursors { get; private set; }
+
     public int Flushes { get; private set; }
 
     public bool IsFull { get; set; }
@@ -21,7 +23,11 @@ internal sealed class CountingStore(IOrderedStore store) : IOrderedStore
 
     public byte[]? GetPersisted(ReadOnlySpan<byte> key) => store.GetPersisted(key);
 
-    public IOrderedCursor OpenCursor(ReadOnlySpan<byte> end = default) => new Cursor(this, store.OpenCursor(end));
+    public IOrderedCursor OpenCursor(ReadOnlySpan<byte> end = default)
+    {
+        Cursors++;
+        return new Cursor(this, store.OpenCursor(end));
+    }
 
     public void Write(WriteBatch batch) => store.Write(batch);
 

@@ -86,6 +86,22 @@ internal sealed class LeaseTable : ILeaseCounts
 
     public LeaseRow? Find(long id) => _leases.TryGetValue(id, out LeaseRow lease) ? lease : null;
 
+    /// <summary>Returns the ascending ids of the rows that match. Sorting only these keeps a pass over a large table short.</summary>
+    public List<long> IdsWhere(Func<long, LeaseRow, bool> matches)
+    {
+        List<long> ids = [];
+        foreach (var (id, row) in _leases)
+            if (matches(id, row)) ids.Add(id);
+        ids.Sort();
+        return ids;
+    }
+
+    /// <summary>Grows the table once for so many further rows.</summary>
+    public void Reserve(int rows)
+    {
+        lock (_lock) _leases.EnsureCapacity(Count + rows);
+    }
+
     public bool Contains(long id)
     {
         lock (_lock) return _leases.ContainsKey(id);

@@ -119,10 +119,9 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     /// </summary>
     public void DropCopies()
     {
-        foreach (long id in _table.Ids)
+        foreach (long id in _table.IdsWhere((_, row) => !shard.Meta.Range.Contains(row.Home)))
         {
             LeaseRow row = _table.Find(id)!.Value;
-            if (shard.Meta.Range.Contains(row.Home)) continue;
 
             // A lease that a split has parted from its keys must keep the deadline that was promised for them.
             bool keepsDeadline = row.IsFinal || (row.IsLoose && !IsGuest(row));

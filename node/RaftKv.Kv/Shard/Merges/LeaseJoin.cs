@@ -1,9 +1,10 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
 
-/// <summary>Exports the leases of a merge's source, and joins them to the target's. No attachments may be among the held rows.</summary>
+/// <summary>Exports the leases of a merge's source, and joins them to the target's. No rows of earlier entries may be held.</summary>
 /// <remarks>
 /// A row matters if it is a lease's home, counts keys of its shard, or reserves an id. All other rows are copies that a split has left.
 /// Owned by APPLY.
@@ -24,20 +25,30 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
     public bool TryExport(out List<CopiedLease> all, out string obstacle)
     {
         (long bytes, long limit) = (0, MergeLimits.RestBytes(shard.Limits));
-        (all, obstacle) = ([], $"the {_table.Count} leases of shard {shard.Group.Value} and their keys take more than {limit} bytes");
-        foreach (long id in _table.Ids)
+        obstacle = $"the {_table.Count} leases of shard {shard.Group.Value} and their keys take more than {limit} bytes";
+        all = new((int)Math.Min(_table.Count, limit / LeaseBytes));
+        ByteWriter keys = new();
+
+        // Leases and attachments are stored in the same order, so one cursor passes each kind. A seek for each lease would take far longer.
+        using IOrderedCursor rows = shard.OpenCursor(RowLayout.LeaseTag), attachments = shard.OpenCursor(RowLayout.AttachmentTag);
+        attachments.Seek([RowLayout.AttachmentTag]);
+        for (rows.Seek([RowLayout.LeaseTag]); rows.IsValid; rows.Next())
         {
-            LeaseRow row = leases.Explicit(_table.Find(id)!.Value);
-            List<ReadOnlyMemory<byte>> keys = [];
-            foreach (byte[] key in OwnKeysOf(id, row))
+            (long id, int start, int count) = (RowLayout.LeaseOf(rows.Key), keys.Length, 0);
+            for (; attachments.IsValid && (ulong)RowLayout.LeaseOf(attachments.Key) <= (ulong)id; attachments.Next())
             {
+                ReadOnlySpan<byte> key = attachments.Key[RowLayout.LeaseKeyBytes..];
+                if (RowLayout.LeaseOf(attachments.Key) != id || !shard.Owns(key)) continue;
                 if ((bytes += AttachmentBytes + key.Length) > limit) return false;
-                keys.Add(key);
+                keys.Block(key);
+                count++;
             }
 
-            if (!Matters(id, row, keys.Count > 0)) continue;
+            LeaseRow row = leases.Explicit(_table.Find(id) ?? throw new StoreDamagedException($"{shard.Group}: a stray lease row"));
+            if (!Matters(id, row, count > 0)) continue;
             if ((bytes += LeaseBytes) > limit) return false;
-            all.Add(new CopiedLease(id, row with { DeadlineMillis = Math.Max(row.DeadlineMillis, _table.PausedUntilMillis) }, keys));
+            row = row with { DeadlineMillis = Math.Max(row.DeadlineMillis, _table.PausedUntilMillis) };
+            all.Add(new CopiedLease(id, row, new KeyList(count, keys.WrittenMemory[start..])));
         }
 
         return true;
@@ -53,7 +64,7 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
         int count = _table.Count;
         foreach (var (id, theirs, keys) in rest.Leases)
         {
-            LeaseRow? ours = RowThatMatters(id);
+            LeaseRow? ours = RowThatMatters(id, theirs.Home, isFinal);
             if (ours is null) count++;
             if (ours is null && isFinal && keys.Count > 0 && Range.Contains(theirs.Home)) return Orphaned(id);
             if (ours is not { } row) continue;
@@ -70,14 +81,15 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
     /// <param name="inOwnTime">Converts a deadline of the source.</param>
     public void Join(SourceRest rest, Func<ulong, ulong> inOwnTime)
     {
-        foreach (long id in OrphansOf(rest).ToArray()) _table.Remove(id);
-        foreach (long id in _table.Ids)
+        foreach (long id in OrphansOf(rest)) _table.Remove(id);
+        foreach (long id in _table.IdsWhere((id, row) => !Matters(id, row, row.Keys > 0) || leases.Explicit(row) != row))
         {
             LeaseRow row = _table.Find(id)!.Value;
             if (!Matters(id, row, row.Keys > 0)) _table.Remove(id);
-            else if (leases.Explicit(row) is var spelled && spelled != row) _table.Set(id, spelled);
+            else _table.Set(id, leases.Explicit(row));
         }
 
+        _table.Reserve(rest.Leases.Count(lease => _table.Find(lease.Id) is null));
         foreach (var (id, theirs, keys) in rest.Leases)
         {
             LeaseRow? ours = _table.Find(id);
@@ -85,8 +97,9 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
             LeaseRow row = ours is { } kept && !rest.Meta.Range.Contains(theirs.Home)
                 ? kept with { IsReserved = kept.IsReserved || (kept.IsGuest && theirs.IsReserved) }
                 : theirs with { DeadlineMillis = inOwnTime(theirs.DeadlineMillis) };
-            foreach (ReadOnlyMemory<byte> key in keys) shard.Rows.Put(RowLayout.AttachmentKey(_key, id, key.Span), default);
-            _table.Add(id, row with { Keys = (ours?.Keys ?? 0) + (uint)keys.Count, EndBytes = (ours?.EndBytes ?? 0) + EndBytesOf(keys) });
+            for (ByteReader blocks = new(keys.Blocks); blocks.Remaining > 0;)
+                shard.Rows.Put(RowLayout.AttachmentKey(_key, id, blocks.Block().Span), default);
+            _table.Add(id, row with { Keys = (ours?.Keys ?? 0) + (uint)keys.Count, EndBytes = (ours?.EndBytes ?? 0) + keys.EndBytes() });
         }
 
 #if MUTANTS
@@ -95,8 +108,6 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
         foreach (var (slot, revision) in rest.EndedLeases) leases.Ended.RaiseSlot(slot, revision);
     }
 
-    private static long EndBytesOf(IEnumerable<ReadOnlyMemory<byte>> keys) => keys.Sum(static key => EntryWork.OfLeasedKey(key.Span));
-
     private static string Orphaned(long id) => $"lease {id:x} has ended, and some of its keys have not expired yet";
 
     private bool Matters(long id, in LeaseRow row, bool hasKeys) =>
@@ -104,24 +115,31 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
 
     private IEnumerable<byte[]> OwnKeysOf(long id, in LeaseRow row) => row.Keys == 0 ? [] : leases.KeysOf(id).Where(key => shard.Owns(key));
 
-    private LeaseRow? RowThatMatters(long id) =>
-        _table.Find(id) is { } row && (Matters(id, row, hasKeys: false) || OwnKeysOf(id, row).Any()) ? row : null;
+    /// <summary>
+    /// A row's count includes the keys that a split has taken away, until the target has cleared them. Before that, reading the keys is
+    /// worth its cost only if the row would be an obstacle.
+    /// </summary>
+    private LeaseRow? RowThatMatters(long id, ulong theirHome, bool isCleared)
+    {
+        if (_table.Find(id) is not { } row) return null;
+        return Matters(id, row, hasKeys: isCleared || row.Home == theirHome ? row.Keys > 0 : OwnKeysOf(id, row).Any()) ? row : null;
+    }
 
     /// <summary>Returns the target's rows whose home is in the source, although the source has no such lease.</summary>
-    private IEnumerable<long> OrphansOf(SourceRest rest)
+    private List<long> OrphansOf(SourceRest rest)
     {
-        HashSet<LeaseName> known = [.. rest.Leases.Select(static lease => new LeaseName(lease.Id, lease.Row.Home))];
-        return _table.Ids.Where(
-            id => _table.Find(id)!.Value.Home is var home && rest.Meta.Range.Contains(home) && !known.Contains(new(id, home)));
+        HashSet<long> known = [.. rest.Leases.Where(lease => _table.Find(lease.Id)?.Home == lease.Row.Home).Select(lease => lease.Id)];
+        HashRange source = rest.Meta.Range;
+        return _table.IdsWhere((id, row) => source.Contains(row.Home) && !known.Contains(id));
     }
 
     /// <summary>The row also counts keys that a split has taken away, so the target's own keys are counted only if it matters.</summary>
-    private string? ObstacleOfSize(long id, in LeaseRow ours, List<ReadOnlyMemory<byte>> theirs)
+    private string? ObstacleOfSize(long id, in LeaseRow ours, KeyList theirs)
     {
-        (int maxKeys, long maxBytes, long theirBytes) = (shard.Limits.MaxKeysPerLease, shard.Limits.MaxEntryBytes, EndBytesOf(theirs));
+        (int maxKeys, long maxBytes, long theirBytes) = (shard.Limits.MaxKeysPerLease, shard.Limits.MaxEntryBytes, theirs.EndBytes());
         if (theirs.Count == 0 || (ours.Keys + theirs.Count <= maxKeys && ours.EndBytes + theirBytes <= maxBytes)) return null;
-        ReadOnlyMemory<byte>[] own = [.. OwnKeysOf(id, ours).Select(static key => (ReadOnlyMemory<byte>)key)];
-        (int keys, long bytes) = (own.Length + theirs.Count, EndBytesOf(own) + theirBytes);
+        byte[][] own = [.. OwnKeysOf(id, ours)];
+        (int keys, long bytes) = (own.Length + theirs.Count, own.Sum(static key => EntryWork.OfLeasedKey(key)) + theirBytes);
         if (keys > maxKeys) return $"lease {id:x} has {keys} keys in the two shards, and the limit for one shard is {maxKeys}";
         return bytes > maxBytes ? $"the end of lease {id:x} would read and write {bytes} bytes, and the limit is {maxBytes}" : null;
     }

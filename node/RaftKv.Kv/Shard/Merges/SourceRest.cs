@@ -3,7 +3,26 @@ using RaftKv.MultiRaft.Wire;
 namespace RaftKv.Kv;
 
 /// <summary>A row of a lease in a merge's source, and the attached keys that the source owns.</summary>
-internal readonly record struct CopiedLease(long Id, LeaseRow Row, List<ReadOnlyMemory<byte>> Keys);
+internal readonly record struct CopiedLease(long Id, LeaseRow Row, KeyList Keys);
+
+/// <summary>Keys that stay encoded as blocks, so that the leases of a whole shard need no object each.</summary>
+internal readonly record struct KeyList(int Count, ReadOnlyMemory<byte> Blocks)
+{
+    public static KeyList Read(ref ByteReader reader)
+    {
+        (int count, ReadOnlyMemory<byte> rest) = (reader.Count(sizeof(uint)), reader.Rest);
+        for (int i = 0; i < count; i++) reader.Block();
+        return new KeyList(count, rest[..^reader.Remaining]);
+    }
+
+    /// <summary>Returns what these keys add to <see cref="LeaseRow.EndBytes"/>.</summary>
+    public long EndBytes()
+    {
+        long bytes = 0;
+        for (ByteReader keys = new(Blocks); keys.Remaining > 0;) bytes += EntryWork.OfLeasedKey(keys.Block().Span);
+        return bytes;
+    }
+}
 
 /// <summary>What a merge's source has besides its versions and idempotency records. The target takes it over in one entry.</summary>
 /// <param name="Meta">The meta row. If the source is sealed, its shard time is that of the seal.</param>
@@ -22,14 +41,14 @@ internal sealed record SourceRest(
     {
         ByteReader reader = new(bytes);
         SourceRest rest = new(ShardMeta.Decode(reader.Block()), reader.Flag(), reader.U64(),
-            reader.List(static (ref from) => KeyValuePair.Create(from.U64(), from.U64())), reader.List(ReadLease));
+            reader.List(static (ref from) => KeyValuePair.Create(from.U64(), from.U64())), ReadLeases(ref reader));
         reader.ExpectEnd();
         return rest.Meta.IsSequenced ? rest : throw new MalformedException("a merge of a shard that counts its own revisions");
     }
 
     public ReadOnlyMemory<byte> Encode()
     {
-        ByteWriter writer = new(), row = new();
+        ByteWriter writer = new(Leases.Sum(static lease => 16 + LeaseRow.Bytes + lease.Keys.Blocks.Length) + 1_024), row = new();
         writer.Block(Meta.Encode(row));
         writer.Flag(IsSealed);
         writer.U64(FenceFloor);
@@ -44,15 +63,24 @@ internal sealed record SourceRest(
             lease.Row.Write(row);
             to.I64(lease.Id);
             to.Block(row.Written);
-            to.List(lease.Keys, static (to, key) => to.Block(key.Span));
+            to.U32((uint)lease.Keys.Count);
+            to.Raw(lease.Keys.Blocks.Span);
         });
         return writer.WrittenMemory;
     }
 
+    private static List<CopiedLease> ReadLeases(ref ByteReader reader)
+    {
+        int count = reader.Count(LeaseRow.Bytes);
+        List<CopiedLease> leases = new(count);
+        while (leases.Count < count) leases.Add(ReadLease(ref reader));
+        return leases;
+    }
+
     private static CopiedLease ReadLease(ref ByteReader reader)
     {
-        (long id, byte[] row) = (reader.I64(), reader.Block().ToArray());
-        if (!LeaseRow.Parses(row)) throw new MalformedException($"a lease row of {row.Length} bytes");
-        return new CopiedLease(id, LeaseRow.Read(row), reader.List(static (ref from) => from.Block()));
+        (long id, ReadOnlyMemory<byte> row) = (reader.I64(), reader.Block());
+        if (!LeaseRow.Parses(row.Span)) throw new MalformedException($"a lease row of {row.Length} bytes");
+        return new CopiedLease(id, LeaseRow.Read(row), KeyList.Read(ref reader));
     }
 }

@@ -47,9 +47,9 @@ internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong Dead
 
     public static bool Parses(ReadOnlySpan<byte> row) => row.Length is Bytes or Bytes - sizeof(long) or Bytes + sizeof(ulong) or Bytes + (2 * sizeof(ulong));
 
-    public static LeaseRow Read(byte[] row)
+    public static LeaseRow Read(ReadOnlyMemory<byte> row)
     {
-        ByteReader reader = new(Parses(row) ? row : Whole(row, Bytes));
+        ByteReader reader = new(Parses(row.Span) ? row : Whole(row.Span, Bytes));
         var (home, ttl, deadline, keys, flags) = (reader.U64(), reader.U64(), reader.U64(), reader.U32(), reader.U8());
         return new LeaseRow(home, ttl, deadline, keys, (flags & 1) != 0, reader.Remaining > 0 ? reader.I64() : 0)
         {
