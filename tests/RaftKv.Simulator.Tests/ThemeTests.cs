@@ -8,6 +8,7 @@ public sealed class ThemeTests
     [InlineData(nameof(SimTheme.PlantedDifferences))]
     [InlineData(nameof(SimTheme.OldDisks))]
     [InlineData(nameof(SimTheme.Disasters))]
+    [InlineData(nameof(SimTheme.BusyOperations))]
     public void The_first_worlds_keep_every_promise(string theme)
     {
         for (ulong seed = 1; seed <= (ulong)Effort.Of(8); seed++)

@@ -78,7 +78,7 @@ internal sealed partial record SimOptions
 
     public bool HasBulkClient { get; private init; }
 
-    public long MaxEntryBytes => HasBulkClient ? BulkClient.MaxEntryBytes : World.Limits.MaxEntryBytes;
+    public long MaxEntryBytes => HasBulkClient || HasSmallPages ? BulkClient.MaxEntryBytes : World.Limits.MaxEntryBytes;
 
     /// <summary>The founders begin with release 1.1, and are upgraded one by one. Only in worlds with a controller.</summary>
     public bool HasRelease11 { get; private init; }
@@ -177,6 +177,7 @@ internal sealed partial record SimOptions
     public static SimOptions Draw(ulong seed, long durationMicros, SimTheme? theme = null)
     {
         if (theme == SimTheme.Merges) return DrawMerges(seed, durationMicros);
+        if (theme == SimTheme.BusyOperations) return DrawBusyOperations(seed);
         if (theme == SimTheme.Crowds) return DrawCrowd(seed);
         if (theme == SimTheme.GrayFailures) return DrawGrayFailure(seed, durationMicros);
         if (theme == SimTheme.Backups) return WithBackups(seed, durationMicros);
@@ -270,6 +271,7 @@ internal sealed partial record SimOptions
         $"sync {SyncMicros} µs, slow {SlowDiskChance} ppm, apply {ApplyMicros} µs; append {MaxAppendBytes} B, cache {MaxCachedBytes} B, uncommitted {MaxUncommittedBytes} B, segment {SegmentBytes} B × {LogBudgetSegments}, log {SnapshotEntries} entries and {CatchUpEntries}, chunk {SnapshotChunkBytes} B; " +
         (Watches is null ? "" : $"watches, leases and locks with {Watches}; ") +
         (Overload == Overload.None ? "" : $"overload by {Overload}, {EntryMicros} µs an entry; ") +
+        (HasSmallPages ? "small pages; " : "") +
         (HasUsers ? "users; " : "") +
         (HasWrongClocks ? "wrong wall clocks; " : "") +
         (GrayFault is null ? "" : $"{GrayFault} stays; ") +

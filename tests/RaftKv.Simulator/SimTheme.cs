@@ -93,6 +93,9 @@ internal enum SimTheme
 
     /// <summary>Only asked for: a world of another theme with one sequence, in which shards merge and split all the time.</summary>
     Merges,
+
+    /// <summary>Only asked for: distant nodes without faults, under the load of <see cref="BusyOperationsOracle"/>.</summary>
+    BusyOperations,
 }
 
 /// <summary>What the nemesis does to the world.</summary>

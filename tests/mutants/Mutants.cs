@@ -1058,6 +1058,18 @@ public enum Mutant
     /// <summary>A cancelled merge lets its source serve again while the target can still absorb it.</summary>
     SourceReleasedFirst,
 
+    /// <summary>A merging shard takes writes faster than they can be copied.</summary>
+    WritersOutrunMerge,
+
+    /// <summary>A merge renews its drains only between its other steps.</summary>
+    DrainLapsesBetweenSteps,
+
+    /// <summary>A merge ends with a pass over the idempotency records that began before the seal.</summary>
+    InterruptedRecordPassIsTheLast,
+
+    /// <summary>The source of a merge trusts its cache of new idempotency records for entries that the cache has not seen.</summary>
+    NewLeaderKnowsNoNewRecords,
+
     /// <summary>The target of a cancelled merge keeps the changes and ttl rows that it has imported.</summary>
     ReleaseKeepsImports,
 

@@ -12,12 +12,20 @@ internal sealed class MergeDriver(GroupWorker worker, CrossShardCalls crossShard
     public string? WaitsFor(GroupId target) => _plans.GetValueOrDefault(target).Plan switch
     {
         null => null,
-        { Phase: MergePhase.Clearing } => $"shard {target.Value} to prepare for the copy",
-        { Phase: MergePhase.Copying } plan => $"the copy, which has reached {Phrases.Size((long)plan.CopiedBytes)}",
+        { Phase: MergePhase.Judging or MergePhase.Clearing } => $"shard {target.Value} to prepare for the copy",
+        { Phase: MergePhase.Copying } plan => Describe(plan.Progress),
         { Phase: MergePhase.Draining } => "the cross-shard transactions of both shards to end",
         { Phase: MergePhase.Switching } => "the last changes to be copied",
         var plan => plan.Obstacle,
     };
+
+    public static string Describe(CopyProgress copy)
+    {
+        string reached = $"the copy, which has reached {Phrases.Size((long)copy.CopiedBytes)}";
+        if (copy.RecordsLeft > 0) return $"{reached} and has about {Phrases.Count((long)copy.RecordsLeft, "idempotency record")} left";
+        if (copy.RevisionsBehind is { } behind) return $"{reached} and is {Phrases.Count((long)behind, "revision")} behind";
+        return copy.SourceBytes == 0 ? reached : $"{reached} from a store of {Phrases.Size((long)copy.SourceBytes)}";
+    }
 
     public void OnTick(long now, ClusterState state)
     {

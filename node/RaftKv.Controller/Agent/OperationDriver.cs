@@ -74,7 +74,8 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
 #endif
         if (mayHaveParts && group.IsSettledLeader && worker.MachineOf(split.Shard) is KvStateMachine shard)
         {
-            if (Draining.HoldsOffTransactions(rounds: tenths / 10)) sequence.Close(split.Shard, now + (options.RoundMicros / 2));
+            long rounds = (now - run.SeenAt) / Draining.RoundMicros(options.RoundMicros, worker.RoundTripMicros);
+            if (Draining.HoldsOffTransactions(rounds)) sequence.Close(split.Shard, now + (options.RoundMicros / 2));
             if (shard.Unfinished.HasTransactions) return "its transactions over shards to end";
         }
 

@@ -1,17 +1,18 @@
 using RaftKv.Contracts;
-using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
 
-/// <summary>Says what a <see cref="MergePlan"/> is doing.</summary>
+/// <summary>Says what a <see cref="MergePlan"/> is doing. A plan never returns to an earlier phase.</summary>
 public enum MergePhase
 {
+    Judging,
     Clearing,
     Copying,
     Draining,
     Switching,
-    Absorbed,
     Releasing,
+    Released,
+    Absorbed,
 }
 
 /// <summary>
@@ -25,150 +26,132 @@ public sealed class MergePlan
     /// <summary>The merge is given up if the source stays sealed for this many rounds.</summary>
     private const int MaxSealedRounds = 5;
 
+    /// <summary>The merge is given up if the shards have not drained after this many rounds.</summary>
+    private const int MaxDrainRounds = 56;
+
+    /// <summary>The merge is given up if its steps fail for this many rounds, and nothing is copied meanwhile.</summary>
+    private const int MaxFailingRounds = 120;
+
     private readonly PlanHost _host;
     private readonly ShardMerge _merge;
-    private readonly Action _onAbsorbed;
-    private VersionCursor _versions;
-    private RecordCursor _records;
-    private long _sealedAt;
+    private readonly MergeCopy _copy;
+    private long _enteredAt;
     private bool _isStopped;
 
     internal MergePlan(PlanHost host, ShardMerge merge, Action onAbsorbed)
     {
-        (_host, _merge, _onAbsorbed) = (host, merge, onAbsorbed);
-        _ = RunAsync();
+        (_host, _merge, _enteredAt) = (host, merge, host.Now);
+        _copy = new MergeCopy(merge, (side, kind, body) => AskAsync(side, kind, body));
+        _ = RunAsync(onAbsorbed);
     }
 
     public MergePhase Phase { get; private set; }
 
-    /// <summary>The size of the keys and values that the target has imported, history included.</summary>
-    public ulong CopiedBytes { get; private set; }
+    public CopyProgress Progress => _copy.Progress;
 
     /// <summary>Why the plan has given the merge up. It is empty if the plan has not, or if it was not the one that decided to.</summary>
     public string Obstacle { get; private set; } = "";
 
-    private long RoundMicros => _host.Router.Options.LeaderlessMicros;
+    private long RoundMicros => Draining.RoundMicros(_host.Router.Options.LeaderlessMicros, _host.Worker.RoundTripMicros);
+
+    private long RoundsInPhase => (_host.Now - _enteredAt) / RoundMicros;
 
     /// <summary>Makes the plan undo the merge, unless the target has already absorbed the source.</summary>
-    public void Cancel()
-    {
-        if (Phase != MergePhase.Absorbed) Phase = MergePhase.Releasing;
-    }
+    public void Cancel() => Enter(MergePhase.Releasing);
 
     public void Stop() => _isStopped = true;
 
-    private static ReadOnlyMemory<byte> Encode(Action<ByteWriter> write)
+    private async Pending<MergePhase> RunAsync(Action onAbsorbed)
     {
-        ByteWriter writer = new();
-        write(writer);
-        return writer.WrittenMemory;
-    }
-
-    private async Pending<bool> RunAsync()
-    {
-        while (!_isStopped && Phase != MergePhase.Absorbed)
+        for (long advancedAt = _host.Now; !_isStopped && Phase < MergePhase.Released;)
         {
+            (MergePhase before, long pages) = (Phase, _copy.FullPages);
             try
             {
-                if (Phase != MergePhase.Releasing) await MergeAsync();
-                else return await ReleaseAsync();
+                Enter(await StepAsync());
+                advancedAt = _host.Now;
             }
-            catch (PlanFailedException)
+            catch (PlanFailedException failure)
             {
-                await PauseAsync(Phase < MergePhase.Switching ? LongPauseMicros : ShortPauseMicros);
+                if (_copy.FullPages > pages) advancedAt = _host.Now;
+                if (_host.Now - advancedAt >= MaxFailingRounds * RoundMicros) GiveUp($"its steps keep failing: {failure.Message}");
             }
+
+            if (Phase == before) await PauseAsync(Phase < MergePhase.Switching ? LongPauseMicros : ShortPauseMicros);
         }
 
-        return true;
+        if (Phase == MergePhase.Absorbed) onAbsorbed();
+        return Phase;
     }
 
-    private async Pending<bool> MergeAsync()
+    /// <summary>Does the work of the current phase, and returns the next one. A phase that returns itself or fails is repeated.</summary>
+    private Pending<MergePhase> StepAsync() => Phase switch
     {
-        await PrepareAsync();
-        Enter(MergePhase.Copying);
-        await CatchUpAsync();
-        for (long since = _host.Now; !await TrySealAsync((_host.Now - since) / RoundMicros);) await PauseAsync(ShortPauseMicros);
-        Enter(MergePhase.Switching);
-        await CatchUpAsync();
-        ReadOnlyMemory<byte> rest = (await AskAsync(_merge.Source, MergeStepKind.ExportRest)).Page;
+        MergePhase.Judging => JudgeAsync(),
+        MergePhase.Clearing => ClearAsync(),
+        MergePhase.Copying => CopyAsync(),
+        MergePhase.Draining => SealAsync(),
+        MergePhase.Switching => SwitchAsync(),
+        _ => ReleaseAsync(),
+    };
 
-        // The answer to a successful Absorb has the merged epoch, which ends the plan. Absorb is large, so Drain waits for a part.
+    private async Pending<MergePhase> JudgeAsync()
+    {
+        await AskAsync(_merge.Target, MergeStepKind.Judge, (await AskAsync(_merge.Source, MergeStepKind.ExportRest)).Page);
+        return MergePhase.Clearing;
+    }
+
+    /// <summary>Agrees on the base. The copy begins once the target takes imports.</summary>
+    private async Pending<MergePhase> ClearAsync()
+    {
+        ulong lowest = (await AskAsync(_merge.Source, MergeStepKind.Hold, @base: _host.Router.Map.Since ?? 0)).Base;
+        MergeAnswer target = await AskAsync(_merge.Target, MergeStepKind.Accept, @base: lowest);
+        if (!target.IsDone) return MergePhase.Clearing;
+        await AskAsync(_merge.Source, MergeStepKind.Hold, @base: target.Base);
+        _copy.ResumeAt(target);
+        return MergePhase.Copying;
+    }
+
+    private async Pending<MergePhase> CopyAsync()
+    {
+        await _copy.CatchUpAsync();
+        return _copy.IsSourceSealed ? MergePhase.Switching : MergePhase.Draining;
+    }
+
+    /// <summary>Seals the source if neither shard has a transaction that would prolong the pause.</summary>
+    private async Pending<MergePhase> SealAsync()
+    {
+        if (await CopyAsync() == MergePhase.Switching) return MergePhase.Switching;
+        if (RoundsInPhase >= MaxDrainRounds) return GiveUp("the cross-shard transactions of the two shards have not ended in time");
+        if (!Draining.HoldsOffTransactions(RoundsInPhase)) return MergePhase.Draining;
+        MergeAnswer[] drains =
+            await Pending.WhenAll([AskAsync(_merge.Target, MergeStepKind.Drain), AskAsync(_merge.Source, MergeStepKind.Drain)]);
+        bool isSealed = drains.All(static drain => drain.IsDone) && (await AskAsync(_merge.Source, MergeStepKind.Seal)).IsDone;
+        return isSealed ? MergePhase.Switching : MergePhase.Draining;
+    }
+
+    private async Pending<MergePhase> SwitchAsync()
+    {
+        await _copy.FinishAsync();
+        MergeStep absorb = new(MergeStepKind.Absorb, _merge, Body: (await AskAsync(_merge.Source, MergeStepKind.ExportRest)).Page);
         while (true)
         {
-            await AskAsync(_merge.Target, MergeStepKind.Absorb, rest);
+            ThrowIfGivenUp(absorb.Kind);
+            KvResponse response = await SendAsync(_merge.Target, absorb);
+            if (ProvesMerge(response)) return MergePhase.Absorbed;
+            AnswerOf(_merge.Target, response);
+
+            // The target has a part. Absorb is large, so Drain waits for the part to end.
             do await PauseAsync(ShortPauseMicros);
             while (!(await AskAsync(_merge.Target, MergeStepKind.Drain)).IsDone);
         }
     }
 
-    /// <summary>Agrees on the base, and waits until the target takes imports.</summary>
-    private async Pending<bool> PrepareAsync()
-    {
-        if (Phase == MergePhase.Clearing)
-            await AskAsync(_merge.Target, MergeStepKind.Judge, (await AskAsync(_merge.Source, MergeStepKind.ExportRest)).Page);
-        ulong lowest = (await AskAsync(_merge.Source, MergeStepKind.Hold, @base: _host.Router.Map.Since ?? 0)).Base;
-        MergeAnswer target;
-        while (!(target = await AskAsync(_merge.Target, MergeStepKind.Accept, @base: lowest)).IsDone) await PauseAsync(LongPauseMicros);
-        await AskAsync(_merge.Source, MergeStepKind.Hold, @base: target.Base);
-        (_versions, CopiedBytes) = (target.Cursor, target.ImportedBytes);
-        return true;
-    }
-
-    /// <summary>Seals the source if little is left to copy, and neither shard has a transaction that would prolong the pause.</summary>
-    private async Pending<bool> TrySealAsync(long rounds)
-    {
-        if (Phase == MergePhase.Switching) return true;
-        await CopyRecordsAsync();
-        if (await CopyVersionsAsync() > 1) return false;
-        Enter(MergePhase.Draining);
-        if (!Draining.HoldsOffTransactions(rounds)) return !await PauseAsync(LongPauseMicros);
-        MergeAnswer target =
-            await AskAsync(_merge.Target, MergeStepKind.Drain), source = await AskAsync(_merge.Source, MergeStepKind.Drain);
-        return target.IsDone && source.IsDone && (await AskAsync(_merge.Source, MergeStepKind.Seal)).IsDone;
-    }
-
-    private async Pending<bool> CatchUpAsync()
-    {
-        await CopyVersionsAsync();
-        return await CopyRecordsAsync();
-    }
-
-    /// <summary>Copies until the target has every change that the source can export, and returns the number of pages.</summary>
-    private async Pending<int> CopyVersionsAsync()
-    {
-        for (int pages = 1; ; pages++)
-        {
-            MergeAnswer exported = await AskAsync(_merge.Source, MergeStepKind.ExportVersions, Encode(_versions.Write));
-            if (!exported.IsDone) throw Retry();
-            VersionPage page = VersionPage.Decode(exported.Page);
-            if (page.IsLast) Enter(MergePhase.Switching);
-            if (page is { IsCurrent: true, IsLast: false, Versions: [] }) return pages;
-            MergeAnswer target = await AskAsync(_merge.Target, MergeStepKind.Import, exported.Page);
-            (_versions, CopiedBytes) = (target.Cursor, target.ImportedBytes);
-            if (page.IsCurrent && target.IsDone) return pages;
-        }
-    }
-
-    /// <summary>Copies the idempotency records that the source has made since the previous pass began.</summary>
-    private async Pending<bool> CopyRecordsAsync()
-    {
-        RecordCursor? nextPass = null;
-        for (RecordCursor cursor = _records; nextPass is null || !cursor.Row.IsEmpty;)
-        {
-            MergeAnswer exported = await AskAsync(_merge.Source, MergeStepKind.ExportRecords, Encode(cursor.Write));
-            RecordPage page = RecordPage.Decode(exported.Page);
-            if (page.Records.Count > 0 && !(await AskAsync(_merge.Target, MergeStepKind.ImportRecords, exported.Page)).IsDone)
-                throw Retry();
-            nextPass ??= page.Now;
-            cursor = cursor with { Row = page.Next.ToArray() };
-        }
-
-        _records = nextPass.Value;
-        return true;
-    }
-
-    /// <summary>The source may serve again only when the target can never absorb it.</summary>
-    private async Pending<bool> ReleaseAsync()
+    /// <summary>
+    /// The source may serve again only when the target can never absorb it. A plan also gets here when a shard's epoch has changed, and
+    /// then learns from the target whether an Absorb has changed it.
+    /// </summary>
+    private async Pending<MergePhase> ReleaseAsync()
     {
         MergeStep release = new(MergeStepKind.Release, _merge);
 #if MUTANTS
@@ -179,57 +162,80 @@ public sealed class MergePlan
         }
 #endif
         KvResponse target = await SendAsync(_merge.Target, release);
+        if (ProvesMerge(target)) return MergePhase.Absorbed;
         if (target.Group == _merge.Target.Shard && _merge.Target.IsReleasedAt(target.Epoch)) await SendAsync(_merge.Source, release);
-        return true;
+        return MergePhase.Released;
     }
 
     /// <summary>
-    /// Sends a step of the merge. Throws <see cref="PlanFailedException"/> if the plan cannot simply go on with the next one.
+    /// Repeats Drain by the clock, without waiting for answers. On a slow network, a drain would otherwise lapse between two steps of the
+    /// plan, and let new transactions in.
     /// </summary>
+    private void RenewDrains()
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.DrainLapsesBetweenSteps)) return;
+#endif
+        if (_isStopped || Phase > MergePhase.Switching) return;
+        MergeStep drain = new(MergeStepKind.Drain, _merge);
+        bool drainsBoth = Phase == MergePhase.Draining && Draining.HoldsOffTransactions(RoundsInPhase);
+        if (drainsBoth || Phase == MergePhase.Switching) _ = SendAsync(_merge.Target, drain);
+        if (drainsBoth) _ = SendAsync(_merge.Source, drain);
+        _host.Schedule(_host.Now + ((long)ShardMerges.DrainMillis * 1_000 / 3), RenewDrains);
+    }
+
+    /// <summary>Sends a step. Throws <see cref="PlanFailedException"/> if it fails, or if the merge must be given up.</summary>
     private async Pending<MergeAnswer> AskAsync(MergeSide side, MergeStepKind kind, ReadOnlyMemory<byte> body = default, ulong @base = 0)
     {
-        if (Phase == MergePhase.Releasing) throw Retry();
-        if (Phase == MergePhase.Switching && _host.Now - _sealedAt >= MaxSealedRounds * RoundMicros)
+        ThrowIfGivenUp(kind);
+        return AnswerOf(side, await SendAsync(side, new MergeStep(kind, _merge, @base, body)));
+    }
+
+    private void ThrowIfGivenUp(MergeStepKind next)
+    {
+        if (Phase == MergePhase.Switching && RoundsInPhase >= MaxSealedRounds)
         {
-            throw GiveUp(kind == MergeStepKind.Drain
+            GiveUp(next == MergeStepKind.Drain
                 ? $"a cross-shard transaction in shard {_merge.Target.Shard.Value} has not ended in time"
                 : $"shard {_merge.Target.Shard.Value} has not taken the last changes in time");
         }
 
-        KvResponse response = await SendAsync(side, new MergeStep(kind, _merge, @base, body));
-        if (response.Group != side.Shard || response.Epoch != side.Epoch) throw GiveUp("");
-        MergeAnswer answer = MergeAnswer.Decode(response.Value);
-        return answer.Obstacle.Length == 0 ? answer : throw GiveUp(answer.Obstacle);
+        if (Phase == MergePhase.Releasing) throw Interruption();
+    }
+
+    private MergeAnswer AnswerOf(MergeSide side, KvResponse response)
+    {
+        MergeAnswer? answer = response.Group == side.Shard && response.Epoch == side.Epoch ? MergeAnswer.Decode(response.Value) : null;
+        if (answer is { Obstacle: "" }) return answer;
+        GiveUp(answer?.Obstacle ?? "");
+        throw Interruption();
     }
 
     private async Pending<KvResponse> SendAsync(MergeSide side, MergeStep step)
     {
-        if (_isStopped) throw Retry();
+        if (_isStopped) throw Interruption();
         using PlanCalls calls = _host.BackgroundCalls(timeouts: 2);
         KvResponse response = await calls.Send(step.ToRequest(), side.Range.Start);
-        if (response.Error is not null) throw Retry();
-        if (response.Group != _merge.Target.Shard || response.Epoch != _merge.MergedEpoch) return response;
-        Phase = MergePhase.Absorbed;
-        _onAbsorbed();
-        throw Retry();
+        return response.Error is null ? response : throw new PlanFailedException(response);
     }
+
+    private bool ProvesMerge(KvResponse response) => response.Group == _merge.Target.Shard && response.Epoch == _merge.MergedEpoch;
 
     private void Enter(MergePhase phase)
     {
         if (phase <= Phase) return;
-        Phase = phase;
-        if (phase == MergePhase.Switching) _sealedAt = _host.Now;
+        (Phase, _enteredAt) = (phase, _host.Now);
+        if (phase == MergePhase.Draining) RenewDrains();
     }
 
-    private async Pending<bool> PauseAsync(long micros) => !await _host.TimeoutAt(_host.Now + micros);
+    private Pending<bool> PauseAsync(long micros) => _host.TimeoutAt(_host.Now + micros);
 
-    private PlanFailedException GiveUp(string obstacle)
+    private MergePhase GiveUp(string obstacle)
     {
-        if (Phase != MergePhase.Releasing) Obstacle = obstacle;
+        if (Phase < MergePhase.Releasing) Obstacle = obstacle;
         Cancel();
-        return Retry();
+        return Phase;
     }
 
-    private PlanFailedException Retry() =>
-        new(KvResponse.Fail(ErrorCode.Deadline, "the merge must begin its step again", _host.Router.NodeName));
+    private static PlanFailedException Interruption() => new(KvResponse.Fail(ErrorCode.Deadline, "the merge does not continue"));
 }

@@ -36,7 +36,7 @@ public enum ConflictKind : byte
     Compacted,
 
     /// <summary>
-    /// The shard is the sealed source of a merge. A retry goes to the merged shard, or to this one if the merge is undone.
+    /// The shard is the sealed source of a merge, or a merge is pacing its writes. A retry goes to the shard that owns the key by then.
     /// </summary>
     Sealed,
 }

@@ -71,19 +71,23 @@ internal sealed record MergeStep(MergeStepKind Kind, ShardMerge Merge, ulong Bas
 
 /// <summary>A shard's answer to a <see cref="MergeStep"/>.</summary>
 /// <param name="IsDone">Whether the step has had its effect, now or earlier. Otherwise it must be sent again later.</param>
-/// <remarks><code>is done u8 | base u64 | imported bytes u64 | version cursor | obstacle (text) | page</code></remarks>
+/// <remarks>
+/// The numbers that accompany a page only show progress, and release 1.3 leaves them zero.
+/// <code>is done u8 | base u64 | bytes u64 | version cursor | obstacle (text) | page</code>
+/// </remarks>
 internal sealed record MergeAnswer(bool IsDone)
 {
     public static MergeAnswer Done { get; } = new(IsDone: true);
 
     public static MergeAnswer NotYet { get; } = new(IsDone: false);
 
+    /// <summary>The merge's base. With a page of records, it is instead the number of records that the source has.</summary>
     public ulong Base { get; init; }
 
-    /// <summary>The size of the keys and values that the target has imported.</summary>
-    public ulong ImportedBytes { get; init; }
+    /// <summary>The size of the keys and values that the target has imported, or the size of the source's store.</summary>
+    public ulong Bytes { get; init; }
 
-    /// <summary>Where the target's next import must begin.</summary>
+    /// <summary>Where the target's next import must begin, or where the source's changes end.</summary>
     public VersionCursor Cursor { get; init; }
 
     /// <summary>Says why the merge must be given up, or is empty.</summary>
@@ -100,7 +104,7 @@ internal sealed record MergeAnswer(bool IsDone)
         return new MergeAnswer(reader.Flag())
         {
             Base = reader.U64(),
-            ImportedBytes = reader.U64(),
+            Bytes = reader.U64(),
             Cursor = VersionCursor.Read(ref reader),
             Obstacle = reader.Text(),
             Page = reader.Rest,
@@ -112,7 +116,7 @@ internal sealed record MergeAnswer(bool IsDone)
         ByteWriter writer = new(64 + Page.Length);
         writer.Flag(IsDone);
         writer.U64(Base);
-        writer.U64(ImportedBytes);
+        writer.U64(Bytes);
         Cursor.Write(writer);
         writer.Text(Obstacle);
         writer.Raw(Page.Span);

@@ -103,7 +103,8 @@ public sealed class Router : IRouter
     /// <inheritdoc cref="LeaderlessShards.AreAll"/>
     public bool HasNoLeader => _leaderless.AreAll;
 
-    public bool HasCalls => !_active.IsEmpty || _fromPeers.HasOpen || Sequence.Gate.HasCalls || !Sequence.Waits.IsEmpty;
+    public bool HasCalls =>
+        !_active.IsEmpty || _fromPeers.HasOpen || Sequence.Gate.HasCalls || !Sequence.Waits.IsEmpty || Sequence.Paced.HasWaiting;
 
     internal RouterOptions Options { get; }
 

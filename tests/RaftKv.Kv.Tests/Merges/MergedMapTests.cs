@@ -77,15 +77,28 @@ public sealed class MergedMapTests
         void Answer(SentCall sent, MergeStepKind kind)
         {
             if (kind == MergeStepKind.Absorb && ++absorbs > 0 && isOverloaded) sent.Fail(ErrorCode.Overloaded);
-            else sent.Succeed((kind switch
-            {
-                MergeStepKind.ExportVersions =>
-                    MergeAnswer.Done with { Page = new VersionPage(0, default, default, 0) { IsCurrent = true, IsLast = true }.Encode() },
-                MergeStepKind.ExportRecords => MergeAnswer.Done with { Page = new RecordPage(default, default, 0, []).Encode() },
-                MergeStepKind.Drain or MergeStepKind.Absorb => MergeAnswer.NotYet,
-                _ => MergeAnswer.Done,
-            }).Encode());
+            else sent.Succeed(AnswerWithPart(kind, isSealed: true).Encode());
         }
+    }
+
+    [Theory]
+    [InlineData(false, 56, "the cross-shard transactions of the two shards have not ended in time")]
+    [InlineData(true, 120, "its steps keep failing: ")]
+    public void A_merge_that_gets_nowhere_is_given_up_before_the_seal(bool fails, long rounds, string obstacle)
+    {
+        MergePlan plan = new(_rig.Host, _merge, () => { });
+        (long begunAt, long round) = (_rig.Host.Now, _rig.Host.Router.Options.LeaderlessMicros);
+        for (; plan.Phase < MergePhase.Switching && _rig.Host.Now - begunAt < 200 * round; _rig.PassBackoff())
+        {
+            foreach (SentCall sent in _rig.TakeSent())
+            {
+                if (fails) sent.Fail(ErrorCode.Overloaded);
+                else sent.Succeed(AnswerWithPart(MergeStep.Decode(sent.Request.Value).Kind, isSealed: false).Encode());
+            }
+        }
+
+        Assert.Equal((MergePhase.Releasing, rounds), (plan.Phase, (_rig.Host.Now - begunAt) / round));
+        Assert.StartsWith(obstacle, plan.Obstacle, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -97,4 +110,14 @@ public sealed class MergedMapTests
         Assert.Equal(MergeStepKind.Release, MergeStep.Decode(_rig.Expect(KvOperation.Merge, 2).Request.Value).Kind);
         Assert.Equal((MergePhase.Releasing, "too many leases"), (plan.Phase, plan.Obstacle));
     }
+
+    /// <summary>Answers as shards do that have nothing to copy, and a transaction that never ends.</summary>
+    private static MergeAnswer AnswerWithPart(MergeStepKind kind, bool isSealed) => kind switch
+    {
+        MergeStepKind.ExportVersions =>
+            MergeAnswer.Done with { Page = new VersionPage(0, default, default, 0) { IsCurrent = true, IsLast = isSealed }.Encode() },
+        MergeStepKind.ExportRecords => MergeAnswer.Done with { Page = new RecordPage(default, default, 0, []).Encode() },
+        MergeStepKind.Drain or MergeStepKind.Absorb => MergeAnswer.NotYet,
+        _ => MergeAnswer.Done,
+    };
 }

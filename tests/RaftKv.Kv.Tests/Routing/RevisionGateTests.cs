@@ -31,7 +31,7 @@ public sealed class RevisionGateTests : ISequencerLink
     [Fact]
     public void One_request_reserves_revisions_for_all_waiting_writes_and_each_gets_its_own()
     {
-        Write[] writes = [Add(s_first, count: 3), Add(s_second), Add(s_first)];
+        RecordedAttempt[] writes = [Add(s_first, count: 3), Add(s_second), Add(s_first)];
         RevisionRequest request = Turn();
         Assert.Equal([4u, 1u], request.Reservations.Select(reservation => reservation.Count));
         Assert.Equal(_shards.Map.Shards.Select(shard => shard.Range), request.Reservations.Select(reservation => reservation.Hashes));
@@ -46,7 +46,7 @@ public sealed class RevisionGateTests : ISequencerLink
         KvCall early = AddRead();
         RevisionRequest first = Turn();
         KvCall late = AddRead();
-        Write write = Add(s_first);
+        RecordedAttempt write = Add(s_first);
         _gate.OnTurn(Now);
         _gate.OnTick(Now + RouterNode.TickMicros);
         Assert.Equal([(first, true)], _sent);
@@ -63,7 +63,7 @@ public sealed class RevisionGateTests : ISequencerLink
     {
         var (lower, upper) = (_shards.Map.Shards[0], _shards.Map.Shards[1]);
         ShardMerge merge = new(new(s_first, lower.Epoch, lower.Range), new(s_second, upper.Epoch, upper.Range));
-        Write write = Add(s_first);
+        RecordedAttempt write = Add(s_first);
         RevisionRequest narrow = Turn();
         Propose(new MergeStep(MergeStepKind.Accept, merge));
         Propose(new MergeStep(MergeStepKind.Import, merge, Body: new VersionPage(0, default, new(1), 0) { IsLast = true }.Encode()));
@@ -86,9 +86,9 @@ public sealed class RevisionGateTests : ISequencerLink
     public void On_a_slow_network_a_further_request_leaves_before_the_first_is_answered()
     {
         _roundTripMicros = 1_000_000;
-        (Write early, KvCall earlyRead) = (Add(s_first), AddRead());
+        (RecordedAttempt early, KvCall earlyRead) = (Add(s_first), AddRead());
         RevisionRequest first = Turn();
-        (Write late, KvCall lateRead) = (Add(s_first), AddRead());
+        (RecordedAttempt late, KvCall lateRead) = (Add(s_first), AddRead());
         _gate.OnTurn(Now + 49_999);
         Assert.Empty(_sent);
         RevisionRequest second = Turn(afterMicros: 50_000);
@@ -108,11 +108,11 @@ public sealed class RevisionGateTests : ISequencerLink
     public void Requests_stop_once_the_network_no_longer_explains_the_silence_and_all_their_writes_are_refused()
     {
         _roundTripMicros = 1_000_000;
-        Write first = Add(s_first);
+        RecordedAttempt first = Add(s_first);
         Turn();
-        Write second = Add(s_first);
+        RecordedAttempt second = Add(s_first);
         Turn(afterMicros: 2_999_999);
-        Write third = Add(s_first);
+        RecordedAttempt third = Add(s_first);
         _gate.OnTurn(Now + 3_100_000);
         Assert.Empty(_sent);
         _gate.OnTick(Now + 6_000_000);
@@ -154,7 +154,7 @@ public sealed class RevisionGateTests : ISequencerLink
         Add(s_first);
         RevisionRequest first = Turn();
         Answer(first, 10);
-        Write write = Add(s_first);
+        RecordedAttempt write = Add(s_first);
         Turn();
         Answer(first, 10);
         Assert.False(write.IsAppended);
@@ -163,8 +163,8 @@ public sealed class RevisionGateTests : ISequencerLink
     [Fact]
     public void An_abandoned_write_is_not_appended_and_its_revision_is_skipped()
     {
-        Write abandoned = Add(s_first);
-        Write next = Add(s_first);
+        RecordedAttempt abandoned = Add(s_first);
+        RecordedAttempt next = Add(s_first);
         RevisionRequest request = Turn();
         abandoned.IsAbandoned = true;
         Answer(request, 10);
@@ -174,9 +174,9 @@ public sealed class RevisionGateTests : ISequencerLink
     [Fact]
     public void Writes_that_a_stalled_gate_has_refused_are_not_appended_when_the_answer_comes_after_all()
     {
-        Write requested = Add(s_first);
+        RecordedAttempt requested = Add(s_first);
         RevisionRequest request = Turn();
-        Write waiting = Add(s_second);
+        RecordedAttempt waiting = Add(s_second);
         _gate.OnTick(Now + 999_999);
         Assert.Null(requested.Response);
         _gate.OnTick(Now + 1_000_000);
@@ -264,9 +264,9 @@ public sealed class RevisionGateTests : ISequencerLink
     {
         _shards = RouterNode.LeaderOfThree();
         _gate = NewGate();
-        Write requested = Add(s_first);
+        RecordedAttempt requested = Add(s_first);
         RevisionRequest request = Turn();
-        Write waiting = Add(s_first);
+        RecordedAttempt waiting = Add(s_first);
         _shards.IsReplacedByN2(term: 7, index: 12, previousTerm: 6);
         Answer(request, 10);
         _gate.OnTurn(Now);
@@ -282,17 +282,17 @@ public sealed class RevisionGateTests : ISequencerLink
         _shards.Router.Options, _shards.Host.Worker, new KnownWatermarks(new LiveMap(_shards.Map), 1) { Link = this },
         () => _roundTripMicros, (_, read) => _resumed.Add(read));
 
-    private Write Add(GroupId shard, uint count = 1)
+    private RecordedAttempt Add(GroupId shard, uint count = 1)
     {
         byte[] put = new KvRequest(KvOperation.Put, _shards.KeyIn(shard.Value)).Encode();
-        Write write = new(_shards.Router, put) { KnownVersion = 1 };
+        RecordedAttempt write = new(_shards.Router, put) { KnownVersion = 1 };
         Assert.True(_gate.TryAdd(shard, write, put, FeatureLevel.Newest, count));
         return write;
     }
 
     private (bool IsAppended, long StalledMicros) WriteWithAnswerAfter(long micros)
     {
-        Write write = Add(s_first);
+        RecordedAttempt write = Add(s_first);
         RevisionRequest request = Turn();
         _shards.After(micros);
         _gate.OnTick(Now);
@@ -322,30 +322,5 @@ public sealed class RevisionGateTests : ISequencerLink
     {
         _gate.OnAnswer(Now, new RevisionAnswer(request.Id, firstRevisions, new WatermarkUpdate(default, 0, [])));
         _shards.Tick();
-    }
-
-    private sealed class Write(Router router, byte[] request) : Attempt(router, request)
-    {
-        public KvResponse? Response { get; private set; }
-
-        public bool IsAppended => Proposal != default;
-
-        public bool IsSuperseded { get; private set; }
-
-        public bool IsAbandoned { get; set; }
-
-        public override bool IsCurrent => !IsAbandoned;
-
-        public override bool IsWanted => !IsAbandoned;
-
-        public override long DeadlineMicros => long.MaxValue;
-
-        public override void OnSuperseded() => IsSuperseded = true;
-
-        public override void OnDropped() => Assert.Fail("Only reads are dropped.");
-
-        protected override void Complete(KvResponse response) => Response = response;
-
-        protected override void OnRefused(KvResponse refusal) => Response = refusal;
     }
 }

@@ -144,6 +144,29 @@ internal sealed partial record SimOptions
     /// <summary>Most of the administrator's commands are merges and splits.</summary>
     public bool MergesOften { get; private init; }
 
+    /// <summary>The pages of a merge have only 4 kB, so that a few clients write enough to be paced.</summary>
+    public bool HasSmallPages { get; private init; }
+
+    public bool HasBusyOperations { get; private init; }
+
+    /// <summary>The world lasts until its operations have ended.</summary>
+    private static SimOptions DrawBusyOperations(ulong seed) => DrawGrayFailure(seed, durationMicros: 0) with
+    {
+        HasBusyOperations = true,
+        HasSmallPages = true,
+        GrayFault = null,
+        Nodes = 4,
+        Shards = 3,
+        Zones = 0,
+        Settings = new ClusterSettings(3) { Balance = false, Revisions = null },
+        IsUntagged = true,
+        NetworkBaseMicros = Pick(new SplitMix(seed).Fork(65), 15_000, 40_000, 40_000, 60_000),
+        DuplicateChance = 0,
+        ReplayChance = 0,
+        ThinkMicros = 1_000_000,
+        SnapshotChunkBytes = 500_000,
+    };
+
     private static SimOptions DrawMerges(ulong seed, long durationMicros)
     {
         SplitMix random = new SplitMix(seed).Fork(64);
@@ -156,6 +179,7 @@ internal sealed partial record SimOptions
         return !world.HasSequence ? world : world with
         {
             MergesOften = true,
+            HasSmallPages = world.MaxPaddingBytes <= 2_000 && new SplitMix(seed).Fork(65).Below(2) == 0,
             CommandMicros = Pick(random, 300_000, 1_000_000),
             RoundMillis = 250,
             Settings = world.Settings! with { MaxShardBytes = int.MaxValue },

@@ -27,6 +27,7 @@ public sealed class SequenceRouting
         CatchUp = new WatermarkCatchUp(worker, options.RetryMicros);
         Claims = new LockClaims(lifeMicros: options.RetryMicros / 2);
         Waits = new LockWaits(options, worker);
+        Paced = new PacedWrites(options, worker);
         Serializable = new SerializableReads(options, worker, map, this, leaderless);
     }
 
@@ -50,6 +51,8 @@ public sealed class SequenceRouting
     internal LockClaims Claims { get; }
 
     internal LockWaits Waits { get; }
+
+    internal PacedWrites Paced { get; }
 
     internal SerializableReads Serializable { get; }
 
@@ -94,6 +97,7 @@ public sealed class SequenceRouting
 
     internal void OnTurn(long now)
     {
+        Paced.OnTurn(now);
         Waits.OnTurn(now);
         Gate.OnTurn(now);
         Watermarks.OnTurn(now);

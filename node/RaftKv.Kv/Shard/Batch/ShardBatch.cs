@@ -25,6 +25,7 @@ internal sealed class ShardBatch
         Meta = ShardMeta.ReadFrom(store, group);
         Reopened = Reopened.ReadFrom(store);
         Merge = MergeRow.ReadFrom(store);
+        Pace = new MergePace(limits);
         Work = new EntryWork(Rows, limits.MaxEntryBytes);
         Revisions = new EntryRevisions(this);
         (_writtenApplied, LastWritten) = (Meta.Applied, Meta.Revision);
@@ -50,6 +51,8 @@ internal sealed class ShardBatch
 
     /// <summary>Whether a merge keeps new cross-shard transactions out.</summary>
     public bool IsDraining => Merge.Stage == MergeStage.Complete || Meta.ShardTimeMillis < Merge.DrainsUntilMillis;
+
+    public MergePace Pace { get; }
 
     public EntryWork Work { get; }
 
@@ -92,12 +95,17 @@ internal sealed class ShardBatch
     /// <summary>Without the bound, a seek past the tag's last row would step over every deleted row of the next tag.</summary>
     public IOrderedCursor OpenCursor(byte tag) => Store.OpenCursor([(byte)(tag + 1)]);
 
-    public void SetMerge(MergeRow merge) => (Merge = merge).WriteTo(Rows);
+    public void SetMerge(MergeRow merge)
+    {
+        if (merge.Stage != Merge.Stage) Pace.Reset();
+        (Merge = merge).WriteTo(Rows);
+    }
 
     public void BeginEntry(in Entry entry)
     {
         Work.Begin();
         Revisions.Begin(entry);
+        if (entry.Term != Meta.AppliedTerm) Pace.Reset();
         (Meta.Applied, Meta.AppliedTerm) = (entry.Index, entry.Term);
         Meta.ShardTimeMillis = Math.Max(Meta.ShardTimeMillis, entry.StampMillis);
         if (entry.FeatureLevel <= Meta.FeatureLevel) return;

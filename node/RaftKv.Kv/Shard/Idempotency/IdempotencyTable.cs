@@ -48,6 +48,8 @@ internal sealed class IdempotencyTable
 
     public ulong? NextMillis => DeadlineRows.Earlier(_deadlines.NextMillis, _old.Deadlines.NextMillis);
 
+    public NewDeadlines NewDeadlines { get; } = new();
+
     private ref ShardMeta Meta => ref _shard.Meta;
 
     /// <summary>From any thread.</summary>
@@ -115,6 +117,7 @@ internal sealed class IdempotencyTable
         _row.Clear();
         WriteRecord.WriteHeader(_row, name.Fingerprint, entry);
         result.WriteAsRecord(_row);
+        _shard.Pace.OnWritten(_row.Length);
         AddRow(name.Id, name.IsShort, Meta.ShardTimeMillis + KeptMillis(name) + name.KeyAheadMillis);
         return result;
     }
@@ -133,12 +136,6 @@ internal sealed class IdempotencyTable
         AddRow(record.Id, record.IsShort, record.DeadlineMillis);
         return true;
     }
-
-    /// <summary>Returns the bounds of the deadlines that records get at this shard time.</summary>
-    public (ulong FirstShort, ulong LastShort, ulong FirstLong) DeadlinesOfRecordsMadeAt(ulong millis) => (
-        millis + (ulong)(_limits.ShortIdempotencyWindowMillis / 2),
-        millis + (ulong)(_limits.ShortIdempotencyWindowMillis + _limits.MaxIdempotencyKeyAheadMillis),
-        millis + (ulong)_limits.IdempotencyWindowMillis);
 
     /// <summary>Deletes the records that are due. A deadline row goes whole, so the last may pass the bound by a few records.</summary>
     /// <param name="passedMillis">The Unix time in the entry. A record whose key is too recent for it gets a later deadline.</param>
@@ -191,6 +188,7 @@ internal sealed class IdempotencyTable
     {
         _records.Add(expiring.Id, record, mayPack: _openDeadline.Add(deadlineMillis, expiring) >= PackedFrom);
         _deadlines.Note(deadlineMillis);
+        NewDeadlines.Add(deadlineMillis, Meta.Applied);
     }
 
     /// <summary>

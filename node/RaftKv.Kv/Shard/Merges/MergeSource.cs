@@ -7,9 +7,6 @@ namespace RaftKv.Kv;
 /// <remarks>Invariant: while the shard is held or sealed, it keeps every version that stood at the base, and every later change.</remarks>
 internal sealed class MergeSource(ShardBatch shard, VersionStore versions, IdempotencyTable idempotency, LeaseJoin leases)
 {
-    /// <summary>A version costs about this much in a page and in the target's rows, besides its value and two copies of its key.</summary>
-    private const int VersionBytes = 128;
-
     private readonly ByteWriter _key = new();
 
     private bool IsSource => shard.Merge.Stage is MergeStage.Held or MergeStage.Sealed;
@@ -51,29 +48,32 @@ internal sealed class MergeSource(ShardBatch shard, VersionStore versions, Idemp
         VersionPage page = new(shard.Merge.Base, from, from, timeMillis);
         page = from.Revision == 0 ? ReadKeys(page) : ReadChanges(page);
         versions.Rest();
-        return MergeAnswer.Done with { Page = page.Encode() };
+        return Export(page.Encode(), page.IsCurrent) with
+        {
+            Bytes = page.From.Revision == 0 ? (ulong)shard.Store.Size.DataBytes : 0,
+            Cursor = new VersionCursor(shard.Meta.Revision + 1),
+        };
     }
 
-    /// <summary>Exports the records of the entries after the cursor's, and reads only the deadlines that such a record can have.</summary>
+    /// <summary>Exports the records of the entries after the cursor's. Only a replica's first pass must read all records.</summary>
     public MergeAnswer ExportRecords(RecordCursor from, ulong timeMillis)
     {
-        var (firstShort, _, firstLong) = from.AfterMillis == 0 ? default : idempotency.DeadlinesOfRecordsMadeAt(from.AfterMillis);
-        ulong lastShort = idempotency.DeadlinesOfRecordsMadeAt(shard.Meta.ShardTimeMillis).LastShort;
+        ulong[]? wanted = idempotency.NewDeadlines.After(from.After, shard.Meta.Applied);
         RecordPage page = new(new RecordCursor(shard.Meta.Applied, shard.Meta.ShardTimeMillis), default, timeMillis, []);
         using IOrderedCursor cursor = shard.OpenCursor(RowLayout.RecordDeadlineTag);
-        cursor.Seek(from.Row.IsEmpty ? DeadlineKey(Math.Min(firstShort, firstLong)) : from.Row.Span);
-        for (long steps = 0, bytes = 0; cursor.IsValid && !IsFull(steps, bytes); steps++)
+        cursor.Seek(from.Row.IsEmpty ? DeadlineKey(FirstWanted(0)) : from.Row.Span);
+        for (long steps = 0, bytes = 0; cursor.IsValid && !IsFull(steps, bytes);)
         {
             ulong deadline = RowLayout.DeadlineOf(cursor.Key, RowLayout.RecordDeadlineTag)!.Value;
-            if (deadline > lastShort && deadline < firstLong)
+            if (FirstWanted(deadline) is var next && next > deadline)
             {
-                cursor.Seek(DeadlineKey(firstLong));
+                cursor.Seek(DeadlineKey(next));
+                steps++;
                 continue;
             }
 
             foreach (var (isShort, size, id) in ExpiringRecord.AllOf(cursor.Key.ToArray(), cursor.Value.ToArray()))
             {
-                if (!isShort && deadline < firstLong) continue;
                 WriteRecord record =
                     idempotency.Find(id) ?? throw new StoreDamagedException($"{shard.Group}: a deadline without its record");
                 steps++;
@@ -85,8 +85,17 @@ internal sealed class MergeSource(ShardBatch shard, VersionStore versions, Idemp
             cursor.Next();
         }
 
-        return MergeAnswer.Done with { Page = (page with { Next = cursor.IsValid ? cursor.Key.ToArray() : default }).Encode() };
+        page = page with { Next = cursor.IsValid ? cursor.Key.ToArray() : default };
+        return Export(page.Encode(), hasCaughtUp: false) with { Base = shard.Meta.ShortWindows.Records + shard.Meta.LongWindows.Records };
+
+        ulong FirstWanted(ulong least) =>
+            wanted is not null && Array.BinarySearch(wanted, least) is < 0 and var at
+                ? ~at < wanted.Length ? wanted[~at] : ulong.MaxValue
+                : least;
     }
+
+    /// <summary>Frees what only the merge has needed.</summary>
+    public void Leave() => idempotency.NewDeadlines.Forget();
 
     /// <summary>A shard that is not sealed answers too, so that the target can judge a merge before it begins.</summary>
     public MergeAnswer ExportRest()
@@ -95,6 +104,12 @@ internal sealed class MergeSource(ShardBatch shard, VersionStore versions, Idemp
         ShardMeta meta = shard.Merge.IsSealed ? shard.Meta with { ShardTimeMillis = shard.Merge.SealedAtMillis } : shard.Meta;
         SourceRest rest = new(meta, shard.Merge.IsSealed, shard.Reopened.FenceFloor, leases.Ended, all);
         return MergeAnswer.Done with { Page = rest.Encode() };
+    }
+
+    private MergeAnswer Export(ReadOnlyMemory<byte> page, bool hasCaughtUp)
+    {
+        if (IsSource) shard.Pace.OnExported(page.Length, hasCaughtUp);
+        return MergeAnswer.Done with { Page = page };
     }
 
     private ReadOnlySpan<byte> DeadlineKey(ulong millis) => RowLayout.NumberedKey(_key, RowLayout.RecordDeadlineTag, millis);
@@ -147,6 +162,6 @@ internal sealed class MergeSource(ShardBatch shard, VersionStore versions, Idemp
     private static int Add(VersionPage page, ReadOnlySpan<byte> key, in KeyVersion version, ulong superseded, ReadOnlySpan<byte> value)
     {
         page.Versions.Add(new CopiedVersion(key.ToArray(), version, superseded, value.ToArray()));
-        return VersionBytes + (2 * key.Length) + value.Length;
+        return MergeLimits.BytesOfVersion(key.Length, value.Length);
     }
 }

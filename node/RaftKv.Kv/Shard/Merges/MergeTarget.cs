@@ -26,7 +26,7 @@ internal sealed class MergeTarget(
     {
         Base = shard.Merge.Base,
         Cursor = shard.Merge.Cursor,
-        ImportedBytes = shard.Merge.ImportedBytes,
+        Bytes = shard.Merge.ImportedBytes,
     };
 
     /// <summary>The step is done once the target takes imports.</summary>
@@ -46,6 +46,7 @@ internal sealed class MergeTarget(
     {
         MergeRow merge = shard.Merge;
         bool isPreparing = merge.Stage == MergeStage.Clearing;
+        if (isPreparing && NeedsSteps) shard.Pace.OnCleared();
         if (merge.ClearFrom.IsEmpty || merge.IsSealed || (isPreparing && !IsSwept)) return;
         var (next, lastItem) = foreign.Step(merge.ClearFrom.Span);
         MergeStage stage = isPreparing && next is null ? MergeStage.Copying : merge.Stage;

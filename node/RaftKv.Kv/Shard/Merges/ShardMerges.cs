@@ -10,7 +10,7 @@ internal sealed class ShardMerges(
     ShardBatch shard, MergeSource source, MergeTarget target, Parts parts, Decisions decisions, LeaseTable leases)
 {
     /// <summary>One Drain keeps new transactions out for this long, so a merge that loses its leader does not keep them out.</summary>
-    private const ulong DrainMillis = 500;
+    public const ulong DrainMillis = 500;
 
     public MergeTarget Target => target;
 
@@ -45,6 +45,7 @@ internal sealed class ShardMerges(
             MergeStepKind.Release when Is(step.Merge.Source) || Is(step.Merge.Target) => Release(),
             _ => null,
         };
+        if (answer is not null && step.Kind is MergeStepKind.Import or MergeStepKind.ImportRecords) shard.Pace.OnImported(step.Body.Length);
         return Answer(answer);
     }
 
@@ -68,6 +69,7 @@ internal sealed class ShardMerges(
     /// <summary>Ends the shard's part in a merge, if it has one. A target then deletes what it has imported.</summary>
     public void Leave()
     {
+        source.Leave();
         if (shard.Merge.IsSealed) leases.BeginGrace();
         if (shard.Merge.Stage >= MergeStage.Copying) target.Discard();
         else if (shard.Merge.Stage != MergeStage.None) shard.SetMerge(MergeRow.None with { ClearFrom = shard.Merge.ClearFrom });
@@ -77,7 +79,12 @@ internal sealed class ShardMerges(
     private bool Is(in MergeSide side) =>
         side.Range == shard.Meta.Range && side.Epoch == shard.Meta.Epoch && shard.Meta.IsSequenced;
 
-    private StepApplied Answer(MergeAnswer? answer) => new(shard.Answer(null), Value: (answer ?? MergeAnswer.NotYet).Encode());
+    private StepApplied Answer(MergeAnswer? answer)
+    {
+        if (answer is not null && shard.Merge.Stage != MergeStage.None && shard.Pace.IsOutrun)
+            answer = MergeAnswer.Refusal($"clients write to shard {shard.Group.Value} faster than the merge proceeds");
+        return new(shard.Answer(null), Value: (answer ?? MergeAnswer.NotYet).Encode());
+    }
 
     private MergeAnswer Drain(bool isIdle)
     {

@@ -110,6 +110,7 @@ internal sealed class VersionStore : IDisposable
         var (keyEnd, valueEnd) = version.IsInRun ? PutInRun(key, version, value, change) : PutAlone(key, version, value, change, item);
         _held.Add((keyEnd - key.Length)..keyEnd, version, (valueEnd - value.Length)..valueEnd);
         _shard.Meta.WrittenBytes += (ulong)(key.Length + value.Length);
+        _shard.Pace.OnWritten(MergeLimits.BytesOfVersion(key.Length, value.Length));
         _shard.LastWritten = Math.Max(_shard.LastWritten, version.Revision);
         if (item == 0 && _shard.Meta.IsSequenced) _shard.Meta.NumberedWrites++;
         if (continuesRun) _runs.Link(version.Revision, replaced.Revision);

@@ -8,6 +8,9 @@ internal static class MergeLimits
     /// <summary>One step looks at this many rows at most.</summary>
     public const int MaxRows = 2_000;
 
+    /// <summary>Returns about what a version takes in a page and in the target's rows.</summary>
+    public static int BytesOfVersion(int keyBytes, int valueBytes) => 128 + (2 * keyBytes) + valueBytes;
+
     /// <summary>A page ends once its versions or records have this many bytes.</summary>
     public static long PageBytes(Limits limits) => Math.Min(Limits.Mebi, limits.MaxEntryBytes / 16);
 

@@ -1,0 +1,123 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>Says how far the copy of a merge has come, and what remains.</summary>
+/// <param name="CopiedBytes">The size of the keys and values that the target has imported, history included.</param>
+/// <param name="SourceBytes">The approximate size of the source's store, which may be compressed. It is 0 if unknown.</param>
+/// <param name="RevisionsBehind">How far the target lags behind the source. It is null until the keys are copied.</param>
+/// <param name="RecordsLeft">About how many idempotency records the first pass over them has yet to copy.</param>
+public readonly record struct CopyProgress(ulong CopiedBytes, ulong SourceBytes, ulong? RevisionsBehind, ulong RecordsLeft);
+
+/// <summary>
+/// Copies the versions and idempotency records of a merge's source to its target, one page at a time. After a failed step, it resumes
+/// with the same page. Owned by a <see cref="MergePlan"/>.
+/// </summary>
+/// <param name="ask">Sends a step to one of the shards, or throws <see cref="PlanFailedException"/>.</param>
+internal sealed class MergeCopy(ShardMerge merge, Func<MergeSide, MergeStepKind, ReadOnlyMemory<byte>, Pending<MergeAnswer>> ask)
+{
+    /// <summary>A round of so few pages is short enough to be repeated while the source is sealed.</summary>
+    private const int FewPages = 3;
+
+    private VersionCursor _versions;
+    private RecordCursor _records;
+
+    /// <summary>The start of the next pass over the records. It is null unless a pass is under way.</summary>
+    private RecordCursor? _nextPass;
+    private ulong _copiedRecords;
+
+    public CopyProgress Progress { get; private set; }
+
+    /// <summary>The number of copied pages after which more was left. Only these show that the backlog is being worked off.</summary>
+    public long FullPages { get; private set; }
+
+    /// <summary>Whether a page has shown that the source is sealed. An earlier plan may have sealed it.</summary>
+    public bool IsSourceSealed { get; private set; }
+
+    public void ResumeAt(MergeAnswer target) => (_versions, Progress) = (target.Cursor, Progress with { CopiedBytes = target.Bytes });
+
+    /// <summary>Copies in rounds, until a round is short or no shorter than the one before. It stops early at a sealed source.</summary>
+    /// <returns>The number of pages in the last round.</returns>
+    public async Pending<long> CatchUpAsync()
+    {
+        (long pages, long previous) = (long.MaxValue, 0);
+        do
+        {
+            (previous, pages) = (pages, await CopyVersionsAsync(stopsAtSeal: true));
+            if (IsSourceSealed) break;
+            pages += await CopyRecordsAsync();
+        }
+        while (pages > FewPages && pages < previous);
+        return pages;
+    }
+
+    /// <summary>Copies all that the sealed source has, which makes the target complete. Returns the number of pages.</summary>
+    public async Pending<long> FinishAsync()
+    {
+        long pages = await CopyVersionsAsync(stopsAtSeal: false);
+
+        // A pass that began before the seal may have passed the deadlines of later records.
+        if (_nextPass is not null) pages += await CopyRecordsAsync();
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.InterruptedRecordPassIsTheLast) && _records.After != default) return pages;
+#endif
+        return pages + await CopyRecordsAsync();
+    }
+
+    private static ReadOnlyMemory<byte> Encode(Action<ByteWriter> write)
+    {
+        ByteWriter writer = new();
+        write(writer);
+        return writer.WrittenMemory;
+    }
+
+    private static ulong Left(ulong total, ulong done) => total - Math.Min(total, done);
+
+    private static PlanFailedException NotYet(MergeSide side, string why) =>
+        new(KvResponse.Fail(ErrorCode.Deadline, $"shard {side.Shard.Value} {why}"));
+
+    /// <summary>Copies until the target has every change that the source can export, and returns the number of pages.</summary>
+    private async Pending<long> CopyVersionsAsync(bool stopsAtSeal)
+    {
+        for (long pages = 1; ; pages++)
+        {
+            MergeAnswer exported = await ask(merge.Source, MergeStepKind.ExportVersions, Encode(_versions.Write));
+            if (!exported.IsDone) throw NotYet(merge.Source, "has an old cross-shard transaction that has not ended");
+            VersionPage page = VersionPage.Decode(exported.Page);
+            bool knowsLag = page.From.Revision != 0 && exported.Cursor.Revision != 0;
+            ulong? behind = knowsLag ? Left(exported.Cursor.Revision, page.From.Revision) : null;
+            Progress = Progress with { SourceBytes = exported.Bytes, RevisionsBehind = behind };
+            IsSourceSealed |= page.IsLast;
+            if (page.IsLast ? stopsAtSeal : page is { IsCurrent: true, Versions: [] }) return pages;
+
+            MergeAnswer target = await ask(merge.Target, MergeStepKind.Import, exported.Page);
+            ResumeAt(target);
+            if (!page.IsCurrent) FullPages++;
+            else if (target.IsDone) return pages;
+        }
+    }
+
+    /// <summary>Copies the records that the source has made since the previous pass began, and returns the number of pages.</summary>
+    private async Pending<long> CopyRecordsAsync()
+    {
+        for (long pages = 1; ; pages++)
+        {
+            MergeAnswer exported = await ask(merge.Source, MergeStepKind.ExportRecords, Encode(_records.Write));
+            RecordPage page = RecordPage.Decode(exported.Page);
+            if (page.Records.Count > 0 && !(await ask(merge.Target, MergeStepKind.ImportRecords, exported.Page)).IsDone)
+                throw NotYet(merge.Target, "has another idempotency record of the same name");
+            _nextPass ??= page.Now;
+            _copiedRecords += (ulong)page.Records.Count;
+            Progress = Progress with { RecordsLeft = page.Next.IsEmpty ? 0 : Left(exported.Base, _copiedRecords) };
+            if (page.Next.IsEmpty)
+            {
+                (_records, _nextPass) = (_nextPass.Value, null);
+                return pages;
+            }
+
+            _records = _records with { Row = page.Next.ToArray() };
+            FullPages++;
+        }
+    }
+}

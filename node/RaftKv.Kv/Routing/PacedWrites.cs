@@ -1,0 +1,122 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>Holds writes at the leader of a merging shard while they have no credit in its <see cref="MergePace"/>.</summary>
+/// <remarks>
+/// As in <see cref="LockWaits"/>, a write waits only briefly, and is then refused so that its node sends it again. That node therefore
+/// knows at the deadline that nothing was applied. Writes pass in the order of their deadlines, so a retry keeps its place. Only the STEP
+/// thread may use this class.
+/// </remarks>
+internal sealed class PacedWrites(RouterOptions options, GroupWorker worker)
+{
+    /// <summary>A few writes of up to this size pass in each step without credit, so that locks work beside a bulk load.</summary>
+    private const int SmallBytes = Limits.Kibi;
+
+    /// <summary>APPLY does not wake STEP when the credit rises.</summary>
+    private const long PollMicros = 2_000;
+
+    private readonly SortedDictionary<GroupId, Lane> _lanes = [];
+
+    public bool HasWaiting => _lanes.Count > 0 && _lanes.Values.Any(static lane => lane.Waiting.Count > 0);
+
+    private long WaitMicros => options.RetryMicros / 2;
+
+    /// <summary>Writes are free after this long without a step. A merge whose other shard has no quorum must not stop them.</summary>
+    private long LapseMicros => Draining.RoundMicros(options.LeaderlessMicros, worker.RoundTripMicros);
+
+    /// <summary>Tells whether the write may pass now, and charges it if so. Hot path.</summary>
+    public bool TryPass(long now, KvStateMachine shard, KvOperation operation, int bytes)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.WritersOutrunMerge)) return true;
+#endif
+        if (shard.Pace.Steps == 0 || !WritesKeys(operation)) return true;
+        if (!_lanes.TryGetValue(shard.Group, out Lane? lane)) _lanes[shard.Group] = lane = new Lane();
+        lane.Follow(now, shard.Pace);
+        if (lane.Waiting.Count == 0 && TryCharge(now, lane, shard.Pace, bytes)) return true;
+        return bytes <= SmallBytes && (lane.SmallCredit -= shard.Pace.CostOf(bytes)) >= 0;
+    }
+
+    /// <summary>Holds a write that could not pass, unless its deadline is too near.</summary>
+    public bool TryAdd(long now, GroupId group, Attempt attempt, int bytes, Action<long, KvStateMachine> resume)
+    {
+        if (attempt.DeadlineMicros - now < 2 * WaitMicros) return false;
+        Lane lane = _lanes[group];
+        if (lane.Waiting.Count == 0) lane.RefusesAt = now + WaitMicros;
+        lane.Waiting.Enqueue(new WaitingWrite(attempt, bytes, resume), attempt.DeadlineMicros);
+        return true;
+    }
+
+    public void OnTurn(long now)
+    {
+        if (_lanes.Count == 0) return;
+        foreach (var (group, lane) in _lanes.ToArray())
+        {
+            KvStateMachine? shard = worker.Find(group) is { Role: Role.Leader } ? worker.MachineOf(group) as KvStateMachine : null;
+            if (shard is { MergeStage: MergeStage.Sealed }) shard = null;
+            if (shard is not null) Resume(now, lane, shard);
+            if (shard is null || now >= lane.RefusesAt) RefuseAll(group, lane);
+            if (lane.Waiting.Count > 0) worker.WakeAt(now + PollMicros);
+            else if (shard is not { Pace.Steps: > 0 }) _lanes.Remove(group);
+        }
+    }
+
+    private static bool WritesKeys(KvOperation operation) => operation is KvOperation.Put or KvOperation.Delete or KvOperation.Batch
+        or KvOperation.Txn or KvOperation.EtcdTxn or KvOperation.Prepare or KvOperation.Finish;
+
+    private bool TryCharge(long now, Lane lane, MergePace pace, int bytes)
+    {
+        if (pace.Steps == 0 || now - lane.SteppedAt >= LapseMicros) return true;
+        if (lane.Credit <= 0 || pace.Credit <= 0) return false;
+        lane.Credit -= pace.CostOf(bytes);
+        return true;
+    }
+
+    private void Resume(long now, Lane lane, KvStateMachine shard)
+    {
+        lane.Follow(now, shard.Pace);
+        while (lane.Waiting.TryPeek(out WaitingWrite write, out _))
+        {
+            if (write.Attempt.IsCurrent && !TryCharge(now, lane, shard.Pace, write.Bytes)) return;
+            lane.Waiting.Dequeue();
+            if (write.Attempt.IsCurrent) write.Resume(now, shard);
+            else write.Attempt.PendingLeases?.Dispose();
+        }
+    }
+
+    private void RefuseAll(GroupId group, Lane lane)
+    {
+        for (int left = lane.Waiting.Count; left > 0; left--)
+        {
+            Attempt attempt = lane.Waiting.Dequeue().Attempt;
+            if (attempt.IsCurrent) attempt.Refuse(new Conflict(ConflictKind.Sealed).ToResponse(options.NodeName, group));
+            else attempt.PendingLeases?.Dispose();
+        }
+    }
+
+    private readonly record struct WaitingWrite(Attempt Attempt, int Bytes, Action<long, KvStateMachine> Resume);
+
+    private sealed class Lane
+    {
+        private long _steps;
+
+        public PriorityQueue<WaitingWrite, long> Waiting { get; } = new();
+
+        public long RefusesAt { get; set; }
+
+        public long SteppedAt { get; private set; }
+
+        /// <summary>The credit at the last step, less the writes that have passed since. APPLY charges those only later.</summary>
+        public long Credit { get; set; }
+
+        public long SmallCredit { get; set; }
+
+        public void Follow(long now, MergePace pace)
+        {
+            if (pace.Steps != _steps) (_steps, SteppedAt, Credit, SmallCredit) = (pace.Steps, now, pace.Credit, pace.PageBytes / 32);
+        }
+    }
+}
