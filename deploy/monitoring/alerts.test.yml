@@ -46,6 +46,20 @@ tests:
             exp_annotations:
               summary: a recovery has frozen n1, and has not ended
               runbook: docs/operating/disaster.md#recover
+  - name: HistoryForked
+    interval: 1m
+    input_series:
+      - { series: 'raftkv_peers_forked{job="raftkv",instance="n1"}', values: 1x17 }
+      - { series: 'raftkv_peers_forked{job="raftkv-well",instance="n1"}', values: 0x17 }
+    alert_rule_test:
+      - { alertname: HistoryForked, eval_time: 4m, exp_alerts: [] }
+      - alertname: HistoryForked
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: { severity: page, job: raftkv, instance: n1 }
+            exp_annotations:
+              summary: n1 or one of its peers runs on a copy of a data directory
+              runbook: docs/operating/disks.md#a-stray-copy
   - name: MixedClusters
     interval: 1m
     input_series:

@@ -25,6 +25,13 @@ groups:
         annotations:
           summary: "a recovery has frozen {{ $labels.instance }}, and has not ended"
           runbook: docs/operating/disaster.md#recover
+      - alert: HistoryForked
+        expr: raftkv_peers_forked > 0
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} or one of its peers runs on a copy of a data directory"
+          runbook: docs/operating/disks.md#a-stray-copy
       - alert: MixedClusters
         expr: count by (job) (count by (job, raftkv_cluster) (target_info{job=~"raftkv.*"})) > 1
         for: 5m

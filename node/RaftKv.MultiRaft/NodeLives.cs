@@ -6,6 +6,8 @@ namespace RaftKv.MultiRaft;
 /// <summary>
 /// Notices that this node runs on an older copy of its disk. Each node tells its peers in heartbeats how far its raft log has come. They
 /// store that, and tell it back in their hellos. A node whose log lacks the position has forgotten votes and writes, and must end.
+/// If each of two nodes lacks what the other has seen, their history has forked. Neither knows which is the copy, so they only refuse
+/// each other.
 /// </summary>
 /// <remarks>
 /// A position is told only when it is synced, so no crash can take it back. A batch that only stores the positions of peers does not move
@@ -21,8 +23,6 @@ public sealed class NodeLives
 
     private readonly Lock _lock = new();
     private readonly (ulong DiskId, ulong BootId) _own;
-    private readonly Life[] _ended = [];
-    private readonly ulong _forgottenBatch;
     private readonly SortedDictionary<NodeId, DiskPosition> _peers = [];
     private readonly HashSet<NodeId> _answered = [];
     private DiskPosition _position;
@@ -42,10 +42,10 @@ public sealed class NodeLives
         if (stored is null) return;
         Life[] ended = [.. stored.Ended, new Life(stored.BootId, lastBatch)];
         int dropped = Math.Max(0, ended.Length - MaxEndedLives);
-        (_ended, _forgottenBatch) = (ended[dropped..], dropped > 0 ? ended[dropped - 1].LastBatch : stored.ForgottenBatch);
+        History = new LogHistory(ended[dropped..], dropped > 0 ? ended[dropped - 1].LastBatch : stored.ForgottenBatch);
         (_position, _mayRecord) = (new DiskPosition(diskId, stored.BootId, lastBatch), true);
 #if MUTANTS
-        if (Mutants.On(Mutant.EarlierLivesForgotten)) _ended = _ended[^1..];
+        if (Mutants.On(Mutant.EarlierLivesForgotten)) History = History with { Ended = ended[^1..] };
         if (Mutants.On(Mutant.PeersPositionsLostAtRestart)) return;
 #endif
         foreach (var (node, position) in stored.Peers) _peers[node] = position;
@@ -56,6 +56,9 @@ public sealed class NodeLives
 
     /// <summary>How long a peer's position waits for a batch that is written anyway, before it gets one of its own.</summary>
     public long SaveAfterMicros { get; init; } = 1_000_000;
+
+    /// <summary>Hellos carry this, so that a peer can check this node before believing it.</summary>
+    public LogHistory History { get; } = new([], 0);
 
     /// <summary>What heartbeats tell. Default until the raft log has a life.</summary>
     public DiskPosition Position
@@ -69,6 +72,24 @@ public sealed class NodeLives
         lock (_lock) return _peers.GetValueOrDefault(peer);
     }
 
+    /// <summary>Why the link must be refused, or null if each node has all that the other has seen of it.</summary>
+    public string? Conflict(Hello other)
+    {
+        lock (_lock)
+        {
+            return (Lacks(other.SeenPosition), IsOlderCopy(other)) switch
+            {
+                (true, true) => $"the histories of node {other.Name} ({other.PeerAddress}) and this node have forked: each remembers a "
+                    + "state that the other never had, so one of them runs on a copy of a data directory",
+                (true, false) => $"node {other.Name} ({other.PeerAddress}) remembers a state that this node never had, so one of them "
+                    + "runs on a copy of a data directory",
+                (false, true) => $"node {other.Name} ({other.PeerAddress}) lacks a state that this node has seen, so it runs on a copy "
+                    + "of its data directory",
+                _ => null,
+            };
+        }
+    }
+
     /// <summary>
     /// Why this node must end, in one line; null if it may go on. Call this only for a peer that may take part, and before its frames count.
     /// </summary>
@@ -77,14 +98,29 @@ public sealed class NodeLives
         DiskPosition seen = other.SeenPosition;
         lock (_lock)
         {
-            _answered.Add(other.Node);
-            if (seen.DiskId != _own.DiskId || seen.Batch <= LastBatchOf(seen.BootId)) return null;
+            bool isCopy = IsOlderCopy(other);
+#if MUTANTS
+            if (Mutants.On(Mutant.ForkedPeerBelieved)) isCopy = false;
+#endif
+            if (isCopy) return null;
+            if (!Lacks(seen))
+            {
+                _answered.Add(other.Node);
+                return null;
+            }
+
+            // Releases up to 1.3 send no history. But such a node exits instead of answering if it lacks what this node has seen of it.
+            bool isChecked = other.History is not null || other.Addressee == default;
+#if MUTANTS
+            if (Mutants.On(Mutant.UncheckedAccuserBelieved)) isChecked = true;
+#endif
+            if (!isChecked) return null;
             _isDenied = true;
         }
 
         return $"this data directory is an older copy: node {other.Name} has seen its raft log at batch {seen.Batch} of boot "
-            + $"{seen.BootId:x16}, which it lacks, so it has forgotten votes or writes; put the newest directory back, or empty this one and "
-            + "start it with --join";
+            + $"{seen.BootId:x16}, which it lacks. If that node ({other.PeerAddress}) is itself a stray copy, stop it and delete only the "
+            + $"file 'denied' here. Otherwise put the newest directory back. If that is lost, {Advice.Rejoin}";
     }
 
     /// <summary>No node goes back to release 1.1 any more, which cannot read the record.</summary>
@@ -139,7 +175,8 @@ public sealed class NodeLives
             bool isDue = hasOthers ? !_isLifeRecorded || (_unsavedSince is not null && now >= _nextRecordAt) : _unsavedSince is not null;
             if (!_mayRecord || !isDue) return null;
             (_isLifeRecorded, _unsavedSince, _nextRecordAt) = (true, null, now + RecordEveryMicros);
-            return new LivesRecord(_own.BootId, _ended, _forgottenBatch, [.. _peers.Select(static peer => (peer.Key, peer.Value))]);
+            return new LivesRecord(
+                _own.BootId, History.Ended, History.ForgottenBatch, [.. _peers.Select(static peer => (peer.Key, peer.Value))]);
         }
     }
 
@@ -156,17 +193,16 @@ public sealed class NodeLives
     }
 
     /// <summary>The running life counts too, because a virtual machine may be rolled back with its memory.</summary>
-    private ulong LastBatchOf(ulong bootId)
-    {
-        if (bootId == _own.BootId) return _position.Batch;
-        foreach (Life life in _ended)
-        {
-#if MUTANTS
-            if (Mutants.On(Mutant.LaterBatchOfKnownLifeAccepted) && life.BootId == bootId) return ulong.MaxValue;
-#endif
-            if (life.BootId == bootId) return life.LastBatch;
-        }
+    private bool Lacks(DiskPosition seen) =>
+        seen.DiskId == _own.DiskId && (seen.BootId == _own.BootId ? seen.Batch > _position.Batch : History.Lacks(seen));
 
-        return _forgottenBatch;
+    /// <summary>The peer's running life is not judged, because its heartbeats on another connection may overtake its hello.</summary>
+    private bool IsOlderCopy(Hello other)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.OlderCopyAdmitted)) return false;
+#endif
+        DiskPosition seen = _peers.GetValueOrDefault(other.Node);
+        return seen.DiskId == other.DiskId && seen.BootId != other.BootId && other.History?.Lacks(seen) == true;
     }
 }

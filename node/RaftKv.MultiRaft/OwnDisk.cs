@@ -33,7 +33,7 @@ public sealed class OwnDisk(ulong diskId, string name, int peers)
             bool areMost = peers > 1 && 2 * _deniers.Count > peers;
             if (!isAdmitted && !areMost) return null;
             return $"this directory has disk {diskId:x16}, but node {other.Name} has met {name} with disk {other.MetDiskId:x16}: the data directory was lost or swapped, and this node may not vote again under its name"
-                + "; to bring it back, empty the directory and start it with --join";
+                + $". Mount the original volume. If that is lost, {Advice.Rejoin}";
         }
     }
 }

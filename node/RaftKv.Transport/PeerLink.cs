@@ -42,6 +42,7 @@ internal sealed class PeerLink(
     private volatile string _release = "";
     private long? _lastHint;
     private long _usedAt;
+    private long _receivedAt;
     private bool _wasUp;
 
     /// <summary>The peer, with the address that was dialled last.</summary>
@@ -166,6 +167,18 @@ internal sealed class PeerLink(
         stale?.Abort(CloseReason.PeerRestarted);
         if (down) Hint();
         CloseUnwanted();
+    }
+
+    public void OnReceived() => Volatile.Write(ref _receivedAt, time.GetTimestamp());
+
+    /// <inheritdoc cref="TcpPeerLinks.HearsOtherProcess"/>
+    public bool HearsOtherProcess(Hello hello, TimeSpan within)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.SecondProcessTakesLink)) return false;
+#endif
+        bool isRecent = time.GetElapsedTime(Volatile.Read(ref _receivedAt)) < within;
+        lock (_gate) return isRecent && _accepted is not null && _acceptedHello!.BootId != hello.BootId;
     }
 
     /// <summary>Returns false if the peer has dialled again since.</summary>

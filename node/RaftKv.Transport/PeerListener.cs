@@ -242,6 +242,7 @@ internal sealed class PeerListener(
                 ReadResult read = await connection.Input.ReadAsync();
                 if (connection.AbortReason is { } reason) return reason;
                 ReadOnlySequence<byte> buffer = read.Buffer;
+                link.OnReceived();
                 Deliver(link, ref buffer, connection);
                 bool isWhole = buffer.IsEmpty;
                 connection.Input.AdvanceTo(buffer.Start, buffer.End);

@@ -113,6 +113,10 @@ public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
     /// <inheritdoc/>
     public bool HoldsUpgrade(NodeId node) => _links.TryGetValue((node, PeerChannel.Messages), out PeerLink? link) && link.HoldsUpgrade;
 
+    /// <summary>Whether another process of the hello's node is still connected, and has sent something within that time.</summary>
+    public bool HearsOtherProcess(Hello hello, TimeSpan within) =>
+        LinkTo(hello.Node, PeerChannel.Messages)?.HearsOtherProcess(hello, within) == true;
+
     /// <summary>Where clients reach the peer, as it said in the last handshake. Null if it has not said so.</summary>
     public string? ClientUrlOf(NodeId node) => _links.TryGetValue((node, PeerChannel.Messages), out PeerLink? link) && link.ClientUrl.Length > 0 ? link.ClientUrl : null;
 

@@ -65,7 +65,8 @@ internal sealed class BackupAgent(
         {
             string old = NodeIdentity.FormatId(_cluster);
             tell(new(AgentEventKind.Warning, $"cluster {NodeIdentity.FormatId(cluster)} has replaced cluster {old} at the endpoints; "
-                + $"retention no longer applies to {place.Store.PathOf(old)}, so delete it when you no longer need it"));
+                + $"retention no longer applies to {place.Store.PathOf(old)}, so delete it when you no longer need it, "
+                + "after checking the new cluster's backups with 'shardctl backup verify'"));
         }
 
         _cluster = cluster;

@@ -215,7 +215,12 @@ internal static class BackupVerb
         }
 
         if (clusters.Count > 1 && !GlobalOptions.IsJson(line))
-            screen.Line("An agent deletes only the files of its own cluster. Delete the folder of an earlier cluster yourself.", "yellow");
+        {
+            screen.Line(
+                "An agent deletes only the files of its own cluster. Delete the folder of an earlier cluster yourself, "
+                + "after checking the current cluster's backups with 'shardctl backup verify'.", "yellow");
+        }
+
         foreach (string problem in problems) screen.Complain(problem);
         return problems.Count == 0 ? ExitCode.Ok : ExitCode.Error;
     }

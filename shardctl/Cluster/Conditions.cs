@@ -37,6 +37,7 @@ internal static class Conditions
         ClockSkew = node.ClockSkew,
         FutureFloors = node.FutureFloors,
         MissedFloorBytes = node.Disk is { TakesPuts: false } disk ? disk.FloorBytes : null,
+        ForkedPeers = node.Cluster?.ForkedPeers,
         IsFrozen = node.IsFrozen,
         ApplyStall = node.ApplyStall is { } stall ? new StallCondition(stall.Shard, stall.Index) : null,
         Degradation = node.Degradation,

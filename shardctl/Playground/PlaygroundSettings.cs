@@ -52,7 +52,7 @@ internal sealed record PlaygroundSettings(
             MaxValueBytes = found?.MaxValueBytes,
         };
         if (found is not null && settings with { ClientPort = found.ClientPort } != found)
-            throw new CommandException(ExitCode.Usage, $"{shownDirectory} holds a playground of {found}; use another --data-dir, or delete that one to begin anew");
+            throw new CommandException(ExitCode.Usage, $"{shownDirectory} holds a playground of {found}; use another --data-dir");
         settings.Check();
         return settings;
     }

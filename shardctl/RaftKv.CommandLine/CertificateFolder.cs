@@ -112,7 +112,9 @@ public sealed class CertificateFolder(string directory)
         using X509Chain chain = new() { ChainPolicy = new TrustedAuthorities(Authorities(), AuthorityPath).NewPolicy() };
         chain.ChainPolicy.VerificationFlags |= X509VerificationFlags.IgnoreNotTimeValid;
         if (!chain.Build(old) || ShownCertificate.Of(old).CommonName != name)
-            throw new CertificateException($"{PathOf(name)} holds no certificate that a CA of {AuthorityPath} has made for '{name}'; delete the folder, and make a new one");
+            throw new CertificateException(
+                $"{PathOf(name)} holds no certificate that a CA of {AuthorityPath} has made for '{name}'; "
+                + "move the folder away, and make a new one");
         string certificate = Sign(name, old.PublicKey, old.Extensions[AlternativeNames]);
         Durable.WriteText(Path.Combine(PathOf(name), PemFile.CertificateName), certificate);
     }
@@ -139,7 +141,7 @@ public sealed class CertificateFolder(string directory)
     {
         string folder = PathOf(name);
         if (HasCertificate(name))
-            throw new CertificateException($"{folder} has a certificate already; renew that, or delete the folder for a new key");
+            throw new CertificateException($"{folder} has a certificate already; renew that, or move the folder away for a new key");
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         string certificate = Sign(name, new PublicKey(key), names);
         Durable.SyncNameOf(Directory.CreateDirectory(folder).FullName);

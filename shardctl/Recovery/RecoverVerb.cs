@@ -135,7 +135,8 @@ internal static class RecoverVerb
         }
 
         line.Screen.Line(string.Create(CultureInfo.InvariantCulture, $"Recovered in {outcome.Seconds:0.0} s. The cluster serves, with revisions above {outcome.Revision}."), "green");
-        line.Screen.Line("New shards have one replica until the controller has added more. Start replacements with an empty directory and --join.");
+        line.Screen.Line(
+            "New shards have one replica until the controller has added more. Start replacements with a new directory and --join.");
     }
 
     /// <summary>

@@ -22,7 +22,8 @@ internal static class RevokeVerb
             return session.Line.GetValue(s_undo)
                 ? session.ChangeAsync($"{title} is accepted from now on", users => users.RestoreCertificatesAsync(keyId))
                 : session.ChangeAsync(
-                    $"{title} is revoked\nA renewal keeps the key, so its holder needs a new folder: remove the old one, and run 'cert user' or 'cert node'.",
+                    $"{title} is revoked\nA renewal keeps the key, so its holder needs a new folder: move the old one away, "
+                    + "and run 'cert user' or 'cert node'.",
                     users => users.RevokeCertificatesAsync(keyId));
         });
 

@@ -10,6 +10,7 @@ internal sealed record DiskCopy(LivesOracle Of, long Batches, SimDisk Log, SimDi
 /// <summary>
 /// Judges how one disk looks for older copies of itself. It is never denied unless it was put back. Once put back it is denied by every
 /// peer that has seen its later state. It does not vote before its peers have answered.
+/// The two sides of a fork refuse each other, and neither exits.
 /// </summary>
 /// <remarks>It counts batches itself and follows the heartbeats, and reads none of the positions that the nodes tell each other.</remarks>
 internal sealed class LivesOracle(World world, SimNode node)
@@ -63,9 +64,27 @@ internal sealed class LivesOracle(World world, SimNode node)
         _answered.Add(peer.Id);
         Invariant.Holds(denial is null || PutBack is not null, $"{node.Name}: false alarm: {denial}");
         if (denial is not null || PutBack is not { } copy) return;
-        bool hasSeen = _sightings.Exists(seen => seen.Disk == peer.LivesOracle && seen.Batches > copy.Batches && world.Now - seen.At > TakenMicros);
+        bool hasSeen = HasSeenLaterState(peer, copy);
         Invariant.Holds(!hasSeen, $"{node.Name} runs on an older copy, and is not told by {peer.Name}, which has seen its later state");
     }
+
+    /// <summary>A peer has compared the history in this node's hello with its own.</summary>
+    public void OnJudgedBy(SimNode peer, string? conflict)
+    {
+        if (peer.LivesOracle.PutBack is not null) return;
+        if (PutBack is null) Invariant.Holds(conflict is null, $"{peer.Name}: false alarm: {conflict}");
+        else Invariant.Holds(conflict is not null || !HasSeenLaterState(peer, PutBack), $"{peer.Name} admits an older copy of {node.Name}");
+    }
+
+    /// <summary>One side of a fork has judged the other's hello.</summary>
+    public void OnForkJudged(string judge, string? conflict, string? denial)
+    {
+        Invariant.Holds(denial is null, $"a copy of {node.Name} has forked, and {judge} exits: {denial}");
+        Invariant.Holds(conflict is not null, $"a copy of {node.Name} has forked, and {judge} accepts the link");
+    }
+
+    public bool HasSeenLaterState(SimNode peer, DiskCopy copy) =>
+        _sightings.Exists(seen => seen.Disk == peer.LivesOracle && seen.Batches > copy.Batches && world.Now - seen.At > TakenMicros);
 
     /// <param name="votesFrom">By the node's clock.</param>
     public void OnStart(long votesFrom)

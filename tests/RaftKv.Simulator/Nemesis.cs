@@ -72,6 +72,9 @@ internal sealed class Nemesis(World world, SplitMix random)
             case Fault.PutBackDisk:
                 if (node.CopyDisks() is not { } copy) break;
                 world.After(random.Below(8_000_000), () => world.TryPutBack(node, copy, isOutage: random.Chance(500_000)));
+                if (node.Links.Lives is not { } lives) break;
+                StrayCopy stray = new(world, node, copy, lives);
+                world.After(random.Below(8_000_000), () => stray.GreetPeers(drillBatches: 1 + (ulong)random.Below(10_000)));
                 break;
             case Fault.RotStore: world.TryRot(node, random); break;
             case Fault.RotLog:

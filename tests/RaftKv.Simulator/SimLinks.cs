@@ -36,6 +36,12 @@ internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
         Lives = node.Protocol < Hello.BudgetProtocol ? null : LivesOf(log);
     }
 
+    public Hello HelloTo(SimNode peer) => Hello with
+    {
+        SeenPosition = Lives?.PositionOf(peer.Id) ?? default,
+        History = node.Protocol >= Hello.ClusterTimeProtocol ? Lives?.History : null,
+    };
+
     public void ForgetPeers() => _peerDisks = null;
 
     /// <inheritdoc/>
@@ -99,12 +105,15 @@ internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
         if (other.IsOutside || other.Links._peerDisks is null) return false;
         if (Admits(other) && other.Links.Admits(node)) return true;
         if (!other.IsRunning || node.Known is not { } own || other.Known is not { } theirs) return false;
-        if (own.Number < theirs.Number) node.Host!.Worker.PostCompletion(theirs);
-        if (theirs.Number < own.Number) other.Host!.Worker.PostCompletion(own);
+        if (own.Number < theirs.Number && MayFetchStateFrom(other)) node.Host!.Worker.PostCompletion(theirs);
+        if (theirs.Number < own.Number && other.Links.MayFetchStateFrom(node)) other.Host!.Worker.PostCompletion(own);
         return false;
     }
 
-    private bool Admits(SimNode other)
+    private bool MayFetchStateFrom(SimNode other) => Admission.MayFetchState(
+        node.Known!, Admits(other), Lives?.Conflict(other.Links.HelloTo(node)) is not null, node.HearsController);
+
+    public bool Admits(SimNode other)
     {
         Hello hello = other.Links.Hello with { ProtocolMax = other.Protocol };
         return Admission.Refusal(node.Known ?? world.Cluster!.Initial, _peerDisks!, hello) is null;
@@ -123,7 +132,9 @@ internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
     private void OnHello(SimNode from)
     {
         if (Lives is null) return;
-        string? denial = Lives.Denial(from.Links.Hello with { SeenPosition = from.Links.Lives?.PositionOf(node.Id) ?? default });
+        Hello hello = from.Links.HelloTo(node);
+        if (hello.History is not null) from.LivesOracle.OnJudgedBy(node, Lives.Conflict(hello));
+        string? denial = Lives.Denial(hello);
         node.LivesOracle.OnHello(from, denial);
         if (denial is null) return;
         world.Trace(() => $"{node.Name} ends: {denial}");

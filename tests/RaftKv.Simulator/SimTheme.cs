@@ -138,6 +138,6 @@ internal enum Fault
     /// <summary>One member does not hear the leader, and those that do restart again and again: will they help it?</summary>
     RestartVotersUnderLeader,
 
-    /// <summary>A node's disks are copied, and some seconds later it is started on that copy.</summary>
+    /// <summary>A node's disks are copied, and some seconds later it is started on that copy. A stray copy greets its peers too.</summary>
     PutBackDisk,
 }

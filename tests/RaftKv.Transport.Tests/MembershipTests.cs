@@ -54,6 +54,25 @@ public sealed class MembershipTests
     }
 
     [Fact]
+    public async Task A_process_holds_its_name_only_while_it_is_connected_and_heard()
+    {
+        using RawListener first = new(TestNode.HelloOf(2));
+        await using TestNode node = await TestNode.ListenAsync(1);
+        node.Start(null, first.Address);
+        Hello second = TestNode.HelloOf(2);
+        using RawPeer peer = await RawPeer.JoinAsync(node, first.Hello);
+        await peer.SendAsync(Frames.Make(FrameKind.RaftMessages, []));
+        await node.Metrics.UntilAsync(1, "frames.received");
+        Assert.True(node.Links.HearsOtherProcess(second, Waiting.Ceiling));
+        Assert.False(node.Links.HearsOtherProcess(first.Hello, Waiting.Ceiling));
+        Assert.False(node.Links.HearsOtherProcess(second, TimeSpan.Zero));
+
+        peer.EndSending();
+        await node.Metrics.UntilAsync(1, "connections.closed", "direction=accepted");
+        Assert.False(node.Links.HearsOtherProcess(second, Waiting.Ceiling));
+    }
+
+    [Fact]
     public async Task A_question_gets_an_answer_of_any_size_but_must_be_small_itself()
     {
         await using TestNode node = await TestNode.ListenAsync(1);

@@ -797,6 +797,24 @@ public enum Mutant
     /// <summary>A starting node votes before its peers could tell it that its disk is an older copy.</summary>
     VoteBeforePeersAnswer,
 
+    /// <summary>A node exits on the word of a peer that itself lacks what the node has seen of it.</summary>
+    ForkedPeerBelieved,
+
+    /// <summary>A node does not check a peer's history, and leaves it to an older copy to exit.</summary>
+    OlderCopyAdmitted,
+
+    /// <summary>A node exits on the word of a dialler of release 1.3, whose own history nobody has checked.</summary>
+    UncheckedAccuserBelieved,
+
+    /// <summary>A second process under the name of a connected peer replaces its connection.</summary>
+    SecondProcessTakesLink,
+
+    /// <summary>A node fetches the cluster's state from a peer whose history conflicts with its own.</summary>
+    StateFetchedFromCopy,
+
+    /// <summary>A node that hears the controller's majority fetches the cluster's state from a peer that it refuses.</summary>
+    StrangerOverridesController,
+
     /// <summary>The raft log gets a record of lives while the node may still go back to release 1.1.</summary>
     LivesRecordedBeforeUpgrade,
 

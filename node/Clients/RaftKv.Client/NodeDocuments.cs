@@ -85,6 +85,9 @@ public sealed record DiskStatus(long FreeBytes, long FloorBytes, bool TakesPuts,
 public sealed record ClusterKnowledge(
     ulong StateNumber, int Replicas, int WantedControllers, ImmutableArray<string> Controllers, ImmutableArray<string> HeardControllers)
 {
+    /// <summary>The peers that the node refuses because their history conflicts with its own, or null if there are none.</summary>
+    public IReadOnlyList<string>? ForkedPeers { get; init; }
+
     /// <summary>The kinds of alarm that clients of etcd's API have raised: NOSPACE or CORRUPT.</summary>
     public IReadOnlyList<string>? Alarms { get; init; }
 

@@ -53,6 +53,9 @@ public sealed record NodeCondition(
     /// <summary>The floor of its disk, while less than that is free.</summary>
     public long? MissedFloorBytes { get; init; }
 
+    /// <summary>The peers that the node refuses because their history conflicts with its own, or null if there are none.</summary>
+    public IReadOnlyList<string>? ForkedPeers { get; init; }
+
     public bool IsFrozen { get; init; }
 
     public StallCondition? ApplyStall { get; init; }

@@ -111,6 +111,13 @@ public sealed class Diagnosis(ClusterCondition cluster)
         if (node.Stopped.Count > 0)
             yield return new(FindingKind.Stopped, $"{name} has stopped its replica of {Named([.. node.Stopped])}, because the store is damaged");
         if (node.IsDiskStalled) yield return new(FindingKind.DiskStalled, $"the disk of {name} stands still");
+        foreach (string peer in node.ForkedPeers ?? [])
+        {
+            yield return new(
+                FindingKind.Forked, $"{name} refuses a process that runs as {peer}, because their histories have forked",
+                $"find its address in the log of {name}, and stop whichever of the two runs on a copy");
+        }
+
         if (node.IsFrozen)
             yield return new(FindingKind.Frozen, $"a recovery has frozen {name}", "repeat 'shardctl recover apply', or end it with 'shardctl recover abort'");
         if (node.ApplyStall is { } stall)

@@ -25,6 +25,8 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
     public static readonly FindingKind Stopped =
         Problem("replica-stopped", "Look at the node's disk, and at the file that its log names.", "disks.md#damaged-files");
     public static readonly FindingKind DiskStalled = Problem("disk-stalled", "Look at the disk, and at what else uses it.", "disks.md#a-slow-disk");
+    public static readonly FindingKind Forked =
+        Problem("history-forked", "Find the process that runs on a copy of a data directory, and stop it.", "disks.md#a-stray-copy");
     public static readonly FindingKind Frozen = Problem("node-frozen", "Repeat the recovery, or abort it.", "disaster.md#recover");
     public static readonly FindingKind ApplyStalled =
         Problem("apply-stalled", "Look at the disk of the node's stores.", "monitoring.md#when-apply-stands-still");

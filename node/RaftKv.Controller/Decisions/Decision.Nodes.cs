@@ -17,7 +17,7 @@ public sealed partial class Decision
         NodeRecord? known = State.Nodes.GetValueOrDefault(joiner.Id);
         if (known is not null && known.Name != joiner.Name) return Refused($"'{joiner.Name}' and '{known.Name}' have the same node id");
         if (known?.Facts.DiskId == joiner.DiskId)
-            return known.State == NodeState.Removed ? Refused($"node {known.Name} was removed: join with an empty directory") : Accepted(null);
+            return known.State == NodeState.Removed ? Refused($"node {known.Name} was removed: {MultiRaft.Advice.Rejoin}") : Accepted(null);
         if (State.Members.FirstOrDefault(node => node.Id != joiner.Id && node.Facts.PeerAddress == joiner.PeerAddress) is { } other)
             return Refused($"{joiner.PeerAddress} is the peer address of node {other.Name}");
 
@@ -47,7 +47,8 @@ public sealed partial class Decision
     }
 
     private static CommandResult RefusedAsLost(NodeRecord node) =>
-        Refused($"a recovery has given up the disk of node {node.Name}: start it with an empty directory and --join");
+        Refused($"a recovery has given up the disk of node {node.Name}: keep its directory, which may have writes that the cluster lacks, "
+            + "and start the node with a new directory and --join");
 
     private CommandResult Undrain(NodeStatus node)
     {

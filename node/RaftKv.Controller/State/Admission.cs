@@ -22,6 +22,23 @@ public static class Admission
         return node.JoinedAt == 0 ? met.Refusal(other) : null;
     }
 
+    /// <summary>
+    /// Whether this node may fetch a newer state from the sender of a hello. A state can remove the node and its replicas for good, so it
+    /// must not come from a copy of the cluster. A node that hears the controller's majority gets the real state over its links.
+    /// </summary>
+    /// <param name="isMember">Whether <see cref="Refusal"/> admits the sender.</param>
+    /// <param name="hasConflict">Whether the sender's history conflicts with this node's.</param>
+    public static bool MayFetchState(ClusterState state, bool isMember, bool hasConflict, bool hearsController)
+    {
+        // Only a node that it does not know can tell a sole member that it was rolled back.
+        if (state.Members.Count() == 1) return true;
+#if MUTANTS
+        if (Mutants.On(Mutant.StateFetchedFromCopy)) hasConflict = false;
+        if (Mutants.On(Mutant.StrangerOverridesController)) hearsController = false;
+#endif
+        return !hasConflict && (isMember || !hearsController);
+    }
+
     /// <summary>What every node of a cluster of this version must speak.</summary>
     public static ushort ProtocolOf(byte version) => version switch
     {

@@ -19,7 +19,8 @@ namespace RaftKv.MultiRaft.Wire;
 /// | client url (block; absent: empty) | channel u8 (absent: 0, messages) | met disk id u64 (absent: 0)
 /// | if protocol max is 3 or more: map number u64 | peer address (block)
 /// | if protocol max is 4 or more: release (block) | seen position (absent: none)
-/// | if it holds an upgrade, which needs protocol 5: 1 u8
+/// | if protocol max is 5 or more: holds an upgrade u8 (absent: 0)
+/// | if protocol max is 6 or more: history (see LogHistory; absent: none)
 /// </code>
 /// </remarks>
 public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong ClusterId, ulong MapDigest, NodeId Node, ulong DiskId, ulong BootId, NodeId Addressee, string Name, string ClientUrl = "",
@@ -60,6 +61,9 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
     /// <summary>Whether the node keeps the cluster at its version until an operator finalizes the upgrade.</summary>
     public bool HoldsUpgrade { get; init; }
 
+    /// <summary>What the sender's own Raft log contains. It is null from releases up to 1.3.</summary>
+    public LogHistory? History { get; init; }
+
     public void Write(ByteWriter writer)
     {
         PeerFrame.Begin(writer, FrameKind.Hello);
@@ -83,8 +87,9 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
         }
 
         if (ProtocolMax >= BudgetProtocol) writer.Text(Release);
-        if (ProtocolMax >= BudgetProtocol && (SeenPosition != default || HoldsUpgrade)) SeenPosition.Write(writer);
-        if (HoldsUpgrade) writer.U8(1);
+        if (ProtocolMax >= BudgetProtocol && (SeenPosition != default || HoldsUpgrade || History is not null)) SeenPosition.Write(writer);
+        if (HoldsUpgrade || History is not null) writer.U8(HoldsUpgrade ? (byte)1 : (byte)0);
+        History?.Write(writer);
         PeerFrame.Finish(writer);
     }
 
@@ -102,6 +107,7 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
         if (hello.ProtocolMax >= BudgetProtocol && reader.Remaining > 0)
             hello = hello with { Release = reader.Text(), SeenPosition = DiskPosition.Read(ref reader) };
         if (hello.ProtocolMax >= UniqueLeasesProtocol && reader.Remaining > 0) hello = hello with { HoldsUpgrade = reader.U8() == 1 };
+        if (hello.ProtocolMax >= ClusterTimeProtocol && reader.Remaining > 0) hello = hello with { History = LogHistory.Read(ref reader) };
         // A newer node may add fields behind these, and they are ignored. The versions are compared next.
         return hello with { ClientUrl = clientUrl, Channel = (PeerChannel)channel, MetDiskId = metDiskId };
     }

@@ -22,9 +22,8 @@ public sealed record LivesRecord(
     public static LivesRecord Read(ReadOnlyMemory<byte> bytes)
     {
         ByteReader reader = new(bytes);
-        (ulong bootId, ulong forgotten) = (reader.U64(), reader.U64());
-        Life[] ended = new Life[reader.Count(2 * sizeof(ulong))];
-        for (int i = 0; i < ended.Length; i++) ended[i] = new Life(reader.U64(), reader.U64());
+        ulong bootId = reader.U64();
+        var (ended, forgotten) = LogHistory.Read(ref reader);
         var peers = new (NodeId, DiskPosition)[reader.Count(sizeof(ulong) + DiskPosition.Bytes)];
         for (int i = 0; i < peers.Length; i++) peers[i] = (new NodeId(reader.U64()), DiskPosition.Read(ref reader));
         return new LivesRecord(bootId, ended, forgotten, peers);
@@ -33,14 +32,7 @@ public sealed record LivesRecord(
     public void Write(ByteWriter writer)
     {
         writer.U64(BootId);
-        writer.U64(ForgottenBatch);
-        writer.U32((uint)Ended.Count);
-        foreach (Life life in Ended)
-        {
-            writer.U64(life.BootId);
-            writer.U64(life.LastBatch);
-        }
-
+        new LogHistory(Ended, ForgottenBatch).Write(writer);
         writer.U32((uint)Peers.Count);
         foreach (var (node, position) in Peers)
         {

@@ -84,7 +84,7 @@ internal sealed class Joiner(NodeOptions options, StartWait wait)
 
             if (answer.State.Nodes.GetValueOrDefault(own.Id)?.Facts.DiskId == own.DiskId) return answer.State;
             if (wasMember)
-                throw Refusal($"it does not know disk {own.DiskId:x16}; if this node was replaced, join with an empty directory");
+                throw Refusal($"it does not know disk {own.DiskId:x16}; if this node was replaced, {MultiRaft.Advice.Rejoin}");
             conflictSince = answer.IsConflict ? conflictSince ?? BootClock.NowMicros : null;
             if (BootClock.NowMicros - conflictSince > ConflictRounds * options.Pace.RoundMillis * 1000) throw Refusal(answer.Obstacle);
             await WaitAsync(answer.Obstacle);

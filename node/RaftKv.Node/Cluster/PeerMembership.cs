@@ -12,7 +12,9 @@ using RaftKv.Transport;
 namespace RaftKv.Node.Cluster;
 
 /// <summary>Keeps the links in step with the cluster's state: whom they dial, where, and whom they admit. From any thread.</summary>
-internal sealed class PeerMembership(BootedNode node, DataDirectory directory, PeerDisks disks, NodeLives lives, AddressBook addresses)
+/// <param name="electionTimeout">A connected peer keeps its link against another process of its name until it is silent this long.</param>
+internal sealed class PeerMembership(
+    BootedNode node, DataDirectory directory, PeerDisks disks, NodeLives lives, AddressBook addresses, TimeSpan electionTimeout)
     : IMembership
 {
     private const int MaxFetches = 4;
@@ -26,6 +28,7 @@ internal sealed class PeerMembership(BootedNode node, DataDirectory directory, P
     private readonly TaskCompletionSource _removed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly ConcurrentDictionary<NodeId, ulong> _leavingDisks = [];
     private readonly HashSet<NodeId> _fetchingFrom = [];
+    private readonly ForkedPeers _forked = new();
     private readonly Lock _relinking = new();
     private readonly Lock _denying = new();
     private volatile ClusterState _state = node.State;
@@ -39,6 +42,9 @@ internal sealed class PeerMembership(BootedNode node, DataDirectory directory, P
 
     public ulong MapNumber => _state.Number;
 
+    /// <summary>The names of the peers that were recently refused for their history.</summary>
+    public string[] Forked => _forked.NamesAt(BootClock.NowMicros);
+
     /// <summary>
     /// No peer vouches for this disk, so it believes any denial. A sole founder on an empty disk does not know the nodes that had joined.
     /// </summary>
@@ -46,7 +52,7 @@ internal sealed class PeerMembership(BootedNode node, DataDirectory directory, P
 
     /// <summary>The last line of a removed node.</summary>
     public static string RemovalOf(string name) =>
-        $"node {name} was removed from its cluster; to add it again, empty its data directory and start it with --join";
+        $"node {name} was removed from its cluster; to add it again, {Advice.Rejoin}";
 
     /// <summary>Call this before the links start and the peer port is served.</summary>
     public void Connect(TcpPeerLinks links, StateExchange exchange, PeerPorts ports)
@@ -77,10 +83,19 @@ internal sealed class PeerMembership(BootedNode node, DataDirectory directory, P
     public string? Admit(Hello other)
     {
         string? refusal = RefusalOf(other);
-        if (refusal is null && lives.Denial(other) is { } older) EndAsOlderCopy(older);
-        if (!TryEndIfDenied(other, isBelieved: refusal is null || HasMetNobody) && other.MapNumber > _state.Number)
+        string? conflict = lives.Conflict(other);
+        if (conflict is not null) _forked.OnRefused(BootClock.NowMicros, other.Name);
+        bool isMember = refusal is null;
+        if (isMember && _links!.HearsOtherProcess(other, electionTimeout))
+            return conflict ?? $"another process is still connected as node {other.Name}: one of them may run on a copy of its directory";
+
+        if (isMember && lives.Denial(other) is { } older) EndAsOlderCopy(older);
+        bool isDenied = conflict is null && TryEndIfDenied(other, isBelieved: isMember || HasMetNobody);
+        bool mayFetch = Admission.MayFetchState(_state, isMember, conflict is not null, _exchange!.HearsController);
+        if (!isDenied && mayFetch && other.MapNumber > _state.Number)
             _ = CatchUpAsync(other); // Also if it is admitted here: its Hello does not say whether it refuses this node.
 
+        refusal ??= conflict;
         if (refusal is null && other.PeerAddress.Length > 0 && addresses.TryHear(other.Node, other.PeerAddress)) _ = Task.Run(Relink);
         return refusal ?? (_denial is null ? null : "this node is known with another disk");
     }

@@ -9,6 +9,8 @@ namespace RaftKv.Node.Cluster;
 /// <summary>A running node's side of each <see cref="Question"/>: it answers them, and asks when it lags. From any thread.</summary>
 internal sealed class StateExchange(BootedNode node, ControllerClient controller, TransportOptions options)
 {
+    public bool HearsController => controller.Vitals.HearsControllerMajority;
+
     /// <summary>
     /// Whether a state can have come of the known one. Two clusters of the same names and token have the same id, but other disks: a
     /// directory that was swapped between them must not bring its state along.

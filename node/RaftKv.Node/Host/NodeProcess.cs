@@ -105,7 +105,10 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         {
             AwaitPeersMicros = options.ScaledMicros(AwaitPeersMillis),
         };
-        _membership = new PeerMembership(node, directory, PeerDisks.Open(PosixDisk.OpenDirectory(directory.Path)), lives, addresses);
+        hello = hello with { History = lives.History };
+        _membership = new PeerMembership(
+            node, directory, PeerDisks.Open(PosixDisk.OpenDirectory(directory.Path)), lives, addresses,
+            TimeSpan.FromMicroseconds(options.ScaledMicros(options.ElectionTimeoutMillis)));
         _keeper = new StateKeeper(node.State, state => directory.WriteState(state, identity.DiskId), loggers.CreateLogger<StateKeeper>());
         _links = new TcpPeerLinks(hello, [], receiver, loggers.CreateLogger<TcpPeerLinks>(), transport, membership: _membership);
         _pumpTelemetry = new PumpTelemetry(_metrics, loggers.CreateLogger<PumpTelemetry>());
@@ -161,7 +164,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         ShardResolver shards = new(router.Map);
         _settings = new StartSettings(options, controller, loggers.CreateLogger<StartSettings>());
         NodeView view = _view = new(
-            identity, bootId, controller, addresses, clientUrl, node.Own.PeerAddress, _host, router, _links, node.LogDisk, node.Log, _space, access, limits,
+            identity, bootId, controller, addresses, _membership, clientUrl, node.Own.PeerAddress, _host, router, _links,
+            node.LogDisk, node.Log, _space, access, limits,
             new SecurityView(ports.Tls, alarms));
         (Keys keys, Lists lists) = (new(dispatcher, access, router.Map), new(dispatcher, access, shards));
         Transactions transactions = new(dispatcher, access, shards, controller);
@@ -183,6 +187,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _metrics.Watch(() => watches.Count, () => watches.HistoryReads, () => watches.UnsentBytes);
         _metrics.Watch(clients);
         _metrics.Watch(_clock, controller);
+        _metrics.Watch(_membership);
         _metrics.WatchLeases(() => router.Tables.LeaseRows, limits.MaxLeasesPerNode);
         _metrics.WatchBackups(() => _monitoring.Backup.AgeMillis / 1000, view.Backups);
         _metrics.Watch(ports.Tls, alarms);

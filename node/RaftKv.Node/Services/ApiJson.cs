@@ -45,6 +45,9 @@ internal sealed record StuckTxnJson(ulong Shard, string Id, long Millis, string 
 internal sealed record ClusterJson(
     ulong StateNumber, int Replicas, int WantedControllers, string[] Controllers, string[] HeardControllers, string[] Alarms)
 {
+    /// <summary>The peers that this node refuses because their history conflicts with its own, or null if there are none.</summary>
+    public string[]? ForkedPeers { get; init; }
+
     /// <summary>The destinations of backups. It is left out if there is none.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public Contracts.Health.BackupDestination[]? Backups { get; init; }

@@ -52,6 +52,7 @@ internal sealed record NodeSummary(
         ClockSkew = node.ClockSkew,
         FutureFloors = node.FutureFloors,
         MissedFloorBytes = node.Disk.TakesPuts ? null : node.Disk.FloorBytes,
+        ForkedPeers = node.Cluster.ForkedPeers,
         IsFrozen = node.IsFrozen == true,
         ApplyStall = node.ApplyStall is { } stall ? new StallCondition(stall.Shard, stall.Index) : null,
         Degradation = node.Degradation,

@@ -19,7 +19,8 @@ namespace RaftKv.Node.Services;
 /// <summary>What this node tells about itself and its cluster.</summary>
 /// <remarks>The state of consensus belongs to the STEP thread, so questions about it are asked there, as a part of its next turn.</remarks>
 internal sealed class NodeView(
-    DiskIdentity identity, ulong bootId, ControllerClient controller, AddressBook addresses, string clientUrl, string peerAddress,
+    DiskIdentity identity, ulong bootId, ControllerClient controller, AddressBook addresses, PeerMembership membership,
+    string clientUrl, string peerAddress,
     MultiRaftHost host, Router router, TcpPeerLinks links, DiskCounters logDisk, IRaftLog log, DiskSpaceWatch space, Access access,
     Limits limits, SecurityView security)
 {
@@ -183,6 +184,7 @@ internal sealed class NodeView(
         {
             Backups = Backups() is { Length: > 0 } backups ? backups : null,
             Disputes = state.Disputed.Any() ? [.. state.Disputed.Select(one => CheckDocuments.MismatchOf(one, state)!)] : null,
+            ForkedPeers = membership.Forked is { Length: > 0 } forked ? forked : null,
             UpgradeHold = controller.Hold,
         };
     }

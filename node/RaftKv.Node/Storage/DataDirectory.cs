@@ -151,7 +151,9 @@ internal sealed class DataDirectory : IDisposable
         catch (MalformedException rot)
         {
             string how = IsJoined ? "with --join" : "again";
-            throw new StartRefusedException($"{_layout.Cluster}: {rot.Message}; it is only a copy: delete it and start {how}");
+            throw new StartRefusedException(
+                $"{_layout.Cluster}: {rot.Message}; it is only a copy: check with 'shardctl verify' that no other file is damaged, "
+                + $"then delete it and start {how}");
         }
     }
 
@@ -187,7 +189,9 @@ internal sealed class DataDirectory : IDisposable
         }
         catch (MalformedException rot)
         {
-            throw new StartRefusedException($"{_layout.Recovery}: {rot.Message}; delete it only if the last recovery has ended");
+            throw new StartRefusedException(
+                $"{_layout.Recovery}: {rot.Message}; delete it only if the last recovery has ended: check that 'shardctl recover apply' "
+                + "or 'recover abort' succeeded, and that 'shardctl status' names no frozen node");
         }
     }
 

@@ -118,7 +118,7 @@ internal static class MetricTable
         "Continuous growth means that the disk is not keeping up.");
     public static readonly MetricName DiskFree = Gauge(
         "raftkv.disk.free", "By", "Free space available to the node on the data directory's disk",
-        "If this nears `raftkv.disk.floor`, delete data or enlarge the disk.");
+        "If this nears `raftkv.disk.floor`, enlarge the disk. Never delete files in the data directory.");
     public static readonly MetricName DiskFloor = Gauge(
         "raftkv.disk.floor", "By", "Minimum free space, below which the node rejects puts for the shards that it leads",
         "Set it with `--min-free-disk-bytes` and `--min-free-disk-percent`.");
@@ -182,6 +182,9 @@ internal static class MetricTable
         "raftkv.node.degraded", "", "1 if this node is worse than its peers, so that leaders avoid it, otherwise 0",
         "If this is 1, `raftkv.cause` says why, and `peer` names the other end of a bad link. `shardctl status` says the same in words.",
         "raftkv.cause", "peer");
+    public static readonly MetricName ForkedPeers = Gauge(
+        "raftkv.peers.forked", "{node}", "Peers that this node refuses because their history conflicts with its own",
+        "A process runs on a copy of a data directory. `shardctl status` names the peer, and the log has its address.");
     public static readonly MetricName Frozen = Gauge(
         "raftkv.recovery.frozen", "", "1 if `shardctl recover` has frozen this node, otherwise 0",
         "A frozen node serves no requests. Run `shardctl recover apply` again, or cancel with `shardctl recover abort`.");
@@ -385,7 +388,7 @@ internal static class MetricTable
         new("The Raft log", [SyncTime, Syncs, LogWritten, LogSize, LogBudget]),
         new("Stores and disk", [StoreSize, StoreLive, StoreMemory, DiskFree, DiskFloor, DiskFull, DiskStalled, ReplicasStopped]),
         new("Shards and their leaders", [Groups, LeaderChanges, RoleChanges]),
-        new("The cluster, as each node sees it", [ControllerMajority, Degraded, Frozen, OtherReleases]),
+        new("The cluster, as each node sees it", [ControllerMajority, Degraded, ForkedPeers, Frozen, OtherReleases]),
         new(
             "Sequencer and transactions",
             [SequenceQuestions, SequenceEntries, SequenceFills, SequenceWait, StuckTransactions, TransactionWindow, WaitingTransactions]),

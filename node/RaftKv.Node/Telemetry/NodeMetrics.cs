@@ -118,6 +118,8 @@ internal sealed class NodeMetrics : IDisposable
         static long InUseOf(StoreSize size) => size.LiveBytes + size.MemoryBytes;
     }
 
+    public void Watch(PeerMembership membership) => Gauge(MetricTable.ForkedPeers, () => membership.Forked.Length);
+
     public void Watch(ControllerClient controller, Func<long> peersOfOtherRelease)
     {
         Gauge(MetricTable.ControllerMajority, () => controller.Vitals.HearsControllerMajority ? 1 : 0);

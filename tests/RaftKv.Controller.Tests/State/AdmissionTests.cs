@@ -16,6 +16,21 @@ public sealed class AdmissionTests
         Assert.False(_met.Knows(Script.Id("a")));
     }
 
+    [Theory]
+    [InlineData(true, false, true, true)] // A survivor tells two lost nodes of a recovery.
+    [InlineData(false, false, false, true)] // All peers were replaced while this node was away.
+    [InlineData(false, false, true, false)]
+    [InlineData(true, true, false, false)]
+    [InlineData(false, true, false, false)]
+    public void No_state_is_fetched_from_a_node_that_may_belong_to_a_copy_of_the_cluster(
+        bool isMember, bool hasConflict, bool hearsController, bool mayFetch)
+    {
+        Assert.Equal(mayFetch, Admission.MayFetchState(Of("a", "b", "c"), isMember, hasConflict, hearsController));
+        Assert.True(Admission.MayFetchState(Of("a"), isMember, hasConflict, hearsController));
+
+        static ClusterState Of(params string[] names) => ClusterState.Initial(Contracts.ShardMap.Initial(names, 1, 1), names);
+    }
+
     [Fact]
     public void An_old_protocol_is_refused_once_the_cluster_is_controlled()
     {

@@ -24,6 +24,40 @@ public sealed class NodeLivesTests
         Assert.Equal(!isDenied, lives.MayVote(0, [s_peer]));
     }
 
+    [Theory]
+    [InlineData(20, 5, null, false)]
+    [InlineData(21, 5, "remembers a state that this node never had", true)]
+    [InlineData(20, 4, "lacks a state that this node has seen", false)]
+    [InlineData(21, 4, "have forked", false)]
+    public void Only_a_one_sided_accusation_ends_the_node(ulong seenBatch, ulong peersLastBatch, string? conflict, bool isDenied)
+    {
+        NodeLives lives = HavingSeen(new(0xD2, 6, 5));
+        Hello hello = Telling(new(Disk, 2, seenBatch), new([new Life(6, peersLastBatch)], 0)) with { Addressee = new NodeId(1) };
+        Assert.Contains(conflict ?? "no conflict", lives.Conflict(hello) ?? "no conflict", StringComparison.Ordinal);
+        Assert.Equal(isDenied, lives.Denial(hello) is not null);
+
+        // A copy's hello does not end the wait for the real peer, and does not keep the node from voting afterwards.
+        Assert.Equal((conflict is null, !isDenied), (lives.MayVote(0, [s_peer]), lives.MayVote(lives.AwaitPeersMicros, [s_peer])));
+    }
+
+    [Theory]
+    [InlineData(0xD2, 7, 99)] // The position belongs to the running life.
+    [InlineData(0xD2, 1, 3)] // The peer has dropped that life from its history.
+    [InlineData(0xD3, 1, 99)] // Another disk had this name before.
+    public void A_peer_is_not_refused_for_a_position_that_its_history_cannot_have(ulong disk, ulong boot, ulong batch) =>
+        Assert.Null(HavingSeen(new(disk, boot, batch)).Conflict(Telling(default, new([new Life(6, 5)], ForgottenBatch: 3))));
+
+    [Fact]
+    public void An_accuser_without_a_history_is_believed_only_when_it_answers()
+    {
+        NodeLives lives = HavingSeen(new(0xD2, 6, 5));
+        Hello answer = Telling(new(Disk, 9, 21));
+        Hello dial = answer with { Addressee = new NodeId(1) };
+        Assert.NotNull(lives.Conflict(dial));
+        Assert.Null(lives.Denial(dial));
+        Assert.Contains("check with 'shardctl status'", lives.Denial(answer), StringComparison.Ordinal);
+    }
+
     [Fact]
     public void Only_the_last_lives_are_kept_and_a_forgotten_one_raises_no_alarm()
     {
@@ -82,11 +116,13 @@ public sealed class NodeLivesTests
         Assert.Equal((s_peer, seen), Assert.Single(lives.TakeRecord(0, hasOthers: true)!.Peers));
     }
 
+    private static NodeLives HavingSeen(DiskPosition peer) => new(Disk, 3, new LivesRecord(2, [], 0, [(s_peer, peer)]), lastBatch: 20);
+
     /// <summary>Goes through the codec, as a real one does.</summary>
-    private static Hello Telling(DiskPosition seen)
+    private static Hello Telling(DiskPosition seen, LogHistory? history = null)
     {
         ByteWriter frame = new();
-        new Hello(1, Hello.NewestProtocol, 1, 1, s_peer, 0xD2, 7, default, "n2") { SeenPosition = seen }.Write(frame);
+        new Hello(1, Hello.NewestProtocol, 1, 1, s_peer, 0xD2, 7, default, "n2") { SeenPosition = seen, History = history }.Write(frame);
         return Hello.Read(frame.Written[PeerFrame.HeaderBytes..].ToArray());
     }
 }

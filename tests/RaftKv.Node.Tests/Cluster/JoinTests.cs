@@ -5,7 +5,7 @@ namespace RaftKv.Node.Tests.Cluster;
 /// <summary>Nodes come, move and go.</summary>
 public sealed class JoinTests
 {
-    private const string Removal = "was removed from its cluster; to add it again, empty its data directory and start it with --join";
+    private const string Removal = "was removed from its cluster; to add it again, " + MultiRaft.Advice.Rejoin;
 
     [Fact, Trait("Stage", "long")]
     public async Task A_joined_node_takes_over_under_load_and_the_removed_founder_ends_with_one_line()

@@ -21,7 +21,7 @@ public sealed class WipedDiskTests
         foreach (NodeUnderTest other in cluster.Others(wiped)) Assert.Equal("value", await Client.GetAsync(other.Url, "kept"));
         Assert.Equal(Outcome.Applied, await Client.PutAsync(cluster.Nodes[1].Url, "after", "it goes on"));
 
-        Assert.Contains("empty the directory and start it with --join", wiped.Output, StringComparison.Ordinal);
+        Assert.Contains(MultiRaft.Advice.Rejoin, wiped.Output, StringComparison.Ordinal);
         Directory.Delete(wiped.Directory, recursive: true);
         wiped.Start(arguments: [.. wiped.Arguments, "--join", $"127.0.0.1:{cluster.Nodes[0].PeerPort}"]);
         await wiped.SaysAsync("shardctl node remove n3");

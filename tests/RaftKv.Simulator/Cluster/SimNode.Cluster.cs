@@ -25,6 +25,8 @@ internal sealed partial class SimNode
     /// <summary>The newest state that it has; null if its release or its world has no controller.</summary>
     public ClusterState? Known => IsOfFirstRelease ? null : IsRunning ? _agent?.State : _saved;
 
+    public bool HearsController => _agent?.Vitals.HearsControllerMajority == true;
+
     /// <summary>Null while the process is down.</summary>
     public AccessAgent? Access => IsRunning ? _agent?.Access : null;
 

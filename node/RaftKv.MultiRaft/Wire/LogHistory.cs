@@ -1,0 +1,41 @@
+namespace RaftKv.MultiRaft.Wire;
+
+/// <summary>The earlier lives that a node's Raft log contains. It does not change while the node runs.</summary>
+/// <param name="Ended">The most recent lives, oldest first.</param>
+/// <param name="ForgottenBatch">The last batch of the lives that were dropped from <paramref name="Ended"/>, or 0 if none was.</param>
+/// <remarks><code>forgotten batch u64 | count u32 | (boot id u64 | last batch u64)…</code></remarks>
+public sealed record LogHistory(IReadOnlyList<Life> Ended, ulong ForgottenBatch)
+{
+    public static LogHistory Read(ref ByteReader reader)
+    {
+        ulong forgotten = reader.U64();
+        Life[] ended = new Life[reader.Count(2 * sizeof(ulong))];
+        for (int i = 0; i < ended.Length; i++) ended[i] = new Life(reader.U64(), reader.U64());
+        return new LogHistory(ended, forgotten);
+    }
+
+    public void Write(ByteWriter writer)
+    {
+        writer.U64(ForgottenBatch);
+        writer.U32((uint)Ended.Count);
+        foreach (Life life in Ended)
+        {
+            writer.U64(life.BootId);
+            writer.U64(life.LastBatch);
+        }
+    }
+
+    /// <summary>Whether no earlier life reached the position. A position that may belong to a dropped life passes.</summary>
+    public bool Lacks(DiskPosition position)
+    {
+        foreach (Life life in Ended)
+        {
+#if MUTANTS
+            if (Raft.Mutants.On(Raft.Mutant.LaterBatchOfKnownLifeAccepted) && life.BootId == position.BootId) return false;
+#endif
+            if (life.BootId == position.BootId) return position.Batch > life.LastBatch;
+        }
+
+        return position.Batch > ForgottenBatch;
+    }
+}
