@@ -168,14 +168,14 @@ public sealed partial class GroupWorker
         if (ClusterClock is { AwaitsPeers: true }) CompareClocks(now);
         if (news.RoundTripMicros is { } micros) _options.Observer.OnRoundTrip(from, micros);
         if (news.IsGone) OnNodeGone(now, from);
-        if (news.HasLostUs) OnNodeHasLostUs(now, from);
+        if (news.HasLostUs || news.HasStoppedReplica) WakeLeadersWithMemberOn(now, from);
         if (news.HasStoppedReplica) OnNodeStoppedReplica(now, from);
         _options.Lives?.OnHeartbeat(now, from, news.Position);
         _cluster?.OnHeartbeat(now, from, news.MapNumber);
     }
 
-    /// <summary>Groups that this node led may have other leaders since, and other members; asleep they would never hear of it.</summary>
-    private void OnNodeHasLostUs(long now, NodeId node)
+    /// <summary>A hibernating leader would never hear that it was replaced or removed, or that its follower has stopped.</summary>
+    private void WakeLeadersWithMemberOn(long now, NodeId node)
     {
 #if MUTANTS
         if (Mutants.On(Mutant.SleepingLeaderIsForgotten)) return;
@@ -218,6 +218,19 @@ public sealed partial class GroupWorker
         }
 
         if (_isQuiet) EndQuiet(now);
+    }
+
+    /// <summary>A hibernating leader does not check its quorum. It must wake to step down, or its node would look healthy.</summary>
+    private bool LeadsWithoutQuorum(RaftGroup group)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.LeaderSleepsWithoutQuorum)) return false;
+#endif
+        if (group.Role != Role.Leader) return false;
+        int present = 0;
+        foreach (Member voter in group.Configuration.Incoming.Voters)
+            if (!_nodes.IsGone(voter.Node)) present++;
+        return present < group.Configuration.Incoming.Majority;
     }
 
     private void TryHibernate(long now, HostedReplica replica)

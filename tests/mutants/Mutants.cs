@@ -128,6 +128,9 @@ public enum Mutant
     /// <summary>A leader that sleeps is not woken when its members' nodes have taken its own for gone.</summary>
     SleepingLeaderIsForgotten,
 
+    /// <summary>A hibernating leader keeps its role when the nodes of most of its voters are gone.</summary>
+    LeaderSleepsWithoutQuorum,
+
     /// <summary>A replica whose members have all been replaced asks only those.</summary>
     OrphanAsksNobodyElse,
 

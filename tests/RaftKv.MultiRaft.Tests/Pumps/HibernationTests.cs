@@ -202,6 +202,17 @@ public sealed class HibernationTests
     }
 
     [Fact]
+    public void A_leader_sleeps_on_without_one_follower_but_steps_down_without_a_quorum()
+    {
+        HostFixture leader = Asleep();
+        leader.Hear(3);
+        leader.Pass(10 * Second, () => leader.Hear(2));
+        Assert.True(leader.Group.IsAsleep);
+        leader.Pass(3 * Second);
+        Assert.True(leader.Group.Leader.IsNone);
+    }
+
+    [Fact]
     public void A_leader_sleeps_on_when_a_node_without_a_member_has_taken_its_own_for_gone()
     {
         RecoveredGroup other = Some.Recovered(2, 3);

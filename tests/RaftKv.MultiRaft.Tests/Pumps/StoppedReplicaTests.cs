@@ -124,6 +124,18 @@ public sealed class StoppedReplicaTests
         Assert.False(follower.Group.IsAsleep);
     }
 
+    [Fact]
+    public void A_hibernating_leader_wakes_because_the_stopped_replica_may_have_been_part_of_its_quorum()
+    {
+        HostFixture leader = new(HostFixture.Options with { HibernateAfterMicros = 0 }, Some.Recovered(1, 3));
+        leader.Lead();
+        leader.FallAsleep();
+        Hear(leader, stopped: 0);
+        Assert.True(leader.Group.IsAsleep);
+        Hear(leader, stopped: 1);
+        Assert.False(leader.Group.IsAsleep);
+    }
+
     private static void Hear(HostFixture host, ulong stopped)
     {
         host.Worker.OnFrame(Some.Node(2), FrameKind.NodeHeartbeat, NodeWatch.Heartbeat(bootId: 7, NodeCondition.Well, losses: 0, stopped)[PeerFrame.HeaderBytes..]);

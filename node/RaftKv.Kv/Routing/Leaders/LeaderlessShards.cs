@@ -63,7 +63,7 @@ internal sealed class LeaderlessShards(GroupWorker worker, long graceMicros)
 
     /// <summary>
     /// Tells whether the group is hibernating (idle, with Raft heartbeats paused) while too few of its voters are alive for a quorum.
-    /// Without heartbeats its leader does not step down, so the group only appears to have a working leader.
+    /// The group only appears to have a working leader, because that leader has yet to wake and step down.
     /// </summary>
     private bool HibernatesWithoutQuorum(long now, RaftGroup replica)
     {
