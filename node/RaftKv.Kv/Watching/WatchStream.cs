@@ -85,6 +85,7 @@ public sealed class WatchStream(WatchHub hub, Action onReady, int copies = 0)
     /// </summary>
     public void AskProgress(ChangesChunk head)
     {
+        foreach (Watcher watcher in _watchers.Values) watcher.HasRequestedProgress = true;
         if (head.Shard.IsFull) _progressAt = Math.Max(_progressAt ?? 0, head.Newest);
         else OweProgress(head.Shard, head.Newest);
         Signal();
@@ -109,8 +110,14 @@ public sealed class WatchStream(WatchHub hub, Action onReady, int copies = 0)
     /// client resumes from there, and not from that event, whose history may be gone.
     /// </summary>
     /// <remarks>No note names the revision of an event again. etcd's Go client up to 3.5 resumes at that of a note, not after it.</remarks>
-    public List<WatchNote> LastProgress() =>
-        [.. _watchers.Values.Where(watcher => watcher.Next > watcher.AfterLastEvent).Select(watcher => new WatchNote(watcher.Id, watcher.Next - 1, []))];
+    /// <param name="includesUnasked">Watchers that have never asked for progress get a note too.</param>
+    public List<WatchNote> LastProgress(bool includesUnasked) =>
+    [
+        .. from watcher in _watchers.Values
+        where includesUnasked || watcher.Query.WantsProgress || watcher.HasRequestedProgress
+        where watcher.Next > watcher.AfterLastEvent
+        select new WatchNote(watcher.Id, watcher.Next - 1, []),
+    ];
 
     internal void Wake(Watcher watcher)
     {

@@ -45,6 +45,9 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
     /// <summary>It owes a note of progress, as soon as it has reached this revision.</summary>
     public ulong? ProgressAt { get; set; }
 
+    /// <summary>Whether the client has sent a progress request on the stream since it created this watcher.</summary>
+    public bool HasRequestedProgress { get; set; }
+
     /// <summary>All its events below this revision were handed to its stream, and no others.</summary>
     public ulong Next => HasMore ? _next : Math.Max(_next, Feed.Next);
 

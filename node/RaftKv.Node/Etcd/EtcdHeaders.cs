@@ -5,28 +5,28 @@ using RaftKv.MultiRaft.Ports;
 namespace RaftKv.Node.Etcd;
 
 /// <summary>Makes the headers of the answers of etcd's API.</summary>
-internal sealed class EtcdHeaders(DiskIdentity identity, LiveMap map)
+internal sealed class EtcdHeaders(DiskIdentity identity, LiveMap map, ClusterTerm term)
 {
     private ulong _highestSent;
 
     /// <summary>With one sequence, an answer that shows no keys names this revision or a later one, so that headers never go backwards.</summary>
     private ulong Newest => map.IsAdopted ? Math.Max(map.NewestRevision, Volatile.Read(ref _highestSent)) : 0;
 
-    /// <summary>Calls that do not touch keys have no revision, and often no term.</summary>
-    public ResponseHeader Of(ulong term = 0, ulong revision = 0) =>
-        new() { ClusterId = identity.ClusterId, MemberId = identity.Node.Value, Revision = (long)revision, RaftTerm = term };
+    /// <summary>Calls that do not touch keys have no revision.</summary>
+    public ResponseHeader Of(ulong revision = 0) =>
+        new() { ClusterId = identity.ClusterId, MemberId = identity.Node.Value, Revision = (long)revision, RaftTerm = term.Value };
 
-    public ResponseHeader Of(KvResponse answer) => Of(answer.Term.Value, Remember(answer.ShardRevision ?? answer.Revision));
+    public ResponseHeader Of(KvResponse answer) => Of(Remember(answer.ShardRevision ?? answer.Revision));
 
-    /// <param name="position">A service's header, which has only term and revision.</param>
-    public ResponseHeader Of(ResponseHeader position) => Of(position.RaftTerm, Remember((ulong)position.Revision));
+    /// <param name="position">A service's header, which has only the revision.</param>
+    public ResponseHeader Of(ResponseHeader position) => Of(Remember((ulong)position.Revision));
 
     /// <summary>For an answer about a lease. Its shard may not have been written to for long.</summary>
-    public ResponseHeader OfLease(KvResponse answer) => Of(answer.Term.Value, Remember(Math.Max(answer.Revision, Newest)));
+    public ResponseHeader OfLease(KvResponse answer) => Of(Remember(Math.Max(answer.Revision, Newest)));
 
     /// <summary>For an answer about all shards. It has no revision while several count by themselves.</summary>
-    public ResponseHeader OfCluster(ulong term, ulong revision) =>
-        Of(term, map.Current.Shards.Length == 1 || map.IsAdopted ? Remember(Math.Max(revision, Newest)) : 0);
+    public ResponseHeader OfCluster(ulong revision) =>
+        Of(map.Current.Shards.Length == 1 || map.IsAdopted ? Remember(Math.Max(revision, Newest)) : 0);
 
     /// <summary>Pass only revisions that a shard has named. The position of a watcher may be any number that its client has sent.</summary>
     private ulong Remember(ulong revision)

@@ -45,7 +45,7 @@ internal sealed class LeaseCalls(EtcdHeaders headers, Leases leases, Renewals re
         {
             call.Gone.ThrowIfCancellationRequested();
             if (some.Count > 0) call.Caller.Memory!.Take(some.Count * ListedLeaseBytes);
-            response.Header ??= headers.OfCluster(answer.Term.Value, answer.Revision);
+            response.Header ??= headers.OfCluster(answer.Revision);
             response.Leases.AddRange(some.Select(lease => new LeaseStatus { ID = lease.Id }));
         }
 

@@ -9,7 +9,6 @@ using RaftKv.Raft;
 namespace RaftKv.Node.Etcd;
 
 /// <summary>etcd's Maintenance service, as far as there is something to maintain here.</summary>
-/// <remarks>In a cluster of several shards the status shows raft's position in the first one.</remarks>
 internal sealed class MaintenanceCalls(EtcdHeaders headers, NodeView view, Maintenance maintenance, Administration administration, Access access)
 {
     /// <summary>The release of etcd whose API this is. Clients look at it before they use what is newer.</summary>
@@ -18,22 +17,32 @@ internal sealed class MaintenanceCalls(EtcdHeaders headers, NodeView view, Maint
     /// <summary>Even a node without a replica reports one page, because etcdctl divides by the size.</summary>
     private const long MinDbBytes = 4 * Limits.Kibi;
 
+    /// <summary>This keeps an index derived from the revision above the log index that was reported before the first split.</summary>
+    private const ulong IndexOffset = 1_000_000_000_000;
+
     public async Task<StatusResponse> StatusAsync(StatusRequest request, EtcdCall call)
     {
         StatusJson status = await view.StatusAsync(call.Untimed).WaitAsync(call.Gone);
-        GroupJson? group = status.Groups.FirstOrDefault();
-        string[] noLeader = status.Groups.Any(one => one.Leader is null) ? [EtcdError.Of(ErrorCode.NoLeader, "").Detail] : [];
+        GroupJson? group = status.Groups.MinBy(static one => one.Shard);
+        string? leader = await view.FirstShardLeaderAsync(status).WaitAsync(call.Gone) ?? group?.Leader;
+        bool lacksLeader = leader is null || status.Groups.Any(static one => one.Leader is null);
+        string[] noLeader = lacksLeader ? [EtcdError.Of(ErrorCode.NoLeader, "").Detail] : [];
+        ResponseHeader header = headers.OfCluster(status.Groups.Max(static one => (ulong?)one.Revision) ?? 0);
+
+        // One shard's log index misses the writes to other shards, and falls when that shard moves away or merges. Like the term, the
+        // cluster-wide index waits until the upgrade is final.
+        ulong? index = status.Sequence is not null && header.RaftTerm != 0 ? IndexOffset + (ulong)header.Revision : null;
         return new StatusResponse
         {
-            Header = headers.OfCluster(group?.Term ?? 0, status.Groups.Max(static one => (ulong?)one.Revision) ?? 0),
+            Header = header,
             Version = EtcdVersion,
             StorageVersion = EtcdVersion,
             DbSize = Math.Max(MinDbBytes, status.Groups.Sum(one => one.Store?.FileBytes + one.Store?.MemoryBytes ?? 0)),
             DbSizeInUse = Math.Max(MinDbBytes, status.Groups.Sum(one => one.Store?.LiveBytes + one.Store?.MemoryBytes ?? 0)),
-            Leader = group?.Leader is { } leader ? NodeIdentity.IdOf(leader) : 0,
-            RaftIndex = group?.Commit ?? 0,
-            RaftTerm = group?.Term ?? 0,
-            RaftAppliedIndex = group?.Applied ?? 0,
+            Leader = leader is null ? 0 : NodeIdentity.IdOf(leader),
+            RaftIndex = index ?? group?.Commit ?? 0,
+            RaftTerm = header.RaftTerm,
+            RaftAppliedIndex = index ?? group?.Applied ?? 0,
             DowngradeInfo = new DowngradeInfo(),
             Errors = { noLeader.Concat(view.AlarmsIn(status).Select(MemberOf).Select(TextOf)) },
         };

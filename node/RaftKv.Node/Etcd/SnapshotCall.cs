@@ -21,7 +21,7 @@ internal sealed class SnapshotCall(EtcdHeaders headers, EtcdSnapshots snapshots,
         Caller caller = call.Untimed with { Gone = end.Token };
         try
         {
-            await snapshots.RunAsync(caller, (file, revision) => SendAsync(file, headers.OfCluster(0, revision), answers, call, caller));
+            await snapshots.RunAsync(caller, (file, revision) => SendAsync(file, headers.OfCluster(revision), answers, call, caller));
         }
         catch (ApiException refusal) when (refusal.Error == ErrorCode.OutOfSpace || refusal.Error == ErrorCode.Overloaded)
         {

@@ -37,21 +37,22 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
     /// <summary>Some notes were taken, and are not written whole.</summary>
     private bool _owesNotes;
     private long _nextId;
-    private ulong _term;
 
-    public static EtcdStream<IAsyncEnumerable<WatchRequest>> Of(EtcdHeaders headers, Watches watches) => async (requests, answers, call) =>
-    {
-        using WatchCall watch = new(headers, watches, answers, call);
-        try
+    /// <param name="notifiesAllOnStop">A stopping node also sends progress to the watchers that have not asked for it.</param>
+    public static EtcdStream<IAsyncEnumerable<WatchRequest>> Of(EtcdHeaders headers, Watches watches, bool notifiesAllOnStop) =>
+        async (requests, answers, call) =>
         {
-            await Duplex.RunAsync(call, end => watch.ReceiveAsync(requests, end), watch.SendAsync);
-        }
-        catch (Exception ended) when ((ended as RpcException ?? call.ErrorOf(ended))?.Status.Detail == EtcdError.Stopped.Detail)
-        {
-            watch.TellLastProgress();
-            throw;
-        }
-    };
+            using WatchCall watch = new(headers, watches, answers, call);
+            try
+            {
+                await Duplex.RunAsync(call, end => watch.ReceiveAsync(requests, end), watch.SendAsync);
+            }
+            catch (Exception ended) when ((ended as RpcException ?? call.ErrorOf(ended))?.Status.Detail == EtcdError.Stopped.Detail)
+            {
+                watch.TellLastProgress(notifiesAllOnStop);
+                throw;
+            }
+        };
 
     public void Dispose()
     {
@@ -85,11 +86,12 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
         }
     }
 
-    /// <summary>Also to watchers that have not asked for progress: etcd's clients resume from it all the same.</summary>
-    private void TellLastProgress()
+    /// <summary>etcd sends progress only on request, so a client that has not asked may expect an event in every response.</summary>
+    private void TellLastProgress(bool includesUnasked)
     {
         if (_owesNotes) return;
-        foreach (WatchNote note in _subscription.With(static stream => stream.LastProgress())) answers.Write(ResponseOf(note, isFragment: false));
+        foreach (WatchNote note in _subscription.With(stream => stream.LastProgress(includesUnasked)))
+            answers.Write(ResponseOf(note, isFragment: false));
     }
 
     /// <param name="answer">Null: the notes are sent.</param>
@@ -162,7 +164,7 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
         _subscription.Add(id, query, create.StartRevision == 0 ? head.Newest + 1 : (ulong)create.StartRevision, head);
         if (create.Fragment) _fragmenting.Add(id);
         if (create.ProgressNotify) _subscription.TellProgressEvery(s_progressInterval);
-        answers.Write(new WatchResponse { Header = headers.Of(_term, head.Newest), WatchId = id, Created = true });
+        answers.Write(new WatchResponse { Header = headers.Of(head.Newest), WatchId = id, Created = true });
     }
 
     private string? RefusalOf(WatchCreateRequest create, WatchQuery query)
@@ -176,13 +178,13 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
     private bool Has(long id) => _subscription.With(stream => stream.Has(id));
 
     private void Refuse(string reason, ulong revision) =>
-        answers.Write(new WatchResponse { Header = headers.Of(_term, revision), WatchId = -1, Created = true, Canceled = true, CancelReason = reason });
+        answers.Write(new WatchResponse { Header = headers.Of(revision), WatchId = -1, Created = true, Canceled = true, CancelReason = reason });
 
     private void Cancel(long id)
     {
         if (_subscription.With(stream => stream.Remove(id)) is not { } revision) return;
         _fragmenting.Remove(id);
-        answers.Write(new WatchResponse { Header = headers.Of(_term, revision), WatchId = id, Canceled = true });
+        answers.Write(new WatchResponse { Header = headers.Of(revision), WatchId = id, Canceled = true });
     }
 
     /// <summary>The progress covers every write that was acknowledged before the request. Kubernetes relies on that.</summary>
@@ -202,8 +204,7 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
         {
             try
             {
-                (ChangesChunk head, _term) = await watches.HeadAsync(caller with { Gone = end }, keys);
-                return head;
+                return await watches.HeadAsync(caller with { Gone = end }, keys);
             }
             catch (ApiException problem) when (problem.Error.Retryable)
             {
@@ -251,7 +252,7 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
 
     /// <summary>The header has the revision of the last event, because some clients resume behind that of the header.</summary>
     private WatchResponse ResponseOf(WatchNote note, bool isFragment) =>
-        new() { Header = headers.Of(_term, note.Revision), WatchId = note.Id, Fragment = isFragment };
+        new() { Header = headers.Of(note.Revision), WatchId = note.Id, Fragment = isFragment };
 
     private void SetEnd(WatchResponse response, WatchEnd end)
     {

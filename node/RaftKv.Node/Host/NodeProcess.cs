@@ -195,14 +195,16 @@ internal sealed partial class NodeProcess : IAsyncDisposable
 
         // The ways in.
         _date = new DateHeader(_clock.ForKeys);
-        (BodyReader bodies, KvAnswers answers, EtcdHeaders headers) = (new(limits), new(name, router.Map), new(identity, router.Map));
+        (BodyReader bodies, KvAnswers answers) = (new(limits), new(name, router.Map));
+        EtcdHeaders headers = new(identity, router.Map, new ClusterTerm(controller, hello, _links));
         KvCalls etcdKv = new(keys, transactions, lists, leases, headers, limits);
         LeaderMonitor leader = new(() => router.HasNoLeader, () => view.HasBeenReady);
         TimeSpan leaderInterval = TimeSpan.FromMicroseconds(options.ScaledMicros(LeaderMonitor.CheckMillis));
         _ = leader.RunAsync(() => view.WhyNotReadyAsync(limits.DefaultDeadlineMillis), leaderInterval, stopping);
         EtcdMethods methods = new(
             limits, etcdKv, new(headers, view, administration, access), new(headers, view, maintenance, administration, access),
-            new(headers, _security.Users, _security.Logins), WatchCall.Of(headers, watches), new(headers, leases, renewals), new(headers, _locks, etcdKv),
+            new(headers, _security.Users, _security.Logins), WatchCall.Of(headers, watches, options.StopNotifiesAllWatchers),
+            new(headers, leases, renewals), new(headers, _locks, etcdKv),
             new(headers, new(backups, access, shards, directory.Path, limits), access, TimeSpan.FromMicroseconds(options.ScaledMicros(SnapshotCall.PatienceMillis))), leader);
         GrpcApi grpc = new(methods, new HealthCalls(view, limits, stopping), access);
         ClusterIdentity cluster = new(

@@ -16,7 +16,7 @@ internal sealed class WatchEndpoint(Watches watches, ClusterIdentity cluster, Li
     {
         var (query, start, progress, identity) = WatchParameters.Read(target, http.Request.Headers, limits);
         Caller caller = http.Caller(limits);
-        var (head, _) = await watches.HeadAsync(caller, query.Keys);
+        ChangesChunk head = await watches.HeadAsync(caller, query.Keys);
         cluster.Exchange(http, start == 0 ? 0 : start - 1, identity);
         ulong next = head.Newest + 1;
         if (start == 0) start = next;
@@ -53,7 +53,7 @@ internal sealed class WatchEndpoint(Watches watches, ClusterIdentity cluster, Li
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested && !gone.IsCancellationRequested)
         {
-            if (subscription.With(static watch => watch.LastProgress()) is [{ } progress]) sent = progress.Revision;
+            if (subscription.With(static watch => watch.LastProgress(includesUnasked: true)) is [{ } progress]) sent = progress.Revision;
             stream.Cancel(sent, ErrorCode.ShuttingDown, $"node {nodeName} is stopping: go on at another", sent + 1);
         }
         catch (ApiException problem)

@@ -90,6 +90,7 @@ internal static class OptionParser
             Rejoins = CheckSwitch(read, OptionTable.Rejoin, OptionTable.Join),
             HoldsUpgrade = read.IsTrue(OptionTable.HoldUpgrade),
             StopDelay = TimeSpan.FromMilliseconds(read.Number(OptionTable.StopDelay) ?? 0),
+            StopNotifiesAllWatchers = read.IsTrue(OptionTable.StopNotifiesAllWatchers),
             Zone = CheckZone(read),
             InitialShards = (int)(read.Number(OptionTable.InitialShards) ?? defaults.InitialShards),
             Revisions = CheckRevisions(read),

@@ -130,7 +130,7 @@ internal sealed class Locks(
                 if (change.Kv.Key != (leader ??= change.Kv.Key)) continue;
                 if (change.Type == Event.Types.EventType.Delete) break;
                 told = change.Kv.ModRevision;
-                yield return new Holding(change.Kv, 0, new ResponseHeader { Revision = told, RaftTerm = holding.At.RaftTerm });
+                yield return new Holding(change.Kv, 0, new ResponseHeader { Revision = told });
             }
         }
     }
@@ -310,7 +310,7 @@ internal sealed class Locks(
         Caller node = new(Identity.Node, timeoutMillis, Gone: gone);
         using Subscription subscription = watches.Subscribe(node);
         for (int id = 0; id < queries.Length; id++)
-            subscription.Add(id, queries[id], (ulong)revision + 1, (await watches.HeadAsync(node, queries[id].Keys)).Head);
+            subscription.Add(id, queries[id], (ulong)revision + 1, await watches.HeadAsync(node, queries[id].Keys));
         while (true)
         {
             foreach (WatchNote note in await subscription.NextAsync(gone))

@@ -25,6 +25,7 @@ internal sealed class NodeView(
     Limits limits, SecurityView security)
 {
     private const int MaxStuckShown = 10;
+    private const int LeaderLookupMillis = 1_000;
 
     private readonly long _startedAt = BootClock.NowMicros;
 
@@ -62,6 +63,21 @@ internal sealed class NodeView(
             Dictionary<ulong, AppliedMembers> here = host.Machines.OfType<KvStateMachine>().ToDictionary(one => one.Group.Value, one => one.Members);
             return new ShardsJson([.. router.Map.Current.Shards.Select(shard => ShardOf(shard, here.GetValueOrDefault(shard.Id)))]);
         });
+    }
+
+    /// <summary>
+    /// Returns the leader of the shard with the lowest ID, or null if none is known. A node without a replica of that shard asks the
+    /// controller, so that all nodes name the same leader.
+    /// </summary>
+    public async Task<string?> FirstShardLeaderAsync(StatusJson status)
+    {
+        ulong first = router.Map.Current.Shards.Min(static shard => shard.Id);
+        if (status.Groups.FirstOrDefault(group => group.Shard == first) is { } local) return local.Leader;
+        if (!controller.Vitals.HearsControllerMajority) return null;
+        CommandResult look = await controller.AskAsync(new Command(CommandKind.Look), LeaderLookupMillis);
+        return look.Census?.ToView().Shards.GetValueOrDefault(new GroupId(first)) is { Report: not null, Leader: { } leader }
+            ? NameOf(leader)
+            : null;
     }
 
     /// <summary>Whether <see cref="WhyNotReadyAsync"/> has found this node ready at least once since its start.</summary>
@@ -110,8 +126,8 @@ internal sealed class NodeView(
         .ToHashSet());
 
     /// <summary>
-    /// Whether this node is ready, and hears a majority of each of its shards. Readiness alone does not show that, because the leader of a
-    /// hibernating shard keeps its role when its followers are gone.
+    /// Whether this node is ready, and hears a majority of each of its shards. Readiness alone does not show that, because a leader keeps
+    /// its role for a moment after its followers are gone.
     /// </summary>
     public async Task<bool> IsInServiceAsync()
     {

@@ -47,7 +47,7 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
 
     private bool IsWithinLimit => _range.Start.Length + _range.End!.Value.Length <= (2 * dispatcher.Limits.MaxKeyBytes) + 2;
 
-    /// <summary>The shard's revision and term at the first answer.</summary>
+    /// <summary>The shard's revision at the first answer.</summary>
     public ResponseHeader? Header { get; private set; }
 
     public bool WantsMore => _next is not null && !asked.CountOnly && (_wanted == 0 || _count < _wanted);
@@ -171,7 +171,7 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
         _rented.Add(answer.Value);
         EtcdPiece piece = EtcdPiece.Decode(answer.Value);
         ShardResolver.ExpectAll(list.Range, piece.Chunk.Covered);
-        Header ??= new ResponseHeader { Revision = (long)answer.Revision, RaftTerm = answer.Term.Value };
+        Header ??= new ResponseHeader { Revision = (long)answer.Revision };
         (_at, _next) = (piece.Chunk.Revision, piece.Chunk.Next);
         if (_next is { } next) _next = next.ToArray();
         _count += (long)piece.Chunk.Count;

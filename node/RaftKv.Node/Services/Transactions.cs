@@ -50,7 +50,7 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         return wasUnknown ? first.AfterUnknown() : first;
     }
 
-    /// <summary>A transaction of etcd's API. The header of the answer has only the revision and the term.</summary>
+    /// <summary>A transaction of etcd's API. The header of the answer has only the revision.</summary>
     /// <param name="isResolved">Its keys were found to be in one shard before, or may span shards.</param>
     public async Task<TxnResponse> RunAsync(Caller caller, TxnRequest txn, Fence? fence = null, bool isResolved = false)
     {
@@ -73,7 +73,7 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
 
     private static bool PaysForReads(Caller caller) => caller.Identity.Usage is { Limits.Reads: > 0 };
 
-    private static ResponseHeader HeaderOf(KvResponse answer) => new() { Revision = (long)answer.Revision, RaftTerm = answer.Term.Value };
+    private static ResponseHeader HeaderOf(KvResponse answer) => new() { Revision = (long)answer.Revision };
 
     /// <summary>Whether the transaction has the shape and the size of <see cref="LockQueue.Leave"/>.</summary>
     private static bool IsResignation(TxnRequest txn) => txn is

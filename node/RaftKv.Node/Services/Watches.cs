@@ -50,7 +50,7 @@ internal sealed class Watches
     }
 
     /// <summary>Where the shard of these keys stands, by a linearizable read. Throws <see cref="ApiException"/>.</summary>
-    public async Task<(ChangesChunk Head, ulong Term)> HeadAsync(Caller caller, EtcdRange keys)
+    public async Task<ChangesChunk> HeadAsync(Caller caller, EtcdRange keys)
     {
         _access.Demand(caller, AccessAction.Use, Footprint.Of(keys, KeyUse.Read));
         ApiException.ThrowIf(KeyRefusal.Of(keys, _dispatcher.Limits));
@@ -58,8 +58,7 @@ internal sealed class Watches
             $"the keys from {ApiException.Show(keys.Start.Span)} on may be in any of {count} shards. Watch one key, or give the keys the "
             + "same {tag} and watch a prefix that includes it, or set revisions=cluster");
         Task<KvResponse> read = _dispatcher.AskAsync(Caller.OfNode(caller.Deadline), ChangesRequest.Head(keys).ToRequest(), keys.Hashes.Start);
-        KvResponse answer = await read.WaitAsync(caller.Gone);
-        return (ChangesChunk.Of(answer), answer.Term.Value);
+        return ChangesChunk.Of(await read.WaitAsync(caller.Gone));
     }
 
     /// <summary>Whether <see cref="HeadAsync"/> would have asked the same shard for these keys.</summary>

@@ -230,6 +230,18 @@ public sealed class WatchHubTests : IDisposable
     }
 
     [Fact]
+    public void The_last_progress_goes_only_to_watchers_that_have_asked_for_progress()
+    {
+        WatchStream stream = Watch(One("requested"));
+        stream.AskProgress(Head);
+        stream.Add(1, One("plain"), 1, Head);
+        stream.Add(2, One("periodic") with { WantsProgress = true }, 1, Head);
+        _shard.Put("other");
+        Drain(stream);
+        Assert.Equal([0L, 2], stream.LastProgress(includesUnasked: false).Select(note => note.Id));
+    }
+
+    [Fact]
     public void The_last_progress_goes_up_to_the_first_event_not_taken_and_never_names_the_revision_of_one()
     {
         WatchStream stream = Watch(One("quiet"));
@@ -239,10 +251,10 @@ public sealed class WatchHubTests : IDisposable
         _shard.Put("other");
         _shard.Put("last");
         Drain(stream);
-        Assert.Equal([(0L, 3UL), (2, 3)], stream.LastProgress().Select(note => (note.Id, note.Revision)));
+        Assert.Equal([(0L, 3UL), (2, 3)], stream.LastProgress(includesUnasked: true).Select(note => (note.Id, note.Revision)));
         _shard.Put("queued");
         Assert.True(TryAnswer());
-        Assert.Equal([(0L, 4UL), (1, 4), (2, 3)], stream.LastProgress().Select(note => (note.Id, note.Revision)));
+        Assert.Equal([(0L, 4UL), (1, 4), (2, 3)], stream.LastProgress(includesUnasked: true).Select(note => (note.Id, note.Revision)));
     }
 
     [Theory]

@@ -54,7 +54,8 @@ public sealed class ChangingClusterTests
     [Fact, Trait("Stage", "long")]
     public async Task What_has_a_tag_outlives_the_first_split_and_a_stop_ends_all_that_waits()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 1, TestCluster.OwnRevisions);
+        await using TestCluster cluster =
+            await TestCluster.StartAsync(3, shards: 1, [.. TestCluster.OwnRevisions, "--stop-notifies-all-watchers", "true"]);
         NodeUnderTest node = cluster.Others(await cluster.LeaderAsync()).First();
         string name = Tags.Upper + "lock";
         (string holder, string next, string loose) =

@@ -31,6 +31,49 @@ public sealed class MemberTests
         Assert.Equal(last, await SerializableRevisionAsync(client, new RangeRequest(s_get)));
     }
 
+    [Fact, Trait("Stage", "long")]
+    public async Task An_idle_leader_without_a_quorum_says_so_within_ten_seconds_and_stays_live()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(3);
+        await Wait.UntilAsync("the shard hibernates", async () =>
+            (await Client.GetJsonAsync((await cluster.LeaderAsync()).Url, "/debug/groups/1")).GetProperty("asleep").GetBoolean());
+        NodeUnderTest leader = await cluster.LeaderAsync();
+        using EtcdClient client = new(leader.Url);
+        foreach (NodeUnderTest other in cluster.Others(leader)) await other.KillAsync();
+
+        Stopwatch waited = Stopwatch.StartNew();
+        await Wait.UntilAsync("the metric shows no leader", async () => (await MetricsText.OfAsync(leader))["etcd_server_has_leader"] == 0);
+        StatusResponse status = await StatusAsync(client);
+        Assert.Equal((0UL, "etcdserver: no leader"), (status.Leader, Assert.Single(status.Errors)));
+        Assert.Equal(503, (await RawHttp.OnceAsync(leader.ClientPort, "GET", "/health")).Status);
+        Assert.Equal(503, (await RawHttp.OnceAsync(leader.ClientPort, "GET", "/readyz")).Status);
+        Assert.Equal(200, (await RawHttp.OnceAsync(leader.ClientPort, "GET", "/livez")).Status);
+        Assert.InRange(waited.Elapsed.TotalSeconds, 0, 10);
+    }
+
+    [Theory, Trait("Stage", "long")]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_stopping_node_sends_progress_to_watchers_that_did_not_ask_only_if_it_is_set_to(bool notifiesAll)
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1, 1, notifiesAll ? ["--stop-notifies-all-watchers", "true"] : []);
+        using EtcdClient client = new(cluster.Nodes[0].Url);
+        using EtcdWatch watch = client.Watch();
+        long asking = (await watch.CreateAsync(EtcdWatch.Below("asking"))).WatchId;
+        await watch.ProgressAsync();
+        long plain = (await watch.CreateAsync(EtcdWatch.Below("plain"))).WatchId;
+        await watch.CreateAsync(EtcdWatch.Below("busy"));
+        await client.PutAsync("busy/key");
+        await watch.NextAsync();
+        watch.Told.Clear();
+
+        Task ended = Assert.ThrowsAsync<RpcException>(() => watch.UntilAsync(_ => false));
+        await cluster.Nodes[0].TerminateAsync();
+        await ended;
+        long[] notified = notifiesAll ? [asking, plain] : [asking];
+        Assert.Equal(notified, watch.Told.Select(response => response.WatchId));
+    }
+
     /// <summary>etcdctl divides by the size.</summary>
     [Fact, Trait("Stage", "long")]
     public async Task A_node_without_a_replica_reports_a_size()

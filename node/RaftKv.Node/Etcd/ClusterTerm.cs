@@ -1,0 +1,27 @@
+using RaftKv.Controller;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Node.Cluster;
+
+namespace RaftKv.Node.Etcd;
+
+/// <summary>The one Raft term that etcd's API reports for the whole cluster. Any thread may read it.</summary>
+/// <remarks>
+/// Patroni discards a response whose term is below one that it has seen under the same cluster ID. No Raft group's term is safe from that:
+/// shards come and go, and every node learns of an election at another time. So the reported term is a constant.
+/// </remarks>
+internal sealed class ClusterTerm(ControllerClient controller, Hello own, IPeerLinks links)
+{
+    /// <summary>This is far above the shard terms that releases up to 1.3 reported, and fits 32 bits. No release may lower it.</summary>
+    private const ulong Fixed = 1_000_000_000;
+
+    /// <summary>
+    /// The term, or zero (which leaves the field out) until this node knows that no older release will answer again. A client that had
+    /// seen the constant would discard every response of such a release.
+    /// </summary>
+    public ulong Value => controller.State.Version >= ClusterState.ClusterTimeVersion || AreAllUpgraded ? Fixed : 0;
+
+    /// <summary>A new cluster serves before its controller has raised the version, and already has its term then.</summary>
+    private bool AreAllUpgraded => !own.HoldsUpgrade && controller.State.Members.All(node =>
+        node.Id == own.Node || (links.ProtocolOf(node.Id) >= Hello.ClusterTimeProtocol && !links.HoldsUpgrade(node.Id)));
+}
