@@ -43,7 +43,7 @@ upgrade-test: ## Test rolling upgrades from releases 1.1 to 1.3 under load, and 
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
 	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class '*.UpgradeTests' -showLiveOutput
 
-real-programs: ## Run Kubernetes, Patroni, Vault, CoreDNS and Traefik from PATH against real nodes, and kill the leader
+real-programs: ## Run Kubernetes, Patroni, Vault, CoreDNS and Traefik from PATH against real nodes, through a kill and restarts
 ## ONLY=Vault selects one program, SHARDS=8 sets the shard count, STORE=etcd uses etcd instead
 	@dotnet build shardctl --configuration Release --verbosity quiet
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet

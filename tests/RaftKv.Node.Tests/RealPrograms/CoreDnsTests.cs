@@ -31,6 +31,9 @@ public sealed class CoreDnsTests : RealProgramTest
         await store.KillLeaderAsync();
         await store.PutAsync("/skydns/test/example/web/2", """{"host":"192.0.2.2"}""");
         await ResolvesAsync("web.example.test", "192.0.2.1 192.0.2.2");
+
+        await store.RestartAllAsync();
+        await ResolvesAsync("web.example.test", "192.0.2.1 192.0.2.2");
         await store.DeleteBelowAsync("/skydns/test/example/web");
         await ResolvesAsync("web.example.test", NoSuchName);
     }

@@ -5,8 +5,8 @@ namespace RaftKv.Node.Tests.RealPrograms;
 /// <summary>A program that a scenario has started. Its output goes to a file.</summary>
 internal sealed class Daemon : IAsyncDisposable
 {
-    private readonly Process _process;
     private readonly string _log;
+    private Process _process;
 
     /// <param name="user">Null: the user of this process.</param>
     public Daemon(string name, string directory, string[] command, string? user = null)
@@ -53,6 +53,25 @@ internal sealed class Daemon : IAsyncDisposable
         WasKilled = true;
         _process.Kill(entireProcessTree: true);
         await _process.WaitForExitAsync();
+    }
+
+    /// <summary>Stops the program with SIGTERM, unless it was killed, and starts it again with the same command.</summary>
+    public async Task RestartAsync()
+    {
+        Assert.False(HasEndedByItself, Tail);
+        if (!WasKilled)
+        {
+            WasKilled = true;
+            Posix.Signal(_process.Id, Posix.Terminate);
+            await _process.WaitForExitAsync().WaitAsync(Wait.Limit);
+
+            // etcd ends a clean stop by raising the signal again.
+            Assert.True(_process.ExitCode is 0 or 128 + Posix.Terminate, $"{Name} stopped with exit code {_process.ExitCode}\n{Tail}");
+        }
+
+        using Process stopped = _process;
+        _process = Process.Start(stopped.StartInfo)!;
+        WasKilled = false;
     }
 
     public async ValueTask DisposeAsync()

@@ -52,6 +52,10 @@ public sealed class KubernetesSizeTests : RealProgramTest
         await Scenario.UntilAsync("the API server reads again", () => api.IsOkAsync($"GET {ConfigMaps}/watched"));
         Assert.Equal(Count + 2, (await ListAsync(api, "")).Total);
         CheckMemory(node);
+
+        await node.RestartAsync();
+        await Scenario.UntilAsync("the API server reads after a restart", () => api.IsOkAsync($"GET {ConfigMaps}/watched"));
+        Assert.Equal(Count + 2, (await ListAsync(api, "")).Total);
     }
 
     private static void Report(string line) => TestContext.Current.TestOutputHelper?.WriteLine(line);

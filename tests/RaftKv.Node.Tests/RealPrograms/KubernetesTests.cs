@@ -38,6 +38,7 @@ public sealed class KubernetesTests : RealProgramTest
         Assert.Equal(Enumerable.Range(1, LastCount), await watched);
         Assert.Equal(HttpStatusCode.Conflict, (await api.AskAsync($"PUT {ConfigMaps}/counter", counter.ToJsonString())).Status);
 
+        await store.RestartAllAsync();
         await api.JsonAsync($"PATCH {Deployments}/web", """{"spec":{"replicas":7}}""", "application/merge-patch+json");
         await HasPodsAsync(api, 7);
 
@@ -70,6 +71,7 @@ public sealed class KubernetesTests : RealProgramTest
         string[] before = await CacheFillsAsync(api);
 
         await Task.WhenAll(CountToAsync(api, LastCount / 2), store.SplitAsync());
+        await store.RestartAllAsync();
         await CountToAsync(api, LastCount);
         await Scenario.UntilAsync("the watch has come to the last count", () => Task.FromResult(watched.IsCompleted));
         Assert.Equal(Enumerable.Range(1, LastCount), await watched);
@@ -99,6 +101,7 @@ public sealed class KubernetesTests : RealProgramTest
         }
 
         await changing;
+        await store.RestartAllAsync();
         last = CountOf(counter) + 1;
         await CountToAsync(api, last);
         await Scenario.UntilAsync("the watch has come to the last count", () => Task.FromResult(watched.IsCompleted));
@@ -123,6 +126,8 @@ public sealed class KubernetesTests : RealProgramTest
         string[] before = await CacheFillsAsync(api);
 
         await store.MoveToRaftKvAsync();
+        await CountToAsync(api, LastCount - 1);
+        await store.RestartAsync();
         await CountToAsync(api, LastCount);
         await Scenario.UntilAsync("the watch has come to the last count", () => Task.FromResult(watched.IsCompleted));
         Assert.Equal(Enumerable.Range(1, LastCount), await watched);

@@ -31,6 +31,12 @@ internal sealed class MovingStore(Scenario scenario, KubeadmFiles tls)
         await ReplaceAsync("n1", [NodeUnderTest.Program, "--name", "n1", "--data-dir", "n1", "--listen-client", _client, "--listen-peer", _peer, .. tls.StoreOptions]);
     }
 
+    public async Task RestartAsync()
+    {
+        await _server!.RestartAsync();
+        await ServesAsync();
+    }
+
     /// <summary>Without a freeze, as a nightly job does it.</summary>
     public Task SaveAsync(string file) => scenario.RunAsync([Etcdctl, "--endpoints", Url, .. tls.ToolOptions, "snapshot", "save", file]);
 
@@ -63,11 +69,13 @@ internal sealed class MovingStore(Scenario scenario, KubeadmFiles tls)
     {
         if (_server is not null) await _server.KillAsync();
         _server = scenario.Start(name, command);
-        await scenario.UntilAsync($"{name} serves", async () =>
-        {
-            using EtcdClient client = new(new Uri(Url), tls.ClientOptions());
-            await client.CallAsync<RangeRequest, RangeResponse>("KV", "Range", new() { Key = EtcdClient.Bytes("any") });
-            return true;
-        });
+        await ServesAsync();
     }
+
+    private Task ServesAsync() => scenario.UntilAsync($"{_server!.Name} serves", async () =>
+    {
+        using EtcdClient client = new(new Uri(Url), tls.ClientOptions());
+        await client.CallAsync<RangeRequest, RangeResponse>("KV", "Range", new() { Key = EtcdClient.Bytes("any") });
+        return true;
+    });
 }

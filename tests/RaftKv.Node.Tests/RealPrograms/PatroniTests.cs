@@ -31,10 +31,10 @@ public sealed class PatroniTests : RealProgramTest
         await ShowsAsync(second, "select sum(n) from steps", "1");
 
         await store.KillLeaderAsync();
-        await Scenario.UntilAsync(
-            "a setting is changed", () => first.Api.IsOkAsync("PATCH /config", """{"postgresql":{"parameters":{"work_mem":"7MB"}}}"""));
-        await ShowsAsync(first, "show work_mem", "7MB");
-        await ShowsAsync(second, "show work_mem", "7MB");
+        await SetWorkMemoryAsync(first, "7MB");
+        await store.RestartAllAsync();
+        await SetWorkMemoryAsync(first, "9MB");
+        if (!Store.IsEtcd) Assert.Empty(_servers.SelectMany(server => server.Patroni.LinesWith("Old known term")));
         Assert.Equal(1, (int)(await first.Api.JsonAsync("GET /primary"))["timeline"]!); // A promotion would have begun another.
 
         await first.Api.AskAsync("POST /switchover", """{"leader":"pg1","candidate":"pg2"}""");
@@ -73,6 +73,14 @@ public sealed class PatroniTests : RealProgramTest
     private Task IsAsync(Server server, string role) => Scenario.UntilAsync($"{server.Patroni.Name} is {role}", async () =>
         await server.Api.IsOkAsync($"GET /{role}")
         && await QueryAsync(server, "select pg_is_in_recovery()") == (role == "replica" ? "t" : "f"));
+
+    /// <summary>The setting reaches the servers through the store.</summary>
+    private async Task SetWorkMemoryAsync(Server primary, string size)
+    {
+        string patch = $$"""{ "postgresql": { "parameters": { "work_mem": "{{size}}" } } }""";
+        await Scenario.UntilAsync("a setting is changed", () => primary.Api.IsOkAsync("PATCH /config", patch));
+        foreach (Server server in _servers) await ShowsAsync(server, "show work_mem", size);
+    }
 
     private Task ShowsAsync(Server server, string query, string expected) =>
         Scenario.UntilAsync($"{server.Patroni.Name}: {query}: {expected}", async () => await QueryAsync(server, query) == expected);

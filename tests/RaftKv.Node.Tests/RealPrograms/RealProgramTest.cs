@@ -1,8 +1,8 @@
 namespace RaftKv.Node.Tests.RealPrograms;
 
 /// <summary>
-/// Programs that were written for etcd, unchanged, through a kill of the store's leader: <c>make real-programs</c>. See
-/// docs/reference/works-with.md.
+/// Programs that were written for etcd, unchanged, through a kill of the store's leader and a rolling restart:
+/// <c>make real-programs</c>. See docs/reference/works-with.md.
 /// </summary>
 public abstract class RealProgramTest : IAsyncDisposable
 {

@@ -13,6 +13,7 @@ internal sealed class Store
     private readonly Scenario _scenario;
     private readonly (Daemon Process, int Port)[] _members;
     private readonly KubeadmFiles? _tls;
+    private readonly AuthenticateRequest _root = new() { Name = "root", Password = Guid.NewGuid().ToString("N") };
 
     /// <summary>Root's, once authentication is on. It beats the certificate.</summary>
     private string? _token;
@@ -54,19 +55,17 @@ internal sealed class Store
     /// <param name="password">Null: the user comes with a certificate.</param>
     public async Task EnableAuthAsync(string user, string? password, params Permission[] rights)
     {
-        AuthenticateRequest root = new() { Name = "root", Password = Guid.NewGuid().ToString("N") };
         await ChangeAsync(
         [
-            new AuthUserAddRequest { Name = root.Name, Password = root.Password },
-            new AuthUserGrantRoleRequest { User = root.Name, Role = "root" },
+            new AuthUserAddRequest { Name = _root.Name, Password = _root.Password },
+            new AuthUserGrantRoleRequest { User = _root.Name, Role = "root" },
             new AuthUserAddRequest { Name = user, Password = password ?? "", Options = new() { NoPassword = password is null } },
             new AuthRoleAddRequest { Name = user },
             .. rights.Select(right => new AuthRoleGrantPermissionRequest { Name = user, Perm = right }),
             new AuthUserGrantRoleRequest { User = user, Role = user },
             new AuthEnableRequest(),
         ]);
-        using EtcdClient client = LivingClient();
-        _token = (await client.CallAsync<AuthenticateRequest, AuthenticateResponse>("Auth", "Authenticate", root)).Token;
+        await LogInAsync();
     }
 
     /// <summary>Sends calls of the Auth service, which must succeed.</summary>
@@ -124,6 +123,20 @@ internal sealed class Store
         TestContext.Current.TestOutputHelper?.WriteLine($"the store's leader, {leader.Name}, is killed");
     }
 
+    /// <summary>Restarts all members, one at a time. A killed member comes first, so that the store never loses its quorum.</summary>
+    public async Task RestartAllAsync()
+    {
+        foreach (var (process, port) in _members.OrderByDescending(member => member.Process.WasKilled))
+        {
+            await process.RestartAsync();
+            using HttpClient probe = AdminClient();
+            await _scenario.UntilAsync($"{process.Name} has restarted", () => probe.IsOkAsync($"GET {UrlOf(port, _tls)}/health"));
+        }
+
+        // A token may not outlive the restart, or the time that it took.
+        if (_token is not null) await LogInAsync();
+    }
+
     public Task PutAsync(string key, string value) => _scenario.UntilAsync($"put {key}", async () =>
     {
         using EtcdClient client = LivingClient();
@@ -140,6 +153,13 @@ internal sealed class Store
         await client.CallAsync<DeleteRangeRequest, DeleteRangeResponse>("KV", "DeleteRange", delete);
         return true;
     });
+
+    private async Task LogInAsync()
+    {
+        _token = null;
+        using EtcdClient client = LivingClient();
+        _token = (await client.CallAsync<AuthenticateRequest, AuthenticateResponse>("Auth", "Authenticate", _root)).Token;
+    }
 
     private Task SplitAsync(int shard) =>
         OperateAsync($"shard {shard} has split", $"POST /v1/admin/shards/{shard}/split", """{"confirm":true}""");

@@ -26,6 +26,9 @@ public sealed class TraefikTests : RealProgramTest
         Assert.True(await web.IsOkAsync("GET /first"));
         await AddRouteAsync("third");
         await Scenario.UntilAsync("a route from after the kill is served", () => web.IsOkAsync("GET /third"));
+
+        await store.RestartAllAsync();
+        Assert.True(await web.IsOkAsync("GET /first"));
         await store.DeleteBelowAsync("traefik/http/routers/first");
         await Scenario.UntilAsync(
             "a deleted route is gone", async () => (await web.AskAsync("GET /first")).Status == HttpStatusCode.NotFound);

@@ -25,12 +25,14 @@ public sealed class VaultTests : RealProgramTest
 
         await store.KillLeaderAsync();
         await WriteAsync(await ActiveAsync(servers), "between");
+        await store.RestartAllAsync();
+        await WriteAsync(await ActiveAsync(servers), "restarted");
 
         Server active = await ActiveAsync(servers);
         await active.Process.KillAsync();
         Server successor = await ActiveAsync([.. servers.Where(server => server != active)]); // When the lease of the lock has ended.
         await WriteAsync(successor, "after");
-        string[] names = ["after", "before", "between"];
+        string[] names = ["after", "before", "between", "restarted"];
         Assert.Equal(names, (await successor.Api.JsonAsync("GET /v1/secret?list=true"))["data"]!["keys"]!.AsArray().GetValues<string>());
         foreach (string name in names)
             Assert.Equal(name, (string?)(await successor.Api.JsonAsync($"GET /v1/secret/{name}"))["data"]!["word"]);
