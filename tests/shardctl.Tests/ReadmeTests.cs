@@ -113,8 +113,7 @@ public sealed partial class ReadmeTests
     private static async Task<string> StoppedAsync(NodeUnderTest node)
     {
         if (!node.IsRunning) return node.Directory;
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync());
+        await node.TerminateAsync();
         return node.Directory;
     }
 

@@ -22,4 +22,4 @@ public sealed class SingleNode : IAsyncLifetime
 }
 
 [CollectionDefinition(nameof(SingleNode))]
-public sealed class SingleNodeTests : ICollectionFixture<SingleNode>;
+public sealed class SingleNodeTests : ICollectionFixture<SingleNode>, IClassFixture<LeftoverCheck>;

@@ -154,9 +154,8 @@ public sealed class ClusterTests
         await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 2);
         Assert.Equal(Outcome.Applied, await Client.PutAsync(cluster.Nodes[0].Url, "a", "kept"));
         NodeUnderTest last = cluster.Nodes[0];
-        await Wait.UntilAsync(
-            "it is applied there, and the replica knows its age",
-            async () => await Stale() is { Status: 200 } read && read.Headers["RaftKv-Age-Ms"] != "unknown");
+        await cluster.WaitLevelAsync();
+        await cluster.SettledAsync();
         foreach (NodeUnderTest other in cluster.Others(last)) await other.KillAsync();
         RawResponse linearizable = await RawHttp.OnceAsync(last.ClientPort, "GET", "/v1/kv/a", null, ("RaftKv-Timeout", "200"));
         Assert.Contains(linearizable.Status, (int[])[503, 504]); // Whether it takes another to lead still, or knows better by then.
@@ -165,8 +164,7 @@ public sealed class ClusterTests
         // Nobody has said anything while the linearizable read waited in vain.
         Assert.InRange(long.Parse(stale.Headers["RaftKv-Age-Ms"]), 200, 60_000);
 
-        last.Signal(Posix.Terminate);
-        Assert.Equal(0, await last.WaitForExitAsync());
+        await last.TerminateAsync();
         last.Start();
         await Wait.UntilAsync("it answers again", async () => (await Client.Http.GetAsync(new Uri(last.Url, "/livez"))).IsSuccessStatusCode);
         RawResponse restarted = await Stale();
@@ -208,8 +206,7 @@ public sealed class ClusterTests
         await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 2);
         NodeUnderTest node = cluster.Nodes[0];
         await Client.PutAsync(node.Url, "a", "1");
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync());
+        await node.TerminateAsync();
         Assert.False(File.Exists(Path.Combine(node.Directory, "node.pid")));
 
         node.Start(arguments: ["--name", "n1", "--data-dir", node.Directory, "--listen-client", $"127.0.0.1:{node.ClientPort}", "--listen-peer", $"127.0.0.1:{node.PeerPort}"]);

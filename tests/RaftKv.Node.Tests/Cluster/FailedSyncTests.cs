@@ -117,8 +117,7 @@ public sealed class FailedSyncTests
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1, 1, s_busy);
         NodeUnderTest node = cluster.Nodes[0];
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync());
+        await node.TerminateAsync();
         List<WriteLoad> loads = [];
         foreach (FailingCall failing in s_underLoad)
         {

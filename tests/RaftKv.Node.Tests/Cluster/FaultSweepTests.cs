@@ -51,8 +51,7 @@ public sealed partial class FaultSweepTests(ITestOutputHelper output)
         WriteLoad load = new([node], clients: 1);
         await load.MoreAppliedAsync(Writes);
         await load.StopAsync();
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync());
+        await node.TerminateAsync();
 
         string parent = Path.GetDirectoryName(node.Directory)!;
         return

@@ -19,6 +19,7 @@ public sealed class FullDiskTests
         NodeUnderTest full = cluster.Nodes[0];
         NodeUnderTest other = cluster.Nodes[1];
         using SmallDisk disk = new(full.Directory, mebibytes: 96);
+        await using NodeUnderTest endedBeforeUnmount = full;
         disk.Fill(mebibytes: 40);
         full.Start();
         foreach (NodeUnderTest node in cluster.Others(full)) node.Start(arguments: [.. node.Arguments.Select(word => word == $"{Floor}" ? $"{1L << 60}" : word)]);
@@ -67,6 +68,7 @@ public sealed class FullDiskTests
         await using TestCluster cluster = TestCluster.Make(3, 1, s_options);
         NodeUnderTest full = cluster.Nodes[0];
         using SmallDisk disk = new(full.Directory, mebibytes: 48);
+        await using NodeUnderTest endedBeforeUnmount = full;
         foreach (NodeUnderTest node in cluster.Nodes) node.Start();
         await cluster.WaitReadyAsync();
         await LeadAsync(cluster.Nodes[1]);
@@ -93,6 +95,7 @@ public sealed class FullDiskTests
         await using TestCluster cluster = TestCluster.Make(3, 1, [.. s_options, "--snapshot-entries", "200", "--catch-up-entries", "20"]);
         NodeUnderTest full = cluster.Nodes[0];
         using SmallDisk disk = new(full.Directory, mebibytes: 96);
+        await using NodeUnderTest endedBeforeUnmount = full;
         foreach (NodeUnderTest node in cluster.Nodes) node.Start();
         await cluster.WaitReadyAsync();
         await full.KillAsync();

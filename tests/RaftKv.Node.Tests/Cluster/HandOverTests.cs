@@ -72,8 +72,7 @@ public sealed class HandOverTests
         for (int shard = 1; shard <= 4; shard++) Assert.Equal(HttpStatusCode.OK, (await TransferAsync(cluster.Nodes[1], shard, """{"to":"n1"}""")).Status);
         WriteLoad load = new(cluster.Others(stopped));
         await load.MoreAppliedAsync(100);
-        stopped.Signal(Posix.Terminate);
-        Assert.Equal(0, await stopped.WaitForExitAsync());
+        await stopped.TerminateAsync();
         await load.MoreAppliedAsync(100);
         await load.StopAsync();
         load.AssertAllAcknowledged();
@@ -128,8 +127,7 @@ public sealed class HandOverTests
         await using TestCluster cluster = await TestCluster.StartAsync(3);
         NodeUnderTest leader = await cluster.LeaderAsync();
         ulong term = await TermAsync(leader);
-        leader.Signal(Posix.Terminate);
-        Assert.Equal(0, await leader.WaitForExitAsync());
+        await leader.TerminateAsync();
         // Handed over, not lost: the very next term has its leader.
         Assert.Equal(Outcome.Applied, await Client.PutAsync(cluster.Others(leader).First().Url, "key", "value"));
         foreach (NodeUnderTest other in cluster.Others(leader)) Assert.Equal(term + 1, await TermAsync(other));

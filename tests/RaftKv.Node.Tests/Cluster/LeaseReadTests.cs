@@ -8,6 +8,7 @@ public sealed class LeaseReadTests
     public async Task With_leases_a_read_that_asks_for_one_says_whether_it_had_one_through_any_node()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 1, "--lease-reads", "true");
+        await cluster.SettledAsync();
         NodeUnderTest leader = await cluster.LeaderAsync();
         foreach (NodeUnderTest node in cluster.Nodes)
         {
@@ -18,14 +19,9 @@ public sealed class LeaseReadTests
                 Assert.Equal((200, node.Name, leader.Name), (read.Status, read.Text, read.Headers["RaftKv-Node"]));
                 return read.Headers["RaftKv-Consistency"] == "lease";
             });
-
-            // A follower serves reads itself only once a round of heartbeats has shown that it is up to date.
-            await Wait.UntilAsync("a read that the node serves itself", async () =>
-            {
-                RawResponse plain = await RawHttp.OnceAsync(node.ClientPort, "GET", "/v1/kv/a");
-                Assert.Equal((node.Name, "linearizable"), (plain.Text, plain.Headers["RaftKv-Consistency"]));
-                return plain.Headers["RaftKv-Node"] == node.Name;
-            });
+            RawResponse plain = await RawHttp.OnceAsync(node.ClientPort, "GET", "/v1/kv/a");
+            Assert.Equal((node.Name, "linearizable"), (plain.Text, plain.Headers["RaftKv-Consistency"]));
+            Assert.Equal(node.Name, plain.Headers["RaftKv-Node"]);
         }
     }
 

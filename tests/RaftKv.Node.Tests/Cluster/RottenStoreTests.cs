@@ -18,8 +18,7 @@ public sealed class RottenStoreTests
         string[] keys = [.. Enumerable.Range(0, 20).Select(i => $"key-{i}")];
         string value = new('v', Value);
         foreach (string key in keys) Assert.Equal(Outcome.Applied, await Client.PutAsync(rotten.Url, key, value));
-        rotten.Signal(Posix.Terminate); // A clean stop flushes the stores.
-        Assert.Equal(0, await rotten.WaitForExitAsync());
+        await rotten.TerminateAsync(); // A clean stop flushes the stores.
         string store = Directory.GetDirectories(Path.Combine(rotten.Directory, "shards", "1")).Single();
         string file = isManifest
             ? Path.Combine(store, (await File.ReadAllTextAsync(Path.Combine(store, "CURRENT"))).Trim())
@@ -28,11 +27,7 @@ public sealed class RottenStoreTests
         rotten.Start();
 
         // Stale reads go to the local store and hit the corruption. From then on, other nodes answer them.
-        await Wait.UntilAsync("replica 1 of shard 1 is stopped", async () =>
-        {
-            foreach (string key in keys) await Client.Http.GetAsync(new Uri(rotten.Url, $"/v1/kv/{key}?consistency=stale"));
-            return (await StoppedAsync(rotten)).Length == 1;
-        }, () => rotten.Output);
+        await RepeatUntilStoppedAsync(rotten, keys, ReadStaleAsync);
         JsonElement stopped = (await StoppedAsync(rotten)).Single();
         Assert.Equal(1, stopped.GetProperty("shard").GetInt32());
         Assert.Contains(store, stopped.GetProperty("reason").GetString(), StringComparison.Ordinal);
@@ -54,19 +49,14 @@ public sealed class RottenStoreTests
         foreach (string key in keys) Assert.Equal(value, await Client.GetAsync(broken.Url, key));
 
         // A flush reads table files too. After a clean restart, none is under way that could fail before a client's read does.
-        broken.Signal(Posix.Terminate);
-        Assert.Equal(0, await broken.WaitForExitAsync());
+        await broken.TerminateAsync();
         broken.Start();
         await broken.WaitReadyAsync();
 
         string store = Directory.GetDirectories(Path.Combine(broken.Directory, "shards", "1")).Single();
         string trace = Path.Combine(cluster.DirectoryPath, "strace.txt");
         await Strace.AttachAsync(trace, broken, new FailingCall("pread64", "EIO", 1, Directory.GetFiles(store, "*.sst")));
-        await Wait.UntilAsync("replica 1 of shard 1 is stopped", async () =>
-        {
-            foreach (string key in keys) await Client.Http.GetAsync(new Uri(broken.Url, $"/v1/kv/{key}?consistency=stale"));
-            return (await StoppedAsync(broken)).Length == 1;
-        }, () => $"{Strace.InjectedAt(trace).Length} reads have failed. {broken.Output}");
+        await RepeatUntilStoppedAsync(broken, keys, ReadStaleAsync);
         await AssertOnlyShard1StoppedAsync(broken, $"store {store}: (get|scan)", keys);
     }
 
@@ -94,11 +84,7 @@ public sealed class RottenStoreTests
         string trace = Path.Combine(cluster.DirectoryPath, "strace.txt");
         await Strace.AttachAsync(trace, broken, new FailingCall("pread64", "EIO", 1, tables[..2]));
         broken.Signal(Posix.Continue);
-        await Wait.UntilAsync("replica 1 of shard 1 is stopped", async () =>
-        {
-            foreach (string key in keys) await Client.PutAsync(broken.Url, key, "again");
-            return (await StoppedAsync(broken)).Length == 1;
-        }, () => $"{Strace.InjectedAt(trace).Length} reads have failed. {broken.Output}");
+        await RepeatUntilStoppedAsync(broken, keys, (url, key) => Client.PutAsync(url, key, "again"));
         await AssertOnlyShard1StoppedAsync(broken, $"store {store}: (write|flush|background work)", keys);
     }
 
@@ -112,8 +98,7 @@ public sealed class RottenStoreTests
         string[] keys = [.. Enumerable.Range(0, 20).Select(i => $"key-{i}")];
         foreach (string key in keys) Assert.Equal(Outcome.Applied, await Client.PutAsync(node.Url, key, "value"));
         await Strace.AttachAsync(Path.Combine(cluster.DirectoryPath, "strace.txt"), node, new FailingCall("pread64", "EIO", 1, "shards/1/1/######.sst"));
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync());
+        await node.TerminateAsync();
         Assert.Matches("Shard 1: not flushed, for its store is damaged: store .*: flush failed: IO error: While pread", node.Output);
         Assert.DoesNotContain("Shard 2: not flushed", node.Output, StringComparison.Ordinal);
         Assert.Contains("Stopped", node.Output, StringComparison.Ordinal);
@@ -123,6 +108,16 @@ public sealed class RottenStoreTests
         await node.WaitReadyAsync();
         foreach (string key in keys) Assert.Equal("value", await Client.GetAsync(node.Url, key));
     }
+
+    private static Task RepeatUntilStoppedAsync(NodeUnderTest node, string[] keys, Func<Uri, string, Task> request) =>
+        Wait.UntilAsync($"a replica on {node.Name} has stopped", async () =>
+        {
+            foreach (string key in keys) await request(node.Url, key);
+            return (await StoppedAsync(node)).Length == 1;
+        });
+
+    private static Task<HttpResponseMessage> ReadStaleAsync(Uri node, string key) =>
+        Client.Http.GetAsync(new Uri(node, $"/v1/kv/{key}?consistency=stale"));
 
     /// <param name="operation">A pattern for the store and the operation whose read has failed.</param>
     private static async Task AssertOnlyShard1StoppedAsync(NodeUnderTest node, string operation, string[] keys)

@@ -19,8 +19,7 @@ public sealed class SyscallOrderTests
         node.Start(before: [.. Strace.Before(trace, "trace=pwrite64,fdatasync,fsync,rename,sendto,sendmsg"), "-s", "4096"]);
         await node.WaitReadyAsync();
         for (int i = 0; i < Writes; i++) Assert.Equal(Outcome.Applied, await Client.PutAsync(node.Url, $"key-{i}-", "value"));
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync());
+        await node.TerminateAsync();
 
         string log = Path.Combine(node.Directory, "log");
         HashSet<string> unsynced = [];
@@ -101,8 +100,7 @@ public sealed class SyscallOrderTests
         node.Start(before: Strace.Before(trace, "trace=pwrite64,fdatasync,fsync,rmdir,fadvise64"));
         string shard = Path.Combine(node.Directory, "shards", "1");
         await Wait.UntilAsync("a snapshot is installed", () => Task.FromResult(Directory.Exists(Path.Combine(shard, "2")) && !Directory.Exists(Path.Combine(shard, "1"))), () => node.Output);
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync());
+        await node.TerminateAsync();
 
         SystemCall[] calls = [.. Strace.Read(trace)];
         string staged = Path.Combine(shard, "2");

@@ -13,4 +13,4 @@ public sealed class OneShard : IAsyncLifetime
 }
 
 [CollectionDefinition(nameof(OneShard))]
-public sealed class OneShardTests : ICollectionFixture<OneShard>;
+public sealed class OneShardTests : ICollectionFixture<OneShard>, IClassFixture<LeftoverCheck>;

@@ -87,7 +87,7 @@ public sealed class DirectTlsNode : DirectNode
 }
 
 [CollectionDefinition(nameof(DirectTlsNode))]
-public sealed class DirectTlsNodeTests : ICollectionFixture<DirectTlsNode>;
+public sealed class DirectTlsNodeTests : ICollectionFixture<DirectTlsNode>, IClassFixture<LeftoverCheck>;
 
 [CollectionDefinition(nameof(DirectNode))]
-public sealed class DirectNodeTests : ICollectionFixture<DirectNode>;
+public sealed class DirectNodeTests : ICollectionFixture<DirectNode>, IClassFixture<LeftoverCheck>;

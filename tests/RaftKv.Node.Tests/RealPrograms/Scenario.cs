@@ -4,7 +4,7 @@ using Grpc.Core;
 
 namespace RaftKv.Node.Tests.RealPrograms;
 
-/// <summary>The directory and the programs of one test. The directory, with all logs, stays if the test has failed.</summary>
+/// <summary>The directory and the programs of one test. If the test fails, the directory is kept as evidence.</summary>
 internal sealed class Scenario : IAsyncDisposable
 {
     /// <summary>Patroni and Vault wait for a lease to end, and Kubernetes takes long to start.</summary>
@@ -80,7 +80,13 @@ internal sealed class Scenario : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         foreach (Daemon daemon in Enumerable.Reverse(_daemons)) await daemon.DisposeAsync();
-        if (TestContext.Current.TestState?.Result == TestResult.Failed) Console.WriteLine($"the logs are in {DirectoryPath}");
-        else _directory.Delete(recursive: true);
+        if (TestContext.Current.TestState?.Result == TestResult.Failed)
+        {
+            Evidence evidence = new();
+            evidence.CopyData(DirectoryPath);
+            Console.WriteLine(evidence.Notice);
+        }
+
+        _directory.Delete(recursive: true);
     }
 }

@@ -19,7 +19,7 @@ public sealed class AbsentNodeTests(GuardedTrio trio) : IAsyncLifetime
         await trio.SucceedsAsync("PUT /v1/kv/pat/k", "v");
     }
 
-    public ValueTask DisposeAsync() => default;
+    public ValueTask DisposeAsync() => new(trio.HealAsync());
 
     [Fact]
     public async Task A_node_that_is_down_is_named_and_catches_up_before_it_writes()

@@ -57,6 +57,7 @@ public abstract class GuardedCluster(int nodes, int shards, params string[] opti
     {
         if (!Directory.Exists(Folder.PathOf(node.Name))) Folder.IssueNode([node.Name], []);
         Directory.CreateDirectory(Path.GetDirectoryName(AuditPathOf(node))!);
+        node.RootTls = () => Tls("root");
         node.Start(["env", $"RAFTKV_TLS_DIR={Folder.PathOf(node.Name)}", $"RAFTKV_AUDIT_LOG={AuditPathOf(node)}", "no_proxy=127.0.0.1"], arguments);
     }
 
@@ -155,4 +156,4 @@ public abstract class GuardedCluster(int nodes, int shards, params string[] opti
 public sealed class GuardedNode() : GuardedCluster(1, 4, "--time-scale-percent", "10", "--disk-stall-timeout", "20000", "--election-timeout-ms", "5000");
 
 [CollectionDefinition(nameof(GuardedNode))]
-public sealed class GuardedNodeTests : ICollectionFixture<GuardedNode>;
+public sealed class GuardedNodeTests : ICollectionFixture<GuardedNode>, IClassFixture<LeftoverCheck>;

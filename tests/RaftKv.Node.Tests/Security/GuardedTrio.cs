@@ -15,4 +15,4 @@ public sealed class GuardedTrio() : GuardedCluster(3, 2, "--allow-insecure", "an
 }
 
 [CollectionDefinition(nameof(GuardedTrio))]
-public sealed class GuardedTrioTests : ICollectionFixture<GuardedTrio>;
+public sealed class GuardedTrioTests : ICollectionFixture<GuardedTrio>, IClassFixture<LeftoverCheck>;

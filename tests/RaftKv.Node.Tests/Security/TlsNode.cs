@@ -30,6 +30,7 @@ public sealed class TlsNode : IAsyncLifetime
         }
 
         Folder.IssueNode(["n1"], []);
+        Node.RootTls = () => As("root");
         Node.Start(before: ["env", $"RAFTKV_TLS_DIR={Folder.PathOf("n1")}"]);
         await Wait.UntilAsync("the node is ready", async () => (await AskAsync(null, "/readyz")).Status == 200, () => Node.Output);
     }
@@ -54,4 +55,4 @@ public sealed class TlsNode : IAsyncLifetime
 }
 
 [CollectionDefinition(nameof(TlsNode))]
-public sealed class TlsNodeTests : ICollectionFixture<TlsNode>;
+public sealed class TlsNodeTests : ICollectionFixture<TlsNode>, IClassFixture<LeftoverCheck>;

@@ -141,8 +141,7 @@ public sealed class RefusedStartTests
         await using TestCluster cluster = await TestCluster.StartAsync(1);
         NodeUnderTest node = cluster.Nodes[0];
         Assert.Equal(Outcome.Applied, await Client.PutAsync(node.Url, "a", "1"));
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync());
+        await node.TerminateAsync();
 
         string[] arguments = node.Arguments;
         string members = arguments[5];
@@ -162,8 +161,7 @@ public sealed class RefusedStartTests
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1, 1, "--cluster-token", "T");
         NodeUnderTest node = cluster.Nodes[0];
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync());
+        await node.TerminateAsync();
 
         string[] withoutToken = node.Arguments[..^2];
         string moved = withoutToken[5] + ",n2=127.0.0.1:2";
@@ -171,8 +169,7 @@ public sealed class RefusedStartTests
         await AssertRefusedAsync(node, Refused, "belongs to cluster", [.. withoutToken, "--cluster-token", "another"]);
         node.Start(arguments: withoutToken);
         await node.WaitReadyAsync();
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync());
+        await node.TerminateAsync();
 
         File.Delete(Path.Combine(node.Directory, "peers"));
         await AssertRefusedAsync(node, Refused, "peers is lost: start once with --cluster-token too", withoutToken);
@@ -206,8 +203,7 @@ public sealed class RefusedStartTests
         node.Start();
         await node.WaitForProcessIdAsync();
         await Wait.UntilAsync("the node answers", async () => (await Client.Http.GetAsync(new Uri(node.Url, "/livez"))).IsSuccessStatusCode);
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync());
+        await node.TerminateAsync();
         await AssertRefusedAsync(node, Refused, "the client port and the peer port are swapped", [.. swapped[..4], .. swapped[6..]]);
     }
 
@@ -262,8 +258,7 @@ public sealed class RefusedStartTests
         TestCluster cluster = await TestCluster.StartAsync(1);
         NodeUnderTest node = cluster.Nodes[0];
         for (int i = 0; i < 5; i++) Assert.Equal(Outcome.Applied, await Client.PutAsync(node.Url, $"key-{i}", "1"));
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync());
+        await node.TerminateAsync();
         return cluster;
     }
 

@@ -11,8 +11,7 @@ public sealed class StopDuringStartTests
         await using TestCluster cluster = await TestCluster.StartAsync(1);
         NodeUnderTest node = cluster.Nodes[0];
         Assert.Equal(Outcome.Applied, await Client.PutAsync(node.Url, "key", "value"));
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync());
+        await node.TerminateAsync();
 
         string current = Path.Combine(node.Directory, "shards", "1", "1", "CURRENT");
         File.Move(current, current + ".away");
@@ -20,8 +19,7 @@ public sealed class StopDuringStartTests
         node.Start();
         await node.WaitForProcessIdAsync();
         Stopwatch watch = Stopwatch.StartNew();
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync());
+        await node.TerminateAsync();
         Assert.InRange(watch.Elapsed.TotalSeconds, 0, 10);
         Assert.DoesNotContain("starts with", node.Output[node.Output.LastIndexOf("flushed", StringComparison.Ordinal)..], StringComparison.Ordinal);
 
@@ -39,8 +37,7 @@ public sealed class StopDuringStartTests
         NodeUnderTest node = cluster.Nodes[0];
         node.Start();
         await node.WaitForProcessIdAsync();
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync());
+        await node.TerminateAsync();
         Assert.Contains("the stores are flushed", node.Output, StringComparison.Ordinal);
     }
 }

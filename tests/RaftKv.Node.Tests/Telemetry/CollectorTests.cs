@@ -23,8 +23,7 @@ public sealed class CollectorTests
         await RawHttp.OnceAsync(node.ClientPort, "GET", "/v1/kv?prefix=traced&limit=17&traced");
         await RawHttp.OnceAsync(node.ClientPort, "BREW", "/v1/txn");
         using (RawHttp old = new(node.ClientPort)) await old.SendRawAsync("GET /livez/none HTTP/1.0\r\n\r\n");
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync()); // Stopping sends what is not sent yet.
+        await node.TerminateAsync(); // Stopping sends what is not sent yet.
 
         string spans = collector.Received("/v1/traces");
         Assert.Contains(Latin(Convert.FromHexString(TraceId)), spans, StringComparison.Ordinal);
@@ -46,8 +45,7 @@ public sealed class CollectorTests
         await using TestCluster cluster = await TestCluster.StartAsync(1, 1, "--otlp-endpoint", $"http://127.0.0.1:{FreePorts.Next()}");
         NodeUnderTest node = cluster.Nodes[0];
         Assert.Equal(200, (await RawHttp.OnceAsync(node.ClientPort, "PUT", "/v1/kv/a", [1])).Status);
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync());
+        await node.TerminateAsync();
         Assert.Contains("Stopped; the stores are flushed", node.Output, StringComparison.Ordinal);
     }
 

@@ -60,8 +60,7 @@ public sealed class LogQueueTests
             for (int i = 0; i < 2_000; i++) Assert.Equal(404, (await client.SendAsync("GET", "/v1/kv/none")).Status);
 
         Task<string> gap = isReadAgain ? Task.Run(ReadUntilStoppedAsync) : Task.FromResult("");
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync());
+        await node.TerminateAsync();
         if (isReadAgain) Assert.Matches(@"warn  RaftKv\.Node\.Log \d+ log lines were dropped", await gap.WaitAsync(Wait.Limit));
 
         async Task<string> ReadUntilStoppedAsync()

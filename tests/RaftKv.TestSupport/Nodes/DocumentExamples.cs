@@ -85,11 +85,16 @@ public static partial class DocumentExamples
 
     private static string Joined(IEnumerable<string> lines) => string.Join('\n', lines).TrimEnd('\n');
 
+    /// <summary>In make test-long, the file must be an input of the stage. Otherwise a change to it would leave a stale pass.</summary>
     public static string PathOf(string document)
     {
         DirectoryInfo? directory = new(AppContext.BaseDirectory);
         while (directory is not null && !File.Exists(Path.Combine(directory.FullName, "RaftKv.sln"))) directory = directory.Parent;
-        return Path.Combine(directory!.FullName, document);
+        string path = Path.Combine(directory!.FullName, document);
+        bool isSource = File.Exists(path) && !document.StartsWith("artifacts/", StringComparison.Ordinal);
+        if (isSource && Environment.GetEnvironmentVariable("STAGE_INPUTS") is { } inputs)
+            Assert.True(File.ReadLines(inputs).Contains(document), $"{document} is not listed in {inputs}; see inputs_of in tests/run.sh");
+        return path;
     }
 
     [GeneratedRegex("""(?:'[^']*'|"[^"]*"|[^\s'"])+""")]

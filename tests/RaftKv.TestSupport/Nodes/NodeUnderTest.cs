@@ -1,20 +1,28 @@
 using System.Diagnostics;
 using System.Globalization;
+using System.Net.Security;
 using RaftKv.Testing.Processes;
 
 namespace RaftKv.TestSupport.Nodes;
 
 /// <summary>A raftkv-node in a process of its own, with its ports and directory, which outlive its processes.</summary>
+/// <remarks>The end of a process counts as a crash unless the test has signalled, awaited or announced it.</remarks>
 public sealed class NodeUnderTest : IAsyncDisposable
 {
+    private const int CrashLogLines = 30;
+    private static readonly TimeSpan s_statusLimit = TimeSpan.FromSeconds(5);
+
     private readonly NodeProcess _node;
+    private readonly List<string> _crashes = [];
+    private bool _isExitExpected;
+    private bool _isPaused;
 
     public NodeUnderTest(string name, string directory, string initialCluster, int clientPort, int peerPort, string[] options)
-        : this(new NodeSetup(name, directory, initialCluster, clientPort, peerPort, options), guardian: null)
+        : this(new NodeProcess(new NodeSetup(name, directory, initialCluster, clientPort, peerPort, options), guardian: null))
     {
     }
 
-    internal NodeUnderTest(NodeSetup setup, Guardian? guardian) => _node = new NodeProcess(setup, guardian);
+    internal NodeUnderTest(NodeProcess node) => _node = node;
 
     public static string Program { get; } = Environment.GetEnvironmentVariable("RAFTKV_NODE") ?? FindProgram();
 
@@ -44,13 +52,31 @@ public sealed class NodeUnderTest : IAsyncDisposable
     /// <summary>All it has written to standard output and error.</summary>
     public string Output => _node.Output;
 
+    /// <summary>Set this for a node that demands TLS, so that the checks of its cluster can connect as root.</summary>
+    public Func<SslClientAuthenticationOptions>? RootTls { get; set; }
+
+    /// <summary>What <see cref="RecordStatusAsync"/> has last seen: the answer to /v1/status, or why there was none.</summary>
+    internal string LastStatus { get; private set; } = "the node was not running";
+
     /// <param name="before">A program that runs it, with its arguments: strace.</param>
     /// <param name="arguments">Null: the usual ones.</param>
     /// <param name="program">Null: <see cref="Program"/>.</param>
-    public void Start(string[]? before = null, string[]? arguments = null, string? program = null) =>
+    public void Start(string[]? before = null, string[]? arguments = null, string? program = null)
+    {
+        RecordCrash();
+        (_isExitExpected, _isPaused) = (false, false);
         _node.Start([.. before ?? [], program ?? Program, .. arguments ?? Arguments]);
+    }
 
-    public void Signal(int signal) => Posix.Signal(ProcessId, signal);
+    public void Signal(int signal)
+    {
+        Posix.Signal(ProcessId, signal);
+        if (signal is Posix.Stop or Posix.Continue) _isPaused = signal == Posix.Stop;
+        if (signal is Posix.Kill or Posix.Terminate or Posix.Interrupt) ExpectExit();
+    }
+
+    /// <summary>Announces that the current process may end by itself, for a test that does not wait for that.</summary>
+    public void ExpectExit() => _isExitExpected = true;
 
     /// <summary>Sends SIGSTOP, and waits until it has taken effect.</summary>
     public Task PauseAsync()
@@ -67,13 +93,26 @@ public sealed class NodeUnderTest : IAsyncDisposable
         await WaitForExitAsync();
     }
 
+    /// <summary>Sends SIGTERM, and waits for exit code 0.</summary>
+    public async Task TerminateAsync()
+    {
+        Signal(Posix.Terminate);
+        int code = await WaitForExitAsync();
+        Assert.True(code == 0, $"{Name} has ended with exit code {code} after SIGTERM:\n{Output}");
+    }
+
     public bool HasEnded => Process!.HasExited;
 
     /// <summary>Completes when the process ends; whoever awaits it alone had better use <see cref="WaitForExitAsync"/>.</summary>
-    public Task EndedAsync() => Process!.WaitForExitAsync();
+    public Task EndedAsync()
+    {
+        ExpectExit();
+        return Process!.WaitForExitAsync();
+    }
 
     public async Task<int> WaitForExitAsync()
     {
+        ExpectExit();
         using CancellationTokenSource limit = new(Wait.Limit);
         try
         {
@@ -106,7 +145,57 @@ public sealed class NodeUnderTest : IAsyncDisposable
     /// <summary>The state of this node and of the founders, for the message of a test that fails.</summary>
     public Task<string> DiagnoseAsync() => NodeDiagnosis.OfAsync(Founders.Prepend(this).Distinct());
 
-    public ValueTask DisposeAsync() => new(_node.KillAsync(entireProcessTree: true));
+    public async ValueTask DisposeAsync()
+    {
+        await RecordStatusAsync();
+        await DiscardProcessAsync();
+    }
+
+    internal Task DiscardProcessAsync()
+    {
+        RecordCrash();
+        return _node.KillAsync(entireProcessTree: true);
+    }
+
+    /// <summary>Sends a GET on a new connection, and closes it, because some tests count a node's connections.</summary>
+    internal async Task<RawResponse> InspectAsync(string path, TimeSpan limit)
+    {
+        using HttpClient http = new(new SocketsHttpHandler { UseProxy = false, SslOptions = RootTls?.Invoke() }) { Timeout = limit };
+        string scheme = RootTls is null ? "http" : "https";
+        using HttpResponseMessage response = await http.GetAsync(new Uri($"{scheme}://{Url.Authority}{path}"));
+        var headers = response.Headers.ToDictionary(header => header.Key, header => header.Value.First(), StringComparer.OrdinalIgnoreCase);
+        return new RawResponse((int)response.StatusCode, headers, await response.Content.ReadAsByteArrayAsync());
+    }
+
+    internal async Task RecordStatusAsync()
+    {
+        if (!_node.IsAlive) return;
+        try
+        {
+            LastStatus = _isPaused ? "the node was paused" : (await InspectAsync("/v1/status", s_statusLimit)).Text;
+        }
+        catch (Exception failure) // Whatever a test has done to the node or its certificates, the cleanup must continue.
+        {
+            LastStatus = $"the node did not answer: {failure.Message}";
+        }
+    }
+
+    /// <summary>Describes each crash since the last call.</summary>
+    internal string[] TakeCrashes()
+    {
+        RecordCrash();
+        string[] crashes = [.. _crashes];
+        _crashes.Clear();
+        return crashes;
+    }
+
+    private void RecordCrash()
+    {
+        if (_isExitExpected || Process is not { HasExited: true } process) return;
+        ExpectExit(); // Each crash is recorded once.
+        string lastLines = string.Join('\n', Output.Split('\n').TakeLast(CrashLogLines));
+        _crashes.Add($"{Name} has ended unexpectedly with exit code {process.ExitCode}:\n{lastLines}");
+    }
 
     private async Task<bool> IsReadyOrEndedAsync() => HasEnded || await _node.IsReadyAsync(Client.Http);
 

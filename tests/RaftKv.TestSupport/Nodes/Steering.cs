@@ -7,22 +7,16 @@ namespace RaftKv.TestSupport.Nodes;
 public static class Steering
 {
     /// <summary>A node with a directory in the cluster's and ports of its own. Start it with <see cref="Joining"/>.</summary>
-    public static NodeUnderTest Outsider(this TestCluster cluster, string name, params string[] options) =>
+    public static NodeUnderTest Outsider(this TestCluster cluster, string name, params string[] options) => cluster.Adopt(
         new(name, Path.Combine(cluster.DirectoryPath, name), cluster.Nodes[0].Arguments[5], FreePorts.Next(), FreePorts.Next(), options)
         {
             Founders = cluster.Nodes,
-        };
+        });
 
     /// <summary>The node's arguments without --initial-cluster.</summary>
     public static string[] Restarting(this NodeUnderTest node) => [.. node.Arguments[..4], .. node.Arguments[6..]];
 
     public static string[] Joining(this NodeUnderTest node, int port) => [.. node.Restarting(), "--join", $"127.0.0.1:{port}"];
-
-    public static async Task TerminateAsync(this NodeUnderTest node)
-    {
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync());
-    }
 
     public static Task SaysAsync(this NodeUnderTest node, string text) =>
         Wait.UntilAsync(

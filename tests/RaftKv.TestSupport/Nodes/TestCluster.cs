@@ -4,14 +4,18 @@ using RaftKv.Testing.Processes;
 namespace RaftKv.TestSupport.Nodes;
 
 /// <summary>Nodes n1…n on ports of their own, in a directory that goes with the cluster.</summary>
+/// <remarks>A node that crashes fails the test, and a failed test keeps evidence. See <see cref="SuperviseClustersAttribute"/>.</remarks>
 public sealed class TestCluster : IAsyncDisposable
 {
     private readonly Guardian _guardian = new();
+    private readonly SupervisedCluster _supervised;
 
     private TestCluster(int nodes, int shards, string[] options)
     {
-        Nodes = [.. NodeSetup.OfCluster(DirectoryPath, nodes, shards, options).Select(setup => new NodeUnderTest(setup, _guardian))];
+        NodeSetup[] setups = NodeSetup.OfCluster(DirectoryPath, nodes, shards, options);
+        Nodes = [.. setups.Select(setup => new NodeUnderTest(new NodeProcess(setup, _guardian)))];
         foreach (NodeUnderTest node in Nodes) node.Founders = Nodes;
+        _supervised = SupervisedCluster.Register(Nodes, DirectoryPath, _guardian);
     }
 
     /// <summary>The options of a cluster whose shards count by themselves, as in release 1.1.</summary>
@@ -35,7 +39,7 @@ public sealed class TestCluster : IAsyncDisposable
         }
         catch
         {
-            await cluster.DisposeAsync(); // Nobody else can: nodes that were left running would slow down all further tests.
+            await cluster.EndAsync(hasFailed: true); // The caller cannot, and nodes that were left running would slow down later tests.
             throw;
         }
     }
@@ -43,6 +47,23 @@ public sealed class TestCluster : IAsyncDisposable
     public async Task WaitReadyAsync()
     {
         foreach (NodeUnderTest node in Nodes) await node.WaitReadyAsync();
+    }
+
+    /// <summary>
+    /// Waits until every member has reported to the controller, no operation is running, and every replica knows its age and agrees with
+    /// the controller about its leader. Readiness promises none of this. All members must be running.
+    /// </summary>
+    public async Task SettledAsync()
+    {
+        if (await ClusterChecks.WaitForNoneAsync(() => ClusterChecks.FindUnsettledAsync(_supervised.Nodes)) is { } problem)
+            Wait.Fail("the cluster has settled", problem);
+    }
+
+    /// <summary>Supervises and disposes a further node with this cluster, and returns it. <see cref="Nodes"/> does not change.</summary>
+    public NodeUnderTest Adopt(NodeUnderTest node)
+    {
+        _supervised.Nodes.Add(node);
+        return node;
     }
 
     /// <summary>The node that leads shard 1, by the word of the node itself.</summary>
@@ -75,9 +96,13 @@ public sealed class TestCluster : IAsyncDisposable
 
     public IEnumerable<NodeUnderTest> Others(NodeUnderTest node) => Nodes.Where(other => other != node);
 
-    public async ValueTask DisposeAsync()
+    public ValueTask DisposeAsync() => new(EndAsync(hasFailed: false));
+
+    private async Task EndAsync(bool hasFailed)
     {
-        foreach (NodeUnderTest node in Nodes) await node.DisposeAsync();
-        await _guardian.DisposeAsync();
+        // Every status is recorded before the first kill, which would change what the other nodes report.
+        await Task.WhenAll(_supervised.Nodes.Select(node => node.RecordStatusAsync()));
+        foreach (NodeUnderTest node in _supervised.Nodes) await node.DiscardProcessAsync();
+        await SuperviseClustersAttribute.RetireAsync(_supervised, hasFailed);
     }
 }

@@ -7,6 +7,10 @@ internal static class ClientCluster
 {
     public static RaftKvTestClusterOptions Options => new() { NodeProgram = NodeUnderTest.Program, Timeout = Wait.Limit };
 
-    public static Task<RaftKvTestCluster> StartAsync(int nodes, int shards = 1, params string[] arguments) =>
-        RaftKvTestCluster.StartAsync(Options with { Nodes = nodes, Shards = shards, NodeArguments = arguments });
+    public static async Task<RaftKvTestCluster> StartAsync(int nodes, int shards = 1, params string[] arguments)
+    {
+        var cluster = await RaftKvTestCluster.StartAsync(Options with { Nodes = nodes, Shards = shards, NodeArguments = arguments });
+        SupervisedCluster.Register(cluster);
+        return cluster;
+    }
 }

@@ -23,4 +23,4 @@ public sealed class SequencedNode : IAsyncLifetime
 }
 
 [CollectionDefinition(nameof(SequencedNode))]
-public sealed class SequencedNodeCollection : ICollectionFixture<SequencedNode>;
+public sealed class SequencedNodeCollection : ICollectionFixture<SequencedNode>, IClassFixture<LeftoverCheck>;

@@ -18,7 +18,7 @@ public sealed class FourNodes : IAsyncLifetime
     {
         _cluster = await TestCluster.StartAsync(4, shards: 4);
         Client = new RaftKvClient(N1.Url.Authority);
-        await WaitSteadyAsync();
+        await SettledAsync();
     }
 
     public ValueTask DisposeAsync()
@@ -27,9 +27,7 @@ public sealed class FourNodes : IAsyncLifetime
         return _cluster?.DisposeAsync() ?? default;
     }
 
-    internal Task WaitSteadyAsync() => Wait.UntilAsync("all nodes are up, and all shards are led and have no operation", async () =>
-        (await Client.ListNodesAsync()).Value?.Nodes.All(node => node.Health == "up") == true
-        && (await Client.ListShardsAsync()).Value?.Shards.All(shard => shard is { Leader: not null, Operation: null }) == true);
+    internal Task SettledAsync() => _cluster!.SettledAsync();
 
     internal Task<RawResponse> SendAsync(string method, string target, string body = "") =>
         RawHttp.OnceAsync(N1.ClientPort, method, target, Encoding.UTF8.GetBytes(body));

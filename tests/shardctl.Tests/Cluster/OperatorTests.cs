@@ -21,6 +21,7 @@ public sealed partial class OperatorTests(FourNodes cluster) : IClassFixture<Fou
         await DocumentExamples.CheckAsync("docs/operating/shards.md", ShardctlAsync, Mask);
         await CancelMoveToPausedNodeAsync();
         await DocumentExamples.CheckAsync("docs/operating/nodes.md", ShardctlAsync, Mask);
+        Assert.Equal(0, await cluster.N4.WaitForExitAsync());
         Shardctl.Complained(await cluster.RunAsync("why node n4"), ExitCode.NotFound, "node n4 was removed");
         Assert.Matches(@"\n1 +- +\w+ \w+", (await cluster.RunAsync("node drain n3 --dry-run")).Out); // No target, and the reason.
     }
@@ -39,7 +40,7 @@ public sealed partial class OperatorTests(FourNodes cluster) : IClassFixture<Fou
     [Fact]
     public async Task A_dry_run_of_a_hand_over_answers_with_the_leader_that_stays()
     {
-        await cluster.WaitSteadyAsync();
+        await cluster.SettledAsync();
         ShardInfo shard = (await cluster.Client.GetShardAsync(1, TestContext.Current.CancellationToken)).Value!;
         string to = shard.Replicas.First(replica => replica.Node != shard.Leader).Node;
         RawResponse plan = await cluster.SendAsync("POST", "/v1/admin/shards/1/transfer-leader", $$"""{"to":"{{to}}","dryRun":true}""");
@@ -120,16 +121,12 @@ public sealed partial class OperatorTests(FourNodes cluster) : IClassFixture<Fou
         Assert.Equal("running", Assert.Single((await node.OpenOperationsAsync(busy.Endpoint)).Operations).State);
         Shardctl.Ended ended = await cluster.RunAsync($"op cancel {id} --wait=30s");
         Assert.Equal((0, $"operation {id} is undone: move shard 1 from n3 to n4\ncancelled by an operator\n"), (ended.ExitCode, ended.Out));
-
-        // Otherwise n4's last report could make the cluster look steady while a shard that it led elects another leader.
-        await Wait.UntilAsync("other nodes lead all shards", async () =>
-            (await cluster.Client.ListShardsAsync()).Value?.Shards.All(shard => shard.Leader is not (null or "n4")) == true);
         cluster.N4.Signal(Posix.Continue);
     }
 
     private async Task<string> CurlAsync(string[] words)
     {
-        await cluster.WaitSteadyAsync();
+        await cluster.SettledAsync();
         return (await cluster.SendAsync(Behind("-X") ?? "GET", new Uri(words[^1]).PathAndQuery, Behind("-d") ?? "")).Text;
 
         string? Behind(string option) => words.SkipWhile(word => word != option).ElementAtOrDefault(1);
@@ -138,7 +135,7 @@ public sealed partial class OperatorTests(FourNodes cluster) : IClassFixture<Fou
     /// <summary>Lines of progress are left out, as a terminal shows them only for a moment.</summary>
     private async Task<string> ShardctlAsync(string[] words)
     {
-        await cluster.WaitSteadyAsync();
+        await cluster.SettledAsync();
         Shardctl.Ended ended = await cluster.RunAsync(string.Join(' ', words[1..]).Split(';')[0].Replace("--wait", "--wait=30s"));
         return ended.ExitCode == 0 ? ended.Out : $"{ended.Out}{ended.Error.Replace($":{cluster.N1.ClientPort}", ":2379")}{ended.ExitCode}";
     }

@@ -40,4 +40,4 @@ public sealed class ShardedNode : IAsyncLifetime
 }
 
 [CollectionDefinition(nameof(ShardedNode))]
-public sealed class ShardedNodeCollection : ICollectionFixture<ShardedNode>;
+public sealed class ShardedNodeCollection : ICollectionFixture<ShardedNode>, IClassFixture<LeftoverCheck>;

@@ -32,7 +32,7 @@ public sealed partial class PrometheusTests : IAsyncDisposable
         await using TestCluster cluster = TestCluster.Make(3, 2);
         SecureCluster secure = new(cluster);
         foreach (NodeUnderTest node in cluster.Nodes) secure.Start(node);
-        foreach (NodeUnderTest node in cluster.Nodes) await secure.WaitReadyAsync(node);
+        await cluster.SettledAsync();
         Start(program, secure);
         Assert.Equal(0, (await secure.RunAsAsync("root", "backup", "save", _shop.PathOf("saved.rkb"), "--name", "nightly")).ExitCode);
 

@@ -48,8 +48,7 @@ public sealed partial class FromEtcdTests : IAsyncDisposable
         }
 
         await _shop.EtcdctlAsync(ours, "compact", "--physical", $"{last}");
-        cluster[^1].Signal(Posix.Terminate);
-        await cluster[^1].WaitForExitAsync();
+        await cluster[^1].TerminateAsync();
         await Workshop.VerifyAsync(cluster[^1]);
     }
 

@@ -8,8 +8,9 @@ internal sealed class Workshop : IAsyncDisposable
 {
     private readonly List<Process> _processes = [];
     private readonly List<NodeUnderTest> _nodes = [];
+    private readonly TestCluster _cluster = TestCluster.Make(nodes: 0);
 
-    public string Directory { get; } = System.IO.Directory.CreateTempSubdirectory("restore-").FullName;
+    public string Directory => _cluster.DirectoryPath;
 
     /// <summary>For etcdctl's --user. Null: none.</summary>
     public string? User { get; set; }
@@ -58,7 +59,7 @@ internal sealed class Workshop : IAsyncDisposable
         Shardctl.Ended plan = await Shardctl.RunAsync(["restore", "plan", PathOf(source), "--initial-cluster", members, .. options]);
         Assert.True(plan.ExitCode == 0, plan.Error);
         NodeUnderTest[] nodes = [.. peerPorts.Select((port, i) => new NodeUnderTest($"n{i + 1}", PathOf($"node{_nodes.Count + i}"), members, FreePorts.Next(), port, []))];
-        _nodes.AddRange(nodes);
+        _nodes.AddRange(nodes.Select(_cluster.Adopt));
         string[] apply = ["restore", "apply", "-", .. options.SkipWhile(option => option != "--key-file").Take(2)];
         foreach (NodeUnderTest node in nodes)
         {
@@ -101,7 +102,6 @@ internal sealed class Workshop : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        foreach (NodeUnderTest node in _nodes) await node.DisposeAsync();
         foreach (Process process in _processes)
         {
             if (!process.HasExited) process.Kill(entireProcessTree: true);
@@ -109,7 +109,7 @@ internal sealed class Workshop : IAsyncDisposable
             process.Dispose();
         }
 
-        System.IO.Directory.Delete(Directory, recursive: true);
+        await _cluster.DisposeAsync();
     }
 
     private string Programs()

@@ -23,7 +23,11 @@ internal sealed class SecureCluster
 
     public static ClientEndpoint EndpointOf(NodeUnderTest node) => new("127.0.0.1", node.ClientPort);
 
-    public void Start(NodeUnderTest node, params string[] options) => node.Start(arguments: [.. node.Arguments, "--tls-dir", Folder.PathOf(node.Name), .. options]);
+    public void Start(NodeUnderTest node, params string[] options)
+    {
+        node.RootTls = () => RawSocket.Tls(Folder.AuthorityPath, Folder.PathOf(CertificateFolder.RootUser));
+        node.Start(arguments: [.. node.Arguments, "--tls-dir", Folder.PathOf(node.Name), .. options]);
+    }
 
     public async Task WaitReadyAsync(NodeUnderTest node)
     {

@@ -85,6 +85,7 @@ public sealed class TlsTests
         Assert.All(Since(), lines => Assert.DoesNotContain(" is down: ", lines, StringComparison.Ordinal));
         await Task.WhenAll(load.MoreAsync(), byPassword.MoreAsync(), byToken.MoreAsync());
         Assert.DoesNotContain("Warning", (await RootAsync("status")).Out, StringComparison.Ordinal);
+        joiner.ExpectExit();
         Assert.Matches("(?s)'shardctl cert revoke DIR/n4'.*'shardctl auth rotate-key'", (await RootAsync("node remove n4")).Error);
 
         IEnumerable<string> Since() => nodes.Zip(seen, (node, length) => node.Output[length..]);

@@ -59,9 +59,8 @@ public sealed class ReplacedClusterTests(SequencedNode other)
         foreach (NodeUnderTest node in all) Assert.Equal(first, await IdentityAsync(node, first));
 
         NodeUnderTest oldest = cluster.Nodes.MinBy(node => Contracts.NodeIdentity.IdOf(node.Name))!;
-        string removal = $"/v1/admin/nodes/{oldest.Name}/remove";
-        await joined.WouldAcceptAsync(removal);
-        await joined.OrderAsync(removal);
+        await cluster.SettledAsync();
+        await joined.OrderAsync($"/v1/admin/nodes/{oldest.Name}/remove");
         await oldest.WaitForExitAsync();
         Directory.Delete(oldest.Directory, recursive: true);
         oldest.Start(arguments: oldest.Joining(joined.PeerPort));
