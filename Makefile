@@ -11,7 +11,7 @@ export DOTNET_NOLOGO = 1
 export DOTNET_CLI_TELEMETRY_OPTOUT = 1
 
 .DEFAULT_GOAL := help
-.PHONY: help build up test test-long faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak bad-days failover changes kill-table microbench console console-test dist dist-test image release deploy-test audit fmt clean
+.PHONY: help build up test test-long stress faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak bad-days failover changes kill-table microbench console console-test dist dist-test image release deploy-test audit fmt clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "%-14s %s\n", $$1, $$2 } \
@@ -31,8 +31,11 @@ test: ## Build, check formatting, and run all but the long tests, plus SIM_SEEDS
 
 test-long: ## Run the long stages: searches, simulator, native, clusters, faults, upgrade-test, real-programs,
 ## console, io-searches, mutants, dist-test
-## ONLY=clusters selects one stage. An interrupted run resumes; FRESH=1 starts over
+## ONLY=clusters selects one stage. A stage that has passed is skipped until its inputs change; FRESH=1 starts over
 	@tests/run.sh --long $(ONLY)
+
+stress: ## Run TEST=Class or TEST=Class.Method under CPU load, TIMES=20 times; any failure counts
+	@tests/run.sh --stress '$(TEST)'
 
 faults: ## Test real nodes with full disks, stalled clients, and a failure of each sync and write
 ## Takes about ten minutes and requires strace

@@ -4,10 +4,12 @@
 #   tests/run.sh                      dependencies, build, format, every test program without its long tests, simulator
 #   tests/run.sh SUITE...             builds and runs these test programs only, e.g. RaftKv.Raft.Tests
 #   tests/run.sh --long [STAGE...]    make test-long: all of long_stages, or those named
+#   tests/run.sh --inputs STAGE       only lists the files whose change makes that stage run again
+#   tests/run.sh --stress TEST        make stress: runs a CLASS or CLASS.METHOD under CPU load, TIMES (20) times
 #
 # Variables: SIM_SEEDS (16) seeds for the simulator; STALL_SECONDS (600, with --long 1800) for which a program may make no progress;
 # CI=true makes a test that could not run a failure; INSTALL_TOOLS=false installs nothing; FRESH=1 makes --long repeat the
-# stages that have passed on these very sources.
+# stages that have passed on the same inputs; EXPLORE=n gives the stage "simulator" the nth set of new seeds.
 #
 # Prints a line per stage. The closing lines name each test that failed, "failed: <test>: <message>" (its beginning), and each
 # that could not run, "not run: <reason> (<test>)"; the last line is always "N passed, N failed". Exits 0 only when nothing failed.
@@ -19,6 +21,8 @@ readonly results=artifacts/test-results
 readonly idle_stages=(searches simulator)
 readonly node_stages=(native clusters faults upgrade-test real-programs)
 readonly long_stages=("${idle_stages[@]}" "${node_stages[@]}" console io-searches mutants dist-test)
+# No seed draws these themes by itself.
+readonly extra_themes=(Backups PlantedDifferences OldDisks Disasters Crowds GrayFailures Merges)
 readonly long_trait=Stage=long
 readonly cores_are_taken=$results/cores-are-taken
 readonly progress_pattern=' \[(STARTING|FINISHED)\]( Time: .*)?$'
@@ -216,6 +220,7 @@ settle() {
   report "$name" "$here_passed" "$here_failed" "$here_not_run" "$seconds" "$processor_seconds"
   [ "$here_failed" -eq 0 ] || {
     sed -E "/$progress_pattern/d" "$log" | tail -n 200
+    mapfile -t -O "${#failures[@]}" failures < <(grep -oE '(logs and data are kept in|replay it with:) .*' "$log" | sort -u)
     echo "$name FAILED${why:+ ($why)}, see $log"
   }
 }
@@ -239,11 +244,6 @@ compile_node() { sdk publish node/RaftKv.Node --configuration Release --verbosit
 use_compiled_node() { export RAFTKV_NODE=$PWD/artifacts/release/tests/publish/RaftKv.Node; }
 
 compile_native() { build/build.sh release >"$results/node.path" && build/build.sh release-shardctl >"$results/shardctl.path"; }
-
-use_native_programs() {
-  RAFTKV_NODE=$(<"$results/node.path") RAFTKV_SHARDCTL=$(<"$results/shardctl.path")
-  export RAFTKV_NODE RAFTKV_SHARDCTL
-}
 
 # For suites that start processes. Most of those live for seconds, and would spend a quarter of their CPU time on optimizing code that they
 # hardly run again. So a method is optimized after 4,096 calls (the variable is hexadecimal), and without profiling.
@@ -324,29 +324,141 @@ run_computing() {
 # is_among WORD WORD...
 is_among() { [[ " ${*:2} " == *" $1 "* ]]; }
 
-# Names what a stage's result depends on: the commit, uncommitted changes, and the variables that choose what runs. Without git no two are equal.
-fingerprint() {
+run_stress() {
+  local test=$1 times=${TIMES:-20} suites name round filter=(-class "*.$1")
+  [[ $test != *.* ]] || filter=(-method "*.$test")
+  suites=$(grep -rlwF --include '*.cs' "class ${test%%.*}" tests/*.Tests | xargs -r grep -lwF -e "${test#*.}" |
+    cut -d / -f 2 | sort -u) || true
+  if [ -z "$test" ] || [ -z "$suites" ] || [[ ! $times =~ ^[1-9][0-9]*$ ]]; then
+    echo "TEST must name an existing CLASS or CLASS.METHOD, and TIMES must be at least 1; they are '$test' and '$times'"
+    failed=1
+    return
+  fi
+
+  check build build RaftKv.sln || return 0
+  for _ in $(seq $((2 * $(nproc)))); do lane burn_cpu; done
+  for round in $(seq "$times"); do
+    for name in $suites; do
+      (run_tests "stress-$name-$round" "${with_processes[@]}" "$(program_of "$name")" "${filter[@]}" -explicit on)
+      add_suite "stress-$name-$round"
+    done
+  done
+}
+
+burn_cpu() { while kill -0 $$; do :; done 2>/dev/null; }
+
+# Each row has a pattern for the beginning of a path, and then the only stages that read such files. All stages read the files that no row
+# matches, apart from the suites and pages that inputs_of leaves out. LongRunTests checks the rows against the project references.
+readonly readers="
+  .github/|tests/deploy/|tests/RaftKv.Benchmarks/
+  node/RaftKv.(Node|Net|Storage|Transport)/|node/console/dist/|shardctl/    ${node_stages[*]} console io-searches mutants dist-test
+  node/Clients/RaftKv.(Caching|DataProtection|DistributedLock|Extensions)/  native clusters mutants dist-test
+  node/console/(src|tests)/                                                 console
+  jepsen-style/RaftKv.Harness/                                              clusters dist-test
+  build/                                                                    ${node_stages[*]} console dist-test
+  deploy/                                                                   clusters dist-test
+  samples/                                                                  native clusters
+  tests/RaftKv.Simulator/                                                   searches simulator mutants
+  tests/RaftKv.TestSupport/                                                 searches ${node_stages[*]} io-searches mutants
+  tests/mutants/catchers.txt                                                mutants"
+
+# runs_suite STAGE SUITE
+runs_suite() {
+  case $1 in
+    searches) only_computes "$2" && { has_searches "$2" || has_long_tests "$2"; } ;;
+    io-searches) ! only_computes "$2" && has_searches "$2" ;;
+    clusters) ! only_computes "$2" && has_long_tests "$2" ;;
+    native) is_among "$2" RaftKv.Node.Tests shardctl.Tests ;;
+    faults) is_among "$2" RaftKv.Node.Tests RaftKv.Storage.Tests ;;
+    upgrade-test | real-programs) [ "$2" = RaftKv.Node.Tests ] ;;
+    mutants) grep -qsE "^\w+ +test +$(cut -d . -f 2 <<<"$2") " tests/mutants/catchers.txt ;;
+    simulator | console | dist-test) false ;;
+  esac
+}
+
+suites_of() {
+  local name
+  for name in $(all_suites); do if runs_suite "$1" "$name"; then echo "$name"; fi; done
+}
+
+# pages_of STAGE: the file names of the pages that the stage's tests quote. DocumentExamples fails a test that opens any other page.
+pages_of() {
+  case $1 in
+    native | clusters) suites_of "$1" | sed 's|^|tests/|' ;;
+    upgrade-test) echo tests/RaftKv.Node.Tests/Upgrade ;;
+    real-programs) echo tests/RaftKv.Node.Tests/RealPrograms ;;
+    dist-test) echo build/dist*.sh ;;
+  esac | xargs -r grep -rhoIsE '[A-Za-z0-9_.-]+\.md"' | tr '"\n' ' ' || true
+}
+
+# only_inputs STAGE: filters lines whose last tab-separated field is a path.
+only_inputs() {
+  local pattern stages name unread='$'
+  while read -r pattern stages; do
+    [ -z "$pattern" ] || is_among "$1" "$stages" || unread+="|$pattern"
+  done <<<"$readers"
+  for name in $(all_suites); do [ ! -d "tests/$name" ] || runs_suite "$1" "$name" || unread+="|tests/$name/"; done
+  awk -F '\t' -v unread="^($unread)" -v pages=" $(pages_of "$1") " '
+    { name = $NF; sub(/.*\//, "", name) }
+    $NF !~ unread && ($NF !~ /^(docs\/.*|[A-Z]+|.*\/README)\.md$/ || index(pages, " " name " "))'
+}
+
+# inputs_of STAGE: the files that the stage may read, whether or not they are committed.
+inputs_of() { git ls-files -z --cached --others --exclude-standard | tr '\0' '\n' | LC_ALL=C sort -u | only_inputs "$1"; }
+
+# tools_of STAGE: the versions of the stage's tools. A program's size and time stand for its version, because some take seconds to print it.
+tools_of() {
+  local programs=(gcc strace etcd etcdctl openssl curl node npm python3 ip iptables mkfs.ext4) packages=(libc6 'libssl*' libfaketime)
+  dotnet --version
+  dotnet --list-runtimes
+  case $1 in
+    searches | simulator) return ;;
+    clusters) programs+=(prometheus promtool weed) ;;
+    console) programs+=("${CHROMIUM:-chromium}" chromium-browser) ;;
+    real-programs) programs+=(kube-apiserver kube-controller-manager kubeadm patroni vault coredns traefik) packages+=('postgresql*') ;;
+    dist-test) programs+=({aarch64,x86_64}-linux-gnu-gcc qemu-{aarch64,x86_64}) ;;
+  esac
+  echo "$EUID $(uname -r)" artifacts/etcd-clients/complete*
+  PATH=$PATH:/usr/sbin type -P "${programs[@]}" | xargs -rd '\n' stat --dereference --format '%n %s %Y'
+  dpkg-query --show "${packages[@]}" 'python3-etcd*'
+}
+
+# key_of STAGE: a hash of all that the stage's result depends on: its inputs, its tools and its variables. Without git no two are equal.
+key_of() {
+  local inputs variables='CI|SHARDS|STORE|TEST_EFFORT|MUTATIONS|RAFT_SEEDS|EXTRA_DRAWS|CATCHES|GIB|MEMORY_MIB|GOLDEN_REWRITE'
+  variables+='|(CsCheck|ETCD_DIFF|RAFTKV|RELEASED)_\w+'
+  [ "$1" != simulator ] || variables='LONG_SIM_SEEDS|EXPLORE'
   {
-    git rev-parse HEAD && git diff --no-ext-diff --binary HEAD && git ls-files -z --others --exclude-standard | xargs -0r sha256sum -- || date +%s%N
-    env | grep -E '^(CI|LONG_SIM_SEEDS|SHARDS|STORE|TEST_EFFORT|MUTATIONS|RAFT_SEEDS|EXTRA_DRAWS|CATCHES)=' | sort || true
+    set +e # A deleted file or a missing tool changes the hash by printing nothing.
+    inputs=$(inputs_of "$1") && [ -n "$inputs" ] || date +%s%N
+    xargs -d '\n' sha256sum -- <<<"$inputs"
+    xargs -d '\n' stat --format '%a %N' -- <<<"$inputs"
+    [ "$1" != dist-test ] || git ls-tree -r HEAD | only_inputs "$1" # This stage also builds a clone.
+    tools_of "$1"
+    env | sed -nE "/^($variables)=/p" | sort
   } 2>/dev/null | sha256sum | cut -d ' ' -f 1
+}
+
+is_stage() {
+  is_among "$1" "${long_stages[@]}" && return
+  echo "there is no stage '$1'; the stages are: ${long_stages[*]}"
+  return 1
 }
 
 is_fresh() { [ "${FRESH:-0}" != 0 ]; }
 
 run_long() {
-  local stage sources due=() needs_node=false
+  local stage due=() needs_node=false
+  local -A keys
   [ $# -gt 0 ] || set -- "${long_stages[@]}"
-  for stage in "$@"; do
-    if is_among "$stage" "${long_stages[@]}"; then continue; fi
-    echo "there is no stage '$stage'; the stages are: ${long_stages[*]}"
-    failed=$((failed + 1))
-  done
+  for stage in "$@"; do is_stage "$stage" || failed=$((failed + 1)); done
   [ "$failed" -eq 0 ] || return 0
 
-  sources=$(fingerprint)
+  check dependencies tests/deps.sh run || return 0
+  install_tools long # The keys include the tools.
   for stage in "$@"; do
-    if ! is_fresh && grep -qs "^$sources " "$results/$stage.stage"; then continue; fi
+    keys[$stage]=$(key_of "$stage")
+    if ! is_fresh && grep -qs "^${keys[$stage]} " "$results/$stage.stage"; then continue; fi
     rm -f "$results/$stage.stage"
     due+=("$stage")
     if is_among "$stage" "${node_stages[@]}"; then needs_node=true; fi
@@ -355,13 +467,11 @@ run_long() {
   if [ "${#due[@]}" -gt 0 ]; then
     echo "stages to run: ${due[*]}"
     stall_seconds=${STALL_SECONDS:-1800} # A test of the upgrade builds an earlier release.
-    check dependencies tests/deps.sh run || return 0
-    install_tools long
     check build build RaftKv.sln || return 0
     touch "$cores_are_taken"
-    for stage in "${due[@]}"; do if is_among "$stage" "${idle_stages[@]}"; then lane run_stage "$stage" "$sources"; fi; done
+    for stage in "${due[@]}"; do if is_among "$stage" "${idle_stages[@]}"; then lane run_stage "$stage" "${keys[$stage]}"; fi; done
     [ "$needs_node" = false ] || check compile-native compile_native || return 0
-    for stage in "${due[@]}"; do if ! is_among "$stage" "${idle_stages[@]}"; then run_stage "$stage" "$sources"; fi; done
+    for stage in "${due[@]}"; do if ! is_among "$stage" "${idle_stages[@]}"; then run_stage "$stage" "${keys[$stage]}"; fi; done
     rm "$cores_are_taken"
     wait
     lanes=()
@@ -374,14 +484,16 @@ run_long() {
   echo "this run took $((SECONDS / 60)) min $((SECONDS % 60)) s"
 }
 
-# run_stage STAGE FINGERPRINT: writes STAGE.stage, with "FINGERPRINT PASSED FAILED SECONDS" and then the stage's closing lines. The
-# fingerprint is "-" if the stage must run again: it has failed, or the sources have changed meanwhile.
+# run_stage STAGE KEY: writes STAGE.stage, with "KEY PASSED FAILED SECONDS" and then the stage's closing lines. The
+# key is "-" if the stage must run again: it has failed, or its inputs have changed meanwhile.
 run_stage() (
-  local start=$SECONDS sources=$2
+  local start=$SECONDS key=$2
+  export STAGE_INPUTS=$PWD/$results/$1.inputs
+  inputs_of "$1" >"$STAGE_INPUTS" 2>/dev/null && [ -s "$STAGE_INPUTS" ] || unset STAGE_INPUTS
   "long_${1//-/_}"
-  if [ "$failed" -gt 0 ] || [ "$sources" != "$(fingerprint)" ]; then sources=-; fi
-  if [ "${CI:-}" = true ] && [ "${#not_run[@]}" -gt 0 ]; then sources=-; fi
-  printf '%s\n' "$sources $passed $failed $((SECONDS - start))" ${failures[@]+"${failures[@]}"} ${not_run[@]+"${not_run[@]}"} >"$results/$1.stage"
+  if [ "$failed" -gt 0 ] || [ "$key" != "$(key_of "$1")" ]; then key=-; fi
+  if [ "${CI:-}" = true ] && [ "${#not_run[@]}" -gt 0 ]; then key=-; fi
+  printf '%s\n' "$key $passed $failed $((SECONDS - start))" ${failures[@]+"${failures[@]}"} ${not_run[@]+"${not_run[@]}"} >"$results/$1.stage"
 )
 
 # add_stage STAGE [REMARK]: adds what run_stage has written to the totals.
@@ -404,8 +516,8 @@ has_searches() { grep -rqF -e 'Effort.Of(' -e 'Mutations.ForAll' --include '*.cs
 
 # node_tests NAME SUITE FILTER...
 node_tests() {
-  use_native_programs
-  run_tests "$1" "${with_processes[@]}" "$(program_of "$2")" "${@:3}"
+  local native=("RAFTKV_NODE=$(<"$results/node.path")" "RAFTKV_SHARDCTL=$(<"$results/shardctl.path")")
+  run_tests "$1" "${with_processes[@]}" "${native[@]}" "$(program_of "$2")" "${@:3}"
   add_suite "$1"
 }
 
@@ -414,7 +526,7 @@ explicit_tests() { node_tests "$@" -explicit only -showLiveOutput; }
 # What make test runs on the ordinary build: every API, TLS, OIDC, OTLP and every verb. A native program may lack what only reflection finds.
 long_native() {
   local name
-  for name in RaftKv.Node.Tests shardctl.Tests; do node_tests "native-$name" "$name" -trait- "$long_trait"; done
+  for name in $(suites_of native); do node_tests "native-$name" "$name" -trait- "$long_trait"; done
 }
 
 # The tests that make test leaves out by their trait, run as it runs the others.
@@ -423,9 +535,7 @@ long_clusters() {
   check build-DotNextKv build shardctl/Bench/DotNextKv || true
   check build-ClientLoad shardctl/Bench/ClientLoad/build.sh || true
   check build-release-1.1 build/released-node.sh d19a109 || true # A test of TLS would build it beside tests that measure time.
-  for name in $(all_suites); do
-    if has_long_tests "$name" && ! only_computes "$name"; then node_tests "clusters-$name" "$name" -trait "$long_trait"; fi
-  done
+  for name in $(suites_of clusters); do node_tests "clusters-$name" "$name" -trait "$long_trait"; done
 }
 
 long_console() {
@@ -441,10 +551,11 @@ long_faults() {
 
 # The suites that only compute, with their long tests, and with all of the searches that make test cuts to a quarter.
 long_searches() {
-  local name
-  for name in $(all_suites); do
-    only_computes "$name" && { has_searches "$name" || has_long_tests "$name"; } || continue
-    run_tests "searches-$name" nice -n 19 env DOTNET_gcConcurrent=0 "$(program_of "$name")"
+  local name filter
+  for name in $(suites_of searches); do
+    # The quick tests of RaftKv.Repository.Tests must stay out, because they read every file.
+    if has_searches "$name"; then filter=(); else filter=(-trait "$long_trait"); fi
+    run_tests "searches-$name" nice -n 19 env DOTNET_gcConcurrent=0 "$(program_of "$name")" ${filter[@]+"${filter[@]}"}
     add_suite "searches-$name"
   done
 }
@@ -452,8 +563,7 @@ long_searches() {
 # The searches of the other suites, which look at a clock. make test cuts nothing in a suite that starts processes, so its nodes are spared.
 long_io_searches() {
   local name filter
-  for name in $(all_suites); do
-    has_searches "$name" && ! only_computes "$name" || continue
+  for name in $(suites_of io-searches); do
     if has_processes "$name"; then filter=(-class '*.Mutated*'); else filter=(-trait- "$long_trait"); fi
     run_tests "searches-$name" "$(program_of "$name")" "${filter[@]}"
     add_suite "searches-$name"
@@ -468,13 +578,20 @@ long_mutants() {
 }
 
 # The simulator itself remembers the seeds that this build has run, so a stage that was stopped resumes at the next seed.
+# With EXPLORE the seeds are new, and the extra themes take turns at getting five times as many.
 long_simulator() {
-  local seeds=${LONG_SIM_SEEDS:-1000} theme simulate=(nice -n 19 "$(program_of RaftKv.Simulator)" run)
+  local seeds=${LONG_SIM_SEEDS:-1000} theme favoured='' share simulate=(nice -n 19 "$(program_of RaftKv.Simulator)" run)
   if is_fresh; then simulate+=(--fresh); fi
+  if [ -n "${EXPLORE:-}" ]; then
+    simulate+=(--start $((EXPLORE * 100000 + 1)))
+    favoured=${extra_themes[EXPLORE % ${#extra_themes[@]}]}
+  fi
   record simulator "${simulate[@]}" --seeds "$seeds"
   add_computed simulator
-  for theme in Backups PlantedDifferences OldDisks Disasters Crowds GrayFailures Merges; do # No seed draws these by itself.
-    record "simulator-$theme" "${simulate[@]}" --seeds $(((seeds + 19) / 20)) --theme "$theme"
+  for theme in "${extra_themes[@]}"; do
+    share=$(((seeds + 19) / 20))
+    [ "$theme" != "$favoured" ] || share=$((5 * share))
+    record "simulator-$theme" "${simulate[@]}" --seeds "$share" --theme "$theme"
     add_computed "simulator-$theme"
   done
 }
@@ -489,6 +606,11 @@ long_dist_test() {
   add_computed dist-test
 }
 
+if [ "${1:-}" = --inputs ]; then
+  is_stage "${2:-}" && inputs_of "$2"
+  exit
+fi
+
 mkdir -p "$results"
 trap close EXIT
 trap 'exit 130' INT
@@ -496,6 +618,7 @@ trap 'exit 143' TERM
 case ${1:-} in
   '') run_all ;;
   --long) run_long "${@:2}" ;;
+  --stress) run_stress "${2:-}" ;;
   *) run_some "$@" ;;
 esac
 finished=true

@@ -25,3 +25,10 @@ jobs:
       - run: sudo iptables --policy FORWARD ACCEPT
       # Root installs the tools of the tests, mounts disks and makes namespaces. With CI=true a test that cannot run fails.
       - run: sudo env CI=true PATH="$PATH" DOTNET_ROOT="$DOTNET_ROOT" .ci/run
+      - if: failure()
+        run: sudo chown --recursive "$USER" artifacts/test-results # The kept data of a failed test is private to root.
+      - if: failure()
+        uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
+        with:
+          name: test-results
+          path: artifacts/test-results

@@ -12,6 +12,10 @@ jobs:
   test-long:
     runs-on: ubuntu-24.04
     timeout-minutes: 150
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [searches, simulator, native, clusters, faults, upgrade-test, real-programs, console, io-searches, mutants, dist-test]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -23,6 +27,7 @@ jobs:
         with:
           global-json-file: global.json
       - name: Install the programs that were written for etcd, and a server for S3
+        if: matrix.stage == 'real-programs' || matrix.stage == 'clusters'
         run: |
           sudo apt-get update
           sudo apt-get install --yes --no-install-recommends patroni python3-etcd postgresql
@@ -32,9 +37,28 @@ jobs:
       # The runner's Docker drops forwarded packets, which can include those between the harness's network namespaces.
       - run: sudo iptables --policy FORWARD ACCEPT
       # Root installs the tools of the tests, mounts disks and makes namespaces. With CI=true a test that cannot run fails.
-      - run: sudo env CI=true PATH="$PATH" DOTNET_ROOT="$DOTNET_ROOT" .ci/run test-long
+      # FRESH ignores earlier passes, and EXPLORE gives the simulator new seeds in each run.
+      - run: >-
+          sudo env CI=true PATH="$PATH" DOTNET_ROOT="$DOTNET_ROOT" FRESH=1 EXPLORE="$GITHUB_RUN_NUMBER" ONLY=${{ matrix.stage }}
+          .ci/run test-long
+      - if: failure()
+        run: sudo chown --recursive "$USER" artifacts/test-results # The kept data of a failed test is private to root.
       - if: failure()
         uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         with:
-          name: test-results
+          name: test-results-${{ matrix.stage }}
           path: artifacts/test-results
+
+  audit:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/setup-dotnet@a98b56852c35b8e3190ac28c8c2271da59106c68 # v6.0.0
+        env:
+          DOTNET_CLI_TELEMETRY_OPTOUT: 1
+        with:
+          global-json-file: global.json
+      - run: make audit
