@@ -1,4 +1,5 @@
 using System.Buffers.Text;
+using RaftKv.CommandLine.Native;
 using RaftKv.RaftLog.Posix;
 using RaftKv.Shardctl.Native;
 
@@ -73,6 +74,7 @@ internal sealed class ExportFile
         part.Flush(flushToDisk: !OperatingSystem.IsLinux());
         if (OperatingSystem.IsLinux() && FileSync.Run(part.SafeFileHandle, PartialPath) is { } failure) throw new IOException(failure.Message);
         File.Move(PartialPath, _path, overwrite: true);
+        Durable.SyncNameOf(_path);
     }
 
     /// <summary>Null if the last line is not a whole key.</summary>

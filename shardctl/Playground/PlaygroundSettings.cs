@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using RaftKv.CommandLine.Native;
 using RaftKv.Contracts;
 
 namespace RaftKv.Shardctl.Playground;
@@ -60,9 +61,7 @@ internal sealed record PlaygroundSettings(
     public void Save(string directory)
     {
         Directory.CreateDirectory(directory);
-        string next = FileIn(directory) + ".new";
-        File.WriteAllText(next, JsonSerializer.Serialize(this, PlaygroundJson.Default.PlaygroundSettings) + "\n");
-        File.Move(next, FileIn(directory), overwrite: true);
+        Durable.WriteText(FileIn(directory), JsonSerializer.Serialize(this, PlaygroundJson.Default.PlaygroundSettings));
     }
 
     public ShardMap InitialMap() => ShardMap.Initial([.. PlaygroundNode.All(this, "").Select(node => node.Name)], Shards, Replicas);

@@ -87,13 +87,9 @@ internal sealed class DataDirectory : IDisposable
 
     public IReadOnlyList<string> ReadPeers() => File.Exists(_layout.Peers) ? File.ReadAllLines(_layout.Peers) : [];
 
-    /// <summary>Replaces the file of peers as a whole. A loss of it in a crash costs no more than a flag at the next start.</summary>
-    public void WritePeers(IEnumerable<ClusterMember> members)
-    {
-        string next = _layout.Peers + ".new";
-        File.WriteAllLines(next, members.Select(member => member.ToString()));
-        File.Move(next, _layout.Peers, overwrite: true);
-    }
+    /// <summary>Replaces the file of peers durably. A node that finds it empty cannot start without flags.</summary>
+    public void WritePeers(IEnumerable<ClusterMember> members) =>
+        Replace(_layout.Peers, Encoding.UTF8.GetBytes(string.Concat(members.Select(static member => $"{member}\n"))));
 
     /// <summary>Call this before the disk gets its identity. It durably clears what an earlier disk has left here.</summary>
     public void BeginDisk(bool isJoined)

@@ -86,6 +86,19 @@ public sealed class SyscallOrderTests
         }
     }
 
+    [Fact]
+    public async Task The_file_of_peers_is_synced_before_it_gets_its_name()
+    {
+        await using TestCluster cluster = TestCluster.Make(1);
+        NodeUnderTest node = cluster.Nodes[0];
+        string trace = Path.Combine(cluster.DirectoryPath, "strace.txt");
+        node.Start(before: Strace.Before(trace, "trace=fdatasync,rename"));
+        await node.WaitReadyAsync();
+        await node.KillAsync();
+        string next = Path.Combine(node.Directory, "peers.new");
+        Assert.Equal(["fdatasync", "rename"], Strace.Read(trace).Where(call => call.Path == next).Select(call => call.Name));
+    }
+
     // Files, then their directories, then the record that names them, and only then does the store before it go.
     [Fact(Explicit = true)] // Long: make faults runs it.
     public async Task A_snapshots_files_and_directories_are_synced_before_the_log_names_them_and_the_old_store_goes_after_that()

@@ -58,12 +58,15 @@ public sealed class CopyProcessTests
             File.WriteAllText(file, "older");
             await using FakeNode node = new(new FakeReply(200, """{"items":[{"key":"a","value":"one"}],"more":false}"""));
             using Process export = Start(
-                "export", file, node, strace, "-f", "--seccomp-bpf", "-qq", "-o", $"{file}.trace", "-e", "trace=fdatasync",
+                "export", file, node, strace, "-f", "--seccomp-bpf", "-qq", "-o", $"{file}.trace", "-e", "trace=fdatasync,fsync", "-y",
                 "-e", $"inject=fdatasync:error={errno}:when=1");
             var ended = await EndAsync(export);
             Assert.Matches(error, ended.Error);
             Assert.Equal((exitCode, content), (ended.ExitCode, File.ReadAllText(file).TrimEnd()));
-            Assert.Contains("(INJECTED)", File.ReadAllText($"{file}.trace"), StringComparison.Ordinal);
+            string trace = File.ReadAllText($"{file}.trace");
+            Assert.Contains("(INJECTED)", trace, StringComparison.Ordinal);
+            bool isDirectorySynced = trace.Contains($"{directory.Name}>", StringComparison.Ordinal);
+            Assert.Equal(exitCode == ExitCode.Ok, isDirectorySynced);
         }
         finally
         {
