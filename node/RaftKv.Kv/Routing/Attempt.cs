@@ -149,6 +149,10 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     {
         ShardAnswers answers = AnswersOf(group, term);
         if (read.Operation == KvOperation.MergeRead) return answers.Describe(state.Applied, state.ReadMerge(read, TimeMillis));
+
+        // A stale list gets the keys out of a replica whose merge or transactions may never end. Its answer names the covered hashes.
+        if (read is { Operation: KvOperation.List, Consistency: KvConsistency.Stale })
+            return answers.Serve(state, read, AgeMicros, TimeMillis);
         if (state.IsSealed) return answers.Describe(state.Applied, new Conflicted(new Conflict(ConflictKind.Sealed), state.Meta.Epoch));
         bool isSequenced = state.Meta.IsSequenced || Barrier is not null;
 

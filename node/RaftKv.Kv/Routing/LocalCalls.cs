@@ -19,13 +19,14 @@ internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunne
             Barrier = barrier,
         };
         if (barrier is not null && !TryClaimReplica(call)) return false;
-        if (call.IsStaleRead && call.Attempts > 1 && LacksMerge(call)) return false;
+        GroupId group = call is { Operation: KvOperation.List, IsStaleRead: true } ? HolderOf(call) : call.Group;
+        if (call.IsStaleRead && call.Attempts > 1 && group == call.Group && LacksMerge(call)) return false;
         if (call.SeesOwnWrites && !ownWrites.TryCatchUp(call, attempt)) return false;
 
-        RunStatus status = runner.TryRun(now, call.Group, call.Operation, call.Consistency, call.Request, attempt);
+        RunStatus status = runner.TryRun(now, group, call.Operation, call.Consistency, call.Request, attempt);
         if (status == RunStatus.NotHere && TryFollowerRead(now, call, attempt)) status = RunStatus.Begun;
         if (status == RunStatus.NotHere) return false;
-        if (status is RunStatus.Begun or RunStatus.Waiting) router.Load.Count(call.Group, call.Operation, call.Request);
+        if (status is RunStatus.Begun or RunStatus.Waiting) router.Load.Count(group, call.Operation, call.Request);
         if (status == RunStatus.Begun) call.OnSent(attempt.Proposal);
         call.Become(status == RunStatus.HandingOver ? CallState.WaitingForLeader : CallState.Local);
         return true;
@@ -43,6 +44,18 @@ internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunne
         bool isScan = call.HasReadRevision && Attempt.Scans(call.Operation);
         if (isScan && !worker.Health.IsDegraded && now - call.Timer.StartedAt < _retryMicros) return true;
         return call.IsStaleRead ? replica.Applied >= call.Read.MinIndex : replica.Role == Role.Leader && !call.Proposal.IsLost(worker);
+    }
+
+    /// <summary>
+    /// Returns the call's shard, unless only other local replicas have its hash. The map and the replicas learn of a split or a merge at
+    /// different times, and without a quorum neither catches up.
+    /// </summary>
+    private GroupId HolderOf(KvCall call)
+    {
+        if (worker.MachineOf(call.Group) is KvStateMachine routed && Holds(routed)) return call.Group;
+        return worker.Machines.OfType<KvStateMachine>().Where(Holds).MaxBy(static one => one.Members.Epoch.Version)?.Group ?? call.Group;
+
+        bool Holds(KvStateMachine shard) => shard.Members.Range.Contains(call.Hash);
     }
 
     /// <summary>Tells whether the local replica has yet to apply the merge that has given its shard the call's hash.</summary>

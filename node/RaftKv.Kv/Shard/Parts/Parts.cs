@@ -75,8 +75,7 @@ internal sealed class Parts
 #if MUTANTS
         if (Mutants.On(read.Operation == KvOperation.Changes ? Mutant.WatchPassesUndecidedPart : Mutant.ReadPassesUndecidedPart)) return null;
 #endif
-        // A stale list gets the keys out of a shard whose transactions may never be decided.
-        if (IsEmpty || read is { Operation: KvOperation.List, Consistency: KvConsistency.Stale }) return null;
+        if (IsEmpty) return null;
         if (read.Operation is KvOperation.ReadLease or KvOperation.ListAttached) return LeaseRequest.Decode(read).WantsKeys ? _all[0].Number : null;
         Footprint footprint = Footprint.Of(read);
         foreach (PreparedPart prepared in _all)
