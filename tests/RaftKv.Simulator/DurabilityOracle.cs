@@ -14,6 +14,9 @@ internal sealed class DurabilityOracle
     /// <summary>Whether the node holds the entry durably: in its log, or in the flushed store that its log begins behind.</summary>
     public bool Holds(GroupId group, LogIndex index, Term term) => _groups.TryGetValue(group.Value, out GroupPromise? promise) && (index <= promise.Snapshot || promise.TermAt(index) == term);
 
+    /// <summary>Returns the index up to which the node applies the group's log after a restart, even if it hears no leader.</summary>
+    public LogIndex CommitOf(GroupId group) => _groups.GetValueOrDefault(group.Value)?.Commit ?? LogIndex.Zero;
+
     public GroupPromise Of(GroupId group)
     {
         if (!_groups.TryGetValue(group.Value, out GroupPromise? promise)) _groups.Add(group.Value, promise = new GroupPromise());
@@ -78,6 +81,8 @@ internal sealed class GroupPromise
     public bool IsEmpty { get; private set; } = true;
 
     public LogIndex Snapshot => _snapshot;
+
+    public LogIndex Commit => LogIndex.Max(_hardState.Commit, _snapshot);
 
     public static GroupPromise From(RecoveredGroup group)
     {

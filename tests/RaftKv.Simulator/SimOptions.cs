@@ -181,7 +181,8 @@ internal sealed partial record SimOptions
         if (theme == SimTheme.Crowds) return DrawCrowd(seed);
         if (theme == SimTheme.GrayFailures) return DrawGrayFailure(seed, durationMicros);
         if (theme == SimTheme.Backups) return WithBackups(seed, durationMicros);
-        if (theme == SimTheme.Disasters) return DrawDisaster(seed);
+        if (theme == SimTheme.Disasters) return DrawDisaster(seed, followsQuietMerge: seed % 5 == 0);
+        if (theme == SimTheme.MergeDisasters) return DrawDisaster(seed, followsQuietMerge: true);
         SplitMix random = new SplitMix(seed).Fork(1);
         SplitMix planning = new SplitMix(seed).Fork(11);
         int nodes = Pick(random, 2, 4, 4, 4, 4, 5, 5, 5, 6, 6);

@@ -143,6 +143,7 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
                 break;
         }
 
+        if (pump is Pump.Step or Pump.Apply && !world.IsRecovered) world.Disaster?.Oracle.HeldBy(node).Look();
         world.Note((ulong)pump + 1, (ulong)node.Index);
     }
 

@@ -96,6 +96,9 @@ internal enum SimTheme
 
     /// <summary>Only asked for: distant nodes without faults, under the load of <see cref="BusyOperationsOracle"/>.</summary>
     BusyOperations,
+
+    /// <summary>A disaster follows a merge of idle shards. One in five worlds of <see cref="Disasters"/> is like this.</summary>
+    MergeDisasters,
 }
 
 /// <summary>What the nemesis does to the world.</summary>

@@ -1103,6 +1103,12 @@ public enum Mutant
     /// <summary>A node deletes its replica of an absorbed range before it has one of the child of a later split.</summary>
     UnbornHeirCountsAsCaughtUp,
 
+    /// <summary>A node deletes its replica of a merge's source as soon as the target has applied Absorb in memory.</summary>
+    SourceRetiredBeforeFlush,
+
+    /// <summary>A node deletes the empty replica of an absorbed shard, although its lagging parent has yet to hand it the keys.</summary>
+    UnbornSourceRetired,
+
     /// <summary>The late answer of a read's attempt without a read revision ends a call that has got one since.</summary>
     EarlierAttemptSpeaksForRevision,
 

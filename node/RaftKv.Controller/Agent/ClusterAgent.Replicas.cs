@@ -51,22 +51,4 @@ public sealed partial class ClusterAgent
             && split.Epoch.Version + 1 == epochVersion
             && _worker.MembersOf(split.Child) is not null;
     }
-
-    /// <summary>
-    /// Deletes the replicas of shards that have been absorbed. A lagging parent may still make one long after the merge. A node that a
-    /// recovery has given up keeps its replicas, because they may hold writes that the cluster has lost.
-    /// </summary>
-    private void RetireMergedShards()
-    {
-        if (_worker.IsFrozen || _state.Nodes.GetValueOrDefault(_options.Own.Id) is not { IsGone: false }) return;
-#if MUTANTS
-        if (Mutants.On(Mutant.MergedSourceStays)) return;
-#endif
-        IEnumerable<GroupId> hosted =
-            _worker.Groups.Select(static group => group.Group).Concat(_worker.Stopped.Select(static one => one.Group));
-        foreach (GroupId retired in hosted.Where(_state.HasRetired).ToArray())
-            if (_worker.MembersOf(retired) is not { } old || !Merges.HasLaggingHeir(_state, old.Range, VersionOf)) _worker.Retire(retired);
-
-        ulong? VersionOf(GroupId shard) => _worker.Find(shard) is null ? null : _worker.MembersOf(shard)?.Epoch.Version;
-    }
 }

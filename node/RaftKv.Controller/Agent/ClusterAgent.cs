@@ -22,6 +22,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     private readonly OperationDriver _driver;
     private readonly MergeDriver _merges;
     private readonly HistoryDriver _history;
+    private readonly AbsorbedReplicas _absorbed;
     private readonly ReopeningDriver _reopening;
     private readonly CheckAgent _checks;
     private readonly Reporter _reporter;
@@ -51,6 +52,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         _crossShard = new CrossShardCalls(router, worker, options.Limits);
         _merges = new MergeDriver(worker, _crossShard, _links);
         _history = new HistoryDriver(options, worker);
+        _absorbed = new AbsorbedReplicas(options.Own.Id, worker);
         _reopening = new ReopeningDriver(options, worker, _links);
         _checks = new CheckAgent(options, worker);
         _reporter = new Reporter(options, worker, router, _crossShard, _driver, _merges, _checks, _peers, _links);
@@ -170,7 +172,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         _router.OnTick(now);
         if (now < _vitalsAt) return;
         _vitalsAt = now + (_options.RoundMicros / 2);
-        RetireMergedShards();
+        _absorbed.Retire(_state);
         _vitals = Vitals.Of(now, _options.Own.Id, _state, _worker, _peers);
         if (_router.Tables.Measure(now) is { } full)
             _links.Send(_state.Members.Select(static node => node.Id).Except([_options.Own.Id]), ControlKind.FullTables, full.Write);

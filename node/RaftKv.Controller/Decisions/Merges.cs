@@ -85,25 +85,6 @@ internal static class Merges
             : operation;
     }
 
-    /// <summary>
-    /// Tells whether a node must keep its replica of an absorbed range. Until its replica of the merged shard has caught up, a recovery
-    /// would find the range only in the old one.
-    /// </summary>
-    /// <param name="versionOf">Returns the epoch version of the node's running replica of a shard, or null if it has none.</param>
-    public static bool HasLaggingHeir(ClusterState state, HashRange absorbed, Func<GroupId, ulong?> versionOf)
-    {
-        ShardRecord[] lower = [.. state.Shards.Values.Where(shard => !shard.Id.IsController && shard.Range.Start <= absorbed.Start)];
-        ShardRecord heir = lower.MaxBy(static shard => shard.Range.Start)!;
-#if MUTANTS
-        if (Mutants.On(Mutant.UnbornHeirCountsAsCaughtUp)) return Lags(heir);
-#endif
-
-        // The heir may be the child of a later split. The node gets its replica only when one of the lower shards has caught up.
-        return versionOf(heir.Id) is null ? lower.Any(Lags) : Lags(heir);
-
-        bool Lags(ShardRecord shard) => versionOf(shard.Id) < shard.Epoch.Version;
-    }
-
     private static IEnumerable<NodeStatus> NodesOf(ClusterView view, ShardStatus shard) =>
         shard.Record.Members.Members.Select(member => view.Nodes[member.Node]);
 

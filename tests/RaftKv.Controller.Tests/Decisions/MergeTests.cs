@@ -85,31 +85,6 @@ public sealed class MergeTests
     }
 
     [Fact]
-    public void A_node_keeps_its_replica_of_the_source_while_its_replica_of_the_target_has_not_absorbed()
-    {
-        ClusterOperation merge = Ask("merge 2").Operation!;
-        (HashRange range, ulong before) = (State.Shards[merge.Source].Range, State.Shards[merge.Shard].Epoch.Version);
-        Absorb(merge);
-        ulong?[] versions = [before, State.Shards[merge.Shard].Epoch.Version, null];
-        Assert.Equal(
-            [true, false, false],
-            versions.Select(version => Merges.HasLaggingHeir(State, range, shard => shard == merge.Shard ? version : 0)));
-    }
-
-    [Fact]
-    public void A_node_keeps_its_replica_of_the_source_while_the_range_belongs_to_a_child_that_its_target_has_yet_to_make()
-    {
-        ShardRecord[] shards = [.. State.Shards.Values.Where(shard => !shard.Id.IsController).OrderBy(shard => shard.Range.Start)];
-        (ShardRecord parent, ShardRecord child) = (shards[0], shards[1]);
-        Assert.True(Keeps(parent.Epoch.Version - 1, childVersion: null));
-        Assert.False(Keeps(parent.Epoch.Version, childVersion: null));
-        Assert.False(Keeps(parent.Epoch.Version - 1, child.Epoch.Version));
-
-        bool Keeps(ulong parentVersion, ulong? childVersion) =>
-            Merges.HasLaggingHeir(State, child.Range, id => id == parent.Id ? parentVersion : id == child.Id ? childVersion : null);
-    }
-
-    [Fact]
     public void A_full_disk_cancels_a_merge_which_is_undone_when_both_shards_are_released()
     {
         ClusterOperation merge = Ask("merge 2").Operation!;

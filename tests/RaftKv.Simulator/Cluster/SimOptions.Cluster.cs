@@ -176,15 +176,15 @@ internal sealed partial record SimOptions
             SimTheme.Adoption, SimTheme.FirstSplit, SimTheme.GrayFailures, SimTheme.Disasters,
         ];
         SimOptions world = Draw(seed, durationMicros, themes[seed % (ulong)themes.Length]);
-        return !world.HasSequence ? world : world with
+        return !world.HasSequence ? world : world.WithMerges() with
         {
-            MergesOften = true,
             HasSmallPages = world.MaxPaddingBytes <= 2_000 && new SplitMix(seed).Fork(65).Below(2) == 0,
             CommandMicros = Pick(random, 300_000, 1_000_000),
-            RoundMillis = 250,
-            Settings = world.Settings! with { MaxShardBytes = int.MaxValue },
         };
     }
+
+    private SimOptions WithMerges() =>
+        this with { MergesOften = true, RoundMillis = 250, Settings = Settings! with { MaxShardBytes = int.MaxValue } };
 
     /// <summary>See <see cref="DifferenceOracle"/>.</summary>
     public bool PlantsDifferences { get; private init; }
@@ -192,17 +192,23 @@ internal sealed partial record SimOptions
     /// <summary>See <see cref="Disaster"/>.</summary>
     public bool HasDisaster { get; private init; }
 
+    /// <summary>See <see cref="SimTheme.MergeDisasters"/>.</summary>
+    public bool HasQuietMerge { get; private init; }
+
     /// <summary>No rows are held back, so the stores are given all that was applied. Disks are lost only by the disaster.</summary>
-    private static SimOptions DrawDisaster(ulong seed)
+    private static SimOptions DrawDisaster(ulong seed, bool followsQuietMerge)
     {
         SplitMix random = new SplitMix(seed).Fork(61);
         SimTheme[] themes = [SimTheme.CrossShard, SimTheme.Coordinators, SimTheme.Coordinators, SimTheme.FirstSplit, SimTheme.Adoption, SimTheme.Coordination];
+        if (followsQuietMerge) themes = [SimTheme.CrossShard];
         SimOptions world = Draw(seed, 4_000_000 + random.Below(8_000_000), themes[random.Below(themes.Length)]);
         int[] weights = [.. world.FaultWeights];
         foreach (Fault fault in (Fault[])[Fault.WipeDisk, Fault.RotStore, Fault.RotLog, Fault.FillDisk, Fault.FillDiskOfLeader]) weights[(int)fault] = 0;
 
         // Only with five replicas can several survive without a majority.
         if (random.Chance(400_000)) world = world with { Nodes = 5, Spares = 0, Replicas = 5, Settings = world.Settings! with { Replicas = 5 } };
+        if (followsQuietMerge) world = world.WithQuietMerge(nodes: Pick(random, 3, 3, 4));
+        else if (world.HasSequence && seed % 3 == 0) world = world.WithMerges();
         return (random.Chance(700_000) ? world.Swift() : world) with
         {
             HasDisaster = true,
@@ -216,6 +222,19 @@ internal sealed partial record SimOptions
             LeavesOneDead = false,
         };
     }
+
+    /// <summary>No chance flush, log cut or check before a sleep makes Absorb durable by accident.</summary>
+    private SimOptions WithQuietMerge(int nodes) => (this with { Settings = Settings! with { Replicas = 3 } }).WithMerges() with
+    {
+        HasQuietMerge = true,
+        Nodes = nodes,
+        Spares = 0,
+        Replicas = 3,
+        Shards = 4,
+        FlushChance = 0,
+        SnapshotEntries = 100_000,
+        HibernateAfterMicros = 10_000_000,
+    };
 
     private SimOptions WithSequence(SimTheme theme, SplitMix random)
     {

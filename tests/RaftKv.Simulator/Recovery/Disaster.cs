@@ -89,7 +89,6 @@ internal sealed class Disaster(World world, SplitMix random) : ISurvivors
 
     public void Say(string step) => world.Trace(() => $"recovery: {step}");
 
-    /// <summary>The survivors may have been cut off for a while, so that they lack acknowledged writes, splits and moves.</summary>
     private void Strike(Action<Func<bool>, long> runUntil)
     {
         List<SimNode> members = [.. world.Nodes.Where(static node => !node.IsOutside)];
@@ -99,6 +98,26 @@ internal sealed class Disaster(World world, SplitMix random) : ISurvivors
             members.Remove(_lost[^1]);
         }
 
+        if (world.Options.HasQuietMerge) MergeQuietly(members, runUntil);
+        else if (random.Chance(world.Options.MergesOften ? 600_000 : 150_000)) AwaitRangeChange(members, runUntil);
+        else AwaitLag(members, runUntil);
+        world.Trace(() => $"disaster: {string.Join(", ", _lost.Select(static node => node.Name))} are lost");
+        HasStruck = true;
+        _lost.RemoveAll(static node => node.IsOutside); // It was removed meanwhile, and has a new disk.
+        _lost.ForEach(static node => node.Lose());
+        world.Network.Heal();
+        bool cutsPower = world.Options.HasQuietMerge || random.Chance(400_000);
+        foreach (SimNode node in members)
+        {
+            if (cutsPower) node.Crash(cutPower: true);
+            node.CrashInNextDiskOperations(-1);
+            if (!node.IsRunning) node.Start();
+        }
+    }
+
+    /// <summary>The survivors may have been cut off for a while, so that they lack acknowledged writes, splits and moves.</summary>
+    private void AwaitLag(List<SimNode> members, Action<Func<bool>, long> runUntil)
+    {
         if (random.Chance(600_000))
         {
             IEnumerable<SimNode> away = random.Chance(500_000) ? members : members.Take(1);
@@ -113,17 +132,34 @@ internal sealed class Disaster(World world, SplitMix random) : ISurvivors
 
         // Splits and changes of members are in a log, and not applied, for a few milliseconds only.
         if (random.Chance(600_000)) runUntil(() => members.Exists(IsInChange), world.Now + 4_000_000);
-        world.Trace(() => $"disaster: {string.Join(", ", _lost.Select(static node => node.Name))} are lost");
-        HasStruck = true;
-        _lost.RemoveAll(static node => node.IsOutside); // It was removed meanwhile, and has a new disk.
-        _lost.ForEach(static node => node.Lose());
-        world.Network.Heal();
-        foreach (SimNode node in members)
+    }
+
+    /// <summary>Returns just after a survivor has applied a split or a merge, or has deleted an absorbed replica.</summary>
+    private void AwaitRangeChange(List<SimNode> members, Action<Func<bool>, long> runUntil)
+    {
+        Func<SimNode, int> count = random.Chance(500_000) ? DeletedSources : node => Oracle.HeldBy(node).RangeChanges;
+        int before = members.Sum(count);
+        runUntil(() => members.Sum(count) > before, world.Now + 8_000_000);
+    }
+
+    /// <summary>Merges and splits idle shards until a survivor deletes a source before any entry has followed Absorb.</summary>
+    private void MergeQuietly(List<SimNode> members, Action<Func<bool>, long> runUntil)
+    {
+        world.BecomeQuiet();
+        for (int tries = 0; tries < 30; tries++)
         {
-            node.CrashInNextDiskOperations(-1);
-            if (!node.IsRunning) node.Start();
+            ClusterState state = world.Cluster!.Newest;
+            GroupId shard = state.Shards.Keys.Where(static id => !id.IsController).ElementAt((int)random.Below(state.DataShards));
+            Command command = new(state.DataShards > 2 ? CommandKind.Merge : CommandKind.Split) { Shard = shard, IsConfirmed = true };
+            world.AnyNode(random).Ask(command, static _ => { });
+            int before = DeletedSources(members[0]);
+            runUntil(() => DeletedSources(members[0]) > before, world.Now + 500_000 + random.Below(1_500_000));
+            if (DeletedSources(members[0]) > before && Oracle.HeldBy(members[0]).HasUnsavedChange) return;
         }
     }
+
+    private int DeletedSources(SimNode node) =>
+        Oracle.HeldBy(node).Retired.Count(source => node.Durability.HasTombstone(source.Group, source.Replica));
 
     private bool IsInChange(SimNode node) => node.Known?.Open.Any(open => open.IsOnShard && node.Group(open.Shard) is { } group
         && (open.Kind == OperationKind.Split ? node.HasUnappliedSplit(group) : group.IsChangingMembers)) == true;
@@ -166,7 +202,9 @@ internal sealed class Disaster(World world, SplitMix random) : ISurvivors
     {
         if (plan.Losses.Count == 0 || !random.Chance(250_000)) return;
         SimNode node = Survivors.ElementAt((int)random.Below(Survivors.Count()));
-        if (node.Storage.Stores.TryRot(random)) node.Restart(crashesWithin: -1);
+        if (!node.Storage.Stores.TryRot(random)) return;
+        Oracle.HeldBy(node).IsDamaged = true;
+        node.Restart(crashesWithin: -1);
     }
 
     private string? Unhealed()

@@ -9,7 +9,10 @@ using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
 
-/// <summary>Judges what a recovery has left: every missing write is within the plan, and nothing from before is used again.</summary>
+/// <summary>
+/// Judges what a recovery has left: every missing write is within the plan, no survivor could have kept it, and nothing from before is used
+/// again.
+/// </summary>
 internal sealed class LossOracle
 {
     private readonly World _world;
@@ -21,6 +24,8 @@ internal sealed class LossOracle
 
     /// <summary>By key: the highest revision at which any store has deleted it, also after the order.</summary>
     private readonly Dictionary<string, long> _deletedAt = [];
+
+    private readonly Dictionary<ulong, HeldWrites> _byDisk = [];
 
     private RecoveryOrder? _order;
     private ulong _highest;
@@ -61,6 +66,9 @@ internal sealed class LossOracle
         }
     }
 
+    public HeldWrites HeldBy(SimNode node) =>
+        _byDisk.GetValueOrDefault(node.Storage.DiskId) ?? (_byDisk[node.Storage.DiskId] = new HeldWrites(_world, node));
+
     /// <param name="isOfOldCluster">False for the stores that a recovery prepares.</param>
     public void OnWritten(WriteBatch batch, bool isOfOldCluster)
     {
@@ -78,6 +86,8 @@ internal sealed class LossOracle
     public void OnOrdered(RecoveryOrder order)
     {
         _order = order;
+        foreach (ShardBirth empty in order.Births.Where(static birth => !birth.HasSource))
+            Invariant.Holds(HeldRevision(empty.Range.Start) is null, $"a survivor has held {empty.Range}, and no replica of it is left");
         Write();
     }
 
@@ -143,6 +153,10 @@ internal sealed class LossOracle
         return LeaseSpread.IsWithin(ulong.MaxValue, shards.Select(static shard => shard.Meta.Range).Distinct()) ? shards : null;
     }
 
+    /// <summary>Returns the highest <see cref="HeldWrites.RevisionOf"/> of all survivors. It does not rely on what they report.</summary>
+    private ulong? HeldRevision(ulong hash) => _order!.State.Members.Where(static node => !node.IsGone)
+        .Max(node => _byDisk.GetValueOrDefault(node.Facts.DiskId)?.RevisionOf(hash));
+
     private void Compare(string key, List<Event> versions, KvRead left)
     {
         ulong hash = KeyHash.Of(Encoding.UTF8.GetBytes(key));
@@ -151,9 +165,11 @@ internal sealed class LossOracle
         // Any key but the registers may be written by a transaction whose decision is lost with another shard.
         bool isRegister = Enumerable.Range(0, _world.Options.Keys).Any(i => World.KeyName(i) == key);
         if (!isRegister && _order!.State.Since is not null) survives = Plan.Losses.Select(static loss => loss.Survives).Append(survives).Min();
+        string witness = HeldRevision(hash) > survives ? "a survivor has held" : "the plan promises";
+        survives = Math.Max(survives, HeldRevision(hash) ?? 0);
         if (versions.FindLast(version => (ulong)version.Kv.ModRevision <= survives)?.Kv is not { } promised) return;
 
-        string said = $"{key}: the plan promises revision {promised.ModRevision}";
+        string said = $"{key}: {witness} revision {promised.ModRevision}";
         if (left.Value is null) Invariant.Holds(_deletedAt.GetValueOrDefault(key) >= promised.ModRevision, $"{said}, and the key is gone");
         else Invariant.Holds(left.Revision >= (ulong)promised.ModRevision, $"{said}, and {left.Revision} is left");
     }

@@ -1,0 +1,55 @@
+using RaftKv.Kv;
+using RaftKv.MultiRaft;
+
+namespace RaftKv.Controller;
+
+/// <summary>Deletes this node's replicas of shards that a merge has absorbed. It runs on the STEP thread.</summary>
+/// <remarks>
+/// The heirs of a replica are the shards that own its hashes now, after further merges and splits. The replica stays until this node has
+/// flushed each of its heirs at the recorded version. Applying Absorb is not enough: a crash can lose the commit index, and a recovery
+/// would then find the hashes in no replica.
+/// </remarks>
+internal sealed class AbsorbedReplicas(NodeId own, GroupWorker worker)
+{
+    /// <summary>Call this periodically, because a lagging parent may make such a replica long after the merge.</summary>
+    public void Retire(ClusterState state)
+    {
+        // A node that a recovery has given up keeps its replicas, because they may hold writes that the cluster has lost.
+        if (worker.IsFrozen || state.Nodes.GetValueOrDefault(own) is not { IsGone: false }) return;
+#if MUTANTS
+        if (Mutants.On(Mutant.MergedSourceStays)) return;
+#endif
+        foreach (GroupId damaged in worker.Stopped.Select(static one => one.Group).Where(state.HasRetired).ToArray())
+            worker.Retire(damaged);
+        foreach (GroupId absorbed in worker.Groups.Select(static one => one.Group).Where(state.HasRetired).ToArray())
+        {
+            // An empty replica may be about to get any hashes from a lagging parent, which then deletes its own copy of them.
+            HashRange range = worker.MembersOf(absorbed)?.Range ?? HashRange.Full;
+            ShardRecord[] awaited = [.. state.Shards.Values.Where(shard => IsHeir(shard, range) && !IsFlushed(shard))];
+#if MUTANTS
+            if (Mutants.On(Mutant.UnbornSourceRetired) && worker.MembersOf(absorbed) is null) awaited = [];
+#endif
+            if (awaited.Length == 0) worker.Retire(absorbed);
+            foreach (ShardRecord heir in awaited.Where(IsApplied)) worker.BeginFlush(heir.Id);
+        }
+    }
+
+    private bool IsHeir(ShardRecord shard, HashRange range)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.UnbornHeirCountsAsCaughtUp) && worker.MembersOf(shard.Id) is null) return false;
+#endif
+        return !shard.Id.IsController && shard.Range.Overlaps(range) && (shard.IsOn(own) || worker.Find(shard.Id) is not null);
+    }
+
+    /// <summary>A higher version does not count, because it may lack the hashes of a child that the state does not name yet.</summary>
+    private bool IsApplied(ShardRecord heir) => worker.MembersOf(heir.Id)?.Epoch.Version == heir.Epoch.Version;
+
+    private bool IsFlushed(ShardRecord heir)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.SourceRetiredBeforeFlush)) return IsApplied(heir);
+#endif
+        return IsApplied(heir) && worker.MachineOf(heir.Id) is KvStateMachine machine && machine.FlushedVersion == heir.Epoch.Version;
+    }
+}
