@@ -323,7 +323,6 @@ public sealed class DataDirectoryGoldenTests
 
     private static async Task StopAsync(NodeUnderTest node)
     {
-        node.Signal(Posix.Terminate);
-        Assert.Equal(0, await node.WaitForExitAsync());
+        await node.TerminateAsync();
     }
 }
