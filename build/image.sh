@@ -17,7 +17,7 @@ readonly debian=bookworm mirror=${DEBIAN_MIRROR:-http://deb.debian.org} keyring=
 readonly packages=(libc6 libgcc-s1 gcc-12-base libssl3 ca-certificates base-files)
 readonly libraries='ld-linux-.*|lib(c|m|dl|rt|pthread|gcc_s|ssl|crypto)\.so\..*'
 readonly user=10001
-# A new volume gets the owner of the directory that it is mounted on. deploy/compose writes certificates to those below certs/.
+# A new volume gets the owner and mode of its mount point. deploy/compose writes certificates to those below certs/.
 readonly directories_of_the_user=(var/lib/raftkv etc/raftkv/tls certs certs/{n1,n2,n3,root,prometheus})
 
 fail() { echo "build/image.sh: $1" >&2; exit 2; }
@@ -60,7 +60,7 @@ assemble_system() {
   mkdir --mode=1777 "$root/tmp"
   mkdir "$root/etc/raftkv"
   pack "$work/context/system.tar" "$root" --create --owner=0 --group=0 .
-  (cd "$root" && mkdir -p "${directories_of_the_user[@]}")
+  (cd "$root" && mkdir -p "${directories_of_the_user[@]}" && chmod 700 var/lib/raftkv)
   pack "$work/context/system.tar" "$root" --append --owner=$user --group=$user --no-recursion "${directories_of_the_user[@]/#/./}"
 }
 

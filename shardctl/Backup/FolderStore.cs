@@ -88,7 +88,7 @@ internal sealed class FolderStore(string root, string? only = null) : IBackupSto
     {
         if (Directory.Exists(path)) return;
         MakeFolder(Path.GetDirectoryName(Path.TrimEndingDirectorySeparator(Path.GetFullPath(path)))!);
-        Durable.SyncNameOf(Directory.CreateDirectory(path).FullName);
+        Durable.SyncNameOf(PrivateFiles.CreateDirectory(path).FullName);
     }
 
     private sealed class Upload : IBackupUpload
@@ -102,9 +102,7 @@ internal sealed class FolderStore(string root, string? only = null) : IBackupSto
         {
             (_store, _name, _partial) = (store, name, store.PathOf($"{PartialPrefix}{Guid.NewGuid():N}{PartialSuffix}"));
             MakeFolder(store.Root);
-            FileStreamOptions options = new() { Mode = FileMode.CreateNew, Access = FileAccess.Write, Share = FileShare.None, BufferSize = 0 };
-            if (!OperatingSystem.IsWindows()) options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-            _file = new FileStream(_partial, options);
+            _file = PrivateFiles.Create(_partial, FileMode.CreateNew);
         }
 
         public void Write(ReadOnlySpan<byte> bytes) => _file.Write(bytes);

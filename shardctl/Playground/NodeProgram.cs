@@ -8,7 +8,7 @@ internal sealed class NodeProgram(string path, PlaygroundSettings settings, IRea
     /// <summary>Starts a node. Its output is appended to its log.</summary>
     public Process Start(PlaygroundNode node, params string[] options)
     {
-        Directory.CreateDirectory(node.Directory);
+        PrivateFiles.CreateDirectory(node.Directory);
         return LoggedProcess.Start(node.LogFile, [path, .. Arguments(node), .. Initial(), .. options]);
     }
 

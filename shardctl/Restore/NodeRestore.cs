@@ -100,8 +100,8 @@ internal sealed class NodeRestore
     private void Build(string name, NodeLayout layout, Action<int> onRead)
     {
         if (_source.Data.Cluster.Access.Number > 0) RestoreDirectory.KeepToOwner(layout.Path, UnixFileMode.UserExecute);
-        Directory.CreateDirectory(layout.Log);
-        Directory.CreateDirectory(layout.Shards);
+        PrivateFiles.CreateDirectory(layout.Log);
+        PrivateFiles.CreateDirectory(layout.Shards);
         RestoredNode node;
         long rowBytes = Math.Clamp(ShardsOf(_plan.Map(), name).Count() * ShardRowBytes, ShardRowBytes, MaxRowBytes);
         using (RocksEnvironment rocks = new(BlockCacheBytes, rowBytes))
@@ -119,7 +119,7 @@ internal sealed class NodeRestore
 
         RestoreDirectory.Write(layout.Peers, Encoding.UTF8.GetBytes(string.Concat(_plan.Nodes.Select(static peer => $"{peer}\n"))));
         RestoreDirectory.Write(layout.Cluster, StateFile.Encode(node.State, node.Identity.DiskId));
-        RestoreDirectory.Write(layout.Access, AccessCodec.ToFile(node.Access), isSecret: true);
+        RestoreDirectory.Write(layout.Access, AccessCodec.ToFile(node.Access));
     }
 
     /// <summary>The source without the keys of the shards that were built already. Their stores are replaced afterwards.</summary>

@@ -54,11 +54,10 @@ internal sealed class RestoreDirectory : IDisposable
     }
 
     /// <summary>Its name is durable after <see cref="Complete"/>.</summary>
-    public static void Write(string path, ReadOnlySpan<byte> bytes, bool isSecret = false)
+    public static void Write(string path, ReadOnlySpan<byte> bytes)
     {
-        using SafeFileHandle file = File.OpenHandle(path, FileMode.Create, FileAccess.Write);
-        if (isSecret) KeepToOwner(path);
-        RandomAccess.Write(file, bytes, 0);
+        using FileStream file = PrivateFiles.Create(path, FileMode.Create);
+        file.Write(bytes);
         Durable.Sync(path);
     }
 
@@ -116,7 +115,10 @@ internal sealed class RestoreDirectory : IDisposable
     {
         if (Directory.Exists(path) || Path.GetDirectoryName(path) is not { } parent) return;
         Make(parent);
-        Directory.CreateDirectory(path);
+
+        // The parents keep the usual mode, so that root can restore and then give only the data directory to the node's user.
+        if (path == Layout.Path) PrivateFiles.CreateDirectory(path);
+        else Directory.CreateDirectory(path);
         _made.Insert(0, path);
         PosixDisk.SyncDirectory(parent);
     }

@@ -110,7 +110,7 @@ internal static class RestoreSources
     {
         string path = Path.Combine(directory, Path.GetRandomFileName());
         FileOptions options = OperatingSystem.IsWindows() ? FileOptions.DeleteOnClose : FileOptions.None;
-        FileStream file = new(path, FileMode.CreateNew, FileAccess.ReadWrite, FileShare.None, bufferSize: 0, options);
+        FileStream file = PrivateFiles.Create(path, FileMode.CreateNew, options: options);
         if (!OperatingSystem.IsWindows()) File.Delete(path);
         return file;
     }

@@ -66,9 +66,9 @@ internal static class ToEtcdVerb
         bool isOurs = false;
         try
         {
-            await using FileStream file = new(partial, FileMode.Create, FileAccess.ReadWrite, FileShare.None, bufferSize: 256 * Contracts.Limits.Kibi);
+            await using FileStream file = PrivateFiles.Create(partial, FileMode.Create, bufferSize: 256 * Contracts.Limits.Kibi);
             isOurs = true;
-            RestoreDirectory.KeepToOwner(partial);
+            RestoreDirectory.KeepToOwner(partial); // The file may have existed.
             long keys = await ShareProgress.RunAsync(
                 screen, "writing the snapshot",
                 onDone => new EtcdSnapshotWriter(file, () => RestoreSources.NewScratch(folder), onDone) { ExpectedBytes = source.Bytes }

@@ -854,6 +854,24 @@ public enum Mutant
     /// <summary>A guess that the full queue rejects is not counted, although the cache shows that it is wrong.</summary>
     FullHashQueueGivesFreeGuesses,
 
+    /// <summary>A node that restarts without its initial flags forgets the address that it has advertised.</summary>
+    StoredAddressForgotten,
+
+    /// <summary>An allow list of empty names counts as no list.</summary>
+    EmptyAllowListAdmitsAll,
+
+    /// <summary>A sliding token never expires.</summary>
+    IdleTokenLivesOn,
+
+    /// <summary>Unauthenticated clients may open as many streams as users may.</summary>
+    AnonymousStreamsUnbounded,
+
+    /// <summary>A call that needs no credentials may be as large as any other.</summary>
+    OpenCallOfAnySize,
+
+    /// <summary>A node creates files and directories that every local user can read.</summary>
+    DataReadableByAll,
+
     /// <summary>Every attempt to make the key for tokens gets the same short timeout.</summary>
     RetryKeepsItsTimeout,
 

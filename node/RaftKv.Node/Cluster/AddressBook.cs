@@ -44,5 +44,6 @@ internal sealed class AddressBook(IReadOnlyList<ClusterMember> hints)
     public ClusterMember[] HintsOf(string name) => [.. hints.Where(hint => hint.Name == name)];
 
     /// <summary>The newest address of a peer, to show it.</summary>
-    public string AddressOf(NodeRecord node) => CandidatesOf(node).LastOrDefault()?.Address ?? "";
+    public string AddressOf(NodeRecord node) =>
+        CandidatesOf(node).LastOrDefault(static candidate => !candidate.IsWildcard)?.Address ?? node.Facts.PeerAddress;
 }

@@ -18,6 +18,7 @@ internal static class Founders
     /// </summary>
     public static IReadOnlyList<ClusterMember> Read(NodeOptions options, DataDirectory directory, DiskIdentity identity, ShardMap map)
     {
+        if (directory.ReadPeers().Count == 0) options = options.WithImpliedCluster();
         if (options.InitialCluster is { } given && IdOf(given) == identity.ClusterId) return given;
         ClusterMember[] known = ReadFile(directory);
         string belongs = Belongs(directory, identity);

@@ -64,7 +64,7 @@ internal static class NodeBoot
             if (recovered.Identity is null)
             {
                 bool mayFound = joiner is null || (options is { MayFound: true, ClusterId: null } && !directory.IsJoined);
-                recovered = (mayFound ? await TryFoundAsync(options, ports, directory, log, stores, joiner) : null)
+                recovered = (mayFound ? await TryFoundAsync(options.WithImpliedCluster(), ports, directory, log, stores, joiner) : null)
                     ?? BeginJoined(options, await joiner!.DescribeAsync(), directory, log, stores);
             }
             else if (options.Rejoins && recovered.Identity.Name == options.Name && IsLeftOver(directory, recovered.Identity))
@@ -199,7 +199,7 @@ internal static class NodeBoot
         // Who the founders are is settled; where they are reached may have changed.
         ClusterMember[] peers = [.. hints.Where(hint => founders.Any(founder => founder.Name == hint.Name))];
         if (!isJoined && !directory.ReadPeers().SequenceEqual(peers.Select(peer => peer.ToString()))) directory.WritePeers(peers);
-        NodeFacts own = OwnFacts.Of(options, ports, directory, hints, identity.DiskId);
+        NodeFacts own = OwnFacts.Of(options, ports, directory, hints, identity.DiskId, state);
         Directory.CreateDirectory(directory.Shards); // Room for snapshots is measured there, also before the first store.
         if (state is null)
         {

@@ -36,6 +36,9 @@ internal sealed class DirectApi(
     /// <summary>Each may return a large value, which the loop would copy several times.</summary>
     private const int MaxTxnReads = 1;
 
+    /// <summary>Returns an API that leaves every request to Kestrel. A filter with it only counts the connection's streams.</summary>
+    public DirectApi Closed() => new(keys, access, answers, etcd, metrics, limits, nodeName, date, static () => false);
+
     public bool TryPrepare(DirectFilter owner, RequestHead head, out DirectRequest request)
     {
         request = default;

@@ -40,6 +40,7 @@ internal sealed class ArrivingMessages(long maxBytes)
         private long _counted;
         private ReadOnlySequence<byte> _read;
         private ClientWait? _wait;
+        private readonly bool _isOpenCall = OpenCall.IsMarked(http);
 
         public PipeReader Reader => this;
 
@@ -117,8 +118,17 @@ internal sealed class ArrivingMessages(long maxBytes)
             return all.Add(bytes);
         }
 
+        private void RefuseIfLarge(in ReadOnlySequence<byte> arrived)
+        {
+            long bytes = GrpcPrefix.MeasureMessage(arrived, http.Request.Headers.GrpcEncoding.FirstOrDefault(), OpenCall.MaxBytes);
+            if (bytes <= OpenCall.MaxBytes) return;
+            body.AdvanceTo(arrived.End);
+            throw EtcdError.From(ErrorCode.BadArgument, $"the request has {bytes} bytes or more, the limit is {OpenCall.MaxBytes}");
+        }
+
         private ReadResult Counted(ReadResult read)
         {
+            if (_isOpenCall) RefuseIfLarge(read.Buffer);
             _read = read.Buffer;
             if (read.IsCompleted) Dispose();
             long more = read.Buffer.Length - FreeBytes - _counted;

@@ -4,7 +4,6 @@ using RaftKv.Contracts.Admin;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Controller;
 using RaftKv.Node.Services;
-using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
 
@@ -17,11 +16,8 @@ internal sealed class AuthCalls(EtcdHeaders headers, Users users, Logins logins)
         return Task.FromResult(new AuthStatusResponse { Header = headers.Of(), Enabled = isEnabled, AuthRevision = revision });
     }
 
-    public async Task<AuthenticateResponse> AuthenticateAsync(AuthenticateRequest request, EtcdCall call)
-    {
-        long bytes = Math.Max(request.CalculateSize(), call.Http.DocumentBytes());
-        return new() { Token = await logins.LoginAsync(call.Caller, request.Name, request.Password, bytes), Header = headers.Of() };
-    }
+    public async Task<AuthenticateResponse> AuthenticateAsync(AuthenticateRequest request, EtcdCall call) =>
+        new() { Token = await logins.LoginAsync(call.Caller, request.Name, request.Password), Header = headers.Of() };
 
     public async Task<AuthEnableResponse> EnableAsync(AuthEnableRequest request, EtcdCall call) => new() { Header = await AfterAsync(users.EnableAsync(call.Short)) };
 

@@ -17,7 +17,7 @@ internal sealed class ClusterCalls(EtcdHeaders headers, NodeView view, Administr
         foreach (NodeJson node in view.Nodes(call.Caller).Nodes)
         {
             Member member = new() { ID = NodeIdentity.IdOf(node.Name), Name = node.Name, PeerURLs = { $"{view.PeerScheme}://{node.PeerAddress}" } };
-            if (node.ClientUrl is { Length: > 0 } url) member.ClientURLs.Add(url);
+            if ((node.IsSelf ? view.ClientUrl : node.ClientUrl) is { Length: > 0 } url) member.ClientURLs.Add(url);
             list.Members.Add(member);
         }
 

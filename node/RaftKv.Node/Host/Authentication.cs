@@ -15,6 +15,15 @@ namespace RaftKv.Node.Host;
 /// <summary>Finds who makes a request, and refuses a stranger before a body is read or a stream begins.</summary>
 internal sealed class Authentication(Access access, Logins logins)
 {
+    /// <summary>Returns false if unauthenticated clients have too many HTTP/2 streams, and this one was reset as never begun.</summary>
+    public static bool TryAdmitStream(HttpContext http, LoopConnection connection, Call call)
+    {
+        AnonymousStreams streams = connection.Shares.Anonymous;
+        if (streams.IsAuthenticated || !HttpProtocol.IsHttp2(http.Request.Protocol) || streams.TryAdmit(WeightOf(http, call))) return true;
+        http.RefuseStream();
+        return false;
+    }
+
     /// <summary>False: the request is refused in the terms of etcd's API. Throws <see cref="ApiException"/> for any other.</summary>
     public async ValueTask<bool> TryAdmitAsync(HttpContext http, string path, Call call)
     {
@@ -47,6 +56,11 @@ internal sealed class Authentication(Access access, Logins logins)
                 }
 
                 access.Demand(new Caller(identity, TimeoutMillis: 0), AccessAction.Describe);
+                connection.Shares.Anonymous.OnAuthenticated();
+            }
+            else
+            {
+                OpenCall.Mark(http);
             }
 
             http.Features.Set(identity);
@@ -63,6 +77,14 @@ internal sealed class Authentication(Access access, Logins logins)
     /// <summary>Audits a request that was refused before its credential was verified.</summary>
     public void OnRefused(HttpContext http, string path, ApiException refusal) =>
         access.Refuse(UnverifiedOf(http, http.Features.GetRequiredFeature<LoopConnection>(), path), refusal);
+
+    /// <summary>A weight of one covers a stream with a small head, request and response, which together take up to about 40 KB.</summary>
+    private static int WeightOf(HttpContext http, Call call)
+    {
+        int head = http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget.Length;
+        foreach (var (name, values) in http.Request.Headers) head += name.Length + values.ToString().Length;
+        return (head / (4 * Limits.Kibi)) + call switch { Call.Metrics => 32, Call.Console => 4, _ => 1 };
+    }
 
     private static Identity UnverifiedOf(HttpContext http, LoopConnection connection, string path) =>
         new(connection.Origin, credential: null, connection.Address, (http.Request.Method, path));

@@ -73,6 +73,8 @@ internal sealed partial class HttpApi(
         RequestTarget target = RequestTarget.Parse(http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget);
         Route? route = Route.Find(target.Path);
         Call call = route?.CallOf(http.Request.Method, target) ?? Call.None;
+        if (!Authentication.TryAdmitStream(http, connection, call)) return;
+
         // Lists and events quote values too. The answers on one key are left as the direct path has them.
         if (call is not (Call.Put or Call.Get or Call.Delete or Call.EtcdKv)) http.Response.Headers.XContentTypeOptions = ApiResponse.NoSniff;
         RequestTelemetry.Request request = RequestTelemetry.Begin(http, target, route, call);

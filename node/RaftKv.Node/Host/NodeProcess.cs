@@ -89,7 +89,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         DiskIdentity identity = node.Identity;
         ulong bootId = NodeBoot.RandomId();
         LateReceiver receiver = new();
-        string clientUrl = options.AdvertiseClient ?? $"{options.ClientScheme}://{ports.Client}";
+        string clientUrl = OwnFacts.ShownUrlOf(options, ports.Client, node.Own.PeerAddress);
         Hello hello = new(
             Hello.OldestProtocol, Hello.NewestProtocol, identity.ClusterId, node.Map.Digest(), identity.Node, identity.DiskId, bootId, default,
             identity.Name, node.Own.ClientUrl)
@@ -164,7 +164,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         ShardResolver shards = new(router.Map);
         _settings = new StartSettings(options, controller, loggers.CreateLogger<StartSettings>());
         NodeView view = _view = new(
-            identity, bootId, controller, addresses, _membership, clientUrl, node.Own.PeerAddress, _host, router, _links,
+            identity, bootId, controller, addresses, _membership, clientUrl, node.Own, _host, router, _links,
             node.LogDisk, node.Log, _space, access, limits,
             new SecurityView(ports.Tls, alarms));
         (Keys keys, Lists lists) = (new(dispatcher, access, router.Map), new(dispatcher, access, shards));
@@ -227,6 +227,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
             identity.Name, NodeIdentity.FormatId(identity.ClusterId), Release.Own, _host.Machines.OfType<KvStateMachine>().Count(),
             string.Join(", ", ports.Clients.Where(port => !port.IsForMonitoring).Select(port => port.Address)), ports.Peer.ToString());
         ProcessMemory.Report(options, _logger);
+        OwnFacts.WarnIfUnreachable(node.Own, ports.Peer, _logger);
     }
 
     /// <summary>Completes when this node learns that it was removed from its cluster.</summary>

@@ -115,6 +115,7 @@ internal static class Program
             await joiner.CheckAsync(OwnFacts.PeerAddressOf(options, ports.Peer, options.InitialCluster ?? [], listenedAt: null));
 
         using DataDirectory directory = DataDirectory.Open(options.DataDirectory);
+        directory.WarnIfOpen(loggers.CreateLogger<DataDirectory>());
         NodeProcess node = await NodeProcess.StartAsync(options, files, ports, directory, joiner, auditLog, alarms, loggers, levels);
         await Task.WhenAny(node.Removed, node.Ordered, Task.Delay(Timeout.Infinite, stop));
         if (stop.IsCancellationRequested && options.StopDelay > TimeSpan.Zero) await node.SendClientsAwayAsync(options.StopDelay);

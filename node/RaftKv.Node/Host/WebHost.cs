@@ -60,7 +60,7 @@ internal static class WebHost
         return app;
 
         Func<IFilteredConnection, ConnectionFilter> FilterOf(ClientPort port) =>
-            socket => DirectFilter.Of(socket, port.IsForMonitoring ? null : direct);
+            socket => DirectFilter.Of(socket, port.IsForMonitoring ? direct?.Closed() : direct);
     }
 
     private static void Serve(ListenOptions listen, ClientPort port, HttpProtocols protocol, ConnectionGate gate)

@@ -17,7 +17,7 @@ internal sealed class UsersEndpoint(Users users, Logins logins, BodyReader bodie
     {
         Caller caller = http.Caller(limits);
         LoginRequest login = await ReadAsync(http, caller, RequestJson.Default.LoginRequest);
-        string token = await logins.LoginAsync(caller, Given(login.Name, "name"), Given(login.Password, "password"), http.DocumentBytes());
+        string token = await logins.LoginAsync(caller, Given(login.Name, "name"), Given(login.Password, "password"));
         await ApiResponse.WriteJsonAsync(http, new LoginAnswer(token, (long)logins.TokenLife.TotalSeconds), AdminJson.Readable.LoginAnswer);
     }
 

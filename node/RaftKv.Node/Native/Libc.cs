@@ -29,6 +29,10 @@ internal static partial class Libc
     [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     public static partial int Open(string path, int flags, int mode);
 
+    /// <summary>Sets the permissions that new files and directories do not get, and returns the previous ones.</summary>
+    [LibraryImport("libc", EntryPoint = "umask")]
+    public static partial UnixFileMode SetCreationMask(UnixFileMode mask);
+
     [LibraryImport("libc", EntryPoint = "flock", SetLastError = true)]
     public static partial int Lock(SafeFileHandle file, int operation);
 

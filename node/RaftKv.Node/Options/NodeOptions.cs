@@ -11,6 +11,12 @@ internal sealed record ClusterMember(string Name, string Host, int Port)
     /// <summary>HOST:PORT.</summary>
     public string Address => $"{(Host.Contains(':', StringComparison.Ordinal) ? $"[{Host}]" : Host)}:{Port}";
 
+    public bool IsWildcard => IsWildcardHost(Host);
+
+    /// <summary>A node can listen on 0.0.0.0 or ::, but whoever dials such an address reaches only its own machine.</summary>
+    public static bool IsWildcardHost(string host) =>
+        IPAddress.TryParse(host, out IPAddress? address) && (address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any));
+
     public override string ToString() => $"{Name}={Address}";
 }
 
@@ -69,6 +75,9 @@ internal sealed record NodeOptions
     public string? AuditLog { get; init; }
 
     public int TokenSeconds { get; init; } = 3_600;
+
+    /// <summary>Whether <see cref="TokenSeconds"/> counts from a token's last use instead of from the login.</summary>
+    public bool HasSlidingTokens { get; init; }
 
     /// <summary>Of the URL that this node advertises.</summary>
     public string ClientScheme => ClientTls is null || Allowed.HasFlag(Insecure.PlainClients) ? "http" : "https";
@@ -190,6 +199,11 @@ internal sealed record NodeOptions
 
         bool IsGiven(OptionName option) => Given?.ContainsKey(option.Name) == true;
     }
+
+    /// <summary>With etcd's flags, a node that neither is given a list of members nor has stored one is the only member.</summary>
+    public NodeOptions WithImpliedCluster() => EtcdNotes is null || InitialCluster is not null
+        ? this
+        : this with { InitialCluster = [AdvertisePeer ?? new(Name, $"{ListenPeer.Address}", ListenPeer.Port)] };
 
     /// <summary>One of the times of consensus, scaled by --time-scale-percent.</summary>
     public long ScaledMicros(int millis) => millis * 1000L * TimeScalePercent / 100;

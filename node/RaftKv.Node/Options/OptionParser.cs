@@ -81,6 +81,7 @@ internal static class OptionParser
             AllowedOrigins = CheckOrigins(read),
             AuditLog = read.Path(OptionTable.AuditLog),
             TokenSeconds = (int)(read.Number(OptionTable.TokenLife) ?? defaults.TokenSeconds),
+            HasSlidingTokens = read.IsTrue(OptionTable.SlidingTokens),
             AdvertisePeer = CheckAdvertisePeer(read, name),
             InitialCluster = CheckCluster(read),
             WaitForFounders = read.IsTrue(OptionTable.WaitForFounders),

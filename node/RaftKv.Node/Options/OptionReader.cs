@@ -8,6 +8,8 @@ namespace RaftKv.Node.Options;
 /// <summary>Reads typed values. A message about a wrong value names its source.</summary>
 internal sealed partial class OptionReader(Dictionary<string, GivenOption> given)
 {
+    public const string NoNames = "the list names nothing; name what is allowed, or remove the setting to allow everything";
+
     public string? Text(OptionName name) => given.TryGetValue(name.Name, out GivenOption option) ? option.Text : null;
 
     /// <summary>An absolute path.</summary>
@@ -38,6 +40,16 @@ internal sealed partial class OptionReader(Dictionary<string, GivenOption> given
 
     public string[] List(OptionName name) =>
         (Text(name) ?? "").Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+
+    /// <summary>Reads a list whose absence allows everything. Unset variables, as in "$A,$B", must not have that effect.</summary>
+    public string[] AllowList(OptionName name)
+    {
+        string[] names = List(name);
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.EmptyAllowListAdmitsAll)) return names;
+#endif
+        return names.Length == 0 && Text(name) is not null ? throw Wrong(name, NoNames) : names;
+    }
 
     /// <summary>Reads a duration such as 90s or 1h30m, within limits in milliseconds.</summary>
     public long? Millis(OptionName name, long min, long max)

@@ -58,7 +58,7 @@ internal static class OptionTable
         "advertise-client", "URL", "the first address of --listen-client", null,
         "The URL that clients use to reach this node. Set it if the node listens on all interfaces or is behind a port mapping.");
     public static readonly OptionName AdvertisePeer = new(
-        "advertise-peer", "HOST:PORT", "its entry in --initial-cluster, or else --listen-peer", null,
+        "advertise-peer", "HOST:PORT", "its entry in --initial-cluster, its last address, or --listen-peer", null,
         "The address that other nodes use to reach this node. If you restart the node with a new address, they pick it up.");
     public static readonly OptionName TlsDirectory = new(
         "tls-dir", "DIR", "none", null,
@@ -115,6 +115,9 @@ internal static class OptionTable
         "The audit log file. The node writes one JSON line for each login, denied request, permission change and cluster change.");
     public static readonly OptionName TokenLife = OptionName.Number(
         "token-ttl", "SECONDS", 3_600, 1, 30 * 86_400, "The lifetime in seconds of the tokens that this node issues.");
+    public static readonly OptionName SlidingTokens = new(
+        "sliding-tokens", "true|false", "false", null,
+        "Count --token-ttl from a token's last use on this node, as etcd does. An idle token then expires on every connection.");
     public static readonly OptionName AllowInsecure = new(
         "allow-insecure", "NAME,…", "none", "plain-clients, plain-peers, anonymous, empty-passwords and weak-signatures",
         "Security exceptions for a migration. plain-clients and plain-peers let a TLS port accept plaintext too, anonymous admits "
@@ -265,7 +268,7 @@ internal static class OptionTable
         TlsDirectory, ClientTlsDirectory, CertificateFile, KeyFile, AuthorityFile, ClientCertAuth, CertLogin,
         PeerCertificateFile, PeerKeyFile, PeerAuthorityFile, PeerIdentity, PeerCommonNames, PeerHostNames,
         TlsMinVersion, TlsMaxVersion, CipherSuites, AllowInsecure, AllowOrigin,
-        OidcAuthorityFile, OidcTokenFile, AuditLog, TokenLife,
+        OidcAuthorityFile, OidcTokenFile, AuditLog, TokenLife, SlidingTokens,
         InitialShards, Replicas, History, HistoryRevisions, Revisions, LeaseReads, ClusterToken,
         TickMillis, HeartbeatMillis, ElectionTimeoutMillis, ElectionPriority, DiskStallTimeoutMillis, TimeScalePercent, MaxInflightBytes, SegmentBytes, SnapshotEntries, SnapshotBytes, CatchUpEntries,
         MaxValueBytes, MaxRequestBytes, MaxConnections, MemoryBytes, DirectPath,

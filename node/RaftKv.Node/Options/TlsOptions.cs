@@ -39,7 +39,7 @@ internal static class TlsOptions
 
     private static HostRules? HostRulesOf(OptionReader read)
     {
-        HostRules rules = new(ChecksSource: true, read.List(PeerCommonNames), read.List(PeerHostNames));
+        HostRules rules = new(ChecksSource: true, read.AllowList(PeerCommonNames), read.AllowList(PeerHostNames));
         return read.Text(PeerIdentity) switch
         {
             "host" => rules,
@@ -68,8 +68,8 @@ internal static class TlsOptions
 
     private static CipherSuitesPolicy? SuitesOf(OptionReader read)
     {
-        return read.List(CipherSuites) is [_, ..] names && OperatingSystem.IsLinux()
-            ? new(s_suitesOfTls13.Union(names.Select(SuiteOf))) : null;
+        return read.Text(CipherSuites) is { Length: > 0 } && OperatingSystem.IsLinux()
+            ? new(s_suitesOfTls13.Union(read.AllowList(CipherSuites).Select(SuiteOf))) : null;
 
         // Go also knows the two ChaCha20 suites without their hash.
         TlsCipherSuite SuiteOf(string name) => name.StartsWith("TLS_", StringComparison.Ordinal)

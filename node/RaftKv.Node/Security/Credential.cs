@@ -15,7 +15,7 @@ internal enum CredentialKind
     Recovery,
 }
 
-/// <summary>A password or token that was verified. It holds no rights, and counts only while what it was verified against stays. Immutable.</summary>
+/// <summary>A password or token that was verified. It holds no rights, and counts only while what it was verified against stays.</summary>
 internal sealed class Credential(CredentialKind kind)
 {
     /// <summary>It came while authentication was off, and was not looked at. It stands for nobody.</summary>
@@ -40,6 +40,9 @@ internal sealed class Credential(CredentialKind kind)
     /// <summary>UTC.</summary>
     public DateTime Expires { get; init; } = DateTime.MaxValue;
 
+    /// <summary>Under --sliding-tokens, this replaces <see cref="Expires"/> for the token of a login.</summary>
+    public SlidingExpiry? Sliding { get; init; }
+
     /// <summary>Whether its expiry also ends calls that have begun.</summary>
     public bool EndsCalls => kind is CredentialKind.Oidc or CredentialKind.Recovery;
 
@@ -47,11 +50,11 @@ internal sealed class Credential(CredentialKind kind)
     public string? WhyEnded => Signer is { IsWithdrawn: true } ? "the token's issuer has withdrawn its key"
         : EndsCalls && Expires <= DateTime.UtcNow ? "the token has expired" : null;
 
-    /// <summary>Whether a further request of its connection may rely on it. Hot path.</summary>
-    /// <param name="isEtcd">Over gRPC and the JSON gateway the cluster's own token stays good, because some of etcd's clients log in only once.</param>
+    /// <summary>Whether a further request of its connection may rely on it. This extends a sliding token. Hot path.</summary>
+    /// <param name="isEtcd">There the cluster's own token stays good unless it slides, because some clients log in only once.</param>
     public bool Serves(ReadOnlySpan<byte> text, bool isEtcd) =>
         CryptographicOperations.FixedTimeEquals(text, Text) && Signer is not { IsWithdrawn: true }
-        && ((isEtcd && !EndsCalls) || DateTime.UtcNow < Expires);
+        && (Sliding?.TryUse(DateTime.UtcNow) ?? ((isEtcd && !EndsCalls) || DateTime.UtcNow < Expires));
 
     /// <summary>Explains why <see cref="GrantsIn"/> has returned null.</summary>
     public string WhyNoUserIn(AccessState state) => Foreign is var (issuer, claim) && issuer == state.Settings.Oidc

@@ -9,13 +9,15 @@ namespace RaftKv.Node.Security;
 
 /// <summary>Makes the cluster's tokens, and verifies those and an OIDC issuer's. All are JWTs (RFC 7519). Any thread.</summary>
 /// <remarks>The cluster's own have the claims sub (a user's id, or "recovery"), gen (of the password) and exp.</remarks>
-internal sealed class Tokens(TimeSpan life, IssuerKeys issuerKeys)
+internal sealed class Tokens(TimeSpan life, bool isSliding, IssuerKeys issuerKeys)
 {
     private const int KeyBytes = 32;
     private const string Recovery = "recovery";
 
     /// <summary>An issuer's clock may be so far ahead of this node's.</summary>
     private static readonly TimeSpan s_skew = TimeSpan.FromMinutes(1);
+
+    private readonly SlidingExpiries _sliding = new(life);
 
     public TimeSpan Life => life;
 
@@ -36,12 +38,16 @@ internal sealed class Tokens(TimeSpan life, IssuerKeys issuerKeys)
         {
             await ValidateAsync(jwt, [new SymmetricSecurityKey(settings.TokenKey.ToByteArray())], "the cluster's current key");
             ulong id = ulong.TryParse(jwt.Subject, CultureInfo.InvariantCulture, out ulong number) ? number : 0;
+            (ulong, ulong) user = (id, jwt.TryGetPayloadValue("gen", out long generation) ? (ulong)generation : 0);
+            SlidingExpiry? sliding = isSliding && jwt.Subject != Recovery ? _sliding.TryUse(user, jwt.ValidTo, DateTime.UtcNow) : null;
+            if (sliding is null) RefuseIfExpired(jwt);
             return new Credential(jwt.Subject == Recovery ? CredentialKind.Recovery : CredentialKind.Token)
             {
                 Text = text,
-                User = (id, jwt.TryGetPayloadValue("gen", out long generation) ? (ulong)generation : 0),
+                User = user,
                 Key = settings.TokenKey,
                 Expires = jwt.ValidTo,
+                Sliding = sliding,
             };
         }
 
@@ -49,6 +55,7 @@ internal sealed class Tokens(TimeSpan life, IssuerKeys issuerKeys)
         if (jwt.Alg is not (SecurityAlgorithms.RsaSha256 or SecurityAlgorithms.EcdsaSha256)) throw Bad("the token is signed by neither RS256 nor ES256");
         IssuerKey[] keys = await issuerKeys.GetAsync(oidc.Issuer, jwt.Kid).WaitAsync(gone);
         await ValidateAsync(jwt, keys.SelectMany(static key => key.Forms), "a key of its issuer");
+        RefuseIfExpired(jwt);
         if (!jwt.Audiences.Contains(oidc.Audience)) throw Bad($"the token is not for the audience '{oidc.Audience}'");
         if (!jwt.TryGetPayloadValue(oidc.Claim, out object? claim) || claim is not string value) throw Bad($"the token has no text in the claim '{oidc.Claim}'");
 
@@ -60,6 +67,11 @@ internal sealed class Tokens(TimeSpan life, IssuerKeys issuerKeys)
     }
 
     private static AccessRefusedException Bad(string why) => new(Contracts.ErrorCode.Unauthenticated, AccessRefusal.BadToken, why);
+
+    private static void RefuseIfExpired(JsonWebToken jwt)
+    {
+        if (jwt.ValidTo <= DateTime.UtcNow) throw Bad("the token has expired, or names no end");
+    }
 
     /// <summary>The library parses claims when they are first read, so that happens here.</summary>
     private static JsonWebToken? Parse(string token)
@@ -89,7 +101,6 @@ internal sealed class Tokens(TimeSpan life, IssuerKeys issuerKeys)
         };
 #pragma warning restore CA5404
         if (!(await Handler.ValidateTokenAsync(jwt, rules)).IsValid) throw Bad($"the token is not signed by {signer}");
-        if (jwt.ValidTo <= DateTime.UtcNow) throw Bad("the token has expired, or names no end");
         if (jwt.ValidFrom > DateTime.UtcNow + s_skew) throw Bad("the token is not valid yet");
     }
 }

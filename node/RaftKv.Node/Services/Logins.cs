@@ -13,16 +13,11 @@ internal sealed class Logins(Access access, Passwords passwords, Tokens tokens, 
 {
     private const string Basic = "Basic ", Bearer = "Bearer ";
 
-    /// <summary>Anybody can make a login wait, and its request stays in memory meanwhile.</summary>
-    private const int MaxRequestBytes = 8 * Limits.Kibi;
-
     public TimeSpan TokenLife => tokens.Life;
 
     /// <summary>Returns a token. etcd's clients do not retry a login, so one without a deadline waits as long as allowed.</summary>
-    public async Task<string> LoginAsync(Caller caller, string name, string password, long requestBytes)
+    public async Task<string> LoginAsync(Caller caller, string name, string password)
     {
-        if (requestBytes > MaxRequestBytes)
-            throw new ApiException(ErrorCode.BadArgument, $"the login request has {requestBytes} bytes, the limit is {MaxRequestBytes}");
         long deadline = Math.Min(caller.Expiry, BootClock.DeadlineIn(Limits.Default.MaxDeadlineMillis));
         await access.AwaitCurrentAsync(caller.Gone);
         AccessState state = access.State;

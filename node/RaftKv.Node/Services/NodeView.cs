@@ -20,7 +20,7 @@ namespace RaftKv.Node.Services;
 /// <remarks>The state of consensus belongs to the STEP thread, so questions about it are asked there, as a part of its next turn.</remarks>
 internal sealed class NodeView(
     DiskIdentity identity, ulong bootId, ControllerClient controller, AddressBook addresses, PeerMembership membership,
-    string clientUrl, string peerAddress,
+    string clientUrl, NodeFacts self,
     MultiRaftHost host, Router router, TcpPeerLinks links, DiskCounters logDisk, IRaftLog log, DiskSpaceWatch space, Access access,
     Limits limits, SecurityView security)
 {
@@ -42,7 +42,8 @@ internal sealed class NodeView(
             host.Worker.IsDiskStalled, StallAt(now), SequenceAt(now), host.Worker.IsFrozen));
         DiskSpace disk = space.Latest;
         return new StatusJson(
-            identity.Name, identity.Node.ToString(), Hex(identity.DiskId), Hex(bootId), Hex(identity.ClusterId), clientUrl, peerAddress, (BootClock.NowMicros - _startedAt) / 1000,
+            identity.Name, identity.Node.ToString(), Hex(identity.DiskId), Hex(bootId), Hex(identity.ClusterId), clientUrl,
+            self.PeerAddress, (BootClock.NowMicros - _startedAt) / 1000,
             new SnapshotsJson(host.Snapshots.Sent, host.Snapshots.Installed, host.Snapshots.Failed, host.Snapshots.WaitForRoom),
             [.. groups.Select(group => group.Group with { Store = StoreOf(group.Machine) })], stopped,
             ProcessFacts.Read(), new RaftLogJson(logDisk.Syncs, logDisk.WrittenBytes, log.Usage.Bytes), new DiskJson(disk.FreeBytes, disk.FloorBytes, disk.TakesPuts, isDiskStalled),
@@ -113,6 +114,9 @@ internal sealed class NodeView(
     /// <summary>See <see cref="KvStateMachine.CommittedHistory"/>. Null if the shard has no replica here.</summary>
     public Task<(ulong Compacted, ulong Swept)?> HistoryAsync(ulong shard, int timeoutMillis) =>
         AskStepAsync(timeoutMillis, _ => host.Machines.OfType<KvStateMachine>().FirstOrDefault(machine => machine.Group.Value == shard)?.CommittedHistory);
+
+    /// <summary>The URL of this node, which is a guess if the node advertises none.</summary>
+    public string ClientUrl => clientUrl;
 
     public NodesJson Nodes(in Caller caller)
     {
@@ -246,7 +250,12 @@ internal sealed class NodeView(
 
     private NodeJson NodeOf(NodeRecord node)
     {
-        if (node.Id == identity.Node) return new NodeJson(node.Name, node.Id.ToString(), peerAddress, clientUrl, Hex(bootId), IsSelf: true, Release.Own);
+        if (node.Id == identity.Node)
+        {
+            string? advertised = self.ClientUrl.Length > 0 ? self.ClientUrl : null;
+            return new NodeJson(node.Name, node.Id.ToString(), self.PeerAddress, advertised, Hex(bootId), IsSelf: true, Release.Own);
+        }
+
         ulong boot = links.BootIdOf(node.Id);
         string? url = links.ClientUrlOf(node.Id) ?? (node.Facts.ClientUrl.Length > 0 ? node.Facts.ClientUrl : null);
         string? release = Release.OfPeer(links.ReleaseOf(node.Id), links.ProtocolOf(node.Id));

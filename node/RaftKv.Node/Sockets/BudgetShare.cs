@@ -14,6 +14,9 @@ internal sealed class BudgetShare(ClientBudget budget)
     /// <summary>All bytes that the socket has moved so far.</summary>
     public long Moved => Volatile.Read(ref _moved);
 
+    /// <summary>It runs after each <see cref="GiveBack"/>, on the same thread.</summary>
+    public Action? OnGivenBack { get; set; }
+
     /// <summary>For how many sweeps in a row the connection was slow. Only the sweep uses it.</summary>
     internal int SlowSeconds { get; set; }
 
@@ -45,7 +48,11 @@ internal sealed class BudgetShare(ClientBudget budget)
         budget.Add(amount);
     }
 
-    public void GiveBack(long amount) => Take(-amount);
+    public void GiveBack(long amount)
+    {
+        Take(-amount);
+        OnGivenBack?.Invoke();
+    }
 
     /// <summary>The socket has moved so many bytes. Only the connection's loop calls this. Hot path.</summary>
     public void OnMoved(int bytes) => Volatile.Write(ref _moved, _moved + bytes);

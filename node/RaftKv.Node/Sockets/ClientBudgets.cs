@@ -28,8 +28,15 @@ internal sealed class ClientBudgets(Limits limits, ResourcePlan resources)
     /// <summary>In HTTP/2 streams that Kestrel serves, and direct ranges. They shrink twice, because all of them take 1.8 GB.</summary>
     public ClientBudget Streams { get; } = new(resources.Scaled(resources.Scaled(MaxStreams, MinStreams), MinStreams));
 
-    public ConnectionShares NewShares() => new(new BudgetShare(Answers), new BudgetShare(Uploads), new BudgetShare(Streams));
+    /// <summary>In the weights of <see cref="AnonymousStreams"/>. It leaves most of <see cref="Streams"/> to the users.</summary>
+    public ClientBudget Anonymous { get; } = new(resources.Scaled(4_096, floor: MinStreams / 4));
+
+    public ConnectionShares NewShares()
+    {
+        BudgetShare streams = new(Streams);
+        return new(new BudgetShare(Answers), new BudgetShare(Uploads), streams, new AnonymousStreams(streams, Anonymous));
+    }
 }
 
 /// <summary>One connection's shares of the <see cref="ClientBudgets"/>. Its requests find them as a feature.</summary>
-internal sealed record ConnectionShares(BudgetShare Answers, BudgetShare Uploads, BudgetShare Streams);
+internal sealed record ConnectionShares(BudgetShare Answers, BudgetShare Uploads, BudgetShare Streams, AnonymousStreams Anonymous);

@@ -14,8 +14,10 @@ using RaftKv.RaftLog.Posix;
 namespace RaftKv.Node.Storage;
 
 /// <summary>The node's directory, locked against a second process. What lies where: <see cref="NodeLayout"/>.</summary>
-internal sealed class DataDirectory : IDisposable
+internal sealed partial class DataDirectory : IDisposable
 {
+    private const UnixFileMode GroupAndOthers = (UnixFileMode)0b000_111_111;
+
     private readonly NodeLayout _layout;
     private readonly SafeFileHandle _lock;
     private PosixDisk? _disk;
@@ -40,6 +42,8 @@ internal sealed class DataDirectory : IDisposable
     /// <summary>Whether there is a copy of the rights, whole or damaged.</summary>
     public bool HasAccess => File.Exists(_layout.Access);
 
+    private string AddressFile => System.IO.Path.Combine(Path, "address");
+
     /// <summary>Whether a node has begun to live in <paramref name="path"/>.</summary>
     public static bool IsInhabited(string path) => new NodeLayout(path).IsInhabited;
 
@@ -63,8 +67,13 @@ internal sealed class DataDirectory : IDisposable
     }
 
     /// <summary>Makes the directory if need be and locks it. Throws <see cref="OptionException"/> without rights, also to make it durable, or if another process has it.</summary>
+    /// <remarks>From now on, everything that the process creates is private. Only the umask also reaches RocksDB's files.</remarks>
     public static DataDirectory Open(string path)
     {
+        _ = Libc.SetCreationMask(GroupAndOthers);
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.DataReadableByAll)) _ = Libc.SetCreationMask(UnixFileMode.OtherWrite);
+#endif
         try
         {
             if (!IsInhabited(path)) Make(path);
@@ -74,6 +83,14 @@ internal sealed class DataDirectory : IDisposable
         {
             throw new OptionException($"--data-dir {path} cannot be made or used: {exception.Message}");
         }
+    }
+
+    /// <summary>The mode of an existing directory may be the operator's choice, so the node only reports it.</summary>
+    public void WarnIfOpen(ILogger logger)
+    {
+        if (OperatingSystem.IsWindows()) return;
+        UnixFileMode mode = File.GetUnixFileMode(Path);
+        if ((mode & GroupAndOthers) != 0) IsOpen(logger, Path, Convert.ToString((int)mode, 8));
     }
 
     /// <summary>Makes DIR/log and says who lives here now.</summary>
@@ -97,7 +114,7 @@ internal sealed class DataDirectory : IDisposable
         string[] left = Array.FindAll(
             [
                 _layout.Joined, _layout.Cluster, _layout.Access, _layout.Peers, _layout.ListenedAt, _layout.Denied, _layout.Recovery,
-                _layout.BackedUp, _layout.BackupDestinations,
+                _layout.BackedUp, _layout.BackupDestinations, AddressFile,
             ],
             file => File.Exists(file) && !(isJoined && file == _layout.Joined));
         Array.ForEach(left, File.Delete);
@@ -207,6 +224,15 @@ internal sealed class DataDirectory : IDisposable
     /// <summary>Durably.</summary>
     public void WriteBackupDestinations(byte[] json) => Replace(_layout.BackupDestinations, json);
 
+    /// <summary>Returns null if the file is missing or incomplete.</summary>
+    public StoredAddress? ReadAddress() =>
+        File.Exists(AddressFile) && File.ReadAllText(AddressFile).Split('\n') is [var advertised, var listening, ""]
+            ? new(advertised, listening)
+            : null;
+
+    /// <summary>If a crash loses the file, the cluster's state still has the advertised address.</summary>
+    public void WriteAddress(StoredAddress address) => File.WriteAllText(AddressFile, $"{address.Advertised}\n{address.Listening}\n");
+
     public string? ReadListenedAt() => File.Exists(_layout.ListenedAt) ? File.ReadAllText(_layout.ListenedAt).Trim() : null;
 
     /// <summary>A loss of it in a crash is mended by the next start at the same address.</summary>
@@ -285,6 +311,9 @@ internal sealed class DataDirectory : IDisposable
         handle.Dispose();
         throw new OptionException(isHeld ? $"--data-dir {path} is in use by {HolderOf(path)}" : $"--data-dir {path}: cannot be locked: {error}");
     }
+
+    [LoggerMessage(1, LogLevel.Warning, "The data directory {Path} has mode {Mode}, so other users can access it; run chmod 700 on it")]
+    private static partial void IsOpen(ILogger logger, string path, string mode);
 
     private static string LastError() => Marshal.GetPInvokeErrorMessage(Marshal.GetLastPInvokeError());
 

@@ -58,8 +58,10 @@ internal sealed class BodyReader(Limits limits)
     /// <param name="maxBytes">Null: the limit of a batch's body.</param>
     public async ValueTask<ReadOnlyMemory<byte>> ReadDocumentAsync(HttpRequest http, long deadline, int? maxBytes = null)
     {
-        int limit = maxBytes ?? limits.MaxBatchBodyBytes;
-        CheckAnnounced(http, ErrorCode.BatchTooLarge, limit);
+        (ErrorCode tooLarge, int limit) = OpenCall.IsMarked(http.HttpContext)
+            ? (ErrorCode.BadArgument, OpenCall.MaxBytes)
+            : (ErrorCode.BatchTooLarge, maxBytes ?? limits.MaxBatchBodyBytes);
+        CheckAnnounced(http, tooLarge, limit);
         if (TryReadAtOnce(http, out ReadOnlySequence<byte> whole))
         {
             byte[] document = new byte[whole.Length];
@@ -69,7 +71,7 @@ internal sealed class BodyReader(Limits limits)
             return document;
         }
 
-        using ArrivingBody body = await GatherAsync(http, ErrorCode.BatchTooLarge, limit, deadline);
+        using ArrivingBody body = await GatherAsync(http, tooLarge, limit, deadline);
         RefuseCoded(http, body.Bytes);
         http.HttpContext.KeepDocument(body.Length);
         return body.Bytes.ToArray();

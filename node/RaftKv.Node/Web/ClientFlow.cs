@@ -51,7 +51,7 @@ internal static class ClientFlow
         (BudgetShare streams, bool isCounted) = (connection.Shares.Streams, connection.Filter.CountsStreams);
         if (!streams.TryTake(isCounted ? 0 : 1))
         {
-            http.Features.GetRequiredFeature<IHttpResetFeature>().Reset(RefusedStream);
+            http.RefuseStream();
             return false;
         }
 
@@ -65,6 +65,9 @@ internal static class ClientFlow
         }
     }
 
+    /// <summary>Resets an HTTP/2 stream as never begun, so that its client may safely retry it.</summary>
+    public static void RefuseStream(this HttpContext http) => http.Features.GetRequiredFeature<IHttpResetFeature>().Reset(RefusedStream);
+
     /// <summary>The request has arrived in part. The caller keeps <see cref="ClientWait.Bytes"/> up to date.</summary>
     public static ClientWait BeginUpload(this HttpContext http) =>
         http.Features.GetRequiredFeature<ConnectionShares>().Uploads.BeginWait(0, http.Abort);
@@ -74,9 +77,6 @@ internal static class ClientFlow
     {
         if (bytes > DispatchedCall.SmallBytes) http.Features.Set(new KeptDocument(2L * bytes));
     }
-
-    /// <summary>Returns the size of the request's JSON document, or 0 if it has none or a small one.</summary>
-    public static long DocumentBytes(this HttpContext http) => (http.Features.Get<KeptDocument>()?.Bytes ?? 0) / 2;
 
     /// <summary>Waits while the client lags. Throws <see cref="OperationCanceledException"/> if it was too slow.</summary>
     public static ValueTask<FlushResult> FlushAsync(this HttpContext http, CancellationToken cancel)

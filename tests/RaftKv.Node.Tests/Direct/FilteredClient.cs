@@ -48,7 +48,7 @@ internal sealed class FilteredClient : IFilteredConnection
 
     public bool IsOutputLow => true;
 
-    public ConnectionShares Shares { get; } = new(NoShare(), NoShare(), NoShare());
+    public ConnectionShares Shares { get; } = new(NoShare(), NoShare(), NoShare(), new AnonymousStreams(NoShare(), NoShare().Budget));
 
     public Origin? Origin => null;
 

@@ -58,6 +58,12 @@ public sealed class EtcdFlagTests : IDisposable
     [InlineData("--name a --initial-cluster a=http://h:1,b=http://h:2,b=http://i:2 --initial-cluster-state existing", "join", "h:2")]
     [InlineData("--auto-compaction-retention 1h30m", "history", "1h30m")]
     [InlineData("--auto-compaction-retention 1000 --auto-compaction-mode revision", "history-revisions", "1000")]
+    [InlineData("--auto-compaction-retention 1000 --auto-compaction-mode revision", "history", "5m")]
+    [InlineData("--auth-token-ttl 3", "token-ttl", "3")]
+    [InlineData("--auth-token-ttl 3", "sliding-tokens", "true")]
+    [InlineData("RAFTKV_TOKEN_TTL=3", "sliding-tokens", null)]
+    [InlineData("--peer-cert-allowed-cn=", "peer-cert-allowed-cn", null)]
+    [InlineData(PeerTls + " --peer-cert-allowed-cn a,", "peer-cert-allowed-cn", "a,")]
     [InlineData("--log-level fatal", "log-level", "critical")]
     [InlineData("--listen-client-urls http://[::]:1", "listen-client", "0.0.0.0:1,[::]:1")]
     [InlineData("--listen-peer-urls http://10.0.0.1:1,http://10.0.0.2:1 --initial-advertise-peer-urls http://10.0.0.2:1", "listen-peer",
@@ -103,6 +109,17 @@ public sealed class EtcdFlagTests : IDisposable
     [InlineData(Tls + " --cipher-suites RC4", "--cipher-suites: 'RC4' is not the IANA name")]
     public void What_cannot_be_honoured_is_refused_by_its_own_name(string line, string expected) =>
         Assert.Contains(expected, Assert.Throws<OptionException>(() => Parse(line)).Message, StringComparison.Ordinal);
+
+    [Theory]
+    [InlineData("--peer-cert-allowed-cn=,")]
+    [InlineData("--peer-cert-allowed-cn=")]
+    [InlineData("ETCD_PEER_CERT_ALLOWED_HOSTNAME=,,")]
+    [InlineData("RAFTKV_PEER_CERT_ALLOWED_CN=,")]
+    [InlineData("--client-cert-allowed-hostname=")]
+    [InlineData("--cipher-suites=,")]
+    public void An_allow_list_without_a_name_stops_the_start(string setting) => Assert.StartsWith(
+        $"{setting.Split('=')[0]}: the list names nothing",
+        Assert.Throws<OptionException>(() => Parse($"{Tls} {PeerTls} {setting}")).Message, StringComparison.Ordinal);
 
     [Fact]
     public void A_flag_about_security_or_durability_takes_effect_or_stops_the_start()
@@ -151,6 +168,7 @@ public sealed class EtcdFlagTests : IDisposable
     [InlineData("name: \"\\UFFFFFFFF\"", "", "no YAML")]
     [InlineData("data-dir: \"a\\0b\"", "", "it has a NUL character")]
     [InlineData("client-transport-security: &tls {auto-tls: true}\npeer-transport-security: {<<: *tls}", "", "create certificates")]
+    [InlineData("peer-transport-security: {allowed-cn: ['']}", "", "the list names nothing")]
     [InlineData("- name", "", "it is not one YAML mapping")]
     [InlineData("a: &a {b: *a}", "", "it is neither a value nor a list of values")]
     [InlineData("trusted-ca-file: a", "", "it belongs under client-transport-security or peer-transport-security")]

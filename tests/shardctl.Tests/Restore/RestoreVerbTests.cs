@@ -116,6 +116,15 @@ public sealed class RestoreVerbTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task A_restored_directory_is_private_even_without_users()
+    {
+        Assert.Equal(0, (await ApplyAsync((await PlanAsync()).Out)).ExitCode);
+        if (OperatingSystem.IsWindows()) return;
+        foreach (string path in Directory.GetDirectories(Target).Append(Target))
+            Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute, File.GetUnixFileMode(path));
+    }
+
+    [Fact]
     public async Task The_source_may_move_but_not_change()
     {
         string plan = (await PlanAsync()).Out;

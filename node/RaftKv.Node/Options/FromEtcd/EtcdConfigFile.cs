@@ -60,6 +60,8 @@ internal static class EtcdConfigFile
                 ?? throw new OptionException($"{source}: it is neither a value nor a list of values"));
             string text = string.Join(',', texts);
             if (text.Contains('\0', StringComparison.Ordinal)) throw new OptionException($"{source}: it has a NUL character");
+            if (text.Length == 0 && value is YamlSequenceNode { Children.Count: > 0 } && key[^1] is "allowed-cn" or "allowed-hostname")
+                throw new OptionException($"{source}: {OptionReader.NoNames}");
             yield return (FlagOf(key, source), text, source);
         }
     }

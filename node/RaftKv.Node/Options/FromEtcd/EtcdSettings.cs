@@ -37,6 +37,8 @@ internal sealed class EtcdSettings
 
     public bool IsOn(string name) => Find(name)?.Text == "true";
 
+    public bool IsEmptyFlag(string name) => _given.GetValueOrDefault(EtcdFlags.Find(name)!) == new GivenOption("", $"--{name}");
+
     private static string Shown(string text) => ShownCertificate.Printable(text);
 
     /// <summary>Follows Go's rules: one dash or two, a value after an equals sign or in the next argument, and the last one wins.</summary>

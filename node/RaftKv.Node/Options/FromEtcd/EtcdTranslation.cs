@@ -13,6 +13,10 @@ namespace RaftKv.Node.Options;
 internal sealed class EtcdTranslation
 {
     private const string EtcdsDefault = "etcd's default";
+
+    /// <summary>etcd compacts by revision only this often, and paged lists and resuming watches rely on the slack.</summary>
+    private const string RevisionCompactionInterval = "5m";
+
     private static readonly string[] s_clientTls = ["cert-file", "key-file", "trusted-ca-file", "client-cert-auth"];
     private static readonly string[] s_peerTls =
         [.. s_clientTls.Select(static flag => $"peer-{flag}"), "peer-cert-allowed-cn", "peer-cert-allowed-hostname"];
@@ -33,6 +37,7 @@ internal sealed class EtcdTranslation
         TranslateMembers();
         TranslateCompaction();
         TranslateLog();
+        TranslateTokens();
         if (int.TryParse(etcd.Find("heartbeat-interval")?.Text, CultureInfo.InvariantCulture, out int millis) && millis is > 0 and < 50)
             SetDefault(TickMillis, $"{millis}");
     }
@@ -96,6 +101,12 @@ internal sealed class EtcdTranslation
         if (isTls && Array.Find(needed, flag => _etcd.Find(flag) is null) is { } missing) throw Wrong(urls, $"https needs --{missing}");
     }
 
+    /// <summary>etcd reads an empty flag as a list of one empty name, so the flag must not count as absent.</summary>
+    private void RefuseEmptyLists(params string[] flags)
+    {
+        if (Array.Find(flags, _etcd.IsEmptyFlag) is { } flag) throw new OptionException($"--{flag}: {OptionReader.NoNames}");
+    }
+
     private void TranslateClients()
     {
         GivenOption listen = Find("listen-client-urls", "http://localhost:2379");
@@ -104,6 +115,7 @@ internal sealed class EtcdTranslation
             throw Wrong(listen, $"{Quoted(shared.Key)} is both http and https; give each its own port");
         bool isTls = urls.Any(static url => url.IsTls);
         CheckTls(listen, isTls, s_clientTls, needsAuthorities: false);
+        if (isTls) RefuseEmptyLists("client-cert-allowed-hostname");
         Set(ListenClient, AddressesOf(urls.Where(url => url.IsTls == isTls)), listen);
         if (urls.Any(url => url.IsTls != isTls)) Set(ListenPlain, AddressesOf(urls.Where(static url => !url.IsTls)), listen);
         if (_etcd.Find("advertise-client-urls") is { } told) Set(AdvertiseClient, $"{OneOf(UrlsOf(told), told)}", told);
@@ -133,6 +145,7 @@ internal sealed class EtcdTranslation
         Url? advertised = told is null ? null : OneOf(UrlsOf(told.Value), told.Value);
         Url url = OneOf(UrlsOf(listen), listen, preferred: advertised);
         CheckTls(listen, url.IsTls, s_peerTls, needsAuthorities: true);
+        if (url.IsTls) RefuseEmptyLists("peer-cert-allowed-cn", "peer-cert-allowed-hostname");
         Set(ListenPeer, url.Address, listen);
         if (url.IsTls) Set(PeerIdentity, _etcd.IsOn("peer-skip-client-san-verification") ? "dialled-host" : "host", listen);
         if (advertised is not null) Set(AdvertisePeer, AddressOf(advertised, told!.Value), told.Value);
@@ -146,9 +159,8 @@ internal sealed class EtcdTranslation
     {
         string name = Options[Name.Name].Text;
         GivenOption address = Options.GetValueOrDefault(AdvertisePeer.Name, Options[ListenPeer.Name]);
-        GivenOption list = _etcd.Find("initial-cluster") is { Text: not "default=http://localhost:2380" } given
-            ? given
-            : address with { Text = $"{name}=http://{address.Text}" };
+        GivenOption? told = _etcd.Find("initial-cluster") is { Text: not "default=http://localhost:2380" } given ? given : null;
+        GivenOption list = told ?? address with { Text = $"{name}=http://{address.Text}" };
         bool isEmpty = !new NodeLayout(Options[DataDirectory.Name].Text).IsInhabited;
         Dictionary<string, string> members = ItemsOf(list)
             .Select(item => item.Split('=', 2) is [_, _] pair ? pair : throw Wrong(list, $"{Quoted(item)} is not NAME=URL"))
@@ -159,7 +171,10 @@ internal sealed class EtcdTranslation
         // At bootstrap etcd resolves a name to compare the two addresses. A node takes the one that its peers will dial.
         if (isEmpty && members.GetValueOrDefault(name) is { } listed && Options.ContainsKey(AdvertisePeer.Name)
             && new Url(IsTls: false, listed).MayBe(new Url(IsTls: false, address.Text))) Set(AdvertisePeer, listed, list);
-        Set(InitialCluster, string.Join(',', members.Select(static member => $"{member.Key}={member.Value}")), list);
+
+        // Operators remove the list after the first start. A list made of the listening address would then replace the stored address.
+        if (isEmpty || told is not null)
+            Set(InitialCluster, string.Join(',', members.Select(static member => $"{member.Key}={member.Value}")), list);
         if (_etcd.Find("initial-cluster-token") is { Text: not "etcd-cluster" } token) Set(ClusterToken, token.Text, token);
 
         GivenOption state = Find("initial-cluster-state", "new");
@@ -182,8 +197,15 @@ internal sealed class EtcdTranslation
         }
 
         bool isHours = retention.Text.All(char.IsAsciiDigit);
-        Set(History, mode.Text == "revision" ? "1s" : isHours ? $"{retention.Text}h" : retention.Text, retention);
+        Set(History, mode.Text == "revision" ? RevisionCompactionInterval : isHours ? $"{retention.Text}h" : retention.Text, retention);
         Set(HistoryRevisions, mode.Text == "revision" ? retention.Text : "0", retention);
+    }
+
+    private void TranslateTokens()
+    {
+        if (_etcd.Find("auth-token-ttl") is not { } life) return;
+        Set(TokenLife, life.Text, life);
+        Set(SlidingTokens, "true", life);
     }
 
     private void TranslateLog()

@@ -1,0 +1,22 @@
+using Microsoft.AspNetCore.Http;
+using RaftKv.Contracts;
+
+namespace RaftKv.Node.Web;
+
+/// <summary>Marks a request that needs no credentials. Anybody can make it wait, so the readers of bodies keep it small.</summary>
+internal sealed class OpenCall
+{
+    public const int MaxBytes = 8 * Limits.Kibi;
+
+    private static readonly OpenCall s_mark = new();
+
+    public static void Mark(HttpContext http)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.OpenCallOfAnySize)) return;
+#endif
+        http.Features.Set(s_mark);
+    }
+
+    public static bool IsMarked(HttpContext http) => http.Features.Get<OpenCall>() is not null;
+}
