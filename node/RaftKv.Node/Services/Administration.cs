@@ -107,7 +107,8 @@ internal sealed class Administration(
         if (command.Kind is CommandKind.Finalize or CommandKind.Merge or CommandKind.MergeDown)
         {
             ClusterView before = await ViewAsync(caller);
-            CommandResult plan = Accepted(new Decision(before, command, outdated: await controller.OutdatedNodesAsync(command.Kind)).Result);
+            string[] outdated = await controller.OutdatedNodesAsync(command.Kind);
+            CommandResult plan = Accepted(new Decision(before, command, outdated: outdated).Result);
             if (command.Kind == CommandKind.Merge) oldestRevision = await ProbeMergeAsync(caller, before.State, plan.Operation!);
             leftMillis = caller.RemainingMillis;
         }

@@ -19,7 +19,8 @@ public sealed class ReleasedBackupTests
         Assert.True(verified.ExitCode == ExitCode.Ok, $"{verified}");
 
         NodeUnderTest node = (await shop.RestoreAsync(backup, [FreePorts.Next()], [.. key, "--continue-at", revision]))[0];
-        Assert.Equal(DataDirectoryFixture.Text($"{fixture}.keys.txt"), await DataDirectoryFixture.KeysAsync(node, StoredUsersAndLeases.Root));
+        Assert.Equal(
+            DataDirectoryFixture.Text($"{fixture}.keys.txt"), await DataDirectoryFixture.KeysAsync(node, StoredUsersAndLeases.Root));
         await new StoredUsersAndLeases(node).CheckAsync(hasTwins);
     }
 }
