@@ -70,10 +70,11 @@ public sealed class ClusterClock : TimeProvider
     public override DateTimeOffset GetUtcNow() => DateTimeOffset.FromUnixTimeMilliseconds(MillisOf(_verdict.Origin));
 
     /// <param name="validMicros">How long the reading counts unless another one follows.</param>
-    internal void OnHeartbeat(long now, NodeId peer, ClockReading reading, long? roundTripMicros, long validMicros)
+    internal void OnHeartbeat(long now, NodeId peer, ClockReading reading, long? maxDelayMicros, long validMicros)
     {
-        // A heartbeat that has waited in a queue would make its clock seem behind.
-        if (roundTripMicros / 1000 > ToleranceMillis / 2) return;
+        // A heartbeat that has waited in a queue would make its clock seem behind. So only a prompt one may contradict this node.
+        bool isPrompt = maxDelayMicros / 1000 <= ToleranceMillis / 2;
+        if (!isPrompt && Math.Abs(reading.UnixMillis - WallMillis) > ToleranceMillis / 2) return;
         _peers[peer] = (reading.UnixMillis - (now / 1000), reading.IsConfirmed, now + validMicros);
     }
 

@@ -164,7 +164,7 @@ public sealed partial class GroupWorker
         if (news.IsOvertaken) return;
         _health.OnHeartbeat(now, from, news.Health, news.RoundTripMicros, news.HasRestarted);
         if (news.WallClock is { } reading)
-            ClusterClock?.OnHeartbeat(now, from, reading, news.RoundTripMicros, validMicros: 4 * _options.ElectionTimeoutMicros);
+            ClusterClock?.OnHeartbeat(now, from, reading, news.MaxDelayMicros, validMicros: 4 * _options.ElectionTimeoutMicros);
         if (ClusterClock is { AwaitsPeers: true }) CompareClocks(now);
         if (news.RoundTripMicros is { } micros) _options.Observer.OnRoundTrip(from, micros);
         if (news.IsGone) OnNodeGone(now, from);

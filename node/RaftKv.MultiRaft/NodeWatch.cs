@@ -24,6 +24,9 @@ internal readonly record struct NodeNews(
 
     /// <summary>This is null if the node runs release 1.3 or older.</summary>
     public ClockReading? WallClock { get; init; }
+
+    /// <summary>The heartbeat was in transit for at most this long. This is null until the node has heard a heartbeat from here.</summary>
+    public long? MaxDelayMicros { get; init; }
 }
 
 /// <summary>What a node says of its condition in its heartbeats. The numbers are on the wire; a node ignores those it does not know.</summary>
@@ -149,12 +152,14 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
         (peer.Clock, peer.ClockHeardAt) = (clock, now);
 
         // An echo from before the first heartbeat of this life is of another clock.
-        long? roundTrip = echo != 0 && echo >= peer.FirstSentAt && echo <= now ? now - echo : null;
+        bool hasEcho = echo != 0 && echo >= peer.FirstSentAt;
+        long? roundTrip = hasEcho && echo <= now ? now - echo : null;
         return new NodeNews(isGone, hasLostUs, hasStoppedReplica, mapNumber, roundTrip, position)
         {
             HasRestarted = isReborn,
             Health = health,
             WallClock = wallClock,
+            MaxDelayMicros = hasEcho ? roundTrip ?? 0 : null,
         };
     }
 

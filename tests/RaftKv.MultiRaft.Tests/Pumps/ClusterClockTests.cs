@@ -95,20 +95,22 @@ public sealed class ClusterClockTests
         Assert.Equal((0, 0, 0), Errors);
     }
 
-    [Fact]
-    public void Heartbeats_that_have_waited_in_a_queue_do_not_count()
+    [Theory]
+    [InlineData(9_000_000L)]
+    [InlineData(null)]
+    public void Heartbeats_that_may_have_waited_in_a_queue_do_not_count(long? maxDelayMicros)
     {
         Compare(0, [0, 0]);
-        Compare(0, [-9_000, -9_000], roundTripMicros: 9_000_000);
+        Compare(0, [-9_000, -9_000], areConfirmed: true, maxDelayMicros);
         Assert.Equal((0, 0, 0), Errors);
     }
 
     /// <summary>Lets all earlier readings lapse, and hears these peers.</summary>
-    private ClockReading Compare(long own, long[] peers, bool areConfirmed = false, long roundTripMicros = 100)
+    private ClockReading Compare(long own, long[] peers, bool areConfirmed = false, long? maxDelayMicros = 100)
     {
         (_own, _now) = (own, _now + ValidMicros);
         for (uint i = 0; i < peers.Length; i++)
-            _clock.OnHeartbeat(_now, new(i + 2), new ClockReading(Truth + peers[i], areConfirmed), roundTripMicros, ValidMicros);
+            _clock.OnHeartbeat(_now, new(i + 2), new ClockReading(Truth + peers[i], areConfirmed), maxDelayMicros, ValidMicros);
         return _clock.Compare(_now, hasPeers: true, keepsRecords: true);
     }
 
