@@ -29,7 +29,7 @@ internal sealed class AccessChanges
             if (identity.Credential is not { EndsCalls: true } token) return;
 
             // It fires again, because a timer and the time of day may differ.
-            _expiry = new Timer(_ => onChange(), null, new(Math.Clamp((token.Expires - DateTime.UtcNow).Ticks, 0, s_longestWait.Ticks)), s_again);
+            _expiry = new Timer(_ => onChange(), null, new(Math.Clamp((token.Expires - token.Now).Ticks, 0, s_longestWait.Ticks)), s_again);
         }
 
         public Action OnChange { get; }

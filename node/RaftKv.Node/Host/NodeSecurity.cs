@@ -26,7 +26,7 @@ internal sealed class NodeSecurity : IAsyncDisposable
         Access = new Access(agent.Copy, options.Allowed.HasFlag(Insecure.Anonymous), audit);
         IssuerClient issuer = new(options.OidcAuthorityFile, options.OidcTokenFile);
         IssuerKeys issuerKeys = new(issuer, TimeSpan.FromMicroseconds(options.ScaledMicros(IssuerPauseMillis)), Access.Changes.Tell);
-        Tokens tokens = new(TimeSpan.FromSeconds(options.TokenSeconds), options.HasSlidingTokens, issuerKeys);
+        Tokens tokens = new(TimeSpan.FromSeconds(options.TokenSeconds), options.HasSlidingTokens, issuerKeys, worker.ClusterClock!);
         Logins = new Logins(Access, _passwords, tokens, audit);
         Users = new Users(cluster, controller, peerPorts, Access, _passwords, issuerKeys, tls, audit);
         _keeper = new CopyKeeper<AccessState>("The copy of users and roles", Install, Save, logger);

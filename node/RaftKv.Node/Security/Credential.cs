@@ -37,6 +37,11 @@ internal sealed class Credential(CredentialKind kind)
     /// <summary>The key that has signed an OIDC token.</summary>
     public IssuerKey? Signer { get; init; }
 
+    /// <summary>The clock by which it expires.</summary>
+    public TimeProvider Clock { get; init; } = TimeProvider.System;
+
+    public DateTime Now => Clock.GetUtcNow().UtcDateTime;
+
     /// <summary>UTC.</summary>
     public DateTime Expires { get; init; } = DateTime.MaxValue;
 
@@ -48,13 +53,13 @@ internal sealed class Credential(CredentialKind kind)
 
     /// <summary>Why even the calls that have begun must end, or null. Hot path.</summary>
     public string? WhyEnded => Signer is { IsWithdrawn: true } ? "the token's issuer has withdrawn its key"
-        : EndsCalls && Expires <= DateTime.UtcNow ? "the token has expired" : null;
+        : EndsCalls && Expires <= Now ? "the token has expired" : null;
 
     /// <summary>Whether a further request of its connection may rely on it. This extends a sliding token. Hot path.</summary>
     /// <param name="isEtcd">There the cluster's own token stays good unless it slides, because some clients log in only once.</param>
     public bool Serves(ReadOnlySpan<byte> text, bool isEtcd) =>
         CryptographicOperations.FixedTimeEquals(text, Text) && Signer is not { IsWithdrawn: true }
-        && (Sliding?.TryUse(DateTime.UtcNow) ?? ((isEtcd && !EndsCalls) || DateTime.UtcNow < Expires));
+        && (Sliding?.TryUse(Now) ?? ((isEtcd && !EndsCalls) || Now < Expires));
 
     /// <summary>Explains why <see cref="GrantsIn"/> has returned null.</summary>
     public string WhyNoUserIn(AccessState state) => Foreign is var (issuer, claim) && issuer == state.Settings.Oidc

@@ -9,7 +9,7 @@ namespace RaftKv.Node.Security;
 
 /// <summary>Makes the cluster's tokens, and verifies those and an OIDC issuer's. All are JWTs (RFC 7519). Any thread.</summary>
 /// <remarks>The cluster's own have the claims sub (a user's id, or "recovery"), gen (of the password) and exp.</remarks>
-internal sealed class Tokens(TimeSpan life, bool isSliding, IssuerKeys issuerKeys)
+internal sealed class Tokens(TimeSpan life, bool isSliding, IssuerKeys issuerKeys, TimeProvider time)
 {
     private const int KeyBytes = 32;
     private const string Recovery = "recovery";
@@ -26,7 +26,7 @@ internal sealed class Tokens(TimeSpan life, bool isSliding, IssuerKeys issuerKey
     public static ByteString NewKey() => ByteString.CopyFrom(RandomNumberGenerator.GetBytes(KeyBytes));
 
     public string Make(UserRecord user, ByteString key) => Handler.CreateToken(
-        string.Create(CultureInfo.InvariantCulture, $$"""{"sub":"{{user.Id}}","gen":{{user.Generation}},"exp":{{(DateTimeOffset.UtcNow + life).ToUnixTimeSeconds()}}}"""),
+        string.Create(CultureInfo.InvariantCulture, $$"""{"sub":"{{user.Id}}","gen":{{user.Generation}},"exp":{{(time.GetUtcNow() + life).ToUnixTimeSeconds()}}}"""),
         new SigningCredentials(new SymmetricSecurityKey(key.ToByteArray()), SecurityAlgorithms.HmacSha256));
 
     /// <summary>Throws <see cref="AccessRefusedException"/>. The library's own messages are never passed on: they may quote the token.</summary>
@@ -39,7 +39,7 @@ internal sealed class Tokens(TimeSpan life, bool isSliding, IssuerKeys issuerKey
             await ValidateAsync(jwt, [new SymmetricSecurityKey(settings.TokenKey.ToByteArray())], "the cluster's current key");
             ulong id = ulong.TryParse(jwt.Subject, CultureInfo.InvariantCulture, out ulong number) ? number : 0;
             (ulong, ulong) user = (id, jwt.TryGetPayloadValue("gen", out long generation) ? (ulong)generation : 0);
-            SlidingExpiry? sliding = isSliding && jwt.Subject != Recovery ? _sliding.TryUse(user, jwt.ValidTo, DateTime.UtcNow) : null;
+            SlidingExpiry? sliding = isSliding && jwt.Subject != Recovery ? _sliding.TryUse(user, jwt.ValidTo, NowFor(jwt)) : null;
             if (sliding is null) RefuseIfExpired(jwt);
             return new Credential(jwt.Subject == Recovery ? CredentialKind.Recovery : CredentialKind.Token)
             {
@@ -47,6 +47,7 @@ internal sealed class Tokens(TimeSpan life, bool isSliding, IssuerKeys issuerKey
                 User = user,
                 Key = settings.TokenKey,
                 Expires = jwt.ValidTo,
+                Clock = ClockOf(jwt),
                 Sliding = sliding,
             };
         }
@@ -63,14 +64,21 @@ internal sealed class Tokens(TimeSpan life, bool isSliding, IssuerKeys issuerKey
         if (oidc.Claim == "email" && jwt.TryGetPayloadValue("email_verified", out object? isVerified) && isVerified is not (true or "true"))
             throw Bad("the token's email is not verified");
         IssuerKey signer = keys.First(key => key.Forms.Any(form => ReferenceEquals(form, jwt.SigningKey)));
-        return new Credential(CredentialKind.Oidc) { Text = text, Foreign = (oidc, value), Signer = signer, Expires = jwt.ValidTo };
+        return new Credential(CredentialKind.Oidc)
+        {
+            Text = text,
+            Foreign = (oidc, value),
+            Signer = signer,
+            Expires = jwt.ValidTo,
+            Clock = time,
+        };
     }
 
     private static AccessRefusedException Bad(string why) => new(Contracts.ErrorCode.Unauthenticated, AccessRefusal.BadToken, why);
 
-    private static void RefuseIfExpired(JsonWebToken jwt)
+    private void RefuseIfExpired(JsonWebToken jwt)
     {
-        if (jwt.ValidTo <= DateTime.UtcNow) throw Bad("the token has expired, or names no end");
+        if (jwt.ValidTo <= NowFor(jwt)) throw Bad("the token has expired, or names no end");
     }
 
     /// <summary>The library parses claims when they are first read, so that happens here.</summary>
@@ -88,6 +96,12 @@ internal sealed class Tokens(TimeSpan life, bool isSliding, IssuerKeys issuerKey
         }
     }
 
+    /// <summary>A recovery token is made on the node's host, so it goes by that clock. All others go by the cluster's time.</summary>
+    private TimeProvider ClockOf(JsonWebToken jwt) =>
+        jwt is { Alg: SecurityAlgorithms.HmacSha256, Subject: Recovery } ? TimeProvider.System : time;
+
+    private DateTime NowFor(JsonWebToken jwt) => ClockOf(jwt).GetUtcNow().UtcDateTime;
+
     private async Task ValidateAsync(JsonWebToken jwt, IEnumerable<SecurityKey> keys, string signer)
     {
 #pragma warning disable CA5404 // These are checked here and by the caller, with messages of our own.
@@ -101,6 +115,6 @@ internal sealed class Tokens(TimeSpan life, bool isSliding, IssuerKeys issuerKey
         };
 #pragma warning restore CA5404
         if (!(await Handler.ValidateTokenAsync(jwt, rules)).IsValid) throw Bad($"the token is not signed by {signer}");
-        if (jwt.ValidFrom > DateTime.UtcNow + s_skew) throw Bad("the token is not valid yet");
+        if (jwt.ValidFrom > NowFor(jwt) + s_skew) throw Bad("the token is not valid yet");
     }
 }
