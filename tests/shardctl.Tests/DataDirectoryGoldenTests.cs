@@ -139,7 +139,7 @@ public sealed class DataDirectoryGoldenTests
         await load.StopAsync();
         load.AssertAllAcknowledged();
 
-        await Task.WhenAll(StopAsync(cluster.Nodes[0]), cluster.Nodes[1].KillAsync(), cluster.Nodes[2].KillAsync());
+        await Task.WhenAll(cluster.Nodes[0].TerminateAsync(), cluster.Nodes[1].KillAsync(), cluster.Nodes[2].KillAsync());
         foreach (NodeUnderTest node in cluster.Nodes)
         {
             Shardctl.Ended verified = await Shardctl.RunAsync("verify", node.Directory);
@@ -211,7 +211,7 @@ public sealed class DataDirectoryGoldenTests
         await node.SplitAsync(1, child: 4);
         await node.SplitAsync(2, child: 5);
         await WriteSomethingOfEverythingAsync(node);
-        await StopAsync(cluster.Nodes[2]);
+        await cluster.Nodes[2].TerminateAsync();
         for (int i = 0; i < 200; i++) await SendAsync(node, "PUT", $"/v1/kv/many/{i % 10}", $"value {i}"); // n3 is down and misses these entries, which the others then cut from their logs.
         cluster.Nodes[2].Start();
         await cluster.WaitReadyAsync();
@@ -232,7 +232,7 @@ public sealed class DataDirectoryGoldenTests
         await Wait.UntilAsync("the target has imported some pages", async () => await AppliedByTargetAsync() >= before + 8);
         await Task.WhenAll(cluster.Others(node).Select(other => other.KillAsync()));
         Assert.True(await AppliedByTargetAsync() < before + BulkyVersions, "the merge has come too far; run this again");
-        await StopAsync(node);
+        await node.TerminateAsync();
         await DataDirectoryFixture.WriteAsync("data-vNEXT", cluster, keys);
 
         Task BeginMergeAsync(int source) => Wait.UntilAsync(
@@ -320,9 +320,4 @@ public sealed class DataDirectoryGoldenTests
 
     private static Task<RawResponse> SendAsync(NodeUnderTest node, string method, string target, string? body = null, params (string, string)[] headers) =>
         RawHttp.OnceAsync(node.ClientPort, method, target, body is null ? null : Encoding.UTF8.GetBytes(body), headers);
-
-    private static async Task StopAsync(NodeUnderTest node)
-    {
-        await node.TerminateAsync();
-    }
 }
