@@ -17,7 +17,7 @@ namespace RaftKv.MultiRaft;
 /// caused it; a split drops the copies of leases that a half does not need; one transaction may end many expired
 /// leases</description></item>
 /// <item><term>4</term><description>protocol 6: an Expire carries the cluster's time, and an idempotency record stays until that
-/// time has passed its key; absorbed history counts as a write</description></item>
+/// time has passed its key; absorbed history counts as a write; a repeated Accept clears foreign rows</description></item>
 /// </list>
 /// <list type="bullet">
 /// <item>An entry names the level that its leader wrote it at. A replica that applies it raises its shard's level to that, and applies

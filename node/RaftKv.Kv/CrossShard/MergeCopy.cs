@@ -35,6 +35,11 @@ internal sealed class MergeCopy(ShardMerge merge, Func<MergeSide, MergeStepKind,
     /// <summary>Whether a page has shown that the source is sealed. An earlier plan may have sealed it.</summary>
     public bool IsSourceSealed { get; private set; }
 
+    /// <summary>Whether an undecided part has kept changes out of the last page. Any number of them may be left.</summary>
+    public bool WasHeldBack { get; private set; }
+
+    public static PlanFailedException HasOldPart(MergeSide side) => NotYet(side, "has an old cross-shard transaction that has not ended");
+
     public void ResumeAt(MergeAnswer target) => (_versions, Progress) = (target.Cursor, Progress with { CopiedBytes = target.Bytes });
 
     /// <summary>Copies in rounds, until a round is short or no shorter than the one before. It stops early at a sealed source.</summary>
@@ -83,11 +88,12 @@ internal sealed class MergeCopy(ShardMerge merge, Func<MergeSide, MergeStepKind,
         for (long pages = 1; ; pages++)
         {
             MergeAnswer exported = await ask(merge.Source, MergeStepKind.ExportVersions, Encode(_versions.Write));
-            if (!exported.IsDone) throw NotYet(merge.Source, "has an old cross-shard transaction that has not ended");
+            if (!exported.IsDone) throw HasOldPart(merge.Source);
             VersionPage page = VersionPage.Decode(exported.Page);
             bool knowsLag = page.From.Revision != 0 && exported.Cursor.Revision != 0;
             ulong? behind = knowsLag ? Left(exported.Cursor.Revision, page.From.Revision) : null;
             Progress = Progress with { SourceBytes = exported.Bytes, RevisionsBehind = behind };
+            WasHeldBack = page.Next.Revision < exported.Cursor.Revision;
             IsSourceSealed |= page.IsLast;
             if (page.IsLast ? stopsAtSeal : page is { IsCurrent: true, Versions: [] }) return pages;
 

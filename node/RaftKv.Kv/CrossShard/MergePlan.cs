@@ -106,6 +106,7 @@ public sealed class MergePlan
     {
         ulong lowest = (await AskAsync(_merge.Source, MergeStepKind.Hold, @base: _host.Router.Map.Since ?? 0)).Base;
         MergeAnswer target = await AskAsync(_merge.Target, MergeStepKind.Accept, @base: lowest);
+        if (target.Base < lowest) throw MergeCopy.HasOldPart(_merge.Target);
         if (!target.IsDone) return MergePhase.Clearing;
         await AskAsync(_merge.Source, MergeStepKind.Hold, @base: target.Base);
         _copy.ResumeAt(target);
@@ -126,8 +127,9 @@ public sealed class MergePlan
         if (!Draining.HoldsOffTransactions(RoundsInPhase)) return MergePhase.Draining;
         MergeAnswer[] drains =
             await Pending.WhenAll([AskAsync(_merge.Target, MergeStepKind.Drain), AskAsync(_merge.Source, MergeStepKind.Drain)]);
-        bool isSealed = drains.All(static drain => drain.IsDone) && (await AskAsync(_merge.Source, MergeStepKind.Seal)).IsDone;
-        return isSealed ? MergePhase.Switching : MergePhase.Draining;
+        if (!drains.All(static drain => drain.IsDone)) return MergePhase.Draining;
+        if (_copy.WasHeldBack) await _copy.CatchUpAsync();
+        return (await AskAsync(_merge.Source, MergeStepKind.Seal)).IsDone ? MergePhase.Switching : MergePhase.Draining;
     }
 
     private async Pending<MergePhase> SwitchAsync()

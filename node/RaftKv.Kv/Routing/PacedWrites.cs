@@ -37,7 +37,10 @@ internal sealed class PacedWrites(RouterOptions options, GroupWorker worker)
         if (!_lanes.TryGetValue(shard.Group, out Lane? lane)) _lanes[shard.Group] = lane = new Lane();
         lane.Follow(now, shard.Pace);
         if (lane.Waiting.Count == 0 && TryCharge(now, lane, shard.Pace, bytes)) return true;
-        return bytes <= SmallBytes && (lane.SmallCredit -= shard.Pace.CostOf(bytes)) >= 0;
+
+        // A transaction or a batch may write a row for every few bytes.
+        int weight = operation is KvOperation.Put or KvOperation.Delete ? 1 : 8;
+        return bytes <= SmallBytes && (lane.SmallCredit -= shard.Pace.CostOf(weight * bytes)) >= 0;
     }
 
     /// <summary>Holds a write that could not pass, unless its deadline is too near.</summary>

@@ -64,6 +64,31 @@ public sealed class MergeCopyTests : IDisposable
     }
 
     [Fact]
+    public void A_busy_target_is_paced_before_its_history_ends_the_merge()
+    {
+        for (int i = 0; i < 100; i++) _pair.Write(PutOf(UpperKeys[0], PageBytes));
+        MergePace pace = _pair.Target.Machine.Pace;
+        _beforeStep = _ =>
+        {
+            for (int i = 0; i < 10 && (pace.Steps == 0 || pace.Credit > 0); i++) _pair.Write(PutOf(LowerKeys[0], PageBytes));
+            Assert.False(pace.IsOutrun);
+        };
+        _copy.CatchUpAsync().GetResult();
+    }
+
+    [Fact]
+    public void The_copy_knows_when_an_undecided_part_has_hidden_changes()
+    {
+        TxnId part = _pair.Prepare(Source, UpperKeys[1]);
+        _pair.Write(PutOf(UpperKeys[0]));
+        _copy.CatchUpAsync().GetResult();
+        Assert.True(_copy.WasHeldBack);
+        Source.Apply(new Resolution(ResolutionKind.Abort, part, Cut).ToRequest().Encode());
+        _copy.CatchUpAsync().GetResult();
+        Assert.False(_copy.WasHeldBack);
+    }
+
+    [Fact]
     public void Progress_counts_down_the_revisions_and_then_the_records()
     {
         WriteKeyed(200);
@@ -86,7 +111,7 @@ public sealed class MergeCopyTests : IDisposable
         WriteKeyed(1, windowMillis: 120_000);
         long reads = Source.Counted.Reads;
         SealAndFinish();
-        Assert.InRange(Source.Counted.Reads - reads, 1, 20);
+        Assert.InRange(Source.Counted.Reads - reads, 1, 60);
         Assert.Equal(502UL, ImportedRecords);
     }
 

@@ -158,6 +158,23 @@ public sealed class MergedLeaseTests : IDisposable
         Assert.Empty(Target.Check());
     }
 
+    [Theory]
+    [InlineData(MultiRaft.FeatureLevel.WithUniqueLeases, false)]
+    [InlineData(MultiRaft.FeatureLevel.WithClusterTime, true)]
+    public void From_level_4_on_the_target_gets_ready_although_every_Expire_ends_a_lease(byte level, bool isReady)
+    {
+        Target.Level = level;
+        _pair.Split();
+        for (uint i = 1; i <= 10; i++)
+        {
+            _pair.Apply(Target, new LeaseRequest([LeaseName.Make(0, i)], TtlMillis).As(KvOperation.Grant));
+            _pair.Step(Target, MergeStepKind.Accept);
+            _pair.Expire(Target, TtlMillis);
+        }
+
+        Assert.Equal(isReady, _pair.Step(Target, MergeStepKind.Accept).IsDone);
+    }
+
     private static KvRequest GrantOf(LeaseName lease) => new LeaseRequest([lease], TtlMillis).As(KvOperation.Grant);
 
     private static KvRequest RevokeOf(LeaseName lease) => new LeaseRequest([lease]).As(KvOperation.Revoke);

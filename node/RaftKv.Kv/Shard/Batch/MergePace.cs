@@ -55,14 +55,20 @@ internal sealed class MergePace(Limits limits)
     /// <summary>The target has taken a step of its sweep, purge or clearing. Such a step passes at least half a page of rows.</summary>
     public void OnCleared() => OnStep(0, CreditWith(PageBytes / 4));
 
-    /// <summary>The target's own writes do not delay the copy, so imports do not pace them.</summary>
-    public void OnImported(long bytes) => _excess -= Math.Max(bytes, PageBytes) * 3 / 4;
+    /// <summary>The target's own writes do not delay the copy, so they are paced only when their history nears its bound.</summary>
+    public void OnImported(long bytes)
+    {
+        if (_steps > 0 || _excess > MaxExcessPages * PageBytes / 2) OnStep(bytes, CreditWith(PageBytes / 2));
+        else LowerExcess(bytes);
+    }
+
+    private void LowerExcess(long bytes) => _excess -= Math.Max(bytes, PageBytes) * 3 / 4;
 
     private long CreditWith(long earned) => Math.Min(_steps == 0 ? long.MaxValue : _credit + earned, MaxCreditPages * PageBytes);
 
     private void OnStep(long bytes, long credit)
     {
-        OnImported(bytes);
+        LowerExcess(bytes);
         Volatile.Write(ref _credit, credit);
         Volatile.Write(ref _steps, _steps + 1);
     }

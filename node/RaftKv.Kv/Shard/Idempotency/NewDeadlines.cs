@@ -8,35 +8,43 @@ namespace RaftKv.Kv;
 /// </summary>
 internal sealed class NewDeadlines
 {
-    /// <summary>The cache forgets everything at this size, which it reaches if a pass takes minutes or the merge is stuck.</summary>
+    /// <summary>Deadlines are remembered in slots of this length, so that the cache outlasts the longest idempotency window.</summary>
+    private const ulong SlotMillis = 16;
+
+    /// <summary>The cache forgets everything at this size, which it reaches only if the merge is stuck.</summary>
     private const int MaxCount = 100_000;
 
-    /// <summary>For each deadline, the last entry that has added a record. It is null while no merge asks.</summary>
+    /// <summary>For each slot, the last entry that has added a record. It is null while no merge asks.</summary>
     private Dictionary<ulong, LogIndex>? _addedAt;
     private LogIndex _knownAfter;
 
     public void Add(ulong deadlineMillis, LogIndex index)
     {
         if (_addedAt?.Count >= MaxCount) Forget();
-        _addedAt?[deadlineMillis] = index;
+        _addedAt?[deadlineMillis / SlotMillis] = index;
     }
 
     public void Forget() => _addedAt = null;
 
     /// <summary>
-    /// Returns the ascending deadlines of the records that entries after <paramref name="index"/> have added, or null if they are unknown.
-    /// From now on, the cache follows the entries after <paramref name="applied"/>.
+    /// Returns a function that skips from a deadline to the next one to which an entry after <paramref name="index"/> may have added a
+    /// record. From now on, the cache follows the entries after <paramref name="applied"/>.
     /// </summary>
-    public ulong[]? After(LogIndex index, LogIndex applied)
+    public Func<ulong, ulong> After(LogIndex index, LogIndex applied)
     {
         if (_addedAt is null) (_addedAt, _knownAfter) = ([], applied);
 #if MUTANTS
         if (Mutants.On(Mutant.NewLeaderKnowsNoNewRecords) && index != LogIndex.Zero) _knownAfter = index;
 #endif
-        if (index < _knownAfter) return null;
+        if (index < _knownAfter) return static deadline => deadline;
         _knownAfter = index;
-        foreach (var (deadline, addedAt) in _addedAt)
-            if (addedAt <= index) _addedAt.Remove(deadline);
-        return [.. _addedAt.Keys.Order()];
+        foreach (var (slot, addedAt) in _addedAt)
+            if (addedAt <= index) _addedAt.Remove(slot);
+        ulong[] slots = [.. _addedAt.Keys.Order()];
+        return deadline => Array.BinarySearch(slots, deadline / SlotMillis) switch
+        {
+            >= 0 => deadline,
+            var missing => ~missing < slots.Length ? slots[~missing] * SlotMillis : ulong.MaxValue,
+        };
     }
 }

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
@@ -44,13 +45,15 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
                 count++;
             }
 
-            LeaseRow row = leases.Explicit(_table.Find(id) ?? throw new StoreDamagedException($"{shard.Group}: a stray lease row"));
+            LeaseRow row = leases.Explicit(LeaseRow.Read(rows.Value.ToArray()));
             if (!Matters(id, row, count > 0)) continue;
             if ((bytes += LeaseBytes) > limit) return false;
             row = row with { DeadlineMillis = Math.Max(row.DeadlineMillis, _table.PausedUntilMillis) };
             all.Add(new CopiedLease(id, row, new KeyList(count, keys.WrittenMemory[start..])));
         }
 
+        // The target indexes the deadlines several times faster if they come in order.
+        all.ConvertAll(static lease => lease.Row.DeadlineMillis).ToArray().AsSpan().Sort(CollectionsMarshal.AsSpan(all));
         return true;
     }
 

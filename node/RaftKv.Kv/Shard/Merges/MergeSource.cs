@@ -58,14 +58,14 @@ internal sealed class MergeSource(ShardBatch shard, VersionStore versions, Idemp
     /// <summary>Exports the records of the entries after the cursor's. Only a replica's first pass must read all records.</summary>
     public MergeAnswer ExportRecords(RecordCursor from, ulong timeMillis)
     {
-        ulong[]? wanted = idempotency.NewDeadlines.After(from.After, shard.Meta.Applied);
+        Func<ulong, ulong> skip = idempotency.NewDeadlines.After(from.After, shard.Meta.Applied);
         RecordPage page = new(new RecordCursor(shard.Meta.Applied, shard.Meta.ShardTimeMillis), default, timeMillis, []);
         using IOrderedCursor cursor = shard.OpenCursor(RowLayout.RecordDeadlineTag);
-        cursor.Seek(from.Row.IsEmpty ? DeadlineKey(FirstWanted(0)) : from.Row.Span);
+        cursor.Seek(from.Row.IsEmpty ? DeadlineKey(skip(0)) : from.Row.Span);
         for (long steps = 0, bytes = 0; cursor.IsValid && !IsFull(steps, bytes);)
         {
             ulong deadline = RowLayout.DeadlineOf(cursor.Key, RowLayout.RecordDeadlineTag)!.Value;
-            if (FirstWanted(deadline) is var next && next > deadline)
+            if (skip(deadline) is var next && next > deadline)
             {
                 cursor.Seek(DeadlineKey(next));
                 steps++;
@@ -87,11 +87,6 @@ internal sealed class MergeSource(ShardBatch shard, VersionStore versions, Idemp
 
         page = page with { Next = cursor.IsValid ? cursor.Key.ToArray() : default };
         return Export(page.Encode(), hasCaughtUp: false) with { Base = shard.Meta.ShortWindows.Records + shard.Meta.LongWindows.Records };
-
-        ulong FirstWanted(ulong least) =>
-            wanted is not null && Array.BinarySearch(wanted, least) is < 0 and var at
-                ? ~at < wanted.Length ? wanted[~at] : ulong.MaxValue
-                : least;
     }
 
     /// <summary>Frees what only the merge has needed.</summary>

@@ -32,6 +32,8 @@ internal sealed class MergeTarget(
     /// <summary>The step is done once the target takes imports.</summary>
     public MergeAnswer Accept(MergeStep step)
     {
+        // An Expire that ends a lease cannot clear. On a slow link every Expire may do so, and only this step then makes progress.
+        if (shard.Merge.Stage == MergeStage.Clearing && shard.Meta.FeatureLevel >= MultiRaft.FeatureLevel.WithClusterTime) Clear();
         ulong @base = Math.Max(step.Base, shard.Meta.CompactRevision);
         if (shard.Merge.Stage != MergeStage.None || @base > shard.Held) return Standing;
         MergeRow clearing = new(MergeStage.Clearing, step.Merge.Source.Range, @base);
