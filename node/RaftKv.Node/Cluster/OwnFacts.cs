@@ -50,10 +50,10 @@ internal static partial class OwnFacts
         if (last is { IsWildcard: false } && ListedIn(options.InitialCluster ?? [], options) is not { IsWildcard: false })
         {
             if (listensEverywhere || stored!.Listening == listening.ToString()) return last.Address;
-            if (stored.Listening is not null)
+            if (IPEndPoint.TryParse(stored.Listening ?? "", out IPEndPoint? listened) && !IsWildcard(listened))
                 return stored.Listening == last.Address || last.Host == Localhost ? listening.ToString() : last.Address;
 
-            // Without the earlier listening address, only a name is sure not to be the place that the node has left.
+            // Without a specific earlier listening address, only a name is sure not to be the place that the node has left.
             if (Uri.CheckHostName(last.Host) == UriHostNameType.Dns && last.Host != Localhost) return last.Address;
         }
 

@@ -17,6 +17,8 @@ public sealed class OwnAddressTests
     [InlineData("host:1", null, "--listen-peer 0.0.0.0:1 --advertise-peer 0.0.0.0:1 --initial-cluster n1=0.0.0.0:1", "host:1")]
     [InlineData("10.0.0.1:1", "10.0.0.1:1", "--listen-peer 10.0.0.2:1", "10.0.0.2:1")]
     [InlineData("10.0.0.1:1", null, "--listen-peer 10.0.0.2:1", "10.0.0.2:1")]
+    [InlineData("10.0.0.1:1", "0.0.0.0:1", "--listen-peer 10.0.0.2:1", "10.0.0.2:1")]
+    [InlineData("host:1", "0.0.0.0:1", "--listen-peer 10.0.0.2:1", "host:1")]
     [InlineData("localhost:1", "127.0.0.1:1", "--listen-peer 10.0.0.2:1", "10.0.0.2:1")]
     [InlineData("host:1", "0.0.0.0:1", "--listen-peer 0.0.0.0:1 --advertise-peer other:1", "other:1")]
     [InlineData("host:1", "0.0.0.0:1", "--listen-peer 0.0.0.0:1 --initial-cluster n1=other:1", "other:1")]
