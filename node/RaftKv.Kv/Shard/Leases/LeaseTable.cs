@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.Runtime.InteropServices;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -37,6 +38,9 @@ internal sealed class LeaseTable : ILeaseCounts
     private readonly ByteWriter _key = new();
     private readonly ByteWriter _value = new();
     private (ulong UntilMillis, bool IsGrace, Term Term) _pause;
+
+    /// <summary>The deadlines that <see cref="AddMany"/> has yet to index. It is null outside that method.</summary>
+    private (List<ulong> Deadlines, List<long> Ids)? _unindexed;
 
     /// <summary>Throws <see cref="StoreDamagedException"/> for a row that does not parse.</summary>
     public LeaseTable(ShardBatch shard)
@@ -96,10 +100,19 @@ internal sealed class LeaseTable : ILeaseCounts
         return ids;
     }
 
-    /// <summary>Grows the table once for so many further rows.</summary>
-    public void Reserve(int rows)
+    /// <summary>
+    /// Runs an action that adds many leases, each once. Their deadlines are indexed afterwards in ascending order, which is several
+    /// times faster.
+    /// </summary>
+    public void AddMany(int rows, Action add)
     {
-        lock (_lock) _leases.EnsureCapacity(Count + rows);
+        lock (_lock) _leases.EnsureCapacity(rows);
+        _unindexed = (new(rows), new(rows));
+        add();
+        var (deadlines, ids) = _unindexed.Value;
+        _unindexed = null;
+        CollectionsMarshal.AsSpan(deadlines).Sort(CollectionsMarshal.AsSpan(ids));
+        for (int i = 0; i < ids.Count; i++) _byDeadline.Add((deadlines[i], ids[i]));
     }
 
     public bool Contains(long id)
@@ -204,7 +217,9 @@ internal sealed class LeaseTable : ILeaseCounts
         LongestTtlMillis = Math.Max(LongestTtlMillis, lease.TtlMillis);
         if (lease.IsDue) Due = Due.Add(TicketOf(id, lease));
         else if (old.IsDue) Due = Due.Remove(TicketOf(id, old));
-        _byDeadline.Add((lease.DeadlineMillis, id));
+        if (_unindexed is null) _byDeadline.Add((lease.DeadlineMillis, id));
+        _unindexed?.Deadlines.Add(lease.DeadlineMillis);
+        _unindexed?.Ids.Add(id);
     }
 
     private void Account(long id, in LeaseRow row, int sign)

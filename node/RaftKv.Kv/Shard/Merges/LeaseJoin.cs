@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
@@ -52,8 +51,6 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
             all.Add(new CopiedLease(id, row, new KeyList(count, keys.WrittenMemory[start..])));
         }
 
-        // The target indexes the deadlines several times faster if they come in order.
-        all.ConvertAll(static lease => lease.Row.DeadlineMillis).ToArray().AsSpan().Sort(CollectionsMarshal.AsSpan(all));
         return true;
     }
 
@@ -92,7 +89,17 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
             else _table.Set(id, leases.Explicit(row));
         }
 
-        _table.Reserve(rest.Leases.Count(lease => _table.Find(lease.Id) is null));
+        _table.AddMany(rest.Leases.Count, () => AddLeases(rest, inOwnTime));
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.AbsorbForgetsEndedLeases)) return;
+#endif
+        foreach (var (slot, revision) in rest.EndedLeases) leases.Ended.RaiseSlot(slot, revision);
+    }
+
+    private static string Orphaned(long id) => $"lease {id:x} has ended, and some of its keys have not expired yet";
+
+    private void AddLeases(SourceRest rest, Func<ulong, ulong> inOwnTime)
+    {
         foreach (var (id, theirs, keys) in rest.Leases)
         {
             LeaseRow? ours = _table.Find(id);
@@ -104,14 +111,7 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
                 shard.Rows.Put(RowLayout.AttachmentKey(_key, id, blocks.Block().Span), default);
             _table.Add(id, row with { Keys = (ours?.Keys ?? 0) + (uint)keys.Count, EndBytes = (ours?.EndBytes ?? 0) + keys.EndBytes() });
         }
-
-#if MUTANTS
-        if (Raft.Mutants.On(Raft.Mutant.AbsorbForgetsEndedLeases)) return;
-#endif
-        foreach (var (slot, revision) in rest.EndedLeases) leases.Ended.RaiseSlot(slot, revision);
     }
-
-    private static string Orphaned(long id) => $"lease {id:x} has ended, and some of its keys have not expired yet";
 
     private bool Matters(long id, in LeaseRow row, bool hasKeys) =>
         hasKeys || Range.Contains(row.Home) || Range.Contains(LeaseName.Of(id).Home);
@@ -131,9 +131,12 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
     /// <summary>Returns the target's rows whose home is in the source, although the source has no such lease.</summary>
     private List<long> OrphansOf(SourceRest rest)
     {
-        HashSet<long> known = [.. rest.Leases.Where(lease => _table.Find(lease.Id)?.Home == lease.Row.Home).Select(lease => lease.Id)];
         HashRange source = rest.Meta.Range;
-        return _table.IdsWhere((id, row) => source.Contains(row.Home) && !known.Contains(id));
+        List<long> guests = _table.IdsWhere((_, row) => source.Contains(row.Home));
+        if (guests.Count == 0) return guests;
+        HashSet<long> known = [.. rest.Leases.Where(lease => _table.Find(lease.Id)?.Home == lease.Row.Home).Select(lease => lease.Id)];
+        guests.RemoveAll(known.Contains);
+        return guests;
     }
 
     /// <summary>The row also counts keys that a split has taken away, so the target's own keys are counted only if it matters.</summary>
