@@ -175,7 +175,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _locks = new Locks(transactions, watches, leases, access, shards, limits, name, stopping);
         _monitoring = new NodeMonitoring(view, controller, _links, _metrics.Traffic, directory, access, _clock, _logger);
         receiver.Monitoring = _monitoring.Links;
-        Backups backups = new(identity.ClusterId, dispatcher, access, controller, router.Map, _monitoring.Backup, _monitoring.Destinations, _clock);
+        Backups backups =
+            new(identity.ClusterId, dispatcher, access, controller, router.Map, _monitoring.Backup, _monitoring.Destinations, _clock);
         Administration administration = new(controller, dispatcher, access, router.Map, options.ReplicatesEverywhere);
         Maintenance maintenance = new(dispatcher, access, shards, view, rocks, stopping);
         Diagnostics diagnostics = new(view, _host.Worker, access, options, levels, _exporters.Scrape, loggers.CreateLogger<Diagnostics>());
