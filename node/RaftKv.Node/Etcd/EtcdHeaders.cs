@@ -1,6 +1,7 @@
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.Node.Cluster;
 
 namespace RaftKv.Node.Etcd;
 

@@ -1,9 +1,8 @@
 using RaftKv.Controller;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
-using RaftKv.Node.Cluster;
 
-namespace RaftKv.Node.Etcd;
+namespace RaftKv.Node.Cluster;
 
 /// <summary>The one Raft term that etcd's API reports for the whole cluster. Any thread may read it.</summary>
 /// <remarks>
