@@ -123,12 +123,16 @@ public sealed partial class GroupWorker
     private ClockReading? CompareClocks(long now)
     {
         if (ClusterClock is not { } clock) return null;
-        bool wasSkewed = clock.IsSkewed;
+        int before = Direction();
+
+        // Only the cluster's state can show that a node is alone. A node without replicas watches no peer either.
         ClockReading own = clock.Compare(
-            now, hasPeers: _nodes.Nodes.Any(node => _cluster?.HasRemoved(node) != true),
+            now, hasPeers: _cluster is null || _nodes.Nodes.Any(node => !_cluster.HasRemoved(node)),
             keepsRecords: _cluster is null || _cluster.MaxFeatureLevel >= FeatureLevel.WithClusterTime);
-        if (clock.IsSkewed != wasSkewed) _options.Observer.OnClockSkewed(wasSkewed ? null : clock.AheadMillis);
+        if (Direction() != before) _options.Observer.OnClockSkewed(clock.IsSkewed ? clock.AheadMillis : null);
         return own;
+
+        int Direction() => clock.IsSkewed ? Math.Sign(clock.AheadMillis) : 0;
     }
 
     private void SendNodeHeartbeats(long now)
