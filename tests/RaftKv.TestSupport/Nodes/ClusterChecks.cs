@@ -7,8 +7,8 @@ namespace RaftKv.TestSupport.Nodes;
 /// <summary>Checks of a whole cluster. Each describes the first problem that it finds, or returns null.</summary>
 public static class ClusterChecks
 {
-    /// <summary>No test can clear this alarm, which ends a minute after the last wrong password.</summary>
-    private const string FailedLogins = "failed-logins";
+    /// <summary>No test can clear these alarms, which end a minute after a burst of wrong passwords or of refusals.</summary>
+    private const string FailedLogins = "failed-logins", AuditLost = "audit-lost";
 
     /// <summary>Finds what keeps <see cref="TestCluster.SettledAsync"/> waiting.</summary>
     public static async Task<string?> FindUnsettledAsync(IReadOnlyList<NodeUnderTest> nodes)
@@ -40,7 +40,8 @@ public static class ClusterChecks
             JsonElement[] alarms =
             [
                 .. status.GetProperty("cluster").GetProperty("alarms").EnumerateArray(),
-                .. status.GetProperty("security").GetProperty("alarms").EnumerateArray().Where(one => Text(one, "kind") != FailedLogins),
+                .. status.GetProperty("security").GetProperty("alarms").EnumerateArray()
+                    .Where(one => Text(one, "kind") is not (FailedLogins or AuditLost)),
             ];
             if (alarms.Length > 0) return $"{node.Name} has the alarm {alarms[0]}";
         }
