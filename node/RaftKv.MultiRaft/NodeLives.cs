@@ -120,7 +120,8 @@ public sealed class NodeLives
 
         return $"this data directory is an older copy: node {other.Name} has seen its raft log at batch {seen.Batch} of boot "
             + $"{seen.BootId:x16}, which it lacks. If that node ({other.PeerAddress}) is itself a stray copy, stop it and delete only the "
-            + $"file 'denied' here. Otherwise put the newest directory back. If that is lost, {Advice.Rejoin}";
+            + $"file 'denied' here. If this node already runs elsewhere, leave this copy stopped. Otherwise put the newest directory "
+            + $"back. If that is lost, {Advice.Rejoin}";
     }
 
     /// <summary>No node goes back to release 1.1 any more, which cannot read the record.</summary>

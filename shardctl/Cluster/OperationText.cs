@@ -52,7 +52,7 @@ internal static class OperationText
     private static string? ProgressOfMerge(OperationInfo operation) => operation switch
     {
         { ShardCount: { } count } => $"the cluster has {count} shards",
-        { Bytes: { } bytes } => $"copying about {StatusVerb.Size(bytes)}",
+        { Bytes: { } bytes } => $"the absorbed shard takes about {StatusVerb.Size(bytes)}",
         _ => null,
     };
 

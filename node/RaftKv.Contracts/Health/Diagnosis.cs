@@ -115,7 +115,7 @@ public sealed class Diagnosis(ClusterCondition cluster)
         {
             yield return new(
                 FindingKind.Forked, $"{name} refuses a process that runs as {peer}, because their histories have forked",
-                $"find its address in the log of {name}, and stop whichever of the two runs on a copy");
+                $"find its address in the log of {name} (search for 'copy'), and stop the side that lacks your latest writes");
         }
 
         if (node.IsFrozen)

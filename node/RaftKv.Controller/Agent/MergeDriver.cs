@@ -23,8 +23,7 @@ internal sealed class MergeDriver(GroupWorker worker, CrossShardCalls crossShard
     {
         string reached = $"the copy, which has reached {Phrases.Size((long)copy.CopiedBytes)}";
         if (copy.RecordsLeft > 0) return $"{reached} and has about {Phrases.Count((long)copy.RecordsLeft, "idempotency record")} left";
-        if (copy.RevisionsBehind is { } behind) return $"{reached} and is {Phrases.Count((long)behind, "revision")} behind";
-        return copy.SourceBytes == 0 ? reached : $"{reached} from a store of {Phrases.Size((long)copy.SourceBytes)}";
+        return copy.RevisionsBehind is { } behind ? $"{reached} and is {Phrases.Count((long)behind, "revision")} behind" : reached;
     }
 
     public void OnTick(long now, ClusterState state)

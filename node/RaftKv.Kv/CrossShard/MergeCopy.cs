@@ -5,10 +5,9 @@ namespace RaftKv.Kv;
 
 /// <summary>Says how far the copy of a merge has come, and what remains.</summary>
 /// <param name="CopiedBytes">The size of the keys and values that the target has imported, history included.</param>
-/// <param name="SourceBytes">The approximate size of the source's store, which may be compressed. It is 0 if unknown.</param>
 /// <param name="RevisionsBehind">How far the target lags behind the source. It is null until the keys are copied.</param>
 /// <param name="RecordsLeft">About how many idempotency records the first pass over them has yet to copy.</param>
-public readonly record struct CopyProgress(ulong CopiedBytes, ulong SourceBytes, ulong? RevisionsBehind, ulong RecordsLeft);
+public readonly record struct CopyProgress(ulong CopiedBytes, ulong? RevisionsBehind, ulong RecordsLeft);
 
 /// <summary>
 /// Copies the versions and idempotency records of a merge's source to its target, one page at a time. After a failed step, it resumes
@@ -40,7 +39,8 @@ internal sealed class MergeCopy(ShardMerge merge, Func<MergeSide, MergeStepKind,
 
     public static PlanFailedException HasOldPart(MergeSide side) => NotYet(side, "has an old cross-shard transaction that has not ended");
 
-    public void ResumeAt(MergeAnswer target) => (_versions, Progress) = (target.Cursor, Progress with { CopiedBytes = target.Bytes });
+    public void ResumeAt(MergeAnswer target) =>
+        (_versions, Progress) = (target.Cursor, Progress with { CopiedBytes = target.ImportedBytes });
 
     /// <summary>Copies in rounds, until a round is short or no shorter than the one before. It stops early at a sealed source.</summary>
     /// <returns>The number of pages in the last round.</returns>
@@ -91,8 +91,7 @@ internal sealed class MergeCopy(ShardMerge merge, Func<MergeSide, MergeStepKind,
             if (!exported.IsDone) throw HasOldPart(merge.Source);
             VersionPage page = VersionPage.Decode(exported.Page);
             bool knowsLag = page.From.Revision != 0 && exported.Cursor.Revision != 0;
-            ulong? behind = knowsLag ? Left(exported.Cursor.Revision, page.From.Revision) : null;
-            Progress = Progress with { SourceBytes = exported.Bytes, RevisionsBehind = behind };
+            Progress = Progress with { RevisionsBehind = knowsLag ? Left(exported.Cursor.Revision, page.From.Revision) : null };
             WasHeldBack = page.Next.Revision < exported.Cursor.Revision;
             IsSourceSealed |= page.IsLast;
             if (page.IsLast ? stopsAtSeal : page is { IsCurrent: true, Versions: [] }) return pages;

@@ -72,8 +72,8 @@ internal sealed record MergeStep(MergeStepKind Kind, ShardMerge Merge, ulong Bas
 /// <summary>A shard's answer to a <see cref="MergeStep"/>.</summary>
 /// <param name="IsDone">Whether the step has had its effect, now or earlier. Otherwise it must be sent again later.</param>
 /// <remarks>
-/// The numbers that accompany a page only show progress, and release 1.3 leaves them zero.
-/// <code>is done u8 | base u64 | bytes u64 | version cursor | obstacle (text) | page</code>
+/// The numbers that accompany a page say what remains to be copied. Release 1.3 leaves them zero.
+/// <code>is done u8 | base u64 | imported bytes u64 | version cursor | obstacle (text) | page</code>
 /// </remarks>
 internal sealed record MergeAnswer(bool IsDone)
 {
@@ -84,8 +84,8 @@ internal sealed record MergeAnswer(bool IsDone)
     /// <summary>The merge's base. With a page of records, it is instead the number of records that the source has.</summary>
     public ulong Base { get; init; }
 
-    /// <summary>The size of the keys and values that the target has imported, or the size of the source's store.</summary>
-    public ulong Bytes { get; init; }
+    /// <summary>The size of the keys and values that the target has imported.</summary>
+    public ulong ImportedBytes { get; init; }
 
     /// <summary>Where the target's next import must begin, or where the source's changes end.</summary>
     public VersionCursor Cursor { get; init; }
@@ -104,7 +104,7 @@ internal sealed record MergeAnswer(bool IsDone)
         return new MergeAnswer(reader.Flag())
         {
             Base = reader.U64(),
-            Bytes = reader.U64(),
+            ImportedBytes = reader.U64(),
             Cursor = VersionCursor.Read(ref reader),
             Obstacle = reader.Text(),
             Page = reader.Rest,
@@ -116,7 +116,7 @@ internal sealed record MergeAnswer(bool IsDone)
         ByteWriter writer = new(64 + Page.Length);
         writer.Flag(IsDone);
         writer.U64(Base);
-        writer.U64(Bytes);
+        writer.U64(ImportedBytes);
         Cursor.Write(writer);
         writer.Text(Obstacle);
         writer.Raw(Page.Span);

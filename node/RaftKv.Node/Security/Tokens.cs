@@ -78,7 +78,7 @@ internal sealed class Tokens(TimeSpan life, bool isSliding, IssuerKeys issuerKey
 
     private void RefuseIfExpired(JsonWebToken jwt)
     {
-        if (jwt.ValidTo <= NowFor(jwt)) throw Bad("the token has expired, or names no end");
+        if (jwt.ValidTo <= NowFor(jwt)) throw Bad("the token has expired, or has no expiry time; log in again");
     }
 
     /// <summary>The library parses claims when they are first read, so that happens here.</summary>

@@ -5,10 +5,9 @@ namespace RaftKv.Controller.Tests.Agent;
 public sealed class MergeProgressTests
 {
     [Theory]
-    [InlineData(0UL, null, 0UL, "")]
-    [InlineData(256UL << 20, null, 0UL, " from a store of 256 MiB")]
-    [InlineData(0UL, 900UL, 0UL, " and is 900 revisions behind")]
-    [InlineData(0UL, 3UL, 500UL, " and has about 500 idempotency records left")]
-    public void The_copy_says_what_remains(ulong sourceBytes, ulong? revisions, ulong records, string rest) => Assert.Equal(
-        $"the copy, which has reached 55 MiB{rest}", MergeDriver.Describe(new CopyProgress(55 << 20, sourceBytes, revisions, records)));
+    [InlineData(null, 0UL, "")]
+    [InlineData(900UL, 0UL, " and is 900 revisions behind")]
+    [InlineData(3UL, 500UL, " and has about 500 idempotency records left")]
+    public void The_copy_says_what_remains(ulong? revisions, ulong records, string rest) => Assert.Equal(
+        $"the copy, which has reached 55 MiB{rest}", MergeDriver.Describe(new CopyProgress(55 << 20, revisions, records)));
 }

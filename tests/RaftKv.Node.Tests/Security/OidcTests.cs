@@ -61,7 +61,7 @@ public sealed class OidcTests : IDisposable
             (Signer.Token(Claims(audience: "'other'")), "not for the audience 'kv'"),
             (Signer.Token(Claims(issuer: stranger.Url)), "an issuer that the cluster does not know"),
             (Signer.Token(Claims(seconds: -1)), "has expired"),
-            (Signer.Token($"'iss':'{_issuer.Url}','aud':'kv','sub':'p-1'"), "names no end"),
+            (Signer.Token($"'iss':'{_issuer.Url}','aud':'kv','sub':'p-1'"), "has no expiry time"),
             (Signer.Token(Claims() + $",'nbf':{In(300)}"), "not valid yet"),
             (Signer.Token(Claims(subject: "'root'")), "none is bound to its sub 'root'"),
             (Signer.Token(Claims(subject: "''")), "stands for no user"),

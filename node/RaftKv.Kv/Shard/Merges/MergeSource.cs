@@ -48,11 +48,7 @@ internal sealed class MergeSource(ShardBatch shard, VersionStore versions, Idemp
         VersionPage page = new(shard.Merge.Base, from, from, timeMillis);
         page = from.Revision == 0 ? ReadKeys(page) : ReadChanges(page);
         versions.Rest();
-        return Export(page.Encode(), page.IsCurrent) with
-        {
-            Bytes = page.From.Revision == 0 ? (ulong)shard.Store.Size.DataBytes : 0,
-            Cursor = new VersionCursor(shard.Meta.Revision + 1),
-        };
+        return Export(page.Encode(), page.IsCurrent) with { Cursor = new VersionCursor(shard.Meta.Revision + 1) };
     }
 
     /// <summary>Exports the records of the entries after the cursor's. Only a replica's first pass must read all records.</summary>

@@ -26,7 +26,7 @@ internal sealed class MergeTarget(
     {
         Base = shard.Merge.Base,
         Cursor = shard.Merge.Cursor,
-        Bytes = shard.Merge.ImportedBytes,
+        ImportedBytes = shard.Merge.ImportedBytes,
     };
 
     /// <summary>The step is done once the target takes imports.</summary>
