@@ -175,6 +175,28 @@ public sealed class MergedLeaseTests : IDisposable
         Assert.Equal(isReady, _pair.Step(Target, MergeStepKind.Accept).IsDone);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Joined_leases_end_by_their_current_deadlines_with_or_without_a_restart(bool restarts)
+    {
+        _pair.Split();
+        LeaseName[] leases = [.. Enumerable.Range(1, 5).Select(i => LeaseName.Make(Cut, (ulong)i))];
+        foreach (LeaseName lease in leases)
+        {
+            Source.Now += 10;
+            Grant(Source, lease);
+        }
+
+        Assert.True(_pair.MergeAll().IsDone);
+        if (restarts) Target.Restart();
+        Target.Now += 10_000;
+        _pair.Apply(Target, new LeaseRequest([leases[1]]).As(KvOperation.Renew));
+        _pair.Apply(Target, RevokeOf(leases[2]));
+        _pair.Expire(Target, TtlMillis - 10_001);
+        Assert.Equal([false, true, false, false, true], leases.Select(lease => Target.Machine.Leases.Contains(lease.Id)));
+    }
+
     private static KvRequest GrantOf(LeaseName lease) => new LeaseRequest([lease], TtlMillis).As(KvOperation.Grant);
 
     private static KvRequest RevokeOf(LeaseName lease) => new LeaseRequest([lease]).As(KvOperation.Revoke);

@@ -1,5 +1,4 @@
 using System.Collections.Immutable;
-using System.Runtime.InteropServices;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -39,8 +38,11 @@ internal sealed class LeaseTable : ILeaseCounts
     private readonly ByteWriter _value = new();
     private (ulong UntilMillis, bool IsGrace, Term Term) _pause;
 
-    /// <summary>The deadlines that <see cref="AddMany"/> has yet to index. It is null outside that method.</summary>
-    private (List<ulong> Deadlines, List<long> Ids)? _unindexed;
+    /// <summary>
+    /// The leases that a merge has added, by deadline. Each enters <see cref="_byDeadline"/> only when it may be the next to end, because
+    /// indexing all at once would hold up APPLY. An item is outdated if its lease has been renewed or removed.
+    /// </summary>
+    private readonly PriorityQueue<long, ulong> _unindexed = new();
 
     /// <summary>Throws <see cref="StoreDamagedException"/> for a row that does not parse.</summary>
     public LeaseTable(ShardBatch shard)
@@ -86,7 +88,7 @@ internal sealed class LeaseTable : ILeaseCounts
 
     private bool IsNewTerm => _pause.Term != _shard.Meta.AppliedTerm;
 
-    private ulong DueMillis => Math.Max(_byDeadline.Min.DeadlineMillis, _pause.UntilMillis);
+    private ulong DueMillis => Math.Max(IndexUpTo(0), _pause.UntilMillis);
 
     public LeaseRow? Find(long id) => _leases.TryGetValue(id, out LeaseRow lease) ? lease : null;
 
@@ -100,19 +102,12 @@ internal sealed class LeaseTable : ILeaseCounts
         return ids;
     }
 
-    /// <summary>
-    /// Runs an action that adds many leases, each once. Their deadlines are indexed afterwards in ascending order, which is several
-    /// times faster.
-    /// </summary>
-    public void AddMany(int rows, Action add)
+    /// <summary>Prepares for a merge that adds so many rows, so that the table grows only once.</summary>
+    public void PrepareFor(int rows)
     {
+        // Outdated items must not pile up over many merges.
+        if (_unindexed.Count > Count) IndexUpTo(ulong.MaxValue);
         lock (_lock) _leases.EnsureCapacity(rows);
-        _unindexed = (new(rows), new(rows));
-        add();
-        var (deadlines, ids) = _unindexed.Value;
-        _unindexed = null;
-        CollectionsMarshal.AsSpan(deadlines).Sort(CollectionsMarshal.AsSpan(ids));
-        for (int i = 0; i < ids.Count; i++) _byDeadline.Add((deadlines[i], ids[i]));
     }
 
     public bool Contains(long id)
@@ -130,18 +125,18 @@ internal sealed class LeaseTable : ILeaseCounts
         lock (_lock) return [.. _byOwner];
     }
 
-    public void Add(long id, in LeaseRow lease)
+    public void Add(long id, in LeaseRow lease, bool indexesLater = false)
     {
         if (_leases.Count == 0) Pause(0, isGrace: false);
-        Set(id, lease);
+        Set(id, lease, indexesLater);
     }
 
-    public void Set(long id, in LeaseRow lease)
+    public void Set(long id, in LeaseRow lease, bool indexesLater = false)
     {
 #if MUTANTS
         bool isRenewal = Find(id)?.DeadlineMillis < lease.DeadlineMillis;
 #endif
-        Keep(id, lease);
+        Keep(id, lease, indexesLater);
 #if MUTANTS
         if (isRenewal && Mutants.On(Mutant.RenewalNotStored)) return;
 #endif
@@ -187,6 +182,7 @@ internal sealed class LeaseTable : ILeaseCounts
         // A lease that has become due since the last grace may get its own, if this entry is late.
         ulong last = hadGrace ? _pause.UntilMillis : nowMillis;
         (long keys, long bytes) = (0, 0);
+        IndexUpTo(last);
         foreach (var (deadline, id) in _byDeadline)
         {
             if (deadline > last || due.Count == MaxEndedLeases || keys >= MaxEndedKeys) break;
@@ -202,7 +198,7 @@ internal sealed class LeaseTable : ILeaseCounts
 
     private static LeaseTicket TicketOf(long id, in LeaseRow due) => new(new LeaseName(id, due.Home), 0, due.IsLoose ? ulong.MaxValue : due.Spread);
 
-    private void Keep(long id, in LeaseRow lease)
+    private void Keep(long id, in LeaseRow lease, bool indexesLater = false)
     {
         bool isKnown = _leases.TryGetValue(id, out LeaseRow old);
         if (isKnown) _byDeadline.Remove((old.DeadlineMillis, id));
@@ -217,9 +213,22 @@ internal sealed class LeaseTable : ILeaseCounts
         LongestTtlMillis = Math.Max(LongestTtlMillis, lease.TtlMillis);
         if (lease.IsDue) Due = Due.Add(TicketOf(id, lease));
         else if (old.IsDue) Due = Due.Remove(TicketOf(id, old));
-        if (_unindexed is null) _byDeadline.Add((lease.DeadlineMillis, id));
-        _unindexed?.Deadlines.Add(lease.DeadlineMillis);
-        _unindexed?.Ids.Add(id);
+        if (indexesLater) _unindexed.Enqueue(id, lease.DeadlineMillis);
+        else _byDeadline.Add((lease.DeadlineMillis, id));
+    }
+
+    /// <summary>Indexes the earliest deadline and all up to the given time, and returns the earliest.</summary>
+    private ulong IndexUpTo(ulong millis)
+    {
+        while (_unindexed.TryPeek(out long id, out ulong deadline)
+            && (deadline <= millis || _byDeadline.Count == 0 || deadline < _byDeadline.Min.DeadlineMillis))
+        {
+            _unindexed.Dequeue();
+            if (Find(id)?.DeadlineMillis == deadline) _byDeadline.Add((deadline, id));
+            if (_unindexed.Count == 0) _unindexed.TrimExcess();
+        }
+
+        return _byDeadline.Min.DeadlineMillis;
     }
 
     private void Account(long id, in LeaseRow row, int sign)

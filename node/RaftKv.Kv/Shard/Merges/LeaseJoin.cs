@@ -89,7 +89,7 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
             else _table.Set(id, leases.Explicit(row));
         }
 
-        _table.AddMany(rest.Leases.Count, () => AddLeases(rest, inOwnTime));
+        AddLeases(rest, inOwnTime);
 #if MUTANTS
         if (Raft.Mutants.On(Raft.Mutant.AbsorbForgetsEndedLeases)) return;
 #endif
@@ -100,6 +100,7 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
 
     private void AddLeases(SourceRest rest, Func<ulong, ulong> inOwnTime)
     {
+        _table.PrepareFor(rest.Leases.Count);
         foreach (var (id, theirs, keys) in rest.Leases)
         {
             LeaseRow? ours = _table.Find(id);
@@ -109,7 +110,8 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
                 : theirs with { DeadlineMillis = inOwnTime(theirs.DeadlineMillis) };
             for (ByteReader blocks = new(keys.Blocks); blocks.Remaining > 0;)
                 shard.Rows.Put(RowLayout.AttachmentKey(_key, id, blocks.Block().Span), default);
-            _table.Add(id, row with { Keys = (ours?.Keys ?? 0) + (uint)keys.Count, EndBytes = (ours?.EndBytes ?? 0) + keys.EndBytes() });
+            row = row with { Keys = (ours?.Keys ?? 0) + (uint)keys.Count, EndBytes = (ours?.EndBytes ?? 0) + keys.EndBytes() };
+            _table.Add(id, row, indexesLater: true);
         }
     }
 
