@@ -35,7 +35,7 @@ internal static class Program
     {
 #if MUTANTS
         // A deliberate fault in a real process. The harness must find it: see tests/mutants.
-        if (Environment.GetEnvironmentVariable("RAFTKV_MUTANT") is { } name) Mutants.Active = Enum.Parse<Mutant>(name);
+        if (Environment.GetEnvironmentVariable("RAFTKV_MUTANT") is { Length: > 0 } name) Mutants.Active = Enum.Parse<Mutant>(name);
 #endif
         AppDomain.CurrentDomain.UnhandledException += static (_, _) => FatalError.FlushLog();
         try
