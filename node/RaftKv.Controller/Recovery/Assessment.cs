@@ -240,10 +240,11 @@ public sealed class Assessment
 #if MUTANTS
         isAwaited |= Mutants.On(Mutant.SealedSourceCountsAsWhole);
 #endif
-        return isAwaited
-            ? choice
-            : choice with { Survives = source.Parts.Select(static part => part.Number).Append(source.Revision).Min() };
+        return isAwaited ? choice : choice with { Survives = CompleteRevisionOf(source) };
     }
+
+    private static ulong CompleteRevisionOf(ReplicaStanding replica) =>
+        replica.Parts.Select(static part => part.Number).Append(replica.Revision).Min();
 
     /// <summary>A replica that has applied a later split has all that the others have of these hashes.</summary>
     private RangeChoice ChoiceFor(HashRange range, (NodeId Node, ReplicaStanding Replica)[] holders)
@@ -258,7 +259,8 @@ public sealed class Assessment
         ReplicaStanding furthest = holders.MaxBy(static one => one.Replica.Applied.Index).Replica;
         bool isWhole = best.Range == range && best.UsableLast == best.Last && HasMajority(best);
 
-        ulong survives = furthest.Parts.Select(static part => part.Number).Append(furthest.Revision).Min();
+        // A node that is still applying reports a revision beyond its applied index, so the furthest index may not have the highest one.
+        ulong survives = holders.Max(static one => CompleteRevisionOf(one.Replica));
 #if MUTANTS
         if (Mutants.On(Mutant.StatementIgnoresUndecidedParts)) survives = furthest.Revision;
         isWhole |= Mutants.On(Mutant.StatementTakesMinorityForWhole);

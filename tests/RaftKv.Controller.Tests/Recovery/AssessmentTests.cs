@@ -33,6 +33,10 @@ public sealed class AssessmentTests
         Assert.Equal(IdOf(1), Assess(Replica(1, revision: 7, (6, 20)), Replica(2, revision: 6, (6, 19), (7, 20))).Ranges.Single().Node);
 
     [Fact]
+    public void A_survivor_that_is_still_applying_counts_with_the_revision_that_it_has_reached() => Assert.Equal(
+        9UL, Assess(Replica(1, revision: 7, (6, 20), (6, 23)), Replica(2, revision: 9, (6, 18), (6, 23))).Ranges.Single().Survives);
+
+    [Fact]
     public void An_undecided_part_lowers_the_promise() =>
         Assert.Equal(4UL, Assess(Replica(1, revision: 7, (6, 20)) with { Parts = [new UndecidedPart(4, 0, [])] }).Ranges.Single().Survives);
 
