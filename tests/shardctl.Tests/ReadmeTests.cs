@@ -43,12 +43,10 @@ public sealed partial class ReadmeTests
     public async Task Every_example_on_the_cluster_prints_what_the_document_says()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 8);
-        await cluster.Nodes[0].ControlledAsync();
+        await CheckAsync(cluster, ClusterPage);
 
         // The status would show a problem while the scheduler moves a leader.
         await RunAsync(cluster, ["bin/shardctl", "config", "set", "balance=off"]);
-        await cluster.SettledAsync();
-        await CheckAsync(cluster, ClusterPage);
         await cluster.SettledAsync();
         using JsonDocument printed = JsonDocument.Parse((await Shardctl.RunAsync("status", "-o", "json", "--endpoints", EndpointsOf(cluster))).Out);
         Assert.Equal(DocumentExamples.ShapeBelow(ClusterPage, "#### `status -o json`"), DocumentExamples.ShapeOf(printed.RootElement));
