@@ -13,7 +13,8 @@ public sealed partial class MetricsDocumentTests(SingleNode single)
     private static IEnumerable<MetricName> All => MetricTable.Sections.SelectMany(section => section.Metrics);
 
     [Fact]
-    public void The_document_says_what_the_table_says() => DocumentTables.Check("docs/reference/metrics.md", MetricTable.Sections.SelectMany((section, i) => (string[])
+    public void The_document_says_what_the_table_says() => DocumentTables.Check("docs/reference/metrics.md", "metrics",
+        MetricTable.Sections.SelectMany((section, i) => (string[])
     [
         .. i == 0 ? (string[])[] : [""],
         $"## {section.Title}",

@@ -9,7 +9,7 @@ public sealed class OptionsDocumentTests
     private static readonly string[] s_least = ["--name", "n1", "--data-dir", "d", "--initial-cluster", "n1=127.0.0.1:2380,n2=127.0.0.1:2390,n3=127.0.0.1:2400"];
 
     [Fact]
-    public void The_document_says_what_the_table_says() => DocumentTables.Check("docs/reference/options.md",
+    public void The_document_says_what_the_table_says() => DocumentTables.Check("docs/reference/options.md", "options",
     [
         "| Option | Variable | Default | Values | Description |",
         "|---|---|---|---|---|",
@@ -33,7 +33,7 @@ public sealed class OptionsDocumentTests
     }
 
     [Fact]
-    public void The_page_of_etcds_flags_says_what_their_table_says() => DocumentTables.Check("docs/reference/etcd-flags.md",
+    public void The_page_of_etcds_flags_says_what_their_table_says() => DocumentTables.Check("docs/reference/etcd-flags.md", "etcd-flags",
     [
         .. TableOf("Flags that take effect", "RaftKv's option", flag => flag.Treatment <= Treatment.Translated),
         .. TableOf("Flags that RaftKv does not need", "Why", flag => flag.Treatment == Treatment.BuiltIn),
