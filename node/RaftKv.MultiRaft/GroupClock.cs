@@ -155,11 +155,7 @@ internal sealed class GroupClock(GroupTimes times)
     /// APPLY lags, and more commands would make it lag more.
     /// </summary>
     private bool IsLeftBehind(ulong? dueMillis) => dueMillis + BacklogMillis <= _times.AppliedMillis
-#if MUTANTS
-        && (Mutants.On(Mutant.LagIsTakenForBacklog) || dueMillis <= _appliedCommandMillis);
-#else
         && dueMillis <= _appliedCommandMillis;
-#endif
 
     private ulong TimeAt(long now) => _known.Millis + (ulong)Math.Max(0, now - _known.AtMicros) / 1000;
 }

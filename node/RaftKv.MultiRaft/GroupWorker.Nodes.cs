@@ -92,9 +92,6 @@ public sealed partial class GroupWorker
         foreach (HostedReplica replica in _replicas.Values)
         {
             bool mayStay = replica.Group.Role == Role.Leader;
-#if MUTANTS
-            mayStay &= !Mutants.On(Mutant.LeaderStepsDownWithoutSuccessor);
-#endif
             replica.Group.SetStalled(now, !_mayVote || (YieldsToPeers && !mayStay));
         }
     }

@@ -46,9 +46,6 @@ internal sealed class LogPressure(IRaftLog log, HostOptions options)
     /// <summary>Snapshots earn no extra log that would fill the disk, or whose index would take much memory.</summary>
     private long ExtraBytesFor(IEnumerable<HostedReplica> replicas)
     {
-#if MUTANTS
-        if (Mutants.On(Mutant.LargeSnapshotGetsNoLogRoom)) return 0;
-#endif
         long entries = replicas.Sum(static replica => (long)(replica.Group.LastIndex.Value - replica.Group.SnapshotIndex.Value));
         if (entries > options.MaxEntriesBehindSnapshots) return 0;
         return Math.Clamp(RoomBytes, 0, replicas.Sum(static replica => replica.Compaction.SnapshotBytes));

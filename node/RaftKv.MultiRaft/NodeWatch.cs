@@ -207,9 +207,6 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
     /// </summary>
     private bool IsOvertaken(long now, Peer peer, ulong bootId, long clock)
     {
-#if MUTANTS
-        if (Mutants.On(bootId == peer.BootId ? Mutant.LateHeartbeatCountsAsDelay : Mutant.EarlierLifeReportsHealth)) return false;
-#endif
         if (bootId == peer.BootId) return clock < peer.Clock;
         return bootId == peer.EarlierBootId && bootId != peer.ConnectedBootId && now - peer.HeardAt < timeoutMicros;
     }

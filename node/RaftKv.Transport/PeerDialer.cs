@@ -22,9 +22,6 @@ internal static class PeerDialer
         if (options.Tls is not { } tls) return new PeerConnection(new StreamPipes(plain), remote, plain.Dispose);
 
         // The handshake takes another round trip, so it gets its own time.
-#if MUTANTS
-        if (!Raft.Mutants.On(Raft.Mutant.HandshakeSharesConnectTimeout))
-#endif
         deadline.CancelAfter(options.HelloTimeout);
         try
         {

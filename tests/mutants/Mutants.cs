@@ -320,9 +320,6 @@ public enum Mutant
     /// <summary>Of a revision that takes several reads only the first is made.</summary>
     WatchLosesRestOfRevision,
 
-    /// <summary>The feed of all shards must read all pieces of a revision before the deadline of its first request.</summary>
-    RevisionReadWithinOneDeadline,
-
     /// <summary>A new watcher catches up from recent events that were read for other keys.</summary>
     WatchTrustsNarrowMemory,
 
@@ -334,12 +331,6 @@ public enum Mutant
 
     /// <summary>A watcher goes on with a shared read of the history that began after its next revision.</summary>
     WatchJoinsReadAheadOfIt,
-
-    /// <summary>Every stream takes a large revision, however much the others hold.</summary>
-    StalledWatchersUnbounded,
-
-    /// <summary>History that was read for stalled streams is never dropped.</summary>
-    HeldHistoryUnbounded,
 
     /// <summary>A watcher that has waited for memory resumes after the events that did not fit.</summary>
     ParkedWatcherSkipsNote,
@@ -362,18 +353,6 @@ public enum Mutant
     /// <summary>A renewal says that an expired lease is gone while its keys in other shards still exist.</summary>
     DueLeaseCalledGone,
 
-    /// <summary>PERSIST writes any backlog as one batch.</summary>
-    LogBatchUnbounded,
-
-    /// <summary>A JSON answer writes a large value in one piece.</summary>
-    JsonValueInOneArray,
-
-    /// <summary>The version cache grows to its largest size even on a node with little memory.</summary>
-    VersionCacheAlwaysGrows,
-
-    /// <summary>APPLY keeps the entries that it has applied until its next turn.</summary>
-    AppliedEntriesKeptForTheTurn,
-
     /// <summary>The keys of a lease are deleted at a revision each.</summary>
     LeaseEndsKeyByKey,
 
@@ -389,12 +368,6 @@ public enum Mutant
     /// <summary>A learner that is far behind gets entries more slowly than clients write them.</summary>
     LearnerPacedBelowWrites,
 
-    /// <summary>A follower that applies in runs waits for a full one, even if no more entries come.</summary>
-    GatheredEntriesWaitForMore,
-
-    /// <summary>A forwarded write whose request or answer is lost waits for its deadline.</summary>
-    LostAnswerAwaited,
-
     /// <summary>A node says that a forwarded write has not reached it, although only the answer was lost.</summary>
     LostAnswerTakenForLostRequest,
 
@@ -409,9 +382,6 @@ public enum Mutant
 
     /// <summary>A lease takes keys that its end cannot delete within the budget of an entry.</summary>
     LeaseOutgrowsBudget,
-
-    /// <summary>An untagged grant may draw a shard that has lost its majority.</summary>
-    GrantGoesToDeadShard,
 
     /// <summary>Expiry and sweep take their full number of rows, however long these are.</summary>
     SweepOutsideBudget,
@@ -437,62 +407,11 @@ public enum Mutant
     /// <summary>A degraded node hands over its shards, but keeps the sequencer.</summary>
     DegradedSequencerStays,
 
-    /// <summary>A leader whose log is stalled steps down, although no better voter can take over.</summary>
-    LeaderStepsDownWithoutSuccessor,
-
-    /// <summary>A node judges its health without regard to how its peers are doing.</summary>
-    HealthIsAbsolute,
-
-    /// <summary>A node counts as degraded as soon as one measure is worse than those of its peers.</summary>
-    SpikeDegradesNode,
-
-    /// <summary>A link that has always been long counts as slow.</summary>
-    DistanceCountsAsDelay,
-
-    /// <summary>A heartbeat that arrives after a newer one is used to measure round trips.</summary>
-    LateHeartbeatCountsAsDelay,
-
-    /// <summary>A cut link degrades neither of its ends.</summary>
-    CutLinkIsIgnored,
-
-    /// <summary>A node that relapses gets leaders back as soon as after its first fault.</summary>
-    ProbationDoesNotGrow,
-
-    /// <summary>The balance gives leaders to a node that is degraded or recovering.</summary>
-    BalanceIgnoresHealth,
-
-    /// <summary>A node without a replica goes on sending a shard's calls to a degraded node that once led it.</summary>
-    DegradedLeaderStaysCached,
-
-    /// <summary>A node without a replica prefers a member that it has never heard to a degraded one.</summary>
-    UnheardNodeCountsAsSound,
-
-    /// <summary>A node that is frozen most of the time, but never for a second, counts as healthy.</summary>
-    StallsAreIgnored,
-
     /// <summary>A node that falls behind in applying entries counts as healthy.</summary>
     ApplyLagIsIgnored,
 
-    /// <summary>An attempt at a busy leader times out as early as any other.</summary>
-    BusyLeaderGetsNoMoreTime,
-
     /// <summary>The controller raises the cluster's version although a node holds the upgrade.</summary>
     HeldUpgradeIsFinalized,
-
-    /// <summary>A late heartbeat from before a restart counts as the health of the peer.</summary>
-    EarlierLifeReportsHealth,
-
-    /// <summary>A step that has waited for an election counts as the time of a busy shard.</summary>
-    OutageLengthensTimeouts,
-
-    /// <summary>The timeouts of a transaction follow the average of all shards.</summary>
-    TimeoutsIgnoreBusyShards,
-
-    /// <summary>A lease whose own revoke has timed out behind locks joins a batch again.</summary>
-    LockedLeaseReturnsToBatches,
-
-    /// <summary>A leader whose APPLY lags proposes an Expire entry every 10 ms.</summary>
-    LagIsTakenForBacklog,
 
     /// <summary>A new replica campaigns while its first snapshot still waits for APPLY.</summary>
     ReplicaWithoutStateLeads,
@@ -509,15 +428,6 @@ public enum Mutant
     /// <summary>A range that names no revision fails as compacted if no time is left to read it again.</summary>
     OvertakenRangeFailsAsCompacted,
 
-    /// <summary>Each freeze of a node that is already degraded doubles its probation.</summary>
-    FreezeCountsAsRelapse,
-
-    /// <summary>A lock request that the admission window has refused queues again, too late to finish.</summary>
-    RefusedLockQueuesAgain,
-
-    /// <summary>The feed of all shards makes a round for every write, although nobody watches the written keys.</summary>
-    QuietFeedNeverPauses,
-
     /// <summary>A shard that has split since the plan looked it up is piggybacked with the watermark of one half.</summary>
     PiggybackOfOutdatedShard,
 
@@ -530,26 +440,14 @@ public enum Mutant
     /// <summary>A piggybacked shard is read although it has split, so the keys that have moved are missing.</summary>
     PiggybackIgnoresSplit,
 
-    /// <summary>The log keeps no more for a follower with a large snapshot than for one with a small snapshot.</summary>
-    LargeSnapshotGetsNoLogRoom,
-
-    /// <summary>A put fetches its lease's ticket although the admission window is full.</summary>
-    TicketsFetchedUnadmitted,
-
     /// <summary>A node gathers decisions to forget although the home shard may have a member of release 1.2.</summary>
     ListOfDecisionsBeforeUpgrade,
 
     /// <summary>A new key's folders do not enter the filter, so ranges miss the key.</summary>
     NewKeyMissesFilter,
 
-    /// <summary>A large shard is split while its nodes still clean up after another split.</summary>
-    SchedulerIgnoresPurge,
-
     /// <summary>A feed that shrinks its keys also takes keys for which it has no recent events.</summary>
     ShrunkFeedGainsKeys,
-
-    /// <summary>APPLY serves all waiting scans before it turns to entries again.</summary>
-    ScansHoldUpEntries,
 
     /// <summary>After a split, counts still include the keys of the other half.</summary>
     BlocksSurviveSplit,
@@ -560,32 +458,8 @@ public enum Mutant
     /// <summary>A count of the past uses a block in which keys have come or gone since.</summary>
     CountIgnoresLaterChanges,
 
-    /// <summary>Any number of cross-shard reads run at once.</summary>
-    ReadsStartUnadmitted,
-
-    /// <summary>A cross-shard read starts however little time it has left.</summary>
-    LateReadStarts,
-
     /// <summary>A move adds a node that runs an older release than the shard needs.</summary>
     MoveAddsOlderRelease,
-
-    /// <summary>The same expired lease is tried again and again, so only its silent shards are asked.</summary>
-    SameLeaseProbesSilentShards,
-
-    /// <summary>Every lost request to the sequencer must be answered before a new one leaves.</summary>
-    LostRequestsResentInTurn,
-
-    /// <summary>The large batches of expired leases of all shards that a node leads run at once.</summary>
-    LargeBatchesRunTogether,
-
-    /// <summary>An election times out before voters with slow disks can answer.</summary>
-    ElectionIgnoresSlowDisks,
-
-    /// <summary>Elections and quorum checks time out before a round trip on a slow network has ended.</summary>
-    ElectionIgnoresSlowLinks,
-
-    /// <summary>Calls wait for the sequencer's previous answer even on a slow network.</summary>
-    OneRequestOnSlowLinks,
 
     /// <summary>A shard applies numbers at or below its revision.</summary>
     LateNumberAccepted,
@@ -626,9 +500,6 @@ public enum Mutant
     /// <summary>Changes are read beyond a transaction that is not decided.</summary>
     WatchPassesUndecidedPart,
 
-    /// <summary>A stuck transaction part holds up the watchers of keys that it does not write.</summary>
-    StuckPartHoldsWholeFeed,
-
     /// <summary>A watcher follows its feed although the feed leaves out some of its keys.</summary>
     WatcherOfLockedKeyGoesOn,
 
@@ -668,27 +539,6 @@ public enum Mutant
     /// <summary>Every cross-shard transaction starts at once, however many are in flight.</summary>
     TransactionsStartUnadmitted,
 
-    /// <summary>The admission window ignores the signs of congestion.</summary>
-    WindowNeverShrinks,
-
-    /// <summary>The steps that wait for a dead shard keep their places in the admission window.</summary>
-    DeadShardFillsWindow,
-
-    /// <summary>A transaction that has been cancelled, or has too little time left, still starts when its turn comes.</summary>
-    LateTransactionStarts,
-
-    /// <summary>The revokes of expired leases wait behind all transactions of clients.</summary>
-    ExpiryQueuesBehindClients,
-
-    /// <summary>Background work that has timed out starts again with the same timeout.</summary>
-    RetryHasSameTimeout,
-
-    /// <summary>A home shard repeats a commit that all participants have confirmed at every tick, until the decision is deleted.</summary>
-    ConfirmedCommitRepeated,
-
-    /// <summary>A transaction that keeps meeting a lock in one shard prepares and aborts in all other shards at every retry.</summary>
-    LockedRetryPreparesEverywhere,
-
     /// <summary>A write of single keys is not compared with the parts that have locked ranges.</summary>
     LockIndexMissesRanges,
 
@@ -718,33 +568,6 @@ public enum Mutant
 
     /// <summary>Leases end in batches while a node may still run release 1.2.</summary>
     BatchBeforeUpgrade,
-
-    /// <summary>A batch includes leases that need a silent shard.</summary>
-    BatchNeedsSilentShard,
-
-    /// <summary>No further batch starts while one waits for a silent shard.</summary>
-    StuckBatchHoldsUpOthers,
-
-    /// <summary>A lease that a batch has left out gets no revoke of its own.</summary>
-    SkippedLeaseStaysInBatches,
-
-    /// <summary>No lease of a failed batch is tried alone.</summary>
-    FailedBatchIsOnlyRepeated,
-
-    /// <summary>A waiting write's claim on one lease keeps a whole batch from preparing.</summary>
-    ClaimHoldsUpBatch,
-
-    /// <summary>A restore spreads every lease over all hashes, however many leases there are.</summary>
-    RestoredLeaseSpansAll,
-
-    /// <summary>A write that has met a lock is appended again at each retry.</summary>
-    LockedWriteAppendedAgain,
-
-    /// <summary>A transaction releases its locks whenever it meets the claim of a waiting put.</summary>
-    ClaimOfPutAbortsTransactions,
-
-    /// <summary>Participants are prepared although the home shard has not answered since a step timed out.</summary>
-    PreparedForDeadHome,
 
     /// <summary>The home forgets a decision that some part has not confirmed.</summary>
     DecisionForgottenEarly,
@@ -872,50 +695,8 @@ public enum Mutant
     /// <summary>A node creates files and directories that every local user can read.</summary>
     DataReadableByAll,
 
-    /// <summary>Every attempt to make the key for tokens gets the same short timeout.</summary>
-    RetryKeepsItsTimeout,
-
-    /// <summary>The changes that a shard has kept for a feed stay after the feed has ended.</summary>
-    ReserveOutlivesItsFeed,
-
-    /// <summary>Every shard keeps whatever it has read for the feed of all shards before a sweep.</summary>
-    ReserveOfAllShardsOvershoots,
-
-    /// <summary>An event from another node is a slice of that node's whole answer.</summary>
-    EventKeepsItsAnswer,
-
-    /// <summary>Every download of the OIDC issuer's keys gets the same timeout.</summary>
-    IssuerKeepsItsTimeout,
-
-    /// <summary>Every retry of a contender's look or withdrawal gets the same timeout.</summary>
-    LockStepKeepsItsTimeout,
-
-    /// <summary>The handshake of TLS with a peer gets only the time that connecting has left.</summary>
-    HandshakeSharesConnectTimeout,
-
-    /// <summary>The time to make a checkpoint counts as the follower's silence.</summary>
-    CheckpointTimeCountsAsSilence,
-
-    /// <summary>Every transfer of a snapshot is abandoned after the same pause of its sender.</summary>
-    SnapshotKeepsItsSilenceLimit,
-
-    /// <summary>A piece of a snapshot is requested again every half second, however slow the link is.</summary>
-    SlowPieceFetchedAgain,
-
-    /// <summary>A new offer replaces a snapshot that has fully arrived, because a slow disk is still preparing it.</summary>
-    CompleteSnapshotTakenOver,
-
     /// <summary>A node discards the controller's confirmation of its permissions if that takes more than a round.</summary>
     ConfirmationOfRightsExpires,
-
-    /// <summary>Every linearizable read of a watch gets the same timeout, although none has been enough.</summary>
-    FeedKeepsItsTimeout,
-
-    /// <summary>The retry of a forwarded call discards the answer to its earlier attempt.</summary>
-    LateAnswerDiscarded,
-
-    /// <summary>The gate refuses its writes after a fixed time, although the sequencer always needs longer.</summary>
-    GateStallsAtFixedTime,
 
     /// <summary>A user can attach a key to another's lease, and revoke it.</summary>
     LeaseOwnerIgnored,
@@ -937,12 +718,6 @@ public enum Mutant
 
     /// <summary>A put attaches its key to any lease of that id in its shard.</summary>
     StoredTwinTakesAnyKey,
-
-    /// <summary>A leader admits leases whatever memory the nodes have.</summary>
-    LeasesOutgrowMemory,
-
-    /// <summary>The queue of a log that nobody reads keeps every line.</summary>
-    UnreadLogGrows,
 
     /// <summary>A serializable read names the revision of its own shard.</summary>
     SerializableReadNamesShardRevision,

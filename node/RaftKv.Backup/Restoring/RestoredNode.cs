@@ -34,9 +34,6 @@ public sealed record RestoredNode(DiskIdentity Identity, ClusterState State, Acc
 
         bool needsSpreads = map is { Revisions: RevisionScope.Cluster, Shards.Length: > 1 }
             && source.Leases.Count > MaxLeasesWithoutSpreads;
-#if MUTANTS
-        needsSpreads &= !Mutants.On(Mutant.RestoredLeaseSpansAll);
-#endif
         Dictionary<long, ulong>? spreads = needsSpreads ? ReadSpreads(source, openScratch) : null;
         long keys = own.Chunk(ShardsAtOnce).Sum(some => Fill(some));
         if (state.Shards[GroupId.Controller].IsOn(identity.Node))

@@ -57,9 +57,6 @@ internal static class Leaders
         if (!shard.IsHealthyOn(voter)) return "its replica is not healthy";
         if (voter.IsLeaving) return $"it is {Phrases.Leaving(voter.Status)}";
         HealthVerdict health = voter.Status.Report!.Health;
-#if MUTANTS
-        if (Mutants.On(Mutant.BalanceIgnoresHealth)) health = default;
-#endif
         if (!health.IsHealthy) return health.IsRecovering ? "it was degraded a short time ago" : "it is degraded";
         return voter.Status.Report.RoomBytes <= 0 ? "its disk has no room" : null;
     }

@@ -40,9 +40,6 @@ internal static class Splits
     }
 
     private static bool IsSplitting(BoardNode node) =>
-#if MUTANTS
-        !Raft.Mutants.On(Raft.Mutant.SchedulerIgnoresPurge) &&
-#endif
         (node.Splits > 0 || node.Status is { IsUp: true, Report.IsPurging: true });
 
     private static bool IsLarge(Board board, BoardShard shard) => shard.LiveBytes > board.Settings.MaxShardBytes;

@@ -154,9 +154,6 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, FeedR
     {
         for (bool isRetry = false; ; isRetry = true)
         {
-#if MUTANTS
-            if (!Mutants.On(Mutant.RevisionReadWithinOneDeadline))
-#endif
             calls.ExtendDeadline(3 * calls.Host.Router.Options.LeaderlessMicros);
             if (calls.MustStop) throw calls.Failure(ErrorCode.Deadline, "the request for changes has ended");
             try

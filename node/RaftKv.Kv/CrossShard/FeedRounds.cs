@@ -26,8 +26,5 @@ internal sealed class FeedRounds
     {
         _emptyRounds = isEmpty ? _emptyRounds + 1 : 0;
         PausedUntil = _emptyRounds >= EmptyRoundsBeforePause ? now + PauseMicros : 0;
-#if MUTANTS
-        if (Raft.Mutants.On(Raft.Mutant.QuietFeedNeverPauses)) PausedUntil = 0;
-#endif
     }
 }

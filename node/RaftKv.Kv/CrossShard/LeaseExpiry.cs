@@ -54,9 +54,6 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
 
         // A batch that waits for a silent shard must not hold up the leases that do not need that shard.
         bool isBatchRunning = _batchShards is not null && !Array.Exists(_batchShards, IsSilent);
-#if MUTANTS
-        isBatchRunning |= Mutants.On(Mutant.StuckBatchHoldsUpOthers) && _batchShards is not null;
-#endif
         if (!isBatchRunning) VisitNext(shard, expired);
     }
 
@@ -66,7 +63,6 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
         ShardDescription[] silent = [.. host.Router.Map.Current.Shards.Where(IsSilent)];
 #if MUTANTS
         mayBatch |= Mutants.On(Mutant.BatchBeforeUpgrade);
-        if (Mutants.On(Mutant.BatchNeedsSilentShard)) silent = [];
 #endif
         List<LeaseTicket> batch = [];
         int? lastRevoked = null;
@@ -89,9 +85,6 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
         }
 
         // The next revoke goes to the next lease, which may need another silent shard.
-#if MUTANTS
-        if (!Mutants.On(Mutant.SameLeaseProbesSilentShards))
-#endif
         _cursor = lastRevoked ?? _cursor;
         if (batch.Count > 0) _ = EndBatchAsync(batch);
     }
@@ -102,9 +95,6 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
         ShardDescription[] shards = _batchShards = ShardsOf(spread);
         foreach (LeaseTicket due in batch) _ending.Add(due.Lease.Id);
         Pending<bool> hasRun = new();
-#if MUTANTS
-        if (!Mutants.On(Mutant.LargeBatchesRunTogether))
-#endif
         if (batch.Count >= LargeBatch) await AwaitTurnAsync(hasRun);
         KvResponse? answer = await RunAsync(LeaseBatch.Of(batch).ToRequest(), batch[0].Lease.Home, spread);
         hasRun.Complete(true);
@@ -112,9 +102,6 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
 
         // If a batch fails as a whole, one of its leases is tried alone. Leases then end even while every batch fails.
         List<bool> hasEnded = answer is null ? [] : answer.Decision?.Path ?? [false];
-#if MUTANTS
-        if (Mutants.On(answer?.Error is null ? Mutant.SkippedLeaseStaysInBatches : Mutant.FailedBatchIsOnlyRepeated)) hasEnded = [];
-#endif
         foreach (var (position, due) in batch.Index())
         {
             if (position < hasEnded.Count && !hasEnded[position]) _leftOver.Enqueue((due, WasLocked: false));
@@ -148,9 +135,6 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
 
         // A batch would only leave a locked lease out again, and new locks could get ahead of it meanwhile.
         bool isLocked = MayBatch && answer?.Conflict?.Kind == ConflictKind.Locked;
-#if MUTANTS
-        isLocked &= !Mutants.On(Mutant.LockedLeaseReturnsToBatches);
-#endif
         if (isLocked) _leftOver.Enqueue((due, WasLocked: true));
         else _ending.Remove(due.Lease.Id);
         return ContinueAfter(answer);

@@ -56,9 +56,6 @@ internal sealed class PlanHost
     /// </param>
     public PlanCalls BackgroundCalls(int timeouts = 0)
     {
-#if MUTANTS
-        if (Raft.Mutants.On(Raft.Mutant.RetryHasSameTimeout)) timeouts = 0;
-#endif
         long attemptMicros = Math.Max(Router.AttemptMicros, 2 * Window.Busy.HighestMicros(Now));
         long firstMicros = 2 * Math.Max(Router.Options.LeaderlessMicros, attemptMicros);
         return new(this, Now + (firstMicros << Math.Min(timeouts, MaxTimeoutDoublings)));

@@ -65,9 +65,6 @@ internal sealed class TicketCache
         // A crowd of new leases, as locks cause it, would otherwise congest the leaders and leave no room for the revokes that end them.
         ShardDescription[] homes = [.. missing.Select(ticket => calls.Map.ByHash(ticket.Lease.Home))];
         KvResponse? refusal =
-#if MUTANTS
-            Mutants.On(Mutant.TicketsFetchedUnadmitted) ? null :
-#endif
             await calls.Host.Window.EnterAsync(homes, calls.Client);
         if (refusal is not null) throw new PlanFailedException(refusal);
         Pending<LeaseTicket>[] fetches = [.. missing.Select(ticket => FetchAsync(calls, ticket, user))];

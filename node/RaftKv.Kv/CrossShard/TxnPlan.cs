@@ -200,9 +200,6 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
 
         // Waiting for the window earns no seniority, or all waiting transactions would outrank the revoke of a lease that has just expired.
         if (calls.Host.Now > enteredAt) _id = _id with { Number = coordinator.NewId(calls.Watermarks.Position.Newest).Number };
-#if MUTANTS
-        if (Mutants.On(Mutant.PreparedForDeadHome)) return null;
-#endif
         if (!window.HasTimedOut(division.Home.Id)) return null;
         KvResponse answer = await calls.Send(new Resolution(ResolutionKind.Forget, _id, division.Home.Range.Start));
         return answer.Error is null ? null : AsNotApplied(answer);
@@ -272,9 +269,6 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         _extraTimeoutMillis = (uint)(ExtraTimeoutMicros(division) / 1_000);
         KvResponse[] votes = await CollectVotesAsync(division);
         _lockedShard = _id.Retries > 0 ? Array.Find(votes, IsLockedByOlder)?.Group.Value : null;
-#if MUTANTS
-        if (Mutants.On(Mutant.LockedRetryPreparesEverywhere)) _lockedShard = null;
-#endif
         KvResponse? refusal = votes.Where(static vote => vote.Error is not null).MinBy(RankOf);
         HasAskedHome |= refusal is null;
         KvResponse answer = refusal is null ? await SendAsync(division, FinishFor(division, votes), division.Home) : AsNotApplied(refusal);

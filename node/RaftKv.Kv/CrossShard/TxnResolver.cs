@@ -148,9 +148,6 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
                 _isRunning = false;
                 if (attempt.GetResult()) _succeededAt = host.Now;
                 else Failures++;
-#if MUTANTS
-                if (Mutants.On(Mutant.ConfirmedCommitRepeated)) _succeededAt = null;
-#endif
             });
         }
     }

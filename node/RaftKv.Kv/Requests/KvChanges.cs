@@ -149,9 +149,6 @@ public sealed record ChangesChunk(HashRange Shard, ulong Oldest, ulong Newest, u
         // A slice would keep the whole answer alive, although the budgets of watches count only the event. Only an event that is almost
         // the whole answer needs no copy.
         ReadOnlyMemory<byte> Own(ReadOnlyMemory<byte> slice) =>
-#if MUTANTS
-            Mutants.On(Mutant.EventKeepsItsAnswer) ? slice :
-#endif
             slice.Length > answer.Value.Length / 8 * 7 ? slice : slice.ToArray();
     }
 

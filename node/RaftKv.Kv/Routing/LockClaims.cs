@@ -50,9 +50,6 @@ internal sealed class LockClaims(long lifeMicros)
     /// <param name="waitsUntil">The time until which the write may stay at the leader. Its claim is renewed from then on.</param>
     public TxnId? HolderOf(KvStateMachine shard, ReadOnlyMemory<byte> encoded, long waitsUntil)
     {
-#if MUTANTS
-        if (Mutants.On(Mutant.LockedWriteAppendedAgain)) return null;
-#endif
         if (_byShard.GetValueOrDefault(shard.Group)?.GetValueOrDefault(ClaimantOf(encoded)) is not { } claim) return null;
         if (!shard.Unfinished.HasPart(claim.Holder)) return null;
         claim.RenewedAt = waitsUntil;
@@ -81,9 +78,6 @@ internal sealed class LockClaims(long lifeMicros)
         // A claim on one lease must not hold up a whole batch. A batch cannot starve the claimant, because it never waits for a lock.
         ParsedWrite write = ParsedWrite.Of(part);
         bool ignoresClaims = write.LeaseBatch is not null;
-#if MUTANTS
-        ignoresClaims &= !Mutants.On(Mutant.ClaimHoldsUpBatch);
-#endif
         if (ignoresClaims) return null;
         LockSet wanted = new(write, shard.Members.Range);
         if (expiries.Any(wanted.CollidesWith)) return TxnId.Oldest;
@@ -110,9 +104,6 @@ internal sealed class LockClaims(long lifeMicros)
     /// </summary>
     private static TxnId RankOf(KvStateMachine shard, TxnId claimant, Claim claim)
     {
-#if MUTANTS
-        if (Mutants.On(Mutant.ClaimOfPutAbortsTransactions)) return claimant;
-#endif
         if (claimant.Number != 0) return claimant;
         return shard.Unfinished.HasPart(claim.Holder) ? claim.Holder : TxnId.Youngest;
     }

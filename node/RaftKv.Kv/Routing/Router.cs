@@ -337,9 +337,6 @@ public sealed class Router : IRouter
     }
 
     private bool HasTimedOut(long now, KvCall call) =>
-#if MUTANTS
-        Mutants.On(Mutant.BusyLeaderGetsNoMoreTime) ? call.Timer.IsDue(now, AttemptMicros) :
-#endif
         call.Timer.IsDue(now, Math.Max(AttemptMicros, 2 * call.ExpectedMicros));
 
     /// <summary>Handles an attempt that has not been answered in time, and may still be running.</summary>

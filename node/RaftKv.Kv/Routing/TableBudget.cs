@@ -81,9 +81,6 @@ public sealed class TableBudget(RouterOptions options, GroupWorker worker)
 
     private KvResponse? RefusalOfRows(GroupId group, ulong owner, LeaseUsage wanted)
     {
-#if MUTANTS
-        if (Mutants.On(Mutant.LeasesOutgrowMemory)) return null;
-#endif
         // The pending rows are read first. A row that APPLY adds meanwhile is then counted twice, rather than not at all.
         (long rows, LeaseUsage own) = _pending.Of(owner);
         foreach (KvStateMachine shard in Shards)

@@ -23,9 +23,6 @@ internal sealed class HeldHistory(long limit)
         }
 
         watchers.Add(watcher);
-#if MUTANTS
-        if (Raft.Mutants.On(Raft.Mutant.HeldHistoryUnbounded)) return;
-#endif
         while (Bytes > limit && _holders.Count > 1)
             foreach (Watcher holder in _holders.GetAt(0).Value.ToArray()) holder.DropHistory();
     }

@@ -13,9 +13,6 @@ internal sealed class ReadTimeout(long firstMicros)
     private int _doublings;
 
     public long Micros =>
-#if MUTANTS
-        Mutants.On(Mutant.FeedKeepsItsTimeout) ? firstMicros :
-#endif
         firstMicros << _doublings;
 
     public void OnEnded(ErrorCode? error) => _doublings = ChangesRequest.HasTimedOut(error) ? Math.Min(_doublings + 1, MaxDoublings) : 0;

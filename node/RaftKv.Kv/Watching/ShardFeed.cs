@@ -107,9 +107,6 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     /// <summary>From now on the feed reads none of these keys, and blocks their watchers. It releases all other watchers.</summary>
     public void LeaveOut(KeyRanges? locked)
     {
-#if MUTANTS
-        if (Raft.Mutants.On(Raft.Mutant.StuckPartHoldsWholeFeed)) return;
-#endif
         if (KeyRanges.AreEqual(locked, _locked)) return;
         foreach (Watcher watcher in _watchers.ToArray().Where(watcher => Blocks(watcher) || locked?.Overlaps(watcher.Query.Keys) == true))
         {

@@ -28,9 +28,6 @@ internal sealed class UnsentEvents(long limit, Action<Action> later)
     {
         long bytes = privateBytes + events.Sum(change => _senders.ContainsKey(change) ? 0L : change.Bytes);
         bool hasRoom = HasRoom(bytes);
-#if MUTANTS
-        hasRoom |= Raft.Mutants.On(Raft.Mutant.StalledWatchersUnbounded);
-#endif
         if (!hasRoom)
         {
             _parked.Add(watcher, (_turns++, bytes));

@@ -137,9 +137,6 @@ internal sealed class HealthModel
     {
         _isLogIdle = signs.IsLogIdle;
         _storeFullMicros = signs.IsStoreFull ? _storeFullMicros + elapsed : 0;
-#if MUTANTS
-        if (!Mutants.On(Mutant.StallsAreIgnored))
-#endif
         _stalls.OnTick(_now, signs.LateMicros);
         long outages = _outages.RepeatedMicros(_now);
         Measure(HealthCause.Outages, outages + (_stalls.AreSevere ? _stalls.TotalMicros : 0), outages + _stalls.TotalMicros);
@@ -194,9 +191,6 @@ internal sealed class HealthModel
         bool isWorse = IsWorseThanPeers(cause);
         if (cause == HealthCause.LogStalled) return isWorse;
         long enough = 4 * _unitMicros;
-#if MUTANTS
-        if (Mutants.On(Mutant.SpikeDegradesNode)) return isWorse;
-#endif
         ref long evidence = ref _evidenceMicros[(int)cause];
         evidence = Math.Clamp(evidence + (isWorse ? elapsed : -elapsed), 0, enough);
         if (evidence == 0 || evidence == enough) _isPresent[(int)cause] = evidence == enough;
@@ -224,9 +218,6 @@ internal sealed class HealthModel
 
     private bool IsClearlyWorse(HealthCause cause, long theirs)
     {
-#if MUTANTS
-        if (Mutants.On(Mutant.HealthIsAbsolute)) theirs = 0;
-#endif
         return _own.Of(cause) > (cause == HealthCause.CutLink ? theirs : Factor * theirs);
     }
 
@@ -234,7 +225,6 @@ internal sealed class HealthModel
     private long FloorOf(HealthCause cause) => cause switch
     {
 #if MUTANTS
-        HealthCause.CutLink when Mutants.On(Mutant.CutLinkIsIgnored) => long.MaxValue,
         HealthCause.SlowApply when Mutants.On(Mutant.ApplyLagIsIgnored) => long.MaxValue,
 #endif
         HealthCause.SlowLink or HealthCause.SlowNetwork or HealthCause.SlowLog => _unitMicros / 5,

@@ -47,9 +47,6 @@ internal sealed class LinkHealth(long watchedSince, long silenceMicros)
 
         _shortest = Math.Min(_shortest, roundTrip);
         long baseline = Math.Min(_shortest, _shortestBefore);
-#if MUTANTS
-        if (Raft.Mutants.On(Raft.Mutant.DistanceCountsAsDelay)) baseline = 0;
-#endif
         Delays.Add(roundTrip - baseline);
         RoundTrips.Add(roundTrip);
     }

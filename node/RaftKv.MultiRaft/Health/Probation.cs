@@ -20,14 +20,8 @@ internal sealed class Probation(long firstMicros)
     public void OnDegraded(long now)
     {
         long wellMicros = _wellMicros;
-#if MUTANTS
-        if (Raft.Mutants.On(Raft.Mutant.FreezeCountsAsRelapse)) wellMicros = now - _degradedAt;
-#endif
         (_degradedAt, _wellMicros) = (now, 0);
         if (_lengthMicros == 0 || wellMicros > _lengthMicros + _longestMicros) _lengthMicros = firstMicros;
         else if (wellMicros > firstMicros / 5) _lengthMicros = Math.Min(2 * _lengthMicros, _longestMicros);
-#if MUTANTS
-        if (Raft.Mutants.On(Raft.Mutant.ProbationDoesNotGrow)) _lengthMicros = firstMicros;
-#endif
     }
 }

@@ -60,9 +60,6 @@ internal sealed class IncomingSnapshot : IDisposable
 
     /// <summary>Tells whether another offer may take over. A snapshot whose bytes have all arrived needs its sender no more.</summary>
     public bool HasStopped(long now) =>
-#if MUTANTS
-        (Mutants.On(Mutant.CompleteSnapshotTakenOver) && !IsStaged && now - LastHeardMicros >= 2 * _retryMicros) ||
-#endif
         (!IsComplete && now - LastHeardMicros >= 2 * _retryMicros);
 
     /// <summary>Asks for the next piece. When there is none, for nothing: the sender shall know that it is still wanted.</summary>
@@ -81,9 +78,6 @@ internal sealed class IncomingSnapshot : IDisposable
     public bool TryTake(in SnapshotChunk chunk, IPeerLinks links, long now, long paceMicros)
     {
         bool isCopy = (chunk.File, chunk.Offset).CompareTo((_file, _offset)) < 0;
-#if MUTANTS
-        isCopy &= !Mutants.On(Mutant.SlowPieceFetchedAgain);
-#endif
         if (isCopy) _retryMicros = Math.Min(2 * _retryMicros, MaxRetryMicros);
         if (IsComplete || chunk.File != _file || chunk.Offset != _offset) return false;
         CheckpointFile file = Offer.Files[_file];

@@ -22,9 +22,6 @@ internal sealed class OutgoingSnapshot(HostedReplica replica, Member target, ulo
 
     /// <summary>The follower's silence counts from this time, which lies in the future until the checkpoint is offered.</summary>
     public long LastHeardMicros { get; private set; } =
-#if MUTANTS
-        Mutants.On(Mutant.CheckpointTimeCountsAsSilence) ? now :
-#endif
         now + MaxMakingMicros;
 
     /// <summary>The follower has asked for some of it.</summary>

@@ -452,9 +452,6 @@ public sealed partial class SnapshotStreamer : IDisposable
     private void AbandonAsSilent(long now, IncomingSnapshot incoming)
     {
         bool hasProgress = incoming.MissingBytes < incoming.Offer.Bytes;
-#if MUTANTS
-        hasProgress &= !Mutants.On(Mutant.SnapshotKeepsItsSilenceLimit);
-#endif
         if (hasProgress) _senderSilenceMicros = Math.Min(2 * (now - incoming.LastHeardMicros), MaxSilenceFactor * _silenceMicros);
         Abandon(incoming);
     }

@@ -61,9 +61,6 @@ internal sealed class JsonBody : IDisposable
         do
         {
             int length = Math.Min(bytes.Length, SegmentBytes);
-#if MUTANTS
-            if (Raft.Mutants.On(Raft.Mutant.JsonValueInOneArray)) length = bytes.Length;
-#endif
             if (isText) _json.WriteStringValueSegment(bytes[..length], isFinalSegment: length == bytes.Length);
             else _json.WriteBase64StringSegment(bytes[..length], isFinalSegment: length == bytes.Length);
             bytes = bytes[length..];

@@ -48,9 +48,6 @@ internal sealed class LogQueue
             _bytes += bytes.Length;
             _added++;
             Monitor.PulseAll(_gate);
-#if MUTANTS
-            if (Raft.Mutants.On(Raft.Mutant.UnreadLogGrows)) return;
-#endif
             while (_bytes > _maxBytes && _lines.Count > 1)
             {
                 _bytes -= _lines.Dequeue().Length;

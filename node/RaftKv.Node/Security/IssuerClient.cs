@@ -26,9 +26,6 @@ internal sealed class IssuerClient(string? authorityFile, string? tokenFile)
 
     /// <summary>A download gets twice the time that the previous one took, so that a slow link cannot fail every download.</summary>
     public TimeSpan Timeout =>
-#if MUTANTS
-        Raft.Mutants.On(Raft.Mutant.IssuerKeepsItsTimeout) ? MinTimeout :
-#endif
         new(Math.Clamp(2 * Volatile.Read(ref _lastTicks), MinTimeout.Ticks, MaxTimeoutFactor * MinTimeout.Ticks));
 
     /// <summary>Throws <see cref="IOException"/>, whose message is fit for an alarm.</summary>

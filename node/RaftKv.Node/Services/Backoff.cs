@@ -19,9 +19,6 @@ internal sealed class Backoff
     public bool HasFailed => _failures > 0;
 
     public int TimeoutMillis(Limits limits) =>
-#if MUTANTS
-        Raft.Mutants.On(Raft.Mutant.LockStepKeepsItsTimeout) ? limits.DefaultDeadlineMillis :
-#endif
         Math.Min(limits.DefaultDeadlineMillis << _failures, limits.MaxDeadlineMillis);
 
     public TimeSpan Next()

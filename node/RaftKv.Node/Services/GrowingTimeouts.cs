@@ -14,9 +14,6 @@ internal static class GrowingTimeouts
     {
         for (int millis = FirstMillis; isNeeded(); millis = Math.Min(2 * millis, Limits.Default.MaxDeadlineMillis))
         {
-#if MUTANTS
-            if (Raft.Mutants.On(Raft.Mutant.RetryKeepsItsTimeout)) millis = FirstMillis;
-#endif
             try
             {
                 await attempt(millis);

@@ -26,9 +26,6 @@ internal sealed class LeaseHomes(GroupWorker worker, LiveMap map)
     {
         ShardReplica[] voters = [.. shard.Replicas.Where(static replica => replica.Role == ReplicaRole.Voter)];
         bool hasQuorum = 2 * voters.Count(voter => isAlive(new NodeId(voter.NodeId))) > voters.Length;
-#if MUTANTS
-        hasQuorum |= Mutants.On(Mutant.GrantGoesToDeadShard);
-#endif
         return hasQuorum && (!hasReplica || (leader is { } node && isAlive(node)));
     }
 

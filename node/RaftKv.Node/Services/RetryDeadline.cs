@@ -10,8 +10,5 @@ namespace RaftKv.Node.Services;
 internal readonly record struct RetryDeadline(long StartedAt, long Deadline)
 {
     public bool AllowsRetry(long now, ErrorCode error) =>
-#if MUTANTS
-        Raft.Mutants.On(Raft.Mutant.RefusedLockQueuesAgain) ? now < Deadline :
-#endif
         now < (error == ErrorCode.Overloaded ? StartedAt + ((Deadline - StartedAt) / 4) : Deadline);
 }

@@ -128,13 +128,6 @@ internal sealed class AdmissionWindow(PlanHost host)
     private void Enqueue(Waiter waiter)
     {
         _size.OnFull();
-#if MUTANTS
-        if (Mutants.On(Mutant.ExpiryQueuesBehindClients))
-        {
-            _clients.Enqueue(0, waiter);
-            return;
-        }
-#endif
         if (waiter.Client is null) _background.Enqueue(waiter);
         else _clients.Enqueue(waiter.Client.UserId, waiter);
     }
@@ -176,9 +169,6 @@ internal sealed class AdmissionWindow(PlanHost host)
     }
 
     private bool HasGivenUp(Waiter waiter) =>
-#if MUTANTS
-        !Mutants.On(Mutant.LateTransactionStarts) &&
-#endif
         waiter.Client is { } client && (client.IsCompleted || client.DeadlineMicros - host.Now <= ReserveOf(client, waiter.Since));
 
     /// <summary>Returns the time that a transaction must have left when it starts: enough for its two steps, twice over.</summary>

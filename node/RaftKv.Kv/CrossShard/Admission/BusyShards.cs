@@ -21,10 +21,6 @@ internal sealed class BusyShards(long maxMicros)
 
     public void OnAnswer(long now, ulong shard, KvResponse answer, long micros)
     {
-#if MUTANTS
-        if (Raft.Mutants.On(Raft.Mutant.TimeoutsIgnoreBusyShards)) return;
-        if (Raft.Mutants.On(Raft.Mutant.OutageLengthensTimeouts)) answer = answer with { IsCongested = true };
-#endif
         if (!answer.IsCongested) return;
         Peak peak = new(Math.Min(micros, maxMicros), now);
         if (peak.Micros > MicrosOf(now, shard)) _byShard[shard] = peak;

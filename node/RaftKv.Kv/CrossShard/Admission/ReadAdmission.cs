@@ -27,9 +27,6 @@ internal sealed class ReadAdmission(PlanHost host, Func<long> roundTripMicros)
     /// <summary>Takes a free place if there is one. The read must call <see cref="Leave"/> when it ends.</summary>
     public bool TryEnter(KvCall read)
     {
-#if MUTANTS
-        if (Raft.Mutants.On(Raft.Mutant.ReadsStartUnadmitted)) return true;
-#endif
         return HasPlace && _running.TryAdd(read, host.Now);
     }
 
@@ -38,9 +35,6 @@ internal sealed class ReadAdmission(PlanHost host, Func<long> roundTripMicros)
     public Pending<bool> WaitAsync(KvCall read)
     {
         long reserveMicros = (read.DeadlineMicros - host.Now) / 4;
-#if MUTANTS
-        if (Raft.Mutants.On(Raft.Mutant.LateReadStarts)) reserveMicros = 0;
-#endif
         Waiter waiter = new(read, read.DeadlineMicros - reserveMicros, new Pending<bool>());
         _waiting.Enqueue(read.UserId, waiter);
         return waiter.MayStart;

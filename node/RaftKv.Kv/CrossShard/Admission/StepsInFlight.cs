@@ -39,9 +39,6 @@ internal sealed class StepsInFlight
     /// <param name="silenceMicros">A shard is silent once it has had steps in flight for this long without answering any.</param>
     public void OnTick(long now, long silenceMicros)
     {
-#if MUTANTS
-        if (Raft.Mutants.On(Raft.Mutant.DeadShardFillsWindow)) return;
-#endif
         if (Count == 0) return;
         foreach (ShardSteps steps in _byShard.Values)
         {

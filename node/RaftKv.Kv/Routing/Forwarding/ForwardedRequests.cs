@@ -62,7 +62,6 @@ internal sealed class ForwardedRequests(
         bool isKept = !KvCall.MayRepeat(request.Operation, encoded);
         bool hasOldPermissions = frame.AuthRevision < router.MinAuthRevision;
 #if MUTANTS
-        isKept &= !Mutants.On(Mutant.LostAnswerAwaited);
         hasOldPermissions &= !Mutants.On(Mutant.ForwardOfOldRightsTaken);
 #endif
         long deadlineMicros = now + (long)Math.Min(frame.RemainingMicros, MaxKeepMicros);

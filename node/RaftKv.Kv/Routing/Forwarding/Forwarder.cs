@@ -95,9 +95,6 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
     /// </summary>
     public void KeepOverdue(KvCall call)
     {
-#if MUTANTS
-        if (Mutants.On(Mutant.LateAnswerDiscarded)) return;
-#endif
         if (call is { ForwardNumber: not 0, Operation: not KvOperation.Prepare })
             _overdue.Add(call.ForwardNumber, new Overdue(call, call.Group, call.RoutedVersion, call.ReadRevision));
         Forget(call);
@@ -191,9 +188,6 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
 
     private void Inquire(long now, in InFlight sent)
     {
-#if MUTANTS
-        if (Mutants.On(Mutant.LostAnswerAwaited)) return;
-#endif
         if (now - sent.InquiredAt < options.RetryMicros || links.ProtocolOf(sent.Node) < Hello.BudgetProtocol) return;
         if (++_inquiriesThisTick > MaxInquiriesPerTick) return;
         ulong number = sent.Call.ForwardNumber;

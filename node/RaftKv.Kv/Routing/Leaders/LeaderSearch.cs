@@ -65,9 +65,6 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
     public void OnTick()
     {
         _unreachable.Clear();
-#if MUTANTS
-        if (Mutants.On(Mutant.DegradedLeaderStaysCached)) return;
-#endif
         foreach ((GroupId group, NodeId hint) in _hints)
             if (worker.IsImpaired(hint) && Array.Exists(MembersOf(group), IsSound)) _hints.Remove(group);
     }
@@ -155,8 +152,5 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
 
     /// <summary>A node that has been down since this one started has never reported its health, but is no better for that.</summary>
     private bool IsSound(NodeId node) =>
-#if MUTANTS
-        (Mutants.On(Mutant.UnheardNodeCountsAsSound) && !worker.IsImpaired(node)) ||
-#endif
         (!worker.IsImpaired(node) && !worker.IsSilent(node));
 }

@@ -175,9 +175,6 @@ internal sealed class RevisionGate(
         if (at == _inFlight.Count || answer.FirstRevisions.Count != _inFlight[at].Shards.Count) return;
         Batch batch = _inFlight[at];
         _inFlight.RemoveAt(at);
-#if MUTANTS
-        if (!Mutants.On(Mutant.GateStallsAtFixedTime))
-#endif
         _patienceMicros = Math.Clamp(2 * (now - batch.FirstSentAt), options.LeaderlessMicros, MaxPatienceFactor * options.LeaderlessMicros);
         IsStalled = false;
         for (int i = 0; i < batch.Shards.Count; i++)
@@ -199,9 +196,6 @@ internal sealed class RevisionGate(
     /// further requests follow at intervals, for as long as the network explains why the oldest one has no answer.
     /// </summary>
     private bool MayRequest(long now) => _inFlight.Count == 0 || (
-#if MUTANTS
-        !Mutants.On(Mutant.OneRequestOnSlowLinks) &&
-#endif
         WaitedMicros(now) < NetworkMicros && now - _inFlight[^1].FirstSentAt >= ResendMicros);
 
     /// <summary>A sealed shard uses up no revisions, so what was appended before a merge was undone may never be reached.</summary>
@@ -305,9 +299,6 @@ internal sealed class RevisionGate(
         IsStalled = true;
         foreach (var (shard, writes) in _inFlight.SelectMany(static batch => batch.Shards)) Refuse(shard, writes);
         foreach (ShardQueue shard in _waitingShards) Refuse(shard, shard.Waiting);
-#if MUTANTS
-        if (Mutants.On(Mutant.LostRequestsResentInTurn)) return;
-#endif
 
         // Resending the later requests one at a time would block new ones for long. Their reads join the next request instead.
         foreach (Batch later in _inFlight.Skip(1))

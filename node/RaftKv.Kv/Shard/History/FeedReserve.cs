@@ -36,9 +36,6 @@ internal sealed class FeedReserve(Func<ChangesRequest, ChangesChunk> read)
         // The feed of all shards keeps changes in every shard of the node at once, so it must not overshoot the limit in any of them.
         // A shard that owns all hashes is exempt, because that feed is its own.
         if (_ofAllShards.Kept?.Chunk.Shard is not { IsFull: false } owned) return;
-#if MUTANTS
-        if (Mutants.On(Mutant.ReserveOfAllShardsOvershoots)) return;
-#endif
         long share = (long)((owned.Last - owned.Start) / (ulong.MaxValue / MaxBytesOfAllShards));
         if (_ofAllShards.Bytes > Math.Min(share, MaxBytes - _ofShard.Bytes)) _ofAllShards.Kept = null;
     }
@@ -83,9 +80,6 @@ internal sealed class FeedReserve(Func<ChangesRequest, ChangesChunk> read)
         /// <summary>Drops changes that no longer take the feed past the sweep. This frees the reserve of a feed that has ended.</summary>
         public void DropIfOvertaken(ulong compacted)
         {
-#if MUTANTS
-            if (Mutants.On(Mutant.ReserveOutlivesItsFeed)) return;
-#endif
             if (Kept?.Chunk.Next < compacted) Kept = null;
         }
 

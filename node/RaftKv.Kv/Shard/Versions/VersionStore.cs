@@ -28,9 +28,6 @@ internal sealed class VersionStore : IDisposable
     public VersionStore(ShardBatch shard, long cacheBytes, int shortcutKeys, int cacheGrowth = NewestVersions.MaxGrowth)
     {
         _cacheGrowth = cacheGrowth;
-#if MUTANTS
-        if (Raft.Mutants.On(Raft.Mutant.VersionCacheAlwaysGrows)) _cacheGrowth = NewestVersions.MaxGrowth;
-#endif
         (_shard, _rows, _cacheBytes, _shortcutKeys) = (shard, shard.Rows, cacheBytes, shortcutKeys);
         _held = new HeldVersions(_rows);
         _runs = new Runs(shard.Store, shard.Group, cacheBytes);
