@@ -56,11 +56,13 @@ public sealed partial class GroupWorker
         if ((_replicas.GetValueOrDefault(group) ?? _stopped.GetValueOrDefault(group)) is { } replica) Remove(replica);
     }
 
-    private bool HasTombstone(GroupId group, ReplicaId replica) =>
+    private bool HasTombstone(GroupId group, ReplicaId replica)
+    {
 #if MUTANTS
-        !Mutants.On(Mutant.TombstoneForgotten) &&
+        if (Mutants.On(Mutant.TombstoneForgotten)) return false;
 #endif
-        _tombstones.TryGetValue(group, out ReplicaId removed) && replica.CompareTo(removed) <= 0;
+        return _tombstones.TryGetValue(group, out ReplicaId removed) && replica.CompareTo(removed) <= 0;
+    }
 
     private HostedReplica CreateEmpty(long now, GroupId group, ReplicaId id)
     {

@@ -86,10 +86,13 @@ internal sealed class LogRecovery
     {
         IReadOnlyList<string> names = _disk.List();
         foreach (string name in names.Where(SegmentNames.IsSegment)) _present.Add(SegmentNames.SequenceOf(name) ?? throw new LogCorruptException(name, 0, "not the name of a segment"));
+        ulong newest = names.Max(SegmentNames.NewestIn) ?? 0;
 #if MUTANTS
-        if (!Mutants.On(Mutant.NewestSegmentNotMissed))
+        if (Mutants.On(Mutant.NewestSegmentNotMissed)) newest = 0;
 #endif
-        if (names.Max(SegmentNames.NewestIn) is { } newest && newest > _present.LastOrDefault()) throw new LogCorruptException(SegmentNames.Of(newest), 0, $"segment {newest} is missing, and with it what was written last");
+        if (newest > _present.LastOrDefault())
+            throw new LogCorruptException(
+                SegmentNames.Of(newest), 0, $"segment {newest} is missing, and with it what was written last");
         // A file becomes a spare only while another one is the current segment.
         if (_present.Count == 0 && names.FirstOrDefault(SegmentNames.IsSpare) is { } spare) throw new LogCorruptException(spare, 0, "a spare file, but there is no segment: the log was lost");
     }
@@ -120,7 +123,11 @@ internal sealed class LogRecovery
     private void Sync(Segment newest)
     {
 #if MUTANTS
-        if (!Mutants.On(Mutant.RecoveryTrustsUnsyncedPages))
+        if (Mutants.On(Mutant.RecoveryTrustsUnsyncedPages))
+        {
+            _disk.SyncDirectory();
+            return;
+        }
 #endif
         newest.File.Sync();
         _disk.SyncDirectory();

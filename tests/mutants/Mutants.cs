@@ -1,7 +1,7 @@
 namespace RaftKv.Raft;
 
 /// <summary>
-/// Deliberate faults, one line each at the place they break. Compiled only with <c>-p:Mutants=true</c> into an output of
+/// Deliberate faults, each switched on at the place it breaks. Compiled only with <c>-p:Mutants=true</c> into an output of
 /// its own (artifacts/mutants); a test proves that the release build has none. See tests/mutants/README.md.
 /// </summary>
 public enum Mutant
@@ -62,7 +62,7 @@ public enum Mutant
     /// <summary>A node takes its own wall clock for the cluster's time, whatever its peers say.</summary>
     OwnClockCountsAsMajority,
 
-    /// <summary>Of two clocks that differ, the later one may expire idempotency records.</summary>
+    /// <summary>While the nodes' clocks disagree, a node expires idempotency records by its own clock, not by the earliest.</summary>
     DisputedClockExpiresRecords,
 
     /// <summary>A record expires although its key lies in the future, so the floor refuses all new keys.</summary>

@@ -141,11 +141,11 @@ public sealed class AccessAgent
         {
             // The question is resent until it is answered. A deadline would only discard the answer of a slow controller.
             _isConfirming = true;
+            long deadline = long.MaxValue;
 #if MUTANTS
-            if (Mutants.On(Mutant.ConfirmationOfRightsExpires)) Refresh(now, now + RoundMicros, _ => _isConfirming = false);
-            else
+            if (Mutants.On(Mutant.ConfirmationOfRightsExpires)) deadline = now + RoundMicros;
 #endif
-            Refresh(now, deadline: long.MaxValue, _ => _isConfirming = false);
+            Refresh(now, deadline, _ => _isConfirming = false);
         }
 
         Advance(now);

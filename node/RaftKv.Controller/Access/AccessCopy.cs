@@ -12,11 +12,16 @@ public sealed class AccessCopy(AccessState? saved)
     public AccessState State => _state;
 
     /// <summary>False while a newer state is known to exist, or none is known. Requests and events must wait then.</summary>
-    public bool IsCurrent =>
+    public bool IsCurrent
+    {
+        get
+        {
 #if MUTANTS
-        Mutants.On(Mutant.NodeWithoutCopyServes) ? !IsBehind :
+            if (Mutants.On(Mutant.NodeWithoutCopyServes)) return !IsBehind;
 #endif
-        _isKnown && !IsBehind;
+            return _isKnown && !IsBehind;
+        }
+    }
 
     internal bool IsKnown => _isKnown;
 

@@ -107,7 +107,7 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
 
             // The cluster's version does not wait for a node that is down, and that node may then be heard on its old connection.
 #if MUTANTS
-            if (!Mutants.On(Mutant.MoveAddsOlderRelease))
+            if (Mutants.On(Mutant.MoveAddsOlderRelease)) return Propose(now, move, MemberChange.AddLearner(move.To));
 #endif
             if (!worker.MayJoin(move.Shard, move.To)) return $"node {state.NameOf(move.To)} to be upgraded";
             return Propose(now, move, MemberChange.AddLearner(move.To));

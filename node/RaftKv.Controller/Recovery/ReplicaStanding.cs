@@ -71,11 +71,16 @@ public sealed record ReplicaStanding(
     /// How much of the log a recovery can use. It ends before a split: whether that happens shows only when it is applied, and if it did,
     /// the later writes to the other half were refused. It ends before an Absorb too, which would change the range.
     /// </summary>
-    public LogPlace UsableLast =>
+    public LogPlace UsableLast
+    {
+        get
+        {
 #if MUTANTS
-        Mutants.On(Mutant.RecoveryPassesSplit) ? Last :
+            if (Mutants.On(Mutant.RecoveryPassesSplit)) return Last;
 #endif
-        Split.Index == LogIndex.Zero ? Last : PlaceOf(Split.Index.Previous);
+            return Split.Index == LogIndex.Zero ? Last : PlaceOf(Split.Index.Previous);
+        }
+    }
 
     /// <summary>Whether it has an entry that another replica of its group has applied.</summary>
     public bool Holds(LogPlace entry) => entry.Index <= Applied.Index || (entry.Index <= Last.Index && PlaceOf(entry.Index) == entry);

@@ -37,8 +37,11 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
         _last[from] = (request.Id, null);
         Proof proof = new(this, from, request);
 #if MUTANTS
-        if (Mutants.On(Mutant.SequencerWithoutProof)) proof.TryEndAtProof(now, Term);
-        else
+        if (Mutants.On(Mutant.SequencerWithoutProof))
+        {
+            proof.TryEndAtProof(now, Term);
+            return;
+        }
 #endif
         if (!worker.TryRead(now, GroupId.Controller, proof)) proof.OnDropped();
     }
@@ -78,11 +81,13 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
         }
     }
 
-    private static ulong BaseOf(ulong bound) =>
+    private static ulong BaseOf(ulong bound)
+    {
 #if MUTANTS
-        Mutants.On(Mutant.SequencerStartsBelowBound) && bound > MinReserve ? bound - MinReserve :
+        if (Mutants.On(Mutant.SequencerStartsBelowBound) && bound > MinReserve) return bound - MinReserve;
 #endif
-        bound;
+        return bound;
+    }
 
     /// <summary>
     /// Reserves the next block of revisions in the controller's log once half of the current block is used. The new block is sized to last

@@ -32,11 +32,14 @@ internal sealed class ConfirmedDecisions(PlanHost host)
     }
 
     /// <summary>Only a replica on this node can tell that every member of the home shard knows such entries.</summary>
-    private bool TakesLists(ulong homeHash) =>
+    private bool TakesLists(ulong homeHash)
+    {
 #if MUTANTS
-        Mutants.On(Mutant.ListOfDecisionsBeforeUpgrade) ||
+        if (Mutants.On(Mutant.ListOfDecisionsBeforeUpgrade)) return true;
 #endif
-        host.Worker.MachineOf(new GroupId(host.Router.Map.Current.ByHash(homeHash).Id))?.FeatureLevel >= FeatureLevel.WithUniqueLeases;
+        return host.Worker.MachineOf(new GroupId(host.Router.Map.Current.ByHash(homeHash).Id))?.FeatureLevel
+            >= FeatureLevel.WithUniqueLeases;
+    }
 
     private void Flush(ulong homeHash)
     {

@@ -54,11 +54,13 @@ internal sealed class SharedDeletes
         public Pending<KvResponse?> Answer { get; } = new();
 
         /// <summary>The other call must not outlast its deadline, or pass the shards with the permissions of this one.</summary>
-        public bool Admits(KvCall other) =>
+        public bool Admits(KvCall other)
+        {
 #if MUTANTS
-            Raft.Mutants.On(Raft.Mutant.DeleteJoinsOneThatIsDecided) ||
+            if (Raft.Mutants.On(Raft.Mutant.DeleteJoinsOneThatIsDecided)) return true;
 #endif
-            (!plan.HasAskedHome && !call.IsCompleted
-                && call.DeadlineMicros <= other.DeadlineMicros && call.AuthRevision == other.AuthRevision);
+            return !plan.HasAskedHome && !call.IsCompleted
+                && call.DeadlineMicros <= other.DeadlineMicros && call.AuthRevision == other.AuthRevision;
+        }
     }
 }

@@ -64,9 +64,11 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
     /// Tells whether the answer asks for a read revision, and the call has taken another one since this attempt began. The router would
     /// take the answer for one at that revision, and might tell the client that a revision which it has seen does not exist yet.
     /// </summary>
-    private bool IsOutdated(KvResponse response) =>
+    private bool IsOutdated(KvResponse response)
+    {
 #if MUTANTS
-        !Raft.Mutants.On(Raft.Mutant.EarlierAttemptSpeaksForRevision) &&
+        if (Raft.Mutants.On(Raft.Mutant.EarlierAttemptSpeaksForRevision)) return false;
 #endif
-        call.ReadRevision != (Barrier?.At ?? 0) && Router.Sequence.MayNeedRevision(call, response);
+        return call.ReadRevision != (Barrier?.At ?? 0) && Router.Sequence.MayNeedRevision(call, response);
+    }
 }

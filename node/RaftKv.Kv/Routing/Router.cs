@@ -251,12 +251,16 @@ public sealed class Router : IRouter
         // sequencer for a current one and retries.
         if (Map.HasOneSequence && call.PrefersReadRevision && response.IsFutureRevision) call.DropReadRevision();
 
+#if MUTANTS
+        if (Mutants.On(Mutant.SplitShownToClients) && response.IsMisrouted && !Sequence.MustRereadAtRevision(call, response))
+        {
+            call.TryComplete(response);
+            return;
+        }
+#endif
         bool hasTime = now < call.DeadlineMicros;
         if (hasTime && response.Conflict is { } conflict) OnConflict(now, call, response, conflict);
         else if (Sequence.MustRereadAtRevision(call, response)) RereadAtRevision(now, call);
-#if MUTANTS
-        else if (Mutants.On(Mutant.SplitShownToClients) && response.IsMisrouted) call.TryComplete(response);
-#endif
         else if (hasTime && response.IsMisrouted) OnMisrouted(now, call, response);
         else call.TryComplete(Map.AtDeadline(response));
     }

@@ -13,11 +13,13 @@ internal readonly struct ShardAnswers(Router router, ReadOnlyMemory<byte> reques
     public static string Compacted(ulong revision, ulong oldest) =>
         $"revision {revision} is older than the history kept, which begins at {oldest}";
 
-    public static bool OwnsAll(KvStateMachine state, ChangesRequest asked) =>
+    public static bool OwnsAll(KvStateMachine state, ChangesRequest asked)
+    {
 #if MUTANTS
-        (Mutants.On(Mutant.WatchStaysWithParent) && state.Meta.Range.Overlaps(asked.Hashes)) ||
+        if (Mutants.On(Mutant.WatchStaysWithParent) && state.Meta.Range.Overlaps(asked.Hashes)) return true;
 #endif
-        state.Meta.Range.Contains(asked.Hashes);
+        return state.Meta.Range.Contains(asked.Hashes);
+    }
 
     /// <summary>Serves a read. On the APPLY thread, between batches.</summary>
     /// <param name="isExact">Whether the request is part of a cross-shard read.</param>

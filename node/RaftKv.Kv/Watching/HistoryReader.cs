@@ -89,10 +89,12 @@ internal sealed class HistoryReader(WatchHub hub, ShardFeed feed)
         {
             _timeout.OnEnded(error);
             Place[] waiting = Array.FindAll(members, place => place.Watcher is { IsEnded: false, NeedsStore: true } && place.Watcher.Feed == feed);
-#if MUTANTS
-            if (!Raft.Mutants.On(Raft.Mutant.WatcherThatWentBackKeepsRead))
-#endif
             waiting = Array.FindAll(waiting, place => !place.Watcher.IsParked && HasReached(place.Watcher, from));
+#if MUTANTS
+            if (Raft.Mutants.On(Raft.Mutant.WatcherThatWentBackKeepsRead))
+                waiting = Array.FindAll(
+                    members, place => place.Watcher is { IsEnded: false, NeedsStore: true } && place.Watcher.Feed == feed);
+#endif
             if (error is null) Deliver(waiting, new HistoryChunk(new EventsByKey(chunk!.Events), chunk.Next), budget);
             else if (chunk is not null) Refuse(waiting.Where(place => place.Watcher.Next == from), error, chunk, isShared: members.Length > 1);
             budget.OnReadEnded();

@@ -59,10 +59,11 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         if (!_keys.TryAdd(watcher.Query.Keys) && (_readsPrevious || !watcher.Query.WantsPrevious)) return;
 
         // The events that were read so far, or are on their way, lack what this watcher wants.
+        ulong completeFrom = Next;
 #if MUTANTS
-        if (_reads == 0 || !Raft.Mutants.On(Raft.Mutant.WatchTrustsNarrowMemory))
+        if (_reads != 0 && Raft.Mutants.On(Raft.Mutant.WatchTrustsNarrowMemory)) completeFrom = Recent.CompleteFrom;
 #endif
-        Recent.CompleteFrom = Next;
+        Recent.CompleteFrom = completeFrom;
         _readsPrevious |= watcher.Query.WantsPrevious;
         ReadOtherKeys();
     }
@@ -94,11 +95,13 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     /// <summary>
     /// Tells whether the feed leaves out some of the watcher's keys. Such a watcher stays where it is, and later reads from the store.
     /// </summary>
-    public bool Blocks(Watcher watcher) =>
+    public bool Blocks(Watcher watcher)
+    {
 #if MUTANTS
-        !Raft.Mutants.On(Raft.Mutant.WatcherOfLockedKeyGoesOn) &&
+        if (Raft.Mutants.On(Raft.Mutant.WatcherOfLockedKeyGoesOn)) return false;
 #endif
-        _locked?.Overlaps(watcher.Query.Keys) == true;
+        return _locked?.Overlaps(watcher.Query.Keys) == true;
+    }
 
     public bool ReadsAny(KeyRanges keys) => _only?.Overlaps(keys) ?? keys.Overlaps(_keys.Hull);
 
@@ -116,7 +119,7 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
 
         // The recent events lack the keys that were left out until now.
 #if MUTANTS
-        if (!Raft.Mutants.On(Raft.Mutant.ReleasedWatcherTrustsRecentEvents))
+        if (Raft.Mutants.On(Raft.Mutant.ReleasedWatcherTrustsRecentEvents)) _locked = null;
 #endif
         if (_locked is not null) Recent.CompleteFrom = Next;
         _locked = locked;

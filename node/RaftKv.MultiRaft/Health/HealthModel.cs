@@ -222,16 +222,19 @@ internal sealed class HealthModel
     }
 
     /// <summary>Below its floor a measure is harmless, however good the peers are.</summary>
-    private long FloorOf(HealthCause cause) => cause switch
+    private long FloorOf(HealthCause cause)
     {
 #if MUTANTS
-        HealthCause.SlowApply when Mutants.On(Mutant.ApplyLagIsIgnored) => long.MaxValue,
+        if (Mutants.On(Mutant.ApplyLagIsIgnored) && cause == HealthCause.SlowApply) return long.MaxValue;
 #endif
-        HealthCause.SlowLink or HealthCause.SlowNetwork or HealthCause.SlowLog => _unitMicros / 5,
-        HealthCause.SlowApply => _unitMicros,
-        HealthCause.StoreStalled => 6 * _unitMicros,
-        _ => 1,
-    };
+        return cause switch
+        {
+            HealthCause.SlowLink or HealthCause.SlowNetwork or HealthCause.SlowLog => _unitMicros / 5,
+            HealthCause.SlowApply => _unitMicros,
+            HealthCause.StoreStalled => 6 * _unitMicros,
+            _ => 1,
+        };
+    }
 
     /// <summary>Returns the peer's measure, or null if this node cannot compare itself with that peer.</summary>
     private long? MeasureOf(LinkHealth link, HealthCause cause)

@@ -46,11 +46,16 @@ internal sealed class AdmissionWindow(PlanHost host)
     /// <summary>The time after which a shard's answer is overdue. On slow disks, a healthy shard answers only once for each sync.</summary>
     private long OverdueMicros => Math.Clamp(2 * StepMicros, host.Router.Options.RetryMicros, host.Router.Options.UnavailableMicros);
 
-    private bool IsFull =>
+    private bool IsFull
+    {
+        get
+        {
 #if MUTANTS
-        !Mutants.On(Mutant.TransactionsStartUnadmitted) &&
+            if (Mutants.On(Mutant.TransactionsStartUnadmitted)) return false;
 #endif
-        _inFlight.Count >= _size.Steps;
+            return _inFlight.Count >= _size.Steps;
+        }
+    }
 
     private bool IsHalfFull => 2 * _inFlight.Count >= _size.Steps;
 

@@ -256,12 +256,14 @@ internal sealed class RevisionGate(
     /// Tells whether a reservation has raised the watermarks of all keys that a write appended now may change. A merge may have widened the
     /// shard since the request was sent, and a new leader cannot know that before it has applied its predecessor's entries.
     /// </summary>
-    private bool Covers(HashRange reserved, GroupId group) =>
+    private bool Covers(HashRange reserved, GroupId group)
+    {
 #if MUTANTS
-        Mutants.On(Mutant.NarrowReservationBehindAbsorb) ||
+        if (Mutants.On(Mutant.NarrowReservationBehindAbsorb)) return true;
 #endif
-        (worker.Find(group) is { IsSettledLeader: true } && worker.MachineOf(group) is KvStateMachine machine
-            && reserved.Contains(machine.ReservedRange));
+        return worker.Find(group) is { IsSettledLeader: true } && worker.MachineOf(group) is KvStateMachine machine
+            && reserved.Contains(machine.ReservedRange);
+    }
 
     private void Append(long now, ShardQueue shard, List<WaitingWrite> writes, ulong revision)
     {

@@ -84,11 +84,16 @@ internal sealed class ShardBatch
     }
 
     /// <summary>Expiry, sweep and purge leave the rest to the next entry.</summary>
-    public bool MustPause =>
+    public bool MustPause
+    {
+        get
+        {
 #if MUTANTS
-        !Mutants.On(Mutant.SweepOutsideBudget) &&
+            if (Mutants.On(Mutant.SweepOutsideBudget)) return false;
 #endif
-        Meta.HasBudget && Work.IsHalfSpent;
+            return Meta.HasBudget && Work.IsHalfSpent;
+        }
+    }
 
     public bool Owns(ReadOnlySpan<byte> key) => Meta.Range.IsFull || Meta.Range.Contains(KeyHash.Of(key));
 

@@ -44,11 +44,7 @@ public sealed class CheckMarks : IDisposable
         if (deepId == 0) return;
 
         Volatile.Write(ref _lastDeepId, deepId);
-        shard.Write();
-#if MUTANTS
-        if (!Mutants.On(Mutant.DeepCheckOfUnflushedStore))
-#endif
-        shard.Store.Flush();
+        WriteAndFlush(shard);
         try
         {
             RowDigest digest = new(deepId, shard.Meta.Applied, shard.Store.CreateCheckpoint(), shard.Store.Size.LiveBytes);
@@ -58,5 +54,14 @@ public sealed class CheckMarks : IDisposable
         {
             // Nothing relies on the checkpoint. This replica skips the round, and the result says so.
         }
+    }
+
+    private static void WriteAndFlush(ShardBatch shard)
+    {
+        shard.Write();
+#if MUTANTS
+        if (Mutants.On(Mutant.DeepCheckOfUnflushedStore)) return;
+#endif
+        shard.Store.Flush();
     }
 }

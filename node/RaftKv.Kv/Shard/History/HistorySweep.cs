@@ -39,11 +39,16 @@ internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
     private bool IsPlanned => NextLimit > Meta.Sweep.Limit;
 
     /// <summary>A merge holds the sweep at its base.</summary>
-    private ulong NextLimit =>
+    private ulong NextLimit
+    {
+        get
+        {
 #if MUTANTS
-        Mutants.On(Mutant.SweepIgnoresHold) && shard.Merge.Stage == MergeStage.Held ? Meta.Sweep.NextLimit :
+            if (Mutants.On(Mutant.SweepIgnoresHold) && shard.Merge.Stage == MergeStage.Held) return Meta.Sweep.NextLimit;
 #endif
-        Math.Min(Meta.Sweep.NextLimit, shard.Merge.SweepBound);
+            return Math.Min(Meta.Sweep.NextLimit, shard.Merge.SweepBound);
+        }
+    }
 
     public void SetRule(HistoryRule rule)
     {

@@ -89,11 +89,13 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     }
 
     /// <summary>The spread that a new lease begins with. It covers the reservation, so the end of the lease frees the id.</summary>
-    public ulong SpreadOfGrant(LeaseName name) =>
+    public ulong SpreadOfGrant(LeaseName name)
+    {
 #if MUTANTS
-        Mutants.On(Mutant.LeaseIdNotReserved) ? 0 :
+        if (Mutants.On(Mutant.LeaseIdNotReserved)) return 0;
 #endif
-        ReservesIds && name.IsDisplaced ? LeaseSpread.BitOf(name.IdHome) : 0;
+        return ReservesIds && name.IsDisplaced ? LeaseSpread.BitOf(name.IdHome) : 0;
+    }
 
     /// <summary>Why this shard votes against a grant in another shard; null if it does not.</summary>
     public ShardRefusal? RefusalOfReservation(LeaseName name)
@@ -134,11 +136,13 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     /// <summary>
     /// Null unless this shard is the lease's home, and it is another user's. For other shards the plan compares the ticket's owner.
     /// </summary>
-    public ShardRefusal? RefusalOfUser(long id) =>
+    public ShardRefusal? RefusalOfUser(long id)
+    {
 #if MUTANTS
-        !Mutants.On(Mutant.LeaseOwnerIgnored) &&
+        if (Mutants.On(Mutant.LeaseOwnerIgnored)) return null;
 #endif
-        User != 0 && LeaseState.Excludes(Find(id)?.Owner ?? 0, User) ? new(ErrorCode.PermissionDenied) : null;
+        return User != 0 && LeaseState.Excludes(Find(id)?.Owner ?? 0, User) ? new(ErrorCode.PermissionDenied) : null;
+    }
 
     public LeaseState Renew(LeaseName name, ulong user)
     {
@@ -336,11 +340,13 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
 
     private bool OwnsId(long id) => shard.Meta.Range.Contains(LeaseName.Of(id).Home);
 
-    private bool IsReservation(long id, in LeaseRow guest) =>
+    private bool IsReservation(long id, in LeaseRow guest)
+    {
 #if MUTANTS
-        !Mutants.On(Mutant.ReservationDropped) &&
+        if (Mutants.On(Mutant.ReservationDropped)) return false;
 #endif
-        guest.IsReserved && OwnsId(id);
+        return guest.IsReserved && OwnsId(id);
+    }
 
     /// <summary>Whether a caller who does not own this lease needs a ticket, which shows if another lease has the same id.</summary>
     private bool IsAmbiguous(long id, in LeaseRow local) => ReservesIds && local.MayHaveTwin(id) && local.Owner != User;
@@ -380,17 +386,21 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     }
 
     /// <summary>For a row whose home is elsewhere. The copies that splits have made before the shard was sequenced are no guests.</summary>
-    private bool IsGuest(in LeaseRow row) =>
+    private bool IsGuest(in LeaseRow row)
+    {
 #if MUTANTS
-        !Mutants.On(Mutant.GuestRunsOut) &&
+        if (Mutants.On(Mutant.GuestRunsOut)) return false;
 #endif
-        (row.IsGuest || (shard.Meta.Adopted is { } adopted && adopted.Contains(row.Home) && !IsParted(row)));
+        return row.IsGuest || (shard.Meta.Adopted is { } adopted && adopted.Contains(row.Home) && !IsParted(row));
+    }
 
-    private bool IsParted(in LeaseRow lease) =>
+    private bool IsParted(in LeaseRow lease)
+    {
 #if MUTANTS
-        !Mutants.On(Mutant.PartedLeaseRenewed) &&
+        if (Mutants.On(Mutant.PartedLeaseRenewed)) return false;
 #endif
-        lease.IsLoose && !(shard.Meta.Adopted ?? shard.Meta.Range).IsFull;
+        return lease.IsLoose && !(shard.Meta.Adopted ?? shard.Meta.Range).IsFull;
+    }
 
     /// <summary>Also those that a split has given to another shard. No attachments of the lease may be among the held rows.</summary>
     public IEnumerable<byte[]> KeysOf(long id)

@@ -12,11 +12,16 @@ internal sealed class MergeSource(ShardBatch shard, VersionStore versions, Idemp
     private bool IsSource => shard.Merge.Stage is MergeStage.Held or MergeStage.Sealed;
 
     /// <summary>No entry or undecided part can write at or below this revision any more.</summary>
-    private ulong CompleteRevision =>
+    private ulong CompleteRevision
+    {
+        get
+        {
 #if MUTANTS
-        Raft.Mutants.On(Raft.Mutant.ExportPassesUndecidedPart) ? shard.Meta.Revision :
+            if (Raft.Mutants.On(Raft.Mutant.ExportPassesUndecidedPart)) return shard.Meta.Revision;
 #endif
-        Math.Min(shard.Meta.Revision, shard.Held);
+            return Math.Min(shard.Meta.Revision, shard.Held);
+        }
+    }
 
     public MergeAnswer Hold(MergeStep step)
     {

@@ -37,11 +37,13 @@ internal struct ReadPoint
 /// </summary>
 internal readonly record struct ReadWait(ulong Revision, ulong Version, ulong? Part)
 {
-    public bool IsReached(in ShardMeta meta) =>
+    public bool IsReached(in ShardMeta meta)
+    {
 #if MUTANTS
-        Mutants.On(Mutant.ReadBeforeMark) ||
+        if (Mutants.On(Mutant.ReadBeforeMark)) return true;
 #endif
-        (meta.Revision >= Revision && meta.Epoch.Version >= Version);
+        return meta.Revision >= Revision && meta.Epoch.Version >= Version;
+    }
 }
 
 /// <summary>The reads that wait in a shard. It may forget some, so their nodes ask again after a while. Owned by APPLY.</summary>

@@ -30,11 +30,13 @@ internal sealed class SplitPurge(ShardBatch shard, VersionStore versions)
     /// <summary>When the next step is due, in shard time; null when no purge is under way.</summary>
     public ulong? NextMillis => _from is null ? null : _nextMillis;
 
-    public bool IsDue(in ShardSplit split) =>
+    public bool IsDue(in ShardSplit split)
+    {
 #if MUTANTS
-        Mutants.On(Mutant.SplitAppliedAtAnyEpoch) ||
+        if (Mutants.On(Mutant.SplitAppliedAtAnyEpoch)) return true;
 #endif
-        split.Epoch == shard.Meta.Epoch;
+        return split.Epoch == shard.Meta.Epoch;
+    }
 
     public void Split(in ShardSplit split)
     {
@@ -55,7 +57,11 @@ internal sealed class SplitPurge(ShardBatch shard, VersionStore versions)
         shard.Meta.Range = range;
         versions.AgeIndexes.Clear();
 #if MUTANTS
-        if (!Mutants.On(Mutant.BlocksSurviveSplit))
+        if (Mutants.On(Mutant.BlocksSurviveSplit))
+        {
+            ResumeAt([RowLayout.VersionTag]);
+            return;
+        }
 #endif
         versions.Blocks.Clear();
         ResumeAt([RowLayout.VersionTag]);
