@@ -130,7 +130,7 @@ testing() {
   local each first output=bin/Debug/net10.0
   new_project xunit RaftKv.Testing || return 1
   awk '/^## Integration testing$/ { section = 1 } /^```$/ && found { exit } found; section && /^```csharp$/ { found = 1 }' \
-    "$checkout/docs/reference/csharp-client.md" >UnitTest1.cs
+    "$checkout/docs/reference/csharp-testing.md" >UnitTest1.cs
   dotnet build --property:TreatWarningsAsErrors=true && mkdir temporary || return 1
   for each in "$platform" "$foreign"; do
     [ -f "$checkout/dist/raftkv-$version-$each.tar.gz" ] || continue

@@ -3,46 +3,50 @@ namespace RaftKv.Client;
 /// <summary>Whom a client asks and for how long.</summary>
 public sealed record RaftKvClientOptions
 {
-    /// <summary>At least one. Any node answers for any key; more of them keep the client going when one is down.</summary>
+    /// <summary>
+    /// The addresses of one or more nodes. Any node can serve any key, but list several so that the client can fail over.
+    /// </summary>
     public required IReadOnlyList<ClientEndpoint> Endpoints { get; init; }
 
-    /// <summary>With this, every endpoint is spoken to with TLS. Without it only those of <c>https://</c> are, by this machine's CAs.</summary>
+    /// <summary>
+    /// Enables TLS for all connections. Without it, only <c>https://</c> endpoints use TLS, and the client trusts the system's CAs.
+    /// </summary>
     public ClientTls? Tls { get; init; }
 
-    /// <summary>A password or tokens. Null: the client is the user that its certificate names, or nobody.</summary>
+    /// <summary>A password or token. Without one, the client is the user that its certificate names, or anonymous.</summary>
     public ClientCredential? Credential { get; init; }
 
-    /// <summary>For a whole request with all its attempts. Up to 60 s.</summary>
+    /// <summary>The time limit for a request, including all retries. The default is 5 s, and the maximum is 60 s.</summary>
     public TimeSpan Timeout { get; init; } = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// The longest an endpoint may take to accept a connection before the next one is asked. A single endpoint has the whole
+    /// How long the client waits for a connection before it tries the next endpoint. The default is 1 s. A single endpoint gets the whole
     /// <see cref="Timeout"/>.
     /// </summary>
     public TimeSpan ConnectTimeout { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// Give up at once when every endpoint refuses connections, instead of waiting for one to come back. An endpoint that is silent is
-    /// asked again: a packet may have been lost.
+    /// Fails a request as soon as every endpoint has refused the connection, instead of retrying until the timeout. An endpoint that does
+    /// not respond is still retried. Off by default.
     /// </summary>
     public bool FailWhenNoneListens { get; init; }
 
     /// <summary>
-    /// Give every write an idempotency key, so that it can be tried again when an attempt was lost. Without one a lost write is Unknown at
-    /// once. The servers keep a record of each such write for <see cref="Timeout"/> and a minute.
+    /// Adds an idempotency key to each write, so that it can be retried. Nodes remember the write for <see cref="Timeout"/> plus a minute.
+    /// On by default. Without a key, a write whose response is lost immediately has the outcome <c>Unknown</c>.
     /// </summary>
     public bool IdempotencyKeys { get; init; } = true;
 
     /// <summary>
-    /// Read the cluster's map every 5 s. A get, put or delete then goes to its shard's last known leader, and the client goes on when the
-    /// nodes of <see cref="Endpoints"/> have been replaced. The URLs that the nodes advertise must lead to them from here.
+    /// Makes the client read the nodes and the shard map every 5 s, and send each get, put and delete to its shard's last known leader. The
+    /// client must be able to reach the URLs that the nodes advertise. Off by default.
     /// </summary>
     public bool FollowMap { get; init; }
 
     /// <summary>
-    /// Gets the client's own handler, and returns the one to use, which the client disposes of. One that does not end in the client's own
-    /// does without <see cref="Tls"/> and <see cref="ConnectTimeout"/>. It must not repeat requests: the client could then report a write as
-    /// rejected that the first try has applied. A client with such a handler uses only HTTP/1.1.
+    /// Wraps or replaces the client's HTTP handler. The client disposes the result, and uses only HTTP/1.1. <see cref="Tls"/> and
+    /// <see cref="ConnectTimeout"/> do not apply to a replacement. <b>Your handler must not retry requests</b>, or the client may report an
+    /// applied write as rejected.
     /// </summary>
     public Func<HttpMessageHandler, HttpMessageHandler>? HttpHandler { get; init; }
 
@@ -53,14 +57,17 @@ public sealed record RaftKvClientOptions
     public bool DisableHttp2 { get; init; }
 
     /// <summary>
-    /// Further requests wait for a turn, for up to <see cref="Timeout"/> before their own time begins. Open watches, waits for locks, and
-    /// renewals and revocations do not count. Null: with TLS 64, each for its first second; else no limit.
+    /// The maximum number of requests in flight. Further requests queue for up to one additional <see cref="Timeout"/>, and then fail with
+    /// <c>client-busy</c>. Open watches, lock waits, and lease renewals and revocations are exempt. The default is unlimited without TLS.
+    /// With TLS it is 64, and a request stops counting after one second, so that slow requests do not block others.
     /// </summary>
     public int? MaxRequestsAtOnce { get; init; }
 
-    /// <summary>Is told of failures, for a log. It runs on any thread, and must be quick. What it throws is ignored.</summary>
+    /// <summary>Receives retries and failures, for logging. It runs on any thread and must be quick. Its exceptions are ignored.</summary>
     public Action<ClientEvent>? OnEvent { get; init; }
 
-    /// <summary>Seeds the random part of the waits between attempts, so that clients that failed together do not return together.</summary>
+    /// <summary>
+    /// Seeds the jitter between attempts, so that clients that failed together do not retry together. The default is the process ID.
+    /// </summary>
     public int Seed { get; init; } = Environment.ProcessId;
 }

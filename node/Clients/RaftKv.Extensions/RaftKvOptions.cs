@@ -9,22 +9,27 @@ public sealed class RaftKvOptions
 {
     private static readonly TimeSpan s_shortestTime = TimeSpan.FromMilliseconds(1), s_longestTime = TimeSpan.FromSeconds(60);
 
-    /// <summary>Where nodes serve clients, each as <c>host:port</c>; at least one.</summary>
+    /// <summary>
+    /// Required. Node addresses in the form <c>host:port</c>, as an array or a comma-separated list. Any node can serve any key, but list
+    /// several so that the client can fail over.
+    /// </summary>
     public IList<string> Endpoints { get; set; } = [];
 
-    /// <summary>A folder with ca.crt, and with tls.crt and tls.key if the client has a certificate. It turns TLS on.</summary>
+    /// <summary>
+    /// Enables TLS with a directory that holds <c>ca.crt</c>, and <c>tls.crt</c> and <c>tls.key</c> if the client has a certificate.
+    /// </summary>
     public string? TlsDirectory { get; set; }
 
-    /// <summary>The CAs to believe, in place of <see cref="TlsDirectory"/>. It turns TLS on.</summary>
+    /// <summary>Enables TLS with a file of the CAs to trust, instead of <see cref="TlsDirectory"/>.</summary>
     public string? CaFile { get; set; }
 
-    /// <summary>The client's certificate, in place of <see cref="TlsDirectory"/>. It turns TLS on.</summary>
+    /// <summary>Enables TLS with a client certificate, instead of <see cref="TlsDirectory"/>.</summary>
     public string? CertificateFile { get; set; }
 
-    /// <summary>The key of <see cref="CertificateFile"/>, if that file does not have it.</summary>
+    /// <summary>The private key of <see cref="CertificateFile"/>, if that file does not contain it.</summary>
     public string? KeyFile { get; set; }
 
-    /// <summary>The user whose <see cref="Password"/> is given.</summary>
+    /// <summary>The user who authenticates with <see cref="Password"/>. A client with a certificate needs neither.</summary>
     public string? User { get; set; }
 
     /// <summary>
@@ -35,10 +40,10 @@ public sealed class RaftKvOptions
     /// <summary>A file with a token, in place of a password. It is read again when a node refuses the token.</summary>
     public string? TokenFile { get; set; }
 
-    /// <summary>For a whole request with all its attempts: 5 s by default, and up to 60 s.</summary>
+    /// <inheritdoc cref="RaftKvClientOptions.Timeout"/>
     public TimeSpan? Timeout { get; set; }
 
-    /// <summary>How long an endpoint may take to accept a connection before the next one is asked: 1 s by default.</summary>
+    /// <inheritdoc cref="RaftKvClientOptions.ConnectTimeout"/>
     public TimeSpan? ConnectTimeout { get; set; }
 
     /// <inheritdoc cref="RaftKvClientOptions.FollowMap"/>
@@ -50,7 +55,7 @@ public sealed class RaftKvOptions
     /// <inheritdoc cref="RaftKvClientOptions.MaxRequestsAtOnce"/>
     public int? MaxRequestsAtOnce { get; set; }
 
-    /// <summary>Changes what no text can say, such as the handler for HTTP or a callback for tokens.</summary>
+    /// <summary>Changes the resulting <see cref="RaftKvClientOptions"/>. You can set this option only in code.</summary>
     public Func<RaftKvClientOptions, RaftKvClientOptions>? ConfigureClient { get; set; }
 
     /// <summary>Reads <c>host:port,host:port;Name=value;…</c>, where the names are those of this class.</summary>

@@ -5,10 +5,10 @@ public sealed record RaftKvTestClusterOptions
 {
     private const int MaxNodes = 15, MaxShards = 4096, MaxTimeoutSeconds = 60;
 
-    /// <summary>The number of nodes, from 1 to 15. A cluster needs three nodes to survive the loss of one.</summary>
+    /// <summary>The number of nodes, from 1 (the default) to 15. A cluster needs three nodes to survive the loss of one.</summary>
     public int Nodes { get; init; } = 1;
 
-    /// <summary>The number of shards, from 1 to 4,096. Each shard has up to three replicas.</summary>
+    /// <summary>The number of shards, from 1 (the default) to 4,096. Each shard has up to three replicas.</summary>
     public int Shards { get; init; } = 1;
 
     /// <summary>
@@ -17,7 +17,7 @@ public sealed record RaftKvTestClusterOptions
     /// </summary>
     public IReadOnlyList<string> NodeArguments { get; init; } = [];
 
-    /// <summary>The path of a <c>raftkv-node</c> to run instead of the one in this package.</summary>
+    /// <summary>The path of a <c>raftkv-node</c> to run instead of the package's, such as the release that you run in production.</summary>
     public string? NodeProgram { get; init; }
 
     /// <summary>

@@ -7,10 +7,10 @@ public sealed class ManualTests
 {
     /// <summary>The build has compiled these examples.</summary>
     [Fact]
-    public void The_page_of_the_client_has_an_example_of_every_call()
+    public void The_pages_of_the_client_have_an_example_of_every_call()
     {
-        using StreamReader page = new(typeof(ManualTests).Assembly.GetManifestResourceStream("csharp-client.md")!);
-        string examples = string.Concat(Regex.Matches(page.ReadToEnd(), "```csharp\n.*?```", RegexOptions.Singleline).Select(block => block.Value));
+        string pages = Read("csharp-client.md") + Read("csharp-hosting.md");
+        string examples = string.Concat(Regex.Matches(pages, "```csharp\n.*?```", RegexOptions.Singleline).Select(block => block.Value));
         Type[] types =
         [
             typeof(RaftKvClient), typeof(RaftKvEasyCalls), typeof(RaftKvResultExtensions), typeof(RaftKvTransaction), typeof(PrefixMirror),
@@ -21,5 +21,11 @@ public sealed class ManualTests
             from method in type.GetMethods(BindingFlags.Public | BindingFlags.Instance | BindingFlags.Static | BindingFlags.DeclaredOnly)
             where !method.IsSpecialName && !method.Name.StartsWith("Dispose", StringComparison.Ordinal) && !Regex.IsMatch(examples, $@"\.{method.Name}[(<]")
             select method.Name);
+    }
+
+    private static string Read(string name)
+    {
+        using StreamReader page = new(typeof(ManualTests).Assembly.GetManifestResourceStream(name)!);
+        return page.ReadToEnd();
     }
 }
