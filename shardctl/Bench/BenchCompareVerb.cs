@@ -1,4 +1,3 @@
-using System.Collections.Immutable;
 using System.CommandLine;
 using System.Globalization;
 using RaftKv.Bench;
@@ -14,77 +13,11 @@ namespace RaftKv.Shardctl.Bench;
 /// </summary>
 internal static class BenchCompareVerb
 {
-    private static readonly ImmutableArray<Suite> s_suites =
-    [
-        new(PutsSuite.Name, "puts vs. --peer, with and without idempotency keys", HasPeer: true, PutsSuite.RunAsync),
-        new(GetsSuite.Name, "linearizable gets vs. --peer", HasPeer: true, GetsSuite.RunAsync),
-        new(GrpcSuite.Puts, "puts over gRPC vs. etcd", HasPeer: true, GrpcSuite.RunPutsAsync),
-        new(GrpcSuite.Gets, "linearizable ranges of one key over gRPC vs. etcd", HasPeer: true, GrpcSuite.RunGetsAsync),
-        new(PrefixSuite.Name, "time and memory to read many keys by prefix vs. etcd", HasPeer: true, PrefixSuite.RunAsync),
-        new(MemorySuite.Name, "resident memory with many keys vs. etcd", HasPeer: true, MemorySuite.RunAsync),
-        new(ShardsSuite.Name, "puts to 64 shards vs. one", HasPeer: false, ShardsSuite.RunAsync),
-        new(SequenceSuite.Name, "cost of a shared revision sequence on 8 and 64 shards", HasPeer: false, SequenceSuite.RunAsync),
-        new(GrpcSuite.OnShards, "puts and gets over gRPC on 8 shards vs. etcd", HasPeer: true,
-            (settings, progress, stop) => GrpcSuite.RunOnShardsAsync(settings, progress, isSecure: false, stop)),
-        new(KubernetesSuite.Name, "conditional puts, watches and lists on 8 shards vs. etcd", HasPeer: true,
-            (settings, progress, stop) => KubernetesSuite.RunAsync(settings, progress, isSecure: false, stop)),
-        new(PagesSuite.Name, "paginated list of many keys vs. a tenth as many", HasPeer: false, PagesSuite.RunAsync),
-        new(KillsSuite.OfSequencer, "how long writes stop after kill -9 of the sequencer", HasPeer: false, KillsSuite.RunSequencerAsync),
-        new(IdleSuite.Name, "CPU and memory of clusters without clients vs. --peer", HasPeer: true, IdleSuite.RunAsync),
-        new(KillsSuite.Name, "how long writes stop after kill -9 of a leader vs. etcd", HasPeer: true, KillsSuite.RunAsync),
-        new(AllocationsSuite.Name, "bytes allocated per put", HasPeer: false, AllocationsSuite.RunAsync),
-        new(WatchersSuite.Name, "event latency for many watchers of one key vs. etcd", HasPeer: true, WatchersSuite.RunAsync),
-        new(IdleWatchersSuite.Name, "resident memory with many idle watchers vs. etcd", HasPeer: true, IdleWatchersSuite.RunAsync),
-        new(LeasesSuite.Name, "CPU to renew many leases vs. etcd", HasPeer: true, LeasesSuite.RunAsync),
-        new(QueueSuite.Name, "CPU for a queue's first key and a lock after many deletes vs. etcd", HasPeer: true, QueueSuite.RunAsync),
-        new(RangesSuite.Name, "CPU for each kind of call on 1 to 64 shards vs. etcd", HasPeer: true, RangesSuite.RunAsync),
-        new(CatchUpSuite.Name, "CPU for many watchers that resume from an old revision vs. etcd", HasPeer: true, CatchUpSuite.RunAsync),
-        new(MixedSuite.Name, "puts mixed with 95% and 50% gets vs. --peer", HasPeer: true, MixedSuite.RunAsync),
-        new(ValuesSuite.Name, "puts of 4 and 64 KiB vs. --peer", HasPeer: true, ValuesSuite.RunAsync),
-        new(LoadedSuite.Name, "puts to a store with many keys vs. an empty one", HasPeer: false, LoadedSuite.RunAsync),
-        new(H2LoadSuite.Name, "gRPC calls from h2load vs. etcd", HasPeer: true, H2LoadSuite.RunAsync, H2LoadRun.Program.WhyMissing),
-        new(DotNextSuite.Name, $"puts vs. {Peer.DotNextDurable}", HasPeer: false, DotNextSuite.RunAsync, DotNextCluster.WhyMissing),
-        new(ScaleOutSuite.Name, "puts to nine nodes vs. three, each with a share of a core; needs root, and runs only if named",
-            HasPeer: false, ScaleOutSuite.RunAsync, ScaleOutSuite.WhyMissing, IsUsual: false),
-        new(LargeSuite.Name, "puts, pages, watches and memory with 10 GiB vs. 1 GiB; runs only if named",
-            HasPeer: false, LargeSuite.RunAsync, IsUsual: false),
-        new(MergedSuite.Name, "puts and small ranges on 64 shards merged down to 8 vs. 8 from the start; runs only if named",
-            HasPeer: false, MergedSuite.RunAsync, IsUsual: false),
-        new(SecureSuite.Name, "puts and gets with TLS and tokens, vs. etcd and vs. plaintext; needs etcd 3.5, and runs only if named",
-            HasPeer: true, SecureSuite.RunAsync, IsUsual: false),
-        new(GrpcSuite.SecureOnShards, "like grpc-shards, with TLS and tokens; needs etcd 3.5, and runs only if named", HasPeer: true,
-            (settings, progress, stop) => GrpcSuite.RunOnShardsAsync(settings, progress, isSecure: true, stop), IsUsual: false),
-        new(KubernetesSuite.Secure, "like kubernetes, with TLS and tokens; needs etcd 3.5, and runs only if named", HasPeer: true,
-            (settings, progress, stop) => KubernetesSuite.RunAsync(settings, progress, isSecure: true, stop), IsUsual: false),
-        new(ClientSuite.Name, "puts and gets through the C# client vs. that of 1.2 and dotnet-etcd; runs only if named", HasPeer: true,
-            (settings, progress, stop) => ClientSuite.RunAsync(settings, progress, isSecure: false, stop), ClientSuite.WhyMissing,
-            IsUsual: false),
-        new(ClientSuite.Secure, "like client, with TLS and tokens; needs etcd 3.5, and runs only if named", HasPeer: true,
-            (settings, progress, stop) => ClientSuite.RunAsync(settings, progress, isSecure: true, stop), ClientSuite.WhyMissing,
-            IsUsual: false),
-        new(BackupSuite.Name, "size of a backup, and time to save it and restore it vs. etcd; needs etcd 3.5, and runs only if named",
-            HasPeer: true, BackupSuite.RunAsync, IsUsual: false),
-        new(BackupSuite.OfOrdered, "like backup, but with keys written in sorted order, which suits etcd best; runs only if named",
-            HasPeer: true, BackupSuite.RunOrderedAsync, IsUsual: false),
-        new(BackupSuite.OfManyKeys, "time and memory to save and restore 2 million small keys; runs only if named",
-            HasPeer: false, BackupSuite.RunManyKeysAsync, IsUsual: false),
-        new(BackupSuite.OfGibibyte, "time and memory to save and restore 1 GiB; runs only if named",
-            HasPeer: false, BackupSuite.RunGibibyteAsync, IsUsual: false),
-        new(BackupSuite.OfGrowth, "time and memory to save and restore 10 million keys vs. 1 million; runs only if named",
-            HasPeer: false, BackupSuite.RunGrowthAsync, IsUsual: false),
-        new(BackupLoadSuite.Name, "write throughput during a full backup, and lag of a continuous backup; runs only if named",
-            HasPeer: false, BackupLoadSuite.RunAsync, IsUsual: false),
-        new(RecoverySuite.Name, "time to recover from the loss of two of three nodes; runs only if named",
-            HasPeer: false, RecoverySuite.RunAsync, IsUsual: false),
-        new(ChecksSuite.Name, "cost of replica checks, and time to detect a mismatch; runs only if named",
-            HasPeer: false, ChecksSuite.RunAsync, IsUsual: false),
-    ];
-
     private static readonly Argument<string[]> s_benches = new("bench")
     {
         Arity = ArgumentArity.ZeroOrMore,
         Description = "The benchmarks to run. By default, all of these run unless noted otherwise:\n"
-            + string.Join('\n', s_suites.Select(suite => $"{suite.Name}: {suite.Description}")),
+            + string.Join('\n', BenchCatalog.All.Select(suite => suite.HelpLine)),
     };
 
     private static readonly Option<string> s_peer =
@@ -209,11 +142,12 @@ internal static class BenchCompareVerb
 
     private static Suite[] SuitesOf(string[] names)
     {
-        string? unknown = names.FirstOrDefault(name => s_suites.All(suite => suite.Name != name));
-        if (unknown is not null) throw new CommandException(ExitCode.Usage, $"there is no bench '{unknown}'; there are {string.Join(", ", s_suites.Select(suite => suite.Name))}");
-        foreach (Suite named in s_suites.Where(suite => names.Contains(suite.Name)))
+        string? unknown = names.FirstOrDefault(name => BenchCatalog.All.All(suite => suite.Name != name));
+        string known = string.Join(", ", BenchCatalog.All.Select(suite => suite.Name));
+        if (unknown is not null) throw new CommandException(ExitCode.Usage, $"there is no bench '{unknown}'; there are {known}");
+        foreach (Suite named in BenchCatalog.All.Where(suite => names.Contains(suite.Name)))
             if (named.WhyMissing?.Invoke() is { } why) throw new CommandException(ExitCode.Usage, why);
-        return [.. s_suites.Where(suite => names.Length == 0 ? suite.IsUsual : names.Contains(suite.Name))];
+        return [.. BenchCatalog.All.Where(suite => names.Length == 0 ? suite.IsUsual : names.Contains(suite.Name))];
     }
 
     private static DirectoryInfo MakeDirectory(string? wanted)
@@ -263,11 +197,4 @@ internal static class BenchCompareVerb
     }
 
     private static double LoadAverage() => double.Parse(File.ReadAllText("/proc/loadavg").Split(' ')[0], CultureInfo.InvariantCulture);
-
-    /// <summary>One bench.</summary>
-    /// <param name="WhyMissing">Says which program the bench lacks, or returns null.</param>
-    /// <param name="IsUsual">Whether it runs when no bench is named.</param>
-    private sealed record Suite(
-        string Name, string Description, bool HasPeer, Func<CompareSettings, StepProgress, CancellationToken, Task<BenchOutput>> Run,
-        Func<string?>? WhyMissing = null, bool IsUsual = true);
 }

@@ -18,7 +18,7 @@ internal sealed class MassExpiry(int keysOfLease, int shards) : BadDay(NameOf(ke
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
     private static readonly TimeSpan LookInterval = TimeSpan.FromMilliseconds(100);
 
-    public override string Title => "200,000 keys expire, by keys of a lease and shards: at most 5 times one shard's CPU, no failed call";
+    public override string Title => "200,000 keys expire, by keys per lease and shards: at most 5 times one shard's CPU, no failed call";
 
     public override IReadOnlyList<string> Columns => [Left, Seconds, Cpu, Failed];
 

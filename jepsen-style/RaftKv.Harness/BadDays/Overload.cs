@@ -27,7 +27,7 @@ internal sealed class Overload(CallKind kind)
     private static readonly TimeSpan Crowded = TimeSpan.FromSeconds(7);
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(5);
 
-    public override string Title => "Ten times the clients that saturate it: 0.7 of the peak rate, and normal latency 5 s after they leave";
+    public override string Title => "Tenfold overload: 0.7 of the peak rate remains, and latency is normal 5 s after it ends";
 
     public override IReadOnlyList<string> Columns => [Clients, Peak, Share, Failed, Afterwards];
 

@@ -21,7 +21,7 @@ internal sealed class SickNode(int members, Sickness? sickness, bool hitsLeader)
     private static readonly TimeSpan Grace = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan Measured = TimeSpan.FromSeconds(5);
 
-    public override string Title => "One sick node or link: the first 10 s, then 5 s with no failed call and at most 3 times the usual p99";
+    public override string Title => "One node or link is sick: after 10 s, no call fails and the p99 is at most 3 times the usual";
 
     public override IReadOnlyList<string> Columns => [FailedAtFirst, Slowest, Failed, P99, EndedLeases];
 

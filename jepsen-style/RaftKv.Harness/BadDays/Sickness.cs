@@ -9,25 +9,33 @@ using RaftKv.Harness.Faults;
 namespace RaftKv.Harness.BadDays;
 
 /// <summary>A kind of fault that one node or link can have.</summary>
+/// <param name="Summary">What happens, as the manual shows it.</param>
 /// <param name="Make">Gets the node at the other end, in case the fault is of one link.</param>
 /// <param name="IsOfOneLink">Whether both ends count as healthy, so that clients keep calling them.</param>
 internal sealed record Sickness(
-    string Name, Func<HarnessNode, LeaderFault> Make, FaultNeeds Needs = FaultNeeds.Nothing, bool IsOfOneLink = false)
+    string Name, string Summary, Func<HarnessNode, LeaderFault> Make, FaultNeeds Needs = FaultNeeds.Nothing, bool IsOfOneLink = false)
 {
-    private static readonly TimeSpan Delay = TimeSpan.FromMilliseconds(200);
+    private const int DelayMillis = 200;
+
+    private static readonly TimeSpan Delay = TimeSpan.FromMilliseconds(DelayMillis);
 
     public static IReadOnlyList<Sickness> All { get; } =
     [
-        new("kill", _ => new LeaderKill()),
-        new("pause", _ => new LeaderPause()),
-        new("stutter", _ => new Stutter()),
-        new("isolate", _ => new LeaderIsolation()),
-        new("slow-network", _ => new BadLinks(new LinkState(Delay: Delay), (cluster, node) => cluster.LinksOf(node))),
-        new("cut-link", other => BadLinks.Between(other, LinkState.Cut), IsOfOneLink: true),
-        new("one-way-link", other => new BadLinks(LinkState.Cut, (cluster, node) => [cluster.LinkBetween(node, other)]), IsOfOneLink: true),
-        new("slow-link", other => BadLinks.Between(other, new LinkState(Delay: Delay)), IsOfOneLink: true),
-        new("slow-disk", _ => new SlowSyncs(Delay), FaultNeeds.Root | FaultNeeds.Strace),
-        new("hung-disk", _ => new LeaderDiskHang(), FaultNeeds.Root | FaultNeeds.Image),
+        new("kill", "The process gets SIGKILL.", _ => new LeaderKill()),
+        new("pause", "The process gets SIGSTOP.", _ => new LeaderPause()),
+        new("stutter", "SIGSTOP and SIGCONT let the process run for only 50 ms of every 300 ms.", _ => new Stutter()),
+        new("isolate", "The node is cut off from all others.", _ => new LeaderIsolation()),
+        new("slow-network", $"All of the node's links take {DelayMillis} ms in each direction.",
+            _ => new BadLinks(new LinkState(Delay: Delay), (cluster, node) => cluster.LinksOf(node))),
+        new("cut-link", "The node's link to one follower is cut in both directions.",
+            other => BadLinks.Between(other, LinkState.Cut), IsOfOneLink: true),
+        new("one-way-link", "The node cannot send to one follower, but still hears it.",
+            other => new BadLinks(LinkState.Cut, (cluster, node) => [cluster.LinkBetween(node, other)]), IsOfOneLink: true),
+        new("slow-link", $"The node's link to one follower takes {DelayMillis} ms in each direction.",
+            other => BadLinks.Between(other, new LinkState(Delay: Delay)), IsOfOneLink: true),
+        new("slow-disk", $"Each of the node's syncs takes {DelayMillis} ms longer.",
+            _ => new SlowSyncs(Delay), FaultNeeds.Root | FaultNeeds.Strace),
+        new("hung-disk", "The node's file system is frozen.", _ => new LeaderDiskHang(), FaultNeeds.Root | FaultNeeds.Image),
     ];
 
     /// <summary>

@@ -72,7 +72,8 @@ internal sealed class ClockJumpFault() : ClockFault("clock-jump", FaultTrack.Clo
 }
 
 /// <summary>A node's wall clock moves forward and back.</summary>
-internal sealed class ClockStrobeFault() : ClockFault("clock-strobe", FaultTrack.Clock, "a node's wall clock jumps to and fro, some times a second", bendsAll: false)
+internal sealed class ClockStrobeFault()
+    : ClockFault("clock-strobe", FaultTrack.Clock, "a node's wall clock jumps back and forth several times a second", bendsAll: false)
 {
     private const int LeastMillis = 500;
     private const int MostMillis = 60_000;
@@ -178,7 +179,8 @@ internal sealed class ClockRateFault() : ClockFault("clock-rate", FaultTrack.Clo
 /// One thing differs from a virtual machine. Waits in the kernel use the machine's own clock, so timers that became due meanwhile fire at
 /// once. (A suspended laptop's CLOCK_BOOTTIME does count the time. For a node that is the same as <see cref="PauseFault"/>.)
 /// </remarks>
-internal sealed class SuspendFault() : ClockFault("suspend", FaultTrack.Process, "a node stands still, and its clocks with it: as a virtual machine that is held", bendsAll: true)
+internal sealed class SuspendFault()
+    : ClockFault("suspend", FaultTrack.Process, "a node and its clocks stop, like a suspended virtual machine", bendsAll: true)
 {
     /// <summary>It stands still for longer than its clocks lose, so that none goes back.</summary>
     private static readonly TimeSpan s_margin = TimeSpan.FromMilliseconds(50);

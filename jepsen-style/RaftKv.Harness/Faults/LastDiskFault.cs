@@ -7,7 +7,8 @@ namespace RaftKv.Harness.Faults;
 /// comes back last. If a write was acknowledged that no majority had synced, it is on that disk alone.
 /// </summary>
 internal sealed class LastDiskFault() : Fault(
-    "last-disk", FaultTrack.Process, "all disks but one stand still, then the power of all nodes fails; the node of that one comes back last", FaultNeeds.Root | FaultNeeds.Image)
+    "last-disk", FaultTrack.Process, "all disks but one hang, and then all nodes lose power; the node with the working disk restarts last",
+    FaultNeeds.Root | FaultNeeds.Image)
 {
     /// <summary>Shorter than the time after which a node with a stalled disk gives up its leaderships.</summary>
     private static readonly TimeSpan s_standstill = TimeSpan.FromMilliseconds(400);

@@ -36,7 +36,8 @@ internal abstract class LoadFault(string name, string summary) : Fault(name, Fau
 /// Small puts would not reach that limit. They use up the node's processors first, and then the clients wait. Only one of the large values
 /// is stored, because none may replace another. Otherwise a small disk would be full before the run is over.
 /// </remarks>
-internal sealed class OverloadFault() : LoadFault("overload", "clients send a node twice what may wait in a shard, all at the same moment: it must refuse the rest")
+internal sealed class OverloadFault()
+    : LoadFault("overload", "clients send twice as much at once as a shard may queue: the node must refuse the excess")
 {
     private const int Clients = 128;
     private const int ValueBytes = 256 << 10;
@@ -108,7 +109,8 @@ internal sealed class OverloadFault() : LoadFault("overload", "clients send a no
 }
 
 /// <summary>Puts values of the largest allowed size, which a node must take, and values with one byte more, which it must refuse.</summary>
-internal sealed class HugeValuesFault() : LoadFault("huge-values", "values as long as a node takes them, and a byte longer, which it must refuse")
+internal sealed class HugeValuesFault()
+    : LoadFault("huge-values", "clients put the largest allowed values, and values one byte larger, which must be refused")
 {
     private const int Keys = 4;
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(300);

@@ -30,7 +30,8 @@ internal sealed class KillFault(string name, string summary, Func<FaultScene, IE
 }
 
 /// <summary>A node is ended by SIGTERM and restarted. It hands over its leaderships before it ends.</summary>
-internal sealed class StopFault() : Fault("stop", FaultTrack.Process, "SIGTERM to the busiest leader, started again: leaderships are handed over")
+internal sealed class StopFault()
+    : Fault("stop", FaultTrack.Process, "the busiest leader gets SIGTERM, transfers its leaderships and is restarted")
 {
     /// <summary>A node must end within nine seconds, whatever holds it up.</summary>
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(15);

@@ -39,7 +39,9 @@ internal sealed class CpuQuotaFault() : Fault("cpu-quota", FaultTrack.Process, "
 /// it. The memory it already has does not count, so the limit does not depend on its size. If the node stays below the limit for half of
 /// the time, the limit is lowered to what it has taken. A killed node is restarted outside the control group.
 /// </summary>
-internal sealed class MemoryLimitFault() : Fault("memory-limit", FaultTrack.Process, "a node gets a little more memory than it has, and no more: it makes do, or is killed", FaultNeeds.Root | FaultNeeds.ControlGroups)
+internal sealed class MemoryLimitFault() : Fault(
+    "memory-limit", FaultTrack.Process, "a node's memory is limited to a little more than it uses: it copes, or is killed",
+    FaultNeeds.Root | FaultNeeds.ControlGroups)
 {
     private const int LeastKibi = 512;
     private const int MostKibi = 8 * 1024;
@@ -173,7 +175,7 @@ internal sealed class DescriptorsFault() : Fault("descriptors", FaultTrack.Proce
 /// environment variables once, at the start, and expects hexadecimal numbers. The runtime also names the pool's threads, so they can be
 /// counted.
 /// </remarks>
-internal sealed class ThreadPoolFault() : Fault("thread-pool", FaultTrack.Process, "a node has two threads only to serve all its clients")
+internal sealed class ThreadPoolFault() : Fault("thread-pool", FaultTrack.Process, "a node has only two threads to serve all its clients")
 {
     private const int Threads = 2;
     private const string WorkerName = ".NET TP Worker";

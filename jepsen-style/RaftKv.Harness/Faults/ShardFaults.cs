@@ -32,7 +32,7 @@ internal abstract class ChangeFault(string name, FaultTrack track, string summar
 }
 
 /// <summary>Cuts a shard in the middle. The busiest one is taken, so that clients have requests under way in it.</summary>
-internal sealed class SplitFault() : ChangeFault("split", FaultTrack.Split, "one of the busiest shards is cut in two", leastNodes: 1)
+internal sealed class SplitFault() : ChangeFault("split", FaultTrack.Split, "one of the busiest shards splits in the middle", leastNodes: 1)
 {
     /// <summary>The shard of one hot key would soon be too narrow for a cut.</summary>
     private const int MostCutsForLoad = 8;

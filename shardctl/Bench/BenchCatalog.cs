@@ -1,0 +1,135 @@
+using System.Collections.Immutable;
+using RaftKv.Bench;
+using RaftKv.Shardctl.Bench.Servers;
+using RaftKv.Shardctl.Bench.Suites;
+
+namespace RaftKv.Shardctl.Bench;
+
+/// <summary>One benchmark of <c>bench compare</c>.</summary>
+/// <param name="Description">Its workload, as the help and the manual show it.</param>
+/// <param name="HasPeer">Whether it also measures the system that <c>--peer</c> selects.</param>
+/// <param name="WhyMissing">Says which program the benchmark lacks, or returns null.</param>
+/// <param name="IsUsual">Whether it runs when no benchmark is named.</param>
+internal sealed record Suite(
+    string Name, string Description, bool HasPeer, Func<CompareSettings, StepProgress, CancellationToken, Task<BenchOutput>> Run,
+    Func<string?>? WhyMissing = null, bool IsUsual = true)
+{
+    public string HelpLine => $"{Name}: {Description}{(HasPeer ? " Uses --peer." : "")}{(IsUsual ? "" : " Runs only if named.")}";
+}
+
+/// <summary>All benchmarks of <c>bench compare</c>, in the order in which they run.</summary>
+internal static class BenchCatalog
+{
+    public static ImmutableArray<Suite> All { get; } =
+    [
+        new(PutsSuite.Name, "Puts from 64 and 256 clients, with and without idempotency keys. RaftKv is called over HTTP.",
+            HasPeer: true, PutsSuite.RunAsync),
+        new(GetsSuite.Name, "Linearizable gets from 64 and 256 clients. RaftKv is called over HTTP.",
+            HasPeer: true, GetsSuite.RunAsync),
+        new(GrpcSuite.Puts, "Puts from 64 and 256 clients, through etcd's API on both systems.",
+            HasPeer: true, GrpcSuite.RunPutsAsync),
+        new(GrpcSuite.Gets, "Linearizable gets from 64 and 256 clients, through etcd's API on both systems.",
+            HasPeer: true, GrpcSuite.RunGetsAsync),
+        new(PrefixSuite.Name, "The time and memory that one client's read of --prefix-keys keys in a single Range takes.",
+            HasPeer: true, PrefixSuite.RunAsync),
+        new(MemorySuite.Name,
+            "Resident memory after --memory-keys keys are written once and read at random from every server. It has one round.",
+            HasPeer: true, MemorySuite.RunAsync),
+        new(ShardsSuite.Name, "Puts from 256 clients to 64 shards, compared with one shard.",
+            HasPeer: false, ShardsSuite.RunAsync),
+        new(SequenceSuite.Name, "The cost of revisions=cluster, compared with revisions=shard, on 8 and 64 shards.",
+            HasPeer: false, SequenceSuite.RunAsync),
+        new(GrpcSuite.OnShards, "Puts and gets from 256 clients through etcd's API, on 8 shards.",
+            HasPeer: true, (settings, progress, stop) => GrpcSuite.RunOnShardsAsync(settings, progress, isSecure: false, stop)),
+        new(KubernetesSuite.Name,
+            "On 8 shards, 256 clients put 2 to 8 KiB, conditional on the key's revision, to 20 prefixes of 1,000 keys. Each prefix has "
+            + "a watcher, and one prefix per second is listed in pages of 500.",
+            HasPeer: true, (settings, progress, stop) => KubernetesSuite.RunAsync(settings, progress, isSecure: false, stop)),
+        new(PagesSuite.Name, "A list of 1,000,000 keys at one revision in pages of 500, compared with 100,000 keys, on one shard and on 8.",
+            HasPeer: false, PagesSuite.RunAsync),
+        new(KillsSuite.OfSequencer, "How long writes to all shards stop after kill -9 of the sequencer's node, --kills times.",
+            HasPeer: false, KillsSuite.RunSequencerAsync),
+        new(IdleSuite.Name, "The CPU and memory of a new cluster with 64 shards and no clients.",
+            HasPeer: true, IdleSuite.RunAsync),
+        new(KillsSuite.Name, "How long writes stop after kill -9 of a leader in a cluster with 8 shards, --kills times.",
+            HasPeer: true, KillsSuite.RunAsync),
+        new(AllocationsSuite.Name, "Bytes allocated per put with 64 clients, with and without 63 idle shards. It uses revisions=shard.",
+            HasPeer: false, AllocationsSuite.RunAsync),
+        new(WatchersSuite.Name,
+            "Event latency when --watchers clients watch a key that gets 1,000 puts of 8 bytes per second. A second run adds a watcher "
+            + "that never reads.",
+            HasPeer: true, WatchersSuite.RunAsync),
+        new(IdleWatchersSuite.Name, "Resident memory when --idle-watchers clients each watch their own key. Every round has a new cluster.",
+            HasPeer: true, IdleWatchersSuite.RunAsync),
+        new(LeasesSuite.Name, "The CPU time to renew --leases leases every 10 seconds, spread evenly over time. Their TTL is 30 seconds.",
+            HasPeer: true, LeasesSuite.RunAsync),
+        new(QueueSuite.Name, "One server's CPU time for a queue's first key after 100,000 deletes, and for a lock after as many holders.",
+            HasPeer: true, QueueSuite.RunAsync),
+        new(RangesSuite.Name,
+            "One server's CPU time for ranges of frequently overwritten values and of large values, and that of three nodes for every "
+            + "kind of call, with 200,000 keys on 1, 8 and 64 shards.",
+            HasPeer: true, RangesSuite.RunAsync),
+        new(CatchUpSuite.Name, "One server's CPU time when 200 watchers resume from 10,000 revisions in the past.",
+            HasPeer: true, CatchUpSuite.RunAsync),
+        new(MixedSuite.Name, "256 clients mix puts with 95% and 50% gets. Put latency is also reported separately.",
+            HasPeer: true, MixedSuite.RunAsync),
+        new(ValuesSuite.Name, "64 clients put values of 4 KiB and 64 KiB to 1,000 keys.",
+            HasPeer: true, ValuesSuite.RunAsync),
+        new(LoadedSuite.Name, "256 clients put to a store with --loaded-keys keys, compared with an empty store.",
+            HasPeer: false, LoadedSuite.RunAsync),
+        new(H2LoadSuite.Name, "h2load, from Debian's nghttp2-client, puts and gets one key through etcd's API.",
+            HasPeer: true, H2LoadSuite.RunAsync, H2LoadRun.Program.WhyMissing),
+        new(DotNextSuite.Name, $"Puts compared with {Peer.DotNextDurable}, regardless of --peer.",
+            HasPeer: false, DotNextSuite.RunAsync, DotNextCluster.WhyMissing),
+        new(ScaleOutSuite.Name,
+            "Puts on nine nodes, compared with three. Each node gets two shards, --clients clients (default 64) and --node-percent "
+            + "percent of a core. Needs root.",
+            HasPeer: false, ScaleOutSuite.RunAsync, ScaleOutSuite.WhyMissing, IsUsual: false),
+        new(LargeSuite.Name,
+            "Puts, pages, watch latency and memory with --large-mib MiB of 4 KiB values, compared with a tenth as much. Needs five "
+            + "times that much free disk space.",
+            HasPeer: false, LargeSuite.RunAsync, IsUsual: false),
+        new(MergedSuite.Name,
+            "Puts from 256 clients and ranges of 10 keys from 24, after 64 shards with 200,000 keys have merged down to 8, compared "
+            + "with 8 shards from the start.",
+            HasPeer: false, MergedSuite.RunAsync, IsUsual: false),
+        new(SecureSuite.Name,
+            "Puts and gets over gRPC with TLS and a user's token, also compared with RaftKv without them. Needs etcd 3.5.",
+            HasPeer: true, SecureSuite.RunAsync, IsUsual: false),
+        new(GrpcSuite.SecureOnShards, "Like grpc-shards, with TLS and a user's token on both systems. Needs etcd 3.5.",
+            HasPeer: true, (settings, progress, stop) => GrpcSuite.RunOnShardsAsync(settings, progress, isSecure: true, stop),
+            IsUsual: false),
+        new(KubernetesSuite.Secure, "Like kubernetes, with TLS and a user's token on both systems. Needs etcd 3.5.",
+            HasPeer: true, (settings, progress, stop) => KubernetesSuite.RunAsync(settings, progress, isSecure: true, stop),
+            IsUsual: false),
+        new(ClientSuite.Name,
+            "64 and 256 callers share one C# client for puts and linearizable gets, compared with the client of release 1.2 on the same "
+            + "nodes, and with dotnet-etcd on etcd.",
+            HasPeer: true, (settings, progress, stop) => ClientSuite.RunAsync(settings, progress, isSecure: false, stop),
+            ClientSuite.WhyMissing, IsUsual: false),
+        new(ClientSuite.Secure, "Like client, with TLS and a user's token on both systems. Needs etcd 3.5.",
+            HasPeer: true, (settings, progress, stop) => ClientSuite.RunAsync(settings, progress, isSecure: true, stop),
+            ClientSuite.WhyMissing, IsUsual: false),
+        new(BackupSuite.Name, "The size of a backup of 1,000,000 keys, and the time to save and restore it. Needs etcd 3.5.",
+            HasPeer: true, BackupSuite.RunAsync, IsUsual: false),
+        new(BackupSuite.OfOrdered, "Like backup, but with keys written in sorted order, which lets etcd start much faster.",
+            HasPeer: true, BackupSuite.RunOrderedAsync, IsUsual: false),
+        new(BackupSuite.OfManyKeys, "The time and memory to save and restore 2,000,000 keys with 100-byte values.",
+            HasPeer: false, BackupSuite.RunManyKeysAsync, IsUsual: false),
+        new(BackupSuite.OfGibibyte, "The time and memory to save and restore 1 GiB of 1 KiB values.",
+            HasPeer: false, BackupSuite.RunGibibyteAsync, IsUsual: false),
+        new(BackupSuite.OfGrowth,
+            "The time and memory to save and restore 10,000,000 keys, compared with 1,000,000. Needs 8 GiB of free disk space.",
+            HasPeer: false, BackupSuite.RunGrowthAsync, IsUsual: false),
+        new(BackupLoadSuite.Name,
+            "64 clients put to three nodes with 1,000,000 keys: without a backup, during repeated full backups, and during a continuous "
+            + "backup, whose lag is measured too.",
+            HasPeer: false, BackupLoadSuite.RunAsync, IsUsual: false),
+        new(RecoverySuite.Name, "The time to recover after three nodes with 1,000,000 keys lose their leader and a follower under load.",
+            HasPeer: false, RecoverySuite.RunAsync, IsUsual: false),
+        new(ChecksSuite.Name,
+            "The share of replica checks in the log while 64 clients put, and the time to detect a follower that restarts with an "
+            + "altered chain hash.",
+            HasPeer: false, ChecksSuite.RunAsync, IsUsual: false),
+    ];
+}
