@@ -9,6 +9,9 @@ public sealed class ProjectReferenceTests
 
     private const string Prefix = "RaftKv.";
 
+    /// <summary>The samples share the row <c>samples/*</c>, which lists the references of all of them.</summary>
+    private const string SamplesRow = "*";
+
     /// <summary>What each project references, by the table of the house: rows "| `node/RaftKv.Kv` | what is in it | MultiRaft, Contracts |".</summary>
     private static readonly Dictionary<string, string[]> House = Repository.ReadLines(Map)
         .SkipWhile(line => line != "## Projects").Skip(1).TakeWhile(line => !line.StartsWith('#'))
@@ -28,17 +31,22 @@ public sealed class ProjectReferenceTests
     private sealed record Project(string Name, string Path, string[] References, bool UsesAspNet)
     {
         public bool IsTest => Name.EndsWith(TestsSuffix, StringComparison.Ordinal);
+
+        public string Row => Path.StartsWith("samples/", StringComparison.Ordinal) ? SamplesRow : Name;
     }
 
     private static readonly Project[] Projects = [.. Repository.TextFiles.Where(p => p.EndsWith(".csproj", StringComparison.Ordinal)).Select(Load)];
 
     [Fact]
     public void The_table_of_the_house_has_every_project_and_no_other() =>
-        Assert.Equal(Projects.Where(p => !p.IsTest).Select(p => p.Name).Order(StringComparer.Ordinal), House.Keys.Order(StringComparer.Ordinal));
+        Assert.Equal(
+            Projects.Where(p => !p.IsTest).Select(p => p.Row).Distinct().Order(StringComparer.Ordinal),
+            House.Keys.Order(StringComparer.Ordinal));
 
     [Fact]
     public void Every_project_references_what_the_table_says() =>
-        Assert.All(Projects.Where(p => !p.IsTest), p => Assert.Equal(House[p.Name].Order(StringComparer.Ordinal), p.References.Order(StringComparer.Ordinal)));
+        Assert.All(Projects.Where(p => !p.IsTest).GroupBy(p => p.Row), row => Assert.Equal(
+            House[row.Key].Order(StringComparer.Ordinal), row.SelectMany(p => p.References).Distinct().Order(StringComparer.Ordinal)));
 
     [Fact]
     public void A_test_project_is_named_after_a_project_it_references() =>
