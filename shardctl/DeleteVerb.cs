@@ -15,10 +15,14 @@ internal static class DeleteVerb
         Option<ulong> ifRevision = KeyArgument.IfRevision("Delete");
         Option<string?> prefix = new("--prefix")
         {
-            Description = "Delete all keys with this prefix instead of a single key. Keys are deleted in batches, not atomically.",
+            Description = "Delete all keys with this non-empty prefix instead of a single key. "
+                + "Keys are deleted in batches, not atomically.",
             HelpName = "TEXT",
         };
-        Option<bool> dryRun = new("--dry-run") { Description = "With --prefix, count the keys without deleting them." };
+        Option<bool> dryRun = new("--dry-run")
+        {
+            Description = "With --prefix, count the keys without deleting them. A dry run does not check --fence.",
+        };
         Command command = new("del", "Delete a key, or all keys with a prefix. Exits with 4 if no key matches.")
         {
             prefix, dryRun, ifRevision,

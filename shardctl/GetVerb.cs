@@ -16,7 +16,7 @@ internal static class GetVerb
             HelpName = "linearizable|lease|stale",
             DefaultValueFactory = _ => "linearizable",
         };
-        Command command = new("get", "Print a key's value. With -o json, also print its revision.") { revision, consistency };
+        Command command = new("get", "Print a key's value. With '-o json', also print its revision.") { revision, consistency };
         KeyInput key = new(command);
         command.SetAction((result, cancellation) => RunAsync(result.Screen, result, key.Read(result).Key, new GetOptions(ConsistencyOf(result.GetValue(consistency)!), result.GetValue(revision)), cancellation));
         return command;

@@ -10,7 +10,7 @@ namespace RaftKv.Shardctl;
 internal static class KeyArgument
 {
     public static Option<ulong> IfRevision(string what) =>
-        Revision("--if-revision", $"{what} only if the key currently has this revision.");
+        Revision("--if-revision", $"{what} only if the key currently has this revision (compare-and-swap).");
 
     public static Option<ulong> Revision(string name, string description) => new(name)
     {

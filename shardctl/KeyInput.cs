@@ -19,7 +19,7 @@ internal sealed class KeyInput
 
     private readonly Option<string> _base64 = new("--key64")
     {
-        Description = "The key in base64url without padding, or in the base64: form that 'list' prints. Replaces the key argument.",
+        Description = "The key in base64url without padding, or in the 'base64:' form that 'list' prints. Replaces the key argument.",
         HelpName = "BASE64URL",
     };
 

@@ -10,8 +10,12 @@ namespace RaftKv.Shardctl;
 /// <summary><c>shardctl playground</c>: runs a cluster of real nodes on this machine, in the foreground.</summary>
 internal static class PlaygroundVerb
 {
-    private static readonly Option<int> s_nodes =
-        new("--nodes") { CustomParser = GlobalOptions.WholeNumber, Description = "Number of nodes. [default: 3]", HelpName = "N" };
+    private static readonly Option<int> s_nodes = new("--nodes")
+    {
+        CustomParser = GlobalOptions.WholeNumber,
+        Description = "Number of nodes. 2 is rejected, because two nodes cannot tolerate any failure. [default: 3]",
+        HelpName = "N",
+    };
     private static readonly Option<int> s_shards =
         new("--shards") { CustomParser = GlobalOptions.WholeNumber, Description = "Number of shards. [default: 1]", HelpName = "N" };
     private static readonly Option<int> s_replicas = new("--replicas")

@@ -16,7 +16,8 @@ internal sealed record BackupPlace(string Location, IBackupStore Store, string? 
 
     public static readonly Option<string> KeyFile = new Option<string>("--key-file")
     {
-        Description = $"File with the backup's encryption key: {KeyBytes} random bytes, either raw, in hex or in base64.",
+        Description = $"File with the backup's encryption key: {KeyBytes} random bytes, either raw, in hex or in base64. "
+            + "With this option, unencrypted backup files are rejected.",
         HelpName = "FILE",
     }.AsPath();
 

@@ -34,11 +34,15 @@ internal static class BackupVerb
     private static readonly Option<long?> s_logEvery =
         Amount(
             "--log-every", "TIME",
-            "Interval between incremental backups (logs). A disaster loses about one interval of writes. [default: 10s]", Quantity.Millis,
-            Second / 10, 3_600 * Second);
+            "Interval between incremental backups (logs). A disaster loses about one interval of writes. "
+                + "The agent writes one sooner when changes reach 64 MiB. [default: 10s]",
+            Quantity.Millis, Second / 10, 3_600 * Second);
 
-    private static readonly Option<bool> s_live =
-        new("--live") { Description = "Also compare the latest backup with the running cluster, for keys that have not changed since." };
+    private static readonly Option<bool> s_live = new("--live")
+    {
+        Description = "Also compare the backup with the running cluster, which is read without a rate limit. "
+            + "Every key that has not changed since the latest backup must match.",
+    };
 
     public static Command Create() => new("backup", "Back up a cluster's keys, leases, users and settings, and verify backups.")
     {
@@ -46,7 +50,7 @@ internal static class BackupVerb
             "save", "Take one full backup, consistent at a single revision.", SaveAsync,
             [s_rate, DestinationName.Option, .. GlobalOptions.All]),
         Verb(
-            "run", "Back up every change until stopped, for point-in-time restore.", RunAsync,
+            "run", "Run the backup agent, which backs up every change and deletes expired files until you stop it.", RunAsync,
             [s_keep, s_baseEvery, s_logEvery, s_rate, DestinationName.Option, .. GlobalOptions.All]),
         Verb("list", "Show the time ranges that a backup can restore.", ListAsync, [BackupPlace.ClusterId, GlobalOptions.Output]),
         Verb(

@@ -52,7 +52,7 @@ internal static class DestinationName
     {
         Option<string> option = new("--name")
         {
-            Description = "The name under which the cluster monitors this destination. [default for 'run': its location]",
+            Description = "The name under which the cluster monitors this destination. [default: for 'run', its location]",
             HelpName = "NAME",
         };
         option.Validators.Add(static result =>

@@ -10,7 +10,7 @@ namespace RaftKv.Shardctl.Backup;
 internal static class ForgetVerb
 {
     private static readonly Argument<string> s_name =
-        new("NAME") { Description = "The destination's name, as 'shardctl status' shows it." };
+        new("NAME") { Description = "The destination's name, as 'shardctl status' shows it. An unknown name exits with 6." };
 
     public static Command Create()
     {

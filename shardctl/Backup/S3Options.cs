@@ -42,12 +42,15 @@ internal static class S3Options
 
     private static readonly Option<string> s_credentials = new Option<string>("--s3-credentials-file")
     {
-        Description = "A file with aws_access_key_id and aws_secret_access_key. [env: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY]",
+        Description = "A file with a single profile in the format of '~/.aws/credentials'. It is read again before every request. "
+            + "[env: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN]",
         HelpName = "FILE",
     }.AsPath();
 
-    private static readonly Option<bool> s_instanceRole =
-        new("--s3-instance-role") { Description = "Get credentials from this machine's EC2 metadata service." };
+    private static readonly Option<bool> s_instanceRole = new("--s3-instance-role")
+    {
+        Description = "Get credentials from this machine's EC2 metadata service. Without this option, it is never contacted.",
+    };
 
     public static IReadOnlyList<Option> All { get; } = [s_endpoint, s_region, s_addressing, s_credentials, s_instanceRole];
 

@@ -16,7 +16,7 @@ internal static class BenchCompareVerb
     private static readonly Argument<string[]> s_benches = new("bench")
     {
         Arity = ArgumentArity.ZeroOrMore,
-        Description = "The benchmarks to run. By default, all of these run unless noted otherwise:\n"
+        Description = "The benchmarks to run. By default, all run except those that must be named.\n"
             + string.Join('\n', BenchCatalog.All.Select(suite => suite.HelpLine)),
     };
 
@@ -53,13 +53,13 @@ internal static class BenchCompareVerb
         BenchVerb.Whole("--large-mib", "MiB of values in the 'large' benchmark.", 10_240);
     private static readonly Option<double> s_scale = new("--scale")
     {
-        Description = "Multiplier for the number of keys or revisions in queue, ranges, catch-up, kubernetes, pages, the gets of "
-            + "sequence, and the backup and recovery benchmarks.",
+        Description = $"Multiplier of up to {CompareSettings.MaxScale} for the keys or revisions in 'queue', 'ranges', 'catch-up', "
+            + "'kubernetes', 'pages', 'merged', the gets of 'sequence', and the backup and recovery benchmarks.",
         HelpName = "FACTOR",
         DefaultValueFactory = _ => 1,
     };
 
-    private static readonly Option<bool> s_noKeyed = new("--no-keyed") { Description = "Skip the puts with idempotency keys." };
+    private static readonly Option<bool> s_noKeyed = new("--no-keyed") { Description = "Skip the runs with idempotency keys in 'puts'." };
     private static readonly Option<double> s_firstWarmUp =
         BenchVerb.Seconds(
             "--first-warm-up",
@@ -74,13 +74,13 @@ internal static class BenchCompareVerb
 
     private static readonly Option<string> s_connections =
         BenchVerb.Text(
-            "--connections", "Whether each client of a throughput benchmark has its own connection, or all share a few.", "own|shared|both",
-            "both");
+            "--connections", "Whether each client of a throughput benchmark has its own connection, or all share 8 (9 with many shards).",
+            "own|shared|both", "both");
 
     private static readonly Option<string> s_charts =
         new Option<string>("--charts")
         {
-            Description = "Directory for an SVG chart of each throughput benchmark.",
+            Description = "Directory for an SVG chart of each throughput benchmark's rate and p99 latency.",
             HelpName = "DIR",
         }.AsPath();
 

@@ -13,9 +13,9 @@ internal static class BenchVerb
     private const int SharedConnections = 8;
 
     private static readonly Option<string> s_target =
-        Text("--target", "The API to use: RaftKv's HTTP API, or etcd's gRPC API.", "raftkv|etcd", "raftkv");
+        Text("--target", "The API to use: RaftKv's HTTP API, or etcd's gRPC API, which both systems serve.", "raftkv|etcd", "raftkv");
     private static readonly Option<string> s_protocol =
-        Text("--protocol", "The HTTP version for --target raftkv.", "http1|http2", "http1");
+        Text("--protocol", "The HTTP version for '--target raftkv'.", "http1|http2", "http1");
     private static readonly Option<int> s_clients = Whole("--clients", "Number of clients, each with one request in flight.", 64);
     private static readonly Option<int> s_connections = new("--connections")
     {
@@ -30,7 +30,10 @@ internal static class BenchVerb
     private static readonly Option<double> s_seconds = Seconds("--seconds", "How long to measure.", 10);
     private static readonly Option<double> s_warmUp = Seconds("--warm-up", "Warm-up time before measuring.", 3);
     private static readonly Option<int> s_seed = Whole("--seed", "Random seed. The same seed generates the same requests.", 1);
-    private static readonly Option<bool> s_fill = new("--fill") { Description = "Write every key once before the run." };
+    private static readonly Option<bool> s_fill = new("--fill")
+    {
+        Description = "Write every key once before the run, so that gets find a value.",
+    };
     private static readonly Option<bool> s_idempotencyKeys = new("--idempotency-keys")
     {
         Description = "Send an idempotency key with every put. The cluster keeps each for 65 s, as it does for the C# client. RaftKv only.",
@@ -46,7 +49,7 @@ internal static class BenchVerb
         Command command = new(
             "bench",
             "Benchmark a running cluster, with connections spread evenly over the endpoints. "
-            + "'shardctl bench compare' starts its own RaftKv and etcd clusters instead.")
+            + "The keys that it writes start with 'bench-', and stay in the cluster.")
         {
             s_target, s_protocol, s_clients, s_connections, s_valueBytes, s_keys, s_reads, s_seconds, s_warmUp, s_seed, s_fill, s_idempotencyKeys, s_serverPids,
         };

@@ -47,8 +47,8 @@ internal static class ConfigVerb
         Argument<string?> name = new("name") { Description = "Print only this setting's value.", Arity = ArgumentArity.ZeroOrOne };
         Argument<string[]> pairs = new("name=value")
         {
-            Description = "Any of replicas=3 max-shard-size=1GiB split-load=20000 down-after=5m balance=on|off "
-                + "history=10m|until-compact history-revisions=10000 history-size=1GiB revisions=cluster|shard.",
+            Description = "Settings such as 'replicas=3', 'max-shard-size=1GiB', 'split-load=20000', 'down-after=5m', 'balance=on|off', "
+                + "'history=10m|until-compact', 'history-revisions=10000', 'history-size=1GiB' or 'revisions=cluster|shard'.",
             Arity = ArgumentArity.OneOrMore,
         };
         Option<bool> confirm =

@@ -10,7 +10,7 @@ internal static class NodeVerb
     private static readonly Option<bool> s_andHigher = new("--and-higher")
     {
         Description = "Include nodes with the same name but a higher numeric suffix: kv-3 also selects kv-4, kv-5 and so on. "
-            + "Succeeds even if none exists.",
+            + "Succeeds even if none exists. A dry run or timeout applies to each node separately.",
     };
 
     public static Command Create()

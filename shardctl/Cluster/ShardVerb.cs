@@ -20,7 +20,8 @@ internal static class ShardVerb
         Argument<ulong> shard = Subjects.Shard();
         Option<string> at = new("--at")
         {
-            Description = "The first hash of the new shard, in hex. You can omit trailing zeros, as 'status' does: c8 means c800…",
+            Description = "The first hash of the new shard, in up to 16 hex digits. "
+                + "You can omit trailing zeros, as 'status' does: c8 means c800…",
             HelpName = "HASH",
             CustomParser = Hash,
         };

@@ -27,7 +27,7 @@ internal static class LockVerb
         };
         Option<double?> wait = new("--wait")
         {
-            Description = "How long to wait for the lock before exiting with 6. Use 0 to fail immediately. [default: forever]",
+            Description = "How long to wait for the lock before exiting with 6. Use 0 to fail immediately. [default: no limit]",
             HelpName = "SECONDS",
             CustomParser = argument => GlobalOptions.DecimalNumber(argument),
         };

@@ -18,7 +18,7 @@ internal static class WatchVerb
         revision.Aliases.Add("--rev"); // As etcdctl has it.
         Option<string?> cluster = new("--cluster-identity")
         {
-            Description = "Fail unless this is the cluster that gave this identity. '-o json' prints it with each revision.",
+            Description = "Fail if the cluster was replaced since an earlier watch printed this identity in the JSON field 'cluster'.",
             HelpName = "IDENTITY",
         };
         Option<bool> previous = new("--prev") { Description = "Also show the value that was replaced or deleted." };

@@ -31,17 +31,18 @@ internal static class ExportVerb
     };
 
     private static readonly Option<ulong> s_revision =
-        KeyArgument.Revision("--revision", "Export the keys as they were at this revision, which the cluster's history must still have.");
+        KeyArgument.Revision("--revision", "Export the keys as they were at this revision. Fails once that revision is compacted.");
 
     private static readonly Option<string?> s_cluster = new("--cluster-identity")
     {
-        Description = "Fail unless this is the cluster that gave this identity. An interrupted export prints it with its cursor.",
+        Description = "Fail if the cluster was replaced since an interrupted export printed this identity with its cursor.",
         HelpName = "IDENTITY",
     };
 
     private static readonly Option<string?> s_backup = new Option<string?>("--from")
     {
-        Description = "Export from a backup or an etcd snapshot instead of a cluster.",
+        Description = "Export from a backup or an etcd snapshot instead of a cluster. "
+            + "This sorts the changes in the temporary directory, and cannot resume with --cursor.",
         HelpName = "BACKUP",
     }.AsPath();
 
@@ -60,7 +61,7 @@ internal static class ExportVerb
         }.AsPath();
         Option<bool> endMark = new("--end-mark")
         {
-            Description = "Append the trailer line {\"complete\":true} to a complete export, for import --require-end-mark.",
+            Description = "Append the trailer line {\"complete\":true} to a complete export, for 'import --require-end-mark'.",
         };
         KeyRange range = new();
         Command command = new("export", "Export keys and values as JSON Lines, one key per line. 'import' reads this format.")

@@ -8,13 +8,16 @@ namespace RaftKv.Shardctl.JsonLines;
 /// <summary><c>shardctl import FILE</c>: stores the keys of JSON lines, as <c>export</c> writes them.</summary>
 internal static class ImportVerb
 {
-    private static readonly Option<bool> s_ifAbsent = new("--if-absent") { Description = "Leave the keys that exist already unchanged." };
+    private static readonly Option<bool> s_ifAbsent = new("--if-absent") { Description = "Write only the keys that do not exist." };
 
     private static readonly Option<bool> s_withoutLeases =
         new("--without-leases") { Description = "Store keys that name a lease as permanent keys." };
 
-    private static readonly Option<bool> s_dryRun =
-        new("--dry-run") { Description = "Write nothing, and print what the import would do with each key." };
+    private static readonly Option<bool> s_dryRun = new("--dry-run")
+    {
+        Description = "Write nothing, and print the action for each key: 'create', 'overwrite', 'keep' or 'skip'. "
+            + "This needs permission to read the keys, and does not check whether you may write them.",
+    };
 
     public static Command Create()
     {
@@ -28,7 +31,7 @@ internal static class ImportVerb
         };
         Option<bool> requireEndMark = new("--require-end-mark")
         {
-            Description = "Fail unless the input ends with the trailer from export --end-mark. "
+            Description = "Fail unless the input ends with the trailer from 'export --end-mark'. "
                 + "Use this to detect a failed export in a pipe.",
         };
         Command command = new(

@@ -22,7 +22,8 @@ internal static class RecoverVerb
 
     private static readonly Option<string> s_lost = new("--lost")
     {
-        Description = "The nodes whose disks are lost. They must be powered off.",
+        Description = "The nodes whose disks are lost. They must be powered off. "
+            + "Omit this if no node is lost, but a majority of a shard's replicas have corrupt stores.",
         HelpName = "NAME,...",
     };
 

@@ -56,8 +56,10 @@ internal sealed record OpenedSource(string Name, string Description, SourcePin P
 /// <summary>Opens the SOURCE of a command line: one of our backups, or a snapshot of etcd. Throws <see cref="CommandException"/>.</summary>
 internal static class RestoreSources
 {
-    private static readonly Option<bool> s_noHash =
-        new("--no-hash") { Description = "Accept an etcd file that has no integrity hash, such as member/snap/db." };
+    private static readonly Option<bool> s_noHash = new("--no-hash")
+    {
+        Description = "Accept an etcd file that has no integrity hash, such as 'member/snap/db'. Corrupt values then go undetected.",
+    };
 
     public static IEnumerable<Option> ChoosingOptions => BackupSources.ChoosingOptions.Append(s_noHash);
 

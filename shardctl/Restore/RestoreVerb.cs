@@ -21,9 +21,10 @@ internal static class RestoreVerb
         DefaultValueFactory = _ => "n1=127.0.0.1:2380",
     };
 
-    private static readonly Option<int?> s_shards = Count("--shards", "Number of shards. [default: same as the source]");
+    private static readonly Option<int?> s_shards =
+        Count("--shards", "Number of shards, from 1 to 4096. [default: same as the source; 1 for etcd]");
     private static readonly Option<int?> s_replicas =
-        Count("--replicas", "Number of replicas per shard. [default: same as the source; 3 for etcd]");
+        Count("--replicas", "Number of replicas per shard. [default: same as the source (3 for etcd), capped at the number of nodes]");
     private static readonly Option<ulong?> s_continueAt = Revision(
         "--continue-at", "Declare that the source stopped at this revision. This skips the revision bump, so watches and leases continue.");
     private static readonly Option<ulong?> s_firstRevision =
@@ -35,7 +36,8 @@ internal static class RestoreVerb
     private static readonly Option<string> s_source =
         new Option<string>("--source")
         {
-            Description = "The location of the backup or snapshot on this host. [default: the location in the plan]",
+            Description = "The location of the backup or snapshot on this host. Its content must match the plan's digest. "
+                + "[default: the location in the plan]",
             HelpName = "PATH",
         }.AsPath();
 
@@ -77,7 +79,7 @@ internal static class RestoreVerb
     {
         Argument<string> plan =
             new Argument<string>("PLAN") { Description = "The plan file written by 'restore plan', or '-' for standard input." }.AsPath();
-        Command command = new("apply", "Build one node's data directory from a restore plan.")
+        Command command = new("apply", "Build one node's data directory from a restore plan, and print the command that starts the node.")
         {
             plan, s_name, s_directory, s_source, GlobalOptions.Output,
         };

@@ -18,7 +18,11 @@ internal static class ToEtcdVerb
 
     public static Command Create()
     {
-        Argument<string> source = RestoreSources.NewArgument(), file = new Argument<string>("FILE") { Description = "The snapshot to write." }.AsPath();
+        Argument<string> source = RestoreSources.NewArgument();
+        Argument<string> file = new Argument<string>("FILE")
+        {
+            Description = "The snapshot to write. It must not exist yet, and appears only once it is complete.",
+        }.AsPath();
         Command command =
             new("to-etcd", "Convert a backup into a snapshot that etcd can restore.") { source, file, s_reopen, GlobalOptions.Output };
         foreach (Option option in RestoreSources.ChoosingOptions) command.Options.Add(option);

@@ -11,7 +11,7 @@ internal static class AuthInitVerb
 
     private static readonly Option<string> s_passwordFile = new Option<string>("--password-file")
     {
-        Description = "File with the password for a new root user. If the file is missing, it is created with a random password.",
+        Description = "File with the password for a new root user. If the file is missing, a random password is saved in it and printed.",
         HelpName = "FILE",
     }.AsPath();
 

@@ -10,11 +10,16 @@ internal static class AuthVerb
 {
     private static readonly Argument<string> s_user =
         new("user") { Description = "The user to log in as. [default: the value of --user]", Arity = ArgumentArity.ZeroOrOne };
-    private static readonly Argument<string> s_age = new("duration") { Description = "A duration such as 30s or 5m, or 0 for no limit." };
-    private static readonly Argument<string> s_directory =
-        new Argument<string>("data-dir") { Description = "The data directory of any node, running or stopped." }.AsPath();
-    private static readonly Option<string> s_issuer =
-        new("--issuer") { Description = "The issuer URL, as it appears in the tokens.", HelpName = "URL" };
+    private static readonly Argument<string> s_age = new("duration") { Description = "A duration from 1s to 365d, or 0 for no limit." };
+    private static readonly Argument<string> s_directory = new Argument<string>("data-dir")
+    {
+        Description = "The data directory of any node, running or stopped. Read access is enough.",
+    }.AsPath();
+    private static readonly Option<string> s_issuer = new("--issuer")
+    {
+        Description = "The issuer URL, as it appears in the tokens. The command warns if it cannot fetch the issuer's keys.",
+        HelpName = "URL",
+    };
     private static readonly Option<string> s_audience =
         new("--audience") { Description = "The audience that tokens must be issued for.", HelpName = "TEXT" };
     private static readonly Option<string> s_claim =
@@ -33,15 +38,15 @@ internal static class AuthVerb
         recover.SetAction(line => Show(line.Screen, GlobalOptions.IsJson(line), RecoveryToken.From(line.GetValue(s_directory)!)));
         return new Command("auth", "Enable, disable and configure authentication, or log in.")
         {
-            Session.Verb(new("status", "Show the authentication settings."), async session =>
+            Session.Verb(new("status", "Show whether authentication is on, its settings and revoked certificates."), async session =>
                 session.Show(await session.AskAsync(users => users.GetAuthAsync()), SecurityJson.Readable.AuthInfo, Draw)),
             Session.Verb(
-                new("enable", "Enable authentication, and add the root user if it is missing.") { Secrets.FromInput },
+                new("enable", "Enable authentication, and add the root user if it is missing. All nodes must be up.") { Secrets.FromInput },
                 AuthEnabling.RunAsync),
             AuthInitVerb.Create(),
             Session.Verb(new("disable", "Disable authentication. Users and roles are kept."), session =>
                 session.ChangeAsync("authentication is off: every client that the nodes admit may do everything", users => users.DisableAuthAsync())),
-            Session.Verb(new("whoami", "Show which user you are authenticated as."), async session =>
+            Session.Verb(new("whoami", "Show your user name, credential type and roles."), async session =>
                 session.Show(await session.AskAsync(users => users.WhoAmIAsync()), SecurityJson.Readable.CallerInfo, Draw)),
             login,
             Session.Verb(new("rotate-key", "Replace the signing key, invalidating all tokens that it signed."), session =>

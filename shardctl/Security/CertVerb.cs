@@ -20,7 +20,7 @@ internal static class CertVerb
         new Argument<string>("dir") { Description = "The directory that holds the CA." }.AsPath();
     private static readonly Option<int> s_days = new("--days")
     {
-        Description = "Validity of the certificates in days.",
+        Description = "Validity of the certificates in days. They never outlive their CA.",
         HelpName = "N",
         CustomParser = GlobalOptions.WholeNumber,
         DefaultValueFactory = _ => 365,
@@ -33,13 +33,17 @@ internal static class CertVerb
     {
         Argument<string[]> nodes = Many(
             "node",
-            "NAME=HOST,… gives a node's name and the host names or addresses that clients use. "
-            + "NAME,NAME=… creates one certificate for several nodes.");
+            "'NAME=HOST,…' gives a node's name and the host names or addresses that clients use. "
+            + "'n1,n2,n3=*.kv.example' creates one certificate for several nodes, in the first node's subdirectory.");
         Argument<string[]> users = Many("user", "A user's name.");
         Argument<string[]> names = new("name")
         {
-            Description = "The subdirectories whose certificates to renew. [default: all]",
+            Description = "The subdirectories whose certificates to renew. [default: all of them]",
             Arity = ArgumentArity.ZeroOrMore,
+        };
+        Command dropCa = new("drop-ca", "Trust only the newest CA. Fails if a certificate in the directory is signed by an older one.")
+        {
+            s_directory,
         };
         return new Command("cert", "Create, renew and revoke node and user certificates.")
         {
@@ -64,7 +68,7 @@ internal static class CertVerb
                 IssueUsers(folder, line, line.GetValue(users)!);
                 return null;
             }),
-            Verb(new("renew", "Renew certificates, keeping their private keys.") { s_directory, names, s_days }, (folder, line) =>
+            Verb(new("renew", "Renew certificates, keeping their names and private keys.") { s_directory, names, s_days }, (folder, line) =>
             {
                 foreach (string name in line.GetValue(names) is [_, ..] named ? named : folder.Names) folder.Renew(name);
                 return "Copy each tls.crt to its node or user. Nodes take it within five seconds.";
@@ -75,7 +79,7 @@ internal static class CertVerb
                 folder.AddAuthority();
                 return "Copy ca.crt to every node and user. Then run 'cert renew'.";
             }),
-            Verb(new("drop-ca", "Trust only the newest CA.") { s_directory }, (folder, _) =>
+            Verb(dropCa, (folder, _) =>
             {
                 folder.DropOldAuthorities();
                 return "Copy ca.crt to every node and user. Nodes then close the connections of old certificates.";

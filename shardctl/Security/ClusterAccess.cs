@@ -12,7 +12,8 @@ internal sealed record ClusterAccess(ClientTls? Tls, ClientCredential? Credentia
 
     public static readonly Option<string> TlsDirectory = new Option<string>("--tls-dir")
     {
-        Description = $"Use TLS with the ca.crt, tls.crt and tls.key in this directory. [env: {DirectoryVariable}]",
+        Description = "Use TLS. The directory contains ca.crt and, if you have a client certificate, tls.crt and tls.key. "
+            + $"[env: {DirectoryVariable}]",
         HelpName = "DIR",
     }.AsPath();
 

@@ -35,7 +35,7 @@ internal static class RoleVerb
             session.ChangeAsync($"the role {NameOf(session)} is deleted", users => users.DeleteRoleAsync(NameOf(session)))),
         Session.Verb(new("list", "List all custom roles and their permissions."), async session =>
             session.Show(await session.AskAsync(users => users.ListRolesAsync()), SecurityJson.Readable.RoleInfos, (page, all) => Draw(page, all.Roles))),
-        Session.Verb(new("get", "Show one role.") { s_role }, async session =>
+        Session.Verb(new("get", "Show a role's permissions.") { s_role }, async session =>
             session.Show(await session.AskAsync(users => users.GetRoleAsync(NameOf(session))), SecurityJson.Readable.RoleInfo, (page, one) => Draw(page, [one]))),
     };
 

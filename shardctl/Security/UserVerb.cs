@@ -27,7 +27,7 @@ internal static class UserVerb
             session.ChangeAsync($"the user {user} is deleted", users => users.DeleteUserAsync(user))),
         Session.Verb(new("list", "List all users."), async session =>
             session.Show(await session.AskAsync(users => users.ListUsersAsync()), SecurityJson.Readable.UserInfos, (page, all) => Draw(page, all.Users))),
-        Verb(new("get", "Show one user.") { s_user }, async (session, user) =>
+        Verb(new("get", "Show a user's roles, password status, auditing, OIDC binding and limits.") { s_user }, async (session, user) =>
             session.Show(await session.AskAsync(users => users.GetUserAsync(user)), SecurityJson.Readable.UserInfo, (page, one) => Draw(page, [one]))),
         Verb(new("passwd", "Set a user's password and void their tokens.") { s_user, Secrets.FromInput, Secrets.None }, (session, user) =>
             Secrets.NewPassword(session.Screen, session.Line, user) is { } password
@@ -39,7 +39,10 @@ internal static class UserVerb
             session.ChangeAsync($"the user {user} has lost the role {RoleOf(session)}", users => users.RevokeRoleAsync(user, RoleOf(session)))),
         Verb(new("bind", "Map OIDC tokens with this claim value to a user.") { s_user, s_value, s_off }, BindAsync),
         Verb(
-            new("limit", "Set a user's per-node limits. 0 removes a limit.") { s_user, s_reads, s_writes, s_bytes, s_watchers, s_leases },
+            new("limit", "Set a user's per-node limits. Limits that you omit are unchanged, and 0 removes a limit.")
+            {
+                s_user, s_reads, s_writes, s_bytes, s_watchers, s_leases,
+            },
             LimitAsync),
         Verb(new("audit", "Log all of a user's requests for auditing.") { s_user, s_off }, (session, user) => session.Line.GetValue(s_off)
             ? SetAsync(session, user, new(Audit: false), "is not audited")

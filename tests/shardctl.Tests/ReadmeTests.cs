@@ -1,10 +1,10 @@
-using System.CommandLine;
 using System.Globalization;
 using System.Reflection;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
 using System.Text.RegularExpressions;
+using RaftKv.Shardctl.Tests.Manual;
 
 namespace RaftKv.Shardctl.Tests;
 
@@ -12,7 +12,7 @@ namespace RaftKv.Shardctl.Tests;
 /// The manual's pages on shardctl say what three new nodes answer: every example is tried; every verb, exit code and
 /// member of the JSON is in them.
 /// </summary>
-/// <remarks><c>make golden GOLDEN_SUITES=shardctl.Tests</c> writes what the examples print into the pages; read the diff.</remarks>
+/// <remarks><c>make golden GOLDEN_SUITES=shardctl.Tests</c> writes the help and example output into the pages; read the diff.</remarks>
 public sealed partial class ReadmeTests
 {
     private const string SharedPage = "docs/reference/shardctl.md";
@@ -53,18 +53,29 @@ public sealed partial class ReadmeTests
     }
 
     [Fact]
-    public void Every_verb_has_its_row()
+    public void Every_command_is_described_once()
     {
-        string[] rows = [.. DocumentExamples.Read(SharedPage).Split('\n').Where(line => line.StartsWith('|'))];
-        string[] verbs = [.. VerbsOf(Program.Root, "")];
-        Assert.Contains("shard transfer-leader", verbs);
-        Assert.All(verbs, verb => Assert.Contains(rows, row => row.Contains($"`{verb}`", StringComparison.Ordinal)));
+        string[] described = [.. CommandReference.Sections.SelectMany(section => section.Commands).Select(CommandTables.NameOf)];
+        Assert.Contains("shard transfer-leader", described);
+        Assert.Equal(CommandReference.CommandsBelow(Program.Root).Select(CommandTables.NameOf).Order(), described.Order());
+    }
+
+    /// <summary>This test shares a class with the examples, so that the two never rewrite a page at the same time.</summary>
+    [Fact]
+    public void The_pages_say_what_the_help_says()
+    {
+        DocumentTables.Check(SharedPage, "commands", CommandReference.Index());
+        foreach (SharedOptions shared in SharedOptions.All)
+            DocumentTables.Check(CommandReference.Folder + shared.Page, shared.Heading, CommandTables.Of(shared));
+        foreach (CommandReference.Section section in CommandReference.Sections)
+            DocumentTables.Check(CommandReference.Folder + section.Page, section.Part, CommandTables.Of(section.Commands));
     }
 
     [Fact]
     public void Every_exit_code_has_its_row()
     {
-        string document = DocumentExamples.Read(SharedPage);
+        string document = DocumentExamples.Read("docs/reference/exit-codes.md").Split("\n## ")
+            .Single(section => section.StartsWith("shardctl\n", StringComparison.Ordinal));
         int[] codes = [.. typeof(ExitCode).GetFields(BindingFlags.Static | BindingFlags.Public | BindingFlags.NonPublic).Where(field => field.IsLiteral).Select(field => (int)field.GetRawConstantValue()!)];
         Assert.Equal(Enumerable.Range(0, 10), codes.Order());
         Assert.All(codes, code => Assert.Contains($"\n| {code.ToString(CultureInfo.InvariantCulture)} | ", document, StringComparison.Ordinal));
@@ -131,15 +142,6 @@ public sealed partial class ReadmeTests
     {
         string masked = Volatile().Replace(ClusterIdentity().Replace(printed, "#"), "$1#");
         return TableOfCluster().IsMatch(printed) ? Lag().Replace(Spaces().Replace(Figures().Replace(masked, "#"), " "), " #") : masked;
-    }
-
-    private static IEnumerable<string> VerbsOf(Command command, string path)
-    {
-        foreach (Command child in command.Subcommands)
-        {
-            if (child.Action is not null) yield return path + child.Name;
-            foreach (string verb in VerbsOf(child, $"{path}{child.Name} ")) yield return verb;
-        }
     }
 
     private static void AddMembers(Type type, HashSet<string> names, HashSet<Type> seen)
