@@ -5,12 +5,7 @@ using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.MultiRaft.Wire;
-using RaftKv.Node.Calls;
 using RaftKv.Node.Cluster;
-using RaftKv.Node.Direct;
-using RaftKv.Node.Etcd;
-using RaftKv.Node.Http;
 using RaftKv.Node.Native;
 using RaftKv.Node.Options;
 using RaftKv.Node.Security;
@@ -18,9 +13,6 @@ using RaftKv.Node.Services;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Storage;
 using RaftKv.Node.Telemetry;
-using RaftKv.Node.Web;
-using RaftKv.Raft;
-using RaftKv.RaftLog.Posix;
 using RaftKv.Storage;
 using RaftKv.Transport;
 
@@ -52,190 +44,61 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     private readonly MultiRaftHost _host;
     private readonly PumpThreads _pumps;
     private readonly DiskSpaceWatch _space;
-    private readonly TcpPeerLinks _links;
-    private readonly PeerMembership _membership;
-    private readonly StateKeeper _keeper;
-    private readonly NodeSecurity _security;
-    private readonly NodeMonitoring _monitoring;
+    private readonly NodePeers _peers;
+    private readonly NodeControl _control;
+    private readonly NodeServices _services;
     private readonly DescriptorPlan _files;
     private readonly ResourcePlan _resources;
-    private readonly HttpApi _api;
+    private readonly NodeApis _apis;
     private readonly WebApplication _web;
     private readonly NodeMetrics _metrics = new();
     private readonly ClusterClock _clock = new(TimeProvider.System, static () => BootClock.NowMicros);
-    private readonly DateHeader _date;
     private readonly PumpTelemetry _pumpTelemetry;
     private readonly Exporters _exporters;
     private readonly ILogger _logger;
-    private readonly Locks _locks;
     private readonly NewShards _newShards;
-    private readonly Recoveries _recoveries;
-    private readonly StartSettings _settings;
-    private readonly NodeView _view;
 
     /// <summary>Ends streams that would otherwise hold up the stop.</summary>
     private readonly CancellationTokenSource _stopping = new();
     private bool _hasOutgrownFiles;
 
-    private NodeProcess(
-        NodeOptions options, DescriptorPlan files, BoundPorts ports, DataDirectory directory, RocksEnvironment rocks, BootedNode node,
-        RocksShardStores stores, NewShards newShards, AuditLog? auditLog, SecurityAlarms alarms, ILoggerFactory loggers, LogSwitch levels)
+    private NodeProcess(NodeStart start)
     {
-        _directory = directory;
-        _rocks = rocks;
-        _files = files;
-        _resources = options.Resources;
-        _logger = loggers.CreateLogger<NodeProcess>();
-        DiskIdentity identity = node.Identity;
-        ulong bootId = NodeBoot.RandomId();
-        LateReceiver receiver = new();
-        string clientUrl = OwnFacts.ShownUrlOf(options, ports.Client, node.Own.PeerAddress);
-        Hello hello = new(
-            Hello.OldestProtocol, Hello.NewestProtocol, identity.ClusterId, node.Map.Digest(), identity.Node, identity.DiskId, bootId, default,
-            identity.Name, node.Own.ClientUrl)
-        {
-            PeerAddress = node.Own.PeerAddress,
-            Release = Release.Own,
-            HoldsUpgrade = options.HoldsUpgrade,
-        };
-        AddressBook addresses = new(node.Hints);
-        AccessAgent? rights = null; // The links start when it is there.
-        TransportOptions transport = ports.Tls.Transport with { Greeting = protocol => protocol >= Hello.BudgetProtocol ? rights!.Greeting() : [] };
-        NodeLives lives = new(identity.DiskId, bootId, node.Log.RecoveredLives, node.Log.LastBatch)
-        {
-            AwaitPeersMicros = options.ScaledMicros(AwaitPeersMillis),
-        };
-        hello = hello with { History = lives.History };
-        _membership = new PeerMembership(
-            node, directory, PeerDisks.Open(PosixDisk.OpenDirectory(directory.Path)), lives, addresses,
-            TimeSpan.FromMicroseconds(options.ScaledMicros(options.ElectionTimeoutMillis)));
-        _keeper = new StateKeeper(node.State, state => directory.WriteState(state, identity.DiskId), loggers.CreateLogger<StateKeeper>());
-        _links = new TcpPeerLinks(hello, [], receiver, loggers.CreateLogger<TcpPeerLinks>(), transport, membership: _membership);
+        (NodeOptions options, BootedNode node, ILoggerFactory loggers) = (start.Options, start.Node, start.Loggers);
+        (_directory, _rocks, _newShards) = (start.Directory, start.Rocks, start.NewShards);
+        (_files, _resources, _logger) = (start.Files, options.Resources, start.Logger);
+        _peers = new NodePeers(start, options.ScaledMicros(AwaitPeersMillis));
         _pumpTelemetry = new PumpTelemetry(_metrics, loggers.CreateLogger<PumpTelemetry>());
-        _exporters = new Exporters(identity.Name, NodeIdentity.FormatId(identity.ClusterId), options.OtlpEndpoint, _metrics.Grpc);
-        HostOptions hostOptions = HostOptionsOf(options, identity, bootId) with
-        {
-            Observer = _pumpTelemetry,
-            HasLeases = node.Map.LeaseReads,
-            Lives = lives,
-            ClusterClock = _clock,
-        };
+        _exporters = new(start.Identity.Name, NodeIdentity.FormatId(start.Identity.ClusterId), options.OtlpEndpoint, _metrics.Grpc);
+
+        HostOptions hostOptions = CreateHostOptions(start);
         _handOverTimeout = HandOverTimeoutOf(hostOptions);
-        long cacheBytes = VersionCacheShare(node.Recovered.Groups.Count(group => !group.Group.IsController));
-        _shardMachines = new KvStateMachines(stores, Limits.Default, cacheBytes, HeldRowBytes)
-        {
-            VersionCacheGrowth = _resources.VersionCacheGrowth,
-        };
-        NodeMachines machines = new(stores, _shardMachines);
-        _host = MultiRaftHost.Start(hostOptions, node.Recovered, node.Log, machines, _links, BootClock.NowMicros);
-        Router router = new(RouterOptionsOf(options, identity, bootId, _clock.ForKeys), node.Map, _host.Worker, _links);
-        bool isBeforeUsers = !directory.HasAccess && node.State.Version < ClusterState.BudgetVersion;
-        AgentOptions agentOptions = new(node.Own, bootId)
-        {
-            Pace = options.Pace,
-            Limits = options.Limits,
-            WallClock = _clock,
-            Initial = node.Initial,
-            HoldsUpgrade = options.HoldsUpgrade,
-            OnState = OnState,
-            Access = isBeforeUsers ? AccessState.Empty : directory.ReadAccess(),
-            OnAccess = state => _security!.OnState(state),
-        };
-        ClusterAgent agent = new(agentOptions, node.State, router, _host.Worker, machines, _links);
-        ControllerClient controller = new(agent, _host.Worker);
-        rights = agent.Access;
-        PeerPorts peerPorts = new(identity.Name, ports.Tls, controller, addresses);
-        _security = new NodeSecurity(options, ports.Tls, alarms, auditLog, directory, rights, controller, peerPorts, _host.Worker, _logger);
-        if (isBeforeUsers) _security.OnState(AccessState.Empty); // Saves it: after the upgrade, a start without a copy needs the controller.
-        Access access = _security.Access;
-        _host.Connect(agent, agent);
-        Survivor survivor = new(node.Own, identity.ClusterId, _host.Worker, agent, node.Log, _newShards = newShards, directory.ReadRecovery(), directory.WriteRecovery);
-        survivor.Follow();
-        _membership.Connect(_links, new StateExchange(node, controller, transport), peerPorts);
-        receiver.Target = _host.Worker;
+        _shardMachines = CreateShardMachines(start);
+        NodeMachines machines = new(start.Stores, _shardMachines);
+        _host = MultiRaftHost.Start(hostOptions, node.Recovered, node.Log, machines, _peers.Links, BootClock.NowMicros);
+        Router router = new(RouterOptionsOf(options, start.Identity, start.BootId, _clock.ForKeys), node.Map, _host.Worker, _peers.Links);
+        _control = new NodeControl(start, _peers, _host, machines, router, _clock, OnState);
         _pumps = new PumpThreads(_host);
-        _space = new DiskSpaceWatch(directory.Path, options.Limits, _host.Worker, loggers.CreateLogger<DiskSpaceWatch>());
-        ConnectionGate gate = new(files.Connections);
-        _metrics.Watch(_host, node.Log, node.LogDisk, _pumpTelemetry, rocks, _space, gate);
+        _space = new DiskSpaceWatch(_directory.Path, options.Limits, _host.Worker, loggers.CreateLogger<DiskSpaceWatch>());
+        ConnectionGate gate = new(_files.Connections);
+        _metrics.Watch(_host, node.Log, node.LogDisk, _pumpTelemetry, _rocks, _space, gate);
 
-        // The services.
-        (Limits limits, string name, CancellationToken stopping) = (options.Limits with { MaxConnections = files.Connections }, identity.Name, _stopping.Token);
-        RequestDispatcher dispatcher = new(name, limits, _host.Worker, _metrics);
-        ShardResolver shards = new(router.Map);
-        _settings = new StartSettings(options, controller, loggers.CreateLogger<StartSettings>());
-        NodeView view = _view = new(
-            identity, bootId, controller, addresses, _membership, clientUrl, node.Own, _host, router, _links,
-            node.LogDisk, node.Log, _space, access, limits,
-            new SecurityView(ports.Tls, alarms));
-        (Keys keys, Lists lists) = (new(dispatcher, access, router.Map), new(dispatcher, access, shards));
-        Transactions transactions = new(dispatcher, access, shards, controller);
-        Leases leases = new(dispatcher, access, shards, new LeaseHomes(_host.Worker, router.Map));
-        Renewals renewals = new(dispatcher, access, router.Map);
-        Watches watches = new(dispatcher, access, shards, router.Map, WatchOptionsOf(options));
-        _locks = new Locks(transactions, watches, leases, access, shards, limits, name, stopping);
-        _monitoring = new NodeMonitoring(view, controller, _links, _metrics.Traffic, directory, access, _clock, _logger);
-        receiver.Monitoring = _monitoring.Links;
-        Backups backups =
-            new(identity.ClusterId, dispatcher, access, controller, router.Map, _monitoring.Backup, _monitoring.Destinations, _clock);
-        Administration administration = new(controller, dispatcher, access, router.Map, options.ReplicatesEverywhere);
-        Maintenance maintenance = new(dispatcher, access, shards, view, rocks, stopping);
-        Diagnostics diagnostics = new(view, _host.Worker, access, options, levels, _exporters.Scrape, loggers.CreateLogger<Diagnostics>());
-        LastReady lastReady = new(directory.Path);
-        _ = lastReady.RunAsync(view.IsInServiceAsync, _clock, stopping);
-        _recoveries = new Recoveries(survivor, view, lastReady, access, loggers.CreateLogger<Recoveries>());
-        ClientBudgets clients = new(limits, _resources);
-        _metrics.Watch(controller, () => view.PeersOfOtherRelease);
-        _metrics.Watch(() => watches.Count, () => watches.HistoryReads, () => watches.UnsentBytes);
-        _metrics.Watch(clients);
-        _metrics.Watch(_clock, controller);
-        _metrics.Watch(_membership);
-        _metrics.WatchLeases(() => router.Tables.LeaseRows, limits.MaxLeasesPerNode);
-        _metrics.WatchBackups(() => _monitoring.Backup.AgeMillis / 1000, view.Backups);
-        _metrics.Watch(ports.Tls, alarms);
-        _metrics.Watch(router.Sequence.Counts);
+        _services = new NodeServices(start, _peers, _host, _control, _space, _metrics, _exporters, _clock, _stopping.Token);
+        ClientBudgets clients = new(_services.Limits, _resources);
+        RegisterServiceMetrics(start, clients);
 
-        // The ways in.
-        _date = new DateHeader(_clock.ForKeys);
-        (BodyReader bodies, KvAnswers answers) = (new(limits), new(name, router.Map));
-        EtcdHeaders headers = new(identity, router.Map, new ClusterTerm(controller, hello, _links));
-        KvCalls etcdKv = new(keys, transactions, lists, leases, headers, limits);
-        LeaderMonitor leader = new(() => router.HasNoLeader, () => view.HasBeenReady);
-        TimeSpan leaderInterval = TimeSpan.FromMicroseconds(options.ScaledMicros(LeaderMonitor.CheckMillis));
-        _ = leader.RunAsync(() => view.WhyNotReadyAsync(limits.DefaultDeadlineMillis), leaderInterval, stopping);
-        EtcdMethods methods = new(
-            limits, etcdKv, new(headers, view, administration, access), new(headers, view, maintenance, administration, access),
-            new(headers, _security.Users, _security.Logins), WatchCall.Of(headers, watches, options.StopNotifiesAllWatchers),
-            new(headers, leases, renewals), new(headers, _locks, etcdKv),
-            new(headers, new(backups, access, shards, directory.Path, limits), access, TimeSpan.FromMicroseconds(options.ScaledMicros(SnapshotCall.PatienceMillis))), leader);
-        GrpcApi grpc = new(methods, new HealthCalls(view, limits, stopping), access);
-        ClusterIdentity cluster = new(
-            identity.ClusterId, () => controller.State, id => id == identity.Node ? identity.DiskId : _membership.DiskOf(id));
-        _api = new HttpApi(
-            kv: new(keys, bodies, answers, limits), batch: new(keys, bodies, limits), txn: new(transactions, bodies, answers, limits),
-            list: new(lists, answers, cluster, limits), watch: new(watches, cluster, limits, name, stopping),
-            leases: new(leases, renewals, bodies, limits),
-            locks: new(_locks, bodies, limits, name, stopping), backup: new(backups, bodies, limits), recovery: new(_recoveries, bodies, limits),
-            date: _date, shards: new(view, limits), transfer: new(administration, bodies, answers, limits),
-            admin: new(administration, bodies, limits), users: new(_security.Users, _security.Logins, bodies, limits),
-            node: new(view, _monitoring.Overviews, diagnostics, access, bodies, limits), probes: new(view, limits), grpc, new JsonGateway(methods, bodies),
-            new CrossOrigin(options.AllowedOrigins), new Authentication(access, _security.Logins), new(_metrics, loggers.CreateLogger<RequestTelemetry>()), name, loggers.CreateLogger<HttpApi>());
-        DirectApi? direct = options.DirectPath
-            ? new(keys, access, answers, etcdKv, _metrics, limits, name, _date, () => !_api.WantsAll && !router.HasNoLeader)
-            : null;
-        _web = WebHost.Build(ports, limits, _resources, clients, _api, grpc, direct, new PeerConnectionHandler(_links), gate, loggers);
-        if (files.Connections < options.Limits.MaxConnections) FewConnections(files.Connections, options.Limits.MaxConnections, files.Limit);
-        Starts(
-            identity.Name, NodeIdentity.FormatId(identity.ClusterId), Release.Own, _host.Machines.OfType<KvStateMachine>().Count(),
-            string.Join(", ", ports.Clients.Where(port => !port.IsForMonitoring).Select(port => port.Address)), ports.Peer.ToString());
-        ProcessMemory.Report(options, _logger);
-        OwnFacts.WarnIfUnreachable(node.Own, ports.Peer, _logger);
+        _apis = new NodeApis(start, _peers, _control, _services, _metrics, _clock, _stopping.Token);
+        _web = WebHost.Build(
+            start.Ports, _services.Limits, _resources, clients, _apis.Http, _apis.Grpc, _apis.Direct,
+            new PeerConnectionHandler(_peers.Links), gate, loggers);
+        ReportStart(start);
     }
 
     /// <summary>Completes when this node learns that it was removed from its cluster.</summary>
-    public Task Removed => _membership.Removed;
+    public Task Removed => _peers.Membership.Removed;
 
     /// <inheritdoc cref="Recoveries.Ordered"/>
-    public Task Ordered => _recoveries.Ordered;
+    public Task Ordered => _services.Recoveries.Ordered;
 
     /// <summary>
     /// Recovers what the directory holds, and starts. Throws what <see cref="NodeBoot.RunAsync"/> throws; then everything is closed again
@@ -250,21 +113,23 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         RocksShardStores stores = new(directory.Shards, rocks, RocksStoreOptions.Default with { MaxOpenFiles = files.TableFilesPerStore }, options.Limits);
         NewShards newShards = new(new RocksShardStores(directory.Recovering, rocks, RocksStoreOptions.Default, options.Limits), Limits.Default);
         BootedNode node = await NodeBoot.RunAsync(options, files, ports, directory, stores, newShards, joiner);
-        NodeProcess process = new(options, files, ports, directory, rocks, node, stores, newShards, auditLog, alarms, loggers, levels);
+        NodeProcess process = new(new NodeStart(
+            options, files, ports, directory, rocks, node, stores, newShards, auditLog, alarms, loggers, levels,
+            loggers.CreateLogger<NodeProcess>()));
         process._pumps.Start();
-        process._links.Start();
-        process._date.Known = process.AwaitClocksAsync(BootClock.NowMicros + options.ScaledMicros(AwaitPeersMillis));
+        process._peers.Links.Start();
+        process._apis.Date.Known = process.AwaitClocksAsync(BootClock.NowMicros + options.ScaledMicros(AwaitPeersMillis));
         await process._web.StartAsync();
-        _ = process._security.Users.MakeMissingKeyAsync(process._stopping.Token);
-        _ = process._settings.ApplyAsync(process._stopping.Token);
-        _ = SystemdNotice.SendWhenReadyAsync(process._view, process._logger, process._stopping.Token);
+        _ = process._control.Security.Users.MakeMissingKeyAsync(process._stopping.Token);
+        _ = process._services.Settings.ApplyAsync(process._stopping.Token);
+        _ = SystemdNotice.SendWhenReadyAsync(process._services.View, process._logger, process._stopping.Token);
         return process;
     }
 
     /// <summary>Serves on while clients move away. The stop itself waits only for those that ask many times a second.</summary>
     public Task SendClientsAwayAsync(TimeSpan delay)
     {
-        _api.BeginDrain();
+        _apis.Http.BeginDrain();
         return Task.WhenAny(Removed, Task.Delay(delay));
     }
 
@@ -275,19 +140,19 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await HandOverAsync();
-        await _api.DrainAsync();
+        await _apis.Http.DrainAsync();
         await _stopping.CancelAsync();
-        await _locks.AwaitWithdrawalsAsync();
+        await _services.Locks.AwaitWithdrawalsAsync();
         using (CancellationTokenSource deadline = new(HttpStopTimeout)) await _web.StopAsync(deadline.Token);
-        _recoveries.Dispose();
+        _services.Recoveries.Dispose();
         _newShards.Dispose();
-        await _monitoring.DisposeAsync();
-        await _links.DisposeAsync();
+        await _services.Monitoring.DisposeAsync();
+        await _peers.Links.DisposeAsync();
         _pumps.Stop();
         _host.LogWriter.SaveLives(BootClock.NowMicros);
         _web.Services.GetRequiredService<LoopTransport>().Dispose();
-        await _keeper.DisposeAsync();
-        await _security.DisposeAsync();
+        await _peers.Keeper.DisposeAsync();
+        await _control.Security.DisposeAsync();
         foreach (KvStateMachine machine in _host.Machines.OfType<KvStateMachine>()) FlushUnlessDamaged(machine);
         _exporters.Dispose();
         _metrics.Dispose();
@@ -298,6 +163,45 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _directory.MoveOut();
         _stopping.Dispose();
         Stopped();
+    }
+
+    private HostOptions CreateHostOptions(NodeStart start) => HostOptionsOf(start.Options, start.Identity, start.BootId) with
+    {
+        Observer = _pumpTelemetry,
+        HasLeases = start.Node.Map.LeaseReads,
+        Lives = _peers.Lives,
+        ClusterClock = _clock,
+    };
+
+    private KvStateMachines CreateShardMachines(NodeStart start)
+    {
+        long cacheBytes = VersionCacheShare(start.Node.Recovered.Groups.Count(group => !group.Group.IsController));
+        return new(start.Stores, Limits.Default, cacheBytes, HeldRowBytes) { VersionCacheGrowth = _resources.VersionCacheGrowth };
+    }
+
+    private void RegisterServiceMetrics(NodeStart start, ClientBudgets clients)
+    {
+        (NodeView view, Watches watches, Router router) = (_services.View, _services.Watches, _control.Router);
+        _metrics.Watch(_control.Controller, () => view.PeersOfOtherRelease);
+        _metrics.Watch(() => watches.Count, () => watches.HistoryReads, () => watches.UnsentBytes);
+        _metrics.Watch(clients);
+        _metrics.Watch(_clock, _control.Controller);
+        _metrics.Watch(_peers.Membership);
+        _metrics.WatchLeases(() => router.Tables.LeaseRows, _services.Limits.MaxLeasesPerNode);
+        _metrics.WatchBackups(() => _services.Monitoring.Backup.AgeMillis / 1000, view.Backups);
+        _metrics.Watch(start.Ports.Tls, start.Alarms);
+        _metrics.Watch(router.Sequence.Counts);
+    }
+
+    private void ReportStart(NodeStart start)
+    {
+        (DiskIdentity identity, BoundPorts ports, int asked) = (start.Identity, start.Ports, start.Options.Limits.MaxConnections);
+        if (_files.Connections < asked) FewConnections(_files.Connections, asked, _files.Limit);
+        Starts(
+            identity.Name, NodeIdentity.FormatId(identity.ClusterId), Release.Own, _host.Machines.OfType<KvStateMachine>().Count(),
+            string.Join(", ", ports.Clients.Where(port => !port.IsForMonitoring).Select(port => port.Address)), ports.Peer.ToString());
+        ProcessMemory.Report(start.Options, _logger);
+        OwnFacts.WarnIfUnreachable(start.Node.Own, ports.Peer, _logger);
     }
 
     /// <summary>A host often boots with a wrong clock, and its first responses must not pass that time on to clients.</summary>
@@ -311,8 +215,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     /// <summary>On the STEP thread. Each move and split ends with a new state, so this also sees replicas come and go.</summary>
     private void OnState(ClusterState state)
     {
-        _keeper.OnState(state);
-        _membership.OnState(state);
+        _peers.Keeper.OnState(state);
+        _peers.Membership.OnState(state);
         KvStateMachine[] shards = [.. _host.Machines.OfType<KvStateMachine>()];
         long share = VersionCacheShare(shards.Length);
         _shardMachines.VersionCacheBytes = share; // A snapshot opens a new machine, and changes no state of the cluster.
@@ -383,14 +287,6 @@ internal sealed partial class NodeProcess : IAsyncDisposable
             Math.Max(4 * options.Limits.MaxValueBytes, 2 * options.Limits.MaxEtcdRequestBytes)),
     };
 
-    /// <summary>Where elections take longer, a shard may be silent for longer before it counts as cut off.</summary>
-    private static WatchOptions WatchOptionsOf(NodeOptions options) => new()
-    {
-        ConfirmMicros = Math.Max(new WatchOptions().ConfirmMicros, 6 * options.ScaledMicros(options.ElectionTimeoutMillis)),
-        RecentBytes = options.Resources.Scaled(new WatchOptions().RecentBytes, floor: 4 * Limits.Mebi),
-        UnsentBytes = WatchOptions.UnsentBytesOf(options.Limits),
-    };
-
     internal static RouterOptions RouterOptionsOf(NodeOptions options, DiskIdentity identity, ulong bootId, TimeProvider time) => new(
         identity.Name, bootId)
     {
@@ -421,25 +317,4 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     [LoggerMessage(
         6, LogLevel.Warning, "This node has {Shards} shards; its {Limit} files were planned for {Planned}: raise ulimit -n, and restart")]
     private partial void FewFiles(int shards, long limit, int planned);
-
-    /// <summary>
-    /// The links are made before the pumps that receive their frames. <see cref="Target"/> is set before the peer port is served, so no
-    /// frame comes too early.
-    /// </summary>
-    private sealed class LateReceiver : IPeerReceiver
-    {
-        public GroupWorker? Target { get; set; }
-
-        public MonitoringLinks? Monitoring { get; set; }
-
-        /// <inheritdoc/>
-        public void OnFrame(NodeId from, FrameKind kind, byte[] body)
-        {
-            if (kind == FrameKind.Monitoring) Monitoring!.OnFrame(from, body);
-            else Target!.OnFrame(from, kind, body);
-        }
-
-        /// <inheritdoc/>
-        public void OnConnection(NodeId peer, ulong bootId) => Target!.OnConnection(peer, bootId);
-    }
 }

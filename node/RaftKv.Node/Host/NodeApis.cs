@@ -1,0 +1,102 @@
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Cluster;
+using RaftKv.Node.Direct;
+using RaftKv.Node.Etcd;
+using RaftKv.Node.Http;
+using RaftKv.Node.Options;
+using RaftKv.Node.Telemetry;
+using RaftKv.Node.Web;
+
+namespace RaftKv.Node.Host;
+
+/// <summary>Creates the APIs through which clients reach the services: etcd's, the HTTP API, and the direct path for both.</summary>
+internal sealed class NodeApis
+{
+    private readonly NodeControl _control;
+    private readonly NodeServices _services;
+    private readonly CancellationToken _stopping;
+
+    public NodeApis(
+        NodeStart start, NodePeers peers, NodeControl control, NodeServices services, NodeMetrics metrics, ClusterClock clock,
+        CancellationToken stopping)
+    {
+        (_control, _services, _stopping) = (control, services, stopping);
+        (Limits limits, string name, Router router) = (services.Limits, start.Identity.Name, control.Router);
+        Date = new DateHeader(clock.ForKeys);
+        KvAnswers answers = new(name, router.Map);
+        EtcdHeaders headers = new(start.Identity, router.Map, new ClusterTerm(control.Controller, peers.Hello, peers.Links));
+        KvCalls etcdKv = new(services.Keys, services.Transactions, services.Lists, services.Leases, headers, limits);
+        EtcdMethods methods = CreateEtcdMethods(start, headers, etcdKv, StartLeaderMonitor(start.Options));
+        Grpc = new GrpcApi(methods, new HealthCalls(services.View, limits, stopping), Security.Access);
+        Http = CreateHttpApi(start, peers.Membership, answers, methods, metrics);
+        Direct = start.Options.DirectPath
+            ? new(services.Keys, Security.Access, answers, etcdKv, metrics, limits, name, Date, () => !Http.WantsAll && !router.HasNoLeader)
+            : null;
+    }
+
+    public DateHeader Date { get; }
+
+    public GrpcApi Grpc { get; }
+
+    public HttpApi Http { get; }
+
+    public DirectApi? Direct { get; }
+
+    private NodeSecurity Security => _control.Security;
+
+    private LeaderMonitor StartLeaderMonitor(NodeOptions options)
+    {
+        LeaderMonitor leader = new(() => _control.Router.HasNoLeader, () => _services.View.HasBeenReady);
+        TimeSpan interval = TimeSpan.FromMicroseconds(options.ScaledMicros(LeaderMonitor.CheckMillis));
+        _ = leader.RunAsync(() => _services.View.WhyNotReadyAsync(_services.Limits.DefaultDeadlineMillis), interval, _stopping);
+        return leader;
+    }
+
+    private EtcdMethods CreateEtcdMethods(NodeStart start, EtcdHeaders headers, KvCalls kv, LeaderMonitor leader)
+    {
+        (Limits limits, Access access) = (_services.Limits, Security.Access);
+        TimeSpan snapshotPatience = TimeSpan.FromMicroseconds(start.Options.ScaledMicros(SnapshotCall.PatienceMillis));
+        return new EtcdMethods(
+            limits, kv,
+            new(headers, _services.View, _services.Administration, access),
+            new(headers, _services.View, _services.Maintenance, _services.Administration, access),
+            new(headers, Security.Users, Security.Logins),
+            WatchCall.Of(headers, _services.Watches, start.Options.StopNotifiesAllWatchers),
+            new(headers, _services.Leases, _services.Renewals),
+            new(headers, _services.Locks, kv),
+            new(headers, new(_services.Backups, access, _services.Shards, start.Directory.Path, limits), access, snapshotPatience),
+            leader);
+    }
+
+    private HttpApi CreateHttpApi(NodeStart start, PeerMembership membership, KvAnswers answers, EtcdMethods methods, NodeMetrics metrics)
+    {
+        (Limits limits, DiskIdentity identity) = (_services.Limits, start.Identity);
+        BodyReader bodies = new(limits);
+        ClusterIdentity cluster = new(
+            identity.ClusterId, () => _control.Controller.State, id => id == identity.Node ? identity.DiskId : membership.DiskOf(id));
+        return new HttpApi(
+            kv: new(_services.Keys, bodies, answers, limits),
+            batch: new(_services.Keys, bodies, limits),
+            txn: new(_services.Transactions, bodies, answers, limits),
+            list: new(_services.Lists, answers, cluster, limits),
+            watch: new(_services.Watches, cluster, limits, identity.Name, _stopping),
+            leases: new(_services.Leases, _services.Renewals, bodies, limits),
+            locks: new(_services.Locks, bodies, limits, identity.Name, _stopping),
+            backup: new(_services.Backups, bodies, limits),
+            recovery: new(_services.Recoveries, bodies, limits),
+            date: Date,
+            shards: new(_services.View, limits),
+            transfer: new(_services.Administration, bodies, answers, limits),
+            admin: new(_services.Administration, bodies, limits),
+            users: new(Security.Users, Security.Logins, bodies, limits),
+            node: new(_services.View, _services.Monitoring.Overviews, _services.Diagnostics, Security.Access, bodies, limits),
+            probes: new(_services.View, limits),
+            Grpc, new JsonGateway(methods, bodies), new CrossOrigin(start.Options.AllowedOrigins),
+            new Authentication(Security.Access, Security.Logins), new(metrics, start.Loggers.CreateLogger<RequestTelemetry>()),
+            identity.Name, start.Loggers.CreateLogger<HttpApi>());
+    }
+}

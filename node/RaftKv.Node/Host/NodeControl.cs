@@ -1,0 +1,57 @@
+using RaftKv.Controller;
+using RaftKv.Kv;
+using RaftKv.MultiRaft;
+using RaftKv.Node.Cluster;
+using RaftKv.Node.Options;
+using RaftKv.Node.Storage;
+
+namespace RaftKv.Node.Host;
+
+/// <summary>Creates the parts that follow the cluster's state and permissions, and connects them to the replicas and the peers.</summary>
+internal sealed class NodeControl
+{
+    public NodeControl(
+        NodeStart start, NodePeers peers, MultiRaftHost host, NodeMachines machines, Router router, ClusterClock clock,
+        Action<ClusterState> onState)
+    {
+        (NodeOptions options, BootedNode node, DataDirectory directory) = (start.Options, start.Node, start.Directory);
+        Router = router;
+        bool isBeforeUsers = !directory.HasAccess && node.State.Version < ClusterState.BudgetVersion;
+        AgentOptions agentOptions = new(node.Own, start.BootId)
+        {
+            Pace = options.Pace,
+            Limits = options.Limits,
+            WallClock = clock,
+            Initial = node.Initial,
+            HoldsUpgrade = options.HoldsUpgrade,
+            OnState = onState,
+            Access = isBeforeUsers ? AccessState.Empty : directory.ReadAccess(),
+            OnAccess = state => Security!.OnState(state),
+        };
+        ClusterAgent agent = new(agentOptions, node.State, router, host.Worker, machines, peers.Links);
+        Controller = new ControllerClient(agent, host.Worker);
+        peers.Access = agent.Access;
+
+        PeerPorts ports = new(start.Identity.Name, start.Ports.Tls, Controller, peers.Addresses);
+        Security = new NodeSecurity(
+            options, start.Ports.Tls, start.Alarms, start.AuditLog, directory, agent.Access, Controller, ports, host.Worker, start.Logger);
+        // This saves the empty permissions. After the upgrade, a node without a saved copy needs the controller to start.
+        if (isBeforeUsers) Security.OnState(AccessState.Empty);
+
+        host.Connect(agent, agent);
+        Survivor = new Survivor(
+            node.Own, start.Identity.ClusterId, host.Worker, agent, node.Log, start.NewShards, directory.ReadRecovery(),
+            directory.WriteRecovery);
+        Survivor.Follow();
+        peers.Membership.Connect(peers.Links, new StateExchange(node, Controller, peers.Transport), ports);
+        peers.Worker = host.Worker;
+    }
+
+    public Router Router { get; }
+
+    public ControllerClient Controller { get; }
+
+    public NodeSecurity Security { get; }
+
+    public Survivor Survivor { get; }
+}
