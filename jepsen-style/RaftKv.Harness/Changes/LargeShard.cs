@@ -1,7 +1,5 @@
-using System.Collections.Immutable;
 using System.Diagnostics;
 using RaftKv.Bench;
-using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
 using RaftKv.Harness.Cluster;
 using RaftKv.Harness.Failover;
@@ -13,11 +11,9 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
 {
     public const int Nodes = 4;
     private const ulong Shard = 1;
-    private const int FillValueBytes = 4096;
-    private const int LoadKeys = 100_000;
     private static readonly TimeSpan s_second = TimeSpan.FromSeconds(1);
     private readonly Steering _steering = cluster.Steering;
-    private readonly int _fillKeys = settings.ShardMebibytes * (Limits.Mebi / FillValueBytes);
+    private readonly LargeLoad _load = new(settings.ShardMebibytes);
 
     /// <summary>Each load has its own. With one seed, a later load would begin with the very keys that the nodes have cached.</summary>
     private int _seed;
@@ -62,7 +58,7 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
     private async Task FillAsync()
     {
         progress.Step($"filling a shard with {settings.ShardMebibytes} MiB");
-        await LoadRun.FillAsync(await PlanAsync(clients: 64) with { Keys = _fillKeys, ValueBytes = FillValueBytes }, progress.Detail, stop);
+        await LoadRun.FillAsync(_load.FillPlan([await LeaderAsync()]), progress.Detail, stop);
         await _steering.ConfigureAsync(new ConfigRequest(Replicas: 3));
         await _steering.AskAsync("copies", client => client.GetShardAsync(Shard), now => now is { Replicas.Count: 3, Operation: null });
         await cluster.WaitForQuietAsync();
@@ -72,13 +68,9 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
     private async Task<Watched> WatchAsync(string step, Func<Task<double>> change, TimeSpan atLeast)
     {
         progress.Step(step);
-        int keys = _fillKeys + LoadKeys;
-        ImmutableArray<ImmutableArray<int>> halves =
-            [.. KeySpace.LanesOf(ShardMap.Initial(["n1"], 2, 1), [1, 2], keys).Select(half => half.RemoveAll(key => key < _fillKeys))];
         AcknowledgementLog log = new(2, 2);
         Tally tally = new();
-        TimeSpan pace = settings.Rate == 0 ? TimeSpan.Zero : s_second * settings.Clients / settings.Rate;
-        LoadPlan plan = await PlanAsync(settings.Clients) with { Keys = keys, Lanes = halves, Seed = ++_seed, Pace = pace };
+        LoadPlan plan = _load.PutPlan([await LeaderAsync()], ranges: 2, settings.Clients, settings.Rate) with { Seed = ++_seed };
         await using Load load = Load.Start(plan, log);
         await _steering.WaitAsync("the first writes", () => Task.FromResult(log.HasSucceededSince([0, 1], 0)));
         await load.WaitAsync(s_second, _ => { }, stop); // The start of a load is no part of what is watched.
@@ -91,8 +83,7 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
         long[][] times = [log.Of(0), log.Of(1)];
         return new Watched(
             rate, [.. times.SelectMany(half => half)], from, to, tally.Puts.PercentileMicros(0.99) / 1e3,
-            [.. times.Select(half => 1e3 * WriteGap.Longest(half, from, to).Length / Stopwatch.Frequency)], tally.Failures,
-            tally.Operations);
+            [.. times.Select(half => LargeLoad.GapMillis(half, from, to))], tally.Failures, tally.Operations);
     }
 
     private async Task<double> RebuildAsync()
@@ -124,18 +115,13 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
         await RateOfAsync(await _steering.AskAsync("a split", client => client.SplitShardAsync(Shard, new SplitRequest(Confirm: true))));
 
     /// <summary>MB/s of the filled values, from the controller's decision until it has recorded the end.</summary>
-    private async Task<double> RateOfAsync(OperationInfo begun)
-    {
-        OperationInfo ended = await _steering.EndOfAsync(begun);
-        if (ended.State != OperationStates.Done) throw new LoadException($"operation {ended.Id} is undone: {ended.Note}");
-        return (double)_fillKeys * FillValueBytes / (ended.EndedAt!.Value - ended.StartedAt).TotalMicroseconds;
-    }
+    private async Task<double> RateOfAsync(OperationInfo begun) =>
+        _load.FilledBytes / LargeLoad.DurationOf(await _steering.EndOfAsync(begun)).TotalMicroseconds;
 
-    private async Task<LoadPlan> PlanAsync(int clients)
+    private async Task<HarnessNode> LeaderAsync()
     {
         ShardInfo shard = await LookAsync();
-        HarnessNode leader = cluster.Nodes.First(node => node.Name == shard.Leader);
-        return new LoadPlan { Protocol = LoadProtocol.RaftKvHttp1, Endpoints = [leader.Client], Clients = clients, Connections = clients };
+        return cluster.Nodes.First(node => node.Name == shard.Leader);
     }
 
     private Task<ShardInfo> LookAsync() => _steering.AskAsync("a leader", client => client.GetShardAsync(Shard), now => now.Leader != null);
