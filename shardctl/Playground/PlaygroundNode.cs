@@ -31,6 +31,9 @@ internal sealed record PlaygroundNode(string Name, int ClientPort, string Direct
     /// <summary>The highest port that this many nodes use.</summary>
     public static int LastPort(int nodes, int clientPort) => clientPort + (PortStep * (nodes - 1)) + 1;
 
+    /// <summary>Reserves the ports of this many nodes, and a spare one above each peer port. Returns the first client port.</summary>
+    public static int ReservePorts(int nodes) => LocalPorts.Block(LastPort(nodes, 0) + 2);
+
     public static PlaygroundNode[] All(PlaygroundSettings settings, string directory) =>
     [
         .. Enumerable.Range(0, settings.Nodes).Select(i => new PlaygroundNode(

@@ -1,23 +1,24 @@
-using System.Net;
-using System.Net.Sockets;
+using RaftKv.Testing.Processes;
 
 namespace RaftKv.CommandLine;
 
-/// <summary>Ports of 127.0.0.1.</summary>
+/// <summary>Gives a command free ports of 127.0.0.1 for the servers that it starts. They come from <see cref="PortBlocks"/>.</summary>
 public static class LocalPorts
 {
-    /// <summary>Nobody listens there at this moment.</summary>
-    public static bool IsFree(int port)
+    private const int Usage = 2;
+
+    public static int Next() => Block(1);
+
+    /// <inheritdoc cref="PortBlocks.Block"/>
+    public static int Block(int count)
     {
         try
         {
-            using TcpListener listener = new(IPAddress.Loopback, port);
-            listener.Start();
-            return true;
+            return PortBlocks.Block(count);
         }
-        catch (SocketException)
+        catch (InvalidOperationException exhausted)
         {
-            return false;
+            throw new CommandException(Usage, exhausted.Message);
         }
     }
 }

@@ -12,7 +12,6 @@ internal sealed class PlainCluster : IAsyncDisposable
     private const long QuietCpuMicros = 200_000;
     private static readonly TimeSpan s_longestLife = TimeSpan.FromMinutes(30);
     private readonly ChangesSettings _settings;
-    private readonly FreePorts _ports = new();
     private readonly MadeThings _made = MadeThings.Begin($"{Environment.ProcessId}-changes");
     private readonly CancellationTokenSource _end;
     private readonly string _directory;
@@ -22,7 +21,7 @@ internal sealed class PlainCluster : IAsyncDisposable
     {
         _settings = settings;
         _directory = Path.Combine(settings.Directory, name);
-        _founders = [.. Enumerable.Range(0, nodes).Select(_ => $"{Host}:{_ports.Next()}")];
+        _founders = [.. Enumerable.Range(0, nodes).Select(_ => $"{Host}:{LocalPorts.Next()}")];
         string members = string.Join(',', _founders.Select((peer, i) => $"n{i + 1}={peer}"));
         foreach (string peer in _founders)
             Add(peer, "--initial-cluster", members, "--initial-shards", $"{shards}", "--replicas", $"{replicas}");
@@ -50,7 +49,7 @@ internal sealed class PlainCluster : IAsyncDisposable
     }
 
     /// <summary>Adds a node with a new name, as the last of <see cref="Nodes"/>.</summary>
-    public Task JoinAsync() => StartAsync(Add($"{Host}:{_ports.Next()}", "--join", _founders[0]));
+    public Task JoinAsync() => StartAsync(Add($"{Host}:{LocalPorts.Next()}", "--join", _founders[0]));
 
     public Task WaitForQuietAsync() => Steering.WaitAsync("the end of background work", async () =>
     {
@@ -80,7 +79,7 @@ internal sealed class PlainCluster : IAsyncDisposable
     {
         string name = $"n{Nodes.Count + 1}";
         string home = Path.Combine(_directory, name);
-        ClientEndpoint client = new(Host, _ports.Next());
+        ClientEndpoint client = new(Host, LocalPorts.Next());
         string[] command =
         [
             _settings.NodeProgram, "--name", name, "--data-dir", Path.Combine(home, "data"), "--listen-client", $"{client}",

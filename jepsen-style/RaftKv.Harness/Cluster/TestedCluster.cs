@@ -36,7 +36,7 @@ internal sealed class TestedCluster : IAsyncDisposable
         (_made, Network) = (made, network);
         bool hasImages = needs.HasFlag(FaultNeeds.Image);
         int count = plan.Nodes;
-        Addresses = new ClusterAddresses(count, network?.Block, new FreePorts().Next);
+        Addresses = new ClusterAddresses(count, network?.Block, LocalPorts.Next);
         IEnumerable<string> options = plan.NodeOptions.Concat(SmallDiskOptions.Where(option => hasImages && !plan.NodeOptions.Any(own => own.StartsWith(option[..(option.IndexOf('=', StringComparison.Ordinal) + 1)], StringComparison.Ordinal))));
         string[] names = [.. Enumerable.Range(1, count).Select(number => $"n{number}")];
         if (plan.Secure || needs.HasFlag(FaultNeeds.Secure))

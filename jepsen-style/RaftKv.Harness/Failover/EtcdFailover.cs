@@ -28,13 +28,13 @@ internal sealed class EtcdFailover : FailoverCluster
     {
         (int members, bool hasImages) = (shape.Members, shape.HasImages);
         (_made, _links, _proxies, _nodes) = (made, new Link[members, members], new PeerProxy[members], new HarnessNode[members]);
-        FreePorts ports = new();
-        int[] own = [.. Enumerable.Range(0, members).Select(_ => ports.Next())];
-        (string Name, string Address)[] cluster = [.. Enumerable.Range(0, members).Select(i => ($"n{i + 1}", $"127.0.0.1:{ports.Next()}"))];
+        int[] own = [.. Enumerable.Range(0, members).Select(_ => LocalPorts.Next())];
+        (string Name, string Address)[] cluster =
+            [.. Enumerable.Range(0, members).Select(i => ($"n{i + 1}", $"127.0.0.1:{LocalPorts.Next()}"))];
         for (int i = 0; i < members; i++)
         {
             for (int other = 0; other < members; other++) _links[i, other] = new Link(Seeds.Of(seed, i, other));
-            ClientEndpoint client = new("127.0.0.1", ports.Next());
+            ClientEndpoint client = new("127.0.0.1", LocalPorts.Next());
             string home = Path.Combine(directory, cluster[i].Name);
             string[] command = EtcdProgram.Command(program, cluster[i].Name, Path.Combine(home, hasImages ? "disk/data" : "data"), client.ToString(), $"127.0.0.1:{own[i]}", cluster);
             _nodes[i] = new HarnessNode(i, cluster[i].Name, client, home, Path.Combine(home, "node.log"), command, made);

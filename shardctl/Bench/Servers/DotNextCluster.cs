@@ -13,7 +13,8 @@ internal sealed class DotNextCluster : BenchCluster
     /// <param name="isDurable">Whether a follower syncs its log before it acknowledges.</param>
     public DotNextCluster(string name, string program, string directory, bool isDurable) : base(name, directory)
     {
-        PlaygroundNode[] nodes = PlaygroundNode.All(new PlaygroundSettings(Members, 1, Members, BenchPorts.First(Members)), directory);
+        int port = PlaygroundNode.ReservePorts(Members);
+        PlaygroundNode[] nodes = PlaygroundNode.All(new PlaygroundSettings(Members, 1, Members, port), directory);
         Servers = [.. nodes.Select(node => new BenchServer(node.Name, node.Client, node.LogFile, () => Start(program, node, nodes, isDurable), new ClientEndpoint(PlaygroundNode.Host, node.PeerPort + 1)))];
     }
 

@@ -14,7 +14,8 @@ internal sealed class EtcdCluster : BenchCluster
     public EtcdCluster(string name, string program, string directory, int members = Members, ClientTls? root = null)
         : base(name, directory, root)
     {
-        PlaygroundNode[] nodes = PlaygroundNode.All(new PlaygroundSettings(members, 1, members, BenchPorts.First(members), Secure: root is not null), directory);
+        int port = PlaygroundNode.ReservePorts(members);
+        PlaygroundNode[] nodes = PlaygroundNode.All(new PlaygroundSettings(members, 1, members, port, Secure: root is not null), directory);
         (string Name, string Address)[] cluster = [.. nodes.Select(node => (node.Name, node.Peer))];
         Nodes = nodes;
         Servers = [.. nodes.Select(node => new BenchServer(node.Name, node.Client, node.LogFile, () => Start(program, node, cluster)))];

@@ -22,7 +22,8 @@ internal sealed class RaftKvCluster : BenchCluster
         : base(name, directory, root)
     {
         _client = new NodeClient(AskTimeout, root);
-        _settings = new PlaygroundSettings(members, shards, Math.Min(members, Members), BenchPorts.First(members), Secure: root is not null);
+        int port = PlaygroundNode.ReservePorts(members);
+        _settings = new PlaygroundSettings(members, shards, Math.Min(members, Members), port, Secure: root is not null);
         PlaygroundNode[] nodes = PlaygroundNode.All(_settings, directory);
         NodeProgram starter = new(program, _settings, nodes);
         Nodes = nodes;

@@ -9,7 +9,7 @@ namespace RaftKv.Testing.Processes;
 /// </summary>
 /// <remarks>
 /// A port stays unbound until its node has started. To keep other test programs from picking it meanwhile, this program claims whole blocks
-/// for as long as it lives, by listening on their first ports. The harness claims its block in the same way. The class is thread-safe.
+/// for as long as it lives, by listening on their first ports. The harness and shardctl use this file too. The class is thread-safe.
 /// </remarks>
 internal static class PortBlocks
 {
