@@ -85,9 +85,10 @@ internal static class ShardVerb
 
     private static int? ShardCount(ArgumentResult argument)
     {
+        const int Min = Controller.ClusterState.MinShardsAfterMerge;
         string text = argument.Tokens[0].Value;
-        if (int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int count) && count >= 2) return count;
-        argument.AddError($"--down-to {text}: must be a number of shards, and at least 2.");
+        if (int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int count) && count >= Min) return count;
+        argument.AddError($"--down-to {text}: must be a number of shards, and at least {Min}.");
         return null;
     }
 

@@ -135,8 +135,8 @@ public sealed partial class Decision
         (ShardStatus target, ShardStatus source) = (shards[at - 1], shards[at]);
         return OnShard(new Command(CommandKind.Merge) { Shard = named.Id == source.Id ? target.Id : source.Id }, _ =>
         {
-            if (shards.Length - State.Open.Count(static open => open.Kind == OperationKind.Merge) <= Merges.MinShards)
-                return Refused($"the open merges will leave {Merges.MinShards} shards, which is the minimum");
+            if (shards.Length - State.Open.Count(static open => open.Kind == OperationKind.Merge) <= ClusterState.MinShardsAfterMerge)
+                return Refused($"the open merges will leave {ClusterState.MinShardsAfterMerge} shards, which is the minimum");
             string? obstacle = LostQuorum(target.Record) ?? LostQuorum(source.Record) ?? Merges.ObstacleTo(_view, target, source);
             return obstacle is null
                 ? Begin(ClusterOperation.Merge(target.Record, source.Record, OperationReason.Operator))
@@ -146,8 +146,8 @@ public sealed partial class Decision
 
     private CommandResult MergeDownTo(int count, string[] outdated)
     {
-        if (count < Merges.MinShards)
-            return new(ErrorCode.BadArgument, $"the number of shards is {count}, and must be at least {Merges.MinShards}");
+        if (count < ClusterState.MinShardsAfterMerge)
+            return new(ErrorCode.BadArgument, $"the number of shards is {count}, and must be at least {ClusterState.MinShardsAfterMerge}");
         if (RefusalOfMerging(outdated) is { } refusal) return refusal;
         if (count >= State.DataShards)
             return Refused($"the cluster has {State.DataShards} shards, so there is nothing to merge down to {count}");

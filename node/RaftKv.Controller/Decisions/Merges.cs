@@ -5,9 +5,6 @@ namespace RaftKv.Controller;
 /// <summary>Decides which shards may merge, and follows a merge to its end. Pure.</summary>
 internal static class Merges
 {
-    /// <summary>Cross-shard calls, and so merges, need a cluster of at least two shards.</summary>
-    public const int MinShards = 2;
-
     /// <summary>Returns why this cluster cannot merge any shards, or null if it can.</summary>
     /// <param name="outdated">The nodes that are not known to run release 1.3 or later.</param>
     public static CommandResult? RefusalOf(ClusterState state, string[] outdated)
@@ -21,7 +18,8 @@ internal static class Merges
         }
 
         string? refusal =
-            state.DataShards <= MinShards ? $"the cluster has {Count(state.DataShards, "shard")}, and a merge must leave {MinShards}"
+            state.DataShards <= ClusterState.MinShardsAfterMerge
+                ? $"the cluster has {Count(state.DataShards, "shard")}, and a merge must leave {ClusterState.MinShardsAfterMerge}"
             : state.IsAdopting ? "the shards are still adopting one sequence of revisions"
             : state.Since is null ? "a merge needs revisions=cluster, and this cluster has revisions=shard"
             : state.IsReopening ? "the cluster has not reopened yet"

@@ -27,6 +27,9 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>Of those. A script that hands over every shard must not push out the moves, which the scheduler looks back on.</summary>
     public const int MaxTransfers = 50;
 
+    /// <summary>Cross-shard calls, and so merges, need a cluster of at least two shards.</summary>
+    public const int MinShardsAfterMerge = 2;
+
     /// <summary>The index of the entry of shard 0 that made this state; 0 for the initial one.</summary>
     public ulong Number { get; init; }
 

@@ -15,8 +15,11 @@ internal sealed class KeyClock(string nodeName, TimeProvider time, long maxAhead
     /// <summary>What clocks that are set well may differ by. A key that is ahead by less is not worth a copy of its request.</summary>
     private const long ToleratedMillis = 1_000;
 
-    /// <summary>While clocks are right, no record expires before its key is this old.</summary>
-    private const long RecentMillis = 50_000;
+    /// <summary>
+    /// While clocks are right, no record expires before its key is this old. Records stay for at least half of the short window, and a
+    /// sixth of that is left as a margin.
+    /// </summary>
+    private static long RecentMillis => Limits.Default.ShortIdempotencyWindowMillis / 2 * 5 / 6;
 
     private long NowMillis => time.GetUtcNow().ToUnixTimeMilliseconds();
 

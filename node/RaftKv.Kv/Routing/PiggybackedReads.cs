@@ -9,7 +9,7 @@ namespace RaftKv.Kv;
 internal sealed class PiggybackedReads
 {
     /// <summary>No further shard is read after this many keys or bytes, so that one request cannot hold up writes for long.</summary>
-    private const int MaxScannedKeys = 2_000;
+    private const int MaxScannedKeys = Applier.MaxScannedKeys;
     private const int MaxBytes = 256 * Contracts.Limits.Kibi;
 
     private readonly Router _router;

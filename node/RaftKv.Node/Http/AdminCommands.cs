@@ -67,9 +67,9 @@ internal static class AdminCommands
             : throw Bad($"at '{Shown(split.At)}' is not a hash of 16 hex digits");
     }
 
-    private static Command MergeDown(MergeDownRequest merge) => merge.DownTo >= 2
+    private static Command MergeDown(MergeDownRequest merge) => merge.DownTo >= ClusterState.MinShardsAfterMerge
         ? new(CommandKind.MergeDown) { ShardCount = merge.DownTo }
-        : throw Bad("downTo must be the number of shards to keep, and at least 2");
+        : throw Bad($"downTo must be the number of shards to keep, and at least {ClusterState.MinShardsAfterMerge}");
 
     private static Command Move(GroupId shard, MoveRequest move) => new(CommandKind.Move)
     {
