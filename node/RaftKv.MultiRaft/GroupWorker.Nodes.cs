@@ -47,9 +47,13 @@ public sealed partial class GroupWorker
     /// <summary>Whether this node's log is stalled while the logs of its peers work.</summary>
     private bool YieldsToPeers => Health.PresentCause == HealthCause.LogStalled;
 
-    /// <summary>Whether this node's disk is below its floor: see <see cref="Evacuation"/>. On the STEP thread.</summary>
-    public void SetDiskFull(long now, bool isFull)
+    /// <summary>
+    /// Reports the free space above the disk's floor. A negative number starts an <see cref="Evacuation"/>. Only STEP may call this.
+    /// </summary>
+    public void SetSpareDiskBytes(long now, long bytes)
     {
+        _logPressure.RoomBytes = bytes;
+        bool isFull = bytes < 0;
         if (isFull != _evacuation.IsDiskFull) _nextNodeHeartbeat = now;
         _evacuation.IsDiskFull = isFull;
     }

@@ -133,8 +133,7 @@ public sealed class Router : IRouter
                 break;
             case DiskSpace space:
                 _runner.Space = space;
-                _worker.SetDiskFull(now, !space.TakesPuts);
-                _worker.SetDiskRoom(space.FreeBytes - space.FloorBytes);
+                _worker.SetSpareDiskBytes(now, space.FreeBytes - space.FloorBytes);
                 break;
             case Action<long> action:
                 action(now);
