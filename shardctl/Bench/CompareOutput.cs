@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using System.ComponentModel;
+using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 
 namespace RaftKv.Shardctl.Bench;
@@ -55,7 +56,7 @@ internal sealed record SpreadOutput(double Median, double Lowest, double Highest
     {
         double?[] all = [.. figures.Order()];
         if (all.Length == 0 || all[0] is null) return null;
-        double median = (all[(all.Length - 1) / 2]!.Value + all[all.Length / 2]!.Value) / 2;
+        double median = Quantile.Median(all.OfType<double>());
         return new SpreadOutput(LoadOutput.Round(median), LoadOutput.Round(all[0]!.Value), LoadOutput.Round(all[^1]!.Value));
     }
 

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using RaftKv.Bench;
 using RaftKv.Bench.Calls;
 using RaftKv.Harness.Failover;
 using RaftKv.Harness.Faults;

@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using RaftKv.Bench;
 
 namespace RaftKv.Harness.Failover;
 
