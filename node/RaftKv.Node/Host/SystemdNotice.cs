@@ -6,12 +6,10 @@ namespace RaftKv.Node.Host;
 /// <summary>Tells systemd when the node is ready. A unit of <c>Type=notify</c>, such as etcd's, would otherwise time out.</summary>
 internal static partial class SystemdNotice
 {
-    private const int LookMillis = 100;
-
     public static async Task SendWhenReadyAsync(NodeView view, ILogger logger, CancellationToken stop)
     {
         if (Environment.GetEnvironmentVariable("NOTIFY_SOCKET") is not { Length: > 0 } path) return;
-        while (await view.WhyNotReadyAsync(10 * LookMillis) is [_, ..]) await Task.Delay(LookMillis, stop);
+        await view.FirstReady.WaitAsync(stop);
         try
         {
             using Socket socket = new(AddressFamily.Unix, SocketType.Dgram, ProtocolType.Unspecified);

@@ -27,6 +27,7 @@ internal sealed class NodeView(
     private const int MaxStuckShown = 10;
     private const int LeaderLookupMillis = 1_000;
 
+    private readonly TaskCompletionSource _firstReady = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly long _startedAt = BootClock.NowMicros;
 
     /// <summary>Lists the destinations of backups. It is set before the node serves.</summary>
@@ -82,7 +83,10 @@ internal sealed class NodeView(
     }
 
     /// <summary>Whether <see cref="WhyNotReadyAsync"/> has found this node ready at least once since its start.</summary>
-    public bool HasBeenReady { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
+    public bool HasBeenReady => FirstReady.IsCompleted;
+
+    /// <summary>Completes when a probe first finds this node ready. The etcd API's leader monitor keeps probing until then.</summary>
+    public Task FirstReady => _firstReady.Task;
 
     /// <summary>
     /// For probes. Why this node is not ready: a shard here knows no leader, or has applied nothing of its leader's term; the disk or APPLY hangs; STEP
@@ -102,7 +106,7 @@ internal sealed class NodeView(
                 .Append(IsCutOff(now) ? "this node has no voter of a shard, and hears no other member" : null)
                 .Append(router.Map.IsAdopted && !controller.Vitals.HearsControllerMajority ? "writes need the sequencer, and this node hears no majority of shard 0" : null)
                 .OfType<string>().ToArray());
-            if (reasons.Length == 0) HasBeenReady = true;
+            if (reasons.Length == 0) _firstReady.TrySetResult();
             return reasons;
         }
         catch (ApiException busy)
