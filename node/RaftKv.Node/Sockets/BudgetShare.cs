@@ -14,7 +14,7 @@ internal sealed class BudgetShare(ClientBudget budget)
     /// <summary>All bytes that the socket has moved so far.</summary>
     public long Moved => Volatile.Read(ref _moved);
 
-    /// <summary>It runs after each <see cref="GiveBack"/>, on the same thread.</summary>
+    /// <summary><see cref="GiveBack"/> calls this action on the caller's thread, after it has released the bytes.</summary>
     public Action? OnGivenBack { get; set; }
 
     /// <summary>For how many sweeps in a row the connection was slow. Only the sweep uses it.</summary>
