@@ -20,12 +20,24 @@ internal sealed class HandedSnapshot(ulong index, ulong term, ulong senderTerm, 
     public static void Give(HostUnderTest receiver, ulong index, ulong term, ulong? senderTerm = null, ulong number = 1, ulong group = 1, ulong to = 2)
     {
         HandedSnapshot snapshot = new(index, term, senderTerm ?? term, number, group, to);
-        receiver.Arrive(1, snapshot.Offer.ToFrame());
+        snapshot.OfferTo(receiver);
+        snapshot.SendChunksTo(receiver);
+    }
+
+    public static void SendChunk(HostUnderTest receiver, SnapshotChunk chunk)
+    {
+        receiver.Arrive(1, chunk.ToFrame());
         receiver.Snapshots();
-        foreach (SnapshotChunk chunk in snapshot.Chunks)
-        {
-            receiver.Arrive(1, chunk.ToFrame());
-            receiver.Snapshots();
-        }
+    }
+
+    public void OfferTo(HostUnderTest receiver)
+    {
+        receiver.Arrive(1, Offer.ToFrame());
+        receiver.Snapshots();
+    }
+
+    public void SendChunksTo(HostUnderTest receiver)
+    {
+        foreach (SnapshotChunk chunk in Chunks) SendChunk(receiver, chunk);
     }
 }

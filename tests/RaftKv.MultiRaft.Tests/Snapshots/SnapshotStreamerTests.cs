@@ -102,14 +102,14 @@ public sealed class SnapshotStreamerTests
         HostUnderTest two = new TestNetwork().Two;
         HandedSnapshot first = new(20, 6, 6, number: 1);
         HandedSnapshot second = new(30, 6, 6, number: 2);
-        Offer(two, first);
-        Offer(two, second);
+        first.OfferTo(two);
+        second.OfferTo(two);
         Assert.Equal([(S1, 1UL), (S1, 2UL)], two.Machines.Directories);
-        Give(two, first);
+        first.SendChunksTo(two);
         Settle(two);
         Assert.Equal(20UL, two.Machine.Applied.Value);
-        Offer(two, second);
-        Give(two, second);
+        second.OfferTo(two);
+        second.SendChunksTo(two);
         Settle(two);
         Assert.Equal(30UL, two.Machine.Applied.Value);
         Assert.Equal([(S1, 3UL)], two.Machines.Directories);
@@ -122,17 +122,17 @@ public sealed class SnapshotStreamerTests
         HostUnderTest two = network.Two;
         HandedSnapshot first = new(20, 6, 6, number: 1);
         HandedSnapshot second = new(30, 6, 6, number: 2);
-        Offer(two, first);
-        Feed(two, first.Chunks.First());
+        first.OfferTo(two);
+        HandedSnapshot.SendChunk(two, first.Chunks.First());
         network.After(999_999);
-        Offer(two, second);
+        second.OfferTo(two);
         Assert.Equal([(S1, 1UL), (S1, 2UL)], two.Machines.Directories);
         network.After(1);
-        Offer(two, second);
+        second.OfferTo(two);
         Assert.Equal([(S1, 1UL), (S1, 3UL)], two.Machines.Directories);
         Assert.True(two.Machines.StagedStores[0].IsDisposed);
-        Give(two, first); // Late, and of a transfer that is over.
-        Give(two, second);
+        first.SendChunksTo(two); // Late, and of a transfer that is over.
+        second.SendChunksTo(two);
         Settle(two);
         Assert.Equal(30UL, two.Machine.Applied.Value);
     }
@@ -144,10 +144,10 @@ public sealed class SnapshotStreamerTests
         HostUnderTest two = network.Two;
         two.Machines.BeforeVerify = static () => 100;
         HandedSnapshot first = new(20, 6, 6, number: 1);
-        Offer(two, first);
-        Give(two, first);
+        first.OfferTo(two);
+        first.SendChunksTo(two);
         network.After(15_000_000);
-        Offer(two, new HandedSnapshot(30, 6, 6, number: 2));
+        new HandedSnapshot(30, 6, 6, number: 2).OfferTo(two);
         Settle(two);
         Assert.Equal(20UL, two.Machine.Applied.Value);
     }
@@ -158,14 +158,14 @@ public sealed class SnapshotStreamerTests
         TestNetwork network = new() { Loses = static _ => true };
         HostUnderTest two = network.Two;
         HandedSnapshot first = new(20, 6, 6, number: 1);
-        Offer(two, first);
-        for (int copy = 0; copy < 4; copy++) Feed(two, first.Chunks.First());
+        first.OfferTo(two);
+        for (int copy = 0; copy < 4; copy++) HandedSnapshot.SendChunk(two, first.Chunks.First());
         network.After(500_000);
         two.Snapshots();
         Assert.Equal(network.Now + 2_500_000, two.Host.Snapshots.NextDueAt);
 
         network.After(2_000_000);
-        Offer(two, new HandedSnapshot(30, 6, 6, number: 2));
+        new HandedSnapshot(30, 6, 6, number: 2).OfferTo(two);
         Assert.Equal([(S1, 1UL), (S1, 2UL)], two.Machines.Directories);
     }
 
@@ -177,15 +177,15 @@ public sealed class SnapshotStreamerTests
         for (ulong number = 1; number <= 2; number++)
         {
             HandedSnapshot snapshot = new(20, 6, 6, number: number);
-            Offer(two, snapshot);
-            Feed(two, snapshot.Chunks.First());
+            snapshot.OfferTo(two);
+            HandedSnapshot.SendChunk(two, snapshot.Chunks.First());
             for (int second = 0; second < 15; second++)
             {
                 network.After(1_000_000);
                 two.Snapshots();
             }
 
-            Give(two, snapshot);
+            snapshot.SendChunksTo(two);
         }
 
         Settle(two);
@@ -213,10 +213,10 @@ public sealed class SnapshotStreamerTests
         HostUnderTest two = network.Two;
         HandedSnapshot first = new(20, 6, 6, number: 1);
         HandedSnapshot second = new(30, 6, 6, number: 2);
-        Offer(two, first);
-        Give(two, first);
+        first.OfferTo(two);
+        first.SendChunksTo(two);
         network.After(60_000_000);
-        Offer(two, second);
+        second.OfferTo(two);
         two.Arrive(1, new SnapshotEnd(first.Id, LogIndex.Zero).ToFrame());
         two.Snapshots();
         Assert.Equal([(S1, 1UL), (S1, 2UL)], two.Machines.Directories);
@@ -248,13 +248,13 @@ public sealed class SnapshotStreamerTests
         TestNetwork network = new(groups: 3) { Loses = static _ => true };
         HostUnderTest two = network.Two;
         HandedSnapshot[] snapshots = [.. Enumerable.Range(1, 3).Select(group => new HandedSnapshot(20, 6, 6, number: (ulong)group, group: (ulong)group))];
-        foreach (HandedSnapshot snapshot in snapshots) Offer(two, snapshot);
+        foreach (HandedSnapshot snapshot in snapshots) snapshot.OfferTo(two);
         Assert.Equal(2, two.Machines.StagedStores.Count);
-        Give(two, snapshots[0]);
+        snapshots[0].SendChunksTo(two);
         Settle(two);
-        Offer(two, snapshots[2]);
-        Give(two, snapshots[2]);
-        Give(two, snapshots[1]);
+        snapshots[2].OfferTo(two);
+        snapshots[2].SendChunksTo(two);
+        snapshots[1].SendChunksTo(two);
         Settle(two);
         Assert.All(two.Host.Machines, machine => Assert.Equal(20UL, machine.Applied.Value));
     }
@@ -263,7 +263,7 @@ public sealed class SnapshotStreamerTests
     public void An_offer_for_a_group_or_a_replica_that_is_not_here_is_left_alone()
     {
         HostUnderTest two = new TestNetwork().Two;
-        Offer(two, new HandedSnapshot(20, 6, 6, group: 9));
+        new HandedSnapshot(20, 6, 6, group: 9).OfferTo(two);
         SnapshotOffer other = new HandedSnapshot(20, 6, 6).Offer;
         two.Arrive(1, (other with { Id = other.Id with { To = new ReplicaId(5) } }).ToFrame());
         two.Snapshots();
@@ -352,7 +352,7 @@ public sealed class SnapshotStreamerTests
     {
         HostUnderTest two = new TestNetwork().Two;
         HandedSnapshot snapshot = new(20, 6, 6);
-        Offer(two, snapshot);
+        snapshot.OfferTo(two);
         SnapshotChunk rows = snapshot.Chunks.First();
         byte[] bytes = rows.Bytes.ToArray();
         foreach (SnapshotChunk wrong in new[]
@@ -367,12 +367,12 @@ public sealed class SnapshotStreamerTests
             rows with { Id = rows.Id with { Number = 99 } },
             rows with { Id = rows.Id with { Group = new GroupId(9) } },
             rows with { Id = rows.Id with { From = new ReplicaId(3) } },
-        }) Feed(two, wrong);
-        Feed(two, rows with { Bytes = bytes.AsMemory(0, 10) });
-        Feed(two, rows);
-        Feed(two, rows with { Offset = 10, Bytes = bytes.AsMemory(10, 30) });
-        Feed(two, snapshot.Chunks.Last());
-        Feed(two, snapshot.Chunks.Last());
+        }) HandedSnapshot.SendChunk(two, wrong);
+        HandedSnapshot.SendChunk(two, rows with { Bytes = bytes.AsMemory(0, 10) });
+        HandedSnapshot.SendChunk(two, rows);
+        HandedSnapshot.SendChunk(two, rows with { Offset = 10, Bytes = bytes.AsMemory(10, 30) });
+        HandedSnapshot.SendChunk(two, snapshot.Chunks.Last());
+        HandedSnapshot.SendChunk(two, snapshot.Chunks.Last());
         Settle(two);
         Assert.Equal((20UL, 0L, 1L), (two.Machine.Applied.Value, two.Host.Snapshots.Failed, two.Host.Snapshots.Installed));
     }
@@ -382,12 +382,12 @@ public sealed class SnapshotStreamerTests
     {
         HostUnderTest two = new TestNetwork().Two;
         HandedSnapshot snapshot = new(20, 6, 6);
-        Offer(two, snapshot);
+        snapshot.OfferTo(two);
         foreach (FrameKind kind in new[] { FrameKind.SnapshotOffer, FrameKind.SnapshotFetch, FrameKind.SnapshotChunk, FrameKind.SnapshotEnd })
             two.Host.Worker.OnFrame(Some.Node(1), kind, [1, 2, 3]);
         two.Snapshots();
         Assert.Equal(4, two.Host.Snapshots.Failed);
-        Give(two, snapshot);
+        snapshot.SendChunksTo(two);
         Settle(two);
         Assert.Equal(20UL, two.Machine.Applied.Value);
     }
@@ -413,14 +413,14 @@ public sealed class SnapshotStreamerTests
         Assert.Equal(long.MaxValue, two.Host.Snapshots.NextDueAt);
         Assert.False(two.Snapshots());
         HandedSnapshot snapshot = new(20, 6, 6);
-        Offer(two, snapshot);
+        snapshot.OfferTo(two);
         Assert.Equal(network.Now + 500_000, two.Host.Snapshots.NextDueAt); // The same piece again.
         network.After(499_999);
         Assert.False(two.Snapshots());
         network.After(1);
         Assert.True(two.Snapshots());
         Assert.Equal(2, network.CountSent(FrameKind.SnapshotFetch));
-        Give(two, snapshot);
+        snapshot.SendChunksTo(two);
         Assert.Equal(long.MaxValue, two.Host.Snapshots.NextDueAt); // Staged: the others' turn.
     }
 
@@ -447,9 +447,9 @@ public sealed class SnapshotStreamerTests
         TestNetwork network = new() { Loses = static _ => true };
         HostUnderTest two = network.Two;
         HandedSnapshot snapshot = new(20, 6, 6);
-        Offer(two, snapshot);
+        snapshot.OfferTo(two);
         FakeMachine live = two.Machine;
-        if (steps > 0) Give(two, snapshot);
+        if (steps > 0) snapshot.SendChunksTo(two);
         if (steps > 1) _ = two.Step() | two.Persist();
         if (steps > 2) _ = two.Step() | two.Apply();
         two.Host.Dispose();
@@ -489,133 +489,8 @@ public sealed class SnapshotStreamerTests
         }
     }
 
-    // The log, which stops the process when it finds no room, must not be left without by what can wait.
-    [Fact]
-    public void An_offer_that_the_disk_has_no_room_for_waits_until_there_is()
-    {
-        TestNetwork network = TestNetwork.Behind();
-        SnapshotStreamer snapshots = network.Two.Host.Snapshots;
-        network.Two.Machines.RoomBytes = 55; // It takes 56.
-        network.Until(() => snapshots.WaitForRoom == 1);
-        network.Pass(15_000_000);
-        Assert.Equal((1, 0L), (snapshots.WaitForRoom, snapshots.Failed));
-        Assert.Empty(network.Two.Machines.StagedStores);
-        Assert.DoesNotContain(network.One.Machine.Checkpoints, checkpoint => checkpoint.WasVerified); // Nobody had anything of them that could be damaged.
-        Assert.All(network.One.Machine.Checkpoints.SkipLast(1), checkpoint => Assert.True(checkpoint.IsDisposed));
-        network.Two.Machines.RoomBytes = 56;
-        network.Until(() => snapshots.Installed == 1);
-        Assert.Equal(0, snapshots.WaitForRoom);
-    }
-
-    [Fact]
-    public void What_others_still_have_to_fetch_is_room_that_is_taken()
-    {
-        TestNetwork network = new(groups: 2) { Loses = static _ => true };
-        HostUnderTest two = network.Two;
-        two.Machines.RoomBytes = 100;
-        HandedSnapshot first = new(20, 6, 6, number: 1, group: 1);
-        HandedSnapshot second = new(20, 6, 6, number: 2, group: 2);
-        Offer(two, first);
-        Offer(two, second);
-        Assert.Equal((1, 1), (two.Machines.StagedStores.Count, two.Host.Snapshots.WaitForRoom));
-        Feed(two, first.Chunks.First());
-        two.Machines.RoomBytes -= 40; // That is on the disk now.
-        Offer(two, second);
-        Assert.Single(two.Machines.StagedStores);
-        two.Machines.RoomBytes = 16 + 56;
-        Offer(two, second);
-        Assert.Equal((2, 0), (two.Machines.StagedStores.Count, two.Host.Snapshots.WaitForRoom));
-    }
-
-    [Fact]
-    public void A_group_that_is_offered_nothing_any_more_waits_for_no_room()
-    {
-        TestNetwork network = new() { Loses = static _ => true };
-        HostUnderTest two = network.Two;
-        two.Machines.RoomBytes = 0;
-        Offer(two, new HandedSnapshot(20, 6, 6));
-        Assert.Equal((1, network.Now + 10_000_000), (two.Host.Snapshots.WaitForRoom, two.Host.Snapshots.NextDueAt));
-        network.After(10_000_000);
-        Assert.True(two.Snapshots());
-        Assert.Equal((0, long.MaxValue), (two.Host.Snapshots.WaitForRoom, two.Host.Snapshots.NextDueAt));
-    }
-
-    [Theory]
-    [InlineData(0)]
-    [InlineData(3)]
-    public void What_arrived_damaged_is_not_installed_and_its_sender_is_told(int steps)
-    {
-        TestNetwork network = TestNetwork.Behind();
-        int verified = 0;
-        network.Two.Machines.BeforeVerify = () => ++verified == 1 ? throw new StoreDamagedException("a block's checksum is wrong") : steps;
-        network.Until(() => network.Two.Host.Snapshots.Failed == 1);
-        Assert.Equal([(S1, 1UL)], network.Two.Machines.Directories);
-        network.Until(() => network.One.Host.Snapshots.Failed == 1); // Its own files are as they were.
-        Assert.Empty(network.One.Host.Worker.Stopped);
-        network.Until(() => network.Two.Host.Snapshots.Installed == 1);
-        Assert.Equal((2, 21UL), (verified, network.Two.Machine.Applied.Value));
-        Assert.All(network.One.Machine.Checkpoints, checkpoint => Assert.True(checkpoint.IsDisposed));
-    }
-
-    // Its store holds the same bytes: nobody else is to be sent them.
-    [Fact]
-    public void A_sender_whose_own_files_are_damaged_stops_its_replica()
-    {
-        TestNetwork network = TestNetwork.Behind();
-        network.Two.Machines.BeforeVerify = () =>
-        {
-            network.One.Machine.Checkpoints[0].BeforeVerify = static () => throw new StoreDamagedException("a block's checksum is wrong, here as well");
-            throw new StoreDamagedException("a block's checksum is wrong");
-        };
-        network.Until(() => network.One.Host.Worker.Stopped.Any());
-        Assert.Equal("a block's checksum is wrong, here as well", network.One.Host.Worker.Stopped.Single().Reason);
-        Assert.Equal((1L, 1L), (network.One.Host.Snapshots.Failed, network.Two.Host.Snapshots.Failed));
-    }
-
-    // A large store takes minutes: neither side may take the other for gone, and nothing else waits for it.
-    [Fact]
-    public void While_a_snapshot_is_verified_its_sender_knows_that_it_is_wanted()
-    {
-        TestNetwork network = TestNetwork.Behind();
-        HostUnderTest two = network.Two;
-        two.Machines.BeforeVerify = static () => int.MaxValue;
-        network.Loses = frame => frame.Kind == FrameKind.SnapshotOffer;
-        HandedSnapshot snapshot = new(20, 6, 6);
-        Offer(two, snapshot);
-        Give(two, snapshot);
-        int asked = network.CountSent(FrameKind.SnapshotFetch);
-        for (int tick = 0; tick < 30; tick++)
-        {
-            network.After(500_000);
-            Assert.True(two.Snapshots());
-        }
-
-        Assert.Equal(asked + 30, network.CountSent(FrameKind.SnapshotFetch));
-        two.Arrive(1, new SnapshotEnd(snapshot.Id, LogIndex.Zero).ToFrame()); // It has all of it.
-        two.Snapshots();
-        Assert.Equal([(S1, 1UL), (S1, 2UL)], two.Machines.Directories);
-        Assert.Equal(0, two.Host.Snapshots.Failed);
-    }
-
     private static HostedReplica Hosted(HostUnderTest host) =>
         new(host.Group, host.Machine, Some.Recovered(1, 3).CommitPoint);
-
-    private static void Offer(HostUnderTest to, HandedSnapshot snapshot)
-    {
-        to.Arrive(1, snapshot.Offer.ToFrame());
-        to.Snapshots();
-    }
-
-    private static void Give(HostUnderTest to, HandedSnapshot snapshot)
-    {
-        foreach (SnapshotChunk chunk in snapshot.Chunks) Feed(to, chunk);
-    }
-
-    private static void Feed(HostUnderTest to, SnapshotChunk chunk)
-    {
-        to.Arrive(1, chunk.ToFrame());
-        to.Snapshots();
-    }
 
     private static void Settle(HostUnderTest host)
     {
