@@ -57,7 +57,7 @@ public sealed class OlderCopyTests
         });
         string links = await LinksAsync(cluster);
         await using NodeUnderTest stray = StartCopy(cluster, cluster.Nodes[2]);
-        await StatusSaysAsync(cluster.Nodes[0], "n1 refuses a process that runs as n3, because their histories have forked");
+        await StatusSaysAsync(cluster.Nodes[0], "n1 refuses a process that runs as n3, because their histories conflict");
         await stray.SaysAsync($"the histories of node n2 (127.0.0.1:{cluster.Nodes[1].PeerPort}) and this node have forked");
         Assert.Equal(1, (await MetricsText.OfAsync(cluster.Nodes[0]))["raftkv_peers_forked"]);
         string overview = $"{await NodeCalls.GetJsonAsync(cluster.Nodes[0].Url, "/v1/overview")}";

@@ -114,7 +114,7 @@ public sealed class Diagnosis(ClusterCondition cluster)
         foreach (string peer in node.ForkedPeers ?? [])
         {
             yield return new(
-                FindingKind.Forked, $"{name} refuses a process that runs as {peer}, because their histories have forked",
+                FindingKind.Forked, $"{name} refuses a process that runs as {peer}, because their histories conflict",
                 $"find its address in the log of {name} (search for 'copy'), and stop the side that lacks your latest writes");
         }
 

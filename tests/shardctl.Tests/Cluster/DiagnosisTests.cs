@@ -27,6 +27,11 @@ public sealed class DiagnosisTests
         Findings(node => node with { Cluster = Known with { Alarms = ["NOSPACE"] } }));
 
     [Fact]
+    public void A_refused_copy_is_not_called_forked_because_it_may_only_be_older() => Assert.StartsWith(
+        "problem: n1 refuses a process that runs as n3, because their histories conflict;",
+        Findings(On("n1", node => node with { Cluster = Known with { ForkedPeers = ["n3"] } })), StringComparison.Ordinal);
+
+    [Fact]
     public void A_stopped_replica_is_a_problem() => Assert.Equal(
         "problem: n3 has stopped its replica of shard 1, because the store is damaged",
         Findings(On("n3", node => node with { Groups = [], Stopped = [new(1, "3", "rot")] })));
