@@ -73,7 +73,13 @@ internal static class StatusVerb
             ["shard", "range", "epoch", "leader", "term", "commit", "revision", "data", "on disk", "replicas", "lag"],
             [.. status.Shards.Select(ShardRow)],
             "epoch", "on disk", "revision", "term", "data", "replicas");
-        if (status.Sequence is { } sequence) screen.Line($"\nAll shards share one sequence, at revision {sequence.Revision}. Sequencer: {sequence.Sequencer ?? "none"}.");
+        if (status.Sequence is { } sequence)
+        {
+            // Without a quorum, it may be that no node knows the revision.
+            string revision = sequence.Revision > 0 ? $", at revision {sequence.Revision}" : "";
+            screen.Line($"\nAll shards share one sequence{revision}. Sequencer: {sequence.Sequencer ?? "none"}.");
+        }
+
         if (status.AuthEnabled) screen.Line("\nAuthentication is on.");
         else if (status.HasTls) screen.Line("\nAuthentication is off: every client that the nodes admit may do everything. 'shardctl auth enable' turns it on.");
         if (status.Backups.Count > 0)

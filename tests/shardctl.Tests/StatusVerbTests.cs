@@ -232,6 +232,17 @@ public sealed class StatusVerbTests
         Assert.Equal((true, warnings), (status.Healthy, status.Warnings.Length));
     }
 
+    [Theory]
+    [InlineData(0UL, "All shards share one sequence. Sequencer: none.")]
+    [InlineData(7UL, "All shards share one sequence, at revision 7. Sequencer: none.")]
+    public void The_revision_of_the_sequence_is_shown_only_if_a_node_knows_it(ulong revision, string line)
+    {
+        using MemoryStream output = new();
+        StatusOutput status = new("c", Healthy: false, [], [], [], [], Sequence: new(Sequencer: null, revision));
+        StatusVerb.DrawTables(new Screen("shardctl", Stream.Null, output, Stream.Null), status);
+        Assert.Contains(line, Encoding.UTF8.GetString(output.ToArray()), StringComparison.Ordinal);
+    }
+
     /// <param name="role">In shard 2; so are <paramref name="leader"/> and <paramref name="term"/>. Not given: n2 leads in term 8.</param>
     /// <param name="admin">Answers under /v1/admin. Not given: the node is of a release without the controller.</param>
     private static FakeNode Node(
