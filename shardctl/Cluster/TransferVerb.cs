@@ -44,9 +44,10 @@ internal static class TransferVerb
         TransferResult transfer = await client.TransferLeaderAsync(shard, node);
         if (transfer.Error is { } error)
         {
+            string subject = error.Detail.StartsWith($"shard {shard} ", StringComparison.Ordinal) ? "transfer-leader" : $"shard {shard}";
             throw transfer.Outcome == RequestOutcome.Unknown
                 ? new CommandException(ExitCode.OutcomeUnknown, $"shard {shard}: outcome unknown ({error}); status shows who leads")
-                : Outcomes.Failure(transfer.Outcome, error, $"shard {shard}", session.Endpoints);
+                : Outcomes.Failure(transfer.Outcome, error, subject, session.Endpoints);
         }
 
         session.Show(new(shard, transfer.Leader!, transfer.Term, transfer.Operation), OutputJson.OfCluster.TransferOutput, Draw);

@@ -54,6 +54,13 @@ public sealed class ShardVerbTests
     }
 
     [Fact]
+    public async Task A_reason_that_begins_with_the_shard_does_not_get_it_as_a_prefix_too()
+    {
+        FakeReply refusal = FakeReply.Problem(503, "transfer-failed", "not-applied", detail: "shard 3 has no healthy voter");
+        Assert.StartsWith("shardctl: transfer-leader: shard 3 has no", (await AgainstAsync(refusal)).Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_shard_that_is_no_number_is_a_wrong_command_line() =>
         Shardctl.Complained(await Shardctl.RunAsync("shard", "transfer-leader", "x"), ExitCode.Usage, "shard x: must be a number.");
 
