@@ -164,13 +164,21 @@ internal sealed class Users(
     /// <summary>A source of <see cref="SecurityAlarms"/>.</summary>
     public IEnumerable<SecurityAlarm> Look()
     {
-        if (cluster.Unconfirmed is { Count: > 0 } nodes)
-            yield return new(SecurityAlarm.UnconfirmedRights, $"{string.Join(", ", nodes)} may go by old rights: the last change of users and roles is not confirmed there");
+        if (UnconfirmedAlarmOf(access.State, cluster.Unconfirmed) is { } unconfirmed) yield return unconfirmed;
         if (access.State.Settings.IsKeyExposed && !tls.AllowsPlainPeers)
             yield return new(SecurityAlarm.ExposedKey, "the key of the tokens may have crossed a plain link; run 'shardctl auth rotate-key'");
     }
 
     public void Dispose() => _turn.Dispose();
+
+    /// <summary>Returns the alarm about the nodes that have not confirmed this state, or null if they can have missed nothing.</summary>
+    internal static SecurityAlarm? UnconfirmedAlarmOf(AccessState state, IReadOnlyList<string> nodes)
+    {
+        // A restore gives the state a new number even if the cluster has never had users.
+        if (nodes.Count == 0 || state is { Users.IsEmpty: true, LastChanges.IsEmpty: true }) return null;
+        string text = $"{string.Join(", ", nodes)} may go by old rights: the last change of users and roles is not confirmed there";
+        return new(SecurityAlarm.UnconfirmedRights, text);
+    }
 
     private static string Shown(string? name) => AccessRules.Shown(name ?? "");
 
