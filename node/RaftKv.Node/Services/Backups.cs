@@ -14,8 +14,8 @@ internal sealed class Backups(
     ulong clusterId, RequestDispatcher dispatcher, Access access, ControllerClient controller, LiveMap map, LastBackup last,
     BackupDestinations destinations, TimeProvider time)
 {
-    /// <summary>For a backup that this node takes for a caller. Each question gets the caller's timeout, and none is tried twice.</summary>
-    public IBackupSource SourceFor(Caller caller) => new Source(this, caller);
+    /// <summary>Returns the source of a backup that this node takes for a caller. Each read gets the caller's timeout.</summary>
+    public IBackupSource SourceFor(Caller caller) => new RetryingBackupSource(new Source(this, caller), TimeSpan.FromMilliseconds(100));
 
     /// <summary>Throws <see cref="ApiException"/> if the caller may not take backups.</summary>
     public void Admit(in Caller caller) => access.Demand(caller, AccessAction.BackUp);
