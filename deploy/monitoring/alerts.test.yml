@@ -74,7 +74,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: raftkv }
             exp_annotations:
-              summary: the targets of raftkv belong to different clusters
+              summary: the targets of raftkv report different cluster IDs
+              description: "Give each cluster a job of its own."
               runbook: docs/operating/monitoring.md#what-status-finds
   - name: NoLeader
     interval: 1m
@@ -131,7 +132,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: raftkv, instance: n1 }
             exp_annotations:
-              summary: n1 hears no majority of the controller
+              summary: n1 cannot reach a majority of the controller
               runbook: docs/operating/revisions.md#what-needs-the-controllers-leader
   - name: SequencerSilent
     interval: 1m
@@ -145,7 +146,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: raftkv, instance: n1 }
             exp_annotations:
-              summary: n1 waits for the sequencer, so its writes stand still
+              summary: n1 waits for the sequencer, so its writes have stalled
               runbook: docs/operating/revisions.md#what-needs-the-controllers-leader
   - name: TransactionStuck
     interval: 1m
@@ -159,7 +160,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: raftkv, instance: n1 }
             exp_annotations:
-              summary: a shard led by n1 holds the keys of a transaction that does not end
+              summary: a shard led by n1 holds the keys of a stuck cross-shard transaction
+              description: "Make sure that the shard it is waiting for has a leader."
               runbook: docs/operating/monitoring.md#what-status-finds
   - name: ElectionsRepeat
     interval: 1m
@@ -189,7 +191,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: raftkv, instance: n1 }
             exp_annotations:
-              summary: n1 keeps filling revisions that were never written
+              summary: n1 keeps skipping revisions that were reserved but not used
+              description: "The controller or the shards are changing leaders frequently."
               runbook: docs/operating/monitoring.md#why-is-it-slow
   - name: MixedReleases
     interval: 1m
@@ -257,7 +260,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: raftkv }
             exp_annotations:
-              summary: shards of raftkv survive fewer failures than they should
+              summary: shards of raftkv can tolerate fewer failures than they should
+              description: "`shardctl status` shows the cause."
               runbook: docs/operating/monitoring.md#what-status-finds
   - name: FewReplicas
     interval: 1m
@@ -287,7 +291,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: raftkv }
             exp_annotations:
-              summary: moves or splits of raftkv do not end
+              summary: moves, splits or merges of raftkv are stuck
+              description: "`shardctl op list` shows what they are waiting for."
               runbook: docs/operating/monitoring.md#where-to-look
   - name: ReplicaLags
     interval: 1m
@@ -302,6 +307,7 @@ tests:
           - exp_labels: { severity: ticket, job: raftkv }
             exp_annotations:
               summary: a replica of raftkv is far behind
+              description: "A node is slow or down. `shardctl node list` shows which one."
               runbook: docs/operating/monitoring.md#why-is-it-slow
   - name: OnlyShardIsLarge
     interval: 1m
@@ -330,7 +336,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: raftkv, instance: n1 }
             exp_annotations:
-              summary: the disk of n1 is below its floor
+              summary: the disk of n1 has less than the minimum free space
               runbook: docs/operating/disks.md#a-disk-that-fills-up
   - name: DiskStalled
     interval: 1m
@@ -343,7 +349,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: raftkv, instance: n1 }
             exp_annotations:
-              summary: the disk of n1 stands still
+              summary: the disk of n1 has stalled
               runbook: docs/operating/disks.md#a-slow-disk
   - name: ApplyStalled
     interval: 1m
@@ -356,7 +362,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: raftkv, instance: n1 }
             exp_annotations:
-              summary: n1 applies and reads nothing
+              summary: n1 has a stalled APPLY thread
               runbook: docs/operating/monitoring.md#when-apply-stands-still
   - name: NodeDegraded
     interval: 1m
@@ -430,6 +436,7 @@ tests:
           - exp_labels: { severity: ticket, job: raftkv, instance: n1 }
             exp_annotations:
               summary: the disk of n1 has less than twice its floor
+              description: "The floor is the minimum free space, so puts may soon be rejected."
               runbook: docs/operating/disks.md#a-disk-that-fills-up
   - name: LogOverBudget
     interval: 1m
@@ -445,7 +452,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: raftkv, instance: n1 }
             exp_annotations:
-              summary: the raft log of n1 does not shrink
+              summary: the Raft log of n1 does not shrink
+              description: "It cannot be compacted, because another node is catching up or some shards have no quorum."
               runbook: docs/operating/monitoring.md#signs-of-trouble
   - name: SnapshotWaits
     interval: 1m
@@ -474,6 +482,7 @@ tests:
           - exp_labels: { severity: page, job: raftkv }
             exp_annotations:
               summary: the newest backup of raftkv is older than 26 hours
+              description: "All backups are failing, or none is running."
               runbook: docs/operating/backup.md#check-it
   - name: BackupBehind
     interval: 1m
@@ -504,6 +513,7 @@ tests:
           - exp_labels: { severity: ticket, job: raftkv, raftkv_destination: far }
             exp_annotations:
               summary: the backup far of raftkv has missed changes
+              description: "That period cannot be restored."
               runbook: docs/operating/backup.md#gaps
       - { alertname: BackupGap, eval_time: 70m, exp_alerts: [] }
   - name: NoBackup
@@ -576,6 +586,7 @@ tests:
           - exp_labels: { severity: ticket, job: raftkv, instance: n1 }
             exp_annotations:
               summary: n1 refuses connections
+              description: "Clients are opening more than `--max-connections` or the open file limit allows."
               runbook: docs/operating/monitoring.md#signs-of-trouble
   - name: RequestsRefused
     interval: 1m
@@ -589,7 +600,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: raftkv, instance: n1 }
             exp_annotations:
-              summary: n1 refuses requests because it has too much to do
+              summary: n1 rejects requests with status 429
               runbook: docs/operating/monitoring.md#why-is-it-slow
   - name: WritesSlow
     interval: 1m
@@ -625,7 +636,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: raftkv, instance: n1 }
             exp_annotations:
-              summary: writes wait for the raft log on n1
+              summary: writes wait for the Raft log on n1
               runbook: docs/operating/monitoring.md#why-is-it-slow
   - name: CommitSlow
     interval: 1m
@@ -643,7 +654,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: raftkv, instance: n1 }
             exp_annotations:
-              summary: writes wait for other nodes on n1
+              summary: writes wait for a quorum on n1
               runbook: docs/operating/monitoring.md#why-is-it-slow
   - name: ApplySlow
     interval: 1m
@@ -679,5 +690,5 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: raftkv, instance: n1 }
             exp_annotations:
-              summary: answers wait to be written on n1
+              summary: responses wait to be sent on n1
               runbook: docs/operating/monitoring.md#why-is-it-slow

@@ -37,7 +37,8 @@ groups:
         for: 5m
         labels: { severity: page }
         annotations:
-          summary: "the targets of {{ $labels.job }} belong to different clusters"
+          summary: "the targets of {{ $labels.job }} report different cluster IDs"
+          description: "Give each cluster a job of its own."
           runbook: docs/operating/monitoring.md#what-status-finds
       - alert: NoLeader
         expr: etcd_server_has_leader{job=~"raftkv.*"} == 0
@@ -66,7 +67,7 @@ groups:
         for: 2m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} hears no majority of the controller"
+          summary: "{{ $labels.instance }} cannot reach a majority of the controller"
           runbook: docs/operating/revisions.md#what-needs-the-controllers-leader
       # The gauge falls to 0 when no client has called for 30 s.
       - alert: SequencerSilent
@@ -74,14 +75,15 @@ groups:
         for: 2m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} waits for the sequencer, so its writes stand still"
+          summary: "{{ $labels.instance }} waits for the sequencer, so its writes have stalled"
           runbook: docs/operating/revisions.md#what-needs-the-controllers-leader
       - alert: TransactionStuck
         expr: raftkv_transactions_stuck > 0
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "a shard led by {{ $labels.instance }} holds the keys of a transaction that does not end"
+          summary: "a shard led by {{ $labels.instance }} holds the keys of a stuck cross-shard transaction"
+          description: "Make sure that the shard it is waiting for has a leader."
           runbook: docs/operating/monitoring.md#what-status-finds
       - alert: ElectionsRepeat
         expr: sum by (job, instance) (increase(raftkv_group_leader_changes_total[10m])) / sum by (job, instance) (raftkv_groups) > 2
@@ -95,7 +97,8 @@ groups:
         for: 30m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} keeps filling revisions that were never written"
+          summary: "{{ $labels.instance }} keeps skipping revisions that were reserved but not used"
+          description: "The controller or the shards are changing leaders frequently."
           runbook: docs/operating/monitoring.md#why-is-it-slow
       - alert: MixedReleases
         expr: max by (job) (raftkv_peers_other_release) > 0
@@ -130,7 +133,8 @@ groups:
         for: 15m
         labels: { severity: ticket }
         annotations:
-          summary: "shards of {{ $labels.job }} survive fewer failures than they should"
+          summary: "shards of {{ $labels.job }} can tolerate fewer failures than they should"
+          description: "`shardctl status` shows the cause."
           runbook: docs/operating/monitoring.md#what-status-finds
       - alert: FewReplicas
         expr: max by (job) (raftkv_cluster_replicas) < 3 and sum by (job) (raftkv_cluster_nodes) > 1
@@ -144,7 +148,8 @@ groups:
         for: 6h
         labels: { severity: ticket }
         annotations:
-          summary: "moves or splits of {{ $labels.job }} do not end"
+          summary: "moves, splits or merges of {{ $labels.job }} are stuck"
+          description: "`shardctl op list` shows what they are waiting for."
           runbook: docs/operating/monitoring.md#where-to-look
       - alert: ReplicaLags
         expr: max by (job) (raftkv_cluster_lag) > 100000
@@ -152,6 +157,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "a replica of {{ $labels.job }} is far behind"
+          description: "A node is slow or down. `shardctl node list` shows which one."
           runbook: docs/operating/monitoring.md#why-is-it-slow
       - alert: OnlyShardIsLarge
         expr: max by (job) (raftkv_store_size_bytes) >= 8589934592 and max by (job) (raftkv_cluster_shards) == 1
@@ -166,19 +172,19 @@ groups:
         expr: raftkv_disk_full == 1
         labels: { severity: page }
         annotations:
-          summary: "the disk of {{ $labels.instance }} is below its floor"
+          summary: "the disk of {{ $labels.instance }} has less than the minimum free space"
           runbook: docs/operating/disks.md#a-disk-that-fills-up
       - alert: DiskStalled
         expr: raftkv_disk_stalled == 1
         labels: { severity: page }
         annotations:
-          summary: "the disk of {{ $labels.instance }} stands still"
+          summary: "the disk of {{ $labels.instance }} has stalled"
           runbook: docs/operating/disks.md#a-slow-disk
       - alert: ApplyStalled
         expr: raftkv_apply_stalled == 1
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} applies and reads nothing"
+          summary: "{{ $labels.instance }} has a stalled APPLY thread"
           runbook: docs/operating/monitoring.md#when-apply-stands-still
       - alert: NodeDegraded
         expr: raftkv_node_degraded == 1
@@ -214,13 +220,15 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "the disk of {{ $labels.instance }} has less than twice its floor"
+          description: "The floor is the minimum free space, so puts may soon be rejected."
           runbook: docs/operating/disks.md#a-disk-that-fills-up
       - alert: LogOverBudget
         expr: raftkv_log_size_bytes / raftkv_log_budget_bytes > 1
         for: 1h
         labels: { severity: ticket }
         annotations:
-          summary: "the raft log of {{ $labels.instance }} does not shrink"
+          summary: "the Raft log of {{ $labels.instance }} does not shrink"
+          description: "It cannot be compacted, because another node is catching up or some shards have no quorum."
           runbook: docs/operating/monitoring.md#signs-of-trouble
       - alert: SnapshotWaits
         expr: raftkv_snapshots_waiting > 0
@@ -237,6 +245,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "the newest backup of {{ $labels.job }} is older than 26 hours"
+          description: "All backups are failing, or none is running."
           runbook: docs/operating/backup.md#check-it
       # A node that is cut off hears no reports, so the node with the newest one counts.
       - alert: BackupBehind
@@ -251,6 +260,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "the backup {{ $labels.raftkv_destination }} of {{ $labels.job }} has missed changes"
+          description: "That period cannot be restored."
           runbook: docs/operating/backup.md#gaps
       - alert: NoBackup
         expr: count by (job) (up{job=~"raftkv.*"}) unless count by (job) (raftkv_backup_age_seconds)
@@ -290,13 +300,14 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} refuses connections"
+          description: "Clients are opening more than `--max-connections` or the open file limit allows."
           runbook: docs/operating/monitoring.md#signs-of-trouble
       - alert: RequestsRefused
         expr: sum by (job, instance) (rate(raftkv_server_request_duration_seconds_count{http_response_status_code="429"}[5m])) > 0
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} refuses requests because it has too much to do"
+          summary: "{{ $labels.instance }} rejects requests with status 429"
           runbook: docs/operating/monitoring.md#why-is-it-slow
       - alert: WritesSlow
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(raftkv_write_duration_seconds_bucket[5m]))) > 1
@@ -310,14 +321,14 @@ groups:
         for: 15m
         labels: { severity: ticket }
         annotations:
-          summary: "writes wait for the raft log on {{ $labels.instance }}"
+          summary: "writes wait for the Raft log on {{ $labels.instance }}"
           runbook: docs/operating/monitoring.md#why-is-it-slow
       - alert: CommitSlow
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(raftkv_write_commit_duration_seconds_bucket[5m]))) > 0.5
         for: 15m
         labels: { severity: ticket }
         annotations:
-          summary: "writes wait for other nodes on {{ $labels.instance }}"
+          summary: "writes wait for a quorum on {{ $labels.instance }}"
           runbook: docs/operating/monitoring.md#why-is-it-slow
       - alert: ApplySlow
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(raftkv_write_apply_duration_seconds_bucket[5m]))) > 0.5
@@ -331,5 +342,5 @@ groups:
         for: 15m
         labels: { severity: ticket }
         annotations:
-          summary: "answers wait to be written on {{ $labels.instance }}"
+          summary: "responses wait to be sent on {{ $labels.instance }}"
           runbook: docs/operating/monitoring.md#why-is-it-slow

@@ -46,86 +46,144 @@ public sealed class ErrorCode
 {
     // 400: the request itself is wrong.
     public static readonly ErrorCode BadArgument = NotApplied("bad-argument", 400, GrpcStatus.InvalidArgument, "The request is malformed.");
-    public static readonly ErrorCode KeyEmpty = NotApplied("key-empty", 400, GrpcStatus.InvalidArgument, "A key has at least one byte.");
+    public static readonly ErrorCode KeyEmpty =
+        NotApplied("key-empty", 400, GrpcStatus.InvalidArgument, "The key is empty.");
     public static readonly ErrorCode KeyTooLong = NotApplied("key-too-long", 400, GrpcStatus.InvalidArgument, "The key is longer than maxKeyBytes.");
-    public static readonly ErrorCode BadKeyEncoding = NotApplied("bad-key-encoding", 400, GrpcStatus.InvalidArgument, "The key's percent-encoding or base64url cannot be decoded.");
-    public static readonly ErrorCode UnknownParameter = NotApplied("unknown-parameter", 400, GrpcStatus.InvalidArgument, "The call has no query parameter of this name.");
+    public static readonly ErrorCode BadKeyEncoding =
+        NotApplied("bad-key-encoding", 400, GrpcStatus.InvalidArgument, "The key is not valid percent-encoding or base64url.");
+    public static readonly ErrorCode UnknownParameter = NotApplied(
+        "unknown-parameter", 400, GrpcStatus.InvalidArgument,
+        "The request has a query parameter that the endpoint does not support.");
     public static readonly ErrorCode BadRevision = NotApplied("bad-revision", 400, GrpcStatus.InvalidArgument, "The revision is not a positive 64-bit number, or has not come yet.");
     public static readonly ErrorCode BadCondition = NotApplied("bad-condition", 400, GrpcStatus.InvalidArgument, "If-Match or If-None-Match is not valid.");
     public static readonly ErrorCode BadTtl = NotApplied("bad-ttl", 400, GrpcStatus.InvalidArgument, "The ttl is not a positive number of seconds.");
-    public static readonly ErrorCode BadConsistency = NotApplied("bad-consistency", 400, GrpcStatus.InvalidArgument, "The consistency is none of linearizable, lease, stale.");
-    public static readonly ErrorCode BadCursor = NotApplied("bad-cursor", 400, GrpcStatus.InvalidArgument, "The cursor or limit of the list is not valid.");
-    public static readonly ErrorCode BadDeadline = NotApplied("bad-deadline", 400, GrpcStatus.InvalidArgument, "RaftKv-Timeout is malformed or above maxDeadlineMillis.");
-    public static readonly ErrorCode BadIdempotencyKey = NotApplied("bad-idempotency-key", 400, GrpcStatus.InvalidArgument, "The idempotency key or its window is malformed.");
-    public static readonly ErrorCode IdempotencyKeyAhead = NotApplied("idempotency-key-ahead", 400, GrpcStatus.InvalidArgument, "The time in the idempotency key is ahead: the client's clock is wrong.");
+    public static readonly ErrorCode BadConsistency =
+        NotApplied("bad-consistency", 400, GrpcStatus.InvalidArgument, "The consistency parameter is not linearizable, lease or stale.");
+    public static readonly ErrorCode BadCursor =
+        NotApplied("bad-cursor", 400, GrpcStatus.InvalidArgument, "The cursor or limit of a list is invalid.");
+    public static readonly ErrorCode BadDeadline =
+        NotApplied("bad-deadline", 400, GrpcStatus.InvalidArgument, "RaftKv-Timeout is malformed or exceeds maxDeadlineMillis.");
+    public static readonly ErrorCode BadIdempotencyKey = NotApplied(
+        "bad-idempotency-key", 400, GrpcStatus.InvalidArgument,
+        "The Idempotency-Key or RaftKv-Idempotency-Window header is malformed.");
+    public static readonly ErrorCode IdempotencyKeyAhead = NotApplied(
+        "idempotency-key-ahead", 400, GrpcStatus.InvalidArgument,
+        "The timestamp in a UUIDv7 idempotency key is too far in the future.");
 
     // 401, 403.
-    public static readonly ErrorCode Unauthenticated = NotApplied("unauthenticated", 401, GrpcStatus.Unauthenticated, "No valid credentials.");
-    public static readonly ErrorCode PermissionDenied = NotApplied("permission-denied", 403, GrpcStatus.PermissionDenied, "The credentials do not allow this.");
-    public static readonly ErrorCode ForeignOrigin = NotApplied("foreign-origin", 403, GrpcStatus.PermissionDenied, "A page of another site may change nothing.");
+    public static readonly ErrorCode Unauthenticated =
+        NotApplied("unauthenticated", 401, GrpcStatus.Unauthenticated, "The password, token or client certificate is missing or invalid.");
+    public static readonly ErrorCode PermissionDenied =
+        NotApplied("permission-denied", 403, GrpcStatus.PermissionDenied, "The user lacks a required permission.");
+    public static readonly ErrorCode ForeignOrigin =
+        NotApplied("foreign-origin", 403, GrpcStatus.PermissionDenied, "The Origin header names another site.");
 
     // 404, 405: there is no such thing here.
     public static readonly ErrorCode KeyNotFound = Read("key-not-found", 404, GrpcStatus.Ok, "The key has no value.");
-    public static readonly ErrorCode NoSuchRoute = NotApplied("no-such-route", 404, GrpcStatus.Unimplemented, "There is no call of this path.");
-    public static readonly ErrorCode NoSuchShard = NotApplied("no-such-shard", 404, GrpcStatus.NotFound, "There is no shard of this id.");
+    public static readonly ErrorCode NoSuchRoute =
+        NotApplied("no-such-route", 404, GrpcStatus.Unimplemented, "No endpoint has this path.");
+    public static readonly ErrorCode NoSuchShard =
+        NotApplied("no-such-shard", 404, GrpcStatus.NotFound, "No shard has this ID.");
     public static readonly ErrorCode NoSuchNode = NotApplied("no-such-node", 404, GrpcStatus.NotFound, "There is no node of this name, or it has no replica of the shard.");
-    public static readonly ErrorCode NoSuchOperation = NotApplied("no-such-operation", 404, GrpcStatus.NotFound, "There is no operation of this id.");
-    public static readonly ErrorCode NoSuchUser = NotApplied("no-such-user", 404, GrpcStatus.NotFound, "There is no user of this name.");
-    public static readonly ErrorCode NoSuchRole = NotApplied("no-such-role", 404, GrpcStatus.NotFound, "There is no role of this name.");
+    public static readonly ErrorCode NoSuchOperation =
+        NotApplied("no-such-operation", 404, GrpcStatus.NotFound, "No operation has this ID.");
+    public static readonly ErrorCode NoSuchUser =
+        NotApplied("no-such-user", 404, GrpcStatus.NotFound, "No user has this name.");
+    public static readonly ErrorCode NoSuchRole =
+        NotApplied("no-such-role", 404, GrpcStatus.NotFound, "No role has this name.");
     public static readonly ErrorCode LeaseNotFound = NotApplied("lease-not-found", 404, GrpcStatus.NotFound, "There is no such lease.");
-    public static readonly ErrorCode NotHeld = Read("not-held", 404, GrpcStatus.NotFound, "Nobody holds the lock, or leads the election.");
-    public static readonly ErrorCode MethodNotAllowed = NotApplied("method-not-allowed", 405, GrpcStatus.Unimplemented, "The path does not know this method.");
+    public static readonly ErrorCode NotHeld =
+        Read("not-held", 404, GrpcStatus.NotFound, "Nobody holds the lock, or the election has no leader.");
+    public static readonly ErrorCode MethodNotAllowed =
+        NotApplied("method-not-allowed", 405, GrpcStatus.Unimplemented, "The endpoint does not support this HTTP method.");
 
     // 409, 410, 412: the data does not allow it.
-    public static readonly ErrorCode SpansShards = NotApplied("spans-shards", 409, GrpcStatus.FailedPrecondition, "The keys of the call may be in more than one shard.");
+    public static readonly ErrorCode SpansShards = NotApplied(
+        "spans-shards", 409, GrpcStatus.FailedPrecondition,
+        "The request may involve several shards, which revisions=shard does not allow.");
     public static readonly ErrorCode ChangeRefused = NotApplied("change-refused", 409, GrpcStatus.FailedPrecondition, "The cluster cannot be changed in this way.");
-    public static readonly ErrorCode ShardBusy = NotApplied("shard-busy", 409, GrpcStatus.FailedPrecondition, "Another operation is changing the shard.");
-    public static readonly ErrorCode LeaseExists = NotApplied("lease-exists", 409, GrpcStatus.FailedPrecondition, "A lease has this id.");
-    public static readonly ErrorCode LeaseElsewhere = NotApplied("lease-elsewhere", 409, GrpcStatus.FailedPrecondition, "The lease is not of the key's tag.");
-    public static readonly ErrorCode LeaseFull = NotApplied("lease-full", 409, GrpcStatus.ResourceExhausted, "The lease has maxKeysPerLease keys.");
+    public static readonly ErrorCode ShardBusy =
+        NotApplied("shard-busy", 409, GrpcStatus.FailedPrecondition, "Another operation is already changing the shard.");
+    public static readonly ErrorCode LeaseExists =
+        NotApplied("lease-exists", 409, GrpcStatus.FailedPrecondition, "A lease with this ID already exists.");
+    public static readonly ErrorCode LeaseElsewhere =
+        NotApplied("lease-elsewhere", 409, GrpcStatus.FailedPrecondition, "The lease cannot be used with this key's tag.");
+    public static readonly ErrorCode LeaseFull = NotApplied(
+        "lease-full", 409, GrpcStatus.ResourceExhausted,
+        "The lease already has maxKeysPerLease keys in this shard, or deleting its keys would exceed maxEntryBytes.");
     public static readonly ErrorCode LockHeld = NotApplied("lock-held", 409, GrpcStatus.FailedPrecondition, "Another lease holds the lock.");
-    public static readonly ErrorCode PlaceLost = NotApplied("place-lost", 409, GrpcStatus.FailedPrecondition, "The contender's key was deleted while it waited.");
+    public static readonly ErrorCode PlaceLost =
+        NotApplied("place-lost", 409, GrpcStatus.FailedPrecondition, "You lost your place in the lock's queue.");
     public static readonly ErrorCode Fenced = NotApplied("fenced", 409, GrpcStatus.FailedPrecondition, "The lock is not held with this token.");
-    public static readonly ErrorCode MarkedCorrupt = NotApplied("marked-corrupt", 409, GrpcStatus.FailedPrecondition, "An operator has raised the alarm CORRUPT; reads go on.");
-    public static readonly ErrorCode IdempotencyWindowPassed = Unknown("idempotency-window-passed", 409, GrpcStatus.FailedPrecondition, retryable: false, "The key's record has expired: this attempt was not applied, an earlier one may have been.");
-    public static readonly ErrorCode RevisionCompacted = Read("revision-compacted", 410, GrpcStatus.OutOfRange, "The revision is older than the history kept.");
+    public static readonly ErrorCode MarkedCorrupt =
+        NotApplied("marked-corrupt", 409, GrpcStatus.FailedPrecondition, "An operator has raised the CORRUPT alarm, which blocks writes.");
+    public static readonly ErrorCode IdempotencyWindowPassed = Unknown(
+        "idempotency-window-passed", 409, GrpcStatus.FailedPrecondition, retryable: false,
+        "The stored result has expired. This attempt was not applied, but an earlier one may have been.");
+    public static readonly ErrorCode RevisionCompacted =
+        Read("revision-compacted", 410, GrpcStatus.OutOfRange, "The revision has been compacted.");
     public static readonly ErrorCode ClusterReplaced =
         Read("cluster-replaced", 410, GrpcStatus.OutOfRange, "The watch or list began in another cluster.");
     public static readonly ErrorCode PreconditionFailed = NotApplied("precondition-failed", 412, GrpcStatus.Ok, "The condition does not hold.");
 
     // 413: over a limit; the answer names limit and actual.
-    public static readonly ErrorCode ValueTooLarge = NotApplied("value-too-large", 413, GrpcStatus.InvalidArgument, "The value is longer than maxValueBytes.");
+    public static readonly ErrorCode ValueTooLarge =
+        NotApplied("value-too-large", 413, GrpcStatus.InvalidArgument, "The value is larger than maxValueBytes.");
     public static readonly ErrorCode BatchTooLarge = NotApplied("batch-too-large", 413, GrpcStatus.InvalidArgument, "The batch or transaction has too many operations or bytes.");
 
     // 415: the body is in a form that this call does not read.
-    public static readonly ErrorCode UnsupportedEncoding = NotApplied("unsupported-encoding", 415, GrpcStatus.InvalidArgument, "The body has a content coding that this call does not read.");
+    public static readonly ErrorCode UnsupportedEncoding =
+        NotApplied("unsupported-encoding", 415, GrpcStatus.InvalidArgument, "The JSON body is compressed.");
 
     // 422.
     public static readonly ErrorCode IdempotencyKeyReused = NotApplied("idempotency-key-reused", 422, GrpcStatus.InvalidArgument, "The idempotency key was used for another request on this key.");
 
     // 429: refused before anything was appended; answered with Retry-After.
-    public static readonly ErrorCode Overloaded = NotApplied("overloaded", 429, GrpcStatus.ResourceExhausted, "A bounded queue is full.", retryable: true);
-    public static readonly ErrorCode RateLimited = NotApplied("rate-limited", 429, GrpcStatus.ResourceExhausted, "The client is over its rate.", retryable: true);
-    public static readonly ErrorCode IdempotencyRecordsFull = NotApplied("idempotency-records-full", 429, GrpcStatus.ResourceExhausted, "The shard holds as many idempotency records as it may.", retryable: true);
+    public static readonly ErrorCode Overloaded =
+        NotApplied("overloaded", 429, GrpcStatus.ResourceExhausted, "One of the node's queues is full.", retryable: true);
+    public static readonly ErrorCode RateLimited = NotApplied(
+        "rate-limited", 429, GrpcStatus.ResourceExhausted,
+        "The user has exceeded a per-user limit, or too many logins have failed or are waiting.", retryable: true);
+    public static readonly ErrorCode IdempotencyRecordsFull = NotApplied(
+        "idempotency-records-full", 429, GrpcStatus.ResourceExhausted,
+        "The shard cannot store more results for idempotency keys until older ones expire.", retryable: true);
     public static readonly ErrorCode TooManyLeases = NotApplied("too-many-leases", 429, GrpcStatus.ResourceExhausted, "A shard, a node or the user has too many leases.", retryable: true);
 
     // 503: refused before anything was appended, or proved not applied; another moment may do.
     public static readonly ErrorCode NoLeader = NotApplied("no-leader", 503, GrpcStatus.Unavailable, "No leader is known, or the leader has lost its quorum; nothing was appended.", retryable: true);
-    public static readonly ErrorCode WrongShard = NotApplied("wrong-shard", 503, GrpcStatus.Unavailable, "The shard no longer owns the key's hash; nothing was applied.", retryable: true);
-    public static readonly ErrorCode RightsChanged = NotApplied("rights-changed", 503, GrpcStatus.Unavailable, "Rights have changed since the asked node has checked them.", retryable: true);
-    public static readonly ErrorCode ShuttingDown = NotApplied("shutting-down", 503, GrpcStatus.Unavailable, "This node is stopping; ask another.", retryable: true);
+    public static readonly ErrorCode WrongShard = NotApplied(
+        "wrong-shard", 503, GrpcStatus.Unavailable,
+        "The request reached a shard that does not own the key, for example just after a split or merge.", retryable: true);
+    public static readonly ErrorCode RightsChanged = NotApplied(
+        "rights-changed", 503, GrpcStatus.Unavailable,
+        "Permissions changed after the node that you contacted had authorized the request.", retryable: true);
+    public static readonly ErrorCode ShuttingDown =
+        NotApplied("shutting-down", 503, GrpcStatus.Unavailable, "The node is stopping; try another.", retryable: true);
 
-    public static readonly ErrorCode UpgradeUnfinished = NotApplied("upgrade-unfinished", 503, GrpcStatus.Unavailable, "A node still runs a release that does not know this call.", retryable: true);
-    public static readonly ErrorCode TransferFailed = NotApplied("transfer-failed", 503, GrpcStatus.Unavailable, "The target could not take over; leadership stayed where it was.", retryable: true);
+    public static readonly ErrorCode UpgradeUnfinished = NotApplied(
+        "upgrade-unfinished", 503, GrpcStatus.Unavailable,
+        "A node still runs an older release that does not support this request.", retryable: true);
+    public static readonly ErrorCode TransferFailed = NotApplied(
+        "transfer-failed", 503, GrpcStatus.Unavailable,
+        "The target of a leadership transfer could not take over, so the leader is unchanged.", retryable: true);
 
     // 504. Not DEADLINE_EXCEEDED: upon that, etcd's Go client sends any call again while its own deadline has not passed.
-    public static readonly ErrorCode Deadline = NotApplied("deadline", 504, GrpcStatus.Unavailable, "The deadline passed before anything was appended.", retryable: true);
-    public static readonly ErrorCode OutcomeUnknown = Unknown("outcome-unknown", 504, GrpcStatus.Unavailable, retryable: true, "Appended, then neither its commit nor its loss was seen; repeat only with the same idempotency key.");
+    public static readonly ErrorCode Deadline = NotApplied(
+        "deadline", 504, GrpcStatus.Unavailable,
+        "The timeout expired before anything was appended to the log, or while a cross-shard transaction had the keys locked.",
+        retryable: true);
+    public static readonly ErrorCode OutcomeUnknown = Unknown(
+        "outcome-unknown", 504, GrpcStatus.Unavailable, retryable: true,
+        "The node did not learn in time whether the write was committed. Retry only with the same idempotency key.");
 
-    public static readonly ErrorCode TransferUnknown = Unknown("transfer-unknown", 504, GrpcStatus.Unavailable, retryable: true, "Leadership was not seen to move to the target in time; it may yet.");
+    public static readonly ErrorCode TransferUnknown = Unknown(
+        "transfer-unknown", 504, GrpcStatus.Unavailable, retryable: true,
+        "A leadership transfer was not confirmed in time. It may still complete.");
 
     // 507.
-    public static readonly ErrorCode OutOfSpace = NotApplied("out-of-space", 507, GrpcStatus.ResourceExhausted, "Free disk is below the floor; deletes go on.", retryable: true);
+    public static readonly ErrorCode OutOfSpace = NotApplied(
+        "out-of-space", 507, GrpcStatus.ResourceExhausted,
+        "The leader's node has too little free disk space to accept puts, or the NOSPACE alarm is raised.", retryable: true);
 
     // 500: a fault of ours. What was appended before it is not known.
     public static readonly ErrorCode Internal = Unknown("internal", 500, GrpcStatus.Internal, retryable: false, "An unexpected fault; the node's log says more.");

@@ -3,7 +3,7 @@ namespace RaftKv.Contracts;
 /// <summary>
 /// What RaftKv accepts. /v1/limits serves it under these names in camelCase. An
 /// error that refuses for a limit names it and says the actual value. Limits are checked where a request enters, never
-/// when data that exists is read.
+/// when data that exists is read. The node's <c>LimitFields</c> describes each limit for OpenAPI and the manual.
 /// </summary>
 public sealed record Limits
 {

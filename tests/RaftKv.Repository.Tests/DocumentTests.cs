@@ -29,17 +29,13 @@ public sealed partial class DocumentTests
     }
 
     [Fact]
-    public void Every_alert_has_a_runbook_a_unit_test_and_a_row_on_the_page_about_monitoring()
+    public void Every_alert_has_a_runbook_and_a_unit_test()
     {
         string rules = Repository.ReadText("deploy/monitoring/alerts.yml");
         string[] alerts = Found(rules, "(?<=- alert: ).+"), runbooks = Found(rules, "(?<=runbook: ).+");
         Assert.Equal(alerts.Length, runbooks.Length);
         ExpectNone(runbooks.Where(runbook => ProblemOf(Readme, runbook) is not null));
         Assert.Equal(alerts, Found(Repository.ReadText("deploy/monitoring/alerts.test.yml"), "(?<=- alertname: ).+"));
-
-        string[] tables = Found(Repository.ReadText("docs/operating/monitoring.md"), @"(?<=\| Alert \|\n.+\n)(\|.+\n)+");
-        string[] cells = Found(string.Concat(tables), @"[^|]+(?=\|\n)");
-        Assert.Equal(alerts.Order(), cells.SelectMany(cell => cell.Split(',')).Select(name => name.Trim(' ', '`')).Distinct().Order());
 
         static string[] Found(string text, string pattern) => [.. Regex.Matches(text, pattern).Select(found => found.Value)];
     }

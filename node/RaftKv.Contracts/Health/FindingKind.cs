@@ -15,60 +15,149 @@ public sealed record Finding(FindingKind Kind, string Text, string? Advice = nul
 /// <param name="Page">Of the manual, from the root of the repository.</param>
 public sealed record FindingKind(string Name, bool IsProblem, string Remedy, string Page)
 {
-    public static readonly FindingKind MixedUp = Problem("different-clusters", "Correct --endpoints.", "monitoring.md#what-status-finds");
-    public static readonly FindingKind Silent = Problem("node-silent", "Start it, or remove it.", "nodes.md#a-node-that-is-gone");
-    public static readonly FindingKind Leaderless = Problem("no-leader", "Bring back a majority of the shard's nodes.", "nodes.md#a-node-that-is-gone");
-    public static readonly FindingKind NoController =
-        Problem("no-controller", "Bring back a majority of these nodes. If their disks are lost, recover the cluster.", "disaster.md");
-    public static readonly FindingKind MissingVoters =
-        Problem("voters-missing", "Wait for the open operations. If there are none, add a node.", "nodes.md#add-a-node");
-    public static readonly FindingKind Stopped =
-        Problem("replica-stopped", "Look at the node's disk, and at the file that its log names.", "disks.md#damaged-files");
-    public static readonly FindingKind DiskStalled = Problem("disk-stalled", "Look at the disk, and at what else uses it.", "disks.md#a-slow-disk");
-    public static readonly FindingKind Forked =
-        Problem("history-forked", "Find the process that runs on a copy of a data directory, and stop it.", "disks.md#a-stray-copy");
-    public static readonly FindingKind Frozen = Problem("node-frozen", "Repeat the recovery, or abort it.", "disaster.md#recover");
-    public static readonly FindingKind ApplyStalled =
-        Problem("apply-stalled", "Look at the disk of the node's stores.", "monitoring.md#when-apply-stands-still");
-    public static readonly FindingKind StoreStalled =
-        Problem("store-stalled", "Look at the disk of the node's stores.", "degraded-nodes.md#causes");
-    public static readonly FindingKind CutLink =
-        Problem("cut-link", "Look at the network and the firewalls between the two nodes.", "degraded-nodes.md#causes");
+    public static readonly FindingKind MixedUp = Problem(
+        "different-clusters", "monitoring.md#what-status-finds",
+        "The endpoints belong to different clusters. Only `shardctl status` reports this.",
+        "Correct --endpoints.");
+    public static readonly FindingKind Silent = Problem(
+        "node-silent", "nodes.md#a-node-that-is-gone",
+        "A node does not respond.",
+        "Start it, or remove it.");
+    public static readonly FindingKind Leaderless = Problem(
+        "no-leader", "nodes.md#a-node-that-is-gone",
+        "A shard has no leader. If most of its disks are lost, it needs a [recovery](disaster.md).",
+        "Bring back a majority of the shard's nodes.");
+    public static readonly FindingKind NoController = Problem(
+        "no-controller", "disaster.md",
+        "The controller has no quorum. Shards are not repaired, moved or split, and writes fail if several shards share one sequence "
+        + "of revisions.",
+        "Bring back a majority of the controller's voters. If their disks are lost, recover the cluster.");
+    public static readonly FindingKind MissingVoters = Problem(
+        "voters-missing", "nodes.md#add-a-node",
+        "A shard has fewer voters than the `replicas` setting.",
+        "Wait for the running operations to finish. If there are none, add a node.");
+    public static readonly FindingKind Stopped = Problem(
+        "replica-stopped", "disks.md#damaged-files",
+        "A replica has stopped because its store is corrupt.",
+        "Check the node's disk, and the file that its log names.");
+    public static readonly FindingKind DiskStalled = Problem(
+        "disk-stalled", "disks.md#a-slow-disk",
+        "A write to the Raft log has stalled.",
+        "Check the disk, and any other programs that use it.");
+    public static readonly FindingKind Forked = Problem(
+        "history-forked", "disks.md#a-stray-copy",
+        "A node refuses a peer because their histories have forked.",
+        "Find the process that runs on a copy of a data directory, and stop it.");
+    public static readonly FindingKind Frozen = Problem(
+        "node-frozen", "disaster.md#recover",
+        "An unfinished recovery has left a node frozen.",
+        "Repeat the recovery, or abort it.");
+    public static readonly FindingKind ApplyStalled = Problem(
+        "apply-stalled", "monitoring.md#when-apply-stands-still",
+        "The APPLY thread has stalled.",
+        "Check the disk that holds the node's stores.");
+    public static readonly FindingKind StoreStalled = Problem(
+        "store-stalled", "degraded-nodes.md#causes",
+        "Leaders avoid a node because its stores accept no writes.",
+        "Check the disk that holds the node's stores.");
+    public static readonly FindingKind CutLink = Problem(
+        "cut-link", "degraded-nodes.md#causes",
+        "Leaders avoid a node because its link to a peer is cut.",
+        "Check the network and the firewalls between the two nodes.");
     public static readonly FindingKind NoSequencer = Problem(
-        "sequencer-silent", "See that the controller has a leader, and that this node reaches it.", "revisions.md#what-needs-the-controllers-leader");
+        "sequencer-silent", "revisions.md#what-needs-the-controllers-leader",
+        "A node has waited 2 seconds for the sequencer, which assigns revisions.",
+        "Check that the controller has a leader, and that the node can reach it.");
     public static readonly FindingKind Stuck = Problem(
-        "transaction-stuck", "Bring back the leader of the shard that it waits for. It then ends by itself.", "monitoring.md#what-status-finds");
-    public static readonly FindingKind DiskFull = Problem("disk-full", "Free space on that disk, or add a node.", "disks.md#a-disk-that-fills-up");
+        "transaction-stuck", "monitoring.md#what-status-finds",
+        "A cross-shard transaction has been pending in a shard for 2 seconds. Its keys stay locked, and watches that cover the shard "
+        + "are delayed.",
+        "Make sure that the shard it is waiting for has a leader. The transaction then finishes automatically.");
+    public static readonly FindingKind DiskFull = Problem(
+        "disk-full", "disks.md#a-disk-that-fills-up",
+        "A node that leads a shard has less than the minimum free space.",
+        "Free space on that disk, or add a node.");
     public static readonly FindingKind FloorInFuture = Problem(
-        "floor-in-future", "Check the clocks. Then wait, or use idempotency keys without a timestamp.", "clocks.md#a-floor-in-the-future");
-    public static readonly FindingKind Alarm = Problem("alarm", "Remove its cause, then disarm it.", "monitoring.md#what-status-finds");
-    public static readonly FindingKind Disputed = Problem("replicas-differ", "Choose the right replica.", "replicas.md#a-disputed-shard");
+        "floor-in-future", "clocks.md#a-floor-in-the-future",
+        "A shard's idempotency floor lies in the future, so it rejects UUIDv7 idempotency keys.",
+        "Check the clocks. Then wait, or use idempotency keys without a timestamp.");
+    public static readonly FindingKind Alarm = Problem(
+        "alarm", "monitoring.md#what-status-finds",
+        "An etcd [alarm](../reference/etcd.md#alarms) is active.",
+        "Fix its cause, and then run 'etcdctl alarm disarm'.");
+    public static readonly FindingKind Disputed = Problem(
+        "replicas-differ", "replicas.md#a-disputed-shard",
+        "The replicas of a shard hold different data.",
+        "Choose the right replica.");
 
-    public static readonly FindingKind DiskLow = DiskFull with { Name = "disk-low", IsProblem = false };
-    public static readonly FindingKind Late = Warning("node-late", "Look at the node's processor and network.", "monitoring.md#why-is-it-slow");
-    public static readonly FindingKind Degraded =
-        Warning("node-degraded", "Look at the node's disk, network and host.", "degraded-nodes.md#causes");
-    public static readonly FindingKind ClockDiffers =
-        Warning("clock-differs", "Synchronize the host's clock with NTP.", "clocks.md#a-clock-that-differs");
-    public static readonly FindingKind FewReplicas = Warning("few-replicas", "Set replicas to 3.", "shards.md#settings");
-    public static readonly FindingKind FewControllers = Warning("few-controllers", "Wait for the open operations.", "monitoring.md#what-status-finds");
-    public static readonly FindingKind MixedReleases = Warning("mixed-releases", "Finish the upgrade.", "upgrade.md");
-    public static readonly FindingKind HeldUpgrade = Warning("upgrade-held", "Finalize it, or go back.", "upgrade.md#keep-a-way-back");
-    public static readonly FindingKind LargeShard = Warning("large-only-shard", "Consider a split.", "shards.md#a-cluster-of-one-shard");
-    public static readonly FindingKind Certificate = Warning("certificate", "Renew the certificate.", "tls.md#renew");
-    public static readonly FindingKind Security = Warning("security", "The node's log has the same alarm, with its time.", "security.md");
-    public static readonly FindingKind PlainText = Warning("plain-text", "Finish the move to TLS.", "tls.md#move-a-running-cluster-to-tls");
-    public static readonly FindingKind OldBackup =
-        Warning("old-backup", "Look at the output of the backup agent, or run 'shardctl backup save'.", "backup.md#check-it");
+    public static readonly FindingKind DiskLow =
+        DiskFull with { Name = "disk-low", IsProblem = false, Meaning = "A node that leads no shard is below the minimum free space." };
+    public static readonly FindingKind Late = Warning(
+        "node-late", "monitoring.md#why-is-it-slow",
+        "A node sends heartbeats, but did not respond within a second. Only the overview reports this.",
+        "Check the node's CPU and network.");
+    public static readonly FindingKind Degraded = Warning(
+        "node-degraded", "degraded-nodes.md#causes",
+        "Leaders avoid a node because it is slow or has repeated outages.",
+        "Check the node's disk, network and host.");
+    public static readonly FindingKind ClockDiffers = Warning(
+        "clock-differs", "clocks.md#a-clock-that-differs",
+        "A node's clock differs from the others.",
+        "Synchronize the host's clock with NTP.");
+    public static readonly FindingKind FewReplicas = Warning(
+        "few-replicas", "shards.md#settings",
+        "`replicas` is 1 or 2 in a cluster with several nodes.",
+        "Run 'shardctl config set replicas=3'.");
+    public static readonly FindingKind FewControllers = Warning(
+        "few-controllers", "monitoring.md#what-status-finds",
+        "The controller has fewer voters than it should.",
+        "Wait for the running operations to finish.");
+    public static readonly FindingKind MixedReleases = Warning(
+        "mixed-releases", "upgrade.md",
+        "The nodes run different releases.",
+        "Finish the upgrade.");
+    public static readonly FindingKind HeldUpgrade = Warning(
+        "upgrade-held", "upgrade.md#keep-a-way-back",
+        "An upgrade is held. This has no alert, because it lasts as long as you choose.",
+        "Finalize it, or go back.");
+    public static readonly FindingKind LargeShard = Warning(
+        "large-only-shard", "shards.md#a-cluster-of-one-shard",
+        "A single-shard cluster has reached 8 GiB.",
+        "Consider a split.");
+    public static readonly FindingKind Certificate = Warning(
+        "certificate", "tls.md#renew",
+        "A certificate is unusable or expires soon.",
+        "Renew the certificate.");
+    public static readonly FindingKind Security = Warning(
+        "security", "security.md",
+        "A node has raised a security alarm, for example about an unprotected port.",
+        "The node's log has the same alarm, with its time.");
+    public static readonly FindingKind PlainText = Warning(
+        "plain-text", "tls.md#move-a-running-cluster-to-tls",
+        "A node with TLS still accepts plaintext.",
+        "Finish the move to TLS.");
+    public static readonly FindingKind OldBackup = Warning(
+        "old-backup", "backup.md#check-it",
+        "The latest backup is more than 25 hours old. Only the overview reports this.",
+        "Look at the output of the backup agent, or run 'shardctl backup save'.");
     public static readonly FindingKind BackupBehind = Warning(
-        "backup-behind", "Read the output of its agent or job. If you have retired it, run 'shardctl backup forget'.",
-        "backup.md#monitor-backups");
-    public static readonly FindingKind BackupMissing = Warning("backup-missing", "Start the backup agent.", "backup.md#after-a-restore");
+        "backup-behind", "backup.md#monitor-backups",
+        "A backup destination is behind.",
+        "Read the output of its agent or job. If you have retired it, run 'shardctl backup forget'.");
+    public static readonly FindingKind BackupMissing = Warning(
+        "backup-missing", "backup.md#after-a-restore",
+        "No backup has been reported since a restore or recovery.",
+        "Start the backup agent.");
 
     /// <summary>It names users, addresses or weak spots.</summary>
     public bool IsForMonitors => this == Certificate || this == Security;
 
-    private static FindingKind Problem(string name, string remedy, string page) => new(name, IsProblem: true, remedy, "docs/operating/" + page);
+    /// <summary>The explanation in the manual, as Markdown with links relative to docs/operating.</summary>
+    internal string Meaning { get; private init; } = "";
 
-    private static FindingKind Warning(string name, string remedy, string page) => Problem(name, remedy, page) with { IsProblem = false };
+    private static FindingKind Problem(string name, string page, string meaning, string remedy) =>
+        new(name, IsProblem: true, remedy, "docs/operating/" + page) { Meaning = meaning };
+
+    private static FindingKind Warning(string name, string page, string meaning, string remedy) =>
+        Problem(name, page, meaning, remedy) with { IsProblem = false };
 }

@@ -7,6 +7,8 @@ using RaftKv.Contracts.Health;
 
 namespace RaftKv.Node.Services;
 
+// The tables in Http/OpenApi describe the fields of these documents.
+
 /// <summary>A problem document (RFC 9457) with the members of this API. <c>type</c> is absent, which means about:blank.</summary>
 internal sealed record ProblemJson(
     string Title, int Status, string Detail, string Code, string? Outcome, bool Retryable, long? Limit = null, long? Actual = null,
@@ -28,20 +30,11 @@ internal sealed record StatusJson(
     Contracts.Health.ClockSkew? ClockSkew = null, Contracts.Health.FutureFloor[]? FutureFloors = null);
 
 /// <summary>Only in a cluster whose shards share one sequence of revisions.</summary>
-/// <param name="Sequencer">The leader of shard 0. Only a node with a replica of that knows it.</param>
-/// <param name="Revision">The newest one that this node has heard of.</param>
-/// <param name="WaitedMillis">For how long the sequencer has owed this node an answer.</param>
-/// <param name="Stuck">The oldest transactions over shards that shards led here have held for long.</param>
 internal sealed record SequenceJson(string? Sequencer, ulong Since, ulong Revision, long WaitedMillis, StuckTxnJson[] Stuck);
 
 internal sealed record StuckTxnJson(ulong Shard, string Id, long Millis, string WaitsFor);
 
 /// <summary>What this node knows of its cluster without asking the controller.</summary>
-/// <param name="StateNumber">Of two nodes, the one with the higher number has the newer knowledge.</param>
-/// <param name="Replicas">How many voters each shard should have.</param>
-/// <param name="Controllers">The nodes with a voter of shard 0. There should be <paramref name="WantedControllers"/>.</param>
-/// <param name="HeardControllers">Those of them that this node hears.</param>
-/// <param name="Alarms">The kinds of alarm that clients of etcd's API have raised.</param>
 internal sealed record ClusterJson(
     ulong StateNumber, int Replicas, int WantedControllers, string[] Controllers, string[] HeardControllers, string[] Alarms)
 {
@@ -76,7 +69,6 @@ internal sealed record StoppedReplicaJson(ulong Shard, string ReplicaId, string 
 internal sealed record ProcessJson(int Pid, long CpuMillis, long ResidentBytes, long AllocatedBytes, string Gc, int[] GcCollections, long GcPauseMillis);
 
 /// <summary>What the raft log has written since the start. <c>writtenBytes</c> includes padding and zeros that are written ahead.</summary>
-/// <param name="FileBytes">What the log's files take on the disk now.</param>
 internal sealed record RaftLogJson(long Syncs, long WrittenBytes, long FileBytes);
 
 /// <summary>
@@ -87,13 +79,11 @@ internal sealed record DiskJson(long FreeBytes, long FloorBytes, bool TakesPuts,
 /// <summary>
 /// Counts since the start: snapshots that followers have installed from here, that this node has installed, and that failed.
 /// </summary>
-/// <param name="Waiting">How many snapshots are offered to this node now, and wait for room on its disk.</param>
 internal sealed record SnapshotsJson(long Sent, long Installed, long Failed, int Waiting);
 
 /// <summary>
 /// One group as this node sees it. The log begins behind <c>snapshotIndex</c>. <c>revision</c> is the last one that was assigned here.
 /// </summary>
-/// <param name="Store">Absent while a snapshot replaces the store.</param>
 internal sealed record GroupJson(
     ulong Shard, string ReplicaId, string Role, ulong Term, string? Leader, ulong Commit, ulong Applied, ulong Last, ulong Durable, ulong SnapshotIndex, ulong Revision, StoreJson? Store);
 
@@ -115,7 +105,6 @@ internal sealed record NodesJson(NodeJson[] Nodes);
 internal sealed record NodeJson(string Name, string Id, string PeerAddress, string? ClientUrl, string? BootId, bool IsSelf, string? Release);
 
 /// <summary>The new leader of a shard, and the term in which it leads; the present one if <c>dryRun</c> is there.</summary>
-/// <param name="Operation">Left out if the controller has not recorded the hand-over in time.</param>
 internal sealed record TransferJson(ulong Shard, string Leader, ulong Term, ulong? Operation = null, bool? DryRun = null);
 
 /// <summary>The name of the backup destination that the cluster no longer monitors.</summary>

@@ -4,10 +4,9 @@ using RaftKv.Node.Telemetry;
 
 namespace RaftKv.Node.Services;
 
+// The tables in Http/OpenApi describe the fields of these documents.
+
 /// <summary>GET /v1/overview.</summary>
-/// <param name="Findings">The problems, and then the warnings.</param>
-/// <param name="OmittedFindings">How many more there are.</param>
-/// <param name="Backup">Null if none was reported.</param>
 internal sealed record OverviewJson(
     string Node, string ClusterId, FindingJson[] Findings, int OmittedFindings, MemberJson[] Nodes, BackupAgeJson? Backup,
     TrafficJson History)

@@ -3,6 +3,7 @@ using System.Text.RegularExpressions;
 namespace RaftKv.Node.Tests.Documents;
 
 /// <summary>The pages on watches, leases and locks say what a new cluster of one shard answers.</summary>
+[Collection(nameof(ApiReferenceTests))]
 public sealed partial class CoordinationDocumentTests
 {
     [Theory]

@@ -1,19 +1,17 @@
-using System.Text.Json;
 using System.Text.RegularExpressions;
-using RaftKv.Contracts;
 
 namespace RaftKv.Node.Tests.Documents;
 
 /// <summary>
 /// docs/reference/http-api.md says what three new nodes with one shard answer: every example is run. admin-api.md shows every member of
-/// what a node knows. Codes and limits have their rows in errors-and-limits.md.
+/// what a node knows.
 /// </summary>
 /// <remarks><c>make golden GOLDEN_SUITES=RaftKv.Node.Tests</c> writes what the examples print into the document; read the diff.</remarks>
+[Collection(nameof(ApiReferenceTests))]
 public sealed partial class HttpApiDocumentTests(HttpApiDocumentTests.Fixture fixture) : IClassFixture<HttpApiDocumentTests.Fixture>
 {
     private const string Document = "docs/reference/http-api.md";
     private const string AdminApi = "docs/reference/admin-api.md";
-    private const string ErrorsAndLimits = "docs/reference/errors-and-limits.md";
 
     [Fact]
     public async Task Every_example_prints_what_the_document_says()
@@ -39,27 +37,6 @@ public sealed partial class HttpApiDocumentTests(HttpApiDocumentTests.Fixture fi
         }, () => string.Join('\n', shapes));
     }
 
-    [Fact]
-    public void Every_error_has_its_row()
-    {
-        string document = DocumentExamples.Read(ErrorsAndLimits);
-        foreach (ErrorCode error in ErrorCode.All)
-            Assert.Contains($"| {error.HttpStatus} | `{error.Code}` | {error.OutcomeText ?? "–"} | {(error.Retryable ? "yes" : "no")} |", document, StringComparison.Ordinal);
-        Assert.Equal(ErrorCode.All.Length, ErrorRow().Count(document));
-    }
-
-    [Fact]
-    public async Task Every_limit_has_its_row()
-    {
-        string document = DocumentExamples.Read(ErrorsAndLimits);
-        foreach (JsonProperty limit in (await RawHttp.OnceAsync(fixture.Cluster.Nodes[0].ClientPort, "GET", "/v1/limits")).Json.EnumerateObject())
-        {
-            // This limit follows the memory of the machine, and the page names its ceiling.
-            long value = limit.Name == "maxLeasesPerNode" ? Limits.Default.MaxLeasesPerNode : limit.Value.GetInt64();
-            Assert.Contains($"| `{limit.Name}` | {value} |", document, StringComparison.Ordinal);
-        }
-    }
-
     /// <summary>
     /// Which node leads, and in which term, is for the cluster to say; indexes grow with it, ages and what is left of a ttl with time.
     /// </summary>
@@ -67,9 +44,6 @@ public sealed partial class HttpApiDocumentTests(HttpApiDocumentTests.Fixture fi
 
     [GeneratedRegex("""((?:"(?:term|index)":|"(?:node|leader)":"n|RaftKv-(?:Term|Index|Age-Ms|Ttl): |RaftKv-Node: n|at index |"ttl":))[0-9]+""")]
     private static partial Regex Volatile();
-
-    [GeneratedRegex(@"^\| [0-9]{3} \| `[a-z-]+` \|", RegexOptions.Multiline)]
-    private static partial Regex ErrorRow();
 
     public sealed class Fixture : IAsyncLifetime
     {

@@ -1,4 +1,3 @@
-using System.Reflection;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Health;
 using RaftKv.Controller;
@@ -65,19 +64,6 @@ public sealed class OverviewDocumentTests
         Assert.Equivalent(summary, NodeSummary.TryDecode(summary.Encode()), strict: true);
         Assert.InRange(summary.Encode().Length, 0, 1_024);
         Assert.All((byte[][])[[], [.. "{}"u8], [.. "null"u8], [.. "[1"u8]], bytes => Assert.Null(NodeSummary.TryDecode(bytes)));
-    }
-
-    [Fact]
-    public void Each_kind_of_finding_is_in_the_reference_and_names_a_section_of_the_manual()
-    {
-        foreach (FindingKind kind in typeof(FindingKind).GetFields(BindingFlags.Public | BindingFlags.Static).Select(field => (FindingKind)field.GetValue(null)!))
-        {
-            if (kind != FindingKind.MixedUp) Assert.Contains($"`{kind.Name}`", DocumentExamples.Read("docs/reference/admin-api.md"), StringComparison.Ordinal);
-            string[] link = kind.Page.Split('#');
-            IEnumerable<string> anchors = DocumentExamples.Read(link[0]).Split('\n').Where(line => line.StartsWith('#'))
-                .Select(line => string.Concat(line.TrimStart('#', ' ').ToLowerInvariant().Replace(' ', '-').Where(c => c == '-' || char.IsLetterOrDigit(c))));
-            if (link is [_, var anchor]) Assert.Contains(anchor, anchors);
-        }
     }
 
     private static NodeJson Member(string name) => new(name, "", "", null, null, name == "n1", "1.2.0");

@@ -7,7 +7,8 @@ using static RaftKv.Node.Http.ApiParameters;
 namespace RaftKv.Node.Http;
 
 /// <summary>
-/// Every call below /v1. Tests hold this table against <see cref="Route.All"/>, and against what a node takes and answers.
+/// Describes every endpoint below /v1, for OpenAPI and the manual. Tests compare this table with <see cref="Route.All"/>, and with what a
+/// node accepts and returns.
 /// </summary>
 internal static class ApiOperations
 {
@@ -16,52 +17,61 @@ internal static class ApiOperations
 
     private static ApiOperation[] Keys() =>
     [
-        new("GET /v1/kv/{key}", "get", "Read a key", Bytes) { Parameters = [Key, .. OfGet], AnswerHeaders = AfterGet },
+        new("GET /v1/kv/{key}", "get", "Returns the key's value.", Bytes) { Parameters = [Key, .. OfGet], AnswerHeaders = AfterGet },
         Put("PUT /v1/kv/{key}", "put", Key),
         Put("PUT /v1/kv", "putByKey64", Key64),
         Delete("DELETE /v1/kv/{key}", "delete", Key),
         Delete("DELETE /v1/kv", "deleteByKey64", Key64),
-        new("GET /v1/kv", "list", "List or count keys; with key64, read one")
+        new("GET /v1/kv", "list", "Lists or counts keys from all shards, in byte order. With `key64`, it reads one key instead.")
         {
             Answers = [Json<ListPage>(), new("application/x-ndjson", typeof(ListItem), typeof(ListEnd)), Bytes],
             Parameters =
             [
                 .. OfRange,
-                Query("limit", Positive, $"At most so many keys. A page has at most {Limits.Default.MaxListKeys}."),
-                Query("cursor", Text, "Resume where an answer ended."),
-                Query("keysOnly", Flag, "No values."),
-                Query("withLeases", Flag, "Also show the lease of each key that has one."),
-                Query("countOnly", Flag, "Only the number of keys. Not with limit or cursor."),
-                Query("revision", Text, "Show all shards as they were at this revision: a number, or for a list newest."),
+                Query("limit", Positive, $"The most keys to return. For a page, the default and maximum is {Limits.Default.MaxListKeys}."),
+                Query("cursor", Text, "Continues after the page that returned this cursor. Send the other parameters again as well."),
+                Query("keysOnly", Flag, "Omits the values, which also saves the node from reading them."),
+                Query("withLeases", Flag,
+                    "Adds the field `lease` to each key that is attached to one. The list fails with `unknown-parameter` if a node "
+                    + "before release 1.3 would have to serve a shard."),
+                Query("countOnly", Flag, "Returns only the number of keys. You cannot combine it with `limit` or `cursor`."),
+                Query("revision", Text,
+                    "Reads all shards at this revision, or at the latest one if you pass `newest`. The response, or the last line of "
+                    + "a stream, reports the `revision` that was used."),
                 ExpectedCluster,
                 Key64 with { IsRequired = false },
                 .. OfGet.Where(parameter => parameter.Name != "revision"),
             ],
             AnswerHeaders = [AnsweringCluster],
         },
-        new("POST /v1/batch", "batch", "Many puts, gets and deletes; not atomic", Json<BatchAnswer>())
+        new("POST /v1/batch", "batch",
+            "Runs many independent puts, gets and deletes in one request. A batch is not atomic.", Json<BatchAnswer>())
         {
             Request = Json<BatchRequestJson>(), Parameters = OfWrite,
         },
-        new("POST /v1/txn", "txn", "Compare, then, else on any keys; atomic", Json<TxnAnswer>())
+        new("POST /v1/txn", "txn", "Runs an atomic if/then/else transaction on any keys.", Json<TxnAnswer>())
         {
             Request = Json<TxnRequestJson>(), Parameters = OfWrite, AnswerHeaders = AfterWrite,
         },
     ];
 
-    private static ApiOperation Watch() => new("GET /v1/watch", "watch", "Follow keys by the events created, change, progress and canceled")
+    private static ApiOperation Watch() => new(
+        "GET /v1/watch", "watch",
+        "Streams changes to keys. A [watch](watches.md) sends the events `created`, `change`, `progress` and `canceled`.")
     {
         Answers = [new(EventStream.ContentType, typeof(RevisionEvent), typeof(ChangeEvent), typeof(CanceledEvent))],
         Parameters =
         [
-            Query("key", Text, "Only this key. Not with prefix, start or end."),
+            Query("key", Text, "Watches a single key instead of a range. If you give neither, the watch covers all keys."),
             .. OfRange,
-            Query("revision", Positive, "The first revision wanted. By default the next one."),
-            Query("prev", Flag, "Add the value that each change has replaced."),
-            Query("only", OneOf("put", "delete"), "Only changes of this kind."),
-            Query("progress", Between(1, 3_600), "Seconds between events of progress. By default 10."),
-            Header("Last-Event-ID", Whole, "Resume after this event. It counts before revision."),
-            Query("cluster", Text, "The same as the header RaftKv-Cluster, which overrides it."),
+            Query("revision", Positive,
+                "The first revision to deliver. By default, the watch starts with the next revision. A revision beyond the next one "
+                + "fails with 400 `bad-revision`."),
+            Query("prev", Flag, "Includes the key's previous value in each event, unless that value has been compacted."),
+            Query("only", OneOf("put", "delete"), "Delivers only one type of change."),
+            Query("progress", Between(1, 3_600), "The seconds between `progress` events. The default is 10."),
+            Header("Last-Event-ID", Whole, "Resumes a watch after this event, and overrides `revision`."),
+            Query("cluster", Text, "The identity of the cluster in which the watch must run. The `RaftKv-Cluster` header overrides it."),
             ExpectedCluster,
         ],
         AnswerHeaders = [AnsweringCluster],
@@ -69,142 +79,192 @@ internal static class ApiOperations
 
     private static ApiOperation[] Leases() =>
     [
-        new("POST /v1/leases", "grantLease", "Grant a lease for ttl seconds", Json<LeaseJson>())
+        new("POST /v1/leases", "grantLease", "Grants a [lease](leases-and-locks.md#leases) for `ttl` seconds.", Json<LeaseJson>())
         {
             Request = Json<GrantJson>(), Parameters = [Tag],
         },
-        Of<LeaseList>("GET /v1/leases", "listLeases", "List the leases of all shards"),
+        Of<LeaseList>("GET /v1/leases", "listLeases", "Lists the leases of all shards."),
         Of<LeasesRevoked>(
-            "DELETE /v1/leases", "revokeLeasesByOwner", "End the leases of one user; repeat it while more is true",
-            Query("owner", Text, "The user's name."), Query("ownerId", Text, "The id of a user, who may have been deleted.")),
-        Of<LeaseInfo>("GET /v1/leases/{id}", "getLease", "Read the time that is left", LeaseId, Tag, Query("keys", Flag, "Add its keys.")),
-        Of<LeaseJson>("POST /v1/leases/{id}/renew", "renewLease", "Begin the lease's ttl anew", LeaseId, Tag),
-        Of<DeleteJson>("DELETE /v1/leases/{id}", "revokeLease", "End a lease, and delete its keys", LeaseId, Tag, Fence),
+            "DELETE /v1/leases", "revokeLeasesByOwner", "Revokes a user's leases. Repeat the request while `more` is true.",
+            Query("owner", Text, "The user's name."), Query("ownerId", Text, "The ID of a user, who may have been deleted.")),
+        Of<LeaseInfo>("GET /v1/leases/{id}", "getLease", "Returns the lease's remaining time.", LeaseId, Tag,
+            Query("keys", Flag, "Also returns up to 8 MiB of attached keys.")),
+        Of<LeaseJson>("POST /v1/leases/{id}/renew", "renewLease", "Resets the lease to its full `ttl` (a keep-alive).", LeaseId, Tag),
+        Of<DeleteJson>("DELETE /v1/leases/{id}", "revokeLease", "Revokes the lease and deletes its keys.", LeaseId, Tag, Fence),
     ];
 
     private static ApiOperation[] Locks() =>
     [
-        Acquire("POST /v1/locks/{name}", "acquireLock", "Wait until the lease holds the lock"),
-        ReadHolder("GET /v1/locks/{name}", "getLock", "Read or follow who holds the lock"),
-        Of<DeleteJson>("DELETE /v1/locks/{name}", "releaseLock", "Release the lock, or stop waiting", LockName, ApiParameters.Contender, Token, Fence),
-        Acquire("POST /v1/elections/{name}", "campaign", "Wait until the lease leads, with the body as its value"),
-        ReadHolder("GET /v1/elections/{name}", "getLeader", "Read or follow who leads"),
-        new("PUT /v1/elections/{name}", "proclaim", "Change the leader's value", Json<ProclaimJson>())
+        Acquire("POST /v1/locks/{name}", "acquireLock", "Waits until the lease has acquired the lock."),
+        ReadHolder("GET /v1/locks/{name}", "getLock", "Returns or observes the lock's holder."),
+        Of<DeleteJson>("DELETE /v1/locks/{name}", "releaseLock",
+            "Releases the lock, or stops waiting for it.", LockName, ApiParameters.Contender, Token, Fence),
+        Acquire("POST /v1/elections/{name}", "campaign", "Waits until the lease leads, with the body as its value."),
+        ReadHolder("GET /v1/elections/{name}", "getLeader", "Returns or observes the election's leader."),
+        new("PUT /v1/elections/{name}", "proclaim", "Changes the leader's value.", Json<ProclaimJson>())
         {
             Request = Bytes, Parameters = [LockName, ApiParameters.Contender, Token with { IsRequired = true }, Fence],
         },
-        Of<DeleteJson>("DELETE /v1/elections/{name}", "resign", "Resign, or stop waiting", LockName, ApiParameters.Contender, Token, Fence),
+        Of<DeleteJson>("DELETE /v1/elections/{name}", "resign",
+            "Resigns, or stops waiting to lead.", LockName, ApiParameters.Contender, Token, Fence),
     ];
 
     private static ApiOperation[] Views() =>
     [
-        new("GET /v1/shards", "getShardMap", "Which shard owns which hashes", Json<ShardsJson>())
+        new("GET /v1/shards", "getShardMap", "Returns the shard map.", Json<ShardsJson>())
         {
-            Parameters = [Query("wait", Between(0, 300), "With If-None-Match: seconds to wait for a change."), .. Conditions],
+            Parameters = [Query("wait", Between(0, 300), "With `If-None-Match`, the seconds to wait for a change."), .. Conditions],
             AnswerHeaders = [ETag],
         },
-        Of<NodesJson>("GET /v1/nodes", "getMembers", "The members of the cluster"),
-        Of<StatusJson>("GET /v1/status", "getStatus", "What this node holds and uses"),
-        Of<OverviewJson>("GET /v1/overview", "getOverview", "The health of the whole cluster, and its last ten minutes"),
-        Of<Limits>("GET /v1/limits", "getLimits", "Every limit of this node"),
+        Of<NodesJson>("GET /v1/nodes", "getMembers", "Lists the members of the cluster."),
+        Of<StatusJson>("GET /v1/status", "getStatus", "Returns the state of this node's replicas, process and disk."),
+        Of<OverviewJson>("GET /v1/overview", "getOverview", "Reports the cluster's health, and its traffic over the last ten minutes."),
+        Of<Limits>("GET /v1/limits", "getLimits", "Returns the [limits](errors-and-limits.md#limits) in effect on this node."),
     ];
 
     private static ApiOperation[] Admin() =>
     [
-        Of<NodeInfos>("GET /v1/admin/nodes", "listNodes", "The nodes as the controller sees them"),
-        Of<NodeInfo>("GET /v1/admin/nodes/{name}", "getNode", "One node, with the scheduler's reasons", NodeName),
-        Order<ChangeRequest>("POST /v1/admin/nodes/{name}/drain", "drainNode", "Move all replicas away", NodeName),
-        Order<ChangeRequest>("POST /v1/admin/nodes/{name}/undrain", "undrainNode", "Let it take replicas again", NodeName),
-        Order<ChangeRequest>("POST /v1/admin/nodes/{name}/remove", "removeNode", "Empty it, and refuse its disk for ever", NodeName),
-        Of<ShardInfos>("GET /v1/admin/shards", "listShards", "The shards as the controller sees them"),
-        Of<ShardInfo>("GET /v1/admin/shards/{id}", "getShard", "One shard, with the scheduler's reasons", ShardId),
-        Order<SplitRequest>("POST /v1/admin/shards/{id}/split", "splitShard", "Cut it in two", ShardId),
-        Order<MergeRequest>("POST /v1/admin/shards/{id}/merge", "mergeShard", "Merge it with its neighbour", ShardId),
-        Of<OperationInfo>("POST /v1/admin/shards/merge", "mergeShards", "Merge shards until a given number are left") with
+        Of<NodeInfos>("GET /v1/admin/nodes", "listNodes", "Lists the nodes as the controller sees them."),
+        Of<NodeInfo>("GET /v1/admin/nodes/{name}", "getNode",
+            "Returns one node, and explains the controller's placement decisions.", NodeName),
+        Order<ChangeRequest>("POST /v1/admin/nodes/{name}/drain", "drainNode",
+            "Moves all replicas off the node, and stops placing new ones on it.", NodeName),
+        Order<ChangeRequest>("POST /v1/admin/nodes/{name}/undrain", "undrainNode",
+            "Allows a drained node to receive replicas again.", NodeName),
+        Order<ChangeRequest>("POST /v1/admin/nodes/{name}/remove", "removeNode",
+            "Moves all replicas off the node and removes it. The node can never rejoin with the same data directory.", NodeName),
+        Of<ShardInfos>("GET /v1/admin/shards", "listShards", "Lists the shards as the controller sees them."),
+        Of<ShardInfo>("GET /v1/admin/shards/{id}", "getShard",
+            "Returns one shard, and explains the controller's placement decisions.", ShardId),
+        Order<SplitRequest>("POST /v1/admin/shards/{id}/split", "splitShard", "Splits the shard in two.", ShardId),
+        Order<MergeRequest>("POST /v1/admin/shards/{id}/merge", "mergeShard",
+            "[Merges](../operating/shards.md#merges) the shard into its lower neighbour. The first shard absorbs its upper neighbour "
+            + "instead.",
+            ShardId),
+        Of<OperationInfo>("POST /v1/admin/shards/merge", "mergeShards", "Merges shards until the given number are left.") with
         {
             Request = Json<MergeDownRequest>(),
         },
-        Of<OperationInfo>("POST /v1/admin/shards/{id}/move", "moveShard", "Move one replica", ShardId) with
+        Of<OperationInfo>("POST /v1/admin/shards/{id}/move", "moveShard",
+            "Moves one of the shard's replicas to another node.", ShardId) with
         {
             Request = Json<MoveRequest>(),
         },
-        Of<CheckInfo>("GET /v1/admin/shards/{id}/check", "getCheck", "How its replicas compare", ShardId),
-        Of<CheckInfo>("POST /v1/admin/shards/{id}/check", "checkShard", "Begin to compare all rows of its replicas", ShardId),
-        Order<TrustRequest>("POST /v1/admin/shards/{id}/trust", "trustReplica", "Say which of its differing replicas is right", ShardId),
-        new("POST /v1/admin/recovery", "recoveryStep", "One step of shardctl recover, in a format of its own", Bytes) { Request = Bytes },
-        new("POST /v1/admin/shards/{id}/transfer-leader", "transferLeader", "Hand its leadership over", Json<TransferJson>())
+        Of<CheckInfo>("GET /v1/admin/shards/{id}/check", "getCheck", "Returns the state of the latest deep check.", ShardId),
+        Of<CheckInfo>("POST /v1/admin/shards/{id}/check", "checkShard",
+            "Starts a [deep check](admin-api.md#compare-replicas), which compares the data of the shard's replicas.", ShardId),
+        Order<TrustRequest>("POST /v1/admin/shards/{id}/trust", "trustReplica",
+            "Selects the correct replica of a [disputed shard](../operating/replicas.md#a-disputed-shard), whose replicas disagree.",
+            ShardId),
+        new("POST /v1/admin/recovery", "recoveryStep",
+            "Runs one step of [`shardctl recover`](shardctl-recover.md), and requires the `root` role. The format may change in any "
+            + "release.",
+            Bytes)
+        {
+            Request = Bytes,
+        },
+        new("POST /v1/admin/shards/{id}/transfer-leader", "transferLeader",
+            "[Transfers the shard's leadership](admin-api.md#transfer-leadership) to another node.", Json<TransferJson>())
         {
             Request = OptionalJson<TransferRequestJson>(), Parameters = [ShardId],
         },
         Of<HotKeys>(
-            "GET /v1/admin/top/keys", "getHotKeys", "The hottest keys of the last second",
-            Query("by", OneOf("requests", "writes"), "The order. By default requests."),
-            Query("limit", Between(1, 1_000), "At most so many keys. By default 20.")),
-        Of<ClusterConfig>("GET /v1/admin/config", "getConfig", "The cluster's settings"),
-        Order<ConfigRequest>("PATCH /v1/admin/config", "configure", "Change the settings that are given"),
+            "GET /v1/admin/top/keys", "getHotKeys", "Lists the hot keys of the last second, busiest first.",
+            Query("by", OneOf("requests", "writes"), "What to rank the keys by. The default is `requests`."),
+            Query("limit", Between(1, 1_000), "The number of keys. The default is 20.")),
+        Of<ClusterConfig>("GET /v1/admin/config", "getConfig", "Returns the cluster settings."),
+        Order<ConfigRequest>("PATCH /v1/admin/config", "configure", "Changes the [cluster settings](admin-api.md#settings) that you send."),
         Of<OperationInfos>(
-            "GET /v1/admin/operations", "listOperations", "Open operations, and the last ones that have ended",
-            Query("state", OneOf("all", "open"), "By default all."),
-            Query("source", OneOf("controller", "node"), "node: the asked node's own copy, which may be old.")),
-        new("POST /v1/admin/backup", "readForBackup", "One page of a backup, in the binary format of shardctl", Bytes) { Request = Bytes },
-        new("POST /v1/admin/backup/forget", "forgetBackup", "Stop monitoring a retired destination of backups", Json<ForgottenJson>())
+            "GET /v1/admin/operations", "listOperations",
+            "Lists operations by ID. The list has all unfinished operations and the last 200 finished ones, of which at most 50 "
+            + "are leadership transfers.",
+            Query("state", OneOf("all", "open"), "`open` lists only unfinished operations. The default is `all`."),
+            Query("source", OneOf("controller", "node"),
+                "`node` reads the contacted node's copy of the list, which works without the controller. The copy may be outdated, "
+                + "and lacks `stage`, `waitsFor`, `remaining`, `bytes` and `shardCount`.")),
+        new("POST /v1/admin/backup", "readForBackup",
+            "Returns one page of data to `shardctl backup`, in the [backup protocol](../internals/backup.md#questions).",
+            Bytes)
+        {
+            Request = Bytes,
+        },
+        new("POST /v1/admin/backup/forget", "forgetBackup",
+            "Stops monitoring a retired [backup destination](../operating/backup.md#monitor-backups), and returns its name in "
+            + "`forgotten`. An unknown name fails with 409. It needs no quorum, is safe to repeat, and has no dry run.",
+            Json<ForgottenJson>())
         {
             Request = Json<ForgetRequestJson>(),
         },
-        Of<OperationInfo>("GET /v1/admin/operations/{id}", "getOperation", "One operation and its progress", OperationId),
-        Order<ChangeRequest>("POST /v1/admin/operations/{id}/cancel", "cancelOperation", "Take back a move, drain or removal", OperationId),
-        Order<ChangeRequest>("POST /v1/admin/upgrade/finalize", "finalizeUpgrade", "End the hold of an upgrade, and with it the way back"),
+        Of<OperationInfo>("GET /v1/admin/operations/{id}", "getOperation", "Returns one operation with its progress.", OperationId),
+        Order<ChangeRequest>("POST /v1/admin/operations/{id}/cancel", "cancelOperation",
+            "Cancels an unfinished move, merge, drain or removal.", OperationId),
+        Order<ChangeRequest>("POST /v1/admin/upgrade/finalize", "finalizeUpgrade",
+            "Ends the [hold of an upgrade](../operating/upgrade.md#keep-a-way-back). It is recorded as a `configure` operation."),
     ];
 
     private static ApiOperation[] Users() =>
     [
-        Of<LoginAnswer>("POST /v1/login", "login", "Get a token for a password") with { Request = Json<LoginRequest>() },
-        Of<CallerInfo>("GET /v1/whoami", "whoAmI", "Who the node takes the caller for"),
-        Of<AuthInfo>("GET /v1/admin/auth", "getAuth", "The settings of authentication"),
-        Change<AuthRequest>("PATCH /v1/admin/auth", "setAuth", "Enable or disable authentication, or set the greatest age of rights"),
-        Of<AccessChanged>("POST /v1/admin/auth/rotate-key", "rotateKey", "End all of the cluster's tokens"),
-        Change<OidcIssuer>("PUT /v1/admin/auth/oidc", "setOidc", "Take the tokens of an OIDC issuer"),
-        Of<AccessChanged>("DELETE /v1/admin/auth/oidc", "deleteOidc", "Take no OIDC tokens"),
-        Of<AccessChanged>("PUT /v1/admin/auth/revoked/{id}", "revokeCertificates", "Refuse the certificates of a key", KeyId),
-        Of<AccessChanged>("DELETE /v1/admin/auth/revoked/{id}", "restoreCertificates", "Take the certificates of a key again", KeyId),
-        Of<UserInfos>("GET /v1/admin/users", "listUsers", "All users"),
-        Change<NewUserRequest>("POST /v1/admin/users", "addUser", "Add a user"),
-        Of<UserInfo>("GET /v1/admin/users/{name}", "getUser", "One user", UserName),
-        Change<UserRequest>("PATCH /v1/admin/users/{name}", "changeUser", "Change the members that are given", UserName),
-        Of<AccessChanged>("DELETE /v1/admin/users/{name}", "deleteUser", "Delete a user", UserName),
-        Change<RoleRequest>("POST /v1/admin/users/{name}/grant", "grantRole", "Give the user a role", UserName),
-        Change<RoleRequest>("POST /v1/admin/users/{name}/revoke", "revokeRole", "Take a role from the user", UserName),
-        Of<RoleInfos>("GET /v1/admin/roles", "listRoles", "All roles that were added"),
-        Change<RoleRequest>("POST /v1/admin/roles", "addRole", "Add a role"),
-        Of<RoleInfo>("GET /v1/admin/roles/{name}", "getRole", "One role", RoleName),
-        Of<AccessChanged>("DELETE /v1/admin/roles/{name}", "deleteRole", "Delete a role, and take it from its users", RoleName),
-        Change<KeyAccess>("POST /v1/admin/roles/{name}/grant", "grantKeys", "Give the role a right on keys", RoleName),
-        Change<KeyAccess>("POST /v1/admin/roles/{name}/revoke", "revokeKeys", "Take the right on exactly these keys from the role", RoleName),
+        Of<LoginAnswer>("POST /v1/login", "login",
+            "Logs in, and returns `token` and `expiresInSeconds`. It requires no other credentials.") with
+        {
+            Request = Json<LoginRequest>(),
+        },
+        Of<CallerInfo>("GET /v1/whoami", "whoAmI", "Returns the user that you are authenticated as."),
+        Of<AuthInfo>("GET /v1/admin/auth", "getAuth", "Returns the authentication settings."),
+        Change<AuthRequest>("PATCH /v1/admin/auth", "setAuth", "Changes either `enabled` or `maxAgeMillis`."),
+        Of<AccessChanged>("POST /v1/admin/auth/rotate-key", "rotateKey",
+            "Rotates the token signing key, which invalidates all tokens that the cluster has issued."),
+        Change<OidcIssuer>("PUT /v1/admin/auth/oidc", "setOidc",
+            "Starts accepting tokens from an OIDC issuer. A token authenticates the user whose `binding` equals the value of the "
+            + "configured `claim` (`sub` by default)."),
+        Of<AccessChanged>("DELETE /v1/admin/auth/oidc", "deleteOidc", "Stops accepting OIDC tokens."),
+        Of<AccessChanged>("PUT /v1/admin/auth/revoked/{id}", "revokeCertificates",
+            "Revokes all certificates for a public key. `id` is the SHA-256 hash of that key, in hex.", KeyId),
+        Of<AccessChanged>("DELETE /v1/admin/auth/revoked/{id}", "restoreCertificates", "Undoes the revocation of a public key.", KeyId),
+        Of<UserInfos>("GET /v1/admin/users", "listUsers", "Lists all users as `{\"users\":[…]}`."),
+        Change<NewUserRequest>("POST /v1/admin/users", "addUser",
+            "Creates a user. A user without a password can authenticate only with a client certificate or OIDC."),
+        Of<UserInfo>("GET /v1/admin/users/{name}", "getUser", "Returns one user.", UserName),
+        Change<UserRequest>("PATCH /v1/admin/users/{name}", "changeUser", "Updates the fields that you send.", UserName),
+        Of<AccessChanged>("DELETE /v1/admin/users/{name}", "deleteUser", "Deletes a user.", UserName),
+        Change<RoleRequest>("POST /v1/admin/users/{name}/grant", "grantRole", "Grants a role to the user.", UserName),
+        Change<RoleRequest>("POST /v1/admin/users/{name}/revoke", "revokeRole", "Revokes a role from the user.", UserName),
+        Of<RoleInfos>("GET /v1/admin/roles", "listRoles", "Lists all roles except the built-in ones as `{\"roles\":[…]}`."),
+        Change<RoleRequest>("POST /v1/admin/roles", "addRole", "Creates a role."),
+        Of<RoleInfo>("GET /v1/admin/roles/{name}", "getRole", "Returns one role.", RoleName),
+        Of<AccessChanged>("DELETE /v1/admin/roles/{name}", "deleteRole", "Deletes a role, and revokes it from all users.", RoleName),
+        Change<KeyAccess>("POST /v1/admin/roles/{name}/grant", "grantKeys",
+            "Gives the role `read`, `write` or `readwrite` permission, replacing any existing permission on the same range.", RoleName),
+        Change<KeyAccess>("POST /v1/admin/roles/{name}/revoke", "revokeKeys",
+            "Removes the role's permission on exactly this range.", RoleName),
     ];
 
-    private static ApiOperation Change<TRequest>(string line, string id, string summary, params ApiParameter[] parameters) =>
-        Of<AccessChanged>(line, id, summary, parameters) with { Request = Json<TRequest>() };
+    private static ApiOperation Change<TRequest>(string line, string id, string description, params ApiParameter[] parameters) =>
+        Of<AccessChanged>(line, id, description, parameters) with { Request = Json<TRequest>() };
 
-    private static ApiOperation Of<TAnswer>(string line, string id, string summary, params ApiParameter[] parameters) =>
-        new(line, id, summary, Json<TAnswer>()) { Parameters = parameters };
+    private static ApiOperation Of<TAnswer>(string line, string id, string description, params ApiParameter[] parameters) =>
+        new(line, id, description, Json<TAnswer>()) { Parameters = parameters };
 
-    private static ApiOperation Order<TRequest>(string line, string id, string summary, params ApiParameter[] parameters) =>
-        Of<OperationInfo>(line, id, summary, parameters) with { Request = OptionalJson<TRequest>() };
+    private static ApiOperation Order<TRequest>(string line, string id, string description, params ApiParameter[] parameters) =>
+        Of<OperationInfo>(line, id, description, parameters) with { Request = OptionalJson<TRequest>() };
 
     private static ApiOperation Put(string line, string id, ApiParameter key) =>
-        Of<PutAnswer>(line, id, "Store the body as a value", [key, .. OfPut]) with
+        Of<PutAnswer>(line, id, "Stores the request body as the key's value.", [key, .. OfPut]) with
         {
             Request = Bytes,
             AnswerHeaders = [ETag, .. AfterWrite],
         };
 
     private static ApiOperation Delete(string line, string id, ApiParameter key) =>
-        Of<DeleteJson>(line, id, "Delete a key", [key, .. Conditions, .. OfWrite]) with { AnswerHeaders = AfterWrite };
+        Of<DeleteJson>(line, id, "Deletes the key.", [key, .. Conditions, .. OfWrite]) with { AnswerHeaders = AfterWrite };
 
-    private static ApiOperation Acquire(string line, string id, string summary) =>
-        Of<Holder>(line, id, summary, LockName, ApiParameters.Contender, Patience, Fence) with { Request = Bytes with { IsOptional = true } };
+    private static ApiOperation Acquire(string line, string id, string description) =>
+        Of<Holder>(line, id, description, LockName, ApiParameters.Contender, Patience, Fence) with
+        {
+            Request = Bytes with { IsOptional = true },
+        };
 
-    private static ApiOperation ReadHolder(string line, string id, string summary) => new(line, id, summary)
+    private static ApiOperation ReadHolder(string line, string id, string description) => new(line, id, description)
     {
         Answers = [Json<Holder>(), new(EventStream.ContentType, typeof(Holder), typeof(VacantEvent), typeof(CanceledEvent))],
         Parameters = [LockName, Observe],

@@ -12,9 +12,11 @@ internal static class ApiParameters
     private const string HexId = """{"type":"string","pattern":"^[0-9a-fA-F]{1,16}$"}""";
 
     public static readonly ApiParameter Key = InPath("key", Text, "Any bytes, percent-encoded.");
-    public static readonly ApiParameter Key64 = Query("key64", Text, "The key in base64url.") with { IsRequired = true };
+    public static readonly ApiParameter Key64 = Query("key64", Text,
+        "The key in base64url, instead of the key in the path.") with { IsRequired = true };
     public static readonly ApiParameter LeaseId = InPath("id", HexId, "The lease.");
-    public static readonly ApiParameter LockName = InPath("name", Text, "Any bytes. On several shards with revisions=shard it needs the {tag} of its lease.");
+    public static readonly ApiParameter LockName = InPath("name", Text,
+        "Any bytes. On several shards with `revisions=shard`, the name needs the `{tag}` of its lease.");
     public static readonly ApiParameter NodeName = InPath("name", Text, "The node.");
     public static readonly ApiParameter UserName = InPath("name", Text, "The user.");
     public static readonly ApiParameter RoleName = InPath("name", Text, "The role.");
@@ -22,70 +24,92 @@ internal static class ApiParameters
     public static readonly ApiParameter ShardId = InPath("id", Whole, "The shard.");
     public static readonly ApiParameter OperationId = InPath("id", Positive, "The operation.");
     public static readonly ApiParameter Contender = Query("lease", HexId, "The contender's lease.") with { IsRequired = true };
-    public static readonly ApiParameter Token = Query("token", Positive, "Only if the lease still holds with this token.");
-    public static readonly ApiParameter Observe = Query("observe", Flag, "Answer with the events held, vacant and canceled.");
-    public static readonly ApiParameter Fence = Header("RaftKv-Fence", Text, "Only while the lock that gave this fence is held.");
-    public static readonly ApiParameter Tag = Header("RaftKv-Tag", Text, "The lease's tag. An id that a node has made needs none.");
-    public static readonly ApiParameter ETag = Header("ETag", Text, "For If-Match and If-None-Match. Of a key: its revision in quotes.");
-    public static readonly ApiParameter IfNoneMatch = Header("If-None-Match", Text, "* or ETags, none of which may match.");
-    public static readonly ApiParameter[] Conditions = [Header("If-Match", Text, "* or ETags, one of which must match."), IfNoneMatch];
+    public static readonly ApiParameter Token = Query("token", Positive,
+        "Takes effect only if the lease still holds the lock or leads with this token.");
+    public static readonly ApiParameter Observe = Query("observe", Flag, "Streams the events `held`, `vacant` and `canceled`.");
+    public static readonly ApiParameter Fence = Header("RaftKv-Fence", Text,
+        "Applies the request only while the lock that returned this [fence](leases-and-locks.md#fencing) is held.");
+    public static readonly ApiParameter Tag = Header("RaftKv-Tag", Text, "The lease's tag. An ID that a node generated needs none.");
+    public static readonly ApiParameter ETag = Header("ETag", Text,
+        "The value to send in a condition. For a key, it is the revision in quotes.");
+    public static readonly ApiParameter IfNoneMatch = Header("If-None-Match", Text, "`*` or a list of ETags, none of which may match.");
+    public static readonly ApiParameter[] Conditions =
+        [Header("If-Match", Text, "`*` or a list of ETags, one of which must match."), IfNoneMatch];
 
     public static readonly ApiParameter ExpectedCluster =
-        Header(ClusterIdentity.Header, Text, "Fail with cluster-replaced unless this is the cluster that gave this identity.");
+        Header(ClusterIdentity.Header, Text, "Fails the request with `cluster-replaced` unless the cluster has this identity.");
 
     public static readonly ApiParameter AnsweringCluster =
-        Header(ClusterIdentity.Header, Text, "Of a list or a watch: the cluster's identity. Send it back when you resume.");
+        Header(ClusterIdentity.Header, Text,
+            "Only on lists and watches: the cluster's [identity](watches.md#replaced-clusters). Send it back when you resume.");
 
     public static readonly ApiParameter Patience =
-        Query("wait", """{"type":"number","minimum":0,"maximum":86400}""", "Seconds to wait for others. Without it there is no end.");
+        Query("wait", """{"type":"number","minimum":0,"maximum":86400}""",
+            "The most seconds to wait before failing with `lock-held`. By default, there is no limit.");
 
     public static readonly ApiParameter Deadline =
-        Header("RaftKv-Timeout", Between(1, Limits.Default.MaxDeadlineMillis), "Milliseconds to wait for the cluster.");
+        Header("RaftKv-Timeout", Between(1, Limits.Default.MaxDeadlineMillis),
+            "The timeout in milliseconds. Every endpoint that may have to wait accepts it.");
 
     public static readonly ApiParameter[] OfWrite =
     [
-        Header("Idempotency-Key", Text, "Names the write, so that a repetition is not applied again. Best a UUIDv7."),
-        Header("RaftKv-Idempotency-Window", Between(1_000, Limits.Default.IdempotencyWindowMillis), "Milliseconds to keep the result."),
+        Header("Idempotency-Key", Text,
+            "Identifies the write, so that a [retry](http-api.md#idempotency) is not applied again. Send 1 to 64 printable ASCII "
+            + "characters without spaces, preferably a UUIDv7. Quotes around them are ignored."),
+        Header("RaftKv-Idempotency-Window", Between(1_000, Limits.Default.IdempotencyWindowMillis),
+            "Shortens the time for which the shard keeps the result, in milliseconds. Choose a window that covers all your retries, "
+            + "and send the same value with each. The shard may keep the result longer."),
         Fence,
     ];
 
     public static readonly ApiParameter[] OfPut =
     [
-        Query("ttl", Between(1, Limits.Default.MaxTtlSeconds), "Delete the key after so many seconds."),
-        Query("lease", HexId, "Delete the key when this lease ends. Not with ttl."),
+        Query("ttl", Between(1, Limits.Default.MaxTtlSeconds), "Deletes the key after this many seconds."),
+        Query("lease", HexId, "Deletes the key when this lease ends. You cannot combine it with `ttl`."),
         .. Conditions,
         .. OfWrite,
     ];
 
     public static readonly ApiParameter[] OfGet =
     [
-        Query("consistency", OneOf("linearizable", "lease", "stale"), "Of a read of one key, or of a list. By default linearizable."),
-        Query("revision", Positive, "Read one key as it was at this revision."),
+        Query("consistency", OneOf("linearizable", "lease", "stale"),
+            "How [current](http-api.md#consistency) the result must be. The default is `linearizable`. A list cannot combine `stale` "
+            + "with `revision`."),
+        Query("revision", Positive, "Reads the key as it was at this revision."),
         .. Conditions,
     ];
 
     public static readonly ApiParameter[] OfRange =
     [
-        Query("prefix", Text, "Only keys that begin with these bytes."),
-        Query("start", Text, "Only keys from this one on."),
-        Query("end", Text, "Only keys below this one."),
+        Query("prefix", Text, "Selects the keys that start with these bytes."),
+        Query("start", Text, "Selects the keys from this one on (inclusive)."),
+        Query("end", Text, "Selects the keys below this one (exclusive)."),
     ];
 
     public static readonly ApiParameter[] Position =
     [
-        Header("RaftKv-Node", Text, "The node that served the request."),
-        Header("RaftKv-Shard", Whole, "The shard."),
-        Header("RaftKv-Epoch", Text, "The shard's version.confVersion."),
-        Header("RaftKv-Term", Whole, "The term of the log entry."),
-        Header("RaftKv-Index", Whole, "The log entry of a write, or the last one applied before a read."),
-        Header("RaftKv-Revision", Whole, "Of the write, or of the value."),
+        Header("RaftKv-Node", Text,
+            "The node that served the request. This is the node that you contacted, unless it forwarded the request to another."),
+        Header("RaftKv-Shard", Whole, "The ID of the shard that served the request."),
+        Header("RaftKv-Epoch", Text,
+            "The shard's epoch, written as `version.confVersion`. The first number changes with the shard's hash range, and the "
+            + "second with its membership."),
+        Header("RaftKv-Term", Whole, "The Raft term of the log entry in `RaftKv-Index`."),
+        Header("RaftKv-Index", Whole,
+            "The Raft log position. For a write, this is the write's log entry. For a read, it is the last entry that the replica had "
+            + "applied, even if you read an older revision."),
+        Header("RaftKv-Revision", Whole,
+            "The revision of the write, or of the value that was read. After a failed condition, it is the key's current revision, "
+            + "and after a read at a future revision, the shard's latest one. It is 0 for a missing key, and for any other rejected "
+            + "request."),
     ];
 
     public static readonly ApiParameter[] AfterWrite =
     [
         .. Position,
-        Header("RaftKv-Prev-Revision", Whole, "Of the value that a put or delete has replaced; 0 if there was none."),
-        Header("Idempotency-Replayed", Flag, "This is the result of an earlier attempt."),
+        Header("RaftKv-Prev-Revision", Whole,
+            "After a successful put or delete, the revision of the previous value, or 0 if the key did not exist."),
+        Header("Idempotency-Replayed", Flag, "The response is the result of an earlier attempt."),
     ];
 
     public static readonly ApiParameter[] AfterGet =
@@ -93,11 +117,14 @@ internal static class ApiParameters
         .. Position,
         ETag,
         Header("RaftKv-Created", Whole, "The revision at which the key was created."),
-        Header("RaftKv-Version", Whole, "Its writes since then."),
-        Header("RaftKv-Ttl", Whole, "The seconds that are left, if it has a ttl."),
-        Header("RaftKv-Lease", HexId, "Its lease, if it has one."),
-        Header("RaftKv-Consistency", Text, "The consistency that the read got."),
-        Header("RaftKv-Age-Ms", Text, "Of a stale read: a number, or unknown."),
+        Header("RaftKv-Version", Whole, "The number of writes to the key since it was created."),
+        Header("RaftKv-Ttl", Whole, "The seconds until the key expires, if it has a TTL."),
+        Header("RaftKv-Lease", HexId, "The key's lease, if it has one."),
+        Header("RaftKv-Consistency", Text, "The consistency mode that the node actually used."),
+        Header("RaftKv-Age-Ms", Text,
+            "The age of a stale read: the response reflects every write committed at least this many milliseconds ago. The age may be "
+            + "overestimated by one or two heartbeat intervals, but is never underestimated. After a node starts, it is `unknown` until "
+            + "the node has exchanged heartbeats with the shard's leader."),
     ];
 
     public static ApiParameter Query(string name, string schema, string description) => new("query", name, schema, description);

@@ -30,9 +30,10 @@ internal sealed class OpenApiDocument
             }
         }
 
+        string codes = string.Concat(ErrorHelp.All.Select(one => $"\n- {one.Error.HttpStatus} `{one.Error.Code}`: {one.Cause} {one.Fix}"));
         JsonObject problem = new()
         {
-            ["description"] = "An error (RFC 9457). Decide by `code`, `outcome` and `retryable`.",
+            ["description"] = "An error (RFC 9457). Decide by `code`, `outcome` and `retryable`.\n" + ManualText.WithoutLinks(codes),
             ["content"] = ContentOf([new("application/problem+json", typeof(ProblemJson))], isRequest: false),
         };
         return new JsonObject
@@ -55,7 +56,8 @@ internal sealed class OpenApiDocument
         JsonObject described = new()
         {
             ["operationId"] = operation.Id,
-            ["summary"] = operation.Summary,
+            ["summary"] = ManualText.SummaryOf(operation.Description),
+            ["description"] = ManualText.WithoutLinks(operation.Description),
             ["tags"] = new JsonArray(topic),
             ["parameters"] = new JsonArray([.. operation.Parameters.Append(ApiParameters.Deadline).Select(Describe)]),
         };
@@ -70,7 +72,7 @@ internal sealed class OpenApiDocument
         ["name"] = parameter.Name,
         ["in"] = parameter.Place,
         ["required"] = parameter.IsRequired,
-        ["description"] = parameter.Description,
+        ["description"] = ManualText.WithoutLinks(parameter.Description),
         ["schema"] = JsonNode.Parse(parameter.Schema),
     };
 
@@ -80,7 +82,11 @@ internal sealed class OpenApiDocument
         foreach (ApiParameter header in operation.AnswerHeaders)
         {
             JsonNode headers = success["headers"] ??= new JsonObject();
-            headers[header.Name] = new JsonObject { ["description"] = header.Description, ["schema"] = JsonNode.Parse(header.Schema) };
+            headers[header.Name] = new JsonObject
+            {
+                ["description"] = ManualText.WithoutLinks(header.Description),
+                ["schema"] = JsonNode.Parse(header.Schema),
+            };
         }
 
         JsonObject responses = new() { ["200"] = success };

@@ -60,7 +60,9 @@ internal sealed class SchemaSet
         {
             string name = property.Name;
             bool isOptional = property.IsGetNullable && AttributeOf<RequiredAttribute>(property) is null;
-            members[name] = OfMember(property, isOptional, isRequest);
+            JsonObject member = OfMember(property, isOptional, isRequest);
+            if (FieldTable.DescriptionOf(property.DeclaringType, name) is { } text) member["description"] = ManualText.WithoutLinks(text);
+            members[name] = member;
             if (!isOptional && !(isRequest && property.PropertyType == typeof(bool))) required.Add((JsonNode)name);
         }
 

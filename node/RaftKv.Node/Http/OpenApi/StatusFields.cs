@@ -1,0 +1,175 @@
+using RaftKv.Contracts.Health;
+using RaftKv.Node.Services;
+
+namespace RaftKv.Node.Http;
+
+/// <summary>Describes the JSON fields of the documents that a node serves without the controller.</summary>
+internal static class StatusFields
+{
+    public static readonly FieldTable[] Tables =
+    [
+        new(typeof(ShardJson), "Field of the shard map",
+        [
+            new("start, end",
+                "The shard owns the keys whose XXH64 hash lies from `start` (inclusive) to `end` (exclusive). If a key has a [hash "
+                + "tag](../concepts.md#hash-tags), only the tag is hashed. An `end` of all zeros stands for 2^64."),
+            new("version, confVersion",
+                "`version` increases when the shard's hash range changes, and `confVersion` when its membership changes."),
+            new("leader",
+                "The leader that this node's replica follows, or null if it is unknown. A node without a replica names the last node "
+                + "that served one of its forwarded requests, if that node still has a replica."),
+            new("replicas",
+                "The membership that this node's replica has applied, with both old and new replicas during a change. A node without "
+                + "a replica reports the membership and versions that the controller has recorded."),
+            new("keyspace", "Reserved for future use, and always 0."),
+        ]),
+        new(typeof(NodeJson), "Field of a member",
+        [
+            new("clientUrl", "Absent until the member has announced it. A node never announces a wildcard address such as `0.0.0.0`."),
+            new("bootId",
+                "Changes each time the member's process starts. A node knows it only for itself and for nodes that it has "
+                + "communicated with."),
+            new("release", "The member's release, known whenever `bootId` is. Releases up to 1.1 appear as `1.0` or `1.1`."),
+        ]),
+        new(typeof(StatusJson), "Field of the status",
+        [
+            new("groups", "One entry for each shard that has a replica on this node."),
+            new("stopped",
+                "Replicas that have stopped because their store is corrupt, as `{ \"shard\", \"replicaId\", \"reason\" }`. Their "
+                + "shards continue without them. The reason identifies the store, and the file if RocksDB reports one."),
+            new("disk",
+                "The state of the data directory's disk, checked once per second. `floorBytes` is the minimum free space. Below it, "
+                + "the node rejects puts for the shards that it leads. `isStalled` is true while a write to the Raft log hangs."),
+            new("cluster", "The node's local copy of the cluster state."),
+            new("sequence",
+                "The state of the [cluster-wide revision sequence](../operating/revisions.md). It is present only if several shards "
+                + "share that sequence."),
+            new("security",
+                "Whether authentication is on (`authEnabled`), and the node's security `alarms`, as `{ \"kind\", \"text\" }`. The "
+                + "list of alarms is empty if you lack monitoring permission."),
+            new("isFrozen", "Present only while the node is frozen for [disaster recovery](../operating/disaster.md)."),
+            new("applyStall",
+                "Present only while the node is [stuck applying a log entry](../operating/monitoring.md#when-apply-stands-still), as "
+                + "`{ \"shard\", \"index\", \"millis\" }`."),
+            new("degradation",
+                "Present only while [leaders avoid the node](../operating/degraded-nodes.md), as `{ \"cause\", \"peer\", "
+                + "\"isRecovering\" }`. `peer` is the other end of a bad link. `isRecovering` means that the cause has ended a short "
+                + "time ago."),
+            new("clockSkew",
+                "Present only while the node's [clock differs](../operating/clocks.md#a-clock-that-differs), as `{ \"aheadMillis\", "
+                + "\"isDisputed\" }`. `aheadMillis` is negative if the clock is behind. `isDisputed` means that no majority says which "
+                + "clock is right."),
+            new("futureFloors",
+                "Present only while shards of the node have [a floor in the future](../operating/clocks.md#a-floor-in-the-future), as "
+                + "a list of `{ \"shard\", \"until\" }`."),
+            new("snapshots",
+                "The number of Raft snapshots sent, installed and failed. `waiting` counts incoming snapshots that are on hold "
+                + "because they would reduce free space below the minimum (`disk.floorBytes`)."),
+            new("process",
+                "CPU and memory usage. `allocatedBytes` is the total ever allocated on the managed heap, including memory that has "
+                + "been collected. `gcCollections` has one count per GC generation."),
+            new("raftLog",
+                "Disk activity of the Raft log. `writtenBytes` includes padding and the zeros written to preallocate files. "
+                + "`fileBytes` is the current size of the log on disk."),
+        ]),
+        new(typeof(GroupJson), "Field in `groups`",
+        [
+            new("role, leader",
+                "The replica's Raft role (leader, follower, candidate or pre-candidate), and the shard's leader. `leader` is absent "
+                + "if the replica knows of none."),
+            new("commit, applied",
+                "The index of the last entry known to be committed, and of the last entry applied to the store. A replica's lag is "
+                + "the leader's `commit` minus its own `applied`."),
+            new("last, durable", "The index of the last entry in the replica's log, and of the last entry synced to this node's disk."),
+            new("snapshotIndex", "The index up to which the Raft log has been compacted."),
+            new("revision", "The last revision assigned in this shard."),
+            new("store",
+                "The replica's storage usage, with sizes as stored (compressed). It is absent while a snapshot is replacing the "
+                + "store."),
+        ]),
+        new(typeof(StoreJson), "Field in `groups.store`",
+        [
+            new("fileBytes, liveBytes",
+                "The size of the store's files, and an estimate of how much of that has not been superseded by newer rows."),
+            new("memoryBytes",
+                "The memory used by rows that have not been flushed to a file. The store's logical size is roughly `liveBytes` + "
+                + "`memoryBytes`."),
+            new("rows",
+                "The number of storage rows, which exceeds the number of keys. A key has one row per version, one in the index of "
+                + "changes that watches read, and more for a TTL and for idempotency keys."),
+        ]),
+        new(typeof(ClusterJson), "Field in `cluster`",
+        [
+            new("stateNumber", "A higher number means a newer copy of the cluster state."),
+            new("replicas, wantedControllers", "The target number of voters of each shard, and of the controller."),
+            new("controllers, heardControllers",
+                "The nodes that vote in the controller, and those of them that this node is in contact with."),
+            new("alarms", "The active [etcd alarms](etcd.md#alarms)."),
+            new("forkedPeers", "Up to 16 names, present while the node refuses a [stray copy](../operating/disks.md#a-stray-copy)."),
+            new("disputes", "Present only while shards are disputed. Each entry is like the `mismatch` of a deep check."),
+            new("upgradeHold", "Present only while a node [holds an upgrade](../operating/upgrade.md#keep-a-way-back)."),
+            new("backups",
+                "Present only if the node knows of a backup destination. It has the same entries as `backups` in [the "
+                + "overview](admin-api.md#the-overview)."),
+        ]),
+        new(typeof(SequenceJson), "Field in `sequence`",
+        [
+            new("sequencer",
+                "The node that leads the controller and assigns revisions. It is absent if this node does not know that leader, for "
+                + "example because it has no replica of shard 0."),
+            new("since",
+                "The revision at which the cluster switched from per-shard to cluster-wide revisions, or 0 if it never used per-shard "
+                + "revisions."),
+            new("revision", "The latest revision that this node knows of. It is 0 until the node first contacts the sequencer."),
+            new("waitedMillis", "How long this node has been waiting for a response from the sequencer."),
+            new("stuck",
+                "The ten oldest cross-shard transactions that have been pending for at least 2 s in shards that this node leads, as "
+                + "`{ \"shard\", \"id\", \"millis\", \"waitsFor\" }`. `waitsFor` is human-readable text."),
+        ]),
+        new(typeof(SecurityJson), "Field in `security`",
+        [
+            new("clients, peers",
+                "Present if the client or peer port uses [TLS](../operating/tls.md). Each shows when the certificate `expires`, "
+                + "whether the port also accepts plaintext (`allowsPlain`), and how many plaintext connections are open "
+                + "(`plainConnections`)."),
+        ]),
+        new(typeof(OverviewJson), "Field of the overview",
+        [
+            new("findings",
+                "The problems and warnings that [`shardctl status`](../operating/monitoring.md#what-status-finds) reports, with "
+                + "problems first. The list is empty for a healthy cluster. It has at most 50 entries, and `omittedFindings` counts the "
+                + "rest. Each entry has a `kind`, a `severity` of `problem` or `warning`, and the relevant `page` of the manual."),
+            new("nodes",
+                "All members, with null for unknown values. `answers` is false if the member sends neither a response nor heartbeats "
+                + "to the node that you contacted. A member on release 1.1 or older reports only that it is running, so its traffic is "
+                + "not counted."),
+            new("backup",
+                "The age of the latest [point that you can restore to](../operating/backup.md#check-it), or null if no backup has "
+                + "been reported."),
+            new("backups", "One entry for each [backup destination](../operating/backup.md#monitor-backups)."),
+            new("history",
+                "Time series of up to 300 samples, oldest first and ending at `endsAt`. All arrays have the same length, with null "
+                + "for unknown samples."),
+        ]),
+        new(typeof(BackupDestination), "Field in `backups`",
+        [
+            new("ageMillis",
+                "The age of the latest restorable point or, if `isRestorable` is false, the time spent waiting for the first."),
+            new("isBehind", "True if `ageMillis` exceeds `maxAgeMillis`."),
+            new("gaps, lastGapAfter",
+                "The number of [gaps](../operating/backup.md#gaps) that the destination's agent has reported, and the time of the "
+                + "last restorable point before the latest gap."),
+        ]),
+        new(typeof(TrafficJson), "Field in `history`",
+        [
+            new("reads, writes",
+                "Key-value requests per second, across all nodes and both APIs. A list counts as one read, and a batch or transaction "
+                + "as one write."),
+            new("failures", "The rate of key-value requests that failed with 429, a 5xx status, or an equivalent gRPC status."),
+            new("p50Millis, p99Millis",
+                "Latency percentiles for reads and writes combined, measured from a request's arrival at a node until the response. "
+                + "They are accurate to within 25%."),
+            new("bytes", "The approximate size of the data, counting one replica per shard, as known to the controller's leader."),
+        ]),
+    ];
+}
