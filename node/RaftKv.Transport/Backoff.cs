@@ -1,3 +1,5 @@
+using RaftKv.MultiRaft;
+
 namespace RaftKv.Transport;
 
 /// <summary>
@@ -8,16 +10,15 @@ namespace RaftKv.Transport;
 internal sealed class Backoff(TimeSpan min, TimeSpan max, int seed)
 {
     private readonly Random _random = new(seed);
-    private int _doublings;
+    private readonly GrowingTimeout _ceiling = new((long)min.TotalMicroseconds, (long)max.TotalMicroseconds);
 
     /// <summary>A wait in [ceiling / 2, ceiling). The next ceiling is twice this one, up to the maximum.</summary>
     public TimeSpan Next()
     {
-        TimeSpan ceiling = min * Math.Pow(2, _doublings);
-        if (ceiling < max) _doublings++;
-        else ceiling = max;
+        TimeSpan ceiling = TimeSpan.FromMicroseconds(_ceiling.Micros);
+        _ceiling.Grow();
         return ceiling * (0.5 + (_random.NextDouble() / 2));
     }
 
-    public void Reset() => _doublings = 0;
+    public void Reset() => _ceiling.Reset();
 }

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 
 namespace RaftKv.Kv;
 
@@ -9,11 +10,8 @@ namespace RaftKv.Kv;
 /// <param name="client">The client's call that the plan serves, or null for background work.</param>
 internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? client = null) : IDisposable
 {
-    private const long InitialBackoffMicros = 1_000;
-    private const long MaxBackoffMicros = 32_000;
-
+    private readonly GrowingTimeout _backoff = new(firstMicros: 1_000, maxMicros: 32_000);
     private long _heldBytes;
-    private long _backoffMicros = InitialBackoffMicros;
     private bool _isDisposed;
 
     public PlanHost Host => host;
@@ -86,8 +84,8 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
     public Pending<bool> BackOffAsync()
     {
         Pending<bool> mayRetry = new();
-        host.Schedule(Math.Min(deadlineMicros, host.Now + _backoffMicros), () => mayRetry.Complete(!MustStop));
-        _backoffMicros = Math.Min(2 * _backoffMicros, MaxBackoffMicros);
+        host.Schedule(Math.Min(deadlineMicros, host.Now + _backoff.Micros), () => mayRetry.Complete(!MustStop));
+        _backoff.Grow();
         return mayRetry;
     }
 

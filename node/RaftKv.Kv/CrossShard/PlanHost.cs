@@ -8,7 +8,7 @@ namespace RaftKv.Kv;
 /// <remarks>Only the STEP thread may use this class.</remarks>
 internal sealed class PlanHost
 {
-    private const int MaxTimeoutDoublings = 4;
+    private const int MaxTimeoutFactor = 16;
 
     private readonly PriorityQueue<Action, (long At, long Order)> _timers = new();
     private long _order;
@@ -58,7 +58,7 @@ internal sealed class PlanHost
     {
         long attemptMicros = Math.Max(Router.AttemptMicros, 2 * Window.Busy.HighestMicros(Now));
         long firstMicros = 2 * Math.Max(Router.Options.LeaderlessMicros, attemptMicros);
-        return new(this, Now + (firstMicros << Math.Min(timeouts, MaxTimeoutDoublings)));
+        return new(this, Now + (firstMicros * GrowingTimeout.FactorAfter(timeouts, MaxTimeoutFactor)));
     }
 
     /// <summary>

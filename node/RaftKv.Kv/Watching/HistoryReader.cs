@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 
 namespace RaftKv.Kv;
 
@@ -20,7 +21,7 @@ internal sealed class HistoryReader(WatchHub hub, ShardFeed feed)
         one.Query.Keys.Start.Span.SequenceCompareTo(other.Query.Keys.Start.Span) is not 0 and var order ? order : one.Number.CompareTo(other.Number));
 
     private readonly SortedDictionary<Watcher, Place> _places = new(s_byKey);
-    private readonly ReadTimeout _timeout = new(hub.Options.ConfirmMicros);
+    private readonly GrowingTimeout _timeout = hub.NewReadTimeout();
     private long _turns;
     private bool _isReading;
     private bool _isGathering;
@@ -87,7 +88,7 @@ internal sealed class HistoryReader(WatchHub hub, ShardFeed feed)
         hub.HistoryReads++;
         hub.ReadRevisions(request, _timeout.Micros, (error, chunk) =>
         {
-            _timeout.OnEnded(error);
+            _timeout.OnEnded(ChangesRequest.HasTimedOut(error));
             Place[] waiting = Array.FindAll(members, place => place.Watcher is { IsEnded: false, NeedsStore: true } && place.Watcher.Feed == feed);
             waiting = Array.FindAll(waiting, place => !place.Watcher.IsParked && HasReached(place.Watcher, from));
 #if MUTANTS

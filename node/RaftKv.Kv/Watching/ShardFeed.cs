@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 
 namespace RaftKv.Kv;
 
@@ -21,7 +22,7 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     private readonly WatcherIndex _watchers = new();
     private readonly HashSet<Watcher> _awaitingProgress = [];
     private readonly WatchedKeys _keys = new();
-    private readonly ReadTimeout _timeout = new(hub.Options.ConfirmMicros);
+    private readonly GrowingTimeout _timeout = hub.NewReadTimeout();
     private bool _readsPrevious;
     private long _unwatchedBytes;
 
@@ -157,7 +158,7 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         {
             if (number != _reads) return;
             isAnswered = true;
-            if (!waits) _timeout.OnEnded(error);
+            if (!waits) _timeout.OnEnded(ChangesRequest.HasTimedOut(error));
             if (chunk is not null || !waits) StuckParts.OnReadEnded();
             if (chunk is not null) OnChunk(error, chunk, waits);
             else OnFailure(error!, number, waits);

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 
 namespace RaftKv.Kv;
 
@@ -64,6 +65,9 @@ public sealed class WatchHub(WatchOptions options, LiveMap map, ShardRead read, 
     internal WatchOptions Options => options;
 
     internal LiveMap Map => map;
+
+    /// <summary>Creates the timeout for one reader's linearizable reads of changes.</summary>
+    internal GrowingTimeout NewReadTimeout() => GrowingTimeout.From(options.ConfirmMicros, maxFactor: 4);
 
     internal long RecentShare => options.RecentBytes / Math.Max(1, _feeds.Count);
 

@@ -6,12 +6,11 @@ namespace RaftKv.MultiRaft.Health;
 /// </summary>
 internal sealed class Probation(long firstMicros)
 {
-    private readonly long _longestMicros = 64 * firstMicros;
-    private long _lengthMicros;
-    private long _degradedAt;
+    private readonly GrowingTimeout _length = GrowingTimeout.From(firstMicros, maxFactor: 64);
+    private long? _degradedAt;
     private long _wellMicros;
 
-    public bool Lasts(long now) => now - _degradedAt < _lengthMicros;
+    public bool Lasts(long now) => now - _degradedAt < _length.Micros;
 
     /// <summary>Call this at every tick at which the node is well. The elapsed time must leave out a freeze of the node.</summary>
     public void OnWell(long elapsedMicros) => _wellMicros += elapsedMicros;
@@ -19,9 +18,8 @@ internal sealed class Probation(long firstMicros)
     /// <summary>Call this at every tick at which the node is degraded. After only a short time of being well, that is no relapse.</summary>
     public void OnDegraded(long now)
     {
-        long wellMicros = _wellMicros;
+        if (_degradedAt is null || _wellMicros > _length.Micros + _length.MaxMicros) _length.Reset();
+        else if (_wellMicros > _length.FirstMicros / 5) _length.Grow();
         (_degradedAt, _wellMicros) = (now, 0);
-        if (_lengthMicros == 0 || wellMicros > _lengthMicros + _longestMicros) _lengthMicros = firstMicros;
-        else if (wellMicros > firstMicros / 5) _lengthMicros = Math.Min(2 * _lengthMicros, _longestMicros);
     }
 }

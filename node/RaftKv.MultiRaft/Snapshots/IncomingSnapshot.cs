@@ -22,7 +22,7 @@ internal sealed class IncomingSnapshot : IDisposable
     private long _askedAtMicros;
 
     /// <summary>A piece that arrives twice was slow and not lost. This time then doubles, so that copies do not fill a slow link.</summary>
-    private long _retryMicros = FirstRetryMicros;
+    private readonly GrowingTimeout _retry = new(FirstRetryMicros, MaxRetryMicros);
 
     public IncomingSnapshot(HostedReplica replica, NodeId source, SnapshotOffer offer, ulong generation, IStagedStore store, long now)
     {
@@ -60,7 +60,7 @@ internal sealed class IncomingSnapshot : IDisposable
 
     /// <summary>Tells whether another offer may take over. A snapshot whose bytes have all arrived needs its sender no more.</summary>
     public bool HasStopped(long now) =>
-        (!IsComplete && now - LastHeardMicros >= 2 * _retryMicros);
+        (!IsComplete && now - LastHeardMicros >= 2 * _retry.Micros);
 
     /// <summary>Asks for the next piece. When there is none, for nothing: the sender shall know that it is still wanted.</summary>
     public void Fetch(IPeerLinks links, long now)
@@ -68,7 +68,7 @@ internal sealed class IncomingSnapshot : IDisposable
         SnapshotFetch next = IsComplete ? new SnapshotFetch(Offer.Id, _file - 1, Offer.Files[^1].Length) : new SnapshotFetch(Offer.Id, _file, _offset);
         links.SendBulk(Source, next.ToFrame());
         _askedAtMicros = now;
-        FetchAtMicros = now + _retryMicros;
+        FetchAtMicros = now + _retry.Micros;
     }
 
     /// <summary>
@@ -78,7 +78,7 @@ internal sealed class IncomingSnapshot : IDisposable
     public bool TryTake(in SnapshotChunk chunk, IPeerLinks links, long now, long paceMicros)
     {
         bool isCopy = (chunk.File, chunk.Offset).CompareTo((_file, _offset)) < 0;
-        if (isCopy) _retryMicros = Math.Min(2 * _retryMicros, MaxRetryMicros);
+        if (isCopy) _retry.Grow();
         if (IsComplete || chunk.File != _file || chunk.Offset != _offset) return false;
         CheckpointFile file = Offer.Files[_file];
         if (chunk.Bytes.IsEmpty || chunk.Bytes.Length > file.Length - _offset) return false;

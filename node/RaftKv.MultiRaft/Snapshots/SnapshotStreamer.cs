@@ -50,7 +50,7 @@ public sealed partial class SnapshotStreamer : IDisposable
     /// How long a sender may be silent. It serves no piece while it makes a checkpoint on a slow disk. This time therefore doubles when
     /// a transfer has lost its progress to it, until a snapshot is installed.
     /// </summary>
-    private long _senderSilenceMicros;
+    private readonly GrowingTimeout _senderSilence;
     private long _sent;
     private long _installed;
     private long _failed;
@@ -66,7 +66,8 @@ public sealed partial class SnapshotStreamer : IDisposable
         _machines = machines;
         _links = links;
         _numbers = new SplitMix(options.Seed).Fork(0x534E4150);
-        _senderSilenceMicros = _silenceMicros = Math.Max(MinSilenceMicros, SilentElectionTimeouts * options.ElectionTimeoutMicros);
+        _silenceMicros = Math.Max(MinSilenceMicros, SilentElectionTimeouts * options.ElectionTimeoutMicros);
+        _senderSilence = GrowingTimeout.From(_silenceMicros, MaxSilenceFactor);
     }
 
     public bool HasWork => _inbox.HasWork;
@@ -106,7 +107,7 @@ public sealed partial class SnapshotStreamer : IDisposable
         _fetchers = [.. _outgoing.Where(outgoing => outgoing.IsFetched).Select(outgoing => outgoing.Fetcher)];
         NextDueAt = _outgoing.Select(outgoing => outgoing.IsSuspect ? now : Math.Min(outgoing.OfferAtMicros, outgoing.LastHeardMicros + _silenceMicros))
             .Concat(_incoming.Values.Where(incoming => !incoming.IsStaged).Select(incoming =>
-                incoming.IsComplete ? now : Math.Min(incoming.FetchAtMicros, incoming.LastHeardMicros + _senderSilenceMicros)))
+                incoming.IsComplete ? now : Math.Min(incoming.FetchAtMicros, incoming.LastHeardMicros + _senderSilence.Micros)))
             .Concat(_waiting.Values.Select(offeredAt => offeredAt + _silenceMicros))
             .Concat(_paced.Select(work => work.DueAtMicros))
             .DefaultIfEmpty(long.MaxValue).Min();
@@ -349,7 +350,7 @@ public sealed partial class SnapshotStreamer : IDisposable
         if (settled.IsInstalled && staged.Id.From != staged.Id.To)
         {
             Interlocked.Increment(ref _installed);
-            _senderSilenceMicros = _silenceMicros;
+            _senderSilence.Reset();
             _options.Observer.OnSnapshotInstalled(staged.Replica.Id, staged.Head.Index, staged.Head.LogTerm);
         }
 
@@ -414,7 +415,7 @@ public sealed partial class SnapshotStreamer : IDisposable
         {
             if (incoming.IsStaged) continue;
             if (incoming.IsComplete) Complete(now, incoming);
-            else if (now - incoming.LastHeardMicros >= _senderSilenceMicros) AbandonAsSilent(now, incoming);
+            else if (now - incoming.LastHeardMicros >= _senderSilence.Micros) AbandonAsSilent(now, incoming);
             else if (now >= incoming.FetchAtMicros) incoming.Fetch(_links, now);
         }
 
@@ -452,7 +453,7 @@ public sealed partial class SnapshotStreamer : IDisposable
     private void AbandonAsSilent(long now, IncomingSnapshot incoming)
     {
         bool hasProgress = incoming.MissingBytes < incoming.Offer.Bytes;
-        if (hasProgress) _senderSilenceMicros = Math.Min(2 * (now - incoming.LastHeardMicros), MaxSilenceFactor * _silenceMicros);
+        if (hasProgress) _senderSilence.AllowTwice(now - incoming.LastHeardMicros);
         Abandon(incoming);
     }
 

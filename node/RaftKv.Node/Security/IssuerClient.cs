@@ -7,6 +7,7 @@ using Microsoft.IdentityModel.Protocols.OpenIdConnect;
 using Microsoft.IdentityModel.Tokens;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Tls;
+using RaftKv.MultiRaft;
 
 namespace RaftKv.Node.Security;
 
@@ -15,18 +16,15 @@ namespace RaftKv.Node.Security;
 /// <param name="tokenFile">
 /// The token goes only to servers that those CAs vouch for. Otherwise an admin could obtain it by naming a server of its own as the issuer.
 /// </param>
-internal sealed class IssuerClient(string? authorityFile, string? tokenFile)
+internal sealed class IssuerClient(string? authorityFile, string? tokenFile, long firstTimeoutMicros = 4_000_000)
 {
     private const int MaxDocumentBytes = Limits.Mebi;
     private const int MaxTimeoutFactor = 4;
 
-    private long _lastTicks;
-
-    public TimeSpan MinTimeout { get; init; } = TimeSpan.FromSeconds(4);
+    private readonly GrowingTimeout _timeout = GrowingTimeout.From(firstTimeoutMicros, MaxTimeoutFactor);
 
     /// <summary>A download gets twice the time that the previous one took, so that a slow link cannot fail every download.</summary>
-    public TimeSpan Timeout =>
-        new(Math.Clamp(2 * Volatile.Read(ref _lastTicks), MinTimeout.Ticks, MaxTimeoutFactor * MinTimeout.Ticks));
+    public TimeSpan Timeout => TimeSpan.FromMicroseconds(_timeout.Micros);
 
     /// <summary>Throws <see cref="IOException"/>, whose message is fit for an alarm.</summary>
     public async Task<IssuerKey[]> DownloadAsync(string issuer)
@@ -63,7 +61,7 @@ internal sealed class IssuerClient(string? authorityFile, string? tokenFile)
         }
         finally
         {
-            Volatile.Write(ref _lastTicks, Stopwatch.GetElapsedTime(start).Ticks);
+            _timeout.AllowTwice((long)Stopwatch.GetElapsedTime(start).TotalMicroseconds);
         }
     }
 

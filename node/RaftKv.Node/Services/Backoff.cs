@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 
 namespace RaftKv.Node.Services;
 
@@ -9,28 +10,26 @@ namespace RaftKv.Node.Services;
 /// </summary>
 internal sealed class Backoff
 {
-    private const int FirstMillis = 100;
-    private const int MaxMillis = 3_200;
-    private const int MaxTimeoutDoublings = 4;
+    private const int MaxTimeoutFactor = 16;
 
-    private int _millis = FirstMillis;
+    private readonly GrowingTimeout _longestPause = new(firstMicros: 100_000, maxMicros: 3_200_000);
     private int _failures;
 
     public bool HasFailed => _failures > 0;
 
     public int TimeoutMillis(Limits limits) =>
-        Math.Min(limits.DefaultDeadlineMillis << _failures, limits.MaxDeadlineMillis);
+        Math.Min(limits.DefaultDeadlineMillis * GrowingTimeout.FactorAfter(_failures, MaxTimeoutFactor), limits.MaxDeadlineMillis);
 
     public TimeSpan Next()
     {
-        TimeSpan pause = TimeSpan.FromMilliseconds(Random.Shared.Next(_millis / 2, _millis + 1));
-        _millis = Math.Min(2 * _millis, MaxMillis);
-        _failures = Math.Min(_failures + 1, MaxTimeoutDoublings);
-        return pause;
+        long millis = _longestPause.Micros / 1_000;
+        _longestPause.Grow();
+        _failures++;
+        return TimeSpan.FromMilliseconds(Random.Shared.NextInt64(millis / 2, millis + 1));
     }
 
     public Task PauseAsync(CancellationToken cancellation) => Task.Delay(Next(), cancellation);
 
     /// <summary>A call has succeeded. The timeout stays, because the next call may be as slow.</summary>
-    public void Reset() => _millis = FirstMillis;
+    public void Reset() => _longestPause.Reset();
 }

@@ -116,7 +116,7 @@ internal sealed class Users(
     /// <summary>A restore or a recovery leaves no key for tokens. Every node tries to make one, and the first change counts.</summary>
     public Task MakeMissingKeyAsync(CancellationToken stopping)
     {
-        return GrowingTimeouts.RetryWhileAsync(() => !stopping.IsCancellationRequested && access.State.Settings.LacksKey, timeoutMillis =>
+        return BackgroundWork.RetryWhileAsync(() => !stopping.IsCancellationRequested && access.State.Settings.LacksKey, timeoutMillis =>
         {
             long deadline = BootClock.DeadlineIn(timeoutMillis);
             return CommitAsync(Caller.OfNode(deadline), MakeKey, deadline);

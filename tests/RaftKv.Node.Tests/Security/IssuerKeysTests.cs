@@ -34,9 +34,9 @@ public sealed class IssuerKeysTests
     {
         using TcpListener silent = new(IPAddress.Loopback, 0);
         silent.Start();
-        IssuerClient client = new(null, null) { MinTimeout = TimeSpan.FromMilliseconds(100) };
+        IssuerClient client = new(null, null, firstTimeoutMicros: 100_000);
         for (int i = 0; i < 3; i++) await Assert.ThrowsAsync<IOException>(() => client.DownloadAsync($"http://{silent.LocalEndpoint}"));
-        Assert.Equal(4 * client.MinTimeout, client.Timeout);
+        Assert.Equal(TimeSpan.FromMilliseconds(400), client.Timeout);
     }
 
     [Theory]

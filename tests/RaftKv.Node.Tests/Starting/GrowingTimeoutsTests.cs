@@ -11,7 +11,7 @@ public sealed class GrowingTimeoutsTests
     public async Task Work_that_outlasts_the_first_timeout_gets_more_time()
     {
         List<int> timeouts = [];
-        await GrowingTimeouts.RetryWhileAsync(() => timeouts.Count < 3, millis =>
+        await BackgroundWork.RetryWhileAsync(() => timeouts.Count < 3, millis =>
         {
             timeouts.Add(millis);
             return millis < 3_000 ? throw new ApiException(ErrorCode.NoLeader, "too slow") : Task.CompletedTask;

@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv;
@@ -14,24 +15,25 @@ namespace RaftKv.Kv;
 /// </remarks>
 internal struct AttemptTimer
 {
-    private const int MaxDoublings = 3;
+    private const int MaxFactor = 8;
 
     private NodeId _slowNode;
-    private int _slowNodeDoublings;
-    private int _doublings;
+    private int _slowNodeTimeouts;
+    private int _earlierTimeouts;
     private long _maxMicros;
 
     public long StartedAt { get; private set; }
 
-    public readonly bool IsDue(long now, long initialMicros) => now - StartedAt >= Math.Min(_maxMicros, initialMicros << _doublings);
+    public readonly bool IsDue(long now, long initialMicros) =>
+        now - StartedAt >= Math.Min(_maxMicros, initialMicros * GrowingTimeout.FactorAfter(_earlierTimeouts, MaxFactor));
 
-    public void Start(long now, NodeId node) => (StartedAt, _doublings, _maxMicros) = (now, DoublingsOf(node), long.MaxValue);
+    public void Start(long now, NodeId node) => (StartedAt, _earlierTimeouts, _maxMicros) = (now, TimeoutsOf(node), long.MaxValue);
 
     public void ShortenTo(long micros) => _maxMicros = Math.Min(_maxMicros, micros);
 
-    public void BackOff(NodeId node) => (_slowNodeDoublings, _slowNode) = (Math.Min(DoublingsOf(node) + 1, MaxDoublings), node);
+    public void BackOff(NodeId node) => (_slowNodeTimeouts, _slowNode) = (TimeoutsOf(node) + 1, node);
 
-    public void ResetBackoff() => (_slowNodeDoublings, _doublings, _maxMicros) = (0, 0, long.MaxValue);
+    public void ResetBackoff() => (_slowNodeTimeouts, _earlierTimeouts, _maxMicros) = (0, 0, long.MaxValue);
 
-    private readonly int DoublingsOf(NodeId node) => node == _slowNode ? _slowNodeDoublings : 0;
+    private readonly int TimeoutsOf(NodeId node) => node == _slowNode ? _slowNodeTimeouts : 0;
 }

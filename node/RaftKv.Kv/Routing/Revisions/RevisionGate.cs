@@ -17,9 +17,6 @@ internal sealed class RevisionGate(
     RouterOptions options, GroupWorker worker, KnownWatermarks watermarks, Func<long> roundTripMicros,
     Action<long, KvCall> onReadRevision)
 {
-    /// <summary>The longest wait for an answer that is not overdue, as a multiple of the shortest.</summary>
-    private const int MaxPatienceFactor = 8;
-
     private static readonly byte[] s_fill = new KvRequest(KvOperation.Fill, default).Encode();
 
     private readonly Dictionary<GroupId, ShardQueue> _shards = [];
@@ -38,7 +35,7 @@ internal sealed class RevisionGate(
     /// An answer is overdue after twice the time that the previous one took. With a fixed limit, a sequencer that always needs longer would
     /// answer only requests whose writes were already refused, and no write would ever succeed.
     /// </summary>
-    private long _patienceMicros = options.LeaderlessMicros;
+    private readonly GrowingTimeout _answerTimeout = GrowingTimeout.From(options.LeaderlessMicros, maxFactor: 8);
 
     /// <summary>
     /// Whether a call has arrived since this node last sent a request to the sequencer. During a sequencer outage, an idle node stops
@@ -145,7 +142,7 @@ internal sealed class RevisionGate(
     {
         Counts.WaitedMicros = now - _lastSentAt < GateCounts.ShownMicros ? WaitedMicros(now) : 0;
         if (_inFlight.Count == 0) return;
-        if (!IsStalled && WaitedMicros(now) >= Math.Max(_patienceMicros, 2 * NetworkMicros)) Stall();
+        if (!IsStalled && WaitedMicros(now) >= Math.Max(_answerTimeout.Micros, 2 * NetworkMicros)) Stall();
         _waitingReads.RemoveAll(static read => read.IsCompleted);
         bool isNeeded = !IsStalled || _hasDemand || _waitingReads.Count > 0;
         foreach (Batch batch in _inFlight)
@@ -175,7 +172,7 @@ internal sealed class RevisionGate(
         if (at == _inFlight.Count || answer.FirstRevisions.Count != _inFlight[at].Shards.Count) return;
         Batch batch = _inFlight[at];
         _inFlight.RemoveAt(at);
-        _patienceMicros = Math.Clamp(2 * (now - batch.FirstSentAt), options.LeaderlessMicros, MaxPatienceFactor * options.LeaderlessMicros);
+        _answerTimeout.AllowTwice(now - batch.FirstSentAt);
         IsStalled = false;
         for (int i = 0; i < batch.Shards.Count; i++)
         {
