@@ -15,7 +15,7 @@ namespace RaftKv.MultiRaft;
 /// for watches; the length of the history is a setting; a shard may take its revisions from the sequencer</description></item>
 /// <item><term>3</term><description>protocol 5: with one sequence, a lease id is unique in the cluster; a guest row names the user who
 /// caused it; a split drops the copies of leases that a half does not need; one transaction may end many expired
-/// leases</description></item>
+/// leases; shards may merge</description></item>
 /// <item><term>4</term><description>protocol 6: an Expire carries the cluster's time, and an idempotency record stays until that
 /// time has passed its key; absorbed history counts as a write; a repeated Accept clears foreign rows</description></item>
 /// </list>
@@ -37,6 +37,7 @@ public static class FeatureLevel
     public const byte WithEtcd = 1;
     public const byte WithBudget = 2;
     public const byte WithUniqueLeases = 3;
+    public const byte WithMerges = WithUniqueLeases;
     public const byte WithClusterTime = 4;
     public const byte Newest = WithClusterTime;
 

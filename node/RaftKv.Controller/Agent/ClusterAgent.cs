@@ -47,7 +47,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         _links = new ControlLinks(options.Own.Id, worker, links);
         _peers = new Silences(options.Pace);
         _upgrade = new Upgrade(options, links, _peers);
-        _driver = new OperationDriver(options, worker, _links, router.Sequence);
+        _driver = new OperationDriver(options, worker, _links, router);
         router.Sequence.Link = _sequence = new SequenceAgent(options, worker, router.Sequence, _links, () => _state);
         _crossShard = new CrossShardCalls(router, worker, options.Limits);
         _merges = new MergeDriver(worker, _crossShard, _links);

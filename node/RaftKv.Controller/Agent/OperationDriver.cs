@@ -7,7 +7,7 @@ namespace RaftKv.Controller;
 /// Takes the steps of open moves and splits, for the shards that this node leads. It needs no word from the controller, and its copy of the
 /// state may be old: each step is valid at one epoch only. On the STEP thread.
 /// </summary>
-internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, ControlLinks links, SequenceRouting sequence)
+internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, ControlLinks links, Router router)
 {
     private readonly SortedDictionary<GroupId, Run> _runs = [];
 
@@ -75,7 +75,7 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
         if (mayHaveParts && group.IsSettledLeader && worker.MachineOf(split.Shard) is KvStateMachine shard)
         {
             long rounds = (now - run.SeenAt) / Draining.RoundMicros(options.RoundMicros, worker.RoundTripMicros);
-            if (Draining.HoldsOffTransactions(rounds)) sequence.Close(split.Shard, now + (options.RoundMicros / 2));
+            if (Draining.HoldsOffTransactions(rounds)) router.HoldOffTransactions(split.Shard, now + (options.RoundMicros / 2));
             if (shard.Unfinished.HasTransactions) return "its transactions over shards to end";
         }
 

@@ -44,7 +44,7 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
     public string[] OutdatedFor(long now, ClusterState state, CommandKind command) => command switch
     {
         CommandKind.Finalize => Outdated(now, state, ClusterState.NewestVersion),
-        CommandKind.Merge or CommandKind.MergeDown => Outdated(now, state, ClusterState.UniqueLeasesVersion),
+        CommandKind.Merge or CommandKind.MergeDown => Outdated(now, state, ClusterState.MergesVersion),
         _ => [],
     };
 

@@ -28,7 +28,7 @@ internal sealed class IdleShards(Pace pace)
     }
 
     /// <summary>Returns nothing until the upgrade is final, because release 1.2 does not expect the list in a census.</summary>
-    public HashSet<GroupId> At(long now, ClusterState state) => state.Version < ClusterState.UniqueLeasesVersion ? [] :
+    public HashSet<GroupId> At(long now, ClusterState state) => state.Version < ClusterState.MergesVersion ? [] :
     [
         .. from pair in _since
            where now - pair.Value.At >= pace.DayMillis * 1000

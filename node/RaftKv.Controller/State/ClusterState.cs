@@ -16,6 +16,9 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>From this cluster version on, every node speaks protocol 5, so the entries and formats of release 1.3 may be used.</summary>
     public const byte UniqueLeasesVersion = 4;
 
+    /// <summary>From this cluster version on, shards may merge.</summary>
+    public const byte MergesVersion = UniqueLeasesVersion;
+
     /// <summary>From this cluster version on, every node speaks protocol 6, so the formats of release 1.4 may be used.</summary>
     public const byte ClusterTimeVersion = 5;
 

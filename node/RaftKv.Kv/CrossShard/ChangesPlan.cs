@@ -154,7 +154,7 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, FeedR
     {
         for (bool isRetry = false; ; isRetry = true)
         {
-            calls.ExtendDeadline(3 * calls.Host.Router.Options.LeaderlessMicros);
+            calls.ExtendDeadline(calls.Host.Timeouts.ChangesPieceMicros);
             if (calls.MustStop) throw calls.Failure(ErrorCode.Deadline, "the request for changes has ended");
             try
             {

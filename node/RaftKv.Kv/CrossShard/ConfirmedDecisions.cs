@@ -25,7 +25,7 @@ internal sealed class ConfirmedDecisions(PlanHost host)
             }
 
             _byHome[homeHash] = ids = [];
-            host.Schedule(host.Now + (host.Router.Options.LeaderlessMicros / 5), () => Flush(homeHash));
+            host.Schedule(host.Now + host.Timeouts.ForgetDelayMicros, () => Flush(homeHash));
         }
 
         ids.Add(id);

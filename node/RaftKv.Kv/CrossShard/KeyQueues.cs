@@ -26,7 +26,7 @@ internal sealed class KeyQueues(PlanHost host)
         ILookup<ulong, KeyUse> keys = uses.ToLookup(static used => HashOf(used.Keys), static used => used.Use);
         Pending<bool>[] predecessors = [.. keys.Select(key => _tails.GetValueOrDefault(key.Key)).OfType<Pending<bool>>().Distinct()];
         ulong[] written = [.. keys.Where(static key => key.Any(static use => (use & KeyUse.Write) != 0)).Select(static key => key.Key)];
-        long marginMicros = Math.Min((deadlineMicros - host.Now) / 4, host.Router.Options.RetryMicros);
+        long marginMicros = Math.Min((deadlineMicros - host.Now) / 4, host.Timeouts.CommitMarginMicros);
         Pending<bool> turn = predecessors.Length == 0 ? new() : host.TimeoutAt(deadlineMicros - marginMicros);
         _ = HoldPlaceAsync(predecessors, turn, finished, written);
         return turn;

@@ -120,7 +120,7 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
         Pending<bool>? previous = coordinator.NewestLargeBatch;
         coordinator.NewestLargeBatch = hasRun;
         if (previous is not null) await previous;
-        host.Schedule(host.Now + host.Router.Options.LeaderlessMicros, () => hasRun.Complete(false));
+        host.Schedule(host.Now + host.Timeouts.LargeBatchTurnMicros, () => hasRun.Complete(false));
         return true;
     }
 

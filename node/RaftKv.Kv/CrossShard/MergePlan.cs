@@ -23,15 +23,6 @@ public sealed class MergePlan
 {
     private const long ShortPauseMicros = 10_000, LongPauseMicros = 100_000;
 
-    /// <summary>The merge is given up if the source stays sealed for this many rounds.</summary>
-    private const int MaxSealedRounds = 5;
-
-    /// <summary>The merge is given up if the shards have not drained after this many rounds.</summary>
-    private const int MaxDrainRounds = 56;
-
-    /// <summary>The merge is given up if its steps fail for this many rounds, and nothing is copied meanwhile.</summary>
-    private const int MaxFailingRounds = 120;
-
     private readonly PlanHost _host;
     private readonly ShardMerge _merge;
     private readonly MergeCopy _copy;
@@ -52,9 +43,11 @@ public sealed class MergePlan
     /// <summary>Why the plan has given the merge up. It is empty if the plan has not, or if it was not the one that decided to.</summary>
     public string Obstacle { get; private set; } = "";
 
-    private long RoundMicros => Draining.RoundMicros(_host.Router.Options.LeaderlessMicros, _host.Worker.RoundTripMicros);
+    private Timeouts Timeouts => _host.Timeouts;
 
-    private long RoundsInPhase => (_host.Now - _enteredAt) / RoundMicros;
+    private long MicrosInPhase => _host.Now - _enteredAt;
+
+    private long RoundsInPhase => MicrosInPhase / Timeouts.MergeRoundMicros;
 
     /// <summary>Makes the plan undo the merge, unless the target has already absorbed the source.</summary>
     public void Cancel() => Enter(MergePhase.Releasing);
@@ -74,7 +67,7 @@ public sealed class MergePlan
             catch (PlanFailedException failure)
             {
                 if (_copy.FullPages > pages) advancedAt = _host.Now;
-                if (_host.Now - advancedAt >= MaxFailingRounds * RoundMicros) GiveUp($"its steps keep failing: {failure.Message}");
+                if (_host.Now - advancedAt >= Timeouts.MaxMergeFailingMicros) GiveUp($"its steps keep failing: {failure.Message}");
             }
 
             if (Phase == before) await PauseAsync(Phase < MergePhase.Switching ? LongPauseMicros : ShortPauseMicros);
@@ -123,7 +116,8 @@ public sealed class MergePlan
     private async Pending<MergePhase> SealAsync()
     {
         if (await CopyAsync() == MergePhase.Switching) return MergePhase.Switching;
-        if (RoundsInPhase >= MaxDrainRounds) return GiveUp("the cross-shard transactions of the two shards have not ended in time");
+        if (MicrosInPhase >= Timeouts.MaxDrainMicros)
+            return GiveUp("the cross-shard transactions of the two shards have not ended in time");
         if (!Draining.HoldsOffTransactions(RoundsInPhase)) return MergePhase.Draining;
         MergeAnswer[] drains =
             await Pending.WhenAll([AskAsync(_merge.Target, MergeStepKind.Drain), AskAsync(_merge.Source, MergeStepKind.Drain)]);
@@ -160,7 +154,7 @@ public sealed class MergePlan
         if (Raft.Mutants.On(Raft.Mutant.SourceReleasedFirst))
         {
             await SendAsync(_merge.Source, release);
-            await PauseAsync(RoundMicros);
+            await PauseAsync(Timeouts.MergeRoundMicros);
         }
 #endif
         KvResponse target = await SendAsync(_merge.Target, release);
@@ -195,7 +189,7 @@ public sealed class MergePlan
 
     private void ThrowIfGivenUp(MergeStepKind next)
     {
-        if (Phase == MergePhase.Switching && RoundsInPhase >= MaxSealedRounds)
+        if (Phase == MergePhase.Switching && MicrosInPhase >= Timeouts.MaxSealMicros)
         {
             GiveUp(next == MergeStepKind.Drain
                 ? $"a cross-shard transaction in shard {_merge.Target.Shard.Value} has not ended in time"

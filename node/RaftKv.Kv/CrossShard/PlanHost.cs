@@ -24,6 +24,8 @@ internal sealed class PlanHost
 
     public Router Router { get; }
 
+    public Timeouts Timeouts => Router.Timeouts;
+
     public GroupWorker Worker { get; }
 
     public Limits Limits { get; }
@@ -56,8 +58,7 @@ internal sealed class PlanHost
     /// </param>
     public PlanCalls BackgroundCalls(int timeouts = 0)
     {
-        long attemptMicros = Math.Max(Router.AttemptMicros, 2 * Window.Busy.HighestMicros(Now));
-        long firstMicros = 2 * Math.Max(Router.Options.LeaderlessMicros, attemptMicros);
+        long firstMicros = Timeouts.BackgroundMicros(Window.Busy.HighestMicros(Now));
         return new(this, Now + (firstMicros * GrowingTimeout.FactorAfter(timeouts, MaxTimeoutFactor)));
     }
 

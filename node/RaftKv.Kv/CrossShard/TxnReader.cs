@@ -161,5 +161,5 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
         Describe(new EtcdApplied(refusal.Error, revision, _header.Epoch, null, refusal.Exceeded));
 
     private KvResponse Describe(object result) =>
-        new ShardAnswers(calls.Host.Router, request, _header.Group, _header.Term).Describe(default, result);
+        new ShardAnswers(calls.Host.Router.Serving, request, _header.Group, _header.Term).Describe(default, result);
 }

@@ -32,14 +32,11 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
     private volatile StuckTxn[] _stuck = [];
 
     /// <summary>
-    /// The transactions that seem stuck, oldest first. The resolver normally steps in after <see cref="TimeoutMicros"/>, and lists a
-    /// transaction here once it has been unresolved for twice that long. Any thread may read the list.
+    /// The transactions that have been unresolved for <see cref="Timeouts.StuckTxnMicros"/>, oldest first. Any thread may read the list.
     /// </summary>
     public IReadOnlyList<StuckTxn> Stuck => _stuck;
 
     public bool HasWork => _jobs.Count > 0;
-
-    private long TimeoutMicros => host.Router.Options.LeaderlessMicros;
 
     public void OnTick(long now)
     {
@@ -62,11 +59,12 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
         foreach (OpenPart part in shard.Unfinished.Parts)
         {
             Job job = Track(now, new JobKey(shard.Group, part.Id, IsDecision: false), part.Home);
-            if (job.IsDue(now, TimeoutMicros + (1_000L * part.PatienceMillis))) job.Run(ResolveAsync(part, shardHash, job.Failures));
+            if (job.IsDue(now, host.Timeouts.ResolveMicros + (1_000L * part.PatienceMillis)))
+                job.Run(ResolveAsync(part, shardHash, job.Failures));
         }
 
         // While steps are slow, the coordinator's own commits are probably still in flight, and repeating them would add to the load.
-        long timeoutMicros = TimeoutMicros + (2 * Math.Max(host.Window.StepMicros, host.Window.Busy.HighestMicros(now)));
+        long timeoutMicros = host.Timeouts.ResolveMicros + (2 * Math.Max(host.Window.StepMicros, host.Window.Busy.HighestMicros(now)));
         foreach (KeptDecision kept in shard.Unfinished.Decisions)
         {
             Job job = Track(now, new JobKey(shard.Group, kept.Id, IsDecision: true), homeHash: null);
@@ -76,7 +74,8 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
 
     private void PublishStuck(long now)
     {
-        var overdue = _jobs.Where(job => now - job.Value.FirstSeenAt >= 2 * TimeoutMicros).OrderBy(static job => job.Value.FirstSeenAt);
+        var overdue = _jobs.Where(job => now - job.Value.FirstSeenAt >= host.Timeouts.StuckTxnMicros)
+            .OrderBy(static job => job.Value.FirstSeenAt);
         _stuck = [.. overdue.Select(job => Describe(job.Key, job.Value))];
 
         StuckTxn Describe(JobKey key, Job job)

@@ -7,7 +7,8 @@ namespace RaftKv.Kv;
 /// <param name="acknowledged">
 /// Where a write records its log index, so that later stale reads on this node see the write. It is null for other calls.
 /// </param>
-internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite? acknowledged) : Attempt(router, call.Request)
+internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite? acknowledged)
+    : Attempt(router.Serving, call.Request)
 {
     private readonly int _number = call.Attempts;
 
@@ -26,7 +27,7 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
     public override void OnSuperseded()
     {
         base.OnSuperseded();
-        Router.Post(now => Router.OnSuperseded(now, call));
+        Context.Post(now => router.OnSuperseded(now, call));
     }
 
     public override void OnDropped() => call.OnReadDropped();
@@ -47,17 +48,17 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
         // STEP knows about the other attempts, so the error goes to the router on STEP instead of straight to the client. The answer to a
         // batch goes there too, because its items may contain errors.
         bool needsCertainty = call.IsWrite && call.IsRepeatable && (response.Error is not null || !response.Items.IsEmpty);
-        if (needsCertainty || AsksForRetry(response) || Router.Sequence.MayNeedRevision(call, response)) PostToRouter(response);
+        if (needsCertainty || AsksForRetry(response) || router.Sequence.MayNeedRevision(call, response)) PostToRouter(response);
         else call.TryComplete(response);
     }
 
     private static bool AsksForRetry(KvResponse response) => response.Conflict is not null || response.IsMisrouted;
 
-    private void PostToRouter(KvResponse response) => Router.Post(now =>
+    private void PostToRouter(KvResponse response) => Context.Post(now =>
     {
         // The router gets every answer of the current attempt. From an earlier attempt it gets only a final answer, because the call has
         // already been retried.
-        if (call.Attempts == _number || !(AsksForRetry(response) || IsOutdated(response))) Router.OnAnswer(now, call, response);
+        if (call.Attempts == _number || !(AsksForRetry(response) || IsOutdated(response))) router.OnAnswer(now, call, response);
     });
 
     /// <summary>
@@ -69,6 +70,6 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
 #if MUTANTS
         if (Raft.Mutants.On(Raft.Mutant.EarlierAttemptSpeaksForRevision)) return false;
 #endif
-        return call.ReadRevision != (Barrier?.At ?? 0) && Router.Sequence.MayNeedRevision(call, response);
+        return call.ReadRevision != (Barrier?.At ?? 0) && router.Sequence.MayNeedRevision(call, response);
     }
 }

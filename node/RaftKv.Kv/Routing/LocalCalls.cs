@@ -7,7 +7,7 @@ namespace RaftKv.Kv;
 /// <remarks>The router owns this class and uses it only on STEP. It is on the hot path.</remarks>
 internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunner runner, LeaderSearch leaders, OwnWrites ownWrites)
 {
-    private readonly long _retryMicros = router.Options.RetryMicros;
+    private readonly Timeouts _timeouts = router.Timeouts;
 
     /// <summary>Gives the current attempt to the local replica. Returns false if the call must be forwarded instead.</summary>
     public bool TryRun(long now, KvCall call, ReadBarrier? barrier)
@@ -42,7 +42,7 @@ internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunne
 
         // A follower's short timeout is meant for a replica that lags. This scan may only be waiting behind other scans.
         bool isScan = call.HasReadRevision && Attempt.Scans(call.Operation);
-        if (isScan && !worker.Health.IsDegraded && now - call.Timer.StartedAt < _retryMicros) return true;
+        if (isScan && !worker.Health.IsDegraded && now - call.Timer.StartedAt < _timeouts.QueuedScanMicros) return true;
         return call.IsStaleRead ? replica.Applied >= call.Read.MinIndex : replica.Role == Role.Leader && !call.Proposal.IsLost(worker);
     }
 
@@ -74,7 +74,7 @@ internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunne
         if (call is { Operation: KvOperation.Changes, Consistency: KvConsistency.Stale } && leaders.HasReplica(call.Group)) return true;
         if (call.Read.HasTriedFollower || !leaders.HasReplica(call.Group) || worker.IsDiskStalled) return false;
         call.Read.HasTriedFollower = true;
-        call.Timer.ShortenTo(_retryMicros / 10);
+        call.Timer.ShortenTo(_timeouts.FollowerAttemptMicros);
         return true;
     }
 
@@ -86,7 +86,7 @@ internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunne
     {
         bool isEligible = call is { Info.Kind: OperationKind.Read, Consistency: KvConsistency.Linearizable, HasReadRevision: false }
             && !call.Read.HasTriedFollower && leaders.HasReplica(call.Group) && RequestRunner.HasState(worker.Find(call.Group))
-            && worker.AgeMicros(now, call.Group) < _retryMicros;
+            && worker.AgeMicros(now, call.Group) < _timeouts.MaxFollowerAgeMicros;
         if (!isEligible || !worker.TryRead(now, call.Group, attempt)) return false;
         call.Read.HasTriedFollower = true;
 

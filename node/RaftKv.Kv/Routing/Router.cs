@@ -50,19 +50,20 @@ public sealed class Router : IRouter
         Options = options;
         Map = new LiveMap(map);
         Load = new LoadMeter(options.BootId);
-        KeyClock = new KeyClock(options.NodeName, options.WallClock, options.MaxKeyAheadMillis);
-        Tables = new TableBudget(options, worker);
-        Probe = new ApplyProbe(options, worker);
+        Timeouts = new Timeouts(options.RetryMicros, options.LeaderlessMicros, () => worker.RoundTripMicros);
+        KeyClock keyClock = new(options.NodeName, options.WallClock, options.MaxKeyAheadMillis);
+        Serving = new ServingContext(options.NodeName, Timeouts, worker, keyClock, Load, () => Map.IsAdopted);
+        Tables = new TableBudget(options.NodeName, worker, options.MaxLeases, options.MaxCallBytes, Timeouts.PendingLeaseMicros);
         _worker = worker;
         _leaders = new LeaderSearch(worker, links, Map);
-        _leaderless = new LeaderlessShards(worker, graceMicros: options.LeaderlessMicros / 5);
-        Sequence = new SequenceRouting(options, worker, Map, _leaderless, Route);
-        _runner = new RequestRunner(options.NodeName, worker, KeyClock, Sequence, Tables, Probe);
+        _leaderless = new LeaderlessShards(worker, Timeouts.LeaderlessGraceMicros);
+        Sequence = new SequenceRouting(options, Timeouts, worker, Map, _leaderless, Route);
+        _runner = new RequestRunner(Serving, Timeouts, Sequence, Tables);
         _ownWrites = new OwnWrites(worker, _leaders);
         _local = new LocalCalls(this, worker, _runner, _leaders, _ownWrites);
-        _forwarder = new Forwarder(options, worker, links, _leaders, _runner);
+        _forwarder = new Forwarder(options, Timeouts, worker, links, _leaders, _runner);
         _fromPeers = new ForwardedRequests(this, worker, links, _runner, _leaderless);
-        _deadlines = new CallDeadlines(options, Map, _leaders, _leaderless, _forwarder);
+        _deadlines = new CallDeadlines(options.NodeName, Timeouts, Map, _leaders, _leaderless, _forwarder);
         _active = new ActiveCalls(options, onRemoved: _forwarder.Forget);
     }
 
@@ -103,26 +104,13 @@ public sealed class Router : IRouter
     /// <inheritdoc cref="LeaderlessShards.AreAll"/>
     public bool HasNoLeader => _leaderless.AreAll;
 
-    public bool HasCalls =>
-        !_active.IsEmpty || _fromPeers.HasOpen || Sequence.Gate.HasCalls || !Sequence.Waits.IsEmpty || Sequence.Paced.HasWaiting;
+    public bool HasCalls => !_active.IsEmpty || _fromPeers.HasOpen || Sequence.Gate.HasCalls || _runner.HoldsWrites;
 
     internal RouterOptions Options { get; }
 
-    /// <summary>The timeout of an attempt: <see cref="RouterOptions.RetryMicros"/>, or longer on a slow network.</summary>
-    internal long AttemptMicros => Math.Max(Options.RetryMicros, NetworkMicros);
+    internal Timeouts Timeouts { get; }
 
-    internal KeyClock KeyClock { get; }
-
-    internal ApplyProbe Probe { get; }
-
-    /// <summary>A scratch buffer in which the APPLY thread collects the rows for one page of an etcd range response.</summary>
-    internal ByteWriter EtcdRows { get; } = new();
-
-    /// <summary>A scratch buffer in which the APPLY thread collects the answers of <see cref="PiggybackedReads"/>.</summary>
-    internal ByteWriter PiggybackedPages { get; } = new();
-
-    /// <summary>The time that the network may add to an attempt: the four round trips of a forwarded write, and two more.</summary>
-    private long NetworkMicros => 6 * _worker.RoundTripMicros;
+    internal ServingContext Serving { get; }
 
     public void OnPosted(long now, object work)
     {
@@ -173,7 +161,7 @@ public sealed class Router : IRouter
         _leaderless.OnTick(now);
         _fromPeers.OnTick(now);
         Sequence.OnTick(now);
-        Probe.OnTick(now);
+        _runner.OnTick(now);
         foreach (KvCall call in _active)
         {
             if (call.IsCompleted || call.IsCrossShard) continue;
@@ -199,7 +187,12 @@ public sealed class Router : IRouter
         _pausedBriefly.Clear();
     }
 
-    public void OnTurn(long now) => Sequence.OnTurn(now);
+    public void OnTurn(long now)
+    {
+        // The writes that the runner releases join this turn's request to the sequencer.
+        _runner.OnTurn(now);
+        Sequence.OnTurn(now);
+    }
 
     public bool TakesDeadlineCommand(GroupId group, ulong timeMillis)
     {
@@ -223,8 +216,11 @@ public sealed class Router : IRouter
     /// <inheritdoc cref="LeaderSearch.HintOf"/>
     public NodeId? LeaderHintOf(GroupId group) => _leaders.HintOf(group);
 
-    /// <summary>Queues an action for the STEP thread. Any thread may call this.</summary>
-    internal void Post(Action<long> action) => _worker.PostCompletion(action);
+    /// <summary>
+    /// Makes the shard's leader on this node refuse new cross-shard transactions until the given time. A shard can split only while it has
+    /// no unfinished transactions, so this lets the running ones drain.
+    /// </summary>
+    public void HoldOffTransactions(GroupId shard, long untilMicros) => Serving.Claims.Close(shard, untilMicros);
 
     /// <summary>
     /// Retries a write whose local attempt will never be applied, for example because a new leader has overwritten its log entry. If the
@@ -328,7 +324,7 @@ public sealed class Router : IRouter
     /// <summary>Sends a write back to the leader, which holds it until the lock is free. Near the deadline the leader does not.</summary>
     private void RetryLocked(long now, KvCall call)
     {
-        if (call.DeadlineMicros - now > Options.RetryMicros && call.ImmediateRetries++ == 0) Route(now, call);
+        if (call.DeadlineMicros - now > Timeouts.MinTimeToHoldMicros && call.ImmediateRetries++ == 0) Route(now, call);
         else PauseBriefly(now, call);
     }
 
@@ -339,8 +335,7 @@ public sealed class Router : IRouter
         _worker.WakeAt(now + ShortPauseMicros);
     }
 
-    private bool HasTimedOut(long now, KvCall call) =>
-        call.Timer.IsDue(now, Math.Max(AttemptMicros, 2 * call.ExpectedMicros));
+    private bool HasTimedOut(long now, KvCall call) => call.Timer.IsDue(now, Timeouts.BusyAttemptMicros(call.ExpectedMicros));
 
     /// <summary>Handles an attempt that has not been answered in time, and may still be running.</summary>
     private void OnTimeout(long now, KvCall call)

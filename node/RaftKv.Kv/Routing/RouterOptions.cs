@@ -3,6 +3,7 @@ using RaftKv.Contracts;
 namespace RaftKv.Kv;
 
 /// <summary>The identity, limits and timeouts of a node's <see cref="Router"/>.</summary>
+/// <remarks>Code reads its durations from <see cref="Timeouts"/>, which derives them from the two that are set here.</remarks>
 /// <param name="BootId">A random number that identifies this run of the process.</param>
 public sealed record RouterOptions(string NodeName, ulong BootId)
 {
@@ -32,7 +33,4 @@ public sealed record RouterOptions(string NodeName, ulong BootId)
 
     /// <summary>The time for which a call waits for the local replica to learn of a leader, before the router tries other nodes.</summary>
     public long LeaderlessMicros { get; init; } = 1_000_000;
-
-    /// <summary>A shard that has had no leader for this long counts as unavailable. The time allows for one failed election.</summary>
-    internal long UnavailableMicros => 5 * LeaderlessMicros;
 }

@@ -279,8 +279,8 @@ public sealed class RevisionGateTests : ISequencerLink
     void ISequencerLink.AwaitUpdate(SequencerPosition known, bool isRepeated) => Assert.Fail("The gate never subscribes to updates.");
 
     private RevisionGate NewGate() => new(
-        _shards.Router.Options, _shards.Host.Worker, new KnownWatermarks(new LiveMap(_shards.Map), 1) { Link = this },
-        () => _roundTripMicros, (_, read) => _resumed.Add(read));
+        _shards.Router.Options, new Timeouts(retryMicros: 500_000, leaderlessMicros: 1_000_000, () => _roundTripMicros),
+        _shards.Host.Worker, new KnownWatermarks(new LiveMap(_shards.Map), 1) { Link = this }, (_, read) => _resumed.Add(read));
 
     private RecordedAttempt Add(GroupId shard, uint count = 1)
     {

@@ -29,7 +29,7 @@ internal sealed class AdmissionWindow(PlanHost host)
     private bool _isBackgroundsTurn;
     private long _averageStepMicros;
 
-    public BusyShards Busy { get; } = new(maxMicros: 2 * host.Router.Options.LeaderlessMicros);
+    public BusyShards Busy { get; } = new(host.Timeouts.MaxBusyStepMicros);
 
     /// <summary>The current size of the window, in steps. Any thread may read it.</summary>
     public int Size => _size.Steps;
@@ -41,10 +41,10 @@ internal sealed class AdmissionWindow(PlanHost host)
     /// The time that a step is expected to take. It is a moving average of successful steps, but at least the four round trips that a step
     /// needs, because the average lags when the network suddenly becomes slow.
     /// </summary>
-    public long StepMicros => Math.Max(_averageStepMicros, 4 * host.Worker.RoundTripMicros);
+    public long StepMicros => Math.Max(_averageStepMicros, host.Timeouts.WriteNetworkMicros);
 
     /// <summary>The time after which a shard's answer is overdue. On slow disks, a healthy shard answers only once for each sync.</summary>
-    private long OverdueMicros => Math.Clamp(2 * StepMicros, host.Router.Options.RetryMicros, host.Router.Options.UnavailableMicros);
+    private long OverdueMicros => Math.Clamp(2 * StepMicros, host.Timeouts.MinOverdueStepMicros, host.Timeouts.UnavailableMicros);
 
     private bool IsFull
     {
@@ -109,14 +109,13 @@ internal sealed class AdmissionWindow(PlanHost host)
 
     public void OnTick()
     {
-        RouterOptions options = host.Router.Options;
         _inFlight.OnTick(host.Now, silenceMicros: OverdueMicros);
         if (Waiting == 0) return;
         List<Waiter> awaitingSilentShards = _awaitingSilentShards;
         _awaitingSilentShards = [];
         foreach (Waiter waiter in awaitingSilentShards)
         {
-            bool isUnavailable = waiter.Client!.EndsWithoutLeader && host.Now - waiter.SilentSince >= options.UnavailableMicros;
+            bool isUnavailable = waiter.Client!.EndsWithoutLeader && host.Now - waiter.SilentSince >= host.Timeouts.UnavailableMicros;
             if (SilentShardOf(waiter) is not { } silent) Enqueue(waiter);
             else if (isUnavailable || HasGivenUp(waiter)) waiter.Refusal.Complete(Silent(silent));
             else _awaitingSilentShards.Add(waiter);

@@ -2,7 +2,7 @@ namespace RaftKv.Kv;
 
 /// <summary>Decides when a call has run out of time, and fails it with its <see cref="DeadlineOutcome"/>. Only STEP uses it.</summary>
 internal sealed class CallDeadlines(
-    RouterOptions options, LiveMap map, LeaderSearch leaders, LeaderlessShards leaderless, Forwarder forwarder)
+    string nodeName, Timeouts timeouts, LiveMap map, LeaderSearch leaders, LeaderlessShards leaderless, Forwarder forwarder)
 {
     public bool IsDue(long now, KvCall call) => now >= call.DeadlineMicros || (call.EndsWithoutLeader && IsUnavailable(now, call));
 
@@ -13,7 +13,7 @@ internal sealed class CallDeadlines(
         if (Raft.Mutants.On(Raft.Mutant.DefiniteFailureAfterAppend)) expired = expired with { MayBeApplied = false };
 #endif
         forwarder.ForgetHint(now, call);
-        call.TryComplete(DeadlineOutcome.Of(expired, options.NodeName, call.Group));
+        call.TryComplete(DeadlineOutcome.Of(expired, nodeName, call.Group));
     }
 
     private static CallKind KindOf(KvCall call) => call switch
@@ -27,7 +27,7 @@ internal sealed class CallDeadlines(
     private KvResponse? ConflictOf(KvCall call)
     {
         if (call.State != CallState.WaitingForRevision) return call.LastConflict is { } last ? map.AtDeadline(last) : null;
-        return new Conflict(ConflictKind.NoSequencer).ToResponse(options.NodeName, call.Group);
+        return new Conflict(ConflictKind.NoSequencer).ToResponse(nodeName, call.Group);
     }
 
     /// <summary>
@@ -36,13 +36,13 @@ internal sealed class CallDeadlines(
     private bool IsUnavailable(long now, KvCall call)
     {
         long waited = now - call.AdmittedAt;
-        if (waited < options.LeaderlessMicros || (call.IsStaleRead && call.Attempts == 1)) return false;
+        if (waited < timeouts.LeaderWaitMicros || (call.IsStaleRead && call.Attempts == 1)) return false;
         if (call.State == CallState.WaitingForRevision || call.LastConflict?.Conflict?.Kind == ConflictKind.NoSequencer)
-            return waited >= options.UnavailableMicros;
-        if (leaderless.MicrosOf(now, call.Group) is { } micros) return micros >= options.UnavailableMicros;
+            return waited >= timeouts.UnavailableMicros;
+        if (leaderless.MicrosOf(now, call.Group) is { } micros) return micros >= timeouts.UnavailableMicros;
 
         // This node has no replica of the shard, so it relies on its peers. The call keeps waiting if a peer has reported who leads. It
         // also keeps waiting if it was forwarded to a node that is still alive.
-        return waited >= options.UnavailableMicros && !leaders.HasLeader(call.Group) && !forwarder.AwaitsLiveNode(now, call);
+        return waited >= timeouts.UnavailableMicros && !leaders.HasLeader(call.Group) && !forwarder.AwaitsLiveNode(now, call);
     }
 }

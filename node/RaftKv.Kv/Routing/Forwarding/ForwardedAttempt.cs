@@ -7,8 +7,8 @@ namespace RaftKv.Kv;
 
 /// <summary>An attempt for a request that another node has forwarded. The answer goes back to that node over the peer link.</summary>
 internal sealed class ForwardedAttempt(
-    Router router, IPeerLinks links, NodeId origin, ulong originBoot, ulong number, ReadOnlyMemory<byte> request, long deadlineMicros)
-    : Attempt(router, request)
+    ServingContext context, IPeerLinks links, NodeId origin, ulong originBoot, ulong number, ReadOnlyMemory<byte> request,
+    long deadlineMicros) : Attempt(context, request)
 {
     /// <summary>
     /// The approximate fixed memory cost of an attempt and its answer. It excludes the encoded request and the values of any keys that the
@@ -52,7 +52,7 @@ internal sealed class ForwardedAttempt(
     /// forwarding node can safely retry the request.
     /// </summary>
     public void RefuseAsNoLeader(string why, NodeId leader) =>
-        Complete(KvResponse.Fail(ErrorCode.NoLeader, why, Router.NodeName) with { LeaderHint = leader });
+        Complete(KvResponse.Fail(ErrorCode.NoLeader, why, Context.NodeName) with { LeaderHint = leader });
 
     /// <summary>Retries sending an answer that the peer connection could not take earlier. Only STEP may call this.</summary>
     public bool TrySendAgain()

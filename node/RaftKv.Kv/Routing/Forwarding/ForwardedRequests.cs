@@ -65,7 +65,7 @@ internal sealed class ForwardedRequests(
         hasOldPermissions &= !Mutants.On(Mutant.ForwardOfOldRightsTaken);
 #endif
         long deadlineMicros = now + (long)Math.Min(frame.RemainingMicros, MaxKeepMicros);
-        ForwardedAttempt attempt = new(router, links, from, frame.OriginBoot, frame.Number, encoded, deadlineMicros)
+        ForwardedAttempt attempt = new(router.Serving, links, from, frame.OriginBoot, frame.Number, encoded, deadlineMicros)
         {
             KnownVersion = frame.EpochVersion,
             Barrier = barrier,
@@ -85,7 +85,7 @@ internal sealed class ForwardedRequests(
     {
         if (!IsCurrent(from, inquiry.OriginBoot, inquiry.AddresseeBoot)) return;
         if (_open.Find(inquiry.OriginBoot, inquiry.Number) is { } open && WillAnswer(now, open)) return;
-        ForwardedAttempt reply = new(router, links, from, inquiry.OriginBoot, inquiry.Number, request: default, now + ReplyKeepMicros)
+        ForwardedAttempt reply = new(router.Serving, links, from, inquiry.OriginBoot, inquiry.Number, default, now + ReplyKeepMicros)
         {
             KnownVersion = 0,
             KeepsUnsent = true,
@@ -148,7 +148,7 @@ internal sealed class ForwardedRequests(
     {
         if (open.IsAnswered) return open.UnsentBytes > 0;
         if (open.Proposal == default) return true;
-        return !open.Proposal.IsLost(worker) && (leaderless.MicrosOf(now, open.Proposal.Group) ?? 0) < router.Options.UnavailableMicros;
+        return !open.Proposal.IsLost(worker) && (leaderless.MicrosOf(now, open.Proposal.Group) ?? 0) < router.Timeouts.UnavailableMicros;
     }
 
     private ReplayWindow WindowOf(NodeId origin, ulong originBoot)

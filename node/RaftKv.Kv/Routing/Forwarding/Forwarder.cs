@@ -11,7 +11,8 @@ namespace RaftKv.Kv;
 /// <see cref="ForwardedRequests"/> is the receiving side.
 /// </summary>
 /// <remarks>The router owns this class and uses it only on STEP. It is on the hot path.</remarks>
-internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeerLinks links, LeaderSearch leaders, RequestRunner runner)
+internal sealed class Forwarder(
+    RouterOptions options, Timeouts timeouts, GroupWorker worker, IPeerLinks links, LeaderSearch leaders, RequestRunner runner)
 {
     /// <summary>
     /// Limits how often per tick this node asks a peer what has happened to a forwarded request, so that thousands of waiting calls do not
@@ -43,7 +44,7 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
     /// <summary>Sends the current attempt to the node most likely to serve it. If none is reachable, the call waits for a leader.</summary>
     public void Forward(long now, KvCall call, ReadBarrier? barrier)
     {
-        if (leaders.NodeToAsk(call, hasWaitedLong: now - call.AdmittedAt >= options.LeaderlessMicros) is not var (node, bootId))
+        if (leaders.NodeToAsk(call, hasWaitedLong: now - call.AdmittedAt >= timeouts.LeaderWaitMicros) is not var (node, bootId))
         {
             call.Become(CallState.WaitingForLeader);
             return;
@@ -118,7 +119,7 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
     /// </remarks>
     public void ForgetHint(long now, KvCall call)
     {
-        if (now - call.Timer.StartedAt < 4 * worker.RoundTripMicros) return;
+        if (now - call.Timer.StartedAt < timeouts.WriteNetworkMicros) return;
         if (call.IsLongPoll || !_inFlight.TryGetValue(call.ForwardNumber, out InFlight sent) || sent.HasDroppedHint) return;
         _inFlight[call.ForwardNumber] = sent with { HasDroppedHint = true };
         leaders.Forget(call.Group, sent.Node);
@@ -183,12 +184,12 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
     {
         if (links.BootIdOf(sent.Node) != sent.BootId) return true;
         if (leaders.KnownLeaderOf(sent.Call.Group) is { } leader) return leader != sent.Node;
-        return now - sent.Call.Timer.StartedAt >= 2 * options.LeaderlessMicros && !worker.IsAlive(now, sent.Node);
+        return now - sent.Call.Timer.StartedAt >= timeouts.SilentTargetMicros && !worker.IsAlive(now, sent.Node);
     }
 
     private void Inquire(long now, in InFlight sent)
     {
-        if (now - sent.InquiredAt < options.RetryMicros || links.ProtocolOf(sent.Node) < Hello.BudgetProtocol) return;
+        if (now - sent.InquiredAt < timeouts.InquiryMicros || links.ProtocolOf(sent.Node) < Hello.BudgetProtocol) return;
         if (++_inquiriesThisTick > MaxInquiriesPerTick) return;
         ulong number = sent.Call.ForwardNumber;
         _inFlight[number] = sent with { InquiredAt = now };

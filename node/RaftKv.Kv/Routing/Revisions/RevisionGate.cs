@@ -14,8 +14,7 @@ namespace RaftKv.Kv;
 /// chose before the call began, which would break linearizability. Only STEP uses the gate. It is on the hot path.
 /// </remarks>
 internal sealed class RevisionGate(
-    RouterOptions options, GroupWorker worker, KnownWatermarks watermarks, Func<long> roundTripMicros,
-    Action<long, KvCall> onReadRevision)
+    RouterOptions options, Timeouts timeouts, GroupWorker worker, KnownWatermarks watermarks, Action<long, KvCall> onReadRevision)
 {
     private static readonly byte[] s_fill = new KvRequest(KvOperation.Fill, default).Encode();
 
@@ -35,7 +34,7 @@ internal sealed class RevisionGate(
     /// An answer is overdue after twice the time that the previous one took. With a fixed limit, a sequencer that always needs longer would
     /// answer only requests whose writes were already refused, and no write would ever succeed.
     /// </summary>
-    private readonly GrowingTimeout _answerTimeout = GrowingTimeout.From(options.LeaderlessMicros, maxFactor: 8);
+    private readonly GrowingTimeout _answerTimeout = GrowingTimeout.From(timeouts.SequencerAnswerMicros, maxFactor: 8);
 
     /// <summary>
     /// Whether a call has arrived since this node last sent a request to the sequencer. During a sequencer outage, an idle node stops
@@ -58,11 +57,6 @@ internal sealed class RevisionGate(
 
     /// <summary>Returns how long this node has been waiting for an answer that is overdue, or zero if none is.</summary>
     public long StalledMicros(long now) => IsStalled ? WaitedMicros(now) : 0;
-
-    private long ResendMicros => options.RetryMicros / 10;
-
-    /// <summary>The time that the network alone may add to a request: two round trips, and one more as a margin.</summary>
-    private long NetworkMicros => 3 * roundTripMicros();
 
     /// <summary>
     /// Queues a write that needs <paramref name="count"/> revisions. Returns false instead if the sequencer has stopped answering.
@@ -142,7 +136,7 @@ internal sealed class RevisionGate(
     {
         Counts.WaitedMicros = now - _lastSentAt < GateCounts.ShownMicros ? WaitedMicros(now) : 0;
         if (_inFlight.Count == 0) return;
-        if (!IsStalled && WaitedMicros(now) >= Math.Max(_answerTimeout.Micros, 2 * NetworkMicros)) Stall();
+        if (!IsStalled && WaitedMicros(now) >= Math.Max(_answerTimeout.Micros, 2 * timeouts.SequencerNetworkMicros)) Stall();
         _waitingReads.RemoveAll(static read => read.IsCompleted);
         bool isNeeded = !IsStalled || _hasDemand || _waitingReads.Count > 0;
         foreach (Batch batch in _inFlight)
@@ -152,7 +146,8 @@ internal sealed class RevisionGate(
         }
 
         // The sequencer recognizes only a repetition of the last request that it has received, so requests are resent one at a time.
-        if (isNeeded && now - _inFlight[0].LastSentAt >= Math.Max(ResendMicros, NetworkMicros)) Send(now, _inFlight[0], isRepeated: true);
+        long resendMicros = Math.Max(timeouts.SequencerResendMicros, timeouts.SequencerNetworkMicros);
+        if (isNeeded && now - _inFlight[0].LastSentAt >= resendMicros) Send(now, _inFlight[0], isRepeated: true);
     }
 
     /// <summary>Resends the unanswered requests to the sequencer.</summary>
@@ -192,8 +187,8 @@ internal sealed class RevisionGate(
     /// Calls normally gather until the request in flight is answered. On a slow network that would cost them up to two more round trips, so
     /// further requests follow at intervals, for as long as the network explains why the oldest one has no answer.
     /// </summary>
-    private bool MayRequest(long now) => _inFlight.Count == 0 || (
-        WaitedMicros(now) < NetworkMicros && now - _inFlight[^1].FirstSentAt >= ResendMicros);
+    private bool MayRequest(long now) => _inFlight.Count == 0
+        || (WaitedMicros(now) < timeouts.SequencerNetworkMicros && now - _inFlight[^1].FirstSentAt >= timeouts.SequencerResendMicros);
 
     /// <summary>A sealed shard uses up no revisions, so what was appended before a merge was undone may never be reached.</summary>
     private (Term Term, ulong ConfVersion) LeadershipOf(GroupId group) =>

@@ -9,26 +9,24 @@ namespace RaftKv.Kv;
 /// resumes them when the sequencer has answered. docs/internals/sequence.md describes the protocol.
 /// </summary>
 /// <remarks>Only the STEP thread may use this class, unless a member says otherwise.</remarks>
-public sealed class SequenceRouting
+public sealed class SequenceRouting : IRevisionGate
 {
     private readonly string _nodeName;
     private readonly LiveMap _map;
     private readonly Action<long, KvCall> _route;
+    private readonly WatermarkCatchUp _catchUp;
 
     /// <param name="route">The callback that routes a read again after it has waited for its read revision.</param>
     internal SequenceRouting(
-        RouterOptions options, GroupWorker worker, LiveMap map, LeaderlessShards leaderless, Action<long, KvCall> route)
+        RouterOptions options, Timeouts timeouts, GroupWorker worker, LiveMap map, LeaderlessShards leaderless, Action<long, KvCall> route)
     {
         _nodeName = options.NodeName;
         _map = map;
         _route = route;
-        Watermarks = new KnownWatermarks(map, repeatMicros: options.RetryMicros / 2);
-        Gate = new RevisionGate(options, worker, Watermarks, () => worker.RoundTripMicros, OnReadRevision);
-        CatchUp = new WatermarkCatchUp(worker, options.RetryMicros);
-        Claims = new LockClaims(lifeMicros: options.RetryMicros / 2);
-        Waits = new LockWaits(options, worker);
-        Paced = new PacedWrites(options, worker);
-        Serializable = new SerializableReads(options, worker, map, this, leaderless);
+        _catchUp = new WatermarkCatchUp(worker, timeouts.CatchUpMicros);
+        Watermarks = new KnownWatermarks(map, timeouts.WatermarkResendMicros);
+        Gate = new RevisionGate(options, timeouts, worker, Watermarks, OnReadRevision);
+        Serializable = new SerializableReads(timeouts, worker, map, this, leaderless);
     }
 
     public ISequencerLink Link { set => Watermarks.Link = value; }
@@ -45,14 +43,6 @@ public sealed class SequenceRouting
     internal KnownWatermarks Watermarks { get; }
 
     internal RevisionGate Gate { get; }
-
-    internal WatermarkCatchUp CatchUp { get; }
-
-    internal LockClaims Claims { get; }
-
-    internal LockWaits Waits { get; }
-
-    internal PacedWrites Paced { get; }
 
     internal SerializableReads Serializable { get; }
 
@@ -82,23 +72,23 @@ public sealed class SequenceRouting
         foreach (KvCall call in Watermarks.Apply(update)) OnReadRevision(now, call);
     }
 
-    /// <summary>
-    /// Makes the shard's leader on this node refuse new cross-shard transactions until the given time. A shard can split only while it has
-    /// no unfinished transactions, so this lets the running ones drain.
-    /// </summary>
-    public void Close(GroupId shard, long untilMicros) => Claims.Close(shard, untilMicros);
+    bool IRevisionGate.TryAdd(GroupId group, Attempt attempt, ReadOnlyMemory<byte> request, byte level, uint count) =>
+        Gate.TryAdd(group, attempt, request, level, count);
+
+    void IRevisionGate.Require(long now, RaftGroup replica, KvStateMachine shard, ulong watermark)
+    {
+        if (replica.Role == Role.Leader) Gate.Require(replica, watermark);
+        else _catchUp.CatchUp(now, shard, watermark);
+    }
 
     internal void OnTick(long now)
     {
         Gate.OnTick(now);
         Watermarks.OnTick(now);
-        Claims.OnTick(now);
     }
 
     internal void OnTurn(long now)
     {
-        Paced.OnTurn(now);
-        Waits.OnTurn(now);
         Gate.OnTurn(now);
         Watermarks.OnTurn(now);
         Serializable.OnTurn();

@@ -13,7 +13,7 @@ namespace RaftKv.Kv;
 /// serves its current state without a read revision. Only STEP uses this class.
 /// </remarks>
 internal sealed class SerializableReads(
-    RouterOptions options, GroupWorker worker, LiveMap map, SequenceRouting sequence, LeaderlessShards leaderless)
+    Timeouts timeouts, GroupWorker worker, LiveMap map, SequenceRouting sequence, LeaderlessShards leaderless)
 {
     /// <summary>
     /// For each shard where a serializable read has timed out, the time until which further reads do not wait for the sequencer or for the
@@ -36,12 +36,6 @@ internal sealed class SerializableReads(
         }
     }
 
-    /// <summary>
-    /// How long a serializable read may wait for the sequencer to answer and for a replica to catch up. After this time, the read is served
-    /// from the replica's current state. The timeout leaves room for one retry, which even a healthy cluster can need while replicas move.
-    /// </summary>
-    private long TimeoutMicros => 2 * options.RetryMicros;
-
     public void OnTurn() => _hasScannedThisTurn = false;
 
     public void OnAnswer(KvResponse forwarded)
@@ -61,10 +55,10 @@ internal sealed class SerializableReads(
 #endif
         if (!call.PrefersReadRevision) return false;
         bool mayWait = now >= _unavailableUntil.GetValueOrDefault(call.Group)
-            && (leaderless.MicrosOf(now, call.Group) ?? 0) < TimeoutMicros;
+            && (leaderless.MicrosOf(now, call.Group) ?? 0) < timeouts.SerializableWaitMicros;
         if (!call.HasReadRevision && !AreWatermarksCurrent(now))
         {
-            if (mayWait && sequence.WaitedMicros(now) < TimeoutMicros) call.Become(CallState.WaitingForRevision);
+            if (mayWait && sequence.WaitedMicros(now) < timeouts.SerializableWaitMicros) call.Become(CallState.WaitingForRevision);
             else call.DropReadRevision();
 
             // During a sequencer outage, serializable reads proceed without waiting for a read revision. They still trigger a request to
@@ -86,11 +80,11 @@ internal sealed class SerializableReads(
     {
         if (!call.PrefersReadRevision || !(call.State == CallState.WaitingForRevision || call.HasReadRevision)) return false;
         long waited = now - call.AdmittedAt;
-        if (waited < Math.Min(TimeoutMicros, (call.DeadlineMicros - call.AdmittedAt) / 2)) return false;
+        if (waited < Math.Min(timeouts.SerializableWaitMicros, (call.DeadlineMicros - call.AdmittedAt) / 2)) return false;
 
         // If the read used up the full timeout, the sequencer or the shard's leader is probably unavailable, so later serializable reads of
         // this shard do not wait for them for a while. A wait that the client's deadline cut short is no evidence of an outage.
-        if (waited >= TimeoutMicros) _unavailableUntil[call.Group] = now + (2 * TimeoutMicros);
+        if (waited >= timeouts.SerializableWaitMicros) _unavailableUntil[call.Group] = now + timeouts.SerializableOutageMicros;
         call.DropReadRevision();
         return true;
     }
@@ -101,7 +95,7 @@ internal sealed class SerializableReads(
     /// every shard, the cache also expires after a short time.
     /// </summary>
     private bool AreWatermarksCurrent(long now) =>
-        sequence.Newest >= Math.Max(1, NewestSeen) && (_hasAllShards || now - sequence.AnsweredAt < options.RetryMicros / 5);
+        sequence.Newest >= Math.Max(1, NewestSeen) && (_hasAllShards || now - sequence.AnsweredAt < timeouts.WatermarkCacheMicros);
 
     private bool HasReachedWatermark(KvCall call) => worker.MachineOf(call.Group) is KvStateMachine shard
         && shard.CommittedRevision >= Math.Min(call.ReadRevision, sequence.WatermarkOf(call.Hash));

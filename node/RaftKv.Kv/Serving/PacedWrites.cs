@@ -10,7 +10,7 @@ namespace RaftKv.Kv;
 /// knows at the deadline that nothing was applied. Writes pass in the order of their deadlines, so a retry keeps its place. Only the STEP
 /// thread may use this class.
 /// </remarks>
-internal sealed class PacedWrites(RouterOptions options, GroupWorker worker)
+internal sealed class PacedWrites(string nodeName, Timeouts timeouts, GroupWorker worker)
 {
     /// <summary>A few writes of up to this size pass in each step without credit, so that locks work beside a bulk load.</summary>
     private const int SmallBytes = Limits.Kibi;
@@ -18,14 +18,9 @@ internal sealed class PacedWrites(RouterOptions options, GroupWorker worker)
     /// <summary>APPLY does not wake STEP when the credit rises.</summary>
     private const long PollMicros = 2_000;
 
-    private readonly SortedDictionary<GroupId, Lane> _lanes = [];
+    private readonly SortedList<GroupId, Lane> _lanes = [];
 
     public bool HasWaiting => _lanes.Count > 0 && _lanes.Values.Any(static lane => lane.Waiting.Count > 0);
-
-    private long WaitMicros => options.RetryMicros / 2;
-
-    /// <summary>Writes are free after this long without a step. A merge whose other shard has no quorum must not stop them.</summary>
-    private long LapseMicros => Draining.RoundMicros(options.LeaderlessMicros, worker.RoundTripMicros);
 
     /// <summary>Tells whether the write may pass now, and charges it if so. Hot path.</summary>
     public bool TryPass(long now, KvStateMachine shard, KvOperation operation, int bytes)
@@ -46,24 +41,24 @@ internal sealed class PacedWrites(RouterOptions options, GroupWorker worker)
     /// <summary>Holds a write that could not pass, unless its deadline is too near.</summary>
     public bool TryAdd(long now, GroupId group, Attempt attempt, int bytes, Action<long, KvStateMachine> resume)
     {
-        if (attempt.DeadlineMicros - now < 2 * WaitMicros) return false;
+        if (timeouts.EndOfHold(now, attempt.DeadlineMicros) is not { } until) return false;
         Lane lane = _lanes[group];
-        if (lane.Waiting.Count == 0) lane.RefusesAt = now + WaitMicros;
+        if (lane.Waiting.Count == 0) lane.RefusesAt = until;
         lane.Waiting.Enqueue(new WaitingWrite(attempt, bytes, resume), attempt.DeadlineMicros);
         return true;
     }
 
     public void OnTurn(long now)
     {
-        if (_lanes.Count == 0) return;
-        foreach (var (group, lane) in _lanes.ToArray())
+        for (int i = 0; i < _lanes.Count; i++)
         {
+            (GroupId group, Lane lane) = (_lanes.GetKeyAtIndex(i), _lanes.GetValueAtIndex(i));
             KvStateMachine? shard = worker.Find(group) is { Role: Role.Leader } ? worker.MachineOf(group) as KvStateMachine : null;
             if (shard is { MergeStage: MergeStage.Sealed }) shard = null;
             if (shard is not null) Resume(now, lane, shard);
             if (shard is null || now >= lane.RefusesAt) RefuseAll(group, lane);
             if (lane.Waiting.Count > 0) worker.WakeAt(now + PollMicros);
-            else if (shard is not { Pace.Steps: > 0 }) _lanes.Remove(group);
+            else if (shard is not { Pace.Steps: > 0 }) _lanes.RemoveAt(i--);
         }
     }
 
@@ -72,7 +67,7 @@ internal sealed class PacedWrites(RouterOptions options, GroupWorker worker)
 
     private bool TryCharge(long now, Lane lane, MergePace pace, int bytes)
     {
-        if (pace.Steps == 0 || now - lane.SteppedAt >= LapseMicros) return true;
+        if (pace.Steps == 0 || now - lane.SteppedAt >= timeouts.PaceLapseMicros) return true;
         if (lane.Credit <= 0 || pace.Credit <= 0) return false;
         lane.Credit -= pace.CostOf(bytes);
         return true;
@@ -95,7 +90,7 @@ internal sealed class PacedWrites(RouterOptions options, GroupWorker worker)
         for (int left = lane.Waiting.Count; left > 0; left--)
         {
             Attempt attempt = lane.Waiting.Dequeue().Attempt;
-            if (attempt.IsCurrent) attempt.Refuse(new Conflict(ConflictKind.Sealed).ToResponse(options.NodeName, group));
+            if (attempt.IsCurrent) attempt.Refuse(new Conflict(ConflictKind.Sealed).ToResponse(nodeName, group));
             else attempt.PendingLeases?.Dispose();
         }
     }

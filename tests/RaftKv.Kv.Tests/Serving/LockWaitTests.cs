@@ -1,7 +1,8 @@
 using RaftKv.Contracts;
+using RaftKv.Kv.Tests.Routing;
 using RaftKv.MultiRaft.Wire;
 
-namespace RaftKv.Kv.Tests.Routing;
+namespace RaftKv.Kv.Tests.Serving;
 
 /// <summary>Tests what a leader does with writes and expiries that meet the locks of a cross-shard transaction.</summary>
 public sealed class LockWaitTests

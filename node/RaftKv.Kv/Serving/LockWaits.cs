@@ -11,22 +11,20 @@ namespace RaftKv.Kv;
 /// A write waits only for a short time and is then refused as locked, so that its node can send it again. The last wait ends well before
 /// the deadline. The node therefore knows at the deadline that nothing was applied. Only the STEP thread may use this class.
 /// </remarks>
-internal sealed class LockWaits(RouterOptions options, GroupWorker worker)
+internal sealed class LockWaits(string nodeName, Timeouts timeouts, GroupWorker worker)
 {
     /// <summary>The writes that wait for each transaction, in order of arrival.</summary>
     private readonly Dictionary<(GroupId Shard, TxnId Holder), Queue<WaitingWrite>> _byHolder = [];
 
     public bool IsEmpty => _byHolder.Count == 0;
 
-    public long WaitMicros => options.RetryMicros / 2;
-
     /// <summary>Holds the write, unless its deadline is too near.</summary>
     /// <param name="resume">The action that passes the write on once the holder has ended.</param>
     public bool TryAdd(long now, GroupId group, TxnId holder, Attempt attempt, Action resume)
     {
-        if (attempt.DeadlineMicros - now < 2 * WaitMicros) return false;
+        if (timeouts.EndOfHold(now, attempt.DeadlineMicros) is not { } until) return false;
         if (!_byHolder.TryGetValue((group, holder), out var writes)) _byHolder[(group, holder)] = writes = [];
-        writes.Enqueue(new WaitingWrite(attempt, resume, now + WaitMicros));
+        writes.Enqueue(new WaitingWrite(attempt, resume, until));
         return true;
     }
 
@@ -40,7 +38,7 @@ internal sealed class LockWaits(RouterOptions options, GroupWorker worker)
             {
                 writes.Dequeue();
                 if (!write.Attempt.IsCurrent) continue;
-                if (isLocked) write.Attempt.Refuse(new Conflict(ConflictKind.Locked, holder).ToResponse(options.NodeName, group));
+                if (isLocked) write.Attempt.Refuse(new Conflict(ConflictKind.Locked, holder).ToResponse(nodeName, group));
                 else write.Resume();
             }
 

@@ -25,7 +25,7 @@ public sealed class LoadMeter(ulong seed)
     private readonly Dictionary<GroupId, Tally> _tallies = [];
     private GroupId[] _busiest = [];
 
-    /// <summary>The load since the last call, which was so long ago; the busiest shard first.</summary>
+    /// <summary>Returns the load since the last call, with the busiest shard first.</summary>
     public IReadOnlyList<ShardLoad> Take(long elapsedMicros)
     {
         if (_tallies.Count == 0) return [];
@@ -60,10 +60,10 @@ public sealed class LoadMeter(ulong seed)
         else tally.Sample[(int)slot] = sampled;
     }
 
-    /// <summary>Of many shards only those are sampled that were the busiest last time.</summary>
+    /// <summary>If there are many shards, only those that were busiest in the last period are sampled.</summary>
     private bool IsSampled(GroupId group) => _busiest.Length < MaxSampledShards || _busiest.Contains(group);
 
-    /// <summary>Empty for a list, and for a request that names no key.</summary>
+    /// <summary>Picks one of the request's keys. The result is empty for a list, and for a request that names no key.</summary>
     private ReadOnlyMemory<byte> AnyKeyOf(in KvRequest request)
     {
         if (request.Info.IsOnOneKey || request.Operation is KvOperation.List or KvOperation.EtcdList) return request.Key;

@@ -8,7 +8,7 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>Makes a shard's response to one encoded request: it serves a read, or describes how a write or transfer has ended.</summary>
-internal readonly struct ShardAnswers(Router router, ReadOnlyMemory<byte> request, GroupId group, Term term)
+internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byte> request, GroupId group, Term term)
 {
     public static string Compacted(ulong revision, ulong oldest) =>
         $"revision {revision} is older than the history kept, which begins at {oldest}";
@@ -21,9 +21,10 @@ internal readonly struct ShardAnswers(Router router, ReadOnlyMemory<byte> reques
         return state.Meta.Range.Contains(asked.Hashes);
     }
 
-    /// <summary>Serves a read. On the APPLY thread, between batches.</summary>
+    /// <summary>Serves a read. The APPLY thread calls this between batches.</summary>
     /// <param name="isExact">Whether the request is part of a cross-shard read.</param>
-    public KvResponse Serve(KvStateMachine state, in KvRequest asked, long? ageMicros, ulong timeMillis, bool isExact = false) => asked.Operation switch
+    public KvResponse Serve(
+        KvStateMachine state, in KvRequest asked, long? ageMicros, ulong timeMillis, bool isExact = false) => asked.Operation switch
     {
         KvOperation.Changes => ServeChanges(state, ChangesRequest.Decode(asked.Value), isExact),
         KvOperation.Evaluate => Describe(state.Applied, state.Evaluate(asked)),
@@ -33,7 +34,7 @@ internal readonly struct ShardAnswers(Router router, ReadOnlyMemory<byte> reques
         KvOperation.ReadTxn => Describe(state.Applied, state.ReadTxn(KvTxn.Decode(asked.Value))),
         KvOperation.EtcdRead => Describe(state.Applied, state.ReadEtcd(EtcdTxn.Decode(asked.Value))),
         KvOperation.List => ServeList(state, KvListRequest.Decode(asked.Value), etcdRows: null),
-        KvOperation.EtcdList => ServeList(state, KvListRequest.Decode(asked.Value), router.EtcdRows),
+        KvOperation.EtcdList => ServeList(state, KvListRequest.Decode(asked.Value), context.EtcdRows),
         KvOperation.ReadLease or KvOperation.ListLeases or KvOperation.ListAttached =>
             Describe(state.Applied, state.ReadLeases(asked, timeMillis)),
         KvOperation.Recall => state.RecallTxn(asked) is { } first ? Describe(state.Applied, first) : At(state.Applied, state.Meta.Epoch),
@@ -53,7 +54,7 @@ internal readonly struct ShardAnswers(Router router, ReadOnlyMemory<byte> reques
         KvApplied[] items => Describe(index, items),
         KvTxnApplied txn => Describe(index, txn),
         EtcdApplied txn => Describe(index, txn),
-        Conflicted refused => refused.Conflict.ToResponse(router.NodeName, group) with { Epoch = refused.Epoch, Term = term },
+        Conflicted refused => refused.Conflict.ToResponse(context.NodeName, group) with { Epoch = refused.Epoch, Term = term },
         StepApplied step when Describe(index, step.Result) is var done =>
             done with { Decision = step.Decision, Value = step.Value.IsEmpty ? done.Value : step.Value },
         _ => throw new InvariantViolatedException($"{group}: the entry at {index} has the result {result}"),
@@ -61,7 +62,7 @@ internal readonly struct ShardAnswers(Router router, ReadOnlyMemory<byte> reques
 
     public KvResponse Describe(TransferResult result)
     {
-        (string node, string shard) = (router.NodeName, $"shard {group.Value}");
+        (string node, string shard) = (context.NodeName, $"shard {group.Value}");
         string stayed = $"stayed with {node}";
         (ErrorCode? error, string detail) = result.Outcome switch
         {
@@ -89,7 +90,7 @@ internal readonly struct ShardAnswers(Router router, ReadOnlyMemory<byte> reques
         {
             Error = read.IsInRange ? error : ErrorCode.WrongShard,
             Detail = detail,
-            Node = router.NodeName,
+            Node = context.NodeName,
             Group = group,
             Epoch = read.Epoch,
             Term = term,
@@ -134,7 +135,7 @@ internal readonly struct ShardAnswers(Router router, ReadOnlyMemory<byte> reques
         return At(state) with { Value = etcdRows is null ? chunk.Encode() : new EtcdPiece(chunk, etcdRows.WrittenMemory).Encode() };
     }
 
-    /// <summary>Why the shard cannot be read at this revision, where 0 is the newest. No error if it can.</summary>
+    /// <summary>Returns an error if the shard cannot be read at this revision. Zero means the newest revision.</summary>
     private static (ErrorCode? Error, string Detail) RefusalOf(ulong revision, KvStateMachine state)
     {
         if (revision == 0) return (null, "");
@@ -147,7 +148,7 @@ internal readonly struct ShardAnswers(Router router, ReadOnlyMemory<byte> reques
     private KvResponse At(KvStateMachine state) => At(state.Applied, state.Meta.Epoch, state.Now);
 
     private KvResponse At(LogIndex index, ShardEpoch epoch, ulong revision = 0) =>
-        new() { Node = router.NodeName, Group = group, Epoch = epoch, Term = term, Index = index, Revision = revision };
+        new() { Node = context.NodeName, Group = group, Epoch = epoch, Term = term, Index = index, Revision = revision };
 
     private KvResponse Describe(LogIndex index, KvTxnApplied txn)
     {
@@ -196,7 +197,7 @@ internal readonly struct ShardAnswers(Router router, ReadOnlyMemory<byte> reques
     {
         KvResponse response = new()
         {
-            Node = router.NodeName,
+            Node = context.NodeName,
             Group = group,
             Epoch = applied.Epoch,
             Term = applied.IsReplay ? applied.FirstTerm : term,
@@ -221,10 +222,10 @@ internal readonly struct ShardAnswers(Router router, ReadOnlyMemory<byte> reques
         if (refusal == ErrorCode.PreconditionFailed) return $"the key's revision is {revision}";
         if (refusal == ErrorCode.IdempotencyKeyReused)
             return "the idempotency key names another request on this key, or another value, condition or ttl";
-        if (refusal == ErrorCode.IdempotencyWindowPassed) return router.KeyClock.PassedDetail(request);
+        if (refusal == ErrorCode.IdempotencyWindowPassed) return context.KeyClock.PassedDetail(request);
         if (refusal == ErrorCode.LeaseNotFound) return "the lease has expired, was revoked, or was never granted";
         if (refusal == ErrorCode.PermissionDenied) return LeaseState.OfAnotherUser;
-        if (refusal == ErrorCode.LeaseElsewhere && router.Map.IsAdopted)
+        if (refusal == ErrorCode.LeaseElsewhere && context.IsSequenceAdopted)
             return "the key's shard has a lease of this id that was granted with a tag, and may not be the one meant: use a new lease";
         if (refusal == ErrorCode.LeaseElsewhere) return new Conflict(ConflictKind.NoTicket).Refusal.Detail;
         if (refusal == ErrorCode.Fenced) return $"the lock is not held with token {KvRequest.Decode(request).Fence?.Token} any more";
@@ -245,7 +246,7 @@ internal readonly struct ShardAnswers(Router router, ReadOnlyMemory<byte> reques
             LimitKind.LeaseEndBytes => $"the end of the lease would read and write {actual} bytes for its keys, the limit is {limit}",
             LimitKind.IdempotencyRecords => $"the shard's idempotency records have come to {actual}, the limit is {limit}; they expire",
             LimitKind.IdempotencyBytes => $"the shard's idempotency records take {actual} bytes, the limit is {limit}; they expire",
-            LimitKind.KeyAheadMillis => router.KeyClock.AheadDetail(request),
+            LimitKind.KeyAheadMillis => context.KeyClock.AheadDetail(request),
             _ => throw new InvariantViolatedException($"a request was refused by the limit {kind}"),
         };
     }

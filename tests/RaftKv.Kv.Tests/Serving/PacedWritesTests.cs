@@ -1,7 +1,8 @@
 using RaftKv.Contracts;
+using RaftKv.Kv.Tests.Routing;
 using RaftKv.Raft;
 
-namespace RaftKv.Kv.Tests.Routing;
+namespace RaftKv.Kv.Tests.Serving;
 
 /// <summary>The copy of a merge has caught up, and one large write has used the page of credit that this leaves.</summary>
 public sealed class PacedWritesTests
@@ -16,7 +17,7 @@ public sealed class PacedWritesTests
     public PacedWritesTests()
     {
         _shard = (KvStateMachine)_node.Host.Worker.MachineOf(new GroupId(1))!;
-        _paced = _node.Router.Sequence.Paced;
+        _paced = new PacedWrites("n1", _node.Router.Timeouts, _node.Host.Worker);
         _shard.Pace.OnExported(0, hasCaughtUp: true);
         Assert.True(Passes(PageBytes));
     }

@@ -9,7 +9,7 @@ namespace RaftKv.Kv;
 /// ended, and the subclass delivers the answer.
 /// </summary>
 /// <remarks>STEP sets the properties before it starts the request. APPLY then reads them and produces the answer.</remarks>
-internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : IProposalOwner, IReadOwner, ITransferOwner
+internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> request) : IProposalOwner, IReadOwner, ITransferOwner
 {
     private ReadPoint _point;
     private PiggybackedReads? _piggybacks;
@@ -75,12 +75,12 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     /// <summary>The ID of the node that forwarded the request, or zero if the request was not forwarded.</summary>
     public virtual NodeId Origin => default;
 
-    protected Router Router { get; } = router;
+    protected ServingContext Context { get; } = context;
 
     protected int RequestBytes => request.Length;
 
     /// <summary>Lets a range read at an exact revision also read the further shards that its request names.</summary>
-    public void BeginPiggybacks(long now, GroupWorker worker) => _piggybacks = PiggybackedReads.Begin(now, Router, worker, request);
+    public void BeginPiggybacks(long now) => _piggybacks = PiggybackedReads.Begin(now, Context, request);
 
     /// <summary>Ends the attempt with an error instead of running it.</summary>
     public void Refuse(KvResponse refusal)
@@ -89,7 +89,7 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
         OnRefused(refusal);
     }
 
-    /// <summary>Records the log position of a write that <see cref="RevisionGate"/> has appended to the Raft log.</summary>
+    /// <summary>Records the log position of a write that <see cref="IRevisionGate"/> has appended to the Raft log.</summary>
     public virtual void OnAppended(Proposal proposal) => Proposal = proposal;
 
     public void OnApplied(GroupId group, LogIndex index, Term term, object? result)
@@ -98,7 +98,7 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
         if (result is Conflicted { Conflict.Kind: ConflictKind.Locked } locked) AddClaim(group, locked);
         else if (MayHaveClaim && result is not Conflicted) RemoveClaim(group);
         KvResponse response = AnswersOf(group, term).Describe(index, result);
-        Complete(ReportsCongestion && Router.Probe.IsCongested ? response with { IsCongested = true } : response);
+        Complete(ReportsCongestion && Context.Probe.IsCongested ? response with { IsCongested = true } : response);
     }
 
     public void OnEnded(GroupId group, TransferResult result) => Complete(AnswersOf(group, result.Term).Describe(result));
@@ -127,18 +127,18 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     {
     }
 
-    private ShardAnswers AnswersOf(GroupId group, Term term) => new(Router, request, group, term);
+    private ShardAnswers AnswersOf(GroupId group, Term term) => new(Context, request, group, term);
 
     private void AddClaim(GroupId group, Conflicted locked)
     {
         TxnId claimant = LockClaims.ClaimantOf(request);
-        Router.Post(now => Router.Sequence.Claims.Add(now, group, claimant, locked.Conflict.Holder, locked.Wanted));
+        Context.Post(now => Context.Claims.Add(now, group, claimant, locked.Conflict.Holder, locked.Wanted));
     }
 
     private void RemoveClaim(GroupId group)
     {
         TxnId claimant = LockClaims.ClaimantOf(request);
-        Router.Post(_ => Router.Sequence.Claims.Remove(group, claimant));
+        Context.Post(_ => Context.Claims.Remove(group, claimant));
     }
 
     /// <summary>

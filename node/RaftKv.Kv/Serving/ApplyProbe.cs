@@ -8,10 +8,9 @@ namespace RaftKv.Kv;
 /// Notices when work queues up on this node. It sends an empty read from STEP to APPLY and back, which waits in the queues of both threads
 /// but not for any disk or network. Leaders pass the result to the coordinators of cross-shard transactions (<see cref="WindowSize"/>).
 /// </summary>
-/// <remarks>At most one probe is in flight, and none is sent while the node runs no steps of transactions. The router owns it.</remarks>
-internal sealed class ApplyProbe(RouterOptions options, GroupWorker worker) : IReadOwner
+/// <remarks>At most one probe is in flight, and none is sent while the node runs no steps of transactions. STEP owns it.</remarks>
+internal sealed class ApplyProbe(GroupWorker worker, long congestedMicros) : IReadOwner
 {
-    private readonly long _congestedMicros = options.RetryMicros / 5;
     private long _sentAt;
     private bool _isInFlight;
     private volatile bool _isCongested;
@@ -24,7 +23,7 @@ internal sealed class ApplyProbe(RouterOptions options, GroupWorker worker) : IR
     /// <summary>Sends a probe through a local replica, unless one is in flight or has just been sent.</summary>
     public void OnStep(long now, GroupId group)
     {
-        if (_isInFlight || now - _sentAt < _congestedMicros / 10) return;
+        if (_isInFlight || now - _sentAt < congestedMicros / 10) return;
         _isInFlight = true;
         _sentAt = now;
         worker.ReadAsleep(now, group, this);
@@ -32,7 +31,7 @@ internal sealed class ApplyProbe(RouterOptions options, GroupWorker worker) : IR
 
     public void OnTick(long now)
     {
-        if (_isInFlight && now - _sentAt >= _congestedMicros) _isCongested = true;
+        if (_isInFlight && now - _sentAt >= congestedMicros) _isCongested = true;
     }
 
     void IReadOwner.Serve(IStateMachine machine, GroupId group, Term term, bool isByLease) => worker.PostCompletion((Action<long>)OnBack);
@@ -42,6 +41,6 @@ internal sealed class ApplyProbe(RouterOptions options, GroupWorker worker) : IR
     private void OnBack(long now)
     {
         _isInFlight = false;
-        _isCongested = now - _sentAt >= _congestedMicros;
+        _isCongested = now - _sentAt >= congestedMicros;
     }
 }

@@ -12,17 +12,17 @@ internal sealed class PiggybackedReads
     private const int MaxScannedKeys = Applier.MaxScannedKeys;
     private const int MaxBytes = 256 * Contracts.Limits.Kibi;
 
-    private readonly Router _router;
+    private readonly ServingContext _context;
     private readonly KvListRequest _list;
     private readonly ReplicaStore[] _stores;
 
-    private PiggybackedReads(Router router, KvListRequest list, ReplicaStore[] stores) =>
-        (_router, _list, _stores) = (router, list, stores);
+    private PiggybackedReads(ServingContext context, KvListRequest list, ReplicaStore[] stores) =>
+        (_context, _list, _stores) = (context, list, stores);
 
     public long ScannedKeys { get; private set; }
 
     /// <summary>Finds this node's replicas of the request's piggybacked shards. Returns null if the request names none.</summary>
-    public static PiggybackedReads? Begin(long now, Router router, GroupWorker worker, ReadOnlyMemory<byte> request)
+    public static PiggybackedReads? Begin(long now, ServingContext context, ReadOnlyMemory<byte> request)
     {
         KvListRequest list = KvListRequest.Decode(KvRequest.Decode(request).Value);
         ImmutableArray<Piggyback> shards = list.Piggybacks;
@@ -30,24 +30,24 @@ internal sealed class PiggybackedReads
         ReplicaStore[] stores = new ReplicaStore[shards.Length];
         for (int i = 0; i < stores.Length; i++)
         {
-            if (!RequestRunner.HasState(worker.Find(shards[i].Group))) continue;
-            stores[i] = worker.StoreToRead(now, shards[i].Group);
-            router.Load.Count(shards[i].Group, KvOperation.EtcdList, request);
+            if (!RequestRunner.HasState(context.Worker.Find(shards[i].Group))) continue;
+            stores[i] = context.Worker.StoreToRead(now, shards[i].Group);
+            context.Load.Count(shards[i].Group, KvOperation.EtcdList, request);
         }
 
-        return new PiggybackedReads(router, list, stores);
+        return new PiggybackedReads(context, list, stores);
     }
 
     /// <summary>Adds the pages of the piggybacked shards to the response of the shard that the request was addressed to.</summary>
     public KvResponse AddTo(KvResponse response, in KvRequest read, ulong readRevision)
     {
-        ByteWriter answers = _router.PiggybackedPages;
+        ByteWriter answers = _context.PiggybackedPages;
         answers.Clear();
         for (int i = 0; i < _stores.Length && ScannedKeys < MaxScannedKeys && answers.Length < MaxBytes; i++)
         {
-            _router.EtcdRows.Clear();
+            _context.EtcdRows.Clear();
             KvListChunk? chunk = TryRead(_stores[i], _list.Piggybacks[i], read, readRevision);
-            Piggyback.WriteAnswer(answers, chunk, _router.EtcdRows.Written);
+            Piggyback.WriteAnswer(answers, chunk, _context.EtcdRows.Written);
         }
 
         return response with { Items = [new KvResponse { Value = EtcdPiece.CopyToRented(answers.Written) }] };
@@ -72,7 +72,7 @@ internal sealed class PiggybackedReads
         try
         {
             ReadPoint point = default;
-            return state.TryBeginRead(ref point, read, barrier, shard.Version, out _) ? state.List(_list, _router.EtcdRows) : null;
+            return state.TryBeginRead(ref point, read, barrier, shard.Version, out _) ? state.List(_list, _context.EtcdRows) : null;
         }
         catch (StoreDamagedException damage)
         {

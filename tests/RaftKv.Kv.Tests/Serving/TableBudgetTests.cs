@@ -1,9 +1,10 @@
 using RaftKv.Contracts;
+using RaftKv.Kv.Tests.Routing;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
-namespace RaftKv.Kv.Tests.Routing;
+namespace RaftKv.Kv.Tests.Serving;
 
 public sealed class TableBudgetTests
 {

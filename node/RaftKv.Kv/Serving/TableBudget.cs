@@ -12,7 +12,8 @@ namespace RaftKv.Kv;
 /// Nodes differ in memory, so this is decided before a proposal and never when an entry is applied. A user gets no further row of a lease
 /// once it has as many as remain free. So the first user can take half of the budget, and the next one half of the rest. Owned by STEP.
 /// </remarks>
-public sealed class TableBudget(RouterOptions options, GroupWorker worker)
+/// <param name="pendingMicros">The longest time for which an admitted lease counts before it is applied.</param>
+public sealed class TableBudget(string nodeName, GroupWorker worker, long maxLeases, long maxPreparedBytes, long pendingMicros)
 {
     /// <summary>Parts up to this size always pass. That is enough to end a lease, or to delete a prefix of ordinary length.</summary>
     private const int SmallPartBytes = Limits.Kibi;
@@ -40,10 +41,10 @@ public sealed class TableBudget(RouterOptions options, GroupWorker worker)
 
         LeaseRows = Shards.Sum(static shard => (long)shard.Leases.Count);
         long prepared = Shards.Sum(static shard => shard.PreparedBytes);
-        long free = options.MaxLeases - LeaseRows;
+        long free = maxLeases - LeaseRows;
         ulong[] owners = free <= 0 || free > LeaseRows ? [] : OwnersOfAtLeast(free);
-        bool isFull = free <= 0 || owners.Length > 0 || prepared >= options.MaxCallBytes;
-        return _full = isFull ? new(options.NodeName, LeaseRows, options.MaxLeases, owners, prepared, options.MaxCallBytes) : null;
+        bool isFull = free <= 0 || owners.Length > 0 || prepared >= maxPreparedBytes;
+        return _full = isFull ? new(nodeName, LeaseRows, maxLeases, owners, prepared, maxPreparedBytes) : null;
     }
 
     public void OnPeerFull(NodeId node, FullTables tables, long untilMicros) => _fullPeers[node] = (tables, untilMicros);
@@ -57,7 +58,7 @@ public sealed class TableBudget(RouterOptions options, GroupWorker worker)
         var (owner, wanted) = NeedsOf(KvRequest.Decode(request), shard);
         if (wanted.Rows == 0) return null;
         if ((RefusalOfRows(group, owner, wanted) ?? RefusalOfShard(group, shard, owner)) is { } refusal) return refusal;
-        attempt.PendingLeases = _pending.Add(owner, wanted, untilMicros: now + (5 * options.LeaderlessMicros));
+        attempt.PendingLeases = _pending.Add(owner, wanted, untilMicros: now + pendingMicros);
         return null;
     }
 
@@ -91,8 +92,8 @@ public sealed class TableBudget(RouterOptions options, GroupWorker worker)
 
         long limit = owner != 0 && wanted.Leases > 0 ? LeaseLimitOf(owner) : 0;
         if (limit > 0 && own.Leases >= limit)
-            return TooMany(group, $"the user has {own.Leases} leases on node {options.NodeName}, and its limit is {limit}").Over(limit, own.Leases);
-        if (rows + (owner == 0 ? 0 : own.Rows) >= options.MaxLeases) return NodeIsFull(group, options.NodeName, rows, options.MaxLeases);
+            return TooMany(group, $"the user has {own.Leases} leases on node {nodeName}, and its limit is {limit}").Over(limit, own.Leases);
+        if (rows + (owner == 0 ? 0 : own.Rows) >= maxLeases) return NodeIsFull(group, nodeName, rows, maxLeases);
         FullTables? peer = FullFollowersOf(group).FirstOrDefault(tables => tables.RefusesLeasesOf(owner));
         return peer is null ? null : NodeIsFull(group, peer.Node, peer.LeaseRows, peer.MaxLeaseRows);
     }
@@ -109,7 +110,7 @@ public sealed class TableBudget(RouterOptions options, GroupWorker worker)
     {
         if (FullFollowersOf(group).Prepend(_full).FirstOrDefault(static tables => tables is { RefusesParts: true }) is not { } full) return null;
         string detail = $"node {full.Node} holds {full.PreparedBytes} bytes of undecided transactions, and maxCallBytes is {full.MaxPreparedBytes}";
-        return KvResponse.Fail(ErrorCode.Overloaded, detail, options.NodeName, group).Over(full.MaxPreparedBytes, full.PreparedBytes);
+        return KvResponse.Fail(ErrorCode.Overloaded, detail, nodeName, group).Over(full.MaxPreparedBytes, full.PreparedBytes);
     }
 
     private IEnumerable<FullTables> FullFollowersOf(GroupId group) => _fullPeers.Count == 0 ? []
@@ -121,5 +122,5 @@ public sealed class TableBudget(RouterOptions options, GroupWorker worker)
         return TooMany(group, $"node {node} holds {rows} leases, and its maxLeasesPerNode is {limit}{share}").Over(limit, rows);
     }
 
-    private KvResponse TooMany(GroupId group, string detail) => KvResponse.Fail(ErrorCode.TooManyLeases, detail, options.NodeName, group);
+    private KvResponse TooMany(GroupId group, string detail) => KvResponse.Fail(ErrorCode.TooManyLeases, detail, nodeName, group);
 }

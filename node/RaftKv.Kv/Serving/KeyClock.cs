@@ -12,7 +12,7 @@ namespace RaftKv.Kv;
 /// </summary>
 internal sealed class KeyClock(string nodeName, TimeProvider time, long maxAheadMillis)
 {
-    /// <summary>What clocks that are set well may differ by. A key that is ahead by less is not worth a copy of its request.</summary>
+    /// <summary>Correct clocks may differ by this much. A key that is ahead by less is not worth a copy of its request.</summary>
     private const long ToleratedMillis = 1_000;
 
     /// <summary>
@@ -24,7 +24,7 @@ internal sealed class KeyClock(string nodeName, TimeProvider time, long maxAhead
     private long NowMillis => time.GetUtcNow().ToUnixTimeMilliseconds();
 
     /// <summary>
-    /// How far the time in an encoded request's idempotency key is ahead, in ms; 0: not worth mentioning, or the key has none.
+    /// Returns how far the time in a request's idempotency key is ahead. Returns zero if that is tolerable, or if the key has no time.
     /// </summary>
     public uint AheadMillis(ReadOnlyMemory<byte> request)
     {
@@ -37,7 +37,7 @@ internal sealed class KeyClock(string nodeName, TimeProvider time, long maxAhead
     }
 
     /// <summary>
-    /// Refuses a request that must be applied by the rules of the first release: they believe any time. Null: its key is not too far ahead.
+    /// Returns an error if the request's key is too far ahead. Release 1.0 accepts any time, so requests that follow its rules need this.
     /// </summary>
     public KvResponse? RefusalOf(ReadOnlyMemory<byte> request)
     {
@@ -45,13 +45,13 @@ internal sealed class KeyClock(string nodeName, TimeProvider time, long maxAhead
         return ahead <= maxAheadMillis ? null : KvResponse.Fail(ErrorCode.IdempotencyKeyAhead, AheadDetail(request), nodeName).Over(maxAheadMillis, ahead);
     }
 
-    /// <summary>For a request that was refused as <see cref="ErrorCode.IdempotencyKeyAhead"/>.</summary>
+    /// <summary>Explains why a request was refused as <see cref="ErrorCode.IdempotencyKeyAhead"/>.</summary>
     public string AheadDetail(ReadOnlyMemory<byte> request) =>
         $"the client's clock is ahead: it made the idempotency key at {Text(MillisOf(request) ?? 0)}, and on node {nodeName} it is {Text((ulong)NowMillis)}; a key may be {maxAheadMillis} ms ahead";
 
     /// <summary>
-    /// For a request that was refused as <see cref="ErrorCode.IdempotencyWindowPassed"/>. Names the client's clock if a new request with a
-    /// right one could not have been refused.
+    /// Explains why a request was refused as <see cref="ErrorCode.IdempotencyWindowPassed"/>. Names the client's clock if a new
+    /// request with a correct clock could not have been refused.
     /// </summary>
     public string PassedDetail(ReadOnlyMemory<byte> request)
     {

@@ -28,14 +28,34 @@ internal enum RunStatus
 /// <summary>
 /// Starts a read, write or leadership transfer on a local replica. This node's own calls and forwarded requests both go through here.
 /// </summary>
-/// <remarks>The router owns this class and uses it only on STEP.</remarks>
-internal sealed class RequestRunner(
-    string nodeName, GroupWorker worker, KeyClock clock, SequenceRouting sequence, TableBudget tables, ApplyProbe probe)
+/// <remarks>Only the STEP thread may use this class. It is on the hot path.</remarks>
+internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, IRevisionGate gate, TableBudget tables)
 {
     public const string Busy = "the leader has too much waiting to be committed";
 
+    private readonly GroupWorker _worker = context.Worker;
+    private readonly LockWaits _lockWaits = new(context.NodeName, timeouts, context.Worker);
+    private readonly PacedWrites _paced = new(context.NodeName, timeouts, context.Worker);
+
     /// <summary>The free space on this node's disk. A leader refuses puts when too little is left.</summary>
     public DiskSpace Space { get; set; } = DiskSpace.Plenty;
+
+    /// <summary>Whether any write waits for a lock or a merge.</summary>
+    public bool HoldsWrites => !_lockWaits.IsEmpty || _paced.HasWaiting;
+
+    private string NodeName => context.NodeName;
+
+    public void OnTick(long now)
+    {
+        context.Claims.OnTick(now);
+        context.Probe.OnTick(now);
+    }
+
+    public void OnTurn(long now)
+    {
+        _paced.OnTurn(now);
+        _lockWaits.OnTurn(now);
+    }
 
     /// <param name="request">The encoded request, which nobody may change afterwards.</param>
     /// <param name="knownLevel">The newest feature level supported by the node that received the request from its client.</param>
@@ -43,10 +63,10 @@ internal sealed class RequestRunner(
         long now, GroupId group, KvOperation operation, KvConsistency consistency, ReadOnlyMemory<byte> request, Attempt attempt,
         byte knownLevel = FeatureLevel.Newest)
     {
-        RaftGroup? replica = worker.Find(group);
+        RaftGroup? replica = _worker.Find(group);
         attempt.IsScan = Attempt.Scans(operation);
         if (operation == KvOperation.EtcdList && attempt.Barrier is { IsExact: true } && HasState(replica))
-            attempt.BeginPiggybacks(now, worker);
+            attempt.BeginPiggybacks(now);
         if (attempt.Barrier is { } barrier) return TryReadAt(now, replica, barrier.Watermark, attempt);
         if (consistency == KvConsistency.Stale) return TryReadAsIs(now, replica, attempt);
         if (replica is not { Role: Role.Leader }) return RunStatus.NotHere;
@@ -61,17 +81,17 @@ internal sealed class RequestRunner(
         {
             attempt.IsTxnStep = operation is KvOperation.Prepare or KvOperation.Finish or KvOperation.Resolve;
             attempt.ReportsCongestion = attempt.IsTxnStep || operation == KvOperation.Admit;
-            if (attempt.ReportsCongestion) probe.OnStep(now, group);
+            if (attempt.ReportsCongestion) context.Probe.OnStep(now, group);
             if (tables.Admit(now, group, operation, request, attempt) is { } full) return Refuse(attempt, full);
             RunStatus status = TryPropose(now, group, operation, request, attempt, knownLevel);
             if (status == RunStatus.HandingOver) attempt.PendingLeases?.Dispose();
             return status;
         }
 
-        if (info.Kind == OperationKind.LeaderRead) attempt.TimeMillis = worker.TimeMillisOf(now, group);
+        if (info.Kind == OperationKind.LeaderRead) attempt.TimeMillis = _worker.TimeMillisOf(now, group);
         bool leads = info.Kind == OperationKind.Handover
-            ? worker.TryTransfer(now, group, new NodeId(KvRequest.NumberOf(KvRequest.Decode(request))), attempt)
-            : worker.TryRead(now, group, attempt, consistency == KvConsistency.Lease);
+            ? _worker.TryTransfer(now, group, new NodeId(KvRequest.NumberOf(KvRequest.Decode(request))), attempt)
+            : _worker.TryRead(now, group, attempt, consistency == KvConsistency.Lease);
         Invariant.Holds(leads, $"{group} is not led here");
         return RunStatus.Begun;
     }
@@ -86,29 +106,25 @@ internal sealed class RequestRunner(
     public KvResponse? AdaptToFirstRelease(ref ReadOnlyMemory<byte> request, GroupId group, string oldNode)
     {
         if (KvRequest.IsNewerThanFirstRelease(request))
-            return KvResponse.Fail(ErrorCode.UpgradeUnfinished, $"{oldNode} still runs the first release", nodeName, group);
+            return KvResponse.Fail(ErrorCode.UpgradeUnfinished, $"{oldNode} still runs the first release", NodeName, group);
         request = KvRequest.WithoutNotes(request);
-        return clock.RefusalOf(request) is { } refusal ? refusal with { Group = group } : null;
+        return context.KeyClock.RefusalOf(request) is { } refusal ? refusal with { Group = group } : null;
     }
 
     private RunStatus TryReadAsIs(long now, RaftGroup? replica, Attempt attempt)
     {
         if (!HasState(replica)) return RunStatus.NotHere;
-        attempt.AgeMicros = worker.AgeMicros(now, replica!.Group);
-        worker.ReadAsIs(now, replica.Group, attempt, attempt.MinIndex);
+        attempt.AgeMicros = _worker.AgeMicros(now, replica!.Group);
+        _worker.ReadAsIs(now, replica.Group, attempt, attempt.MinIndex);
         return RunStatus.Begun;
     }
 
     private RunStatus TryReadAt(long now, RaftGroup? replica, ulong watermark, Attempt attempt)
     {
-        if (!HasState(replica) || worker.MachineOf(replica!.Group) is not KvStateMachine machine) return RunStatus.NotHere;
+        if (!HasState(replica) || _worker.MachineOf(replica!.Group) is not KvStateMachine machine) return RunStatus.NotHere;
         if (machine.CommittedRevision < watermark && machine.MergeStage != MergeStage.Sealed)
-        {
-            if (replica.Role == Role.Leader) sequence.Gate.Require(replica, watermark);
-            else sequence.CatchUp.CatchUp(now, machine, watermark);
-        }
-
-        worker.ReadAsleep(now, replica.Group, attempt);
+            gate.Require(now, replica, machine, watermark);
+        _worker.ReadAsleep(now, replica.Group, attempt);
         return RunStatus.Begun;
     }
 
@@ -116,76 +132,76 @@ internal sealed class RequestRunner(
         long now, KvStateMachine shard, KvOperation operation, ReadOnlyMemory<byte> request, Attempt attempt, byte level)
     {
         GroupId group = shard.Group;
-        if (attempt.IsTxnStep && sequence.Claims.BlockerOf(now, shard, KvRequest.Decode(request)) is { } blocker)
+        if (attempt.IsTxnStep && context.Claims.BlockerOf(now, shard, KvRequest.Decode(request)) is { } blocker)
             return RefuseAsLocked(attempt, group, blocker);
-        attempt.MayHaveClaim = sequence.Claims.HasAny(group);
+        attempt.MayHaveClaim = context.Claims.HasAny(group);
         uint count = operation is KvOperation.Batch or KvOperation.Finish ? KvRequest.Decode(request).RevisionCount : 1;
-        long waitsUntil = attempt.IsTxnStep ? now : now + sequence.Waits.WaitMicros;
-        if (!attempt.MayHaveClaim || sequence.Claims.HolderOf(shard, request, waitsUntil) is not { } holder)
+        long waitsUntil = attempt.IsTxnStep ? now : now + timeouts.LockWaitMicros;
+        if (!attempt.MayHaveClaim || context.Claims.HolderOf(shard, request, waitsUntil) is not { } holder)
             return EnterGate(group, attempt, request, level, count);
 
         // The step of a transaction does not wait here, because its coordinator must decide whether to release the locks in other shards.
-        bool waits = !attempt.IsTxnStep && sequence.Waits.TryAdd(now, group, holder, attempt, Later(group, attempt, request, level, count));
+        bool waits = !attempt.IsTxnStep && _lockWaits.TryAdd(now, group, holder, attempt, Later(group, attempt, request, level, count));
         return waits ? RunStatus.Waiting : RefuseAsLocked(attempt, group, holder);
     }
 
     private RunStatus AwaitMerge(long now, GroupId group, KvOperation operation, ReadOnlyMemory<byte> write, Attempt attempt, byte level) =>
-        sequence.Paced.TryAdd(now, group, attempt, write.Length, (at, shard) => TryReserve(at, shard, operation, write, attempt, level))
+        _paced.TryAdd(now, group, attempt, write.Length, (at, shard) => TryReserve(at, shard, operation, write, attempt, level))
             ? RunStatus.Waiting
-            : Refuse(attempt, new Conflict(ConflictKind.Sealed).ToResponse(nodeName, group));
+            : Refuse(attempt, new Conflict(ConflictKind.Sealed).ToResponse(NodeName, group));
 
     private RunStatus EnterGate(GroupId group, Attempt attempt, ReadOnlyMemory<byte> request, byte level, uint count) =>
-        sequence.Gate.TryAdd(group, attempt, request, level, count)
+        gate.TryAdd(group, attempt, request, level, count)
             ? RunStatus.Waiting
-            : Refuse(attempt, new Conflict(ConflictKind.NoSequencer).ToResponse(nodeName, group));
+            : Refuse(attempt, new Conflict(ConflictKind.NoSequencer).ToResponse(NodeName, group));
 
     /// <summary>Creates the action that resumes a waiting write. Inline, its closure would be allocated for every write.</summary>
     private Action Later(GroupId group, Attempt attempt, ReadOnlyMemory<byte> request, byte level, uint count) =>
         () => EnterGate(group, attempt, request, level, count);
 
     private RunStatus RefuseAsLocked(Attempt attempt, GroupId group, TxnId holder) =>
-        Refuse(attempt, new Conflict(ConflictKind.Locked, holder).ToResponse(nodeName, group));
+        Refuse(attempt, new Conflict(ConflictKind.Locked, holder).ToResponse(NodeName, group));
 
     private RunStatus TryPropose(
         long now, GroupId group, KvOperation operation, ReadOnlyMemory<byte> request, Attempt attempt, byte knownLevel)
     {
-        if (!HasSpaceFor(request)) return Refuse(attempt, Space.Refusal(nodeName, group));
+        if (!HasSpaceFor(request)) return Refuse(attempt, Space.Refusal(NodeName, group));
         // Release 1.0 does not forward the idempotency window that the client chose, so its requests are logged at level 0, which means an
         // unknown window. At a higher level a missing window means the long default, and a retry could be applied after its real window had
         // passed.
-        byte level = Math.Min(worker.FeatureLevelOf(group), knownLevel);
+        byte level = Math.Min(_worker.FeatureLevelOf(group), knownLevel);
         if (level == FeatureLevel.First)
         {
             if (AdaptToFirstRelease(ref request, group, "a member of the shard") is { } refusal) return Refuse(attempt, refusal);
         }
-        else if (KvRequest.HasIdempotencyKey(request.Span) && clock.AheadMillis(request) is > 0 and var ahead)
+        else if (KvRequest.HasIdempotencyKey(request.Span) && context.KeyClock.AheadMillis(request) is > 0 and var ahead)
         {
             request = KvRequest.WithKeyAhead(request, ahead);
         }
 
-        if (operation == KvOperation.Merge && level < FeatureLevel.WithUniqueLeases)
+        if (operation == KvOperation.Merge && level < FeatureLevel.WithMerges)
             return Refuse(
-                attempt, KvResponse.Fail(ErrorCode.UpgradeUnfinished, "a member of the shard runs an older release", nodeName, group));
+                attempt, KvResponse.Fail(ErrorCode.UpgradeUnfinished, "a member of the shard runs an older release", NodeName, group));
 
         // The sealed shard would refuse the entry too. But its replica may be deleted first, and leave the write's outcome unknown.
-        KvStateMachine? shard = worker.MachineOf(group) as KvStateMachine;
+        KvStateMachine? shard = _worker.MachineOf(group) as KvStateMachine;
         if (shard is { MergeStage: MergeStage.Sealed } && !OperationInfo.PassesSeal(operation))
-            return Refuse(attempt, new Conflict(ConflictKind.Sealed).ToResponse(nodeName, group));
+            return Refuse(attempt, new Conflict(ConflictKind.Sealed).ToResponse(NodeName, group));
         if (shard is { IsSequenced: true } && OperationInfo.Of(operation).NeedsRevision)
         {
             // A leader takes no proposals during a leadership transfer, so reserving a revision now would waste it.
-            if (worker.TransferTargetOf(group) is not null) return RunStatus.HandingOver;
-            return sequence.Paced.TryPass(now, shard, operation, request.Length)
+            if (_worker.TransferTargetOf(group) is not null) return RunStatus.HandingOver;
+            return _paced.TryPass(now, shard, operation, request.Length)
                 ? TryReserve(now, shard, operation, request, attempt, level)
                 : AwaitMerge(now, group, operation, request, attempt, level);
         }
 
-        (ProposeStatus status, LogIndex index, _) = worker.Propose(now, group, level, request, attempt);
-        if (status == ProposeStatus.Appended) attempt.Proposal = new Proposal(group, worker.Find(group)!.Replica, index);
+        (ProposeStatus status, LogIndex index, _) = _worker.Propose(now, group, level, request, attempt);
+        if (status == ProposeStatus.Appended) attempt.Proposal = new Proposal(group, _worker.Find(group)!.Replica, index);
         return status switch
         {
             ProposeStatus.Appended => RunStatus.Begun,
-            ProposeStatus.Busy => Refuse(attempt, KvResponse.Fail(ErrorCode.Overloaded, Busy, nodeName, group)),
+            ProposeStatus.Busy => Refuse(attempt, KvResponse.Fail(ErrorCode.Overloaded, Busy, NodeName, group)),
             ProposeStatus.NotLeader => RunStatus.HandingOver,
             _ => throw new InvariantViolatedException($"{group}: a proposal ended with {status}"),
         };

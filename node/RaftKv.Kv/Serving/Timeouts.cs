@@ -1,0 +1,136 @@
+namespace RaftKv.Kv;
+
+/// <summary>Names every duration that the request path derives from the router's two options and the network's round trip.</summary>
+/// <param name="retryMicros">The timeout of an attempt on a fast network.</param>
+/// <param name="leaderlessMicros">The time that an election may take.</param>
+/// <param name="roundTripMicros">Returns the current round trip. A duration that depends on it must not be stored.</param>
+internal sealed class Timeouts(long retryMicros, long leaderlessMicros, Func<long> roundTripMicros)
+{
+    // These durations apply while a replica serves a request.
+
+    /// <summary>A leader holds a write this long for a lock or a merge, so that it answers before the attempt times out.</summary>
+    public long LockWaitMicros => retryMicros / 2;
+
+    /// <summary>A write needs this much time left to be held, so that its node learns in time that nothing was applied.</summary>
+    public long MinTimeToHoldMicros => 2 * LockWaitMicros;
+
+    /// <summary>A claim on locked keys lapses if its write does not return within this time, because it blocks transactions.</summary>
+    public long ClaimMicros => retryMicros / 2;
+
+    /// <summary>An unapplied lease counts against the limits for at most this long, because a leader may lose track of it.</summary>
+    public long PendingLeaseMicros => 5 * leaderlessMicros;
+
+    /// <summary>A node is congested if its queues delay work by this much, which is well before attempts time out.</summary>
+    public long CongestedMicros => retryMicros / 5;
+
+    // These durations apply while the router looks for a replica that answers.
+
+    /// <summary>An attempt times out after this long. That allows for the four round trips of a forwarded write, and two more.</summary>
+    public long AttemptMicros => Math.Max(retryMicros, 6 * roundTripMicros());
+
+    /// <summary>The network alone takes this long for a forwarded write, so a shorter silence says nothing about the leader.</summary>
+    public long WriteNetworkMicros => 4 * roundTripMicros();
+
+    /// <summary>A follower gets only this long to reach a read revision, because it may lag and the leader can serve the read.</summary>
+    public long FollowerAttemptMicros => retryMicros / 10;
+
+    /// <summary>A scan is not repeated elsewhere for this long, because it may only be queued behind other scans.</summary>
+    public long QueuedScanMicros => retryMicros;
+
+    /// <summary>A follower that is this far behind gets no linearizable read, because the attempt would time out.</summary>
+    public long MaxFollowerAgeMicros => retryMicros;
+
+    /// <summary>Inquiries about one forwarded write are this far apart, so that each can be answered before the next.</summary>
+    public long InquiryMicros => retryMicros;
+
+    /// <summary>A call waits this long for an election. After that, the shard may have moved, and any node is asked.</summary>
+    public long LeaderWaitMicros => leaderlessMicros;
+
+    /// <summary>A node reports that it has no leader only after this long, so that a leadership transfer is no outage.</summary>
+    public long LeaderlessGraceMicros => leaderlessMicros / 5;
+
+    /// <summary>A forwarded write waits this long for a node without heartbeats, because giving up leaves its outcome unknown.</summary>
+    public long SilentTargetMicros => 2 * leaderlessMicros;
+
+    /// <summary>A shard that has had no leader for this long counts as unavailable. The time allows for one failed election.</summary>
+    public long UnavailableMicros => 5 * leaderlessMicros;
+
+    // These durations apply to revisions from the sequencer.
+
+    /// <summary>Writes wait at least this long for the sequencer, so that they outlast its election.</summary>
+    public long SequencerAnswerMicros => leaderlessMicros;
+
+    /// <summary>A request to the sequencer is resent this soon, because all writes of the node wait for it.</summary>
+    public long SequencerResendMicros => retryMicros / 10;
+
+    /// <summary>The network may add this much to a request to the sequencer: two round trips, and one more as a margin.</summary>
+    public long SequencerNetworkMicros => 3 * roundTripMicros();
+
+    /// <summary>A node asks again for the next watermarks after this long, because its request or the update may be lost.</summary>
+    public long WatermarkResendMicros => retryMicros / 2;
+
+    /// <summary>A node that lacks some shards trusts its watermarks this long, because it does not see their writes.</summary>
+    public long WatermarkCacheMicros => retryMicros / 5;
+
+    /// <summary>A follower's request for its leader's commit index gets one attempt, because the next read asks again.</summary>
+    public long CatchUpMicros => retryMicros;
+
+    /// <summary>A serializable read waits this long for its read revision. That allows one retry, as when a replica has moved.</summary>
+    public long SerializableWaitMicros => 2 * retryMicros;
+
+    /// <summary>After a serializable read has waited in vain, those of its shard skip the wait for this long.</summary>
+    public long SerializableOutageMicros => 2 * SerializableWaitMicros;
+
+    // These durations apply to cross-shard plans.
+
+    /// <summary>A transaction's step is not overdue before this time, because its first attempt is still running.</summary>
+    public long MinOverdueStepMicros => retryMicros;
+
+    /// <summary>A busy shard's step is expected to take at most this long, which bounds the timeouts that follow from it.</summary>
+    public long MaxBusyStepMicros => 2 * leaderlessMicros;
+
+    /// <summary>A queued transaction gives up at most this long before its deadline, because it could no longer commit.</summary>
+    public long CommitMarginMicros => retryMicros;
+
+    /// <summary>A shard leaves a transaction to its coordinator for this long, because the coordinator may await an election.</summary>
+    public long ResolveMicros => leaderlessMicros;
+
+    /// <summary>A transaction is reported as stuck after this long, when its shard has had time to resolve it too.</summary>
+    public long StuckTxnMicros => 2 * ResolveMicros;
+
+    /// <summary>Confirmed decisions gather this long for one log entry. They must be gone before their shard resends them.</summary>
+    public long ForgetDelayMicros => leaderlessMicros / 5;
+
+    /// <summary>A large batch of expired leases holds up the next one for at most this long, because its shards may be down.</summary>
+    public long LargeBatchTurnMicros => leaderlessMicros;
+
+    /// <summary>Each piece of a large revision gets this long, so that a slow node can finish the revision too.</summary>
+    public long ChangesPieceMicros => 3 * leaderlessMicros;
+
+    // These durations apply to merges.
+
+    /// <summary>A merge counts its time in rounds of this length, each of which fits a whole transaction.</summary>
+    public long MergeRoundMicros => Draining.RoundMicros(leaderlessMicros, roundTripMicros());
+
+    /// <summary>Writes are not paced after this long without a step. A merge whose other shard has no quorum must not stop them.</summary>
+    public long PaceLapseMicros => MergeRoundMicros;
+
+    /// <summary>A merge is given up if its source stays sealed for this long, because the source's clients are waiting.</summary>
+    public long MaxSealMicros => 5 * MergeRoundMicros;
+
+    /// <summary>A merge is given up if its shards have not drained after this long, because draining delays new transactions.</summary>
+    public long MaxDrainMicros => 56 * MergeRoundMicros;
+
+    /// <summary>A merge is given up if its steps fail for this long, and nothing is copied meanwhile.</summary>
+    public long MaxMergeFailingMicros => 120 * MergeRoundMicros;
+
+    /// <summary>Returns until when a leader may hold a write for a lock or a merge, or null if the write's deadline is too near.</summary>
+    public long? EndOfHold(long now, long deadlineMicros) => deadlineMicros - now < MinTimeToHoldMicros ? null : now + LockWaitMicros;
+
+    /// <summary>Returns the first timeout of work that no client waits for. It allows for two elections or two attempts.</summary>
+    /// <param name="busyMicros">The time that the busiest shard has lately taken for a step.</param>
+    public long BackgroundMicros(long busyMicros) => 2 * Math.Max(leaderlessMicros, BusyAttemptMicros(busyMicros));
+
+    /// <summary>Returns the timeout of an attempt at a leader that has lately taken this long. A retry would add to its load.</summary>
+    public long BusyAttemptMicros(long busyMicros) => Math.Max(AttemptMicros, 2 * busyMicros);
+}
