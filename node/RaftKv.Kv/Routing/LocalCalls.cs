@@ -28,7 +28,8 @@ internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunne
         if (status == RunStatus.NotHere) return false;
         if (status is RunStatus.Begun or RunStatus.Waiting) router.Load.Count(group, call.Operation, call.Request);
         if (status == RunStatus.Begun) call.OnSent(attempt.Proposal);
-        call.Become(status == RunStatus.HandingOver ? CallState.WaitingForLeader : CallState.Local);
+        if (status == RunStatus.HandingOver) call.WaitToRetry(RetryReason.LeadershipTransfer);
+        else call.Become(CallState.Local);
         return true;
     }
 

@@ -168,7 +168,7 @@ public sealed class Router : IRouter
             call.ImmediateRetries = 0;
             if (call.State == CallState.WaitingForMap) OnAnswer(now, call, call.DeferredAnswer!);
             else if (_deadlines.IsDue(now, call)) _deadlines.Expire(now, call, MustAwaitReopening(call));
-            else if (Sequence.Serializable.TryGiveUp(now, call) || call.State == CallState.WaitingForLeader) Route(now, call);
+            else if (Sequence.Serializable.TryGiveUp(now, call) || call.State == CallState.WaitingToRetry) Route(now, call);
             else if (call.State is CallState.Local or CallState.Forwarded && HasTimedOut(now, call)) OnTimeout(now, call);
         }
 
@@ -291,7 +291,7 @@ public sealed class Router : IRouter
         call.BeginAttempt(shard);
         if (MustAwaitReopening(call))
         {
-            call.Become(CallState.WaitingForLeader);
+            call.WaitToRetry(RetryReason.Reopening);
             return;
         }
 
@@ -301,12 +301,12 @@ public sealed class Router : IRouter
     }
 
     /// <summary>
-    /// Retries a call that waits for a leader, unless its deadline has passed. The leader would ignore a write sent that late. Without an
+    /// Retries a call that is waiting to retry, unless its deadline has passed. The leader would ignore a write sent that late. Without an
     /// answer, this node would then have to tell the client "outcome unknown" instead of "not applied".
     /// </summary>
     private void Resume(long now, KvCall call)
     {
-        if (call.State == CallState.WaitingForLeader && now < call.DeadlineMicros) Route(now, call);
+        if (call.State == CallState.WaitingToRetry && now < call.DeadlineMicros) Route(now, call);
     }
 
     private void RetryNotApplied(long now, KvCall call)
@@ -325,12 +325,12 @@ public sealed class Router : IRouter
     private void RetryLocked(long now, KvCall call)
     {
         if (call.DeadlineMicros - now > Timeouts.MinTimeToHoldMicros && call.ImmediateRetries++ == 0) Route(now, call);
-        else PauseBriefly(now, call);
+        else PauseBriefly(now, call, RetryReason.Locked);
     }
 
-    private void PauseBriefly(long now, KvCall call)
+    private void PauseBriefly(long now, KvCall call, RetryReason reason)
     {
-        call.Become(CallState.WaitingForLeader);
+        call.WaitToRetry(reason);
         _pausedBriefly.Add(call);
         _worker.WakeAt(now + ShortPauseMicros);
     }
@@ -370,7 +370,7 @@ public sealed class Router : IRouter
         }
         else if (!call.HasReadRevision && OwnWrites.IsTooOld(call, response))
         {
-            call.Become(CallState.WaitingForLeader);
+            call.WaitToRetry(RetryReason.ReplicaLags);
             if (_ownWrites.TryAskAgain(call, from)) Resume(now, call);
         }
         else
@@ -389,13 +389,13 @@ public sealed class Router : IRouter
     private void OnNotLeader(long now, KvCall call, NodeId from, NodeId hint)
     {
         call.Certainty.OnNotApplied();
-        call.Become(CallState.WaitingForLeader);
+        call.WaitToRetry(RetryReason.NoLeader);
         if (call.IsStaleRead) return;
         _leaders.OnHint(call.Group, hint);
         bool knowsNewLeader = _leaders.KnownLeaderOf(call.Group) is { } leader && leader != from;
         bool mustPoll = Map.HasController && !_leaders.HasReplica(call.Group);
         if (knowsNewLeader || (mustPoll && call.ImmediateRetries++ < MaxImmediateRetries)) Resume(now, call);
-        else if (mustPoll && now - call.AdmittedAt < YoungCallMicros) PauseBriefly(now, call);
+        else if (mustPoll && now - call.AdmittedAt < YoungCallMicros) PauseBriefly(now, call, RetryReason.NoLeader);
     }
 
     /// <summary>
@@ -417,7 +417,7 @@ public sealed class Router : IRouter
         // A stale read may have met a replica that has not applied a merge yet.
         bool hasLagged = call.IsStaleRead && response.Epoch.Version < call.RoutedVersion;
         if (response.Error is not null && (hasMoved || mayNeedPlan)) RetryNotApplied(now, call);
-        else if (response.Error is not null && hasLagged) PauseBriefly(now, call);
+        else if (response.Error is not null && hasLagged) PauseBriefly(now, call, RetryReason.ReplicaLags);
         else call.TryComplete(response);
     }
 
@@ -429,10 +429,14 @@ public sealed class Router : IRouter
     {
         call.OnConflict(response);
         ConflictKind kind = conflict.Kind;
+
+        // A transaction's coordinator must decide whether to wait, because it may hold locks in other shards.
+        bool mayWait = call.Operation is not (KvOperation.Prepare or KvOperation.Finish);
         if (kind == ConflictKind.Late && call.ImmediateRetries++ < MaxImmediateRetries) Route(now, call);
-        else if (kind is ConflictKind.Late or ConflictKind.NoSequencer) call.Become(CallState.WaitingForLeader);
-        else if (kind == ConflictKind.Locked && call.Operation is not (KvOperation.Prepare or KvOperation.Finish)) RetryLocked(now, call);
-        else if (kind == ConflictKind.Sealed && call.Operation is not (KvOperation.Prepare or KvOperation.Finish)) PauseBriefly(now, call);
+        else if (kind == ConflictKind.Late) call.WaitToRetry(RetryReason.LateRevision);
+        else if (kind == ConflictKind.NoSequencer) call.WaitToRetry(RetryReason.NoSequencer);
+        else if (kind == ConflictKind.Locked && mayWait) RetryLocked(now, call);
+        else if (kind == ConflictKind.Sealed && mayWait) PauseBriefly(now, call, RetryReason.Merging);
         else if (call is InternalCall) call.TryComplete(response);
         else if (!Map.TryReach(response.Group, response.Epoch)) call.WaitForMap(response);
         else if (!Map.HasOneSequence && kind is ConflictKind.Spread or ConflictKind.NoTicket) call.WaitForMap(response);

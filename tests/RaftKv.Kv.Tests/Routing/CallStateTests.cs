@@ -10,29 +10,29 @@ public sealed class CallStateTests
     [Theory]
     [InlineData("Forwarded", "Forwarded")]
     [InlineData("Local", "Forwarded")]
-    [InlineData("WaitingForLeader", "Local")]
+    [InlineData("WaitingToRetry", "Local")]
     [InlineData("WaitingForRevision", "Local")]
-    [InlineData("WaitingForRevision", "WaitingForLeader")]
+    [InlineData("WaitingForRevision", "WaitingToRetry")]
     [InlineData("CrossShard", "Routing")]
     [InlineData("CrossShard", "CrossShard")]
     [InlineData("Routing", "WaitingForMap")]
     public void An_illegal_transition_is_a_broken_invariant(string from, string to)
     {
         TestCall call = NewCall(KvOperation.Get);
-        call.Become(Enum.Parse<CallState>(from));
-        var broken = Assert.Throws<InvariantViolatedException>(() => call.Become(Enum.Parse<CallState>(to)));
+        Become(call, from);
+        var broken = Assert.Throws<InvariantViolatedException>(() => Become(call, to));
         Assert.Contains($"from {from} to {to}", broken.Message, StringComparison.Ordinal);
     }
 
     [Theory]
-    [InlineData("Local", "WaitingForLeader")]
-    [InlineData("Forwarded", "WaitingForLeader")]
+    [InlineData("Local", "WaitingToRetry")]
+    [InlineData("Forwarded", "WaitingToRetry")]
     [InlineData("WaitingForRevision", "WaitingForRevision")]
     [InlineData("CrossShard", "CrossShard")]
     public void A_dropped_read_is_retried_unless_something_else_will_resume_it(string before, string after)
     {
         TestCall call = NewCall(KvOperation.Get);
-        call.Become(Enum.Parse<CallState>(before));
+        Become(call, before);
         call.OnReadDropped();
         Assert.Equal(after, call.State.ToString());
     }
@@ -63,6 +63,21 @@ public sealed class CallStateTests
         call.TryComplete(KvResponse.Fail(ErrorCode.Find(answered)!, ""));
         Assert.Equal(reported, call.Ended.Error?.Code);
     }
+
+    [Fact]
+    public void A_call_has_a_reason_exactly_while_it_waits_to_retry()
+    {
+        TestCall call = NewCall(KvOperation.Get);
+        Assert.Throws<InvariantViolatedException>(() => call.Become(CallState.WaitingToRetry));
+        call.Become(CallState.Local);
+        call.OnReadDropped();
+        Assert.Equal(RetryReason.ReadDropped, call.WaitReason);
+        call.BeginAttempt(s_shard);
+        Assert.Null(call.WaitReason);
+    }
+
+    private static void Become(TestCall call, string state) =>
+        call.Become(Enum.Parse<CallState>(state), state == nameof(CallState.WaitingToRetry) ? RetryReason.NoLeader : null);
 
     private static TestCall NewCall(KvOperation operation) => new(new KvRequest(operation, "k"u8.ToArray()), 1);
 

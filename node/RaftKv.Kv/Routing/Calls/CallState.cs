@@ -12,8 +12,8 @@ internal enum CallState : byte
     /// <summary>The router is choosing where the next attempt goes. A call starts here and never waits here.</summary>
     Routing,
 
-    /// <summary>No leader can take the call now. The router retries after a pause, or as soon as it learns of a new leader.</summary>
-    WaitingForLeader,
+    /// <summary>The call has met a <see cref="RetryReason"/>. The router retries after a pause, or when it learns of a leader.</summary>
+    WaitingToRetry,
 
     /// <summary>The call is a read that waits for the sequencer to supply its read revision.</summary>
     WaitingForRevision,
@@ -41,9 +41,9 @@ internal static class CallTransitions
         // A call waits for a newer shard map only after a shard has answered it, so it cannot get there directly from Routing.
         Routing => to is not WaitingForMap,
 
-        // WaitingForLeader allows the same transitions as Local and Forwarded, because an attempt that was sent before the call began to
+        // WaitingToRetry allows the same transitions as Local and Forwarded, because an attempt that was sent before the call began to
         // wait may still be answered.
-        Local or Forwarded or WaitingForLeader => to is Routing or WaitingForLeader or WaitingForMap or CrossShard,
+        Local or Forwarded or WaitingToRetry => to is Routing or WaitingToRetry or WaitingForMap or CrossShard,
         WaitingForMap => to is Routing or WaitingForMap or CrossShard,
         WaitingForRevision => to is Routing,
         _ => false,

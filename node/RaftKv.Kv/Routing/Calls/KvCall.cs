@@ -92,6 +92,9 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
 
     internal CallState State { get; private set; }
 
+    /// <summary>Why the call is waiting to retry. It is null in every other state.</summary>
+    internal RetryReason? WaitReason { get; private set; }
+
     internal ref WriteCertainty Certainty => ref _certainty;
 
     internal ref AttemptTimer Timer => ref _timer;
@@ -181,11 +184,14 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     };
 
     /// <summary>Changes the state. An illegal transition is a broken invariant and stops the process.</summary>
-    internal void Become(CallState next)
+    internal void Become(CallState next, RetryReason? reason = null)
     {
-        Invariant.Holds(State.CanBecome(next), $"a {Operation} cannot go from {State} to {next}");
-        State = next;
+        Invariant.Holds(State.CanBecome(next), $"a {Operation} cannot go from {State} to {next} (reason to wait: {reason ?? WaitReason})");
+        Invariant.Holds(reason.HasValue == (next == CallState.WaitingToRetry));
+        (State, WaitReason) = (next, reason);
     }
+
+    internal void WaitToRetry(RetryReason reason) => Become(CallState.WaitingToRetry, reason);
 
     /// <summary>Starts the next attempt. The outcome of the previous one becomes unknown, unless it was proved not to be applied.</summary>
     internal void BeginAttempt(ShardDescription shard)
@@ -225,7 +231,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <remarks>If the dropped attempt is an earlier one, the current attempt stays in flight and can still complete the call.</remarks>
     internal void OnReadDropped()
     {
-        if (State is CallState.Local or CallState.Forwarded) Become(CallState.WaitingForLeader);
+        if (State is CallState.Local or CallState.Forwarded) WaitToRetry(RetryReason.ReadDropped);
     }
 
     internal void WaitForMap(KvResponse answer)

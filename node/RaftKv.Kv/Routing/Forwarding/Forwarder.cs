@@ -46,7 +46,7 @@ internal sealed class Forwarder(
     {
         if (leaders.NodeToAsk(call, hasWaitedLong: now - call.AdmittedAt >= timeouts.LeaderWaitMicros) is not var (node, bootId))
         {
-            call.Become(CallState.WaitingForLeader);
+            call.WaitToRetry(RetryReason.NoLeader);
             return;
         }
 
@@ -173,7 +173,7 @@ internal sealed class Forwarder(
         }
 
         leaders.OnUnreachable(call.Group, node);
-        call.Become(CallState.WaitingForLeader);
+        call.WaitToRetry(RetryReason.LinkDown);
     }
 
     /// <summary>
@@ -207,7 +207,7 @@ internal sealed class Forwarder(
         /// </summary>
         public bool IsEndedBy(KvResponse answer) =>
             answer is { Error: null, Conflict: null, IsMisrouted: false } && !OwnWrites.IsTooOld(Call, answer)
-            && Call is { IsCompleted: false, State: CallState.Local or CallState.Forwarded or CallState.WaitingForLeader }
+            && Call is { IsCompleted: false, State: CallState.Local or CallState.Forwarded or CallState.WaitingToRetry }
             && (Call.Group, Call.RoutedVersion, Call.ReadRevision) == (Group, RoutedVersion, ReadRevision);
     }
 

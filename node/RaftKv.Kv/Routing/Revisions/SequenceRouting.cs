@@ -120,33 +120,37 @@ public sealed class SequenceRouting : IRevisionGate
     internal ulong WatermarkFor(ShardDescription shard, ulong readRevision, ulong horizon) =>
         Math.Min(Math.Max(readRevision, horizon), Watermarks.WatermarkOf(shard));
 
-    /// <summary>
-    /// Tells whether the read must be repeated with a read revision. It keeps an answer that only lacks one if the sequencer has said that
-    /// it has none to give yet.
-    /// </summary>
-    internal bool MustRereadAtRevision(KvCall call, KvResponse response) => !call.HasReadRevision && MayNeedRevision(call, response)
-        && (!call.Read.HasSequencerAnswered || (_map.HasOneSequence && response.IsFutureRevision));
+    /// <summary>Tells whether the read must be repeated with a read revision.</summary>
+    internal bool MustRereadAtRevision(KvCall call, KvResponse response) => !call.HasReadRevision && NeedOf(call, response) switch
+    {
+        RevisionNeed.Required => true,
+        RevisionNeed.IfAvailable => !call.Read.HasSequencerAnswered,
+        _ => false,
+    };
 
     /// <summary>
     /// Some reads are sent to a shard without asking the sequencer first. Returns true if the shard's response shows that the read may need
     /// a read revision from the sequencer. Any thread may call this.
     /// </summary>
-    internal bool MayNeedRevision(KvCall call, KvResponse response)
+    internal bool MayNeedRevision(KvCall call, KvResponse response) => NeedOf(call, response) != RevisionNeed.None;
+
+    private RevisionNeed NeedOf(KvCall call, KvResponse response)
     {
-        if (call.IsWrite) return false;
+        if (call.IsWrite) return RevisionNeed.None;
 
         // The client asked for a revision that this shard has not reached. The revision may still be valid, because another shard may have
         // written it. The read is therefore repeated after asking the sequencer for the cluster's newest revision.
-        if (_map.HasOneSequence && response.IsFutureRevision) return true;
+        if (_map.HasOneSequence && response.IsFutureRevision) return RevisionNeed.Required;
 #if MUTANTS
-        if (Mutants.On(Mutant.ReadMissesAdoption)) return false;
+        if (Mutants.On(Mutant.ReadMissesAdoption)) return RevisionNeed.None;
 #endif
 
         // Once a cluster starts to use the sequencer, linearizable etcd reads need a read revision. If this node had not yet learned of
         // that change, it sent the read without a read revision, and must repeat the read with one. The same holds for a read of a revision
         // that the shard has not reached.
-        return response.LacksReadRevision && _map.Current.Shards.Length > 1 && call is not InternalCall
+        bool hasMissedAdoption = response.LacksReadRevision && _map.Current.Shards.Length > 1 && call is not InternalCall
             && call.Operation != KvOperation.Changes && (call.NeedsReadRevision || response.IsFutureRevision);
+        return hasMissedAdoption ? RevisionNeed.IfAvailable : RevisionNeed.None;
     }
 
     /// <summary>Makes the call wait if it lacks a read revision that it needs. Returns true if it waits.</summary>
@@ -174,5 +178,15 @@ public sealed class SequenceRouting : IRevisionGate
         call.Read.OnSequencerAnswered(Newest);
         call.Become(CallState.Routing);
         _route(now, call);
+    }
+
+    /// <summary>Says whether a shard's answer shows that the read needs a read revision.</summary>
+    private enum RevisionNeed
+    {
+        None,
+
+        /// <summary>The answer stands only if the sequencer has said that it has no read revision to give yet.</summary>
+        IfAvailable,
+        Required,
     }
 }
