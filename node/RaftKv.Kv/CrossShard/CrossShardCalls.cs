@@ -138,7 +138,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
         return KvResponse.Fail(ErrorCode.Overloaded, detail, _host.Router.NodeName).Over(limit, needed);
     }
 
-    private async Pending<bool> RunAsync(KvCall call, Conflict? conflict)
+    private async Pending RunAsync(KvCall call, Conflict? conflict)
     {
         using PlanCalls calls = new(_host, call.DeadlineMicros, call);
         KvRequest request = KvRequest.Decode(call.Request);
@@ -170,24 +170,16 @@ public sealed class CrossShardCalls : ICrossShardCalls
         _reads.Leave(call);
         bool hasTxnItems = answer.Items.Length > 0 && request.Operation is KvOperation.Txn or KvOperation.ReadTxn;
         call.TryComplete(hasTxnItems ? WithItemShards(answer, KvTxn.Decode(request.Value)) : answer);
-        return true;
     }
 
-    private async Pending<KvResponse> WriteAsync(PlanCalls calls, KvCall call, Conflict? conflict)
+    private Pending<KvResponse> WriteAsync(PlanCalls calls, KvCall call, Conflict? conflict)
     {
         TxnPlan plan = new(calls, _coordinator, call.Request, call.Hash)
         {
             Spread = conflict?.Spread ?? 0,
             NeedsFreshTickets = conflict?.Kind == ConflictKind.NoTicket,
         };
-        try
-        {
-            return await _deletes.RunAsync(call, plan);
-        }
-        finally
-        {
-            if (plan.HasUnknownAttempt) call.Certainty.OnUnknown();
-        }
+        return _deletes.RunAsync(call, plan);
     }
 
     /// <summary>

@@ -11,37 +11,71 @@ namespace RaftKv.Kv;
 /// Only a <see cref="PlanFailedException"/> is passed to the awaiting method. Any other exception is a bug, and propagates to the code that
 /// started or resumed the plan.
 /// </remarks>
-[AsyncMethodBuilder(typeof(PendingBuilder<>))]
-internal sealed class Pending<T> : INotifyCompletion
+internal abstract class Awaitable : INotifyCompletion
 {
     private Action? _continuations;
     private PlanFailedException? _failure;
-    private T _result = default!;
 
     public bool IsCompleted { get; private set; }
 
-    public Pending<T> GetAwaiter() => this;
-
-    public T GetResult() => _failure is null ? _result : throw _failure;
-
     public void OnCompleted(Action continuation) => _continuations += continuation;
 
-    /// <summary>Sets the result and runs the continuations. Later calls are ignored, so a result can race with a timeout.</summary>
-    public void Complete(T result, PlanFailedException? failure = null)
+    /// <summary>Ends the operation with the exception that its async method has thrown.</summary>
+    public void Fail(Exception exception)
+    {
+        _failure = exception as PlanFailedException;
+        if (_failure is null) ExceptionDispatchInfo.Throw(exception);
+        RunContinuations();
+    }
+
+    protected void RunContinuations()
     {
         if (IsCompleted) return;
         IsCompleted = true;
-        _result = result;
-        _failure = failure;
         Action? continuations = _continuations;
         _continuations = null;
         continuations?.Invoke();
     }
+
+    protected void ThrowIfFailed()
+    {
+        if (_failure is not null) throw _failure;
+    }
 }
 
-/// <summary>Combines several <see cref="Pending{T}"/> results.</summary>
-internal static class Pending
+/// <summary>An operation of a plan that has a result.</summary>
+[AsyncMethodBuilder(typeof(PendingBuilder<>))]
+internal sealed class Pending<T> : Awaitable
 {
+    private T _result = default!;
+
+    public Pending<T> GetAwaiter() => this;
+
+    public T GetResult()
+    {
+        ThrowIfFailed();
+        return _result;
+    }
+
+    /// <summary>Sets the result and runs the continuations. Later calls are ignored, so a result can race with a timeout.</summary>
+    public void Complete(T result)
+    {
+        if (!IsCompleted) _result = result;
+        RunContinuations();
+    }
+}
+
+/// <summary>An operation of a plan that has no result, or a signal from one plan to another.</summary>
+[AsyncMethodBuilder(typeof(PendingBuilder))]
+internal sealed class Pending : Awaitable
+{
+    public Pending GetAwaiter() => this;
+
+    public void GetResult() => ThrowIfFailed();
+
+    /// <summary>Runs the continuations. Later calls are ignored.</summary>
+    public void Complete() => RunContinuations();
+
     /// <summary>
     /// Starts all operations by enumerating them, and then awaits them in order. It throws at the first failed one, without waiting for the
     /// rest.
@@ -59,38 +93,4 @@ internal static class Pending
 internal sealed class PlanFailedException(KvResponse answer) : Exception(answer.Detail)
 {
     public KvResponse Answer => answer;
-}
-
-/// <summary>Lets an async method return a <see cref="Pending{T}"/>. Only the compiler calls it.</summary>
-internal sealed class PendingBuilder<T>
-{
-    private Action? _moveNext;
-
-    public Pending<T> Task { get; } = new();
-
-    public static PendingBuilder<T> Create() => new();
-
-    /// <summary>Starts the async method. Its state machine is boxed first, so that every continuation resumes the same copy.</summary>
-    public void Start<TMachine>(ref TMachine machine)
-        where TMachine : IAsyncStateMachine
-    {
-        _moveNext = ((IAsyncStateMachine)machine).MoveNext;
-        _moveNext();
-    }
-
-    public void SetStateMachine(IAsyncStateMachine machine) => _moveNext = machine.MoveNext;
-
-    public void SetResult(T result) => Task.Complete(result);
-
-    public void SetException(Exception exception)
-    {
-        if (exception is not PlanFailedException failure) ExceptionDispatchInfo.Throw(exception);
-        else Task.Complete(default!, failure);
-    }
-
-    public void AwaitOnCompleted<TAwaiter, TMachine>(ref TAwaiter awaiter, ref TMachine _)
-        where TAwaiter : INotifyCompletion => awaiter.OnCompleted(_moveNext!);
-
-    public void AwaitUnsafeOnCompleted<TAwaiter, TMachine>(ref TAwaiter awaiter, ref TMachine _)
-        where TAwaiter : INotifyCompletion => awaiter.OnCompleted(_moveNext!);
 }

@@ -73,6 +73,13 @@ internal sealed class PlanHost
         return pending;
     }
 
+    public Pending PauseAsync(long micros)
+    {
+        Pending pause = new();
+        Schedule(Now + micros, pause.Complete);
+        return pause;
+    }
+
     public void Schedule(long atMicros, Action action)
     {
         _timers.Enqueue(action, (atMicros, _order++));

@@ -191,14 +191,13 @@ public sealed class AdmissionWindowTests
         _ = StartAsync();
         return refusal;
 
-        async Pending<bool> StartAsync()
+        async Pending StartAsync()
         {
-            if (await refusal is not null) return false;
+            if (await refusal is not null) return;
             Pending<KvResponse> step = new();
             _started.Add(name);
             _steps.Enqueue(step);
             await Window.Track(shard, step);
-            return true;
         }
     }
 

@@ -64,7 +64,7 @@ public sealed class KeyQueuesTests
 
     private Queued Enqueue(UsedRange used, long deadlineMicros = TimeoutMicros)
     {
-        Pending<bool> finished = new();
+        Pending finished = new();
         Pending<bool> turn = _rig.Coordinator.Queues.AwaitTurnAsync([used], deadlineMicros, finished);
         _rig.Advance(0);
         return new Queued(turn, finished);
@@ -72,9 +72,9 @@ public sealed class KeyQueuesTests
 
     private void Finish(Queued transaction)
     {
-        transaction.Finished.Complete(true);
+        transaction.Finished.Complete();
         _rig.Advance(0);
     }
 
-    private sealed record Queued(Pending<bool> Turn, Pending<bool> Finished);
+    private sealed record Queued(Pending<bool> Turn, Pending Finished);
 }

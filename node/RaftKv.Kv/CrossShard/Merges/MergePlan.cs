@@ -54,7 +54,7 @@ public sealed class MergePlan
 
     public void Stop() => _isStopped = true;
 
-    private async Pending<MergePhase> RunAsync(Action onAbsorbed)
+    private async Pending RunAsync(Action onAbsorbed)
     {
         for (long advancedAt = _host.Now; !_isStopped && Phase < MergePhase.Released;)
         {
@@ -70,11 +70,10 @@ public sealed class MergePlan
                 if (_host.Now - advancedAt >= Timeouts.MaxMergeFailingMicros) GiveUp($"its steps keep failing: {failure.Message}");
             }
 
-            if (Phase == before) await PauseAsync(Phase < MergePhase.Switching ? LongPauseMicros : ShortPauseMicros);
+            if (Phase == before) await _host.PauseAsync(Phase < MergePhase.Switching ? LongPauseMicros : ShortPauseMicros);
         }
 
         if (Phase == MergePhase.Absorbed) onAbsorbed();
-        return Phase;
     }
 
     /// <summary>Does the work of the current phase, and returns the next one. A phase that returns itself or fails is repeated.</summary>
@@ -138,7 +137,7 @@ public sealed class MergePlan
             AnswerOf(_merge.Target, response);
 
             // The target has a part. Absorb is large, so Drain waits for the part to end.
-            do await PauseAsync(ShortPauseMicros);
+            do await _host.PauseAsync(ShortPauseMicros);
             while (!(await AskAsync(_merge.Target, MergeStepKind.Drain)).IsDone);
         }
     }
@@ -154,7 +153,7 @@ public sealed class MergePlan
         if (Raft.Mutants.On(Raft.Mutant.SourceReleasedFirst))
         {
             await SendAsync(_merge.Source, release);
-            await PauseAsync(Timeouts.MergeRoundMicros);
+            await _host.PauseAsync(Timeouts.MergeRoundMicros);
         }
 #endif
         KvResponse target = await SendAsync(_merge.Target, release);
@@ -223,8 +222,6 @@ public sealed class MergePlan
         (Phase, _enteredAt) = (phase, _host.Now);
         if (phase == MergePhase.Draining) RenewDrains();
     }
-
-    private Pending<bool> PauseAsync(long micros) => _host.TimeoutAt(_host.Now + micros);
 
     private MergePhase GiveUp(string obstacle)
     {

@@ -68,7 +68,7 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
         foreach (KeptDecision kept in shard.Unfinished.Decisions)
         {
             Job job = Track(now, new JobKey(shard.Group, kept.Id, IsDecision: true), homeHash: null);
-            if (job.IsDue(now, timeoutMicros)) job.Run(TxnPlan.CommitAsync(host.BackgroundCalls(job.Failures), kept, shardHash));
+            if (job.IsDue(now, timeoutMicros)) job.Run(TxnAttempt.CommitAsync(host.BackgroundCalls(job.Failures), kept, shardHash));
         }
     }
 

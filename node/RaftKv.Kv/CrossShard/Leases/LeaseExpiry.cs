@@ -89,15 +89,15 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
         if (batch.Count > 0) _ = EndBatchAsync(batch);
     }
 
-    private async Pending<bool> EndBatchAsync(List<LeaseTicket> batch)
+    private async Pending EndBatchAsync(List<LeaseTicket> batch)
     {
         ulong spread = batch.Aggregate(0UL, static (bits, due) => bits | due.Spread);
         ShardDescription[] shards = _batchShards = ShardsOf(spread);
         foreach (LeaseTicket due in batch) _ending.Add(due.Lease.Id);
-        Pending<bool> hasRun = new();
+        Pending hasRun = new();
         if (batch.Count >= LargeBatch) await AwaitTurnAsync(hasRun);
         KvResponse? answer = await RunAsync(LeaseBatch.Of(batch).ToRequest(), batch[0].Lease.Home, spread);
-        hasRun.Complete(true);
+        hasRun.Complete();
         if (_batchShards == shards) _batchShards = null;
 
         // If a batch fails as a whole, one of its leases is tried alone. Leases then end even while every batch fails.
@@ -108,23 +108,22 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
             else _ending.Remove(due.Lease.Id);
         }
 
-        return ContinueAfter(answer);
+        ContinueAfter(answer);
     }
 
     /// <summary>
     /// Waits until the node's previous large batch has ended, or has run for a second. The admission window counts steps and not keys, so
     /// it would let the batches of all shards run at once, and all of them would time out.
     /// </summary>
-    private async Pending<bool> AwaitTurnAsync(Pending<bool> hasRun)
+    private async Pending AwaitTurnAsync(Pending hasRun)
     {
-        Pending<bool>? previous = coordinator.NewestLargeBatch;
+        Pending? previous = coordinator.NewestLargeBatch;
         coordinator.NewestLargeBatch = hasRun;
         if (previous is not null) await previous;
-        host.Schedule(host.Now + host.Timeouts.LargeBatchTurnMicros, () => hasRun.Complete(false));
-        return true;
+        host.Schedule(host.Now + host.Timeouts.LargeBatchTurnMicros, hasRun.Complete);
     }
 
-    private async Pending<bool> RevokeAsync(LeaseTicket due, bool wasLocked)
+    private async Pending RevokeAsync(LeaseTicket due, bool wasLocked)
     {
         _ending.Add(due.Lease.Id);
         _revokesInFlight++;
@@ -137,7 +136,7 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
         bool isLocked = MayBatch && answer?.Conflict?.Kind == ConflictKind.Locked;
         if (isLocked) _leftOver.Enqueue((due, WasLocked: true));
         else _ending.Remove(due.Lease.Id);
-        return ContinueAfter(answer);
+        ContinueAfter(answer);
     }
 
     /// <summary>Runs a cross-shard transaction, whose time starts when the window admits it. Returns null if it has not started.</summary>
@@ -152,11 +151,9 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
     }
 
     /// <summary>After a success, further leases end at once. After a failure, they wait for the next periodic check.</summary>
-    private bool ContinueAfter(KvResponse? answer)
+    private void ContinueAfter(KvResponse? answer)
     {
-        if (answer is not { Error: null }) return false;
-        StartRevokes();
-        return true;
+        if (answer is { Error: null }) StartRevokes();
     }
 
     private ShardDescription[] ShardsOf(ulong spread) =>

@@ -19,7 +19,7 @@ internal sealed class CoordinatorState(PlanHost host)
     public KeyQueues Queues { get; } = new(host);
 
     /// <summary>This completes when the node's next large batch of expired leases may start.</summary>
-    public Pending<bool>? NewestLargeBatch { get; set; }
+    public Pending? NewestLargeBatch { get; set; }
 
     /// <summary>
     /// Remembers the highest revision that any shard's answer has carried. New transaction ids start with this revision, and the lower id

@@ -43,8 +43,7 @@ internal sealed class MergeCopy(ShardMerge merge, Func<MergeSide, MergeStepKind,
         (_versions, Progress) = (target.Cursor, Progress with { CopiedBytes = target.ImportedBytes });
 
     /// <summary>Copies in rounds, until a round is short or no shorter than the one before. It stops early at a sealed source.</summary>
-    /// <returns>The number of pages in the last round.</returns>
-    public async Pending<long> CatchUpAsync()
+    public async Pending CatchUpAsync()
     {
         (long pages, long previous) = (long.MaxValue, 0);
         do
@@ -54,7 +53,6 @@ internal sealed class MergeCopy(ShardMerge merge, Func<MergeSide, MergeStepKind,
             pages += await CopyRecordsAsync();
         }
         while (pages > FewPages && pages < previous);
-        return pages;
     }
 
     /// <summary>Copies all that the sealed source has, which makes the target complete. Returns the number of pages.</summary>

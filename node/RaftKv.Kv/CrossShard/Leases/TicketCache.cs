@@ -83,7 +83,7 @@ internal sealed class TicketCache
         KvResponse answer = await calls.Host.Window.Track(calls.Map.ByHash(home).Id, calls.Send(ticket.ToAdmit(), home));
         _byLease.Remove(leaseId);
         if (answer.Error == ErrorCode.LeaseNotFound) return ticket;
-        if (answer.Error is not null) throw new PlanFailedException(TxnPlan.AsNotApplied(answer));
+        if (answer.Error is not null) throw new PlanFailedException(TxnAttempt.AsNotApplied(answer));
 
         LeaseAnswer admitted = LeaseAnswer.Decode(answer.Value);
         ulong owner = admitted.Leases is [var lease] ? lease.Owner : 0;

@@ -1,0 +1,244 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Coordinates one write that involves several shards. The plan waits for the write's turn, chooses its shards, and runs one
+/// <see cref="TxnAttempt"/> after another until the write has a final answer or no time is left.
+/// </summary>
+/// <remarks>docs/internals/transactions.md describes the protocol.</remarks>
+/// <param name="hash">
+/// The hash that the request was routed by. The shard that owns this hash becomes the home shard. An etcd transaction instead chooses its
+/// home shard from its keys.
+/// </param>
+internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byte[] encoded, ulong hash)
+{
+    private readonly ParsedWrite _write = new(KvRequest.Decode(encoded));
+    private UsedRange[] _uses = [];
+    private TxnId _id;
+
+    /// <summary>The duration of the last attempt that a participant has aborted for being too slow.</summary>
+    private long _abortedAfterMicros;
+
+    /// <summary>The newest attempt. The earlier ones have stopped resolving before it began.</summary>
+    private TxnAttempt? _attempt;
+
+    /// <summary>
+    /// The hash ranges whose shards must take part in a lease revoke or grant, as a <see cref="LeaseSpread"/> bitmap. A revoke needs every
+    /// shard that may hold keys of the lease. A grant needs the shard that the lease id hashes to, which keeps the id unique.
+    /// </summary>
+    public ulong Spread { get; set; }
+
+    /// <summary>
+    /// Whether the write ends expired leases. The home shard then checks that they really have expired. The admission window must have
+    /// admitted such a write already.
+    /// </summary>
+    public bool IsExpiry { get; init; }
+
+    /// <summary>
+    /// Whether the next attempt must fetch new proofs (tickets) that its leases exist, instead of using cached ones, because a shard has
+    /// reported a ticket as missing or outdated.
+    /// </summary>
+    public bool NeedsFreshTickets { get; set; }
+
+    /// <inheritdoc cref="TxnAttempt.HasAskedHome"/>
+    public bool HasAskedHome => _attempt is { HasAskedHome: true };
+
+    /// <summary>Whether the write only deletes a range, without a condition, and returns nothing but the number of keys.</summary>
+    public bool IsPlainDelete => _write.Request is { Fence: null, IdempotencyKey.IsEmpty: true }
+        && _write.Etcd is { Compare: [], Success: [{ RequestDeleteRange.PrevKv: false }] };
+
+    public async Pending<KvResponse> RunAsync()
+    {
+        _uses = _write.Footprint.Uses.ToArray();
+        _id = coordinator.NewId(calls.Watermarks.Position.Newest);
+        Pending finished = new();
+        try
+        {
+            if (Divide(calls.Map).Participants.Length > 0)
+            {
+                bool hasTurn = await coordinator.Queues.AwaitTurnAsync(ContendedUses(), calls.DeadlineMicros, finished);
+                if (!hasTurn || calls.MustStop) return new Conflict(ConflictKind.Locked).ToResponse(calls.Host.Router.NodeName, default);
+            }
+
+            return await RunAttemptsAsync();
+        }
+        finally
+        {
+            // The next transaction on these keys starts only after the participants have released their locks.
+            if (_attempt?.Resolving is { IsCompleted: false } resolving) resolving.OnCompleted(finished.Complete);
+            else finished.Complete();
+        }
+    }
+
+    /// <summary>
+    /// Transactions that compare a prefix and write below it all conflict, even if they write different keys. So they queue as writers of
+    /// the prefix.
+    /// </summary>
+    private UsedRange[] ContendedUses() => _write.Txn is not { ComparesPrefix: true } ? _uses : Array.ConvertAll(_uses, used =>
+        !used.Keys.IsOneKey && Array.Exists(_uses, one => (one.Use & KeyUse.Write) != 0 && used.Keys.Contains(one.Keys.Start.Span))
+            ? used with { Use = KeyUse.Write }
+            : used);
+
+    private async Pending<KvResponse> RunAttemptsAsync()
+    {
+        ulong reachedRevision = 0;
+        bool isAdmitted = IsExpiry;
+        while (true)
+        {
+            List<LeaseTicket> tickets = await coordinator.Tickets.GetAsync(calls, _uses, NeedsFreshTickets, _write.Request.User);
+            TxnDivision division = Divide(calls.Map);
+            if (_write.Etcd is not null && !division.HomeHasAllKeys) new TxnReader(calls, encoded).ThrowIfBeforeSequence(_write.Etcd);
+            if (!isAdmitted && division.Participants.Length > 0)
+            {
+                // Only the first two-phase commit waits for the window. A retry belongs to work that has begun.
+                if (await AdmitAsync(division) is { } refusal) return refusal;
+                isAdmitted = true;
+            }
+
+            long startedAt = calls.Host.Now;
+            _attempt = new TxnAttempt(calls, _write, encoded, hash, division, previous: _attempt)
+            {
+                Id = _id,
+                Tickets = tickets,
+                IsExpiry = IsExpiry,
+                AbortedAfterMicros = _abortedAfterMicros,
+            };
+            KvResponse answer = await _attempt.RunAsync();
+            coordinator.OnRevisionSeen(answer.Revision);
+            if (answer.Error is null) return division.HomeHasAllKeys ? answer : await ReadResultsAsync(answer);
+
+            if (answer.Error == ErrorCode.BadRevision && !division.HomeHasAllKeys && ReadsRevisionIn(reachedRevision, answer.Revision))
+            {
+                // The transaction reads at an explicit revision, which a shard rejected as being in the future. However, the revision in
+                // the error response shows that the cluster has already reached the requested one, so a retry can succeed.
+                reachedRevision = answer.Revision;
+                if (!await AwaitResolvedAsync()) return TxnAttempt.AsTimedOut(answer);
+            }
+            else
+            {
+                // An idempotency key makes a retry safe. If all retries fail, the client must learn that the write may have been applied.
+                bool isUnknownWithKey = answer.Error == ErrorCode.OutcomeUnknown && !_write.Request.IdempotencyKey.IsEmpty;
+                if (isUnknownWithKey && calls.Client is { } client) client.Certainty.OnUnknown();
+                bool isRetryable = answer.Conflict is not null || answer.IsMisrouted || isUnknownWithKey;
+                if (!isRetryable || answer.Conflict?.Kind == ConflictKind.NoSequencer) return answer;
+                AdjustNextAttempt(answer, attemptMicros: calls.Host.Now - startedAt);
+                if (!await calls.BackOffAsync() || !await AwaitResolvedAsync()) return answer.OutOfTime();
+            }
+
+            _id = _id with { Retries = _id.Retries + 1 };
+        }
+    }
+
+    /// <summary>Waits until the two-phase commit may start, and returns an error for the client if it may not.</summary>
+    /// <remarks>
+    /// A Finish that gets no answer leaves the participants' keys locked until the home shard is back. If a step for that shard has timed
+    /// out, the shard must therefore first answer a request that changes nothing: it is asked to forget a decision that it cannot have.
+    /// </remarks>
+    private async Pending<KvResponse?> AdmitAsync(TxnDivision division)
+    {
+        AdmissionWindow window = calls.Host.Window;
+        long enteredAt = calls.Host.Now;
+        if (await window.EnterAsync([division.Home, .. division.Participants], calls.Client) is { } refusal) return refusal;
+
+        // Waiting for the window earns no seniority, or all waiting transactions would outrank the revoke of a lease that has just expired.
+        if (calls.Host.Now > enteredAt) _id = _id with { Number = coordinator.NewId(calls.Watermarks.Position.Newest).Number };
+        if (!window.HasTimedOut(division.Home.Id)) return null;
+        KvResponse answer = await calls.Send(new Resolution(ResolutionKind.Forget, _id, division.Home.Range.Start));
+        return answer.Error is null ? null : TxnAttempt.AsNotApplied(answer);
+    }
+
+    private void AdjustNextAttempt(KvResponse failure, long attemptMicros)
+    {
+        NeedsFreshTickets = failure.Conflict?.Kind == ConflictKind.NoTicket;
+        Spread |= failure.Conflict?.Spread ?? 0;
+        if (failure.Conflict is not { Kind: ConflictKind.Aborted, Holder: var floor }) return;
+
+        // A participant timed out waiting for the commit decision, so the home shard aborted the attempt and now refuses all transaction
+        // ids up to `floor`. An id starts with the highest revision seen, so raising that revision gives the retry an acceptable id. The
+        // retry also asks the participants to wait longer, because it will probably be just as slow.
+        coordinator.OnRevisionSeen(floor.Number + 1);
+        _id = coordinator.NewId(calls.Watermarks.Position.Newest);
+        _abortedAfterMicros = attemptMicros;
+    }
+
+    /// <summary>
+    /// Waits until the participants have answered the last attempt's abort, because a retry would conflict with that attempt's locks.
+    /// Returns false if the plan must stop instead of retrying.
+    /// </summary>
+    private async Pending<bool> AwaitResolvedAsync()
+    {
+        if (_attempt?.Resolving is not { IsCompleted: false } resolving) return !calls.MustStop;
+        Pending<bool> isResolved = calls.Host.TimeoutAt(calls.DeadlineMicros);
+        resolving.OnCompleted(() => isResolved.Complete(true));
+        return await isResolved && !calls.MustStop;
+    }
+
+    private bool ReadsRevisionIn(ulong after, ulong last) => _write.Etcd is not null && EtcdTxn.Operations(_write.Etcd)
+        .Exists(operation => operation.RequestRange is { } range && range.Revision > (long)after && range.Revision <= (long)last);
+
+    /// <summary>Chooses the home shard and the participants. Each attempt chooses again, because a shard may have split.</summary>
+    private TxnDivision Divide(ShardMap map)
+    {
+        bool isTxn = _write.Etcd is not null || _write.Txn is not null;
+        ShardDescription[] touched = isTxn ? EtcdParts.ShardsOf(_uses.Select(static used => used.Keys), map) : [];
+        bool homeHasAllKeys = touched.Length <= 1;
+        ShardDescription[] locked =
+            !homeHasAllKeys && _write.Etcd is { } txn ? EtcdParts.ShardsOf(EtcdParts.KeysToLock(txn), map) : touched;
+        ShardDescription home = ChooseHome(map, locked);
+
+        IEnumerable<ShardDescription> involved = locked;
+        if (Spread != 0) involved = involved.Concat(map.Shards.Where(shard => LeaseSpread.Touches(Spread, shard.Range)));
+        if (_write.Request.Fence is { } fence) involved = involved.Append(map.ByKey(fence.Key.Span));
+        ShardDescription[] participants = [.. involved.Where(shard => shard.Id != home.Id).DistinctBy(static shard => shard.Id)];
+        return new TxnDivision(home, participants, homeHasAllKeys);
+    }
+
+    /// <summary>
+    /// Chooses the home shard, which decides whether the write commits. For an etcd transaction, the method prefers a shard that the
+    /// transaction writes to. Any other request keeps the shard that it was routed to, because the decision may need data stored there: the
+    /// lease to revoke, for example, or the result saved under the request's idempotency key.
+    /// </summary>
+    private ShardDescription ChooseHome(ShardMap map, ShardDescription[] locked)
+    {
+        if (_write.Etcd is null) return map.ByHash(hash);
+        foreach (UsedRange used in _uses)
+            if ((used.Use & KeyUse.Write) != 0 && used.Keys.Hash is { } written) return map.ByHash(written);
+        return locked[(int)(_id.Counter % (ulong)locked.Length)];
+    }
+
+    /// <summary>
+    /// Reads the values that a committed transaction returns to its client, because the shards do not return them during the two-phase
+    /// commit. A failure of this read is reported as an unknown outcome, since any other error would tell the client that nothing was
+    /// applied.
+    /// </summary>
+    private async Pending<KvResponse> ReadResultsAsync(KvResponse decided)
+    {
+        calls.HasCommitted = true;
+        TxnReader reader = new(calls, encoded);
+        KvResponse read;
+        try
+        {
+            read = _write.Txn is not null
+                ? await reader.WithValuesAsync(_write.Txn, decided, decided.Revision - 1)
+                : await reader.ReadResultsAsync(_write.Etcd!, decided.Decision!.Path, decided.Decision.Revision - 1);
+        }
+        catch (PlanFailedException failed)
+        {
+            read = failed.Answer;
+        }
+
+        return read.Merge is null ? AnswerWith(read) : decided with { Items = read.Items, Merge = () => AnswerWith(read.Merged()) };
+
+        KvResponse AnswerWith(KvResponse results)
+        {
+            if (results.Error is null)
+                return decided with { Revision = results.Revision, Value = results.Value, Items = results.Items, Decision = null };
+
+            ErrorCode error = results.Conflict?.Kind == ConflictKind.Compacted ? ErrorCode.RevisionCompacted : results.Error;
+            string cause = $"{error.Code}: {results.Detail}";
+            string detail = $"it was applied at revision {decided.Revision}, but its answer could not be read: {cause}";
+            return KvResponse.Fail(ErrorCode.OutcomeUnknown, detail, decided.Node, decided.Group);
+        }
+    }
+}
