@@ -110,10 +110,9 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
     {
         long id = renewal.Lease.Id;
         if (isRepetition) _repeating.Remove(id);
-        bool hasAnswer = answer.Error is null && !renewal.IsEnding;
-        if (hasAnswer)
-            answers.Write(new LeaseKeepAliveResponse { Header = headers.OfLease(answer), ID = id, TTL = renewals.TtlSecondsOf(call.Caller, renewal) });
-        if (!hasAnswer && _repeating.Add(id))
+        long? ttl = renewals.TtlSecondsOf(call.Caller, renewal);
+        if (ttl is { } seconds) answers.Write(new LeaseKeepAliveResponse { Header = headers.OfLease(answer), ID = id, TTL = seconds });
+        if (ttl is null && _repeating.Add(id))
         {
             Add(renewals.Begin(call.Caller, renewal.Lease), isRepetition: true);
             return false;
@@ -121,6 +120,6 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
 
         _share.GiveBack(RenewalBytes);
         _room.Release();
-        return hasAnswer;
+        return ttl is not null;
     }
 }

@@ -44,16 +44,22 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
             KvResponse answer = await renewal.Batch.Answer.Task.WaitAsync(cancellation);
             if (answer.Error == ErrorCode.WrongShard) continue; // A split has parted the batch. The map shows that by now.
             ApiException.ThrowIfFailed(answer);
-            if (!renewal.IsEnding) return TtlSecondsOf(caller, renewal);
+            if (TtlSecondsOf(caller, renewal) is { } seconds) return seconds;
             await Task.Delay(Watches.RetryPause, cancellation);
             caller.Gone.ThrowIfCancellationRequested();
         }
     }
 
-    /// <summary>When its batch was answered without an error. 0: the lease is gone. Throws <see cref="ApiException"/>.</summary>
-    public long TtlSecondsOf(in Caller caller, Renewal renewal) => renewal.Batch.States[renewal.Position] is { Owner: 0 } renewed
-        ? (long)renewed.TtlMillis / 1000
-        : throw access.Deny(caller, LeaseState.OfAnotherUser);
+    /// <summary>
+    /// Returns the result of a renewal whose batch was answered: the lease's TTL, or 0 if the lease is gone. Returns null if the batch has
+    /// failed or the lease <see cref="LeaseState.IsEnding"/>, so that only another renewal can tell. Throws <see cref="ApiException"/>.
+    /// </summary>
+    public long? TtlSecondsOf(in Caller caller, Renewal renewal) => renewal.Batch.States?[renewal.Position] switch
+    {
+        null or { IsEnding: true } => null,
+        { Owner: 0 } renewed => (long)renewed.TtlMillis / 1000,
+        _ => throw access.Deny(caller, LeaseState.OfAnotherUser),
+    };
 
     /// <summary>For a stream of renewals, which ends when its user is gone.</summary>
     public HeldRight Hold(Caller caller) => new(access, caller, keys: default, caller.Gone);
@@ -103,14 +109,12 @@ internal sealed class RenewalBatch
 
     public TaskCompletionSource<KvResponse> Answer { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    public IReadOnlyList<LeaseState> States { get; set; } = [];
+    /// <summary>The state of each lease. It is null unless the batch was answered without an error.</summary>
+    public IReadOnlyList<LeaseState>? States { get; set; }
 }
 
 /// <summary>A renewal under way.</summary>
 internal readonly record struct Renewal(RenewalBatch Batch, int Position)
 {
     public LeaseName Lease => Batch.Leases[Position];
-
-    /// <summary>See <see cref="LeaseState.IsEnding"/>. Its batch must have been answered without an error.</summary>
-    public bool IsEnding => Batch.States[Position].IsEnding;
 }
