@@ -31,15 +31,20 @@ internal static partial class CommandReference
 
     private static IEnumerable<Section> ReadSections()
     {
-        DirectoryInfo folder = Directory.GetParent(DocumentExamples.PathOf(Folder + SharedOptions.Common.Page))!;
-        foreach (FileInfo page in folder.EnumerateFiles("shardctl-*.md"))
+        // The pages are spelled out because tests/run.sh finds a stage's inputs by searching the tests for their names.
+        string[] pages =
+        [
+            "shardctl-backup.md", "shardctl-bench.md", "shardctl-cluster.md", "shardctl-keys.md", "shardctl-offline.md",
+            "shardctl-recover.md", "shardctl-restore.md", "shardctl-security.md",
+        ];
+        foreach (string page in pages)
         {
             string heading = "";
-            foreach (string line in DocumentExamples.Read(Folder + page.Name).Split('\n'))
+            foreach (string line in DocumentExamples.Read(Folder + page).Split('\n'))
             {
                 if (line.StartsWith('#')) heading = line.TrimStart('#', ' ');
                 if (Marker().Match(line) is not { Success: true, Groups: var marker }) continue;
-                yield return new Section(page.Name, heading, marker["part"].Value, [.. marker["names"].Value.Split(", ").SelectMany(Find)]);
+                yield return new Section(page, heading, marker["part"].Value, [.. marker["names"].Value.Split(", ").SelectMany(Find)]);
             }
         }
     }
