@@ -14,7 +14,7 @@ internal sealed class NewDeadlines
     /// <summary>The cache forgets everything at this size, which it reaches only if the merge is stuck.</summary>
     private const int MaxCount = 100_000;
 
-    /// <summary>For each slot, the last entry that has added a record. It is null while no merge asks.</summary>
+    /// <summary>Maps each slot to the last entry that has added a record to it. It is null outside a merge.</summary>
     private Dictionary<ulong, LogIndex>? _addedAt;
     private LogIndex _knownAfter;
 

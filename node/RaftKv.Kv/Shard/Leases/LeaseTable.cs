@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.Runtime.InteropServices;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -102,11 +103,20 @@ internal sealed class LeaseTable : ILeaseCounts
         return ids;
     }
 
+    /// <summary>Returns all ids in the order of their rows, which is that of unsigned numbers.</summary>
+    public long[] IdsInStoreOrder()
+    {
+        long[] ids = [.. _leases.Keys];
+        MemoryMarshal.Cast<long, ulong>(ids.AsSpan()).Sort();
+        return ids;
+    }
+
     /// <summary>Prepares for a merge that adds so many rows, so that the table grows only once.</summary>
     public void PrepareFor(int rows)
     {
         // Outdated items must not pile up over many merges.
         if (_unindexed.Count > Count) IndexUpTo(ulong.MaxValue);
+        _unindexed.EnsureCapacity(_unindexed.Count + rows);
         lock (_lock) _leases.EnsureCapacity(rows);
     }
 

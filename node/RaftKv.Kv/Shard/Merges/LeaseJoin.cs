@@ -22,19 +22,20 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
     private HashRange Range => shard.Meta.Range;
 
     /// <summary>Returns false, and says why, if the leases are too many for one entry.</summary>
-    public bool TryExport(out List<CopiedLease> all, out string obstacle)
+    public bool TryExport(out CopiedLeases all, out string obstacle)
     {
         (long bytes, long limit) = (0, MergeLimits.RestBytes(shard.Limits));
         obstacle = $"the {_table.Count} leases of shard {shard.Group.Value} and their keys take more than {limit} bytes";
-        all = new((int)Math.Min(_table.Count, limit / LeaseBytes));
-        ByteWriter keys = new();
+        (all, int exported) = (default(CopiedLeases), 0);
+        ByteWriter items = new((int)Math.Min((long)_table.Count * (LeaseBytes + AttachmentBytes), limit)), keys = new();
 
-        // Leases and attachments are stored in the same order, so one cursor passes each kind. A seek for each lease would take far longer.
-        using IOrderedCursor rows = shard.OpenCursor(RowLayout.LeaseTag), attachments = shard.OpenCursor(RowLayout.AttachmentTag);
+        // One cursor passes all attachments, because a seek for each lease would take far longer.
+        using IOrderedCursor attachments = shard.OpenCursor(RowLayout.AttachmentTag);
         attachments.Seek([RowLayout.AttachmentTag]);
-        for (rows.Seek([RowLayout.LeaseTag]); rows.IsValid; rows.Next())
+        foreach (long id in _table.IdsInStoreOrder())
         {
-            (long id, int start, int count) = (RowLayout.LeaseOf(rows.Key), keys.Length, 0);
+            int count = 0;
+            keys.Clear();
             for (; attachments.IsValid && (ulong)RowLayout.LeaseOf(attachments.Key) <= (ulong)id; attachments.Next())
             {
                 ReadOnlySpan<byte> key = attachments.Key[RowLayout.LeaseKeyBytes..];
@@ -44,13 +45,15 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
                 count++;
             }
 
-            LeaseRow row = leases.Explicit(LeaseRow.Read(rows.Value.ToArray()));
+            LeaseRow row = leases.Explicit(_table.Find(id)!.Value);
             if (!Matters(id, row, count > 0)) continue;
             if ((bytes += LeaseBytes) > limit) return false;
             row = row with { DeadlineMillis = Math.Max(row.DeadlineMillis, _table.PausedUntilMillis) };
-            all.Add(new CopiedLease(id, row, new KeyList(count, keys.WrittenMemory[start..])));
+            CopiedLeases.Write(items, id, row, count, keys.Written);
+            exported++;
         }
 
+        all = new CopiedLeases(exported, items.WrittenMemory);
         return true;
     }
 
@@ -101,6 +104,7 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
     private void AddLeases(SourceRest rest, Func<ulong, ulong> inOwnTime)
     {
         _table.PrepareFor(rest.Leases.Count);
+        shard.Rows.Reserve(rest.Leases.Items.Length + ((long)rest.Leases.Count * AttachmentBytes));
         foreach (var (id, theirs, keys) in rest.Leases)
         {
             LeaseRow? ours = _table.Find(id);
@@ -136,7 +140,9 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
         HashRange source = rest.Meta.Range;
         List<long> guests = _table.IdsWhere((_, row) => source.Contains(row.Home));
         if (guests.Count == 0) return guests;
-        HashSet<long> known = [.. rest.Leases.Where(lease => _table.Find(lease.Id)?.Home == lease.Row.Home).Select(lease => lease.Id)];
+        HashSet<long> known = [];
+        foreach (var (id, theirs, _) in rest.Leases)
+            if (_table.Find(id)?.Home == theirs.Home) known.Add(id);
         guests.RemoveAll(known.Contains);
         return guests;
     }

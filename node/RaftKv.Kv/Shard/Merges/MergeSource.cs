@@ -96,7 +96,7 @@ internal sealed class MergeSource(ShardBatch shard, VersionStore versions, Idemp
     /// <summary>A shard that is not sealed answers too, so that the target can judge a merge before it begins.</summary>
     public MergeAnswer ExportRest()
     {
-        if (!leases.TryExport(out List<CopiedLease> all, out string obstacle)) return MergeAnswer.Refusal(obstacle);
+        if (!leases.TryExport(out CopiedLeases all, out string obstacle)) return MergeAnswer.Refusal(obstacle);
         ShardMeta meta = shard.Merge.IsSealed ? shard.Meta with { ShardTimeMillis = shard.Merge.SealedAtMillis } : shard.Meta;
         SourceRest rest = new(meta, shard.Merge.IsSealed, shard.Reopened.FenceFloor, leases.Ended, all);
         return MergeAnswer.Done with { Page = rest.Encode() };

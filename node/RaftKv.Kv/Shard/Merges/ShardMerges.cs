@@ -14,18 +14,18 @@ internal sealed class ShardMerges(
 
     public MergeTarget Target => target;
 
-    /// <summary>Parses a step's body, so that nothing in it can fail later. Throws <see cref="MalformedException"/>.</summary>
-    public static void ValidateBody(MergeStep step)
+    /// <summary>Returns a step's parsed body, or null if its kind has none. Throws <see cref="MalformedException"/>.</summary>
+    public static object? ParseBody(MergeStep step)
     {
         ByteReader body = new(step.Body);
-        _ = step.Kind switch
+        return step.Kind switch
         {
             MergeStepKind.Import => VersionPage.Decode(step.Body),
             MergeStepKind.ImportRecords => RecordPage.Decode(step.Body),
             MergeStepKind.Absorb or MergeStepKind.Judge => SourceRest.Decode(step.Body),
             MergeStepKind.ExportVersions => VersionCursor.Read(ref body),
             MergeStepKind.ExportRecords => RecordCursor.Read(ref body),
-            _ => (object?)null,
+            _ => null,
         };
     }
 
@@ -37,11 +37,10 @@ internal sealed class ShardMerges(
             MergeStepKind.Drain when Is(step.Merge.Source) => Drain(isIdle: parts.IsEmpty && decisions.IsEmpty),
             MergeStepKind.Seal when Is(step.Merge.Source) => source.Seal(isIdle: parts.IsEmpty && decisions.IsEmpty),
             MergeStepKind.Accept when Is(step.Merge.Target) => target.Accept(step),
-            MergeStepKind.Import when Is(step.Merge.Target) => target.Import(VersionPage.Decode(step.Body)),
-            MergeStepKind.ImportRecords when Is(step.Merge.Target) => target.Import(RecordPage.Decode(step.Body), entry),
+            MergeStepKind.Import when Is(step.Merge.Target) => target.Import(BodyOf<VersionPage>(step)),
+            MergeStepKind.ImportRecords when Is(step.Merge.Target) => target.Import(BodyOf<RecordPage>(step), entry),
             MergeStepKind.Drain when Is(step.Merge.Target) => Drain(isIdle: parts.IsEmpty),
-            MergeStepKind.Absorb when Is(step.Merge.Target) =>
-                target.Absorb(step.Merge, SourceRest.Decode(step.Body), isIdle: parts.IsEmpty),
+            MergeStepKind.Absorb when Is(step.Merge.Target) => target.Absorb(step.Merge, BodyOf<SourceRest>(step), isIdle: parts.IsEmpty),
             MergeStepKind.Release when Is(step.Merge.Source) || Is(step.Merge.Target) => Release(),
             _ => null,
         };
@@ -55,13 +54,12 @@ internal sealed class ShardMerges(
     {
         shard.WriteHeld();
         timeMillis = Math.Max(timeMillis, shard.Meta.ShardTimeMillis);
-        ByteReader body = new(step.Body);
         return Answer(step.Kind switch
         {
-            MergeStepKind.ExportVersions when Is(step.Merge.Source) => source.ExportVersions(VersionCursor.Read(ref body), timeMillis),
-            MergeStepKind.ExportRecords when Is(step.Merge.Source) => source.ExportRecords(RecordCursor.Read(ref body), timeMillis),
+            MergeStepKind.ExportVersions when Is(step.Merge.Source) => source.ExportVersions(BodyOf<VersionCursor>(step), timeMillis),
+            MergeStepKind.ExportRecords when Is(step.Merge.Source) => source.ExportRecords(BodyOf<RecordCursor>(step), timeMillis),
             MergeStepKind.ExportRest when Is(step.Merge.Source) => source.ExportRest(),
-            MergeStepKind.Judge when Is(step.Merge.Target) => target.Judge(SourceRest.Decode(step.Body)),
+            MergeStepKind.Judge when Is(step.Merge.Target) => target.Judge(BodyOf<SourceRest>(step)),
             _ => null,
         });
     }
@@ -74,6 +72,8 @@ internal sealed class ShardMerges(
         if (shard.Merge.Stage >= MergeStage.Copying) target.Discard();
         else if (shard.Merge.Stage != MergeStage.None) shard.SetMerge(MergeRow.None with { ClearFrom = shard.Merge.ClearFrom });
     }
+
+    private static T BodyOf<T>(MergeStep step) => (T)ParseBody(step)!;
 
     /// <summary>The shard's id is not compared, because a recovery replays the log in a copy that has another id.</summary>
     private bool Is(in MergeSide side) =>

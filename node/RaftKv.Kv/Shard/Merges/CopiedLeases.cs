@@ -1,0 +1,72 @@
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>A row of a lease in a merge's source, and the attached keys that the source owns.</summary>
+internal readonly record struct CopiedLease(long Id, LeaseRow Row, KeyList Keys);
+
+/// <summary>Keys that stay encoded as blocks, so that the leases of a whole shard need no object each.</summary>
+internal readonly record struct KeyList(int Count, ReadOnlyMemory<byte> Blocks)
+{
+    public static KeyList Read(ref ByteReader reader)
+    {
+        (int count, ReadOnlyMemory<byte> rest) = (reader.Count(sizeof(uint)), reader.Rest);
+        for (int i = 0; i < count; i++) reader.Block();
+        return new KeyList(count, rest[..^reader.Remaining]);
+    }
+
+    /// <summary>Returns what these keys add to <see cref="LeaseRow.EndBytes"/>.</summary>
+    public long EndBytes()
+    {
+        long bytes = 0;
+        for (ByteReader keys = new(Blocks); keys.Remaining > 0;) bytes += EntryWork.OfLeasedKey(keys.Block().Span);
+        return bytes;
+    }
+}
+
+/// <summary>The leases of a merge's source. They stay encoded, because APPLY would spend longer on a decoded copy than on the leases.</summary>
+/// <remarks><code>count u32 | for each lease: id i64 | row (block) | list of key (block)</code></remarks>
+internal readonly record struct CopiedLeases(int Count, ReadOnlyMemory<byte> Items)
+{
+    public static void Write(ByteWriter writer, long id, in LeaseRow row, int keyCount, ReadOnlySpan<byte> keyBlocks)
+    {
+        writer.I64(id);
+        writer.U32(0);
+        int start = writer.Length;
+        row.Write(writer);
+        writer.PatchU32(start - sizeof(uint), (uint)(writer.Length - start));
+        writer.U32((uint)keyCount);
+        writer.Raw(keyBlocks);
+    }
+
+    /// <summary>Throws <see cref="MalformedException"/>, so that an enumeration cannot.</summary>
+    public static CopiedLeases Read(ref ByteReader reader)
+    {
+        (int count, ReadOnlyMemory<byte> rest) = (reader.Count(LeaseRow.Bytes), reader.Rest);
+        for (int i = 0; i < count; i++)
+        {
+            reader.Skip(sizeof(long));
+            ReadOnlySpan<byte> row = reader.Block().Span;
+            if (!LeaseRow.Parses(row)) throw new MalformedException($"a lease row of {row.Length} bytes");
+            for (int keys = reader.Count(sizeof(uint)); keys > 0; keys--) reader.Block();
+        }
+
+        return new CopiedLeases(count, rest[..^reader.Remaining]);
+    }
+
+    public Enumerator GetEnumerator() => new(Items);
+
+    public ref struct Enumerator(ReadOnlyMemory<byte> items)
+    {
+        private ByteReader _reader = new(items);
+
+        public CopiedLease Current { get; private set; }
+
+        public bool MoveNext()
+        {
+            if (_reader.Remaining == 0) return false;
+            Current = new CopiedLease(_reader.I64(), LeaseRow.Read(_reader.Block()), KeyList.Read(ref _reader));
+            return true;
+        }
+    }
+}
