@@ -1,12 +1,9 @@
 using System.Diagnostics;
 using System.Text.Json;
 using RaftKv.CommandLine;
-using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.Node.Tests.Cluster;
-using RaftKv.Node.Tests.CrossShard;
-using RaftKv.Node.Tests.Etcd;
 using RaftKv.Node.Tests.Support;
 using RaftKv.Raft;
 using RaftKv.Storage;
@@ -144,7 +141,7 @@ public sealed class UpgradeTests
 
         using ServerEvents watch = await data.WatchAsync(n2);
         await traffic.MoreAsync(20);
-        Task adoption = AdoptAsync(cluster, shards);
+        Task adoption = OneSequence.AdoptAsync(cluster, shards);
         do await data.WriteWatchedAsync(n3);
         while (!adoption.IsCompleted);
         await adoption;
@@ -159,7 +156,7 @@ public sealed class UpgradeTests
         using (ServerEvents again = await data.WatchAsync(n3)) await data.ExpectWatchedAsync(again);
         await data.ExpectHistoryAndETagsAsync(n1);
         await data.ExpectLeaseToSpreadAndEndAsync(n2);
-        await ExpectCallsOverShardsAsync(cluster);
+        await OneSequence.ExpectCallsOverShardsAsync(cluster);
     }
 
     [Theory(Explicit = true)]
@@ -523,55 +520,6 @@ public sealed class UpgradeTests
 
         await admin.DoAsync(node, "PATCH /v1/admin/auth", """{"enabled":true}""");
         return (await admin.DoAsync(node, "POST /v1/login", """{"name":"root","password":"other"}""")).GetProperty("token").GetString()!;
-    }
-
-    /// <summary>One shard adopts by its first split, several by the setting.</summary>
-    private static async Task AdoptAsync(TestCluster cluster, int shards)
-    {
-        NodeUnderTest node = cluster.Nodes[0];
-        (string line, string members) = shards == 1
-            ? ("POST /v1/admin/shards/1/split", "")
-            : ("PATCH /v1/admin/config", "\"revisions\":\"cluster\",");
-
-        // Until the controller has heard that all nodes are upgraded, it refuses in other words.
-        const string Offer = "share one sequence";
-        string refusal = "";
-        await Wait.UntilAsync(
-            "the controller offers one sequence",
-            async () => (refusal = (await node.AskAsync(line, $$"""{{{members}}"confirm":false}""")).Text).Contains(Offer, StringComparison.Ordinal),
-            () => refusal);
-        RawResponse answer = await node.AskAsync(line, $$"""{{{members}}"confirm":true}""");
-        Assert.True(answer.Status is 200 or 202, answer.Text);
-        foreach (NodeUnderTest each in cluster.Nodes)
-        {
-            await Wait.UntilAsync($"{each.Name} has several shards with one sequence", async () =>
-                (await each.DoAsync("GET /v1/status")).Json.TryGetProperty("sequence", out _)
-                && (await each.DoAsync("GET /v1/shards")).Json.GetProperty("shards").GetArrayLength() > 1, () => each.Output);
-        }
-    }
-
-    /// <summary>Transactions, a watch, a list and a range of etcd's API, all without a tag.</summary>
-    private static async Task ExpectCallsOverShardsAsync(TestCluster cluster)
-    {
-        const int Accounts = 10;
-        Bank bank = new("bank", Accounts);
-        using ServerEvents watch = await ServerEvents.OpenAsync(cluster.Nodes[0], "/v1/watch?prefix=bank/");
-        Assert.Equal("created", (await watch.NextAsync()).Name);
-        await bank.OpenAsync(cluster.Nodes[1]);
-        Assert.Equal(Accounts, (await watch.NewsAsync()).Json["events"]!.AsArray().Count);
-        for (int from = 0; from < Accounts - 1; from++)
-        {
-            Assert.True(await bank.TryTransferAsync(cluster.Nodes[from % cluster.Nodes.Length], from));
-            Assert.Equal($"put bank/{from}, put bank/{from + 1}", (await watch.NewsAsync()).Changes);
-        }
-
-        Assert.Equal(bank.Total, await bank.SumAsync(cluster.Nodes[2]));
-        using EtcdClient etcd = new(cluster.Nodes[2].Url);
-        RangeRequest all = new() { Key = EtcdClient.Bytes("bank/"), RangeEnd = EtcdClient.Bytes("bank0") };
-        RangeResponse found = await etcd.CallAsync<RangeRequest, RangeResponse>("KV", "Range", all);
-        Assert.Equal((Accounts, bank.Total), (found.Kvs.Count, found.Kvs.Sum(account => int.Parse(account.Value.ToStringUtf8()))));
-        RawResponse listed = await cluster.Nodes[2].DoAsync("GET /v1/kv?prefix=bank/");
-        Assert.True(listed.Json.GetProperty("items").EnumerateArray().DistinctBy(item => item.GetProperty("shard").GetInt32()).Count() > 1);
     }
 
     private static async Task<int> SnapshotsAsync(NodeClients root, NodeUnderTest node) =>
