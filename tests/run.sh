@@ -190,8 +190,9 @@ failed_tests() { tests_of "$1" Fail message 'failed: \1: \2' | cut -c 1-3000; }
 
 # unfinished_tests LOG: "failed: <test>: ..." for each test that was running when its program ended.
 unfinished_tests() {
-  awk 'sub(/ \[STARTING\]$/, "") { running[$0]++ } sub(/ \[FINISHED\] Time: .*$/, "") { running[$0]-- }
-    END { for (test in running) if (running[test] > 0) { sub(/^ +/, "", test); print "failed: " test ": it began and did not end" } }' "$1"
+  # The output of a test's child process may stand before the indented name.
+  awk '{ sub(/^.*    /, "") } sub(/ \[STARTING\]$/, "") { running[$0]++ } sub(/ \[FINISHED\] Time: .*$/, "") { running[$0]-- }
+    END { for (test in running) if (running[test] > 0) print "failed: " test ": it began and did not end" }' "$1"
 }
 
 # tests_of XML RESULT ELEMENT FORM: a line for each test with this result; in the form, \1 is its name and \2 what the element says.
