@@ -33,8 +33,9 @@ internal static class LockVerb
         };
         Command command = new("lock", "Run a command while holding a lock. The command is terminated if the lock is lost.")
         {
-            name, words, ttl, wait, GlobalOptions.Endpoints, GlobalOptions.Seconds,
+            name, words, ttl, wait,
         };
+        foreach (Option option in GlobalOptions.All.Except([GlobalOptions.Output])) command.Add(option);
         command.SetAction(async (line, _) =>
         {
             if (line.GetResult(GlobalOptions.Output) is { Implicit: false }) throw Usage("lock does not know --output");
