@@ -1,4 +1,3 @@
-using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
 
@@ -88,6 +87,9 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
         PendingLeases?.Dispose();
         OnRefused(refusal);
     }
+
+    /// <summary>Ends a queued write that is no longer <see cref="IsCurrent"/>. Nobody waits for its answer.</summary>
+    public void Discard() => PendingLeases?.Dispose();
 
     /// <summary>Records the log position of a write that <see cref="IRevisionGate"/> has appended to the Raft log.</summary>
     public virtual void OnAppended(Proposal proposal) => Proposal = proposal;

@@ -37,8 +37,8 @@ internal sealed class LockWaits(string nodeName, Timeouts timeouts, GroupWorker 
             while (writes.TryPeek(out WaitingWrite write) && (!isLocked || now >= write.Until))
             {
                 writes.Dequeue();
-                if (!write.Attempt.IsCurrent) continue;
-                if (isLocked) write.Attempt.Refuse(new Conflict(ConflictKind.Locked, holder).ToResponse(nodeName, group));
+                if (!write.Attempt.IsCurrent) write.Attempt.Discard();
+                else if (isLocked) write.Attempt.Refuse(new Conflict(ConflictKind.Locked, holder).ToResponse(nodeName, group));
                 else write.Resume();
             }
 

@@ -81,7 +81,7 @@ internal sealed class PacedWrites(string nodeName, Timeouts timeouts, GroupWorke
             if (write.Attempt.IsCurrent && !TryCharge(now, lane, shard.Pace, write.Bytes)) return;
             lane.Waiting.Dequeue();
             if (write.Attempt.IsCurrent) write.Resume(now, shard);
-            else write.Attempt.PendingLeases?.Dispose();
+            else write.Attempt.Discard();
         }
     }
 
@@ -91,7 +91,7 @@ internal sealed class PacedWrites(string nodeName, Timeouts timeouts, GroupWorke
         {
             Attempt attempt = lane.Waiting.Dequeue().Attempt;
             if (attempt.IsCurrent) attempt.Refuse(new Conflict(ConflictKind.Sealed).ToResponse(nodeName, group));
-            else attempt.PendingLeases?.Dispose();
+            else attempt.Discard();
         }
     }
 

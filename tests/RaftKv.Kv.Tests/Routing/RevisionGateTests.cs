@@ -40,6 +40,21 @@ public sealed class RevisionGateTests : ISequencerLink
         Assert.Equal([10UL, 14UL, 13UL], writes.Select(write => write.Response!.Revision));
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void An_abandoned_write_gives_back_the_leases_that_it_has_reserved(bool isSequencerDown)
+    {
+        PendingLeases pending = new();
+        RecordedAttempt write = Add(s_first);
+        write.PendingLeases = pending.Add(owner: 0, new LeaseUsage(Leases: 1, Rows: 1), untilMicros: long.MaxValue);
+        RevisionRequest request = Turn();
+        write.IsAbandoned = true;
+        if (isSequencerDown) _gate.OnTick(Now + 1_000_000);
+        else Answer(request, 10);
+        Assert.Equal(0, pending.Of(owner: 0).AllRows);
+    }
+
     [Fact]
     public void A_call_that_arrives_after_the_request_waits_for_the_next_one_even_if_the_first_is_resent()
     {

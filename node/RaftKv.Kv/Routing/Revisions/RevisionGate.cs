@@ -280,7 +280,12 @@ internal sealed class RevisionGate(
             return worker.Find(group) is { Role: Role.Leader } && worker.ProposeDeadlines(now, group, revision);
         }
 
-        if (write.Attempt is { IsCurrent: false }) return false;
+        if (write.Attempt is { IsCurrent: false } abandoned)
+        {
+            abandoned.Discard();
+            return false;
+        }
+
         (ProposeStatus status, LogIndex index, _) = worker.Propose(now, group, write.Level, write.Request, write.Attempt, revision);
         if (status == ProposeStatus.Appended) write.Attempt?.OnAppended(new Proposal(group, worker.Find(group)!.Replica, index));
         else if (status != ProposeStatus.Busy) write.Attempt?.OnSuperseded();
@@ -313,6 +318,7 @@ internal sealed class RevisionGate(
         {
             if (write.IsExpiry) shard.HasExpiry = false;
             else if (write.Attempt is { IsCurrent: true } attempt) notify(attempt);
+            else write.Attempt?.Discard();
         }
 
         writes.Clear();
