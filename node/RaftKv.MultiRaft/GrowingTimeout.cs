@@ -29,7 +29,7 @@ public sealed class GrowingTimeout
     public void Grow() => AllowTwice(Micros);
 
     /// <summary>Gives the next attempt twice the time that the last one took, but at least the first value and at most the cap.</summary>
-    public void AllowTwice(long elapsedMicros) => Micros = Math.Clamp(2 * elapsedMicros, FirstMicros, MaxMicros);
+    public void AllowTwice(long elapsedMicros) => Micros = Math.Min(Math.Max(2 * elapsedMicros, FirstMicros), MaxMicros);
 
     public void Reset() => Micros = FirstMicros;
 

@@ -46,7 +46,7 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
         "Check the disk, and any other programs that use it.");
     public static readonly FindingKind Forked = Problem(
         "history-forked", "disks.md#a-stray-copy",
-        "A node refuses a peer because their histories have forked.",
+        "A node refuses a peer because their histories conflict.",
         "Find the process that runs on a copy of a data directory, and stop it.");
     public static readonly FindingKind Frozen = Problem(
         "node-frozen", "disaster.md#recover",

@@ -39,8 +39,7 @@ internal static class Splits
         return new Cut(cut.At, cut.IsolatesHotKey ? OperationReason.HotKey : OperationReason.Load);
     }
 
-    private static bool IsSplitting(BoardNode node) =>
-        (node.Splits > 0 || node.Status is { IsUp: true, Report.IsPurging: true });
+    private static bool IsSplitting(BoardNode node) => node.Splits > 0 || node.Status is { IsUp: true, Report.IsPurging: true };
 
     private static bool IsLarge(Board board, BoardShard shard) => shard.LiveBytes > board.Settings.MaxShardBytes;
 

@@ -20,15 +20,15 @@ internal abstract class Awaitable : INotifyCompletion
 
     public void OnCompleted(Action continuation) => _continuations += continuation;
 
-    /// <summary>Ends the operation with the exception that its async method has thrown.</summary>
+    /// <summary>Ends the operation with the exception that its async method has thrown. Any other than a plan's failure is rethrown.</summary>
     public void Fail(Exception exception)
     {
         _failure = exception as PlanFailedException;
         if (_failure is null) ExceptionDispatchInfo.Throw(exception);
-        RunContinuations();
+        CompleteOnce();
     }
 
-    protected void RunContinuations()
+    protected void CompleteOnce()
     {
         if (IsCompleted) return;
         IsCompleted = true;
@@ -61,7 +61,7 @@ internal sealed class Pending<T> : Awaitable
     public void Complete(T result)
     {
         if (!IsCompleted) _result = result;
-        RunContinuations();
+        CompleteOnce();
     }
 }
 
@@ -74,7 +74,7 @@ internal sealed class Pending : Awaitable
     public void GetResult() => ThrowIfFailed();
 
     /// <summary>Runs the continuations. Later calls are ignored.</summary>
-    public void Complete() => RunContinuations();
+    public void Complete() => CompleteOnce();
 
     /// <summary>
     /// Starts all operations by enumerating them, and then awaits them in order. It throws at the first failed one, without waiting for the

@@ -77,8 +77,7 @@ internal sealed class LockClaims(long lifeMicros)
 
         // A claim on one lease must not hold up a whole batch. A batch cannot starve the claimant, because it never waits for a lock.
         ParsedWrite write = ParsedWrite.Of(part);
-        bool ignoresClaims = write.LeaseBatch is not null;
-        if (ignoresClaims) return null;
+        if (write.LeaseBatch is not null) return null;
         LockSet wanted = new(write, shard.Members.Range);
         if (expiries.Any(wanted.CollidesWith)) return TxnId.Oldest;
         return _byShard.GetValueOrDefault(shard.Group)?.Take(MaxComparedClaims)

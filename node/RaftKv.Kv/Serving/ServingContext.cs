@@ -22,7 +22,7 @@ internal sealed class ServingContext(
     public LoadMeter Load => load;
 
     /// <summary>Only STEP may use the claims, so APPLY posts its changes.</summary>
-    public LockClaims Claims { get; } = new(timeouts.ClaimMicros);
+    public LockClaims Claims { get; } = new(timeouts.ClaimLifetimeMicros);
 
     /// <summary>A scratch buffer in which the APPLY thread collects the rows for one page of an etcd range response.</summary>
     public ByteWriter EtcdRows { get; } = new();

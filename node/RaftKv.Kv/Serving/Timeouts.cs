@@ -1,6 +1,6 @@
 namespace RaftKv.Kv;
 
-/// <summary>Names every duration that the request path derives from the router's two options and the network's round trip.</summary>
+/// <summary>Names the durations that the request path derives from the router's two options and the network's round trip.</summary>
 /// <param name="retryMicros">The timeout of an attempt on a fast network.</param>
 /// <param name="leaderlessMicros">The time that an election may take.</param>
 /// <param name="roundTripMicros">Returns the current round trip. A duration that depends on it must not be stored.</param>
@@ -15,7 +15,7 @@ internal sealed class Timeouts(long retryMicros, long leaderlessMicros, Func<lon
     public long MinTimeToHoldMicros => 2 * LockWaitMicros;
 
     /// <summary>A claim on locked keys lapses if its write does not return within this time, because it blocks transactions.</summary>
-    public long ClaimMicros => retryMicros / 2;
+    public long ClaimLifetimeMicros => retryMicros / 2;
 
     /// <summary>An unapplied lease counts against the limits for at most this long, because a leader may lose track of it.</summary>
     public long PendingLeaseMicros => 5 * leaderlessMicros;
@@ -93,10 +93,10 @@ internal sealed class Timeouts(long retryMicros, long leaderlessMicros, Func<lon
     public long CommitMarginMicros => retryMicros;
 
     /// <summary>A shard leaves a transaction to its coordinator for this long, because the coordinator may await an election.</summary>
-    public long ResolveMicros => leaderlessMicros;
+    public long ResolveDelayMicros => leaderlessMicros;
 
     /// <summary>A transaction is reported as stuck after this long, when its shard has had time to resolve it too.</summary>
-    public long StuckTxnMicros => 2 * ResolveMicros;
+    public long StuckTxnMicros => 2 * ResolveDelayMicros;
 
     /// <summary>Confirmed decisions gather this long for one log entry. They must be gone before their shard resends them.</summary>
     public long ForgetDelayMicros => leaderlessMicros / 5;

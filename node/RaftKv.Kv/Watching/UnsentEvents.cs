@@ -27,8 +27,7 @@ internal sealed class UnsentEvents(long limit, Action<Action> later)
     public bool TryAdd(Watcher watcher, IReadOnlyList<WatchEvent> events, long privateBytes)
     {
         long bytes = privateBytes + events.Sum(change => _senders.ContainsKey(change) ? 0L : change.Bytes);
-        bool hasRoom = HasRoom(bytes);
-        if (!hasRoom)
+        if (!HasRoom(bytes))
         {
             _parked.Add(watcher, (_turns++, bytes));
             return false;

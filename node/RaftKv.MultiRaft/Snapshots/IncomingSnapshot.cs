@@ -59,8 +59,7 @@ internal sealed class IncomingSnapshot : IDisposable
     public long FetchAtMicros { get; private set; }
 
     /// <summary>Tells whether another offer may take over. A snapshot whose bytes have all arrived needs its sender no more.</summary>
-    public bool HasStopped(long now) =>
-        (!IsComplete && now - LastHeardMicros >= 2 * _retry.Micros);
+    public bool HasStopped(long now) => !IsComplete && now - LastHeardMicros >= 2 * _retry.Micros;
 
     /// <summary>Asks for the next piece. When there is none, for nothing: the sender shall know that it is still wanted.</summary>
     public void Fetch(IPeerLinks links, long now)

@@ -21,8 +21,7 @@ internal sealed class OutgoingSnapshot(HostedReplica replica, Member target, ulo
     public SnapshotId Id { get; } = new(replica.Id, replica.Group.Replica, target.Replica, number);
 
     /// <summary>The follower's silence counts from this time, which lies in the future until the checkpoint is offered.</summary>
-    public long LastHeardMicros { get; private set; } =
-        now + MaxMakingMicros;
+    public long LastHeardMicros { get; private set; } = now + MaxMakingMicros;
 
     /// <summary>The follower has asked for some of it.</summary>
     public bool IsFetched { get; private set; }

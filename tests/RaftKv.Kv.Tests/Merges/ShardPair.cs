@@ -109,7 +109,7 @@ internal sealed class ShardPair : IDisposable
     public MergeAnswer Step(DrivenShard shard, MergeStepKind kind, ReadOnlyMemory<byte> body = default, ulong @base = 0)
     {
         KvRequest request = KvRequest.DecodeWhole(new MergeStep(kind, Merge, @base, body).ToRequest().Encode());
-        ShardMerges.ParseBody(MergeStep.Decode(request.Value));
+        ShardMerges.ValidateBody(MergeStep.Decode(request.Value));
         object? result = request.IsWrite ? shard.Apply(request.Encode()) : shard.Machine.ReadMerge(request, shard.Now);
         return MergeAnswer.Decode(Assert.IsType<StepApplied>(result).Value);
     }

@@ -13,7 +13,7 @@ public sealed class TimeoutsTests
         [
             (nameof(Timeouts.LockWaitMicros), 250, 250, 250),
             (nameof(Timeouts.MinTimeToHoldMicros), 500, 500, 500),
-            (nameof(Timeouts.ClaimMicros), 250, 250, 250),
+            (nameof(Timeouts.ClaimLifetimeMicros), 250, 250, 250),
             (nameof(Timeouts.PendingLeaseMicros), 5_000, 15_000, 5_000),
             (nameof(Timeouts.CongestedMicros), 100, 100, 100),
             (nameof(Timeouts.AttemptMicros), 500, 500, 1_200),
@@ -37,7 +37,7 @@ public sealed class TimeoutsTests
             (nameof(Timeouts.MinOverdueStepMicros), 500, 500, 500),
             (nameof(Timeouts.MaxBusyStepMicros), 2_000, 6_000, 2_000),
             (nameof(Timeouts.CommitMarginMicros), 500, 500, 500),
-            (nameof(Timeouts.ResolveMicros), 1_000, 3_000, 1_000),
+            (nameof(Timeouts.ResolveDelayMicros), 1_000, 3_000, 1_000),
             (nameof(Timeouts.StuckTxnMicros), 2_000, 6_000, 2_000),
             (nameof(Timeouts.ForgetDelayMicros), 200, 600, 200),
             (nameof(Timeouts.LargeBatchTurnMicros), 1_000, 3_000, 1_000),

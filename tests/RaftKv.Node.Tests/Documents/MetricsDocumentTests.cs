@@ -1,7 +1,6 @@
 using System.Text.RegularExpressions;
 using RaftKv.Node.Telemetry;
 using RaftKv.Node.Tests.Api;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Transport;
 
 namespace RaftKv.Node.Tests.Documents;

@@ -1,5 +1,4 @@
 using RaftKv.Node.Options;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Documents;
 

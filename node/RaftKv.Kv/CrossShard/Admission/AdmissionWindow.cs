@@ -46,6 +46,10 @@ internal sealed class AdmissionWindow(PlanHost host)
     /// <summary>The time after which a shard's answer is overdue. On slow disks, a healthy shard answers only once for each sync.</summary>
     private long OverdueMicros => Math.Clamp(2 * StepMicros, host.Timeouts.MinOverdueStepMicros, host.Timeouts.UnavailableMicros);
 
+    /// <summary>Returns the time to expect for a step at the slowest of these shards, or of all shards if none are given.</summary>
+    public long SlowestStepMicros(long now, IEnumerable<ShardDescription>? shards = null) =>
+        Math.Max(StepMicros, shards?.Max(shard => Busy.MicrosOf(now, shard.Id)) ?? Busy.HighestMicros(now));
+
     private bool IsFull
     {
         get

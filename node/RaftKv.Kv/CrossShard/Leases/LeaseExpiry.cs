@@ -112,7 +112,7 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
     }
 
     /// <summary>
-    /// Waits until the node's previous large batch has ended, or has run for a second. The admission window counts steps and not keys, so
+    /// Waits until the node's previous large batch has ended, or has had its turn. The admission window counts steps and not keys, so
     /// it would let the batches of all shards run at once, and all of them would time out.
     /// </summary>
     private async Pending AwaitTurnAsync(Pending hasRun)

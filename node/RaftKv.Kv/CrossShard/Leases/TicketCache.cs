@@ -64,8 +64,7 @@ internal sealed class TicketCache
 
         // A crowd of new leases, as locks cause it, would otherwise congest the leaders and leave no room for the revokes that end them.
         ShardDescription[] homes = [.. missing.Select(ticket => calls.Map.ByHash(ticket.Lease.Home))];
-        KvResponse? refusal =
-            await calls.Host.Window.EnterAsync(homes, calls.Client);
+        KvResponse? refusal = await calls.Host.Window.EnterAsync(homes, calls.Client);
         if (refusal is not null) throw new PlanFailedException(refusal);
         Pending<LeaseTicket>[] fetches = [.. missing.Select(ticket => FetchAsync(calls, ticket, user))];
         foreach (Pending<LeaseTicket> fetch in fetches) tickets.Add(await fetch);

@@ -135,10 +135,8 @@ internal sealed class TxnAttempt(PlanCalls calls, ParsedWrite write, byte[] enco
     /// </summary>
     private long ExtraTimeoutMicros()
     {
-        AdmissionWindow window = calls.Host.Window;
-        long expectedMicros = Math.Max(window.StepMicros, AbortedAfterMicros);
-        foreach (ShardDescription shard in division.Participants.Append(division.Home))
-            expectedMicros = Math.Max(expectedMicros, window.Busy.MicrosOf(calls.Host.Now, shard.Id));
+        long stepMicros = calls.Host.Window.SlowestStepMicros(calls.Host.Now, division.Participants.Append(division.Home));
+        long expectedMicros = Math.Max(stepMicros, AbortedAfterMicros);
         return Math.Clamp(calls.DeadlineMicros - calls.Host.Now, 0, 2 * expectedMicros);
     }
 

@@ -59,12 +59,12 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
         foreach (OpenPart part in shard.Unfinished.Parts)
         {
             Job job = Track(now, new JobKey(shard.Group, part.Id, IsDecision: false), part.Home);
-            if (job.IsDue(now, host.Timeouts.ResolveMicros + (1_000L * part.PatienceMillis)))
+            if (job.IsDue(now, host.Timeouts.ResolveDelayMicros + (1_000L * part.PatienceMillis)))
                 job.Run(ResolveAsync(part, shardHash, job.Failures));
         }
 
         // While steps are slow, the coordinator's own commits are probably still in flight, and repeating them would add to the load.
-        long timeoutMicros = host.Timeouts.ResolveMicros + (2 * Math.Max(host.Window.StepMicros, host.Window.Busy.HighestMicros(now)));
+        long timeoutMicros = host.Timeouts.ResolveDelayMicros + (2 * host.Window.SlowestStepMicros(now));
         foreach (KeptDecision kept in shard.Unfinished.Decisions)
         {
             Job job = Track(now, new JobKey(shard.Group, kept.Id, IsDecision: true), homeHash: null);

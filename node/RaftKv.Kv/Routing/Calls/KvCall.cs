@@ -92,7 +92,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
 
     internal CallState State { get; private set; }
 
-    /// <summary>Why the call is waiting to retry. It is null in every other state.</summary>
+    /// <summary>Says why the call is waiting to retry, for diagnosis only. It is null in every other state.</summary>
     internal RetryReason? WaitReason { get; private set; }
 
     internal ref WriteCertainty Certainty => ref _certainty;

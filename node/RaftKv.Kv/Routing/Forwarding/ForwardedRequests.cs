@@ -40,7 +40,7 @@ internal sealed class ForwardedRequests(
     public void OnForward(long now, NodeId from, in ForwardFrame frame)
     {
         KvRequest request = KvRequest.DecodeWhole(frame.Request);
-        if (request.Operation is KvOperation.Merge or KvOperation.MergeRead) ShardMerges.ParseBody(MergeStep.Decode(request.Value));
+        if (request.Operation is KvOperation.Merge or KvOperation.MergeRead) ShardMerges.ValidateBody(MergeStep.Decode(request.Value));
         if (request.Info.LeaderCommand is { } name) throw new MalformedException($"{name} from another node: only leaders propose it");
         if (request.KeyAheadMillis != 0)
             throw new MalformedException("another node says how far an idempotency key is ahead: only leaders do");

@@ -151,6 +151,5 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
     }
 
     /// <summary>A node that has been down since this one started has never reported its health, but is no better for that.</summary>
-    private bool IsSound(NodeId node) =>
-        (!worker.IsImpaired(node) && !worker.IsSilent(node));
+    private bool IsSound(NodeId node) => !worker.IsImpaired(node) && !worker.IsSilent(node);
 }

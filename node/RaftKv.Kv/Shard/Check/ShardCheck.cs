@@ -134,7 +134,8 @@ internal sealed record CheckedShard(IOrderedStore Store, ShardMeta Meta, Action<
 
     /// <summary>Also true if the shard is or may have been the target of a merge, which leaves foreign rows when it is undone.</summary>
     public bool HasSplit => Meta.Epoch.Version > ShardEpoch.Initial.Version || Merge.Stage != MergeStage.None
-        || (Meta is { HasUniqueLeases: true, IsSequenced: true } && Meta.Epoch.ConfVersion > ShardEpoch.Initial.ConfVersion);
+        || (Meta is { FeatureLevel: >= MultiRaft.FeatureLevel.WithMerges, IsSequenced: true }
+            && Meta.Epoch.ConfVersion > ShardEpoch.Initial.ConfVersion);
 
     /// <summary>
     /// A split or a merge has left this key's rows here. Its versions may be purged while its other rows still point to them.

@@ -39,7 +39,7 @@ internal readonly record struct CopiedLeases(int Count, ReadOnlyMemory<byte> Ite
         writer.Raw(keyBlocks);
     }
 
-    /// <summary>Throws <see cref="MalformedException"/>, so that an enumeration cannot.</summary>
+    /// <summary>Checks every lease now, so that enumerating them cannot fail. Throws <see cref="MalformedException"/>.</summary>
     public static CopiedLeases Read(ref ByteReader reader)
     {
         (int count, ReadOnlyMemory<byte> rest) = (reader.Count(LeaseRow.Bytes), reader.Rest);

@@ -14,20 +14,8 @@ internal sealed class ShardMerges(
 
     public MergeTarget Target => target;
 
-    /// <summary>Returns a step's parsed body, or null if its kind has none. Throws <see cref="MalformedException"/>.</summary>
-    public static object? ParseBody(MergeStep step)
-    {
-        ByteReader body = new(step.Body);
-        return step.Kind switch
-        {
-            MergeStepKind.Import => VersionPage.Decode(step.Body),
-            MergeStepKind.ImportRecords => RecordPage.Decode(step.Body),
-            MergeStepKind.Absorb or MergeStepKind.Judge => SourceRest.Decode(step.Body),
-            MergeStepKind.ExportVersions => VersionCursor.Read(ref body),
-            MergeStepKind.ExportRecords => RecordCursor.Read(ref body),
-            _ => null,
-        };
-    }
+    /// <summary>Parses a step's body, so that nothing in it can fail later. Throws <see cref="MalformedException"/>.</summary>
+    public static void ValidateBody(MergeStep step) => _ = ParseBody(step);
 
     public StepApplied Apply(in Entry entry, MergeStep step)
     {
@@ -71,6 +59,20 @@ internal sealed class ShardMerges(
         if (shard.Merge.IsSealed) leases.BeginGrace();
         if (shard.Merge.Stage >= MergeStage.Copying) target.Discard();
         else if (shard.Merge.Stage != MergeStage.None) shard.SetMerge(MergeRow.None with { ClearFrom = shard.Merge.ClearFrom });
+    }
+
+    private static object? ParseBody(MergeStep step)
+    {
+        ByteReader body = new(step.Body);
+        return step.Kind switch
+        {
+            MergeStepKind.Import => VersionPage.Decode(step.Body),
+            MergeStepKind.ImportRecords => RecordPage.Decode(step.Body),
+            MergeStepKind.Absorb or MergeStepKind.Judge => SourceRest.Decode(step.Body),
+            MergeStepKind.ExportVersions => VersionCursor.Read(ref body),
+            MergeStepKind.ExportRecords => RecordCursor.Read(ref body),
+            _ => null,
+        };
     }
 
     private static T BodyOf<T>(MergeStep step) => (T)ParseBody(step)!;

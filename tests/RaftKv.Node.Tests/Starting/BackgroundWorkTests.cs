@@ -5,7 +5,7 @@ using RaftKv.Node.Services;
 namespace RaftKv.Node.Tests.Starting;
 
 /// <summary>The node's own work, such as making the key for tokens, must finish however slow the cluster is.</summary>
-public sealed class GrowingTimeoutsTests
+public sealed class BackgroundWorkTests
 {
     [Fact]
     public async Task Work_that_outlasts_the_first_timeout_gets_more_time()
