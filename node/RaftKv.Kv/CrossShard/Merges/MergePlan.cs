@@ -26,6 +26,9 @@ public sealed class MergePlan
     private readonly PlanHost _host;
     private readonly ShardMerge _merge;
     private readonly MergeCopy _copy;
+
+    /// <summary>The shards that had no transaction at their latest Drain.</summary>
+    private readonly HashSet<MergeSide> _drained = [];
     private long _enteredAt;
     private bool _isStopped;
 
@@ -49,6 +52,11 @@ public sealed class MergePlan
 
     private long RoundsInPhase => MicrosInPhase / Timeouts.MergeRoundMicros;
 
+    private bool AreBothDrained => _drained.Count == 2;
+
+    /// <summary>Drained shards stay closed until the seal, because the copy may need longer to catch up than their turn lasts.</summary>
+    private bool HoldsOffTransactions => AreBothDrained || Draining.HoldsOffTransactions(RoundsInPhase);
+
     /// <summary>Makes the plan undo the merge, unless the target has already absorbed the source.</summary>
     public void Cancel() => Enter(MergePhase.Releasing);
 
@@ -66,6 +74,7 @@ public sealed class MergePlan
             }
             catch (PlanFailedException failure)
             {
+                _drained.Clear();
                 if (_copy.FullPages > pages) advancedAt = _host.Now;
                 if (_host.Now - advancedAt >= Timeouts.MaxMergeFailingMicros) GiveUp($"its steps keep failing: {failure.Message}");
             }
@@ -117,11 +126,12 @@ public sealed class MergePlan
         if (await CopyAsync() == MergePhase.Switching) return MergePhase.Switching;
         if (MicrosInPhase >= Timeouts.MaxDrainMicros)
             return GiveUp("the cross-shard transactions of the two shards have not ended in time");
-        if (!Draining.HoldsOffTransactions(RoundsInPhase)) return MergePhase.Draining;
-        MergeAnswer[] drains =
-            await Pending.WhenAll([AskAsync(_merge.Target, MergeStepKind.Drain), AskAsync(_merge.Source, MergeStepKind.Drain)]);
-        if (!drains.All(static drain => drain.IsDone)) return MergePhase.Draining;
-        if (_copy.WasHeldBack) await _copy.CatchUpAsync();
+        if (!HoldsOffTransactions) return MergePhase.Draining;
+        await Pending.WhenAll([AskAsync(_merge.Target, MergeStepKind.Drain), AskAsync(_merge.Source, MergeStepKind.Drain)]);
+        if (AreBothDrained && _copy.WasHeldBack) await _copy.CatchUpAsync();
+
+        // A transaction that has entered the target meanwhile would wait for the sealed source, and Absorb would wait for the transaction.
+        if (!AreBothDrained) return MergePhase.Draining;
         return (await AskAsync(_merge.Source, MergeStepKind.Seal)).IsDone ? MergePhase.Switching : MergePhase.Draining;
     }
 
@@ -173,7 +183,7 @@ public sealed class MergePlan
 #endif
         if (_isStopped || Phase > MergePhase.Switching) return;
         MergeStep drain = new(MergeStepKind.Drain, _merge);
-        bool drainsBoth = Phase == MergePhase.Draining && Draining.HoldsOffTransactions(RoundsInPhase);
+        bool drainsBoth = Phase == MergePhase.Draining && HoldsOffTransactions;
         if (drainsBoth || Phase == MergePhase.Switching) _ = SendAsync(_merge.Target, drain);
         if (drainsBoth) _ = SendAsync(_merge.Source, drain);
         _host.Schedule(_host.Now + ((long)ShardMerges.DrainMillis * 1_000 / 3), RenewDrains);
@@ -211,7 +221,14 @@ public sealed class MergePlan
         if (_isStopped) throw Interruption();
         using PlanCalls calls = _host.BackgroundCalls(timeouts: 2);
         KvResponse response = await calls.Send(step.ToRequest(), side.Range.Start);
+        if (step.Kind == MergeStepKind.Drain) OnDrainAnswered(side, response);
         return response.Error is null ? response : throw new PlanFailedException(response);
+    }
+
+    private void OnDrainAnswered(MergeSide side, KvResponse response)
+    {
+        if (response.Error is null && MergeAnswer.Decode(response.Value).IsDone) _drained.Add(side);
+        else _drained.Remove(side);
     }
 
     private bool ProvesMerge(KvResponse response) => response.Group == _merge.Target.Shard && response.Epoch == _merge.MergedEpoch;
