@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
@@ -8,6 +9,7 @@ internal readonly record struct CopiedLease(long Id, LeaseRow Row, KeyList Keys)
 /// <summary>Keys that stay encoded as blocks, so that the leases of a whole shard need no object each.</summary>
 internal readonly record struct KeyList(int Count, ReadOnlyMemory<byte> Blocks)
 {
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public static KeyList Read(ref ByteReader reader)
     {
         (int count, ReadOnlyMemory<byte> rest) = (reader.Count(sizeof(uint)), reader.Rest);
@@ -16,6 +18,7 @@ internal readonly record struct KeyList(int Count, ReadOnlyMemory<byte> Blocks)
     }
 
     /// <summary>Returns what these keys add to <see cref="LeaseRow.EndBytes"/>.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public long EndBytes()
     {
         long bytes = 0;
@@ -40,6 +43,7 @@ internal readonly record struct CopiedLeases(int Count, ReadOnlyMemory<byte> Ite
     }
 
     /// <summary>Checks every lease now, so that enumerating them cannot fail. Throws <see cref="MalformedException"/>.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public static CopiedLeases Read(ref ByteReader reader)
     {
         (int count, ReadOnlyMemory<byte> rest) = (reader.Count(LeaseRow.Bytes), reader.Rest);
@@ -62,6 +66,7 @@ internal readonly record struct CopiedLeases(int Count, ReadOnlyMemory<byte> Ite
 
         public CopiedLease Current { get; private set; }
 
+        [MethodImpl(MethodImplOptions.AggressiveOptimization)]
         public bool MoveNext()
         {
             if (_reader.Remaining == 0) return false;

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
@@ -8,6 +9,7 @@ namespace RaftKv.Kv;
 /// <remarks>
 /// A row matters if it is a lease's home, counts keys of its shard, or reserves an id. All other rows are copies that a split has left.
 /// Owned by APPLY.
+/// <para>The code that runs for each lease is optimized at once, because a merge is over before tiered compilation reaches it.</para>
 /// </remarks>
 internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
 {
@@ -22,6 +24,7 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
     private HashRange Range => shard.Meta.Range;
 
     /// <summary>Returns false, and says why, if the leases are too many for one entry.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public bool TryExport(out CopiedLeases all, out string obstacle)
     {
         (long bytes, long limit) = (0, MergeLimits.RestBytes(shard.Limits));
@@ -62,6 +65,7 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
     /// Whether the source is sealed and the target has no part. Before that, a key may seem to have lost its lease only because the two
     /// shards were read at different times.
     /// </param>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public string? ObstacleTo(SourceRest rest, bool isFinal)
     {
         int count = _table.Count;
@@ -101,6 +105,7 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
 
     private static string Orphaned(long id) => $"lease {id:x} has ended, and some of its keys have not expired yet";
 
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     private void AddLeases(SourceRest rest, Func<ulong, ulong> inOwnTime)
     {
         _table.PrepareFor(rest.Leases.Count);
@@ -128,6 +133,7 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
     /// A row's count includes the keys that a split has taken away, until the target has cleared them. Before that, reading the keys is
     /// worth its cost only if the row would be an obstacle.
     /// </summary>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     private LeaseRow? RowThatMatters(long id, ulong theirHome, bool isCleared)
     {
         if (_table.Find(id) is not { } row) return null;

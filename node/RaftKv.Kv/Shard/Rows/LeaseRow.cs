@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 
@@ -47,6 +48,7 @@ internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong Dead
 
     public static bool Parses(ReadOnlySpan<byte> row) => row.Length is Bytes or Bytes - sizeof(long) or Bytes + sizeof(ulong) or Bytes + (2 * sizeof(ulong));
 
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public static LeaseRow Read(ReadOnlyMemory<byte> row)
     {
         ByteReader reader = new(Parses(row.Span) ? row : Whole(row.Span, Bytes));
