@@ -25,21 +25,21 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
     /// <param name="isExact">Whether the request is part of a cross-shard read.</param>
     public KvResponse Serve(
         KvStateMachine state, in KvRequest asked, long? ageMicros, ulong timeMillis, bool isExact = false) => asked.Operation switch
-    {
-        KvOperation.Changes => ServeChanges(state, ChangesRequest.Decode(asked.Value), isExact),
-        KvOperation.Evaluate => Describe(state.Applied, state.Evaluate(asked)),
-        KvOperation.Reach => At(state) with { Term = state.AppliedTerm },
-        KvOperation.Get => ServeGet(state, asked, ageMicros),
-        KvOperation.GetMany => ServeMany(state, KvGets.Decode(asked.Value), ageMicros),
-        KvOperation.ReadTxn => Describe(state.Applied, state.ReadTxn(KvTxn.Decode(asked.Value))),
-        KvOperation.EtcdRead => Describe(state.Applied, state.ReadEtcd(EtcdTxn.Decode(asked.Value))),
-        KvOperation.List => ServeList(state, KvListRequest.Decode(asked.Value), etcdRows: null),
-        KvOperation.EtcdList => ServeList(state, KvListRequest.Decode(asked.Value), context.EtcdRows),
-        KvOperation.ReadLease or KvOperation.ListLeases or KvOperation.ListAttached =>
-            Describe(state.Applied, state.ReadLeases(asked, timeMillis)),
-        KvOperation.Recall => state.RecallTxn(asked) is { } first ? Describe(state.Applied, first) : At(state.Applied, state.Meta.Epoch),
-        _ => throw new InvariantViolatedException($"{group}: a {asked.Operation} is served as a read"),
-    };
+        {
+            KvOperation.Changes => ServeChanges(state, ChangesRequest.Decode(asked.Value), isExact),
+            KvOperation.Evaluate => Describe(state.Applied, state.Evaluate(asked)),
+            KvOperation.Reach => At(state) with { Term = state.AppliedTerm },
+            KvOperation.Get => ServeGet(state, asked, ageMicros),
+            KvOperation.GetMany => ServeMany(state, KvGets.Decode(asked.Value), ageMicros),
+            KvOperation.ReadTxn => Describe(state.Applied, state.ReadTxn(KvTxn.Decode(asked.Value))),
+            KvOperation.EtcdRead => Describe(state.Applied, state.ReadEtcd(EtcdTxn.Decode(asked.Value))),
+            KvOperation.List => ServeList(state, KvListRequest.Decode(asked.Value), etcdRows: null),
+            KvOperation.EtcdList => ServeList(state, KvListRequest.Decode(asked.Value), context.EtcdRows),
+            KvOperation.ReadLease or KvOperation.ListLeases or KvOperation.ListAttached =>
+                Describe(state.Applied, state.ReadLeases(asked, timeMillis)),
+            KvOperation.Recall => state.RecallTxn(asked) is { } first ? Describe(state.Applied, first) : At(state.Applied, state.Meta.Epoch),
+            _ => throw new InvariantViolatedException($"{group}: a {asked.Operation} is served as a read"),
+        };
 
     public KvResponse AfterSplit(KvStateMachine state) => At(state) with { Error = ErrorCode.WrongShard, Detail = "the shard has split" };
 

@@ -13,7 +13,8 @@ internal static class ApiParameters
 
     public static readonly ApiParameter Key = InPath("key", Text, "Any bytes, percent-encoded.");
     public static readonly ApiParameter Key64 = Query("key64", Text,
-        "The key in base64url, instead of the key in the path.") with { IsRequired = true };
+        "The key in base64url, instead of the key in the path.") with
+    { IsRequired = true };
     public static readonly ApiParameter LeaseId = InPath("id", HexId, "The lease.");
     public static readonly ApiParameter LockName = InPath("name", Text,
         "Any bytes. On several shards with `revisions=shard`, the name needs the `{tag}` of its lease.");
