@@ -121,6 +121,9 @@ internal sealed class Timeouts(long retryMicros, long leaderlessMicros, Func<lon
     /// <summary>A merge is given up if its shards have not drained after this long, because draining delays new transactions.</summary>
     public long MaxDrainMicros => 56 * MergeRoundMicros;
 
+    /// <summary>Drained shards wait this long for the copy to catch up. Then cross-shard transactions get their turns again.</summary>
+    public long DrainedHoldMicros => 8 * MergeRoundMicros;
+
     /// <summary>A merge is given up if its steps fail for this long, and nothing is copied meanwhile.</summary>
     public long MaxMergeFailingMicros => 120 * MergeRoundMicros;
 

@@ -46,6 +46,7 @@ public sealed class TimeoutsTests
             (nameof(Timeouts.PaceLapseMicros), 1_000, 3_000, 4_000),
             (nameof(Timeouts.MaxSealMicros), 5_000, 15_000, 20_000),
             (nameof(Timeouts.MaxDrainMicros), 56_000, 168_000, 224_000),
+            (nameof(Timeouts.DrainedHoldMicros), 8_000, 24_000, 32_000),
             (nameof(Timeouts.MaxMergeFailingMicros), 120_000, 360_000, 480_000),
         ];
         var actual = typeof(Timeouts).GetProperties().Select(static duration =>

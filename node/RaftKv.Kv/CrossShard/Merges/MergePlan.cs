@@ -27,8 +27,9 @@ public sealed class MergePlan
     private readonly ShardMerge _merge;
     private readonly MergeCopy _copy;
 
-    /// <summary>The shards that had no transaction at their latest Drain.</summary>
+    /// <summary>The shards that have drained in a turn, and have had no transaction since.</summary>
     private readonly HashSet<MergeSide> _drained = [];
+    private long _closedUntil;
     private long _enteredAt;
     private bool _isStopped;
 
@@ -54,8 +55,8 @@ public sealed class MergePlan
 
     private bool AreBothDrained => _drained.Count == 2;
 
-    /// <summary>Drained shards stay closed until the seal, because the copy may need longer to catch up than their turn lasts.</summary>
-    private bool HoldsOffTransactions => AreBothDrained || Draining.HoldsOffTransactions(RoundsInPhase);
+    /// <summary>Drained shards stay closed beyond their turn, because the copy may need longer to catch up.</summary>
+    private bool HoldsOffTransactions => (AreBothDrained && _host.Now < _closedUntil) || Draining.HoldsOffTransactions(RoundsInPhase);
 
     /// <summary>Makes the plan undo the merge, unless the target has already absorbed the source.</summary>
     public void Cancel() => Enter(MergePhase.Releasing);
@@ -74,7 +75,6 @@ public sealed class MergePlan
             }
             catch (PlanFailedException failure)
             {
-                _drained.Clear();
                 if (_copy.FullPages > pages) advancedAt = _host.Now;
                 if (_host.Now - advancedAt >= Timeouts.MaxMergeFailingMicros) GiveUp($"its steps keep failing: {failure.Message}");
             }
@@ -131,7 +131,7 @@ public sealed class MergePlan
         if (AreBothDrained && _copy.WasHeldBack) await _copy.CatchUpAsync();
 
         // A transaction that has entered the target meanwhile would wait for the sealed source, and Absorb would wait for the transaction.
-        if (!AreBothDrained) return MergePhase.Draining;
+        if (!AreBothDrained || !HoldsOffTransactions) return MergePhase.Draining;
         return (await AskAsync(_merge.Source, MergeStepKind.Seal)).IsDone ? MergePhase.Switching : MergePhase.Draining;
     }
 
@@ -186,6 +186,7 @@ public sealed class MergePlan
         bool drainsBoth = Phase == MergePhase.Draining && HoldsOffTransactions;
         if (drainsBoth || Phase == MergePhase.Switching) _ = SendAsync(_merge.Target, drain);
         if (drainsBoth) _ = SendAsync(_merge.Source, drain);
+        else _drained.Clear();
         _host.Schedule(_host.Now + ((long)ShardMerges.DrainMillis * 1_000 / 3), RenewDrains);
     }
 
@@ -227,8 +228,8 @@ public sealed class MergePlan
 
     private void OnDrainAnswered(MergeSide side, KvResponse response)
     {
-        if (response.Error is null && MergeAnswer.Decode(response.Value).IsDone) _drained.Add(side);
-        else _drained.Remove(side);
+        if (response.Error is not null || !MergeAnswer.Decode(response.Value).IsDone) _drained.Remove(side);
+        else if (Draining.HoldsOffTransactions(RoundsInPhase) && _drained.Add(side)) _closedUntil = _host.Now + Timeouts.DrainedHoldMicros;
     }
 
     private bool ProvesMerge(KvResponse response) => response.Group == _merge.Target.Shard && response.Epoch == _merge.MergedEpoch;
