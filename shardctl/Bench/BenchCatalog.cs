@@ -14,7 +14,7 @@ internal sealed record Suite(
     string Name, string Description, bool HasPeer, Func<CompareSettings, StepProgress, CancellationToken, Task<BenchOutput>> Run,
     Func<string?>? WhyMissing = null, bool IsUsual = true)
 {
-    public string HelpLine => $"{Name}: {Description}{(HasPeer ? " Uses --peer." : "")}{(IsUsual ? "" : " Runs only if named.")}";
+    public string HelpLine => $"{Name}: {Description}{(HasPeer ? " Compares with etcd." : "")}{(IsUsual ? "" : " Runs only if named.")}";
 }
 
 /// <summary>All benchmarks of <c>bench compare</c>, in the order in which they run.</summary>

@@ -19,7 +19,7 @@ public sealed partial class CompareDocumentTests
     [InlineData("other benchmarks", false)]
     public void The_page_lists_the_benchmarks(string part, bool isUsual) => DocumentTables.Check(Page, part,
     [
-        "| Benchmark | Uses `--peer` | Workload |",
+        "| Benchmark | Compares with etcd | Workload |",
         "|---|---|---|",
         .. BenchCatalog.All.Where(suite => suite.IsUsual == isUsual).Select(suite =>
             DocumentTables.Row($"`{suite.Name}`", suite.HasPeer ? "yes" : "no", Code().Replace(suite.Description, "`$0`"))),

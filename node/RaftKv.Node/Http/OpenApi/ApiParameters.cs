@@ -12,9 +12,8 @@ internal static class ApiParameters
     private const string HexId = """{"type":"string","pattern":"^[0-9a-fA-F]{1,16}$"}""";
 
     public static readonly ApiParameter Key = InPath("key", Text, "Any bytes, percent-encoded.");
-    public static readonly ApiParameter Key64 = Query("key64", Text,
-        "The key in base64url, instead of the key in the path.") with
-    { IsRequired = true };
+    public static readonly ApiParameter Key64 =
+        Query("key64", Text, "The key in base64url, instead of the key in the path.") with { IsRequired = true };
     public static readonly ApiParameter LeaseId = InPath("id", HexId, "The lease.");
     public static readonly ApiParameter LockName = InPath("name", Text,
         "Any bytes. On several shards with `revisions=shard`, the name needs the `{tag}` of its lease.");
@@ -94,7 +93,7 @@ internal static class ApiParameters
         Header("RaftKv-Shard", Whole, "The ID of the shard that served the request."),
         Header("RaftKv-Epoch", Text,
             "The shard's epoch, written as `version.confVersion`. The first number changes with the shard's hash range, and the "
-            + "second with its membership."),
+            + "second with its membership or when a merge is undone."),
         Header("RaftKv-Term", Whole, "The Raft term of the log entry in `RaftKv-Index`."),
         Header("RaftKv-Index", Whole,
             "The Raft log position. For a write, this is the write's log entry. For a read, it is the last entry that the replica had "
