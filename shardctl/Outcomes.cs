@@ -10,7 +10,14 @@ internal static class Outcomes
     public static CommandException Failure(RequestOutcome outcome, RequestError error, string key, IReadOnlyList<ClientEndpoint> endpoints)
     {
         if (outcome == RequestOutcome.Unknown)
-            return new CommandException(ExitCode.OutcomeUnknown, $"{key}: outcome unknown, the write may have been applied or may be yet ({error}); read the key before you repeat it");
+        {
+            // The error may come from a later attempt than the unanswered one, and may then say that nothing was applied.
+            return new CommandException(
+                ExitCode.OutcomeUnknown,
+                $"{key}: outcome unknown, the write may have been applied or may be yet (one attempt: {error}); "
+                + "read the key before you repeat it");
+        }
+
         if (error.Code == RequestError.CannotConnect)
             return new CommandException(ExitCode.CannotConnect, $"cannot connect to {(endpoints.Count == 1 ? "" : "any of ")}{string.Join(", ", endpoints)}: {error.Detail}");
         return new CommandException(ExitCodeOf(error), $"{key}: {error.Detail} ({error.Code}, {error.Endpoint})");

@@ -11,8 +11,8 @@ internal static class LimitFields
         new("maxValueBytes",
             "The maximum size of a value in the HTTP API. The default fits every value that the etcd API accepts by default. Values "
             + "can be empty. You can set this limit with `--max-value-bytes`, up to 16 MiB."),
-        new("maxBatchOperations", "The maximum number of operations in one `POST /v1/batch` or `/v1/txn` request."),
-        new("maxBatchBytes", "The maximum total size of the keys and values in one batch."),
+        new("maxBatchOperations", "The maximum number of operations in a batch, or in the comparisons and branches of a transaction."),
+        new("maxBatchBytes", "The maximum total size of the keys and values in one batch or transaction."),
         new("maxEntryBytes",
             "The most data that one transaction, lease revocation or lease expiry may read and write in one shard. Deleting a key "
             + "counts as about three times the key's length, or four times if it has a lease. To delete more, use `shardctl del "
