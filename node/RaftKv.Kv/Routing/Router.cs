@@ -74,6 +74,9 @@ public sealed class Router : IRouter
 
     public SequenceRouting Sequence { get; }
 
+    /// <inheritdoc cref="RouterOptions.Pool"/>
+    public RequestPool Pool => Options.Pool;
+
     public TableBudget Tables { get; }
 
     public LoadMeter Load { get; }

@@ -7,6 +7,9 @@ namespace RaftKv.Kv;
 /// <param name="BootId">A random number that identifies this run of the process.</param>
 public sealed record RouterOptions(string NodeName, ulong BootId)
 {
+    /// <summary>The node's memory for calls. The APIs and the watches reserve from the same pool.</summary>
+    public RequestPool Pool { get; init; } = new(Limits.Gibi);
+
     /// <summary>The maximum number of calls in flight. Further calls are refused as overloaded.</summary>
     public int MaxCalls { get; init; } = 65_536;
 

@@ -84,7 +84,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _metrics.Watch(_host, node.Log, node.LogDisk, _pumpTelemetry, _rocks, _space, gate);
 
         _services = new NodeServices(start, _peers, _host, _control, _space, _metrics, _exporters, _clock, _stopping.Token);
-        ClientBudgets clients = new(_services.Limits, _resources);
+        ClientBudgets clients = new(_services.Limits, _resources) { Pool = router.Pool };
         RegisterServiceMetrics(start, clients);
 
         _apis = new NodeApis(start, _peers, _control, _services, _metrics, _clock, _stopping.Token);
@@ -291,6 +291,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         identity.Name, bootId)
     {
         WallClock = time,
+        Pool = new RequestPool(options.Resources.PoolBytes),
         MaxKeyAheadMillis = options.Limits.MaxIdempotencyKeyAheadMillis,
         MaxCalls = options.Limits.MaxCallsAtOnce,
         MaxCallBytes = options.Limits.MaxCallBytes,

@@ -77,6 +77,9 @@ internal sealed record ResourcePlan(long? MemoryBytes, int Processors)
     public int VersionCacheGrowth =>
         (int)Math.Clamp(((MemoryBytes ?? PlentyBytes) - StartBytes) / (256 * Mebi), 1, KvStateMachine.MaxVersionCacheGrowth);
 
+    /// <summary>The size of the <see cref="RequestPool"/>.</summary>
+    public long PoolBytes => Scaled(Limits.Gibi, floor: 96 * Mebi);
+
     public int CompactionThreads => Math.Clamp(Processors / 4, 1, 8);
 
     /// <summary>The other half of the cores is for the pumps and the stores.</summary>

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.Kv;
 using RaftKv.Node.Options;
 
 namespace RaftKv.Node.Sockets;
@@ -15,6 +16,8 @@ internal sealed class ClientBudgets(Limits limits, ResourcePlan resources)
         : this(limits, ResourcePlan.Unlimited)
     {
     }
+
+    public RequestPool Pool { get; init; } = new(resources.PoolBytes);
 
     /// <summary>A connection is not read while so much waits for the server, and no read takes more.</summary>
     public int InputBytes { get; } = (int)resources.Scaled(Limits.Mebi, floor: 64 * Limits.Kibi);
@@ -34,9 +37,19 @@ internal sealed class ClientBudgets(Limits limits, ResourcePlan resources)
     public ConnectionShares NewShares()
     {
         BudgetShare streams = new(Streams);
-        return new(new BudgetShare(Answers), new BudgetShare(Uploads), streams, new AnonymousStreams(streams, Anonymous));
+        return new(new BudgetShare(Answers), new BudgetShare(Uploads), streams, new AnonymousStreams(streams, Anonymous), Pool);
     }
 }
 
 /// <summary>One connection's shares of the <see cref="ClientBudgets"/>. Its requests find them as a feature.</summary>
-internal sealed record ConnectionShares(BudgetShare Answers, BudgetShare Uploads, BudgetShare Streams, AnonymousStreams Anonymous);
+internal sealed record ConnectionShares(
+    BudgetShare Answers, BudgetShare Uploads, BudgetShare Streams, AnonymousStreams Anonymous, RequestPool Pool)
+{
+    private static ulong s_lastOwner = ulong.MaxValue;
+
+    /// <summary>These numbers count down, so that they never meet the IDs of users.</summary>
+    private readonly ulong _owner = Interlocked.Decrement(ref s_lastOwner);
+
+    /// <summary>A user's calls share one part of the pool, on however many connections. Without a user, each connection has a part.</summary>
+    public MemoryReservation Open(MemoryUse use, ulong userId) => Pool.Open(use, userId == 0 ? _owner : userId);
+}

@@ -54,6 +54,12 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>The id of the user who makes the call, or zero if there is none. Users take turns when calls have to wait.</summary>
     public virtual ulong UserId => 0;
 
+    /// <summary>
+    /// The caller's reservation, which the router enlarges before it reads an answer. A completed call leaves its answer's
+    /// <see cref="KvResponse.ValueBytes"/> in it, unless the answer is small. Null if the answer has another bound.
+    /// </summary>
+    public MemoryReservation? Memory { get; init; }
+
     public bool IsWrite => Info.IsWrite;
 
     public bool IsTransfer => Operation == KvOperation.Transfer;

@@ -1,0 +1,40 @@
+namespace RaftKv.Kv;
+
+internal readonly record struct MemoryWait(MemoryReservation Reservation, long Bytes, Action OnGranted);
+
+/// <summary>The reservations that wait for one use of the pool. Owners take turns, and each is served in order of arrival.</summary>
+internal sealed class MemoryQueue(int capacity)
+{
+    private readonly Dictionary<ulong, LinkedListNode<LinkedList<MemoryWait>>> _byOwner = [];
+    private readonly LinkedList<LinkedList<MemoryWait>> _turns = [];
+
+    public int Count { get; private set; }
+
+    /// <summary>The waits of each owner, beginning with the owner whose turn it is.</summary>
+    public IEnumerable<LinkedList<MemoryWait>> Turns => _turns;
+
+    /// <summary>An owner may fill at most half of the places that the others leave free.</summary>
+    public bool TryAdd(in MemoryWait wait)
+    {
+        ulong owner = wait.Reservation.Owner;
+        _byOwner.TryGetValue(owner, out LinkedListNode<LinkedList<MemoryWait>>? turn);
+        if ((turn?.Value.Count ?? 0) >= capacity - Count) return false;
+        turn ??= _byOwner[owner] = _turns.AddLast(new LinkedList<MemoryWait>());
+        wait.Reservation.Wait = turn.Value.AddLast(wait);
+        Count++;
+        return true;
+    }
+
+    public bool TryRemove(MemoryReservation reservation, bool endsTurn = false)
+    {
+        if (reservation.Wait is not { } wait) return false;
+        LinkedListNode<LinkedList<MemoryWait>> turn = _byOwner[reservation.Owner];
+        turn.Value.Remove(wait);
+        reservation.Wait = null;
+        Count--;
+        if (endsTurn || turn.Value.Count == 0) _turns.Remove(turn);
+        if (turn.Value.Count == 0) _byOwner.Remove(reservation.Owner);
+        else if (endsTurn) _turns.AddLast(turn);
+        return true;
+    }
+}

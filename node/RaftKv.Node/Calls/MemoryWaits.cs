@@ -1,0 +1,31 @@
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.Node.Native;
+
+namespace RaftKv.Node.Calls;
+
+/// <summary>Lets a request await its turn in the <see cref="RequestPool"/>.</summary>
+internal static class MemoryWaits
+{
+    /// <summary>
+    /// Releases what the reservation holds, and waits for this many bytes. Throws <see cref="ApiException"/> if the queue is full, or when a
+    /// tenth of the time is left, so that the client still learns that nothing was applied.
+    /// </summary>
+    public static async ValueTask AcquireAsync(this MemoryReservation memory, long bytes, long deadline, CancellationToken gone)
+    {
+        memory.Release();
+        if (memory.TryGrow(bytes)) return;
+        TaskCompletionSource granted = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        MemoryGrant grant = memory.Acquire(bytes, granted.SetResult);
+        if (grant == MemoryGrant.Granted) return;
+        if (grant == MemoryGrant.Queued)
+        {
+            TimeSpan patience = TimeSpan.FromMilliseconds(Math.Clamp((deadline - BootClock.NowMicros) / 10_000 * 9, 0, int.MaxValue));
+            await granted.Task.WaitAsync(patience, gone).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!memory.TryCancelWait() && memory.Bytes >= bytes) return;
+            gone.ThrowIfCancellationRequested();
+        }
+
+        throw new ApiException(ErrorCode.Overloaded, memory.DescribeShortage(bytes, grant), memory.Pool.LargestOf(memory.Use), bytes);
+    }
+}
