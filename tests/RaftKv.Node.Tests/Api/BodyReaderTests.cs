@@ -167,7 +167,7 @@ public sealed class BodyReaderTests
             http.Features.Set<IRequestBodyPipeFeature>(this);
             http.Features.Set<IHttpRequestLifetimeFeature>(this);
             BudgetShare share = new(uploads ?? new ClientBudget(Most, sweepsItself: false));
-            http.Features.Set(new ConnectionShares(share, share, share, new AnonymousStreams(share, share.Budget)));
+            http.Features.Set(new ConnectionShares(share, share, share, new AnonymousStreams(share, share.Budget), new(1L << 30)));
             Request = http.Request;
             Request.ContentLength = announced;
         }

@@ -48,7 +48,8 @@ internal sealed class FilteredClient : IFilteredConnection
 
     public bool IsOutputLow => true;
 
-    public ConnectionShares Shares { get; } = new(NoShare(), NoShare(), NoShare(), new AnonymousStreams(NoShare(), NoShare().Budget));
+    public ConnectionShares Shares { get; } =
+        new(NoShare(), NoShare(), NoShare(), new AnonymousStreams(NoShare(), NoShare().Budget), new(1L << 30));
 
     public Origin? Origin => null;
 

@@ -120,7 +120,7 @@ public sealed class GrpcStreamTests
         await pipe.Writer.WriteAsync(new byte[kibibytes * Limits.Kibi]);
         DefaultHttpContext http = new();
         BudgetShare share = new(uploads ?? new ClientBudget(Limits.Mebi, sweepsItself: false));
-        http.Features.Set(new ConnectionShares(share, share, share, new AnonymousStreams(share, share.Budget)));
+        http.Features.Set(new ConnectionShares(share, share, share, new AnonymousStreams(share, share.Budget), new(1L << 30)));
         http.Features.Set<IRequestBodyPipeFeature>(new Body(pipe.Reader));
         return http;
     }
