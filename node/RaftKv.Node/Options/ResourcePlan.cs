@@ -80,6 +80,9 @@ internal sealed record ResourcePlan(long? MemoryBytes, int Processors)
     /// <summary>The size of the <see cref="RequestPool"/>.</summary>
     public long PoolBytes => Scaled(Limits.Gibi, floor: 96 * Mebi);
 
+    /// <summary>The highest limit on an entry's work that this node can apply.</summary>
+    public long EntryBytes => MemoryBytes switch { < LoadBytes => 32 * Mebi, < LargestRequestBytes => 64 * Mebi, _ => 256 * Mebi };
+
     public int CompactionThreads => Math.Clamp(Processors / 4, 1, 8);
 
     /// <summary>The other half of the cores is for the pumps and the stores.</summary>
