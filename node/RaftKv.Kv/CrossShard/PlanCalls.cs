@@ -80,6 +80,25 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
         return answer.Error is null ? answer.Revision : throw new PlanFailedException(answer);
     }
 
+    /// <summary>Runs reads whose results count against the client's reservation. A failure is returned as the answer.</summary>
+    public async Pending<KvResponse> WithMemoryAsync(Func<Pending<KvResponse>> read)
+    {
+        try
+        {
+            return await read();
+        }
+        catch (PlanFailedException failed)
+        {
+            return failed.Answer;
+        }
+    }
+
+    /// <summary>Reserves memory for a copy that the plan makes.</summary>
+    public void Reserve(long bytes) => (host.HeldBytes, _heldBytes) = (host.HeldBytes + bytes, _heldBytes + bytes);
+
+    /// <summary>Gives back the memory of results that the plan has dropped.</summary>
+    public void Release(long bytes) => Reserve(-Math.Min(bytes, _heldBytes));
+
     /// <summary>Waits before a retry, with exponential backoff. Returns false if the plan must stop instead of retrying.</summary>
     public Pending<bool> BackOffAsync()
     {

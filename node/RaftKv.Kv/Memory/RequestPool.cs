@@ -44,6 +44,9 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
     /// <summary>A reservation up to this size passes the queue, as long as <see cref="SmallCallsBytes"/> has room for it.</summary>
     public long SmallBytes { get; init; } = 32 * Limits.Kibi;
 
+    /// <summary>An answer up to this size needs no reservation. The number of calls bounds such answers.</summary>
+    public long FreeAnswerBytes { get; init; } = 4 * Limits.Kibi;
+
     public long SmallCallsBytes { get; init; } = capacityBytes / 16;
 
     /// <summary>The part that only <see cref="MemoryUse.Peers"/> may take. It should hold the largest forwarded call.</summary>

@@ -132,6 +132,12 @@ public sealed record KvResponse
     /// </summary>
     internal Func<KvResponse>? Merge { get; init; }
 
+    /// <summary>
+    /// The memory that a read needs, if the read failed only because its caller's reservation could not grow. It is zero otherwise. The
+    /// caller should release what it holds, wait for enough memory, and read again.
+    /// </summary>
+    public long NeededBytes => 0;
+
     /// <summary>The total size of the values in this response and its items.</summary>
     public long ValueBytes
     {

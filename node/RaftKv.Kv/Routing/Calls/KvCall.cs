@@ -55,10 +55,23 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     public virtual ulong UserId => 0;
 
     /// <summary>
-    /// The caller's reservation, which the router enlarges before it reads an answer. A completed call leaves its answer's
-    /// <see cref="KvResponse.ValueBytes"/> in it, unless the answer is small. Null if the answer has another bound.
+    /// The caller's reservation, which the router enlarges before it keeps an answer. A completed call leaves its answer's charge in it
+    /// (<see cref="ChargeFor"/>). Null if the answer has another bound.
     /// </summary>
+    /// <remarks>
+    /// A read that does not fit waits for memory if the reservation holds nothing else. Otherwise waiting could deadlock, so the read fails
+    /// with <see cref="KvResponse.NeededBytes"/>.
+    /// </remarks>
     public MemoryReservation? Memory { get; init; }
+
+    /// <summary>The number of copies of the answer that the caller will hold at once, for example while it encodes the answer.</summary>
+    public int AnswerCopies { get; init; } = 1;
+
+    /// <summary>The bytes that the caller already holds in <see cref="Memory"/> for this call's answer.</summary>
+    public long PrepaidBytes { get; init; }
+
+    /// <summary>Whether other calls use <see cref="Memory"/> at the same time. This call then never waits for memory.</summary>
+    public bool SharesMemory { get; init; }
 
     public bool IsWrite => Info.IsWrite;
 
@@ -180,6 +193,9 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
 
     /// <summary>How long the shard's leader has lately taken for such a call if it is busy, or zero. A retry waits twice as long.</summary>
     internal long ExpectedMicros { get; set; }
+
+    /// <summary>Returns how much of <see cref="Memory"/> an answer with these <see cref="KvResponse.ValueBytes"/> takes.</summary>
+    public long ChargeFor(long valueBytes) => valueBytes > Memory?.Pool.FreeAnswerBytes ? valueBytes * AnswerCopies : 0;
 
     /// <inheritdoc cref="IsRepeatable"/>
     internal static bool MayRepeat(KvOperation operation, ReadOnlyMemory<byte> request) => OperationInfo.Of(operation).Kind switch
