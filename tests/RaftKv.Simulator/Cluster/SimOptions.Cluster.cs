@@ -19,7 +19,7 @@ internal sealed partial record SimOptions
     public int RoundMillis { get; private init; }
 
     /// <summary>How often an administrator gives a command.</summary>
-    public long CommandMicros { get; private init; }
+    public long CommandMicros { get; init; }
 
     public bool NewDisksComeLate { get; private init; }
 
