@@ -166,6 +166,7 @@ public sealed partial class GroupWorker
     private void OnNodeHeartbeat(long now, NodeId from, byte[] body)
     {
         NodeNews news = _nodes.OnHeartbeat(now, from, body);
+        _options.Lives?.OnHeartbeat(now, from, news.Position, news.IsOvertaken);
         if (news.IsOvertaken) return;
         _health.OnHeartbeat(now, from, news.Health, news.RoundTripMicros, news.HasRestarted);
         if (news.WallClock is { } reading)
@@ -175,7 +176,6 @@ public sealed partial class GroupWorker
         if (news.IsGone) OnNodeGone(now, from);
         if (news.HasLostUs || news.HasStoppedReplica) WakeLeadersWithMemberOn(now, from);
         if (news.HasStoppedReplica) OnNodeStoppedReplica(now, from);
-        _options.Lives?.OnHeartbeat(now, from, news.Position);
         _cluster?.OnHeartbeat(now, from, news.MapNumber);
     }
 

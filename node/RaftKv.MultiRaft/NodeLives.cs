@@ -145,12 +145,20 @@ public sealed class NodeLives
     }
 
     /// <summary>Heartbeats may be late or doubled, so a disk's position only moves forward.</summary>
-    internal void OnHeartbeat(long now, NodeId peer, DiskPosition position)
+    /// <remarks>
+    /// A heartbeat that seems overtaken counts too, because the order of two lives is only a guess, while the order of batches is certain.
+    /// Without its position, this node could take a fork for its own rollback. Disks have no order, so such a heartbeat replaces no disk.
+    /// </remarks>
+    internal void OnHeartbeat(long now, NodeId peer, DiskPosition position, bool isOvertaken = false)
     {
+#if MUTANTS
+        if (Mutants.On(Mutant.OvertakenPositionIgnored) && isOvertaken) return;
+#endif
         lock (_lock)
         {
             DiskPosition known = _peers.GetValueOrDefault(peer);
             if (position == default || (position.DiskId == known.DiskId && position.Batch <= known.Batch)) return;
+            if (isOvertaken && known != default && position.DiskId != known.DiskId) return;
             _peers[peer] = position;
             _unsavedSince ??= now;
         }

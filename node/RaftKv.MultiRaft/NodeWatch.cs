@@ -16,7 +16,7 @@ internal readonly record struct NodeNews(
 {
     public bool HasRestarted { get; init; }
 
-    /// <summary>A newer heartbeat has overtaken this one, so it must be ignored.</summary>
+    /// <summary>A newer heartbeat seems to have overtaken this one, so only <see cref="Position"/> is set.</summary>
     public bool IsOvertaken { get; init; }
 
     /// <summary>This is null if the node runs release 1.2 or older.</summary>
@@ -139,7 +139,7 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
         HealthReport? health = reader.Remaining >= HealthReport.Bytes ? HealthReport.Read(ref reader) : null;
         ClockReading? wallClock = health is not null && reader.Remaining >= 9 ? new(reader.I64(), reader.Flag()) : null;
         if (!_peers.TryGetValue(node, out Peer? peer)) return default;
-        if (IsOvertaken(now, peer, bootId, clock)) return new NodeNews { IsOvertaken = true };
+        if (IsOvertaken(now, peer, bootId, clock)) return new NodeNews { IsOvertaken = true, Position = position };
         bool isReborn = peer.BootId != 0 && peer.BootId != bootId;
         if (isReborn) peer.EarlierBootId = peer.BootId;
         bool isGone = isReborn || (isStalled && !peer.IsStalled);

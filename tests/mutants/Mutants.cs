@@ -626,6 +626,9 @@ public enum Mutant
     /// <summary>A node exits on the word of a peer that itself lacks what the node has seen of it.</summary>
     ForkedPeerBelieved,
 
+    /// <summary>A node ignores the position in a heartbeat that seems overtaken, and later takes a fork for its own rollback.</summary>
+    OvertakenPositionIgnored,
+
     /// <summary>A node does not check a peer's history, and leaves it to an older copy to exit.</summary>
     OlderCopyAdmitted,
 

@@ -116,6 +116,38 @@ public sealed class NodeLivesTests
         Assert.Equal((s_peer, seen), Assert.Single(lives.TakeRecord(0, hasOthers: true)!.Peers));
     }
 
+    [Fact]
+    public void A_late_heartbeat_of_an_earlier_life_does_not_hide_a_fork()
+    {
+        // Life 5 is heard after life 6, so life 6 seems to be the earlier one.
+        NodeLives lives = HavingHeard(new(0xD2, 6, 20), new(0xD2, 5, 10), new(0xD2, 6, 30));
+        Hello copy = Telling(new(Disk, 9, 99), new([new Life(5, 10), new Life(6, 25)], 0)) with { Node = Some.Node(2) };
+        Assert.Null(lives.Denial(copy));
+        Assert.Contains("have forked", lives.Conflict(copy), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_late_heartbeat_of_an_earlier_disk_does_not_replace_the_position_of_the_new_disk()
+    {
+        DiskPosition newDisk = new(0xD3, 6, 2);
+        Assert.Equal(newDisk, HavingHeard(new(0xD2, 5, 10), newDisk, new(0xD2, 5, 11)).PositionOf(Some.Node(2)));
+    }
+
+    private static NodeLives HavingHeard(params ReadOnlySpan<DiskPosition> positions)
+    {
+        NodeLives lives = new(Disk, 1, null, 0);
+        HostFixture host = new(HostFixture.Options with { Lives = lives });
+        host.Worker.Watch(Some.Node(2));
+        foreach (DiskPosition position in positions)
+        {
+            byte[] heartbeat = NodeWatch.Heartbeat(position.BootId, NodeCondition.Well, losses: 0, clock: host.Now, position: position);
+            host.Worker.OnFrame(Some.Node(2), FrameKind.NodeHeartbeat, heartbeat[PeerFrame.HeaderBytes..]);
+            host.Pass(10_000);
+        }
+
+        return lives;
+    }
+
     private static NodeLives HavingSeen(DiskPosition peer) => new(Disk, 3, new LivesRecord(2, [], 0, [(s_peer, peer)]), lastBatch: 20);
 
     /// <summary>Goes through the codec, as a real one does.</summary>
