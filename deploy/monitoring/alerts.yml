@@ -309,6 +309,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects requests with status 429"
           runbook: docs/operating/monitoring.md#why-is-it-slow
+      - alert: CallsWaitForMemory
+        expr: sum by (job, instance) (raftkv_memory_pool_waiters) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "calls keep waiting for memory on {{ $labels.instance }}"
+          runbook: docs/operating/memory.md#the-request-pool
       - alert: WritesSlow
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(raftkv_write_duration_seconds_bucket[5m]))) > 1
         for: 15m

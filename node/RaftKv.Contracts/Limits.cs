@@ -50,14 +50,14 @@ public sealed record Limits
     /// <summary>Calls that a node works on at once; a batch or list makes several.</summary>
     public int MaxCallsAtOnce { get; init; } = 65_536;
 
-    /// <summary>Bytes of the requests that a node works on, together.</summary>
-    public long MaxCallBytes { get; init; } = 256L * Mebi;
+    /// <summary>How much of a node's request pool all requests together may take.</summary>
+    public long MaxCallBytes { get; init; } = 416L * Mebi;
 
     /// <summary>What has arrived of bodies that are not complete, together.</summary>
     public long MaxArrivingBodyBytes { get; init; } = 256L * Mebi;
 
-    /// <summary>Values that reads have found and their clients have not taken, together; lists have a bound of their own.</summary>
-    public long MaxUntakenAnswerBytes { get; init; } = 256L * Mebi;
+    /// <summary>How much of a node's request pool the answers may take until their clients have read them.</summary>
+    public long MaxUntakenAnswerBytes { get; init; } = 832L * Mebi;
 
     /// <summary>A whole request on the etcd API, as etcd's --max-request-bytes.</summary>
     public int MaxEtcdRequestBytes { get; init; } = 3 * Mebi / 2;

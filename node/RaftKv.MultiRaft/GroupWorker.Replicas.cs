@@ -98,6 +98,7 @@ public sealed partial class GroupWorker
     {
         replica.IsRemoved = true;
         _replicas.Remove(replica.Id);
+        WaitingEntries.Remove(replica);
         _stopped.Remove(replica.Id);
         AddTombstone(replica.Id, replica.Group.Replica);
         foreach (IReadOwner read in replica.Reads.Values) read.OnDropped();

@@ -62,6 +62,7 @@ public sealed partial class GroupWorker
     {
         if (!_replicas.TryGetValue(replica.Id, out HostedReplica? current) || current != replica) return; // It was removed, or has stopped before.
         _replicas.Remove(replica.Id);
+        WaitingEntries.Remove(replica);
         foreach (IReadOwner read in replica.Reads.Values) read.OnDropped();
         replica.Reads.Clear();
         if (replica.Staged is { } staged) Refuse(staged);

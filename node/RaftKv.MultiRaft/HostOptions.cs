@@ -68,8 +68,11 @@ public sealed record HostOptions
 
     public int MaxUncommittedBytes { get; init; } = 16 * 1024 * 1024;
 
-    /// <summary>Entries of one group in memory that are not applied yet.</summary>
+    /// <summary>Entries of one group that are not applied yet, in memory or evicted.</summary>
     public int MaxUnappliedBytes { get; init; } = 64 * 1024 * 1024;
+
+    /// <summary>The limit of the <see cref="WaitingEntries"/> of all groups together.</summary>
+    public long MaxWaitingEntryBytes { get; init; } = 128 * 1024 * 1024;
 
     /// <summary>With so many followers awake on this node, those that nobody reads from apply their entries in longer runs.</summary>
     public int ManyFollowers { get; init; } = 8;

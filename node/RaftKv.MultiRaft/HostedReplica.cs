@@ -26,6 +26,9 @@ internal sealed class HostedReplica(RaftGroup group, IStateMachine machine, Comm
     /// <summary>Proposals that wait for their outcome.</summary>
     public int PendingProposals => _older.Count + _pending.Count;
 
+    /// <summary>What <see cref="WaitingEntries"/> has counted for this replica.</summary>
+    public long WaitingEntryBytes { get; set; }
+
     /// <summary>Already in the list of groups this turn touched.</summary>
     public bool IsTouched { get; set; }
 

@@ -25,6 +25,9 @@ internal sealed class LogTail
     private int _count;
     private long _bytesBefore;
 
+    /// <summary>Cached entries up to this index have left memory. Their sizes remain, so that they still count for backpressure.</summary>
+    private LogIndex _evicted;
+
     public LogTail(RaftStart start)
     {
         SnapshotIndex = start.SnapshotIndex;
@@ -50,8 +53,11 @@ internal sealed class LogTail
     /// <summary>Everything up to here was handed out to be persisted.</summary>
     public LogIndex Submitted { get; private set; }
 
-    /// <summary>The first entry held in memory; Last + 1 if there is none.</summary>
+    /// <summary>The first entry whose size is known; Last + 1 if there is none.</summary>
     public LogIndex CacheStart { get; private set; }
+
+    /// <summary>Entries up to this index must be read from the log.</summary>
+    public LogIndex LastOnDiskOnly => LogIndex.Max(CacheStart.Previous, _evicted);
 
     public long CachedBytes => _count == 0 ? 0 : _bytesThrough[_head + _count - 1] - _bytesBefore;
 
@@ -90,6 +96,7 @@ internal sealed class LogTail
         SnapshotIndex = Last = Submitted = Durable = index;
         SnapshotTerm = term;
         CacheStart = index.Next;
+        _evicted = LogIndex.Zero;
         // What is still being written is not part of this log.
         LowerPromises(LogIndex.Zero);
     }
@@ -156,6 +163,7 @@ internal sealed class LogTail
         }
 
         Last = last;
+        _evicted = LogIndex.Min(_evicted, last);
         Submitted = LogIndex.Min(Submitted, last);
         Durable = LogIndex.Min(Durable, last);
 #if MUTANTS
@@ -186,7 +194,7 @@ internal sealed class LogTail
     }
 
     /// <summary>Whether entries from <paramref name="first"/> on are in memory.</summary>
-    public bool IsCached(LogIndex first) => first >= CacheStart;
+    public bool IsCached(LogIndex first) => first > LastOnDiskOnly;
 
     /// <summary>Cached entries [first, last], cut so that they fit in <paramref name="maxBytes"/> but never to nothing.</summary>
     public ReadOnlyMemory<Entry> Cached(LogIndex first, LogIndex last, long maxBytes = long.MaxValue)
@@ -224,8 +232,21 @@ internal sealed class LogTail
         while (_count > 0 && CacheStart <= through && CachedBytes > keepBytes) DropOldestCached();
     }
 
+    /// <summary>The size of the entries in (after, through] that are in memory.</summary>
+    public long BytesInMemory(LogIndex after, LogIndex through) =>
+        Math.Max(0, BytesAfter(LogIndex.Max(after, _evicted)) - BytesAfter(through));
+
+    /// <summary>Drops all durable entries from memory.</summary>
+    public void EvictDurable()
+    {
+        LogIndex first = LastOnDiskOnly.Next;
+        Array.Clear(_entries, _head + (int)(first.Value - CacheStart.Value), (int)(Durable.Next.Value - first.Value));
+        _evicted = Durable;
+    }
+
     public void CheckInvariants()
     {
+        Invariant.Holds(_evicted <= Durable, $"evicted {_evicted} durable {Durable}");
         Invariant.Holds(SnapshotIndex <= Durable, $"snapshot {SnapshotIndex} durable {Durable}");
         Invariant.Holds(Durable <= Submitted, $"durable {Durable} submitted {Submitted}");
         Invariant.Holds(Submitted <= Last, $"submitted {Submitted} last {Last}");

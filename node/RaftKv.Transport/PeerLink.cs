@@ -18,12 +18,12 @@ namespace RaftKv.Transport;
 /// <param name="origin">The <see cref="Origin"/> of the peer's channel for messages.</param>
 internal sealed class PeerLink(
     Hello own, PeerAddress[] addresses, PeerChannel channel, TransportOptions options, TransportMetrics metrics, TransportLog log,
-    TimeProvider time, IMembership membership, Func<string?> origin) : IDisposable
+    TimeProvider time, IMembership membership, SendBudget budget, Func<string?> origin) : IDisposable
 {
     /// <summary>A frame for snapshots may come before the loop has begun.</summary>
     private readonly SendQueue _queue = channel == PeerChannel.Bulk
-        ? new(options.MaxQueuedBulkFrames, options.MaxQueuedBulkBytes, isOpen: true)
-        : new(options.MaxQueuedFrames, options.MaxQueuedBytes);
+        ? new(options.MaxQueuedBulkFrames, options.MaxQueuedBulkBytes, isOpen: true, budget)
+        : new(options.MaxQueuedFrames, options.MaxQueuedBytes, isOpen: false, budget);
     private readonly Backoff _backoff = new(options.MinBackoff, options.MaxBackoff, HashCode.Combine(own.BootId, addresses[0].Node));
     private readonly SemaphoreSlim _hint = new(0, 1);
     private readonly Lock _gate = new();
@@ -234,8 +234,8 @@ internal sealed class PeerLink(
         using (stopping.UnsafeRegister(static queue => ((SendQueue)queue!).Close(), _queue)) return await _queue.WaitAsync();
     }
 
-    /// <summary>Drops the frames for which a connection could not be opened.</summary>
-    private void GiveUpWaiting()
+    /// <summary>Drops the frames for which a connection could not be opened, or that remain when the link has ended.</summary>
+    public void GiveUpWaiting()
     {
         _queue.Close();
         metrics.Dropped(_peer.Name, channel, DropReason.LinkDown, _queue.Discard());

@@ -45,14 +45,18 @@ public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
         time ??= TimeProvider.System;
         _metrics = new TransportMetrics(own.Name);
         TransportLog log = new(logger, new LogLimiter(options.RepeatLogAfter, time));
+        SendBudget = new SendBudget(options.MaxTotalQueuedBytes);
         _makeLink = (addresses, channel) => new PeerLink(
-            own, addresses, channel, options, _metrics, log, time, membership, () => LinkTo(addresses[0].Node, PeerChannel.Messages)?.Origin);
+            own, addresses, channel, options, _metrics, log, time, membership, SendBudget,
+            () => LinkTo(addresses[0].Node, PeerChannel.Messages)?.Origin);
         Listener = new PeerListener(own, LinkTo, receiver, options, _metrics, log, membership);
         SetPeers(peers);
     }
 
     /// <inheritdoc/>
     public IReadOnlyCollection<NodeId> Nodes => _nodes;
+
+    public SendBudget SendBudget { get; }
 
     internal PeerListener Listener { get; }
 
@@ -134,7 +138,11 @@ public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
 
     private PeerLink? LinkTo(NodeId node, PeerChannel channel) => _links.GetValueOrDefault((node, channel));
 
-    private Task RunAsync(PeerLink link) => Task.Run(() => link.RunAsync(_stopping.Token));
+    private Task RunAsync(PeerLink link) => Task.Run(async () =>
+    {
+        await link.RunAsync(_stopping.Token);
+        if (link.QueuedBytes > 0) link.GiveUpWaiting();
+    });
 
     private SendStatus Send(NodeId to, PeerChannel channel, ReadOnlySpan<byte> frame)
     {

@@ -29,6 +29,9 @@ public sealed record TransportOptions
     /// <inheritdoc cref="MaxQueuedBulkFrames"/>
     public long MaxQueuedBulkBytes { get; init; } = 4 * 1024 * 1024;
 
+    /// <summary>The limit of the <see cref="SendBudget"/>, which all peers and both channels share.</summary>
+    public long MaxTotalQueuedBytes { get; init; } = 128 * 1024 * 1024;
+
     /// <summary>A connection for snapshots is closed when it has carried nothing for this long.</summary>
     public TimeSpan BulkIdleTimeout { get; init; } = TimeSpan.FromSeconds(60);
 

@@ -296,6 +296,7 @@ internal sealed partial class SimNode
             HibernateAfterMicros = world.HibernateAfterMicros,
             MaxAppendBytes = world.MaxAppendBytes,
             MaxCachedBytes = world.MaxCachedBytes,
+            MaxWaitingEntryBytes = BootId % 8 == 1 ? 200 : world.MaxUncommittedBytes,
             MaxUncommittedBytes = world.MaxUncommittedBytes,
             MaxBatchBytes = world.MaxUncommittedBytes / 8,
             SnapshotEntries = (ulong)world.SnapshotEntries,

@@ -8,6 +8,22 @@ public sealed class SendQueueTests
     private static readonly byte[] Frame = new byte[100];
 
     [Fact]
+    public void Queues_share_a_budget_and_a_stuck_one_cuts_no_other_off()
+    {
+        byte[] large = new byte[SendBudget.GuaranteedBytes];
+        SendBudget budget = new(2 * large.Length);
+        SendQueue stuck = new(100, int.MaxValue, isOpen: true, budget), other = new(100, int.MaxValue, isOpen: true, budget);
+        Assert.Equal((null, null, DropReason.QueueFull), (stuck.TryAdd(large), stuck.TryAdd(large), stuck.TryAdd(large)));
+        Assert.Equal((null, DropReason.QueueFull), (other.TryAdd(large), other.TryAdd(large)));
+
+        stuck.Close();
+        stuck.Discard();
+        Assert.Null(other.TryAdd(large));
+        other.Release(2, 2 * large.Length);
+        Assert.Equal(0, budget.Bytes);
+    }
+
+    [Fact]
     public void A_closed_queue_takes_nothing()
     {
         SendQueue queue = new(4, 1000);

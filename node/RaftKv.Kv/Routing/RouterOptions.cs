@@ -19,6 +19,9 @@ public sealed record RouterOptions(string NodeName, ulong BootId)
     /// <summary>The largest size of the admission window: the number of steps of cross-shard transactions that may be in flight.</summary>
     public int MaxWindowSteps { get; init; } = 2_048;
 
+    /// <summary>The maximum total size of the undecided parts of transactions on this node.</summary>
+    public long MaxPreparedBytes { get; init; } = 256 * Limits.Mebi;
+
     /// <inheritdoc cref="Limits.MaxLeasesPerNode"/>
     public long MaxLeases { get; init; } = Limits.Default.MaxLeasesPerNode;
 

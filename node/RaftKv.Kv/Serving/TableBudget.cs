@@ -30,6 +30,9 @@ public sealed class TableBudget(string nodeName, GroupWorker worker, long maxLea
     /// <summary>The rows of leases on this node at the last <see cref="Measure"/>. Any thread may read it.</summary>
     public long LeaseRows { get; private set; }
 
+    /// <summary>The size of the undecided parts on this node at the last <see cref="Measure"/>. Any thread may read it.</summary>
+    public long PreparedBytes { get; private set; }
+
     private IEnumerable<KvStateMachine> Shards => worker.Machines.OfType<KvStateMachine>();
 
     /// <summary>Call this periodically. It returns what the peers must be told, or null if this node has free space for everybody.</summary>
@@ -40,11 +43,11 @@ public sealed class TableBudget(string nodeName, GroupWorker worker, long maxLea
             if (now >= peer.UntilMicros) _fullPeers.Remove(node);
 
         LeaseRows = Shards.Sum(static shard => (long)shard.Leases.Count);
-        long prepared = Shards.Sum(static shard => shard.PreparedBytes);
+        PreparedBytes = Shards.Sum(static shard => shard.PreparedBytes);
         long free = maxLeases - LeaseRows;
         ulong[] owners = free <= 0 || free > LeaseRows ? [] : OwnersOfAtLeast(free);
-        bool isFull = free <= 0 || owners.Length > 0 || prepared >= maxPreparedBytes;
-        return _full = isFull ? new(nodeName, LeaseRows, maxLeases, owners, prepared, maxPreparedBytes) : null;
+        bool isFull = free <= 0 || owners.Length > 0 || PreparedBytes >= maxPreparedBytes;
+        return _full = isFull ? new(nodeName, LeaseRows, maxLeases, owners, PreparedBytes, maxPreparedBytes) : null;
     }
 
     public void OnPeerFull(NodeId node, FullTables tables, long untilMicros) => _fullPeers[node] = (tables, untilMicros);
@@ -109,7 +112,7 @@ public sealed class TableBudget(string nodeName, GroupWorker worker, long maxLea
     private KvResponse? RefusalOfPart(GroupId group)
     {
         if (FullFollowersOf(group).Prepend(_full).FirstOrDefault(static tables => tables is { RefusesParts: true }) is not { } full) return null;
-        string detail = $"node {full.Node} holds {full.PreparedBytes} bytes of undecided transactions, and maxCallBytes is {full.MaxPreparedBytes}";
+        string detail = $"node {full.Node} holds {full.PreparedBytes} bytes of undecided transactions, and its limit is {full.MaxPreparedBytes}";
         return KvResponse.Fail(ErrorCode.Overloaded, detail, nodeName, group).Over(full.MaxPreparedBytes, full.PreparedBytes);
     }
 

@@ -29,7 +29,9 @@ public sealed partial class SnapshotStreamer : IDisposable
     private const long MinSilenceMicros = 10_000_000;
     private const int SilentElectionTimeouts = 20;
     private const int MaxSilenceFactor = 8;
-    private const long MaxQueuedBytes = 32 * 1024 * 1024;
+
+    // Each incoming snapshot asks for one piece at a time, so more than this can only be repeated pieces.
+    private const long MaxQueuedBytes = 2 * 1024 * 1024;
 
     private readonly StepInbox _step;
     private readonly HostOptions _options;

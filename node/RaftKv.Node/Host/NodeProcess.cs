@@ -86,6 +86,10 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _services = new NodeServices(start, _peers, _host, _control, _space, _metrics, _exporters, _clock, _stopping.Token);
         ClientBudgets clients = new(_services.Limits, _resources) { Pool = router.Pool };
         RegisterServiceMetrics(start, clients);
+        MemoryMeter memory = new(
+            _resources.Memory, _host, router, _peers.Links, _rocks, _pumpTelemetry, gate, clients, () => _services.Watches.Count);
+        _metrics.Watch(memory, router.Pool);
+        _services.Monitoring.Overviews.Memory = memory;
 
         _apis = new NodeApis(start, _peers, _control, _services, _metrics, _clock, _stopping.Token);
         _web = WebHost.Build(
@@ -109,7 +113,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         AuditLog? auditLog, SecurityAlarms alarms, ILoggerFactory loggers, LogSwitch levels)
     {
         ResourcePlan plan = options.Resources;
-        RocksEnvironment rocks = new(plan.BlockCacheBytes, plan.MemtableBytes, plan.CompactionThreads) { PacksIndexes = plan.IsScarce };
+        MemoryPlan memory = plan.Memory;
+        RocksEnvironment rocks = new(memory.BlockCacheBytes, memory.MemtableBytes, plan.CompactionThreads) { PacksIndexes = plan.IsScarce };
         RocksShardStores stores = new(directory.Shards, rocks, RocksStoreOptions.Default with { MaxOpenFiles = files.TableFilesPerStore }, options.Limits);
         NewShards newShards = new(new RocksShardStores(directory.Recovering, rocks, RocksStoreOptions.Default, options.Limits), Limits.Default);
         BootedNode node = await NodeBoot.RunAsync(options, files, ports, directory, stores, newShards, joiner);
@@ -176,7 +181,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     private KvStateMachines CreateShardMachines(NodeStart start)
     {
         long cacheBytes = VersionCacheShare(start.Node.Recovered.Groups.Count(group => !group.Group.IsController));
-        return new(start.Stores, Limits.Default, cacheBytes, HeldRowBytes) { VersionCacheGrowth = _resources.VersionCacheGrowth };
+        return new(start.Stores, Limits.Default, cacheBytes, HeldRowBytes) { VersionCacheGrowth = _resources.Memory.VersionCacheGrowth };
     }
 
     private void RegisterServiceMetrics(NodeStart start, ClientBudgets clients)
@@ -210,7 +215,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         while (_clock.AwaitsPeers && BootClock.NowMicros < untilMicros) await Task.Delay(5);
     }
 
-    private long VersionCacheShare(int shards) => _resources.VersionCacheBytes / Math.Max(1, shards);
+    private long VersionCacheShare(int shards) => _resources.Memory.VersionCacheBytes / Math.Max(1, shards);
 
     /// <summary>On the STEP thread. Each move and split ends with a new state, so this also sees replicas come and go.</summary>
     private void OnState(ClusterState state)
@@ -273,17 +278,18 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         DiskStallMicros = options.ScaledMicros(options.DiskStallTimeoutMillis),
         DiskStallExitMicros = options.ScaledMicros(Math.Max(DiskStallExitMillis, 2 * options.DiskStallTimeoutMillis)),
         MaxInFlightBytes = options.MaxInflightBytes,
-        MaxInboxBytes = options.Resources.Scaled(64 * Limits.Mebi, floor: 16 * Limits.Mebi),
-        MaxPersistQueueBytes = Math.Max(options.Resources.Scaled(32 * Limits.Mebi, floor: 8 * Limits.Mebi), options.MaxInflightBytes),
-        MaxBatchBytes = options.Resources.Scaled(16 * Limits.Mebi, floor: 4 * Limits.Mebi),
-        MaxApplyQueueBytes = options.Resources.Scaled(32 * Limits.Mebi, floor: 8 * Limits.Mebi),
+        MaxInboxBytes = Math.Max(options.Resources.Memory.InboxBytes, options.MaxInflightBytes),
+        MaxPersistQueueBytes = Math.Max(options.Resources.Memory.PumpQueueBytes, options.MaxInflightBytes),
+        MaxBatchBytes = options.Resources.Memory.LogBatchBytes,
+        MaxApplyQueueBytes = options.Resources.Memory.PumpQueueBytes,
+        MaxWaitingEntryBytes = options.Resources.Memory.WaitingEntryBytes,
         SnapshotEntries = (ulong)options.SnapshotEntries,
         SnapshotBytes = options.SnapshotBytes,
         CatchUpEntries = (ulong)options.CatchUpEntries,
         // A few of the largest values must always fit. Otherwise they could never be proposed.
-        // MaxUnappliedBytes does not shrink: a follower must hold all that a leader with more memory has left uncommitted.
+        // MaxUnappliedBytes does not shrink: a follower must take all that a leader with more memory has left uncommitted.
         MaxUncommittedBytes = Math.Max(
-            (int)options.Resources.Scaled(16 * Limits.Mebi, floor: 4 * Limits.Mebi),
+            options.Resources.Memory.UncommittedBytes,
             Math.Max(4 * options.Limits.MaxValueBytes, 2 * options.Limits.MaxEtcdRequestBytes)),
     };
 
@@ -291,7 +297,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         identity.Name, bootId)
     {
         WallClock = time,
-        Pool = new RequestPool(options.Resources.PoolBytes),
+        Pool = options.Resources.Memory.NewPool(),
+        MaxPreparedBytes = options.Resources.Memory.PreparedBytes,
         MaxKeyAheadMillis = options.Limits.MaxIdempotencyKeyAheadMillis,
         MaxCalls = options.Limits.MaxCallsAtOnce,
         MaxCallBytes = options.Limits.MaxCallBytes,

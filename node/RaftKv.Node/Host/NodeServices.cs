@@ -88,7 +88,7 @@ internal sealed class NodeServices
     private static WatchOptions WatchOptionsOf(NodeOptions options) => new()
     {
         ConfirmMicros = Math.Max(new WatchOptions().ConfirmMicros, 6 * options.ScaledMicros(options.ElectionTimeoutMillis)),
-        RecentBytes = options.Resources.Scaled(new WatchOptions().RecentBytes, floor: 4 * Limits.Mebi),
+        RecentBytes = options.Resources.Memory.RecentEventBytes,
         UnsentBytes = WatchOptions.UnsentBytesOf(options.Limits),
     };
 }

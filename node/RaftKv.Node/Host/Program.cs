@@ -19,7 +19,7 @@ namespace RaftKv.Node.Host;
 /// <summary>
 /// raftkv-node. Its exit codes are in docs/reference/exit-codes.md: 0 after SIGTERM, SIGINT or its removal, 1 when the data directory
 /// forbids to start or to continue, 2 when an option or the environment is wrong and nothing was created, 86 when a disk or an
-/// invariant failed.
+/// invariant failed, 87 when it ran out of memory.
 /// </summary>
 internal static class Program
 {
@@ -37,7 +37,11 @@ internal static class Program
         // A deliberate fault in a real process. The harness must find it: see tests/mutants.
         if (Environment.GetEnvironmentVariable("RAFTKV_MUTANT") is { Length: > 0 } name) Mutants.Active = Enum.Parse<Mutant>(name);
 #endif
-        AppDomain.CurrentDomain.UnhandledException += static (_, _) => FatalError.FlushLog();
+        AppDomain.CurrentDomain.UnhandledException += static (_, unhandled) =>
+        {
+            OutOfMemoryExit.ExitIfCauseOf(unhandled.ExceptionObject as Exception);
+            FatalError.FlushLog();
+        };
         try
         {
             if (arguments is [OptionSources.CheckReady, .. var others]) return await ReadyCheck.RunAsync(others);
@@ -65,6 +69,7 @@ internal static class Program
         }
         catch (Exception exception)
         {
+            OutOfMemoryExit.ExitIfCauseOf(exception);
             return Complain($"cannot start: {exception}", Refused); // Nobody expected this one, so the line has its stack trace.
         }
     }

@@ -97,8 +97,8 @@ internal static class WebHost
         // For small answers, which no budget sees. By default a client that is paused for some seconds could lose its connection.
         kestrel.MinResponseDataRate = new MinDataRate(bytesPerSecond: 240, TimeSpan.FromSeconds(ClientBudget.MaxIdleSeconds));
         kestrel.Http2.MaxStreamsPerConnection = ClientBudgets.MaxStreamsPerConnection;
-        kestrel.Http2.InitialStreamWindowSize = (int)resources.Scaled(Limits.Mebi, floor: 128 * Limits.Kibi);
-        kestrel.Http2.InitialConnectionWindowSize = (int)resources.Scaled(4 * Limits.Mebi, floor: 256 * Limits.Kibi);
+        kestrel.Http2.InitialStreamWindowSize = resources.Memory.StreamWindowBytes;
+        kestrel.Http2.InitialConnectionWindowSize = 4 * resources.Memory.StreamWindowBytes;
         kestrel.Http2.KeepAlivePingDelay = TimeSpan.FromSeconds(20);
         kestrel.Http2.KeepAlivePingTimeout = TimeSpan.FromMinutes(10); // A debugger or a moving machine may pause a client.
     }

@@ -23,6 +23,7 @@ internal static class FatalError
     /// <summary>Logs the reason and ends the process. Does not return.</summary>
     public static void Exit(string where, Exception reason)
     {
+        OutOfMemoryExit.ExitIfCauseOf(reason);
         if (reason is LogCorruptException) Refuse(reason.Message);
         else End(Line(where, reason), ExitCode);
     }

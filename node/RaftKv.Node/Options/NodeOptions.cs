@@ -189,12 +189,12 @@ internal sealed record NodeOptions
     /// <summary>These options with the budgets of the plan. A budget that was given as an option stays.</summary>
     public NodeOptions With(ResourcePlan plan)
     {
-        Limits fitted = plan.Fit(Limits);
+        Limits fitted = plan.Memory.Fit(Limits);
         return this with
         {
             Resources = plan,
             Limits = IsGiven(OptionTable.MaxConnections) ? fitted with { MaxConnections = Limits.MaxConnections } : fitted,
-            MaxInflightBytes = IsGiven(OptionTable.MaxInflightBytes) ? MaxInflightBytes : (int)plan.Scaled(MaxInflightBytes, floor: 2 * Limits.Mebi),
+            MaxInflightBytes = IsGiven(OptionTable.MaxInflightBytes) ? MaxInflightBytes : plan.Memory.InFlightBytes,
         };
 
         bool IsGiven(OptionName option) => Given?.ContainsKey(option.Name) == true;
@@ -223,6 +223,7 @@ internal sealed record NodeOptions
             HelloTimeout = defaults.HelloTimeout * slower,
             // A full queue drops frames. So it holds everything that one shard may have in flight, and as much for others.
             MaxQueuedBytes = Math.Max(defaults.MaxQueuedBytes, 2L * MaxInflightBytes),
+            MaxTotalQueuedBytes = Math.Max(Resources.Memory.SendQueueBytes, 2L * MaxInflightBytes),
         };
     }
 }

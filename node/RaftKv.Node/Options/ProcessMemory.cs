@@ -22,7 +22,8 @@ internal static partial class ProcessMemory
                 + $"raise its limit to {Mebibytes(ResourcePlan.LargestRequestBytes)} MiB");
 
         // A soft limit only throttles the process, so it must not make an allocation fail.
-        if ((plan with { MemoryBytes = hardLimit }).HeapBytes is { } heap) Restrain(heap);
+        if ((plan with { MemoryBytes = hardLimit }).Memory.HeapBytes is { } heap) Restrain(heap);
+        OutOfMemoryExit.Install();
         return options.With(plan);
     }
 

@@ -20,7 +20,10 @@ internal sealed record FindingJson(string Kind, string Severity, string Text, st
 
 /// <param name="Answers">It has answered, or sends heartbeats. A node of a release up to 1.1 tells nothing more.</param>
 internal sealed record MemberJson(
-    string Name, bool Answers, string? ClientUrl, string? Release, long? UptimeMillis, long? ResidentBytes, CertificateJson[] Certificates);
+    string Name, bool Answers, string? ClientUrl, string? Release, long? UptimeMillis, long? ResidentBytes, CertificateJson[] Certificates)
+{
+    public MemoryPartJson[] Memory { get; init; } = [];
+}
 
 /// <param name="Port">clients or peers.</param>
 internal sealed record CertificateJson(string Port, DateTimeOffset Expires);
@@ -46,7 +49,10 @@ internal static class OverviewDocuments
 
     public static MemberJson MemberOf(Gathered one) => new(
         one.Node.Name, one.Answers, one.Node.ClientUrl, one.Node.Release, one.Summary?.UptimeMillis, one.Summary?.ResidentBytes,
-        one.Summary?.Certificates ?? []);
+        one.Summary?.Certificates ?? [])
+    {
+        Memory = one.Summary?.Memory ?? [],
+    };
 
     public static ClusterCondition ConditionOf(ClusterState state, ClusterJson cluster, IReadOnlyList<Gathered> members, long? backupAgeMillis)
     {

@@ -33,6 +33,9 @@ internal sealed class Overviews(
     private Task<(OverviewJson ForMonitors, OverviewJson ForUsers)>? _latest;
     private long _staleAt;
 
+    /// <summary>Set once, before the node serves.</summary>
+    public MemoryMeter? Memory { get; set; }
+
     /// <summary>Throws <see cref="ApiException"/>.</summary>
     public async Task<OverviewJson> LookAsync(Caller caller)
     {
@@ -67,7 +70,10 @@ internal sealed class Overviews(
     {
         long newest = sampler.Own.Newest;
         TrafficSample?[] samples = newest == 0 ? [] : sampler.Own.Until(newest, Math.Min(steps, TrafficRing.Steps));
-        return NodeSummary.Of(status, samples, sampler.NowMillis - ((newest + 1) * TrafficRing.StepMillis));
+        return NodeSummary.Of(status, samples, sampler.NowMillis - ((newest + 1) * TrafficRing.StepMillis)) with
+        {
+            Memory = Memory?.Read(),
+        };
     }
 
     private async Task<(OverviewJson, OverviewJson)> GatherAsync()

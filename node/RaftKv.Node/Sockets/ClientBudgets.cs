@@ -7,9 +7,6 @@ namespace RaftKv.Node.Sockets;
 /// <summary>What all connections of a port may hold together.</summary>
 internal sealed class ClientBudgets(Limits limits, ResourcePlan resources)
 {
-    /// <summary>An open stream takes some 14 KB of the server's memory. There are more of them than a node may have watchers.</summary>
-    public const int MaxStreams = 128 * 1024;
-    public const int MinStreams = 2_048;
     public const int MaxStreamsPerConnection = 100_000;
 
     public ClientBudgets(Limits limits)
@@ -17,10 +14,10 @@ internal sealed class ClientBudgets(Limits limits, ResourcePlan resources)
     {
     }
 
-    public RequestPool Pool { get; init; } = new(resources.PoolBytes);
+    public RequestPool Pool { get; init; } = resources.Memory.NewPool();
 
     /// <summary>A connection is not read while so much waits for the server, and no read takes more.</summary>
-    public int InputBytes { get; } = (int)resources.Scaled(Limits.Mebi, floor: 64 * Limits.Kibi);
+    public int InputBytes { get; } = resources.Memory.SocketReadBytes;
 
     /// <summary>In bytes that clients have not taken yet.</summary>
     public ClientBudget Answers { get; } = new(limits.MaxUntakenAnswerBytes);
@@ -28,11 +25,11 @@ internal sealed class ClientBudgets(Limits limits, ResourcePlan resources)
     /// <summary>In bytes of requests that have arrived in part.</summary>
     public ClientBudget Uploads { get; } = new(limits.MaxArrivingBodyBytes);
 
-    /// <summary>In HTTP/2 streams that Kestrel serves, and direct ranges. They shrink twice, because all of them take 1.8 GB.</summary>
-    public ClientBudget Streams { get; } = new(resources.Scaled(resources.Scaled(MaxStreams, MinStreams), MinStreams));
+    /// <summary>In HTTP/2 streams that Kestrel serves, and direct ranges.</summary>
+    public ClientBudget Streams { get; } = new(resources.Memory.Streams);
 
     /// <summary>In the weights of <see cref="AnonymousStreams"/>. It leaves most of <see cref="Streams"/> to the users.</summary>
-    public ClientBudget Anonymous { get; } = new(resources.Scaled(4_096, floor: MinStreams / 4));
+    public ClientBudget Anonymous { get; } = new(resources.Memory.AnonymousStreams);
 
     public ConnectionShares NewShares()
     {

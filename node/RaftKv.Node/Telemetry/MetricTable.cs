@@ -11,6 +11,8 @@ internal static class MetricTable
     private const string Call = "raftkv.call";
     private const string Status = "http.response.status_code";
     private const string Pump = "raftkv.pump";
+    private const string Part = "raftkv.part";
+    private const string Use = "raftkv.use";
     private const string Role = "raftkv.role";
     private const string Asleep = "raftkv.asleep";
     private const string Port = "raftkv.port";
@@ -142,6 +144,28 @@ internal static class MetricTable
     public static readonly MetricName RoleChanges = Counter(
         "raftkv.group.role_changes", "{change}", "Raft role changes of this node's replicas, by new role",
         "Steady growth means repeated elections. /debug/groups/{id} gives the reason for each change.", Role);
+
+    public static readonly MetricName MemoryPlanned = Gauge(
+        "raftkv.memory.planned", "By", "Size of each part of the node's memory plan",
+        "To enlarge the parts, give the node more [memory](../operating/memory.md).", Part);
+    public static readonly MetricName MemoryUsed = Gauge(
+        "raftkv.memory.used", "By", "Memory in use, for the parts whose use the node counts",
+        "If a part stays near its planned size, give the node more memory.", Part);
+    public static readonly MetricName MemoryPeak = Gauge(
+        "raftkv.memory.peak", "By", "Highest use since the start, for the request pool and the log entries",
+        "A peak near the planned size shows a burst that scrapes may have missed.", Part);
+    public static readonly MetricName PoolUsed = Gauge(
+        "raftkv.memory.pool.used", "By", "Memory reserved in the request pool for requests, answers, watches and peers",
+        "If answers or watches stay high, look for clients that read slowly.", Use);
+    public static readonly MetricName PoolPeak = Gauge(
+        "raftkv.memory.pool.peak", "By", "Highest value of `raftkv.memory.pool.used` since the start",
+        "Use this to see what filled the pool.", Use);
+    public static readonly MetricName PoolWaiters = Gauge(
+        "raftkv.memory.pool.waiters", "{call}", "Calls that are waiting for memory in the request pool",
+        "If this stays above 0, make clients read smaller pages, or give the node more memory.", Use);
+    public static readonly MetricName PoolWaits = Counter(
+        "raftkv.memory.pool.waits", "{wait}", "Times that a call had to wait for memory in the request pool",
+        "Waits during a burst are normal. If this always increases, give the node more memory.", Use);
 
     public static readonly MetricName QueueLength = Gauge(
         "raftkv.pump.queue.length", "{item}",
@@ -398,6 +422,7 @@ internal static class MetricTable
                 ClusterMismatched]),
         new("Clocks", [ClockOffset, FloorAhead]),
         new("Backups", [BackupAge, DestinationAge, DestinationBehind, DestinationGaps]),
+        new("Memory", [MemoryPlanned, MemoryUsed, MemoryPeak, PoolUsed, PoolPeak, PoolWaiters, PoolWaits]),
         new("Queues", [QueueLength, QueueSize, ApplyStalled, FramesDropped, LogLinesDropped]),
         new("Snapshots", [SnapshotsSent, SnapshotsInstalled, SnapshotsFailed, SnapshotsWaiting]),
         new("Peer connections", TransportMetricTable.All),

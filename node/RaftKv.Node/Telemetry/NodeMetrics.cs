@@ -182,6 +182,27 @@ internal sealed class NodeMetrics : IDisposable
             tls.Ports.Select(port => new Measurement<long>(value(port), Tag("raftkv.port", port.Name)));
     }
 
+    public void Watch(MemoryMeter memory, Kv.RequestPool pool)
+    {
+        Gauges(MetricTable.MemoryPlanned, () => OfParts(part => part.PlannedBytes));
+        Gauges(MetricTable.MemoryUsed, () => OfParts(part => part.UsedBytes));
+        Gauges(MetricTable.MemoryPeak, () => OfParts(part => part.PeakBytes));
+        Gauges(MetricTable.PoolUsed, () => OfUses(usage => usage.Bytes));
+        Gauges(MetricTable.PoolPeak, () => OfUses(usage => usage.PeakBytes));
+        Gauges(MetricTable.PoolWaiters, () => OfUses(usage => usage.Waiters));
+        MetricName waits = MetricTable.PoolWaits;
+        _meter.CreateObservableCounter(waits.Name, () => OfUses(usage => usage.Waits), waits.Unit, waits.Description);
+
+        IEnumerable<Measurement<long>> OfParts(Func<MemoryPartJson, long?> value) =>
+            from part in memory.Read()
+            where value(part) is not null
+            select new Measurement<long>(value(part)!.Value, Tag("raftkv.part", part.Name));
+
+        IEnumerable<Measurement<long>> OfUses(Func<Kv.MemoryUsage, long> value) =>
+            from use in Enum.GetValues<Kv.MemoryUse>()
+            select new Measurement<long>(value(pool.UsageOf(use)), Tag("raftkv.use", use.ToString().ToLowerInvariant()));
+    }
+
     public void WatchLeases(Func<long> leases, long limit)
     {
         Gauge(MetricTable.Leases, leases);

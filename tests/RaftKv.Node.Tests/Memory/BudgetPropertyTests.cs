@@ -35,10 +35,9 @@ public sealed class BudgetPropertyTests
         {
             NodeOptions options = OptionsOf(memory, valueBytes);
             (Limits limits, ClientBudgets budgets) = (options.Limits, new(options.Limits, options.Resources));
-            long request = Math.Max(valueBytes, limits.MaxBatchBytes);
+            long request = memory < ResourcePlan.LoadBytes ? limits.MaxEtcdRequestBytes : Math.Max(valueBytes, limits.MaxBatchBytes);
             Assert.InRange(request, 1, limits.MaxCallBytes / 2);
-            Assert.InRange(request, 1, budgets.Answers.Limit / 2);
-            Assert.InRange(Math.Max(valueBytes, limits.MaxBatchBodyBytes), 1, budgets.Uploads.Limit);
+            Assert.InRange(request, 1, limits.MaxUntakenAnswerBytes / 4);
             Assert.InRange(valueBytes, 1, HostOf(options).MaxUncommittedBytes);
             Assert.InRange(limits.MaxConnections, 1, limits.MaxCallsAtOnce);
             for (int open = 0; open < limits.MaxConnections; open++)
@@ -57,7 +56,7 @@ public sealed class BudgetPropertyTests
     private static Dictionary<string, long> BudgetsOf(long memory, int valueBytes)
     {
         NodeOptions options = OptionsOf(memory, valueBytes);
-        object[] owners = [options.Resources, options.Limits, new ClientBudgets(options.Limits, options.Resources), HostOf(options)];
+        object[] owners = [options.Resources.Memory, options.Limits, new ClientBudgets(options.Limits, options.Resources), HostOf(options)];
         return new(
             from owner in owners
             from property in owner.GetType().GetProperties()

@@ -26,7 +26,7 @@ internal sealed class ContainedCluster(TestCluster cluster, long bytes) : IAsync
         ContainedCluster made = new(TestCluster.Make(3, shards: 8, ["--time-scale-percent", "600", .. options]), bytes);
         try
         {
-            long? heapBytes = HeapBesideGrownCache(new ResourcePlan(bytes, Processors: 1));
+            long? heapBytes = HeapBesideGrownCache(new MemoryPlan(bytes));
             foreach (NodeUnderTest node in made.Nodes) made.Containers.Add(Container.Around(node, bytes, heapBytes));
             foreach (Container container in made.Containers) container.Start();
             foreach (NodeUnderTest node in made.Nodes) await node.WaitReadyAsync();
@@ -77,6 +77,6 @@ internal sealed class ContainedCluster(TestCluster cluster, long bytes) : IAsync
     }
 
     /// <summary>A test's stores are too small to grow the version cache fully, so the heap gives up what growth could take.</summary>
-    private static long? HeapBesideGrownCache(ResourcePlan plan) =>
+    private static long? HeapBesideGrownCache(MemoryPlan plan) =>
         plan.VersionCacheGrowth > 1 ? plan.HeapBytes - ((plan.VersionCacheGrowth - 1) * plan.VersionCacheBytes) : null;
 }

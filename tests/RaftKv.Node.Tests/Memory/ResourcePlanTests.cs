@@ -3,7 +3,6 @@ using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Node.Host;
 using RaftKv.Node.Options;
-using RaftKv.Node.Sockets;
 using RaftKv.Raft;
 
 namespace RaftKv.Node.Tests.Memory;
@@ -12,15 +11,12 @@ public sealed class ResourcePlanTests
 {
     private const long Mebi = Limits.Mebi;
 
-    [Theory]
-    [InlineData(null)]
-    [InlineData(ResourcePlan.PlentyBytes)]
-    public void Without_a_limit_or_with_plenty_everything_has_its_full_size(long? bytes)
+    [Fact]
+    public void Without_a_limit_everything_has_its_full_size()
     {
-        ResourcePlan plan = new(bytes, 2);
-        Assert.Equal(Limits.Default, plan.Fit(Limits.Default) with { MaxLeasesPerNode = Limits.Default.MaxLeasesPerNode });
-        Assert.Equal((64 * Mebi, 64 * Mebi, 64 * Mebi, null), (plan.BlockCacheBytes, plan.MemtableBytes, plan.VersionCacheBytes, plan.HeapBytes));
-        Assert.Equal(ClientBudgets.MaxStreams, new ClientBudgets(Limits.Default, plan).Streams.Limit);
+        ResourcePlan plan = new(null, 2);
+        Assert.Equal(Limits.Default, plan.Memory.Fit(Limits.Default));
+        Assert.Null(plan.Memory.HeapBytes);
         HostOptions host = HostOf(plan);
         Assert.Equal(new HostOptions { Node = host.Node, BootId = host.BootId, Seed = host.Seed, Clock = host.Clock }, host);
     }
@@ -34,7 +30,8 @@ public sealed class ResourcePlanTests
     {
         ResourcePlan plan = new(gibibytes * Limits.Gibi, processors);
         Assert.Equal(
-            (blockMebibytes, versionMebibytes, threads), (plan.BlockCacheBytes / Mebi, plan.VersionCacheBytes / Mebi, plan.CompactionThreads));
+            (blockMebibytes, versionMebibytes, threads),
+            (plan.Memory.BlockCacheBytes / Mebi, plan.Memory.VersionCacheBytes / Mebi, plan.CompactionThreads));
     }
 
     [Theory]
@@ -43,14 +40,10 @@ public sealed class ResourcePlanTests
     [InlineData(null, 8 * Limits.Gibi, 2_097_152)]
     [InlineData(null, long.MaxValue, 16_777_216)]
     public void The_budget_of_leases_follows_the_limit_or_else_the_machine(long? limit, long machine, int leases) =>
-        Assert.Equal(leases, new ResourcePlan(limit, 2) { MachineBytes = machine }.Fit(Limits.Default).MaxLeasesPerNode);
-
-    /// <summary>All budgets together hold about 255 MiB there, and a heap of 320 MiB runs out under load.</summary>
-    [Fact]
-    public void A_node_with_512_MiB_has_a_heap_of_352_MiB() => Assert.Equal(352 * Mebi, new ResourcePlan(512 * Mebi, 1).HeapBytes);
+        Assert.Equal(leases, new ResourcePlan(limit, 2) { MachineBytes = machine }.Memory.Fit(Limits.Default).MaxLeasesPerNode);
 
     [Theory]
-    [InlineData(ResourcePlan.StartBytes, 4)]
+    [InlineData(ResourcePlan.StartBytes, 1)]
     [InlineData(ResourcePlan.LoadBytes, 4)]
     [InlineData(ResourcePlan.LargestRequestBytes, 38)]
     [InlineData(ResourcePlan.PlentyBytes, 512)]
@@ -58,7 +51,7 @@ public sealed class ResourcePlanTests
     public void The_version_cache_grows_only_as_far_as_the_heap_has_room(long? limit, long mebibytes)
     {
         ResourcePlan plan = new(limit, 2);
-        Assert.Equal(mebibytes, plan.VersionCacheGrowth * plan.VersionCacheBytes / Mebi);
+        Assert.Equal(mebibytes, plan.Memory.VersionCacheGrowth * plan.Memory.VersionCacheBytes / Mebi);
     }
 
     [Theory]
@@ -66,30 +59,12 @@ public sealed class ResourcePlanTests
     [InlineData(2303, 7)]
     [InlineData(2304, 8)]
     public void The_version_cache_can_triple_with_1_GiB_and_grow_eightfold_with_2304_MiB(long mebibytes, int growth) =>
-        Assert.Equal(growth, new ResourcePlan(mebibytes * Mebi, 2).VersionCacheGrowth);
-
-    [Fact]
-    public void More_memory_never_makes_anything_smaller()
-    {
-        long[] before = new long[8];
-        for (long bytes = ResourcePlan.StartBytes; bytes < ResourcePlan.PlentyBytes; bytes += 64 * Mebi)
-        {
-            ResourcePlan plan = new(bytes, 2);
-            Limits limits = plan.Fit(Limits.Default);
-            long[] sizes =
-            [
-                plan.HeapBytes!.Value, bytes - plan.HeapBytes.Value, plan.BlockCacheBytes, plan.MemtableBytes, plan.VersionCacheBytes,
-                limits.MaxCallBytes, limits.MaxUntakenAnswerBytes, limits.MaxConnections,
-            ];
-            Assert.All(sizes.Zip(before), pair => Assert.InRange(pair.First, Math.Max(1, pair.Second), long.MaxValue));
-            before = sizes;
-        }
-    }
+        Assert.Equal(growth, new ResourcePlan(mebibytes * Mebi, 2).Memory.VersionCacheGrowth);
 
     [Fact]
     public void Only_budgets_that_clients_share_depend_on_the_memory()
     {
-        Limits small = new ResourcePlan(ResourcePlan.StartBytes, 1).Fit(Limits.Default);
+        Limits small = new ResourcePlan(ResourcePlan.StartBytes, 1).Memory.Fit(Limits.Default);
         Assert.Equal(
             [
                 "MaxArrivingBodyBytes", "MaxCallBytes", "MaxCallsAtOnce", "MaxConnections", "MaxLeasesPerNode", "MaxListsAtOnce",
@@ -99,23 +74,8 @@ public sealed class ResourcePlanTests
                 .Select(limit => limit.Name).Order(StringComparer.Ordinal));
     }
 
-    [Theory]
-    [InlineData(Limits.Mebi)]
-    [InlineData(Limits.MaxValueBytesCeiling)]
-    public void The_largest_request_and_answer_fit_the_smallest_budgets(int valueBytes)
-    {
-        Limits limits = new ResourcePlan(ResourcePlan.StartBytes, 1).Fit(Limits.Default with { MaxValueBytes = valueBytes });
-        long request = Math.Max(valueBytes, limits.MaxBatchBytes);
-        Assert.True(limits.MaxCallBytes > 2 * (request + Mebi));
-        Assert.True(limits.MaxArrivingBodyBytes >= Math.Max(valueBytes, limits.MaxBatchBodyBytes));
-
-        ClientBudgets budgets = new(limits);
-        budgets.NewShares().Answers.Take(limits.MaxUntakenAnswerBytes / 2);
-        Assert.True(budgets.NewShares().Answers.TryTake(request));
-    }
-
     [Fact]
-    public void A_small_follower_holds_all_that_a_large_leader_may_leave_uncommitted() => Assert.True(
+    public void A_small_follower_takes_all_that_a_large_leader_may_leave_uncommitted() => Assert.True(
         HostOf(new(ResourcePlan.StartBytes, 1)).MaxUnappliedBytes >= HostOf(ResourcePlan.Unlimited, "--max-value-bytes", "16MiB").MaxUncommittedBytes);
 
     [Theory]

@@ -15,7 +15,7 @@ public sealed class SmallContainerTests
         await using ContainedCluster cluster = await ContainedCluster.StartAsync(ResourcePlan.LoadBytes, "--snapshot-bytes", "16MiB");
         Container away = cluster.Containers[2];
         await away.Node.SaysAsync($"the largest legal request needs {ResourcePlan.LargestRequestBytes / Limits.Mebi} MiB");
-        Assert.Equal(32 * Limits.Mebi, (await Client.GetJsonAsync(away.Node.Url, "/v1/limits")).GetProperty("maxUntakenAnswerBytes").GetInt64());
+        Assert.Equal(78 * Limits.Mebi, (await Client.GetJsonAsync(away.Node.Url, "/v1/limits")).GetProperty("maxUntakenAnswerBytes").GetInt64());
 
         using HeavyLoad all = new(cluster.Nodes), two = new(cluster.Nodes[..2]);
         await cluster.StepAsync("small keys", all.FillCachesAsync);
@@ -25,7 +25,7 @@ public sealed class SmallContainerTests
             using EtcdClient etcd = new(away.Node.Url);
             RangeRequest sorted = new() { Key = EtcdClient.Bytes("large/"), RangeEnd = EtcdClient.Bytes("large0"), SortOrder = RangeRequest.Types.SortOrder.Descend };
             RpcException refusal = await Assert.ThrowsAsync<RpcException>(() => all.EtcdAsync(() => etcd.CallAsync<RangeRequest, RangeResponse>("KV", "Range", sorted), cancel));
-            long? heapBytes = new ResourcePlan(cluster.Bytes, Processors: 1).HeapBytes;
+            long? heapBytes = new ResourcePlan(cluster.Bytes, Processors: 1).Memory.HeapBytes;
             Assert.Contains($"may keep {heapBytes / 4} bytes", refusal.Status.Detail, StringComparison.Ordinal);
         });
         await away.KillAsync();

@@ -29,7 +29,7 @@ public sealed class StalledWatcherTests
         for (int key = 0; key < Keys; key++) await RawHttp.OnceAsync(node.ClientPort, "PUT", $"/v1/kv/k{key}", value);
         await RawHttp.OnceAsync(node.ClientPort, "POST", "/v3/kv/deleterange", """{"key":"aw==","range_end":"bA=="}"""u8.ToArray());
 
-        long limit = new ResourcePlan(MemoryBytes, 1).Fit(Limits.Default).MaxUntakenAnswerBytes / 2;
+        long limit = new ResourcePlan(MemoryBytes, 1).Memory.Fit(Limits.Default).MaxUntakenAnswerBytes / 2;
         using RawHttp2 stalled = new(node.ClientPort, streamWindow: 1_000) { Widens = false };
         for (int watcher = 0; watcher < 6; watcher++)
         {

@@ -26,11 +26,12 @@ internal static class LimitFields
             + "Each list can buffer one page, plus 4 MiB of results to merge."),
         new("maxTtlSeconds", "The maximum TTL, which is a hundred years."),
         new("maxCallsAtOnce", "The maximum number of requests in flight on a node. A batch or list counts as several requests."),
-        new("maxCallBytes", "The maximum total size of the requests in flight on a node."),
+        new("maxCallBytes",
+            "How much of a node's [request pool](../operating/memory.md#the-request-pool) large requests can hold. Further requests wait."),
         new("maxArrivingBodyBytes", "The maximum total size of the partially received request bodies on a node."),
         new("maxUntakenAnswerBytes",
-            "The maximum total size of the responses that a node buffers until [slow clients](errors-and-limits.md#slow-clients) read "
-            + "them. Cross-shard requests can use the same amount again to merge their results."),
+            "How much of a node's request pool large responses can hold until [clients](errors-and-limits.md#slow-clients) read them. "
+            + "Requests and watch events share this memory."),
         new("maxEtcdRequestBytes", "The maximum size of an etcd API request. You can set it with `--max-request-bytes`, up to 10 MiB."),
         new("maxEtcdTxnOperations", "The maximum length of each list (compare, success and failure) in an etcd transaction."),
         new("maxRequestLineBytes", "The maximum length of the HTTP request line (method, path and query), before percent-decoding."),

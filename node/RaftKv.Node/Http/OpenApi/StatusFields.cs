@@ -142,7 +142,8 @@ internal static class StatusFields
             new("nodes",
                 "All members, with null for unknown values. `answers` is false if the member sends neither a response nor heartbeats "
                 + "to the node that you contacted. A member on release 1.1 or older reports only that it is running, so its traffic is "
-                + "not counted."),
+                + "not counted. "
+            + "`memory` lists the parts of the member's [memory plan](../operating/memory.md#the-memory-plan)."),
             new("backup",
                 "The age of the latest [point that you can restore to](../operating/backup.md#check-it), or null if no backup has "
                 + "been reported."),

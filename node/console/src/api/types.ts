@@ -47,6 +47,7 @@ export interface Member {
     uptimeMillis: number | null;
     residentBytes: number | null;
     certificates: { port: "clients" | "peers"; expires: string }[] | null;
+    memory?: { name: string; plannedBytes: number; usedBytes: number | null; peakBytes: number | null }[];
 }
 
 export type Points = (number | null)[];

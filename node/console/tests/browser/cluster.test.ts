@@ -80,6 +80,7 @@ test("the nodes show with their disks and releases", async (page) => {
     await look(page, "nodes");
     await follow(page, "n2");
     await sees(page, "Node n2 is up");
+    assert.ok((await columnOf(page, "Memory parts", 1)).includes("request-pool"));
     await look(page, "node");
 });
 

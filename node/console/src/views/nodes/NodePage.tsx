@@ -6,6 +6,7 @@ import { to } from "../../logic/links";
 import { nodeStateOf } from "../../logic/words";
 import { Loaded } from "../../parts/Loaded";
 import { Card, Fact, Facts, Heading, Status, Why } from "../../parts/Page";
+import { Table } from "../../parts/Table";
 import { useLoad } from "../../state/useLoad";
 import { DryRun } from "../operations/DryRun";
 import { Disk } from "./Nodes";
@@ -73,6 +74,22 @@ export function NodePage({ name, overview }: { name: string; overview: Overview 
                             </Facts>
                         </Card>
                         <Why sentences={node.why} />
+                        {!!member?.memory?.length && (
+                            <Card title="Memory plan">
+                                <Table
+                                    label="Memory parts"
+                                    rows={member.memory}
+                                    rowsPerPage={50}
+                                    id={(part) => part.name}
+                                    columns={[
+                                        { name: "Part", class: "wide", cell: (part) => part.name },
+                                        { name: "Planned", class: "number", cell: (part) => size(part.plannedBytes) },
+                                        { name: "In use", class: "number", cell: (part) => size(part.usedBytes) },
+                                        { name: "Peak", class: "number extra", cell: (part) => size(part.peakBytes) },
+                                    ]}
+                                />
+                            </Card>
+                        )}
                     </>
                 )}
             </Loaded>

@@ -1,0 +1,77 @@
+using System.Runtime.InteropServices;
+using System.Text.Unicode;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Node.Native;
+
+/// <summary>Ends a process that has run out of memory, with one line and an exit code of its own. That path allocates nothing.</summary>
+/// <remarks>It does not flush the log, because the thread that has failed may hold the log's lock.</remarks>
+internal static unsafe class OutOfMemoryExit
+{
+    public const int ExitCode = 87;
+
+    private const int StandardError = 2;
+    private const short Writable = 4; // POLLOUT
+    private const int WriteTimeoutMillis = 1_000;
+
+    // The first call of an imported function may allocate, so these are looked up at the start.
+    private static delegate* unmanaged<PollRequest*, nuint, int, int> s_poll;
+    private static delegate* unmanaged<int, byte*, nint, nint> s_write;
+    private static delegate* unmanaged<int, void> s_exit;
+    private static byte[] s_line = [];
+    private static int s_reasonBytes;
+    private static long s_heapBytes;
+    private static int s_ending;
+
+    /// <summary>Call this once, after the heap's limit is set.</summary>
+    public static void Install()
+    {
+        nint program = NativeLibrary.GetMainProgramHandle();
+        s_poll = (delegate* unmanaged<PollRequest*, nuint, int, int>)NativeLibrary.GetExport(program, "poll");
+        s_write = (delegate* unmanaged<int, byte*, nint, nint>)NativeLibrary.GetExport(program, "write");
+        s_exit = (delegate* unmanaged<int, void>)NativeLibrary.GetExport(program, "_exit");
+        s_heapBytes = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
+        s_line = new byte[256];
+        s_reasonBytes = Append(0, $"fatal: out of memory: an allocation failed, with a heap limit of {s_heapBytes >> 20} MiB, on thread ");
+        AppDomain.CurrentDomain.FirstChanceException += static (_, thrown) => OnThrown(thrown.Exception);
+    }
+
+    /// <summary>Returns only if the failure has another cause, or if this process is not a node.</summary>
+    public static void ExitIfCauseOf(Exception? failure)
+    {
+        while (failure is not (null or OutOfMemoryException)) failure = failure.InnerException;
+        if (failure is null || s_reasonBytes == 0) return;
+        ReadOnlySpan<char> thread = Thread.CurrentThread.Name;
+        if (Interlocked.Exchange(ref s_ending, 1) != 0)
+            while (true) s_poll(null, 0, Timeout.Infinite); // Another thread is ending the process.
+
+        int length = Append(s_reasonBytes, thread);
+        s_line[length++] = (byte)'\n';
+        PollRequest request = new(StandardError, Writable, 0);
+        fixed (byte* line = s_line)
+        {
+            if (s_poll(&request, 1, WriteTimeoutMillis) != 0) s_write(StandardError, line, length);
+        }
+
+        s_exit(ExitCode);
+    }
+
+    /// <summary>
+    /// Tasks and the web server would swallow the exception, and leave a node that only looks alive. But .NET also throws it for one
+    /// oversized array, or a thread that cannot start. So while the heap has space, a handler may still deal with it.
+    /// </summary>
+    private static void OnThrown(Exception thrown)
+    {
+        if (thrown is not OutOfMemoryException || ByteWriter.RetriesAllocation) return;
+        if (GC.GetTotalMemory(forceFullCollection: false) >= s_heapBytes / 3 * 2) ExitIfCauseOf(thrown);
+    }
+
+    private static int Append(int offset, ReadOnlySpan<char> text)
+    {
+        _ = Utf8.FromUtf16(text, s_line.AsSpan(offset, s_line.Length - offset - 1), out _, out int written);
+        return offset + written;
+    }
+
+    /// <summary>This is libc's struct pollfd.</summary>
+    private readonly record struct PollRequest(int Descriptor, short Events, short ReturnedEvents);
+}

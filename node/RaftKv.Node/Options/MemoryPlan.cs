@@ -1,0 +1,177 @@
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using static RaftKv.Node.Options.ResourcePlan;
+
+namespace RaftKv.Node.Options;
+
+/// <summary>Divides a node's memory. Components get their sizes here, and <see cref="Parts"/> lists what those sizes cost. Pure.</summary>
+/// <remarks>
+/// Most sizes are given for nodes of 256 MiB, 512 MiB, 1 GiB, 4 GiB and 16 GiB, and grow linearly in between. The last value given also
+/// holds for larger nodes, and for nodes without a limit. MemoryPlanTests adds the parts up, and docs/operating/memory.md names what the
+/// sums leave out. Nothing here decides what an entry does, so the nodes of a cluster may have different plans.
+/// </remarks>
+/// <param name="memoryBytes">What the whole process may use. Null if there is no limit.</param>
+/// <param name="machineBytes">Bounds the leases of a process that has no limit.</param>
+internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.MaxValue)
+{
+    private const long Kibi = Limits.Kibi;
+    private const long Mebi = Limits.Mebi;
+
+    /// <summary>What one lease takes of the heap.</summary>
+    public const long LeaseBytes = 144;
+
+    /// <summary>A larger limit grows no cache. Some tools write a huge number to say that there is none.</summary>
+    private const long MaxPlannedBytes = 256 * Limits.Gibi;
+
+    private static readonly long[] s_nodeSizes = [StartBytes, LoadBytes, LargestRequestBytes, PlentyBytes, 16 * Limits.Gibi];
+
+    /// <summary>
+    /// The limit of the managed heap. Null leaves it to .NET, which takes three quarters of a container. On a small node, that would
+    /// leave too little for the native parts.
+    /// </summary>
+    public long? HeapBytes => memoryBytes < PlentyBytes ? Size(Mebi, 152, 356, 672, 3072) : null;
+
+    public long PoolBytes => Size(Mebi, 28, 96, 200, 640, 1024);
+
+    /// <summary>The highest limit on an entry's work that this node can apply.</summary>
+    public long EntryBytes => memoryBytes switch { < LoadBytes => 32 * Mebi, < LargestRequestBytes => 64 * Mebi, _ => 256 * Mebi };
+
+    /// <summary>Without a limit the cache stays small, because the memory may be meant for others. The kernel then caches files.</summary>
+    public long BlockCacheBytes => Size(Mebi, 4, 8, 13, 64) + (SpareBytes / 8);
+
+    /// <summary>Below 16 MiB, the flushed files are so small that compactions do not keep up with heavy load.</summary>
+    public long MemtableBytes => Size(Mebi, 8, 16, 16, 64);
+
+    /// <summary>The shards share this cache equally. 64 MiB hold a million short keys, and a large limit allows more.</summary>
+    public long VersionCacheBytes => Size(Mebi, 1, 4, 12.8, 64) + Math.Min(SpareBytes / 128, 128 * Mebi);
+
+    /// <summary>The factor by which large stores may multiply the version cache.</summary>
+    public int VersionCacheGrowth =>
+        (int)Math.Clamp(((memoryBytes ?? PlentyBytes) - StartBytes) / (256 * Mebi), 1, KvStateMachine.MaxVersionCacheGrowth);
+
+    public long RecentEventBytes => Size(Mebi, 1, 2, 4, 16);
+
+    public int Leases => (int)Math.Min(Limits.Default.MaxLeasesPerNode, (memoryBytes ?? machineBytes) / (4 * Kibi));
+
+    public long PreparedBytes => Size(Mebi, 2, 8, 10, 48, 256);
+
+    public long InboxBytes => Size(Mebi, 2, 6, 8, 32, 64);
+
+    /// <summary>The size of the queue of PERSIST, and again of that of APPLY.</summary>
+    public long PumpQueueBytes => Size(Mebi, 2, 4, 6, 16, 32);
+
+    public long LogBatchBytes => Size(Mebi, 2, 4, 4, 16);
+
+    public long WaitingEntryBytes => Size(Mebi, 1, 2, 4, 32, 128);
+
+    /// <summary>The size of the send queues of all peers together.</summary>
+    public long SendQueueBytes => Size(Mebi, 2, 6, 8, 32, 128);
+
+    /// <summary>A shard's window for one follower. The entries themselves are counted where they wait.</summary>
+    public int InFlightBytes => (int)Size(Mebi, 1, 2, 2, 8);
+
+    /// <summary>How far a shard's leader may run ahead of its quorum. The entries themselves are counted where they wait.</summary>
+    public int UncommittedBytes => (int)Size(Mebi, 4, 4, 4, 16);
+
+    public long UnreadInputBytes => Size(Mebi, 4, 16, 32, 128, 256);
+
+    public int SocketReadBytes => (int)Size(Kibi, 64, 64, 204, 1024);
+
+    public int StreamWindowBytes => (int)Size(Kibi, 64, 64, 64, 1024);
+
+    public int Connections => (int)Size(1, 128, 666, 2_000, 10_000);
+
+    public int Streams => (int)Size(1, 256, 2_048, 3_300, 16_384, 131_072);
+
+    /// <summary>Clients without credentials leave most of the <see cref="Streams"/> to the users.</summary>
+    public int AnonymousStreams => (int)Size(1, 64, 512, 512, 4_096);
+
+    public int Watchers => (int)Size(1, 2_048, 6_666, 20_000, 100_000);
+
+    /// <summary>A list makes a call for each shard.</summary>
+    public int Calls => (int)Size(1, 4_096, 8_192, 8_192, 65_536);
+
+    public IReadOnlyList<MemoryPart> Parts =>
+    [
+        new("request-pool", PoolBytes, "requests, responses and watch events", "calls wait"),
+        new("unread-input", UnreadInputBytes, "received bytes of requests", "the node pauses sockets"),
+        new("apply", 24 * Mebi, "the log entries being applied"),
+        new("large-entry", EntryBytes / 8 * 3, "the keys that one large entry changes", "the request is rejected"),
+        new("large-entry-rows", EntryBytes, "the rows that one large entry writes", "the request is rejected", IsNative: true),
+
+        // Rows that are being flushed take as much again.
+        new("memtables", 2 * MemtableBytes, "rows that are not yet flushed", "writes wait", IsNative: true),
+        new("block-cache", BlockCacheBytes, "blocks of RocksDB's files", "the node reads the file", IsNative: true),
+        new("version-cache", VersionCacheGrowth * VersionCacheBytes, "the latest versions of keys", "the node reads the store"),
+
+        // Values, lock indexes and folder filters take half a version cache each, runs and key counts a whole one, and links a sixteenth.
+        new("read-caches", VersionCacheBytes / 16 * 57, "small values, key counts, indexes and filters", "the node reads the store"),
+
+        // The objects and their index take as much again as the events.
+        new("recent-events", 2 * RecentEventBytes, "the latest watch events", "the node reads the store"),
+        new("leases", Leases * LeaseBytes, "leases", "grants are rejected"),
+        new("prepared-transactions", PreparedBytes, "undecided cross-shard transactions", "those above 1 KiB are rejected"),
+
+        // A queue fills again while its consumer works on what it has taken. The send queues have two buffers for the same reason.
+        new("pump-queues", (2 * InboxBytes) + (4 * PumpQueueBytes) + LogBatchBytes, "work for Raft, the log and the stores", "writes wait"),
+        new("log-entries", WaitingEntryBytes, "entries that wait for a quorum or a follower", "the node reads the Raft log"),
+        new("send-queues", 2 * SendQueueBytes, "messages to all peers", "messages are sent again later"),
+        new("snapshots", 4 * Mebi, "pieces of snapshots in transit", "further snapshots wait"),
+        new("runtime", 16 * Mebi, "the web server, metrics and fixed buffers"),
+        new("native-runtime", 48 * Mebi, ".NET, RocksDB and thread stacks", IsNative: true),
+        new("replicas", 128 * Kibi, "Raft state and buffers", Per: MemoryUnit.Replica),
+        new("stores", 256 * Kibi, "an open RocksDB store", Per: MemoryUnit.Replica, IsNative: true),
+        new("peers", 3 * Mebi, "the messages being encoded and received", Per: MemoryUnit.Peer),
+        new("connections", 16 * Kibi, "a client connection", "connections are closed", MemoryUnit.Connection),
+        new("streams", 18 * Kibi, "an HTTP/2 stream with a small request", "streams are rejected", MemoryUnit.Stream),
+        new("watchers", Kibi, "a watcher", "watches are rejected", MemoryUnit.Watcher),
+        new("calls", Kibi, "the state of a call", "calls are rejected", MemoryUnit.Call),
+    ];
+
+    /// <summary>What the limit allows beyond <see cref="PlentyBytes"/>.</summary>
+    private long SpareBytes => Math.Max(0, Math.Min(memoryBytes ?? 0, MaxPlannedBytes) - PlentyBytes);
+
+    /// <summary>One user may fill half of a queue, and that half has a place for every call.</summary>
+    public RequestPool NewPool() => new(PoolBytes, maxWaiters: 2 * Calls) { SmallCallsBytes = PoolBytes / 16, PeersBytes = PoolBytes / 8 };
+
+    /// <summary>The size of a part on the whole node, with clients at their limits.</summary>
+    public long TotalOf(MemoryPart part, int replicas, int peers) => part.Bytes * part.Per switch
+    {
+        MemoryUnit.Replica => replicas,
+        MemoryUnit.Peer => peers,
+        MemoryUnit.Connection => Connections,
+        MemoryUnit.Stream => Streams,
+        MemoryUnit.Watcher => Watchers,
+        MemoryUnit.Call => Calls,
+        _ => 1,
+    };
+
+    /// <summary>Sets the limits that all clients of the node share. The limits of one request, and those of a shard, stay.</summary>
+    public Limits Fit(Limits limits)
+    {
+        RequestPool pool = NewPool();
+        return limits with
+        {
+            MaxCallBytes = pool.LargestOf(MemoryUse.Requests),
+            MaxUntakenAnswerBytes = pool.LargestOf(MemoryUse.Answers),
+            MaxArrivingBodyBytes = UnreadInputBytes,
+            MaxCallsAtOnce = Calls,
+            MaxListsAtOnce = (int)Size(1, 4, 4, 12, 64),
+            MaxLeasesPerNode = Math.Min(limits.MaxLeasesPerNode, Leases),
+            MaxWatchers = Math.Min(limits.MaxWatchers, Watchers),
+            MaxConnections = Math.Min(limits.MaxConnections, Connections),
+        };
+    }
+
+    private long Size(long unit, params ReadOnlySpan<double> values)
+    {
+        for (int i = 1; i < values.Length; i++)
+        {
+            if (memoryBytes is not { } bytes || bytes >= s_nodeSizes[i]) continue;
+            double share = (double)Math.Max(0, bytes - s_nodeSizes[i - 1]) / (s_nodeSizes[i] - s_nodeSizes[i - 1]);
+            return (long)(unit * (values[i - 1] + (share * (values[i] - values[i - 1]))));
+        }
+
+        return (long)(unit * values[^1]);
+    }
+}

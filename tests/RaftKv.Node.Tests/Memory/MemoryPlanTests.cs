@@ -1,0 +1,133 @@
+using System.Globalization;
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.Node.Options;
+
+namespace RaftKv.Node.Tests.Memory;
+
+/// <summary>Adds up the plan of a node that has two peers, eight shards and the controller, and generates the manual's tables.</summary>
+public sealed class MemoryPlanTests
+{
+    private const long Mebi = Limits.Mebi;
+    private const string Page = "docs/operating/memory.md";
+
+    private static readonly MemoryPlan[] s_columns = [new(512 * Mebi), new(Limits.Gibi), new(4 * Limits.Gibi), new(null)];
+
+    /// <summary>Every MiB up to 4 GiB, and every GiB up to 512 GiB.</summary>
+    private static IEnumerable<long> Sizes =>
+        Enumerable.Range(256, 3_840).Select(count => count * Mebi).Concat(Enumerable.Range(4, 509).Select(count => count * Limits.Gibi));
+
+    [Fact]
+    public void The_heap_and_the_native_parts_fit_the_container() =>
+        Assert.All(Sizes, bytes => Assert.InRange(HeapOf(bytes) + Sum(bytes, part => part.IsNative), 0, bytes));
+
+    [Fact]
+    public void All_parts_but_a_large_entry_fit_the_heap_with_clients_at_their_limits() =>
+        Assert.All(Sizes, bytes => AssertFitsHeap(bytes, Sum(bytes, part => !part.IsNative && part.Name != "large-entry")));
+
+    [Fact]
+    public void All_parts_fit_the_heap_with_clients_at_a_tenth_of_their_limits() => Assert.All(
+        Sizes, bytes => AssertFitsHeap(bytes, Sum(bytes, part => !part.IsNative) - (Sum(bytes, IsPerClient) / 10 * 9)));
+
+    [Fact]
+    public void From_4_GiB_on_all_parts_fit_the_heap_at_once() => Assert.All(
+        Sizes.Where(bytes => bytes >= ResourcePlan.PlentyBytes), bytes => AssertFitsHeap(bytes, Sum(bytes, part => !part.IsNative)));
+
+    [Fact]
+    public void A_node_of_1_GiB_takes_the_largest_entry_request_and_sorted_range()
+    {
+        MemoryPlan plan = new(Limits.Gibi);
+        Assert.Equal(Limits.Default.MaxEntryBytes, plan.EntryBytes);
+        Assert.True(plan.NewPool().Open(MemoryUse.Requests, owner: 1).TryGrow(4L * Limits.Default.MaxBatchBodyBytes));
+        Assert.True(plan.NewPool().Open(MemoryUse.Answers, owner: 1).TryGrow(128 * Mebi));
+        Assert.InRange(Limits.MaxValueBytesCeiling, 0, plan.NewPool().PeersBytes);
+    }
+
+    [Fact]
+    public void The_limits_name_what_the_pool_grants() => Assert.All(s_columns, plan =>
+    {
+        Limits limits = plan.Fit(Limits.Default);
+        foreach (var (use, bytes) in new[] { (MemoryUse.Requests, limits.MaxCallBytes), (MemoryUse.Answers, limits.MaxUntakenAnswerBytes) })
+        {
+            using MemoryReservation memory = plan.NewPool().Open(use, owner: 1);
+            Assert.True(memory.TryGrow(bytes));
+            Assert.False(memory.TryGrow(1));
+        }
+    });
+
+    [Fact]
+    public void The_table_of_parts_is_current() => DocumentTables.Check(Page, "parts",
+    [
+        "| Part | Holds | 512 MiB | 1 GiB | 4 GiB | No limit | When it is full |",
+        "|---|---|---|---|---|---|---|",
+        .. from row in s_columns[0].Parts.Index()
+           where row.Item.Per == MemoryUnit.Node
+           let sizes = s_columns.Select(plan => row.Item.Name == "leases" && plan == s_columns[^1]
+               ? "[varies](#leases)"
+               : Number(plan.Parts[row.Index].Bytes, Mebi))
+           select DocumentTables.Row([NameOf(row.Item), row.Item.Holds, .. sizes, row.Item.WhenFull ?? "–"]),
+    ]);
+
+    [Fact]
+    public void The_table_of_multiplied_parts_is_current() => DocumentTables.Check(Page, "multiplied parts",
+    [
+        "| Part | Holds | Allowance | At the limit |",
+        "|---|---|---|---|",
+        .. from part in s_columns[0].Parts
+           where part.Per != MemoryUnit.Node
+           let size = $"{Number(part.Bytes, Limits.Kibi)} KiB per {part.Per.ToString().ToLowerInvariant()}"
+           select DocumentTables.Row(NameOf(part), part.Holds, size, part.WhenFull ?? "–"),
+    ]);
+
+    [Fact]
+    public void The_table_of_limits_is_current() => DocumentTables.Check(Page, "limits",
+    [
+        "| Limit | 512 MiB | 1 GiB | 4 GiB | No limit |",
+        "|---|---|---|---|---|",
+        DocumentTables.Row(["managed heap, MiB", .. s_columns.Select(plan => plan.HeapBytes is { } heap ? Number(heap, Mebi) : "default")]),
+        Row("largest entry that the node can apply, MiB", plan => plan.EntryBytes, Mebi),
+        Row("`maxCallBytes`, MiB", plan => plan.Fit(Limits.Default).MaxCallBytes, Mebi),
+        Row("`maxUntakenAnswerBytes`, MiB", plan => plan.Fit(Limits.Default).MaxUntakenAnswerBytes, Mebi),
+        Row("`maxArrivingBodyBytes`, MiB", plan => plan.UnreadInputBytes, Mebi),
+        Row("`maxCallsAtOnce`", plan => plan.Calls),
+        Row("`maxListsAtOnce`", plan => plan.Fit(Limits.Default).MaxListsAtOnce),
+        Row("`maxWatchers`", plan => plan.Watchers),
+        Row("`maxConnections`, unless you set `--max-connections`", plan => plan.Connections),
+        Row("open HTTP/2 streams", plan => plan.Streams),
+    ]);
+
+    [Fact, Trait("Stage", "long")]
+    public async Task A_node_reports_each_part_and_what_is_in_use()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1, 1, "--memory-bytes", "1GiB");
+        await RawHttp.OnceAsync(cluster.Nodes[0].ClientPort, "PUT", "/v1/kv/k", new byte[Mebi]);
+        MetricsText metrics = await MetricsText.OfAsync(cluster.Nodes[0]);
+        Assert.All(
+            new MemoryPlan(Limits.Gibi).Parts.Where(part => part.Per == MemoryUnit.Node),
+            part => Assert.Equal(part.Bytes, (long)metrics[$"raftkv_memory_planned_bytes{{raftkv_part=\"{part.Name}\"}}"]));
+        Assert.InRange(metrics["raftkv_memory_used_bytes{raftkv_part=\"memtables\"}"], Mebi, 8 * Mebi);
+        Assert.Equal(10, metrics.Series.Count(series => series.StartsWith("raftkv_memory_used_bytes", StringComparison.Ordinal)));
+        Assert.Contains("raftkv_memory_pool_waits_total{raftkv_use=\"answers\"}", metrics.Series);
+    }
+
+    /// <summary>The garbage collector gets a tenth of the heap.</summary>
+    private static void AssertFitsHeap(long memoryBytes, long liveBytes) => Assert.InRange(liveBytes, 0, HeapOf(memoryBytes) / 10 * 9);
+
+    /// <summary>.NET never gives the heap more than three quarters of a container.</summary>
+    private static long HeapOf(long memoryBytes) => Math.Min(new MemoryPlan(memoryBytes).HeapBytes ?? long.MaxValue, memoryBytes / 4 * 3);
+
+    private static bool IsPerClient(MemoryPart part) => part.Per is not (MemoryUnit.Node or MemoryUnit.Replica or MemoryUnit.Peer);
+
+    private static long Sum(long memoryBytes, Func<MemoryPart, bool> counts)
+    {
+        MemoryPlan plan = new(memoryBytes);
+        return plan.Parts.Where(counts).Sum(part => plan.TotalOf(part, replicas: 9, peers: 2));
+    }
+
+    private static string NameOf(MemoryPart part) => part.IsNative ? $"`{part.Name}` (native)" : $"`{part.Name}`";
+
+    private static string Number(long value, long unit) => (value / unit).ToString("N0", CultureInfo.InvariantCulture);
+
+    private static string Row(string name, Func<MemoryPlan, long> value, long unit = 1) =>
+        DocumentTables.Row([name, .. s_columns.Select(plan => Number(value(plan), unit))]);
+}
