@@ -75,6 +75,8 @@ internal sealed class PeerLink(
 
     public long QueuedBytes => _queue.Bytes;
 
+    public bool IsCrowded => _queue.IsCrowded;
+
     /// <summary>Queues a frame. A frame that is dropped is counted.</summary>
     public SendStatus Send(ReadOnlySpan<byte> frame)
     {

@@ -103,6 +103,9 @@ public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
     public SendStatus Send(NodeId to, ReadOnlySpan<byte> frame) => Send(to, PeerChannel.Messages, frame);
 
     /// <inheritdoc/>
+    public bool IsCrowded(NodeId node) => _links.TryGetValue((node, PeerChannel.Messages), out PeerLink? link) && link.IsCrowded;
+
+    /// <inheritdoc/>
     /// <remarks>
     /// The first frame waits until the connection is dialled. The connection is closed after <see cref="TransportOptions.BulkIdleTimeout"/>
     /// without frames.

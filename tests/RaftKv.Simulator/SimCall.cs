@@ -59,6 +59,8 @@ internal sealed class SimCall : KvCall
         SimCall call = new(world, node, request, KvRequest.Decode(request).Operation, hash, node.Now + timeoutMicros, onDone)
         {
             NeedsClusterRevision = world.Options.HasSequence && world.Now % 2 == 0,
+            Memory = node.Pool.Open(MemoryUse.Answers, owner: (ulong)world.Now % 5),
+            AnswerCopies = 1 + (int)(world.Now % 3),
         };
         if (!node.TryCall(call)) call.Answer(CallEnd.NotSent, KvResponse.Fail(ErrorCode.NoLeader, "nobody there"));
     }
@@ -124,7 +126,9 @@ internal sealed class SimCall : KvCall
     protected override void OnCompleted(KvResponse response)
     {
         if (_world.IsRecovered) return;
-        response = response.Merged();
+        KvResponse merged = response.Merged();
+        MemoryOracle.CheckCompleted(this, response, hasParts: !ReferenceEquals(merged, response));
+        response = merged;
         _world.Trace(() => $"answer to {Operation} of {response.Group}: {response.Error?.Code ?? "ok"}{(response.IsReplay ? " replayed" : "")}{(response.IsByLease ? " by lease" : "")} revision {response.Revision} at {response.Index}/{response.Term} by {response.Node} {response.Detail}");
         if (_world.Cluster is { } cluster) CheckAcrossChanges(cluster, response);
         if (HasReadRevision || IsCrossShard) response = response with { Index = default };
@@ -227,6 +231,13 @@ internal sealed class SimCall : KvCall
     {
         if (_isAnswered || _world.IsRecovered) return;
         _isAnswered = true;
-        _world.After(10, () => _onDone(end, response));
+
+        // Disposing of the reservation would hide bytes that the router takes after the call has ended.
+        long heldBytes = Memory!.Bytes;
+        _world.After(10, () =>
+        {
+            Memory.Release(heldBytes);
+            _onDone(end, response);
+        });
     }
 }

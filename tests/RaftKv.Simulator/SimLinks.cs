@@ -54,6 +54,9 @@ internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
     }
 
     /// <inheritdoc/>
+    public bool IsCrowded(NodeId peer) => world.Memory.HasCrowdedLinks(node);
+
+    /// <inheritdoc/>
     public void SendBulk(NodeId to, ReadOnlySpan<byte> frame) => Send(to, frame);
 
     /// <inheritdoc/>

@@ -182,6 +182,7 @@ internal sealed partial class SimNode
         _world.Trace(() => $"{Name} {(cutPower ? "loses power" : "is killed")}");
         if (cutPower && Host!.LogWriter.HasWork) TearTheBatchBeingWritten();
         _world.CountSnapshots(Host!.Snapshots.Installed);
+        Host.Worker.OnWork = static () => { }; // The old pool may still wake the calls that died with the process.
         Host = null;
         Down(cutPower);
         if (!cutPower) _world.Network.TellConnections(this, isUp: false);
@@ -257,6 +258,9 @@ internal sealed partial class SimNode
         _isDead = true;
     }
 
+    /// <summary>Each start makes another one.</summary>
+    public RequestPool Pool { get; private set; } = new(0);
+
     public bool IsStopped(GroupId group) => Host is { } host && host.Worker.Stopped.Any(stopped => stopped.Group == group);
 
     public void FailNextSync() => Storage.Log.FailNextSync = true;
@@ -318,8 +322,10 @@ internal sealed partial class SimNode
         };
         NodeMachines machines = new(Storage.Stores, shards);
         Host = MultiRaftHost.Start(options, recovered, log, machines, Links, Now);
+        Pool = _world.Memory.NewPool();
         RouterOptions router = new(Name, BootId)
         {
+            Pool = Pool,
             WallClock = options.ClusterClock.ForKeys,
             MaxKeyAheadMillis = World.Limits.MaxIdempotencyKeyAheadMillis,
             MaxLeases = _world.Options.HasSmallNode && Index == 0 ? 12 : World.Limits.MaxLeasesPerNode,

@@ -117,6 +117,10 @@ internal sealed partial record SimOptions
     public bool HasWrongClocks =>
         Replicas >= 3 && !(IsUpgraded || HasRelease11 || HasRecentRelease || HasDisaster) && new SplitMix(Seed).Fork(890).Below(3) > 0;
 
+    /// <summary>Whether calls must wait for memory. Worlds that judge speed, or whose answers are huge, have enough of it.</summary>
+    public bool HasTinyPool => new SplitMix(Seed).Fork(901).Below(5) < 2
+        && !(HasBulkClient || JudgesLateness || HasBusyOperations || HasDisaster) && Overload == Overload.None && GrayFault is null;
+
     public int MaxAppendBytes { get; private init; }
 
     public int MaxCachedBytes { get; private init; }
@@ -273,6 +277,7 @@ internal sealed partial record SimOptions
         (Watches is null ? "" : $"watches, leases and locks with {Watches}; ") +
         (Overload == Overload.None ? "" : $"overload by {Overload}, {EntryMicros} µs an entry; ") +
         (HasSmallPages ? "small pages; " : "") +
+        (HasTinyPool ? "tiny pools; " : "") +
         (HasUsers ? "users; " : "") +
         (HasWrongClocks ? "wrong wall clocks; " : "") +
         (GrayFault is null ? "" : $"{GrayFault} stays; ") +

@@ -83,6 +83,9 @@ public enum Mutant
     /// <summary>A forwarded request that is delivered twice is appended twice.</summary>
     ForwardedTwiceAppendedTwice,
 
+    /// <summary>A forwarded request that ends without a sent answer never gives its memory back.</summary>
+    AbandonedForwardKeepsMemory,
+
     /// <summary>A node with another disk under the same name takes part.</summary>
     WipedDiskVotesAgain,
 

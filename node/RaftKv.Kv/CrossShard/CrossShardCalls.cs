@@ -140,9 +140,8 @@ public sealed class CrossShardCalls : ICrossShardCalls
 
     private async Pending RunAsync(KvCall call, Conflict? conflict)
     {
-        using PlanCalls calls = new(_host, call.DeadlineMicros, call);
+        PlanCalls calls = new(_host, call.DeadlineMicros, call);
         KvRequest request = KvRequest.Decode(call.Request);
-        bool isStale = request.Consistency == KvConsistency.Stale;
         KvResponse answer;
         _runningBytes += BytesOf(call);
         try
@@ -152,13 +151,10 @@ public sealed class CrossShardCalls : ICrossShardCalls
                 throw calls.Failure(ErrorCode.Overloaded, "the read has waited too long for other cross-shard reads");
             answer = await (call.Operation switch
             {
-                KvOperation.EtcdList => new RangePlan(calls, KvListRequest.Decode(request.Value)).RunAsync(isStale),
-                KvOperation.Changes => new ChangesPlan(calls, ChangesRequest.Decode(request.Value), _feedRounds).RunAsync(),
-                KvOperation.ReadLease => ReadLeaseAsync(calls, request, call.Hash),
                 KvOperation.Grant => new GrantPlan(calls, _coordinator, request).RunAsync(),
                 KvOperation.Compact => CompactAsync(calls, call.Request),
                 _ when call.IsWrite => WriteAsync(calls, call, conflict),
-                _ => ReadTxnAsync(calls, call.Request),
+                _ => calls.WithMemoryAsync(() => ReadAsync(calls, call, request)),
             });
         }
         catch (PlanFailedException failed)
@@ -171,6 +167,14 @@ public sealed class CrossShardCalls : ICrossShardCalls
         bool hasTxnItems = answer.Items.Length > 0 && request.Operation is KvOperation.Txn or KvOperation.ReadTxn;
         call.TryComplete(hasTxnItems ? WithItemShards(answer, KvTxn.Decode(request.Value)) : answer);
     }
+
+    private Pending<KvResponse> ReadAsync(PlanCalls calls, KvCall call, KvRequest request) => call.Operation switch
+    {
+        KvOperation.EtcdList => new RangePlan(calls, KvListRequest.Decode(request.Value)).RunAsync(call.Consistency == KvConsistency.Stale),
+        KvOperation.Changes => new ChangesPlan(calls, ChangesRequest.Decode(request.Value), _feedRounds).RunAsync(),
+        KvOperation.ReadLease => ReadLeaseAsync(calls, request, call.Hash),
+        _ => ReadTxnAsync(calls, call.Request),
+    };
 
     private Pending<KvResponse> WriteAsync(PlanCalls calls, KvCall call, Conflict? conflict)
     {
@@ -215,6 +219,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
             }
             catch (PlanFailedException failed) when (failed.Answer.Conflict?.Kind == ConflictKind.Compacted)
             {
+                calls.Release();
                 if (!await calls.BackOffAsync()) return failed.Answer;
             }
         }

@@ -3,16 +3,12 @@ using RaftKv.MultiRaft;
 
 namespace RaftKv.Kv;
 
-/// <summary>
-/// Sends the requests of one cross-shard plan through the router, each with the plan's deadline. The results of reads count against the
-/// node's memory budget until this object is disposed.
-/// </summary>
+/// <summary>Sends the requests of one cross-shard plan through the router, each with the plan's deadline.</summary>
 /// <param name="client">The client's call that the plan serves, or null for background work.</param>
-internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? client = null) : IDisposable
+internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? client = null)
 {
     private readonly GrowingTimeout _backoff = new(firstMicros: 1_000, maxMicros: 32_000);
-    private long _heldBytes;
-    private bool _isDisposed;
+    private PlanReads? _reads;
 
     public PlanHost Host => host;
 
@@ -81,7 +77,19 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
     }
 
     /// <summary>Runs reads whose results count against the client's reservation. A failure is returned as the answer.</summary>
+    /// <param name="read">Runs again from its start if its results do not fit, so it must keep none of them outside itself.</param>
     public async Pending<KvResponse> WithMemoryAsync(Func<Pending<KvResponse>> read)
+    {
+        if (client?.Memory is null) return await AnswerOfAsync(read);
+        PlanReads reads = _reads = new PlanReads(this, client);
+        KvResponse answer = await reads.RunAsync(read);
+
+        // The branches of a failed plan may still be reading. They stop when the run that has ended refuses their results.
+        if (!reads.HasOpen) _reads = null;
+        return answer;
+    }
+
+    public static async Pending<KvResponse> AnswerOfAsync(Func<Pending<KvResponse>> read)
     {
         try
         {
@@ -93,11 +101,15 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
         }
     }
 
-    /// <summary>Reserves memory for a copy that the plan makes.</summary>
-    public void Reserve(long bytes) => (host.HeldBytes, _heldBytes) = (host.HeldBytes + bytes, _heldBytes + bytes);
+    /// <summary>Reserves memory for a copy that the plan makes. If none is free, <see cref="WithMemoryAsync"/> starts over.</summary>
+    public void Reserve(long bytes)
+    {
+        if (bytes > 0 && _reads?.Memory.TryGrow(bytes) == false)
+            throw new PlanFailedException(KvResponse.Needing(bytes, host.Router.NodeName, default));
+    }
 
     /// <summary>Gives back the memory of results that the plan has dropped.</summary>
-    public void Release(long bytes) => Reserve(-Math.Min(bytes, _heldBytes));
+    public void Release(long bytes = long.MaxValue) => _reads?.Memory.Release(bytes);
 
     /// <summary>Waits before a retry, with exponential backoff. Returns false if the plan must stop instead of retrying.</summary>
     public Pending<bool> BackOffAsync()
@@ -126,19 +138,14 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
             throw Failure(ErrorCode.RevisionCompacted, ShardAnswers.Compacted(revision, since), newest);
     }
 
-    public void Dispose()
-    {
-        host.HeldBytes -= _heldBytes;
-        _heldBytes = 0;
-        _isDisposed = true;
-        if (host.OversizedPlan == this) host.OversizedPlan = null;
-    }
-
     private Pending<KvResponse> Send(KvRequest request, ulong hash, ulong plannedVersion, ulong readRevision)
     {
         Pending<KvResponse> answer = new();
-        new InternalCall(host.Worker, request, hash, deadlineMicros, OnAnswer)
+        PlanReads? reads = request.IsWrite ? null : _reads;
+        reads?.OnSent();
+        new InternalCall(host.Worker, request, hash, deadlineMicros, OnAnswer, reads?.Memory)
         {
+            Memory = reads is null ? null : client!.Memory,
             PlannedVersion = plannedVersion,
             ReadRevision = readRevision,
             Horizon = Horizon,
@@ -152,26 +159,8 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
         void OnAnswer(long now, KvResponse response)
         {
             host.Now = now;
-            answer.Complete(request.IsWrite || _isDisposed ? response : Hold(response));
+            if (reads is null) answer.Complete(response);
+            else reads.Deliver(response, answer);
         }
-    }
-
-    /// <summary>Charges a read result to the node's memory budget. If the result does not fit, an error is returned in its place.</summary>
-    private KvResponse Hold(KvResponse read)
-    {
-        long bytes = read.ValueBytes;
-        long needed = host.HeldBytes + bytes;
-        long limit = host.Limits.MaxUntakenAnswerBytes;
-        if (needed > limit) host.OversizedPlan ??= this;
-        if (host.OversizedPlan == this) limit = Math.Max(limit, Limits.Default.MaxUntakenAnswerBytes);
-        if (needed > limit)
-        {
-            string detail = $"calls over shards hold {host.HeldBytes} bytes of answers, the limit is {limit}";
-            return Failure(ErrorCode.Overloaded, detail).Answer.Over(limit, needed);
-        }
-
-        host.HeldBytes += bytes;
-        _heldBytes += bytes;
-        return read;
     }
 }

@@ -4,7 +4,7 @@ using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
 
-/// <summary>Provides the clock, timers, admission window and memory budget that all cross-shard plans of a node share.</summary>
+/// <summary>Provides the clock, timers and admission window that all cross-shard plans of a node share.</summary>
 /// <remarks>Only the STEP thread may use this class.</remarks>
 internal sealed class PlanHost
 {
@@ -36,16 +36,6 @@ internal sealed class PlanHost
 
     /// <summary>The monotonic time of the current event, in microseconds. It must be set before a plan is started or resumed.</summary>
     public long Now { get; set; }
-
-    /// <summary>The total size of the read results that running plans have received from shards.</summary>
-    public long HeldBytes { get; set; }
-
-    /// <summary>
-    /// The one plan that may currently exceed the node's memory budget for read results, or null. A watch must hold all events of a
-    /// revision at once, so a small budget could block it forever. This plan's limit is therefore raised to at least 256 MiB, the default
-    /// of <see cref="Limits.MaxUntakenAnswerBytes"/>.
-    /// </summary>
-    public PlanCalls? OversizedPlan { get; set; }
 
     /// <summary>
     /// A scratch buffer for merging the rows of a range. All plans share it, so a plan must copy the rows before it waits.

@@ -39,6 +39,12 @@ public enum ConflictKind : byte
     /// The shard is the sealed source of a merge, or a merge is pacing its writes. A retry goes to the shard that owns the key by then.
     /// </summary>
     Sealed,
+
+    /// <summary>The answer is larger than the memory that the read has for it: see <see cref="KvResponse.NeededBytes"/>.</summary>
+    NeedsMemory,
+
+    /// <summary>The node has no memory for a forwarded request, or for an answer that it cannot send yet.</summary>
+    PeerFull,
 }
 
 /// <summary>
@@ -71,6 +77,8 @@ public sealed record Conflict(ConflictKind Kind, TxnId Holder = default, ulong S
         ConflictKind.Spread => (ErrorCode.Deadline, "the lease needs further shards, and no time was left to ask them"),
         ConflictKind.Sealed => (ErrorCode.Deadline, "its shard is being merged, and the merge has not ended in time"),
         ConflictKind.Compacted => (ErrorCode.Deadline, "a compaction has overtaken the read"),
+        ConflictKind.NeedsMemory => (ErrorCode.Overloaded, "too little memory is free for its answer"),
+        ConflictKind.PeerFull => (ErrorCode.Overloaded, "the node that serves its shard has too little free memory for forwarded calls"),
         _ => (ErrorCode.Deadline, "the transaction took so long between its shards that it was aborted"),
     };
 

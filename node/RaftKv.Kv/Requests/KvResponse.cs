@@ -136,7 +136,7 @@ public sealed record KvResponse
     /// The memory that a read needs, if the read failed only because its caller's reservation could not grow. It is zero otherwise. The
     /// caller should release what it holds, wait for enough memory, and read again.
     /// </summary>
-    public long NeededBytes => 0;
+    public long NeededBytes => Conflict?.Kind == ConflictKind.NeedsMemory ? Math.Clamp(Exceeded?.Actual ?? 0, 0, int.MaxValue) : 0;
 
     /// <summary>The total size of the values in this response and its items.</summary>
     public long ValueBytes
@@ -165,6 +165,10 @@ public sealed record KvResponse
 
     public static KvResponse Fail(ErrorCode error, string detail, string node = "", GroupId group = default) =>
         new() { Error = error, Detail = detail, Node = node, Group = group };
+
+    /// <summary>Makes the response that stands in for an answer that does not fit: see <see cref="NeededBytes"/>.</summary>
+    internal static KvResponse Needing(long bytes, string node, GroupId group) =>
+        new Conflict(ConflictKind.NeedsMemory).ToResponse(node, group).Over(0, bytes);
 
     /// <summary>Adds the exceeded limit and the actual value to an error.</summary>
     public KvResponse Over(long limit, long actual) => this with { Exceeded = (limit, actual) };

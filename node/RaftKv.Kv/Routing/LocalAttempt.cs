@@ -32,6 +32,8 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
 
     public override void OnDropped() => call.OnReadDropped();
 
+    protected override bool TryReserve(long valueBytes) => call.TryReserve(valueBytes);
+
     protected override void OnWaiting() => call.Read.HasWaitedInReplica = true;
 
     protected override void OnRefused(KvResponse refusal)

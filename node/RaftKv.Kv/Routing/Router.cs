@@ -41,6 +41,7 @@ public sealed class Router : IRouter
     private readonly LocalCalls _local;
     private readonly Forwarder _forwarder;
     private readonly ForwardedRequests _fromPeers;
+    private readonly CapacityWaits _capacity;
     private readonly CallDeadlines _deadlines;
     private readonly ActiveCalls _active;
     private readonly List<KvCall> _pausedBriefly = [];
@@ -63,6 +64,7 @@ public sealed class Router : IRouter
         _local = new LocalCalls(this, worker, _runner, _leaders, _ownWrites);
         _forwarder = new Forwarder(options, Timeouts, worker, links, _leaders, _runner);
         _fromPeers = new ForwardedRequests(this, worker, links, _runner, _leaderless);
+        _capacity = new CapacityWaits(options.NodeName, worker, Resume);
         _deadlines = new CallDeadlines(options.NodeName, Timeouts, Map, _leaders, _leaderless, _forwarder);
         _active = new ActiveCalls(options, onRemoved: _forwarder.Forget);
     }
@@ -169,7 +171,8 @@ public sealed class Router : IRouter
         {
             if (call.IsCompleted || call.IsCrossShard) continue;
             call.ImmediateRetries = 0;
-            if (call.State == CallState.WaitingForMap) OnAnswer(now, call, call.DeferredAnswer!);
+            if (call.WaitReason == RetryReason.NoMemory || call.IsAwaitingMemory) _capacity.OnTick(now, call);
+            else if (call.State == CallState.WaitingForMap) OnAnswer(now, call, call.DeferredAnswer!);
             else if (_deadlines.IsDue(now, call)) _deadlines.Expire(now, call, MustAwaitReopening(call));
             else if (Sequence.Serializable.TryGiveUp(now, call) || call.State == CallState.WaitingToRetry) Route(now, call);
             else if (call.State is CallState.Local or CallState.Forwarded && HasTimedOut(now, call)) OnTimeout(now, call);
@@ -257,7 +260,9 @@ public sealed class Router : IRouter
         }
 #endif
         bool hasTime = now < call.DeadlineMicros;
-        if (hasTime && response.Conflict is { } conflict) OnConflict(now, call, response, conflict);
+        if (response.NeededBytes > 0 && !call.IsWrite) _capacity.AwaitMemory(now, call, response.NeededBytes);
+        else if (response.Conflict?.Kind == ConflictKind.PeerFull) CapacityWaits.AwaitPeer(now, call, response);
+        else if (hasTime && response.Conflict is { } conflict) OnConflict(now, call, response, conflict);
         else if (Sequence.MustRereadAtRevision(call, response)) RereadAtRevision(now, call);
         else if (hasTime && response.IsMisrouted) OnMisrouted(now, call, response);
         else call.TryComplete(Map.AtDeadline(response));
@@ -285,10 +290,10 @@ public sealed class Router : IRouter
 
     private bool MustAwaitReopening(KvCall call) => IsReopening && call is not InternalCall;
 
-    /// <summary>Starts the call's next attempt, unless the call is complete or waits for a plan or the sequencer.</summary>
+    /// <summary>Starts the call's next attempt, unless the call is complete or waits for memory, a plan or the sequencer.</summary>
     private void Route(long now, KvCall call)
     {
-        if (call.IsCompleted || call.State is CallState.CrossShard or CallState.WaitingForRevision) return;
+        if (call.IsCompleted || call.IsAwaitingMemory || call.State is CallState.CrossShard or CallState.WaitingForRevision) return;
         ShardDescription shard = Map.Current.ByHash(call.Hash);
         _forwarder.Forget(call);
         call.BeginAttempt(shard);
@@ -367,6 +372,10 @@ public sealed class Router : IRouter
         if (_forwarder.TakeCallOf(answer) is not { } call) return;
         KvResponse response = answer.Response.AsAnswerTo(call.Operation);
         Sequence.Serializable.OnAnswer(response);
+
+        // An older peer knows no allowance, so its answer is dropped here if it does not fit.
+        if (!call.IsWrite && !call.TryReserve(response.ValueBytes))
+            response = KvResponse.Needing(response.ValueBytes, response.Node, response.Group);
         if (response.Error == ErrorCode.NoLeader && response.Conflict is null)
         {
             OnNotLeader(now, call, from, response.LeaderHint);

@@ -76,8 +76,6 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
 
     protected ServingContext Context { get; } = context;
 
-    protected int RequestBytes => request.Length;
-
     /// <summary>Lets a range read at an exact revision also read the further shards that its request names.</summary>
     public void BeginPiggybacks(long now) => _piggybacks = PiggybackedReads.Begin(now, Context, request);
 
@@ -110,12 +108,16 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
         KvRequest read = KvRequest.Decode(request);
         KvResponse? response = ServeOrWait((KvStateMachine)machine, group, term, read);
         if (response is { Error: null } && _piggybacks is not null) response = _piggybacks.AddTo(response, read, Barrier!.Value.At);
+        if (response is not null && !TryReserve(response.ValueBytes)) response = Drop(response, read.Operation);
         if (response is not null) Complete(isByLease ? response with { IsByLease = true } : response);
     }
 
     public virtual void OnSuperseded() => PendingLeases?.Dispose();
 
     public abstract void OnDropped();
+
+    /// <summary>Tells whether the caller has memory for a read's answer. APPLY builds one answer at a time before it asks.</summary>
+    protected virtual bool TryReserve(long valueBytes) => true;
 
     protected abstract void Complete(KvResponse response);
 
@@ -127,6 +129,18 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     /// </summary>
     protected virtual void OnWaiting()
     {
+    }
+
+    /// <summary>Replaces an answer that does not fit with its size.</summary>
+    private static KvResponse Drop(KvResponse answer, KvOperation operation)
+    {
+        if (operation == KvOperation.EtcdList)
+        {
+            EtcdPiece.Return(answer.Value);
+            foreach (KvResponse piggybacked in answer.Items) EtcdPiece.Return(piggybacked.Value);
+        }
+
+        return KvResponse.Needing(answer.ValueBytes, answer.Node, answer.Group);
     }
 
     private ShardAnswers AnswersOf(GroupId group, Term term) => new(Context, request, group, term);

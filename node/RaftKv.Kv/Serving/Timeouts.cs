@@ -23,6 +23,9 @@ internal sealed class Timeouts(long retryMicros, long leaderlessMicros, Func<lon
     /// <summary>A node is congested if its queues delay work by this much, which is well before attempts time out.</summary>
     public long CongestedMicros => retryMicros / 5;
 
+    /// <summary>A forwarded read keeps its memory for at most this long, because a replica may forget a waiting read.</summary>
+    public long ForwardedReadMicros => 30 * AttemptMicros;
+
     // These durations apply while the router looks for a replica that answers.
 
     /// <summary>An attempt times out after this long. That allows for the four round trips of a forwarded write, and two more.</summary>
@@ -126,6 +129,9 @@ internal sealed class Timeouts(long retryMicros, long leaderlessMicros, Func<lon
 
     /// <summary>A merge is given up if its steps fail for this long, and nothing is copied meanwhile.</summary>
     public long MaxMergeFailingMicros => 120 * MergeRoundMicros;
+
+    /// <summary>Returns when a wait for capacity fails. A tenth of the time is left to tell the client that nothing was applied.</summary>
+    public static long EndOfWait(long begunAt, long deadlineMicros) => deadlineMicros - ((deadlineMicros - begunAt) / 10);
 
     /// <summary>Returns until when a leader may hold a write for a lock or a merge, or null if the write's deadline is too near.</summary>
     public long? EndOfHold(long now, long deadlineMicros) => deadlineMicros - now < MinTimeToHoldMicros ? null : now + LockWaitMicros;

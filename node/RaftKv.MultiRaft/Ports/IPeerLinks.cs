@@ -25,6 +25,9 @@ public interface IPeerLinks
     /// </summary>
     SendStatus Send(NodeId to, ReadOnlySpan<byte> frame);
 
+    /// <summary>Tells whether the link's queue is nearly full. Large calls and answers then wait, so that heartbeats still fit.</summary>
+    bool IsCrowded(NodeId node) => false;
+
     /// <summary>Like <see cref="Send"/>, for the pieces of snapshots: on a connection of its own, so that they never delay a heartbeat.</summary>
     void SendBulk(NodeId to, ReadOnlySpan<byte> frame);
 

@@ -43,6 +43,9 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
     /// <summary>Release 1.4 speaks this protocol, which has <see cref="FeatureLevel.WithClusterTime"/>.</summary>
     public const ushort ClusterTimeProtocol = 6;
 
+    /// <summary>From this protocol on, a forwarded read limits the size of its answer, and a full node has its peers retry.</summary>
+    public const ushort AllowanceProtocol = ClusterTimeProtocol;
+
     public const ushort NewestProtocol = ClusterTimeProtocol;
     private const uint Magic = 0x50564B52; // "RKVP"
 

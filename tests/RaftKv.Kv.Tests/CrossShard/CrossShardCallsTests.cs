@@ -8,8 +8,8 @@ namespace RaftKv.Kv.Tests.CrossShard;
 /// <summary>Tests what a client's call gets from its plan. Requests without a key route to shard 2, their home shard here.</summary>
 public sealed class CrossShardCallsTests
 {
-    /// <summary>The limits allow only one running plan, and treat every read result as oversized.</summary>
-    private readonly PlanRig _rig = new(Limits.Default with { MaxUntakenAnswerBytes = 1 }, maxCallBytes: 3 * Limits.Kibi);
+    /// <summary>The limits allow only one running plan.</summary>
+    private readonly PlanRig _rig = new(maxCallBytes: 3 * Limits.Kibi);
 
     [Fact]
     public void A_transaction_is_left_to_the_router_until_a_split_separates_its_keys()
@@ -55,16 +55,14 @@ public sealed class CrossShardCallsTests
     [Fact]
     public void A_failed_plan_releases_the_memory_of_its_results()
     {
-        // If the first round kept its memory, the second would fail as overloaded.
-        for (int round = 0; round < 2; round++)
-        {
-            TestCall call = _rig.Offer(Txn(KvOperation.Get, 1, 2));
-            _rig.AnswerNewest(50);
-            SentCall[] reads = _rig.ExpectAll(KvOperation.Evaluate, 1, 2);
-            reads[0].VoteYes();
-            reads[1].Fail(ErrorCode.NoLeader);
-            Assert.Equal(ErrorCode.NoLeader, call.Ended.Error);
-        }
+        MemoryReservation memory = new RequestPool(Limits.Mebi) { FreeAnswerBytes = 0 }.Open(MemoryUse.Answers, owner: 1);
+        TestCall call = _rig.Offer(new TestCall(Txn(KvOperation.Get, 1, 2), TimeoutMicros) { Memory = memory });
+        _rig.AnswerNewest(50);
+        SentCall[] reads = _rig.ExpectAll(KvOperation.Evaluate, 1, 2);
+        reads[0].VoteYes();
+        Assert.NotEqual(0, memory.Bytes);
+        reads[1].Fail(ErrorCode.NoLeader);
+        Assert.Equal((ErrorCode.NoLeader, 0L), (call.Ended.Error, memory.Bytes));
     }
 
     [Fact]

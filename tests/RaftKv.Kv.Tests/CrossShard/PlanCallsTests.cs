@@ -1,51 +1,97 @@
 using RaftKv.Contracts;
+using RaftKv.Kv.Tests.Routing;
 using static RaftKv.Kv.Tests.CrossShard.PlanRig;
 
 namespace RaftKv.Kv.Tests.CrossShard;
 
+/// <summary>The plan of these tests reads from both shards, and answers with the first result.</summary>
 public sealed class PlanCallsTests
 {
+    private const int Large = 100_000;
+
     private static readonly KvRequest s_get = new(KvOperation.Get, new byte[1]);
 
-    private readonly PlanRig _rig = new(Limits.Default with { MaxUntakenAnswerBytes = 100 });
+    private readonly PlanRig _rig = new();
+    private readonly RequestPool _pool = new(16 * Limits.Mebi);
 
     [Fact]
-    public void Only_one_plan_at_a_time_may_exceed_a_lowered_memory_limit()
+    public void A_plan_that_cannot_grow_releases_its_results_and_reads_again_when_it_has_memory()
     {
-        PlanCalls small = _rig.NewCalls();
-        PlanCalls large = _rig.NewCalls();
-        Assert.Null(Read(small, bytes: 60).Error);
-        Assert.Null(Read(large, bytes: 500).Error);
-        KvResponse refused = Read(small, bytes: 1);
-        Assert.Equal(ErrorCode.Overloaded, refused.Error);
-        Assert.Equal((100L, 561L), refused.Exceeded);
+        (TestCall client, Pending<KvResponse> plan) = Start();
+        SentCall[] reads = Reads();
+        reads[0].Succeed(new byte[Large]);
+        Assert.Equal(Large, client.Memory!.Bytes);
+        MemoryReservation hog = Fill();
+        reads[1].Succeed(new byte[Large]);
+        _rig.ExpectNothing();
+        Assert.Equal((0L, true), (client.Memory.Bytes, _pool.HasWaiters));
 
-        large.Dispose();
-        Assert.Equal(60, _rig.Host.HeldBytes);
-        Assert.Null(Read(small, bytes: 500).Error);
+        hog.Dispose();
+        Fill();
+        foreach (SentCall read in Reads()) read.Succeed(new byte[Large]);
+        client.TryComplete(ResultOf(plan));
+        Assert.Equal((Large, 3L * Large), (client.Ended.Value.Length, client.Memory.Bytes));
     }
 
     [Fact]
-    public void No_plan_may_exceed_the_default_memory_limit()
+    public void A_plan_starts_over_only_when_all_its_reads_have_ended()
     {
-        _rig.Host.HeldBytes = Limits.Default.MaxUntakenAnswerBytes;
-        Assert.Equal(ErrorCode.Overloaded, Read(_rig.NewCalls(), bytes: 1).Error);
+        Start();
+        SentCall[] reads = Reads();
+        using (Fill()) reads[0].Succeed(new byte[Large]);
+        _rig.ExpectNothing();
+        reads[1].Succeed();
+        Reads();
     }
 
     [Fact]
-    public void An_answer_that_arrives_after_its_plan_has_ended_is_not_charged()
+    public void A_plan_does_not_wait_while_its_client_holds_other_bytes()
     {
-        PlanCalls calls = _rig.NewCalls();
-        calls.Send(s_get, hash: 0);
-        calls.Dispose();
-        _rig.Expect(KvOperation.Get, 1).Succeed(new byte[60]);
-        Assert.Equal(0, _rig.Host.HeldBytes);
+        (TestCall client, Pending<KvResponse> plan) = Start();
+        client.Memory!.Overdraw(1);
+        Fill();
+        foreach (SentCall read in Reads()) read.Succeed(new byte[Large]);
+        Assert.InRange(ResultOf(plan).NeededBytes, 3 * Large, 12 * Large);
     }
 
-    private KvResponse Read(PlanCalls calls, int bytes)
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_wait_ends_with_its_client_or_before_the_deadline(bool isCancelled)
     {
-        Pending<KvResponse> read = calls.Send(s_get, hash: 0);
-        _rig.Expect(KvOperation.Get, 1).Succeed(new byte[bytes]);
-        return ResultOf(read);
+        (TestCall client, Pending<KvResponse> plan) = Start();
+        Fill();
+        foreach (SentCall read in Reads()) read.Succeed(new byte[Large]);
+        Assert.False(plan.IsCompleted);
+        if (isCancelled) client.TryComplete(KvResponse.Fail(ErrorCode.Deadline, "cancelled"));
+        _rig.Advance(isCancelled ? 0 : TimeoutMicros / 10 * 9);
+        Assert.Equal((ErrorCode.Overloaded, 0L), (ResultOf(plan).Error, ResultOf(plan).NeededBytes));
+    }
+
+    [Fact]
+    public void An_answer_that_arrives_after_its_plan_has_failed_is_not_charged()
+    {
+        Start();
+        SentCall[] reads = Reads();
+        reads[0].Fail(ErrorCode.NoLeader);
+        reads[1].Succeed(new byte[Large]);
+        Assert.Equal(0, _pool.UsedBytes);
+    }
+
+    private SentCall[] Reads() => _rig.ExpectAll(KvOperation.Get, 1, 2);
+
+    private MemoryReservation Fill()
+    {
+        MemoryReservation hog = _pool.Open(MemoryUse.Answers, owner: 99);
+        hog.Overdraw(_pool.CapacityBytes);
+        return hog;
+    }
+
+    private (TestCall Client, Pending<KvResponse> Plan) Start()
+    {
+        TestCall client = new(s_get, TimeoutMicros) { Memory = _pool.Open(MemoryUse.Answers, owner: 1), AnswerCopies = 3 };
+        PlanCalls calls = new(_rig.Host, TimeoutMicros, client);
+        return (client, calls.WithMemoryAsync(async () =>
+            (await Pending.WhenAll(calls.Map.Shards.Select(shard => calls.ReadShardsAsync([(s_get, shard)], Since))))[0]![0]));
     }
 }

@@ -131,11 +131,14 @@ public sealed class ForwardingTests
     }
 
     [Fact]
-    public void When_too_much_waits_for_the_leader_the_call_is_refused_at_once()
+    public void When_too_much_waits_for_the_leader_the_call_is_retried_until_its_deadline_is_near()
     {
         RouterNode node = RouterNode.FollowerOfN2();
         node.Links.Down[RouterNode.N2] = SendStatus.Full;
         TestCall put = node.Put();
+        node.After(4_450_000);
+        Assert.Null(put.Response);
+        node.Tick();
         Assert.Same(ErrorCode.Overloaded, put.Ended.Error);
     }
 

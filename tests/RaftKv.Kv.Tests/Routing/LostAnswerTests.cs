@@ -30,14 +30,16 @@ public sealed class LostAnswerTests
     [Fact]
     public void Answers_that_wait_are_bounded_in_bytes_and_in_time()
     {
-        RouterNode leader = RouterNode.Alone();
+        RouterNode leader = RouterNode.Alone(router: options => options with { Pool = new(16 * Limits.Mebi) });
         leader.Links.Down[RouterNode.N2] = SendStatus.Unreachable;
         KvRequest refused = Put(leader) with { Value = new byte[Limits.Mebi - 1_000], Condition = KvCondition.RevisionIs, Revision = 99 };
-        for (ulong number = 1; number <= 70; number++) leader.Forwarded(number, refused);
+        for (ulong number = 1; number <= 20; number++) leader.Forwarded(number, refused);
         leader.Tick();
         leader.Links.Down.Clear();
         leader.Tick();
-        Assert.Equal(64, leader.TakeAnswers().Length);
+        SentAnswer[] answers = leader.TakeAnswers();
+        Assert.Equal(20, answers.Length);
+        Assert.InRange(answers.Count(answer => answer.Response.Conflict?.Kind != ConflictKind.PeerFull), 1, 8);
 
         leader.Links.Down[RouterNode.N2] = SendStatus.Unreachable;
         leader.Forwarded(71, Put(leader));

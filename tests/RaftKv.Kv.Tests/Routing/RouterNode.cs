@@ -312,11 +312,14 @@ internal sealed class TestCall(KvRequest request, long deadlineMicros, ulong? ha
 
 internal sealed record SentForward(NodeId To, ulong OriginBoot, ulong AddresseeBoot, ulong Number, byte Hops, ulong RemainingMicros, ulong Group, ulong EpochVersion, byte[] Request)
 {
+    public long? AllowanceBytes { get; init; }
+
     public static SentForward Parse(SentFrame frame)
     {
         ByteReader reader = new(frame.Body);
         Assert.Equal(1, reader.U8());
         SentForward parsed = new(frame.To, reader.U64(), reader.U64(), reader.U64(), reader.U8(), reader.U64(), reader.U64(), reader.U64(), reader.Block().ToArray());
+        if (reader.Remaining > 0 && reader.U64() == 0) parsed = parsed with { AllowanceBytes = reader.I64() };
         reader.ExpectEnd();
         return parsed;
     }

@@ -16,6 +16,7 @@ public sealed class TimeoutsTests
             (nameof(Timeouts.ClaimLifetimeMicros), 250, 250, 250),
             (nameof(Timeouts.PendingLeaseMicros), 5_000, 15_000, 5_000),
             (nameof(Timeouts.CongestedMicros), 100, 100, 100),
+            (nameof(Timeouts.ForwardedReadMicros), 15_000, 15_000, 36_000),
             (nameof(Timeouts.AttemptMicros), 500, 500, 1_200),
             (nameof(Timeouts.WriteNetworkMicros), 0, 0, 800),
             (nameof(Timeouts.FollowerAttemptMicros), 50, 50, 50),

@@ -51,6 +51,10 @@ public sealed class FakeLinks(Trace trace) : IPeerLinks
         return SendStatus.Queued;
     }
 
+    public HashSet<NodeId> Crowded { get; } = [];
+
+    public bool IsCrowded(NodeId node) => Crowded.Contains(node);
+
     public void SendBulk(NodeId to, ReadOnlySpan<byte> frame) => Send(to, frame);
 
     public ulong BootIdOf(NodeId node) => BootIds.GetValueOrDefault(node);

@@ -220,7 +220,7 @@ public sealed class MergePlan
     private async Pending<KvResponse> SendAsync(MergeSide side, MergeStep step)
     {
         if (_isStopped) throw Interruption();
-        using PlanCalls calls = _host.BackgroundCalls(timeouts: 2);
+        PlanCalls calls = _host.BackgroundCalls(timeouts: 2);
         KvResponse response = await calls.Send(step.ToRequest(), side.Range.Start);
         if (step.Kind == MergeStepKind.Drain) OnDrainAnswered(side, response);
         return response.Error is null ? response : throw new PlanFailedException(response);

@@ -17,6 +17,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     private WriteCertainty _certainty;
     private AttemptTimer _timer;
     private ReadProgress _read;
+    private CallMemory? _held;
 
     /// <summary>The encoded <see cref="KvRequest"/>. The same bytes are forwarded and logged, so nobody may change them.</summary>
     public byte[] Request { get; } = request;
@@ -109,6 +110,16 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>Whether the read must show exactly the state at <see cref="ReadRevision"/>, and not a later one.</summary>
     internal bool IsExact { get; init; }
 
+    /// <summary>The memory of the plan that has sent this read. The read takes its part of <see cref="Memory"/> from there.</summary>
+    internal virtual PlanMemory? Plan => null;
+
+    /// <summary>The call's part of <see cref="Memory"/>. It is created on first use, because most answers need none.</summary>
+    internal CallMemory Held => _held ?? Interlocked.CompareExchange(ref _held, new CallMemory(this, Memory!), null) ?? _held;
+
+    internal long HeldBytes => _held?.HeldBytes ?? PrepaidBytes;
+
+    internal bool IsAwaitingMemory => _held is { IsWaiting: true };
+
     internal CallState State { get; private set; }
 
     /// <summary>Says why the call is waiting to retry, for diagnosis only. It is null in every other state.</summary>
@@ -195,7 +206,11 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     internal long ExpectedMicros { get; set; }
 
     /// <summary>Returns how much of <see cref="Memory"/> an answer with these <see cref="KvResponse.ValueBytes"/> takes.</summary>
-    public long ChargeFor(long valueBytes) => valueBytes > Memory?.Pool.FreeAnswerBytes ? valueBytes * AnswerCopies : 0;
+    /// <remarks>A small answer is free, unless a plan collects it with others.</remarks>
+    public long ChargeFor(long valueBytes) => valueBytes > Memory?.Pool.FreeAnswerBytes || Plan is not null ? valueBytes * AnswerCopies : 0;
+
+    /// <summary>Ensures that the call holds the memory for an answer of this size, if that is free. Any thread may call this.</summary>
+    internal bool TryReserve(long valueBytes) => ChargeFor(valueBytes) is var charge && (charge == 0 || Held.TryHold(charge));
 
     /// <inheritdoc cref="IsRepeatable"/>
     internal static bool MayRepeat(KvOperation operation, ReadOnlyMemory<byte> request) => OperationInfo.Of(operation).Kind switch
@@ -213,7 +228,13 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
         (State, WaitReason) = (next, reason);
     }
 
-    internal void WaitToRetry(RetryReason reason) => Become(CallState.WaitingToRetry, reason);
+    internal void WaitToRetry(RetryReason reason)
+    {
+        Become(CallState.WaitingToRetry, reason);
+
+        // The calls of an unavailable shard must not keep their allowances from the calls of other shards.
+        if (reason is RetryReason.NoLeader or RetryReason.LinkDown) _held?.ShrinkTo(0);
+    }
 
     /// <summary>Starts the next attempt. The outcome of the previous one becomes unknown, unless it was proved not to be applied.</summary>
     internal void BeginAttempt(ShardDescription shard)
@@ -275,7 +296,12 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>Completes the call, unless it is already complete.</summary>
     protected internal void TryComplete(KvResponse response)
     {
-        if (Interlocked.Exchange(ref _isCompleted, 1) == 0) OnCompleted(_certainty.Qualify(response));
+        if (Plan is not null && !TryReserve(response.ValueBytes)) response = KvResponse.Needing(response.ValueBytes, response.Node, Group);
+        if (Interlocked.Exchange(ref _isCompleted, 1) != 0) return;
+        response = _certainty.Qualify(response);
+        long charge = Memory is null ? 0 : ChargeFor(response.ValueBytes);
+        if (charge > 0 || _held is not null) Held.OnCompleted(charge, keepsAll: response.Merge is not null);
+        OnCompleted(response);
     }
 
     /// <summary>Passes the answer to the client. It must not block, because it runs on the STEP or APPLY thread.</summary>

@@ -12,6 +12,12 @@ internal enum RetryReason : byte
     /// <summary>The connection to the chosen node is down.</summary>
     LinkDown,
 
+    /// <summary>The chosen node, or the connection to it, has no capacity for the call.</summary>
+    PeerFull,
+
+    /// <summary>This node has no memory for the read's answer. The retry waits for the call's turn in the pool's queue.</summary>
+    NoMemory,
+
     /// <summary>The local leader is transferring its leadership, and takes no writes.</summary>
     LeadershipTransfer,
 

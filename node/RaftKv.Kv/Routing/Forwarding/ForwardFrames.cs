@@ -20,7 +20,7 @@ namespace RaftKv.Kv;
 /// <remarks>
 /// <code>
 /// format u8 (1) | origin boot u64 | addressee boot u64 | number u64 | hops u8 | remaining µs u64 | group u64 | epoch version u64
-/// | request (block) | auth revision u64 (omitted if 0)
+/// | request (block) | auth revision u64 (omitted if 0 and last) | allowance i64 (optional, since protocol 6)
 /// </code>
 /// </remarks>
 internal readonly record struct ForwardFrame(
@@ -39,6 +39,9 @@ internal readonly record struct ForwardFrame(
     /// <inheritdoc cref="KvCall.AuthRevision"/>
     public ulong AuthRevision { get; init; }
 
+    /// <summary>The largest <see cref="KvResponse.ValueBytes"/> that the sender has memory for, or null if it takes any answer.</summary>
+    public long? AllowanceBytes { get; init; }
+
     /// <summary>Encodes this message as a complete peer frame.</summary>
     public ByteWriter ToFrame()
     {
@@ -48,7 +51,8 @@ internal readonly record struct ForwardFrame(
         frame.U64(Group.Value);
         frame.U64(EpochVersion);
         frame.Block(Request.Span);
-        if (AuthRevision != 0) frame.U64(AuthRevision);
+        if (AuthRevision != 0 || AllowanceBytes is not null) frame.U64(AuthRevision);
+        if (AllowanceBytes is { } allowance) frame.U64((ulong)allowance);
         PeerFrame.Finish(frame);
         return frame;
     }
@@ -62,6 +66,7 @@ internal readonly record struct ForwardFrame(
         ForwardFrame frame = new(
             reader.U64(), reader.U64(), reader.U64(), reader.U8(), reader.U64(), new GroupId(reader.U64()), reader.U64(), reader.Block());
         if (reader.Remaining > 0) frame = frame with { AuthRevision = reader.U64() };
+        if (reader.Remaining > 0) frame = frame with { AllowanceBytes = Math.Max(0, reader.I64()) };
         reader.ExpectEnd();
         if (frame.Number == 0 || frame.Hops > MaxHops)
             throw new MalformedException($"forwarded request {frame.Number} after {frame.Hops} hops");

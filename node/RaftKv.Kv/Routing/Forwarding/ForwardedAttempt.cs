@@ -14,30 +14,40 @@ internal sealed class ForwardedAttempt(
     /// The approximate fixed memory cost of an attempt and its answer. It excludes the encoded request and the values of any keys that the
     /// answer returns.
     /// </summary>
-    private const int OverheadBytes = 512;
+    public const int OverheadBytes = 512;
 
     private KvResponse? _unsent;
     private volatile bool _isAnswered;
+    private volatile bool _hasEnded;
 
     public (ulong OriginBoot, ulong Number) Id => (originBoot, number);
 
     public override NodeId Origin => origin;
 
-    public override bool IsWanted => true;
+    public override bool IsWanted => !_hasEnded;
 
     public override long DeadlineMicros => deadlineMicros;
 
     /// <summary>Whether the answer has been produced. It may not have been sent yet.</summary>
     public bool IsAnswered => _isAnswered;
 
-    /// <summary>
-    /// Whether to keep the answer for resending if the connection to the forwarding node is down or full. Set this only for attempts that
-    /// <see cref="OpenForwards"/> tracks, because only that class resends kept answers and limits their memory.
-    /// </summary>
-    public required bool KeepsUnsent { get; init; }
+    /// <summary>Whether the origin retries the request by itself. If not, the answer is kept even while the link is down.</summary>
+    public required bool IsRepeatable { get; init; }
 
-    /// <summary>The memory held by an answer that could not be sent, or zero if there is no such answer.</summary>
-    public long UnsentBytes => _isAnswered && _unsent is { } unsent ? OverheadBytes + RequestBytes + unsent.ValueBytes : 0;
+    public bool IsWrite { get; init; }
+
+    /// <summary>Counts the request and its unsent answer. It is null unless <see cref="OpenForwards"/> tracks the attempt.</summary>
+    public required MemoryReservation? Memory { get; init; }
+
+    /// <inheritdoc cref="ForwardFrame.AllowanceBytes"/>
+    public long AllowanceBytes { get; init; } = long.MaxValue;
+
+    public bool HasUnsent => _isAnswered && _unsent is not null;
+
+    /// <summary>Whether the unsent answer is too large for the link at present. Smaller ones may pass it.</summary>
+    public bool MustAwaitLink => IsTooLargeForLink(_unsent!);
+
+    private bool OriginKnowsPeerFull => links.ProtocolOf(origin) >= Hello.AllowanceProtocol;
 
     public override void OnSuperseded()
     {
@@ -54,20 +64,55 @@ internal sealed class ForwardedAttempt(
     public void RefuseAsNoLeader(string why, NodeId leader) =>
         Complete(KvResponse.Fail(ErrorCode.NoLeader, why, Context.NodeName) with { LeaderHint = leader });
 
+    /// <summary>Tells the origin to try again later. An older origin reports the overload to its client instead.</summary>
+    public void RefuseAsFull()
+    {
+        KvResponse refusal = new Conflict(ConflictKind.PeerFull).ToResponse(Context.NodeName, default);
+        Complete(OriginKnowsPeerFull ? refusal : refusal with { Conflict = null });
+    }
+
     /// <summary>Retries sending an answer that the peer connection could not take earlier. Only STEP may call this.</summary>
     public bool TrySendAgain()
     {
-        Complete(_unsent!);
+        if (Send(_unsent!) == SendStatus.Queued) _unsent = null;
         return _unsent is null;
     }
+
+    /// <summary>Gives the memory back. A read that is still waiting is no longer served.</summary>
+    public void End()
+    {
+        _hasEnded = true;
+#if MUTANTS
+        if (Mutants.On(Mutant.AbandonedForwardKeepsMemory) && (!IsAnswered || HasUnsent)) return;
+#endif
+        Memory?.Dispose();
+    }
+
+    protected override bool TryReserve(long valueBytes) => valueBytes <= AllowanceBytes;
 
     protected override void OnRefused(KvResponse refusal) => Complete(refusal);
 
     protected override void Complete(KvResponse response)
     {
-        KvResponse adapted = links.ProtocolOf(origin) < Hello.EtcdProtocol ? response.ForFirstRelease() : response;
-        bool isSent = links.Send(origin, new AnswerFrame(originBoot, number, adapted).ToFrame().Written) == SendStatus.Queued;
-        _unsent = isSent || !KeepsUnsent ? null : response;
+        SendStatus status = IsTooLargeForLink(response) ? SendStatus.Full : Send(response);
+        if (status == SendStatus.Full || (status == SendStatus.Unreachable && !IsRepeatable)) Keep(response);
         _isAnswered = true;
+    }
+
+    /// <summary>Keeps an unsent answer if there is memory. Otherwise a read is repeated later, and a write gets one last send.</summary>
+    private void Keep(KvResponse response)
+    {
+        if (Memory is null) return;
+        if (response.ValueBytes <= OverheadBytes || Memory.TryGrow(response.ValueBytes)) _unsent = response;
+        else if (!IsWrite && OriginKnowsPeerFull) RefuseAsFull();
+        else Send(response);
+    }
+
+    private bool IsTooLargeForLink(KvResponse response) => response.ValueBytes > Memory?.Pool.SmallBytes && links.IsCrowded(origin);
+
+    private SendStatus Send(KvResponse response)
+    {
+        KvResponse adapted = links.ProtocolOf(origin) < Hello.EtcdProtocol ? response.ForFirstRelease() : response;
+        return links.Send(origin, new AnswerFrame(originBoot, number, adapted).ToFrame().Written);
     }
 }

@@ -23,7 +23,7 @@ internal sealed class ForwardedRequests(
     /// </summary>
     private const long ReplyKeepMicros = 10_000_000;
 
-    private readonly OpenForwards _open = new();
+    private readonly OpenForwards _open = new(worker);
     private readonly Dictionary<NodeId, (ulong BootId, ReplayWindow Window)> _origins = [];
 
     /// <summary>
@@ -59,20 +59,29 @@ internal sealed class ForwardedRequests(
             request = KvRequest.Decode(encoded);
         }
 
-        bool isKept = !KvCall.MayRepeat(request.Operation, encoded);
+        // A poll for the next change is not tracked, because it would keep an idle node awake. A replica holds one for each feed.
+        bool isPoll = request.Operation == KvOperation.Changes && barrier is null && ChangesRequest.Decode(request.Value).Waits;
+        bool isRepeatable = KvCall.MayRepeat(request.Operation, encoded);
+        MemoryReservation? memory = isPoll ? null : router.Pool.Open(MemoryUse.Peers, from.Value);
+        bool fits = memory is null || TryReserve(now, memory, request, ForwardedAttempt.OverheadBytes + encoded.Length);
         bool hasOldPermissions = frame.AuthRevision < router.MinAuthRevision;
 #if MUTANTS
         hasOldPermissions &= !Mutants.On(Mutant.ForwardOfOldRightsTaken);
 #endif
-        long deadlineMicros = now + (long)Math.Min(frame.RemainingMicros, MaxKeepMicros);
-        ForwardedAttempt attempt = new(router.Serving, links, from, frame.OriginBoot, frame.Number, encoded, deadlineMicros)
+        long maxMicros = isRepeatable && !request.IsWrite ? router.Timeouts.ForwardedReadMicros : MaxKeepMicros;
+        long deadline = now + (long)Math.Min(frame.RemainingMicros, (ulong)maxMicros);
+        ForwardedAttempt attempt = new(router.Serving, links, from, frame.OriginBoot, frame.Number, fits ? encoded : default, deadline)
         {
             KnownVersion = frame.EpochVersion,
             Barrier = barrier,
-            KeepsUnsent = isKept,
+            IsRepeatable = isRepeatable,
+            IsWrite = request.IsWrite,
+            Memory = memory,
+            AllowanceBytes = frame.AllowanceBytes ?? long.MaxValue,
         };
-        if (isKept) _open.Add(now, attempt);
-        if (!hasOldPermissions) Run(now, frame.Group, request, encoded, attempt);
+        if (!isPoll) _open.Add(now, attempt);
+        if (!fits) attempt.RefuseAsFull();
+        else if (!hasOldPermissions) Run(now, frame.Group, request, encoded, attempt);
         else attempt.Refuse(Fail(ErrorCode.RightsChanged, $"node {NodeName} has newer rights than the request was checked against"));
     }
 
@@ -88,7 +97,8 @@ internal sealed class ForwardedRequests(
         ForwardedAttempt reply = new(router.Serving, links, from, inquiry.OriginBoot, inquiry.Number, default, now + ReplyKeepMicros)
         {
             KnownVersion = 0,
-            KeepsUnsent = true,
+            IsRepeatable = false,
+            Memory = router.Pool.Open(MemoryUse.Peers, from.Value),
         };
         _open.Add(now, reply);
         bool hasArrived = !WindowOf(from, inquiry.OriginBoot).TryTake(inquiry.Number);
@@ -108,6 +118,14 @@ internal sealed class ForwardedRequests(
     {
         if (ForwardFrame.TryReadSender(body) is not var (originBoot, number)) return null;
         return new AnswerFrame(originBoot, number, Fail(ErrorCode.Overloaded, "too much waits for the shard's leader")).ToFrame().ToArray();
+    }
+
+    private bool TryReserve(long now, MemoryReservation memory, in KvRequest request, long bytes)
+    {
+        if (_open.TryReserve(now, memory, bytes)) return true;
+        if (!request.IsCompletion) return false;
+        memory.Overdraw(bytes);
+        return true;
     }
 
     private void Run(long now, GroupId group, in KvRequest request, ReadOnlyMemory<byte> encoded, ForwardedAttempt attempt)
@@ -146,7 +164,7 @@ internal sealed class ForwardedRequests(
     /// </summary>
     private bool WillAnswer(long now, ForwardedAttempt open)
     {
-        if (open.IsAnswered) return open.UnsentBytes > 0;
+        if (open.IsAnswered) return open.HasUnsent;
         if (open.Proposal == default) return true;
         return !open.Proposal.IsLost(worker) && (leaderless.MicrosOf(now, open.Proposal.Group) ?? 0) < router.Timeouts.UnavailableMicros;
     }

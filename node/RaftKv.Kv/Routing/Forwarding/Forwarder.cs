@@ -25,6 +25,7 @@ internal sealed class Forwarder(
 
     /// <summary>The attempts that have timed out and were retried, by number. Each stays until its call is complete.</summary>
     private readonly Dictionary<ulong, Overdue> _overdue = [];
+    private readonly AnswerAllowances _allowances = new();
     private ulong _lastNumber;
     private int _inquiriesThisTick;
 
@@ -50,6 +51,12 @@ internal sealed class Forwarder(
             return;
         }
 
+        if (call.Request.Length > options.Pool.SmallBytes && links.IsCrowded(node) && !KvRequest.Decode(call.Request).IsCompletion)
+        {
+            OnNotSent(now, call, node, SendStatus.Full);
+            return;
+        }
+
         ReadOnlyMemory<byte> request = call.Request;
         bool mayPiggyback = call is { Operation: KvOperation.EtcdList, IsExact: true };
         if (mayPiggyback && links.ProtocolOf(node) < Hello.UniqueLeasesProtocol) request = KvListRequest.WithoutPiggybacks(request);
@@ -61,14 +68,16 @@ internal sealed class Forwarder(
         }
 
         ulong remainingMicros = (ulong)Math.Max(0, call.DeadlineMicros - now);
+        long? allowance = _allowances.Reserve(call);
         ForwardFrame frame = new(options.BootId, bootId, ++_lastNumber, Hops: 1, remainingMicros, call.Group, call.RoutedVersion, request)
         {
             AuthRevision = call.AuthRevision!.Value,
+            AllowanceBytes = links.ProtocolOf(node) >= Hello.AllowanceProtocol ? allowance : null,
         };
         SendStatus status = links.Send(node, frame.ToFrame().Written);
         if (status != SendStatus.Queued)
         {
-            OnNotSent(call, node, status);
+            OnNotSent(now, call, node, status);
             return;
         }
 
@@ -86,6 +95,7 @@ internal sealed class Forwarder(
         if (_overdue.Remove(answer.Number, out Overdue late)) return late.IsEndedBy(answer.Response) ? late.Call : null;
         if (!_inFlight.Remove(answer.Number, out InFlight sent)) return null;
         sent.Call.ForwardNumber = 0;
+        _allowances.OnAnswer(sent.Call.Operation, answer.Response);
         return sent.Call;
     }
 
@@ -164,11 +174,12 @@ internal sealed class Forwarder(
     /// Handles a call that could not be forwarded because the connection to the target node is full or down. Nothing was sent, so the
     /// attempt had no effect.
     /// </summary>
-    private void OnNotSent(KvCall call, NodeId node, SendStatus status)
+    private void OnNotSent(long now, KvCall call, NodeId node, SendStatus status)
     {
         if (status == SendStatus.Full)
         {
-            Fail(call, ErrorCode.Overloaded, "too much waits to be sent to the shard's leader");
+            const string Why = "too much waits to be sent to the shard's leader";
+            CapacityWaits.AwaitPeer(now, call, KvResponse.Fail(ErrorCode.Overloaded, Why, options.NodeName, call.Group));
             return;
         }
 

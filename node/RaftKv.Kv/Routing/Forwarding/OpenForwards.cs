@@ -1,54 +1,63 @@
-using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Tracks requests that peers have forwarded to this node, and resends their answers if the first send fails. Only requests that are not
-/// idempotent are tracked, because a peer can simply retry the others.
+/// Tracks the requests that peers have forwarded to this node. It resends their answers if the first send fails, and gives their memory
+/// back when they have ended.
 /// </summary>
 /// <remarks>
 /// Two nodes use a separate connection for each direction, so a request can arrive before the connection for its answer is up.
 /// <see cref="ForwardedRequests"/> owns this class and uses it only on STEP. It is on the hot path.
 /// </remarks>
-internal sealed class OpenForwards
+internal sealed class OpenForwards(GroupWorker worker)
 {
-    /// <summary>
-    /// The maximum memory for answers that could not yet be sent back to the forwarding nodes, including their requests. Further answers
-    /// are dropped, and the nodes that wait for them report an unknown outcome to their clients.
-    /// </summary>
-    private const long MaxUnsentBytes = 64 * Limits.Mebi;
-
     private const int MinSweepCount = 128;
 
-    private readonly Dictionary<(ulong OriginBoot, ulong Number), ForwardedAttempt> _open = [];
+    /// <summary>The requests in order of arrival, so that the oldest answer is resent first.</summary>
+    private readonly List<ForwardedAttempt> _open = [];
+
+    /// <summary>A peer inquires only about the requests that it cannot repeat.</summary>
+    private readonly Dictionary<(ulong OriginBoot, ulong Number), ForwardedAttempt> _unrepeatable = [];
     private readonly HashSet<NodeId> _unreachable = [];
     private int _sweepAtCount = MinSweepCount;
+    private long _sweptAt;
 
     public bool IsEmpty => _open.Count == 0;
 
-    public ForwardedAttempt? Find(ulong originBoot, ulong number) => _open.GetValueOrDefault((originBoot, number));
+    public ForwardedAttempt? Find(ulong originBoot, ulong number) => _unrepeatable.GetValueOrDefault((originBoot, number));
 
     public void Add(long now, ForwardedAttempt attempt)
     {
         if (_open.Count >= _sweepAtCount) Sweep(now);
-        _open[attempt.Id] = attempt;
+        _open.Add(attempt);
+        if (!attempt.IsRepeatable) _unrepeatable[attempt.Id] = attempt;
     }
 
-    /// <summary>Retries the unsent answers, and removes the requests that are answered or past their deadline.</summary>
+    /// <summary>Reserves memory for a new request. If none is free, answered requests give theirs back first, once in each turn.</summary>
+    public bool TryReserve(long now, MemoryReservation memory, long bytes)
+    {
+        if (memory.TryGrow(bytes)) return true;
+        if (now != _sweptAt) Sweep(now);
+        return memory.TryGrow(bytes);
+    }
+
+    /// <summary>Retries the unsent answers, and removes the requests that are answered, lost or past their deadline.</summary>
     public void Sweep(long now)
     {
-        long unsentBytes = 0;
+        _sweptAt = now;
         _unreachable.Clear();
-        foreach (var (id, attempt) in _open)
+        _open.RemoveAll(attempt =>
         {
-            long deadline = attempt.DeadlineMicros;
-            if (!attempt.IsAnswered && now < deadline) continue;
-            if (attempt.UnsentBytes > 0 && !_unreachable.Contains(attempt.Origin) && !attempt.TrySendAgain())
+            if (attempt.HasUnsent && !_unreachable.Contains(attempt.Origin) && !attempt.MustAwaitLink && !attempt.TrySendAgain())
                 _unreachable.Add(attempt.Origin);
-            if (attempt.UnsentBytes == 0 || now >= deadline || (unsentBytes += attempt.UnsentBytes) > MaxUnsentBytes) _open.Remove(id);
-        }
-
+            bool isOpen = attempt.IsAnswered ? attempt.HasUnsent : !attempt.Proposal.IsLost(worker);
+            if (isOpen && now < attempt.DeadlineMicros) return false;
+            if (!attempt.IsRepeatable && _unrepeatable.GetValueOrDefault(attempt.Id) == attempt) _unrepeatable.Remove(attempt.Id);
+            attempt.End();
+            return true;
+        });
         _sweepAtCount = Math.Max(MinSweepCount, 2 * _open.Count);
     }
 }

@@ -1,0 +1,35 @@
+namespace RaftKv.Kv;
+
+/// <summary>Adds up the results that one run of a cross-shard plan holds, and has its client's call hold the sum.</summary>
+/// <remarks>The plan's reads run in parallel, and APPLY reserves for those that are local. Any thread may use this class.</remarks>
+internal sealed class PlanMemory(KvCall client)
+{
+    private readonly Lock _lock = new();
+    private long _bytes;
+    private bool _hasEnded;
+
+    public long Bytes => Volatile.Read(ref _bytes);
+
+    public bool TryGrow(long bytes)
+    {
+        lock (_lock)
+        {
+            long total = _bytes + bytes;
+            if (_hasEnded || (total > client.Memory!.Pool.FreeAnswerBytes && !client.Held.TryHold(total))) return false;
+            _bytes = total;
+            return true;
+        }
+    }
+
+    /// <summary>Frees bytes for the run's other reads. The client's call keeps them until the run has ended.</summary>
+    public void Release(long bytes)
+    {
+        lock (_lock) _bytes -= Math.Min(bytes, _bytes);
+    }
+
+    /// <summary>Makes the reads that are still running fail instead of keeping their results.</summary>
+    public void End()
+    {
+        lock (_lock) _hasEnded = true;
+    }
+}

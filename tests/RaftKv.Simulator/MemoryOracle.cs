@@ -1,0 +1,70 @@
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.Raft;
+
+namespace RaftKv.Simulator;
+
+/// <summary>Gives each node its request pool, causes shortages in tiny pools, and checks that every reservation comes back.</summary>
+internal sealed class MemoryOracle(World world, SplitMix random)
+{
+    private const long MaxShortageMicros = 40_000;
+
+    /// <summary>A forwarded read that its replica has forgotten keeps its memory for 15 s, by a clock that may be slow.</summary>
+    private const long SlackMicros = 200_000_000;
+
+    private readonly List<RequestPool> _pools = [];
+    private SimNode? _crowded;
+
+    /// <summary>The number of times that a call has queued for memory, on all nodes and in all their lives.</summary>
+    public long Waits => _pools.Sum(static pool => Enum.GetValues<MemoryUse>().Sum(use => pool.UsageOf(use).Waits));
+
+    /// <summary>A completed call holds exactly what its answer takes, or more if the answer's parts are yet to be merged.</summary>
+    public static void CheckCompleted(KvCall call, KvResponse answer, bool hasParts)
+    {
+        (long held, long charge) = (call.Memory!.Bytes, call.ChargeFor(answer.ValueBytes));
+        Invariant.Holds(hasParts ? held >= charge : held == charge, $"a {call.Operation} holds {held} bytes, not {charge}");
+        Invariant.Holds(answer.NeededBytes == 0, $"a {call.Operation} has not waited for memory although it held none");
+    }
+
+    /// <summary>A tiny pool still has room for the world's largest answer, and counts even the smallest values.</summary>
+    public RequestPool NewPool()
+    {
+        SimOptions options = world.Options;
+        long bytes = (options.Watches is null ? 64 * Limits.Kibi : Limits.Mebi) + (100L * options.MaxPaddingBytes);
+        _pools.Add(options.HasTinyPool
+            ? new RequestPool(bytes) { FreeAnswerBytes = 64 * random.Below(2), SmallBytes = 128 * random.Below(2) }
+            : new RequestPool(Limits.Gibi));
+        return _pools[^1];
+    }
+
+    public bool HasCrowdedLinks(SimNode node) => node == _crowded;
+
+    /// <summary>Again and again, slow clients or peers take nearly all of one node's pool for a moment, and may crowd its links.</summary>
+    public void StartShortages()
+    {
+        if (world.HasNoFaults) return;
+        SimNode node = world.AnyNode(random);
+        MemoryReservation? hog = node.IsRunning ? node.Pool.Open((MemoryUse)random.Below(4), ulong.MaxValue) : null;
+        hog?.Overdraw(hog.Pool.LargestOf(MemoryUse.Answers) - random.Below(300));
+        _crowded = random.Below(4) == 0 ? node : null;
+        world.After(random.Below(MaxShortageMicros), () =>
+        {
+            _crowded = null;
+            hog?.Dispose();
+            world.After(random.Below(MaxShortageMicros), StartShortages);
+        });
+    }
+
+    /// <summary>Call this when the clients have finished. Each node's pool must be empty at some moment from now on.</summary>
+    /// <param name="runUntil">Runs the world until the condition holds, or until that time.</param>
+    public void ExpectReturned(Action<Func<bool>, long> runUntil)
+    {
+        foreach (SimNode node in world.Nodes)
+        {
+            bool IsEmpty() => !node.IsRunning || node.Pool is { UsedBytes: 0, HasWaiters: false };
+            runUntil(IsEmpty, world.Now + SlackMicros);
+            IEnumerable<string> uses = Enum.GetValues<MemoryUse>().Select(use => $"{use} {node.Pool.UsageOf(use)}");
+            Invariant.Holds(IsEmpty(), $"reservations of {node.Name} have not come back: {string.Join(", ", uses)}");
+        }
+    }
+}
