@@ -30,6 +30,7 @@ public sealed record Limits
     public int MaxBatchBytes { get; init; } = 8 * Mebi;
 
     /// <summary>What one transaction, or the end of one lease, may read and write in the store. Every other request of a node waits for it.</summary>
+    /// <remarks>This is the default of a cluster setting. /v1/limits shows the current value.</remarks>
     public long MaxEntryBytes { get; init; } = 256L * Mebi;
 
     /// <summary>The JSON body of one batch or transaction, with all that base64 and escapes add to its keys and values.</summary>

@@ -17,7 +17,8 @@ namespace RaftKv.MultiRaft;
 /// caused it; a split drops the copies of leases that a half does not need; one transaction may end many expired
 /// leases; shards may merge</description></item>
 /// <item><term>4</term><description>protocol 6: an Expire carries the cluster's time, and an idempotency record stays until that
-/// time has passed its key; absorbed history counts as a write; a repeated Accept clears foreign rows</description></item>
+/// time has passed its key; absorbed history counts as a write; a repeated Accept clears foreign rows; the budget of an entry is a
+/// setting; a range counts only those of its transaction's writes that lie in it</description></item>
 /// </list>
 /// <list type="bullet">
 /// <item>An entry names the level that its leader wrote it at. A replica that applies it raises its shard's level to that, and applies
@@ -39,6 +40,7 @@ public static class FeatureLevel
     public const byte WithUniqueLeases = 3;
     public const byte WithMerges = WithUniqueLeases;
     public const byte WithClusterTime = 4;
+    public const byte WithEntryLimit = WithClusterTime;
     public const byte Newest = WithClusterTime;
 
     /// <summary>The newest level that a node of this protocol knows.</summary>

@@ -61,6 +61,8 @@ internal sealed class PeerLink(
     /// <summary>From the last handshake. It is written before <see cref="Protocol"/>.</summary>
     public bool HoldsUpgrade { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
 
+    public long EntryBytes { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
+
     /// <summary>The URL from the last handshake. Empty before the first, and if the peer names none.</summary>
     public string ClientUrl => _clientUrl;
 
@@ -158,6 +160,7 @@ internal sealed class PeerLink(
             (_accepted, _acceptedHello) = (connection, hello);
             Volatile.Write(ref _bootId, hello.BootId);
             HoldsUpgrade = hello.HoldsUpgrade;
+            EntryBytes = hello.EntryBytes;
             _protocol = Handshake.Protocol(own, hello);
             _clientUrl = hello.ClientUrl;
             _release = hello.Release;
@@ -375,6 +378,7 @@ internal sealed class PeerLink(
             _dialledHello = hello;
             Volatile.Write(ref _bootId, hello.BootId);
             HoldsUpgrade = hello.HoldsUpgrade;
+            EntryBytes = hello.EntryBytes;
             _protocol = Handshake.Protocol(own, hello);
             _clientUrl = hello.ClientUrl;
             _release = hello.Release;

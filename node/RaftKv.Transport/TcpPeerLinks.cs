@@ -120,6 +120,8 @@ public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
     /// <inheritdoc/>
     public bool HoldsUpgrade(NodeId node) => _links.TryGetValue((node, PeerChannel.Messages), out PeerLink? link) && link.HoldsUpgrade;
 
+    public long EntryBytesOf(NodeId node) => _links.TryGetValue((node, PeerChannel.Messages), out PeerLink? link) ? link.EntryBytes : 0;
+
     /// <summary>Whether another process of the hello's node is still connected, and has sent something within that time.</summary>
     public bool HearsOtherProcess(Hello hello, TimeSpan within) =>
         LinkTo(hello.Node, PeerChannel.Messages)?.HearsOtherProcess(hello, within) == true;

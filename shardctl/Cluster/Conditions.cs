@@ -35,6 +35,7 @@ internal static class Conditions
         Controllers = node.Cluster is { } cluster ? new ControllerContact(cluster.Controllers.Length, cluster.HeardControllers) : null,
         IsDiskStalled = node.Disk is { IsStalled: true },
         ClockSkew = node.ClockSkew,
+        MemoryShortfall = node.MemoryShortfall,
         FutureFloors = node.FutureFloors,
         MissedFloorBytes = node.Disk is { TakesPuts: false } disk ? disk.FloorBytes : null,
         ForkedPeers = node.Cluster?.ForkedPeers,

@@ -35,6 +35,9 @@ internal static class ConfigVerb
         new("history-size", "but a shard keeps no more than this", "a size such as 512MiB or 1GiB",
             config => Quantity.Bytes.Format(config.MaxHistoryBytes ?? Limits.Default.MaxHistoryBytes), Quantity.Bytes.TryParse,
             (request, value) => request with { MaxHistoryBytes = value }),
+        new("max-entry-size", "one transaction may read and write this much", "a size such as 64MiB",
+            config => Quantity.Bytes.Format(config.MaxEntryBytes ?? Limits.Default.MaxEntryBytes), Quantity.Bytes.TryParse,
+            (request, value) => request with { MaxEntryBytes = value }),
         new("revisions", "who counts them; with cluster, calls may span shards", "cluster or shard",
             config => config.Revisions ?? RevisionScopes.WordOf(RevisionScope.Shard), text => (long?)RevisionScopes.TryParse(text),
             (request, value) => request with { Revisions = RevisionScopes.WordOf((RevisionScope)value) }),
@@ -48,7 +51,8 @@ internal static class ConfigVerb
         Argument<string[]> pairs = new("name=value")
         {
             Description = "Settings such as 'replicas=3', 'max-shard-size=1GiB', 'split-load=20000', 'down-after=5m', 'balance=on|off', "
-                + "'history=10m|until-compact', 'history-revisions=10000', 'history-size=1GiB' or 'revisions=cluster|shard'.",
+                + "'history=10m|until-compact', 'history-revisions=10000', 'history-size=1GiB', 'max-entry-size=256MiB' or "
+                + "'revisions=cluster|shard'.",
             Arity = ArgumentArity.OneOrMore,
         };
         Option<bool> confirm =

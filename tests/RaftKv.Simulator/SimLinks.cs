@@ -67,6 +67,8 @@ internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
 
     public bool HoldsUpgrade(NodeId peer) => world.NodeOf(peer).HoldsUpgrade;
 
+    public long EntryBytesOf(NodeId peer) => ProtocolOf(peer) == 0 ? 0 : world.NodeOf(peer).EntryBytes;
+
     /// <summary>Receives a frame. The frame may be corrupt, which the production codec must detect.</summary>
     public void Deliver(SimNode from, byte[] frame)
     {

@@ -80,6 +80,10 @@ internal sealed partial record SimOptions
 
     public long MaxEntryBytes => HasBulkClient || HasSmallPages ? BulkClient.MaxEntryBytes : World.Limits.MaxEntryBytes;
 
+    /// <summary>Whether the nodes differ in memory, and an operator changes the entry limit.</summary>
+    public bool ChangesEntryLimit =>
+        Settings is not null && !HasBusyOperations && (HasBulkClient || new SplitMix(Seed).Fork(832).Below(3) == 0);
+
     /// <summary>The founders begin with release 1.1, and are upgraded one by one. Only in worlds with a controller.</summary>
     public bool HasRelease11 { get; private init; }
 
@@ -276,6 +280,7 @@ internal sealed partial record SimOptions
         $"sync {SyncMicros} µs, slow {SlowDiskChance} ppm, apply {ApplyMicros} µs; append {MaxAppendBytes} B, cache {MaxCachedBytes} B, uncommitted {MaxUncommittedBytes} B, segment {SegmentBytes} B × {LogBudgetSegments}, log {SnapshotEntries} entries and {CatchUpEntries}, chunk {SnapshotChunkBytes} B; " +
         (Watches is null ? "" : $"watches, leases and locks with {Watches}; ") +
         (Overload == Overload.None ? "" : $"overload by {Overload}, {EntryMicros} µs an entry; ") +
+        (ChangesEntryLimit ? "changing entry limit; " : "") +
         (HasSmallPages ? "small pages; " : "") +
         (HasTinyPool ? "tiny pools; " : "") +
         (HasUsers ? "users; " : "") +

@@ -50,6 +50,29 @@ public sealed class LargeFlushTests : IDisposable
     }
 
     [Fact]
+    public void A_large_batch_takes_no_heap_and_its_block_lives_until_the_flush()
+    {
+        using RocksOrderedStore store = _stores.Open();
+        (WriteBatch batch, byte[] value) = (new(), new byte[1024 * 1024]);
+        long before = GC.GetAllocatedBytesForCurrentThread();
+        batch.Reserve(10 * value.Length);
+        for (; value[^1] < 33; value[^1]++) batch.Put([value[^1]], value);
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, value.Length);
+
+        NativeBlock block = batch.Block!;
+        lock (store.FlushLock)
+        {
+            store.Write(batch);
+            batch.Clear();
+            Assert.False(block.IsClosed);
+            for (byte key = 0; key < 33; key++) Assert.Equal(key, store.Get([key])![^1]);
+        }
+
+        store.Flush();
+        Assert.True(block.IsClosed);
+    }
+
+    [Fact]
     public void A_file_of_growing_keys_is_not_rewritten_with_the_others()
     {
         using RocksOrderedStore store = _stores.Open();

@@ -398,6 +398,39 @@ public enum Mutant
     /// <summary>No leader brings the cluster's rule of history into its shard.</summary>
     HistoryRuleStaysInController,
 
+    /// <summary>A shard takes an entry limit that is older than its own.</summary>
+    OlderEntryLimitReturns,
+
+    /// <summary>A replica forgets the entry limit when it restarts.</summary>
+    EntryLimitNotStored,
+
+    /// <summary>A lease that is larger than a lowered entry limit does not expire.</summary>
+    LeaseAboveLimitNeverEnds,
+
+    /// <summary>The commit of a prepared part is held to an entry limit that was lowered after its vote.</summary>
+    DecidedPartMeetsLowerLimit,
+
+    /// <summary>Absorb is held to an entry limit that was lowered during the merge.</summary>
+    RunningMergeMeetsLowerLimit,
+
+    /// <summary>A leader proposes a range delete before the limit of a small node has reached its shard.</summary>
+    LargeEntryBeforeLimit,
+
+    /// <summary>The entry limit can be set while nodes may still go back to release 1.3.</summary>
+    EntryLimitSetBeforeUpgrade,
+
+    /// <summary>An upgraded cluster takes the entry limit of its smallest node, as a new one does.</summary>
+    UpgradeLowersEntryLimit,
+
+    /// <summary>No leader brings the cluster's entry limit into its shard.</summary>
+    EntryLimitStaysInController,
+
+    /// <summary>A vote names only one delete of a key, although a home shard of release 1.3 may count it.</summary>
+    ShortVoteForOlderHome,
+
+    /// <summary>Below feature level 4, a range counts only those of its transaction's writes that lie in it.</summary>
+    OwnWritesCountedByNewRule,
+
     /// <summary>A shard whose members are upgraded rises to feature level 2, although other nodes are not.</summary>
     LevelRisesBeforeClusterVersion,
 

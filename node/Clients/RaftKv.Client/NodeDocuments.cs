@@ -32,6 +32,9 @@ public sealed record NodeStatus(
     /// <summary>How the node's clock differs from the others, or null if it agrees or the node runs release 1.3 or older.</summary>
     public Contracts.Health.ClockSkew? ClockSkew { get; init; }
 
+    /// <summary>This is null unless the node is too small for the cluster's entry limit.</summary>
+    public Contracts.Health.MemoryShortfall? MemoryShortfall { get; init; }
+
     /// <summary>The node's shards that refuse new idempotency keys because of a wrong clock, or null if there are none.</summary>
     public IReadOnlyList<Contracts.Health.FutureFloor>? FutureFloors { get; init; }
 

@@ -37,6 +37,7 @@ public sealed record NewCluster(ulong Id, IReadOnlyList<string> Names, int Shard
                 Replicas = Replicas,
                 Revisions = source.Cluster.Revisions,
                 History = settings.History is { } rule ? rule with { Number = Number } : null,
+                EntryLimit = settings.EntryLimit with { Number = settings.EntryLimit.Bytes == Kv.EntryLimit.MaxBytes ? 0 : Number },
             },
             Reopening = Continues
                 ? Reopening.ContinuingAt(source.Revision, source.Cluster.FenceFloor, longestTtl)

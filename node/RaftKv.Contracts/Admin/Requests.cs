@@ -34,6 +34,9 @@ public sealed record ConfigRequest(
 
     public long? MaxHistoryBytes { get; init; }
 
+    /// <summary>The most data that one log entry may read and write. Releases up to 1.3 do not have this setting.</summary>
+    public long? MaxEntryBytes { get; init; }
+
     /// <summary><c>cluster</c> or <c>shard</c>.</summary>
     public string? Revisions { get; init; }
 

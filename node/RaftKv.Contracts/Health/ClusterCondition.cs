@@ -66,6 +66,9 @@ public sealed record NodeCondition(
     /// <summary>This is null while the node's clock agrees with the others.</summary>
     public ClockSkew? ClockSkew { get; init; }
 
+    /// <summary>This is null unless the node is too small for the cluster's entry limit.</summary>
+    public MemoryShortfall? MemoryShortfall { get; init; }
+
     /// <summary>This is null if none of the node's shards has such a floor.</summary>
     public IReadOnlyList<FutureFloor>? FutureFloors { get; init; }
 

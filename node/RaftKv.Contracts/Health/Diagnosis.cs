@@ -23,7 +23,7 @@ public sealed class Diagnosis(ClusterCondition cluster)
     [
         .. Silences(), .. ControllerWithoutMajority(), .. MissingVoters(), .. _answering.SelectMany(Faults), .. Alarms(),
         .. (_rules?.Disputes ?? []).Select(Of), .. FutureFloors(),
-        .. Degradations().OrderByDescending(finding => finding.Kind.IsProblem), .. SkewedClocks(),
+        .. Degradations().OrderByDescending(finding => finding.Kind.IsProblem), .. SkewedClocks(), .. SmallNodes(),
         .. LateNodes(), .. FullDisks(), .. FewReplicas(), .. FewControllers(), .. MixedReleases(), .. LargeOnlyShard(), .. OldBackup(),
         .. LateBackups(), .. HeldUpgrade(), .. SecurityAlarms(), .. PlainText(),
     ];
@@ -150,6 +150,15 @@ public sealed class Diagnosis(ClusterCondition cluster)
         let amount = $"{Amounts.Duration(Math.Abs(skew.AheadMillis) + 500)} {(skew.AheadMillis > 0 ? "ahead of" : "behind")}"
         let other = skew.IsDisputed ? "another node's, and no majority says which is right" : "the cluster's time"
         select new Finding(FindingKind.ClockDiffers, $"the clock of {node.Node} is {amount} {other}");
+
+    private IEnumerable<Finding> SmallNodes() =>
+        from node in _answering
+        where node.MemoryShortfall is not null
+        let own = node.MemoryShortfall!.EntryBytes
+        let limit = Amounts.Size(node.MemoryShortfall!.MaxEntryBytes)
+        select new Finding(
+            FindingKind.NodeTooSmall, $"{node.Node} has the memory for entries of {Amounts.Size(own)}, but max-entry-size is {limit}",
+            $"give it more memory, or run 'shardctl config set max-entry-size={own / Limits.Mebi}MiB'");
 
     private IEnumerable<Finding> FutureFloors()
     {

@@ -104,6 +104,10 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
         "clock-differs", "clocks.md#a-clock-that-differs",
         "A node's clock differs from the others.",
         "Synchronize the host's clock with NTP.");
+    public static readonly FindingKind NodeTooSmall = Warning(
+        "node-too-small", "shards.md#the-entry-limit",
+        "A node has too little memory for `max-entry-size`. This has no alert, because only a restart or a new setting causes it.",
+        "Give the node more memory, or lower the setting.");
     public static readonly FindingKind FewReplicas = Warning(
         "few-replicas", "shards.md#settings",
         "`replicas` is 1 or 2 in a cluster with several nodes.",

@@ -22,6 +22,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     private readonly OperationDriver _driver;
     private readonly MergeDriver _merges;
     private readonly HistoryDriver _history;
+    private readonly EntryLimitDriver _entryLimit;
     private readonly AbsorbedReplicas _absorbed;
     private readonly ReopeningDriver _reopening;
     private readonly CheckAgent _checks;
@@ -52,6 +53,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         _crossShard = new CrossShardCalls(router, worker, options.Limits);
         _merges = new MergeDriver(worker, _crossShard, _links);
         _history = new HistoryDriver(options, worker);
+        _entryLimit = new EntryLimitDriver(options, worker, links, _upgrade, router.Tables.Entries);
         _absorbed = new AbsorbedReplicas(options.Own.Id, worker);
         _reopening = new ReopeningDriver(options, worker, _links);
         _checks = new CheckAgent(options, worker);
@@ -82,6 +84,10 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
 
     /// <summary>This is null unless a node holds an upgrade. Any thread may read it.</summary>
     public Contracts.Health.UpgradeHold? Hold => _upgrade.HoldOf(State);
+
+    /// <summary>This is null unless this node is too small for the entry limit. Any thread may read it.</summary>
+    public Contracts.Health.MemoryShortfall? Shortfall =>
+        State.EntryBytes is var limit && limit > _options.EntryBytes ? new(_options.EntryBytes, limit) : null;
 
     public ulong MapNumber => _state.Number;
 
@@ -162,6 +168,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         _driver.OnTick(now, _state);
         _merges.OnTick(now, _state);
         _history.OnTick(now, _state);
+        _entryLimit.OnTick(now, _state);
         _reopening.OnTick(now, _state);
         _checks.OnTick(now, _state);
         _reporter.OnTick(now, _state);
@@ -241,7 +248,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         RaftGroup? group = _worker.Find(GroupId.Controller);
         if (_worker.MachineOf(GroupId.Controller) is ControllerMachine machine) Adopt(machine.State);
         if (group is not { Role: Role.Leader }) _leader = null;
-        else if (_leader?.Term != group.Term) _leader = new ControllerLeader(_options, _worker, group, _links, _upgrade);
+        else if (_leader?.Term != group.Term) _leader = new ControllerLeader(_options, _worker, group, _links, _upgrade, _entryLimit);
         _leader?.OnTick(now, _state);
         _census = _leader?.Census;
     }

@@ -7,7 +7,8 @@ namespace RaftKv.Controller;
 /// One leadership of shard 0. It gathers reports, and makes one decision at a time: bookkeeping first, then commands, then what the
 /// scheduler plans. Only decisions are entries, so shard 0 sleeps in a steady cluster. On the STEP thread.
 /// </summary>
-internal sealed class ControllerLeader(AgentOptions options, GroupWorker worker, RaftGroup group, ControlLinks links, Upgrade upgrade)
+internal sealed class ControllerLeader(
+    AgentOptions options, GroupWorker worker, RaftGroup group, ControlLinks links, Upgrade upgrade, EntryLimitDriver entryLimit)
 {
     private const int MaxWaiting = 256;
     private const int MaxRemembered = 256;
@@ -114,7 +115,8 @@ internal sealed class ControllerLeader(AgentOptions options, GroupWorker worker,
     {
         bool isControlled = view.State.Version >= ClusterState.ControlledVersion;
         ClusterChange books = Bookkeeping.Of(view);
-        if (upgrade.NextVersion(now, view.State) is var version && version > view.State.Version) books.Version = version;
+        if (upgrade.NextVersion(now, view.State) is var version && version > view.State.Version)
+            (books.Version, books.Settings) = (version, entryLimit.SettingsAt(version, view.State));
         if (view.State.IsAdopting) books.Since = TryEndAdoption(now, view.State);
         if (books.IsEmpty) books.Comparisons.AddRange(Verdicts.Of(view));
         if (!books.IsEmpty)

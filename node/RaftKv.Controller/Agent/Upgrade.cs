@@ -17,7 +17,10 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
             "merges", "unique lease IDs across shards", "limits on a user's leases", "transactions on prefixes",
             "the controller's view of degraded nodes",
         ]),
-        (ClusterState.ClusterTimeVersion, "1.4", ["one Raft term in etcd's API", "idempotency records that follow the majority's clock"]),
+        (ClusterState.ClusterTimeVersion, "1.4",
+        [
+            "one Raft term in etcd's API", "idempotency records that follow the majority's clock", "max-entry-size", "--max-txn-ops",
+        ]),
     ];
 
     /// <summary>Returns the newest version that every node knows, or the current one while a node holds the upgrade.</summary>

@@ -172,7 +172,7 @@ public sealed partial class Decision
             var (name, min, max, unit) = ClusterSettings.Describe(setting);
             if ((value < min || value > max) && (setting, value) != (Setting.HistoryMillis, 0))
                 return new(ErrorCode.BadArgument, $"{name} is {value}{unit}, and must be {min} to {max}{unit}");
-            if (setting >= Setting.HistoryMillis && State.Version < ClusterState.BudgetVersion)
+            if (State.Version < ClusterSettings.VersionOf(setting))
                 return new(ErrorCode.UpgradeUnfinished, $"not every node is known to run a release with the setting {name}");
             settings = settings.With(setting, value);
             notes.Add($"{name}={TextOf(setting, value)}");
@@ -183,6 +183,8 @@ public sealed partial class Decision
             return Refused($"replicas is {settings.Replicas}, and only {active} nodes take replicas");
         if (settings.Revisions is { } scope && scope != State.Settings.Revisions && RefusalOf(scope, isConfirmed) is { } refusal) return refusal;
         if (settings.History != State.Settings.History) settings = settings with { History = settings.History! with { Number = State.Number + 1 } };
+        if (settings.EntryLimit != State.Settings.EntryLimit)
+            settings = settings with { EntryLimit = settings.EntryLimit with { Number = State.Number + 1 } };
         Change.Settings = settings;
         return Begin(Recorded(OperationKind.Configure) with { Note = string.Join(", ", notes) });
     }
@@ -198,7 +200,7 @@ public sealed partial class Decision
 
     private static string TextOf(Setting setting, long value) => setting switch
     {
-        Setting.MaxShardBytes or Setting.HistoryBytes => Phrases.Size(value),
+        Setting.MaxShardBytes or Setting.HistoryBytes or Setting.EntryBytes => Phrases.Size(value),
         Setting.HistoryMillis when value == 0 => "until-compact",
         Setting.DownAfterMillis or Setting.HistoryMillis => Phrases.Time(value),
         Setting.Balance => value == 0 ? "off" : "on",

@@ -124,7 +124,15 @@ public sealed class Assessment
         ClusterState emptied = State with
         {
             Version = Math.Max(State.Version, ClusterState.BudgetVersion),
-            Settings = State.Settings with { Revisions = IsNumbered ? RevisionScope.Cluster : shards.Length > 2 ? RevisionScope.Shard : State.Settings.Revisions },
+            Settings = State.Settings with
+            {
+                Revisions = IsNumbered ? RevisionScope.Cluster : shards.Length > 2 ? RevisionScope.Shard : State.Settings.Revisions,
+
+                // A shard may have a limit from a change that was lost with the controller. The surviving setting must replace it.
+                EntryLimit = HasController || State.Version < ClusterState.EntryLimitVersion
+                    ? State.Settings.EntryLimit
+                    : State.Settings.EntryLimit with { Number = index },
+            },
             Since = IsNumbered ? State.Since ?? 0 : null,
             Shards = State.Shards.Clear(),
             Reopening = Reopening.At(

@@ -13,13 +13,14 @@ public enum Setting : byte
     /// <summary>0 or 1.</summary>
     Balance,
 
-    /// <summary>0: until a client compacts. This and all after it are known from <see cref="ClusterState.BudgetVersion"/> on.</summary>
+    /// <summary>0: until a client compacts.</summary>
     HistoryMillis,
     HistoryRevisions,
     HistoryBytes,
 
     /// <summary>A <see cref="RevisionScope"/>.</summary>
     Revisions,
+    EntryBytes,
 }
 
 /// <param name="Replicas">How many voters each shard should have.</param>
@@ -40,6 +41,8 @@ public sealed record ClusterSettings(int Replicas)
     /// <summary>Null until an operator sets it: then shards keep what their limits say.</summary>
     public HistoryRule? History { get; init; }
 
+    public EntryLimit EntryLimit { get; init; } = EntryLimit.Default;
+
     /// <summary>Null until it is chosen: see <see cref="ClusterState.Revisions"/>.</summary>
     public RevisionScope? Revisions { get; init; }
 
@@ -55,7 +58,19 @@ public sealed record ClusterSettings(int Replicas)
         Setting.HistoryRevisions => ("history-revisions", 0, 1_000_000_000, ""),
         Setting.HistoryBytes => ("history-size", Limits.Mebi, 1024L * Limits.Gibi, " bytes"),
         Setting.Revisions => ("revisions", 0, 1, ""),
+        Setting.EntryBytes => ("max-entry-size", EntryLimit.MinBytes, EntryLimit.MaxBytes, " bytes"),
         _ => throw new ArgumentOutOfRangeException(nameof(setting)),
+    };
+
+    /// <summary>Returns the cluster version from which all nodes know a setting.</summary>
+    public static byte VersionOf(Setting setting) => setting switch
+    {
+#if MUTANTS
+        Setting.EntryBytes when Mutants.On(Mutant.EntryLimitSetBeforeUpgrade) => ClusterState.BudgetVersion,
+#endif
+        Setting.EntryBytes => ClusterState.EntryLimitVersion,
+        >= Setting.HistoryMillis => ClusterState.BudgetVersion,
+        _ => ClusterState.ControlledVersion,
     };
 
     public ClusterSettings With(Setting setting, long value) => setting switch
@@ -69,6 +84,7 @@ public sealed record ClusterSettings(int Replicas)
         Setting.HistoryRevisions => this with { History = (History ?? HistoryRule.Default) with { Revisions = value } },
         Setting.HistoryBytes => this with { History = (History ?? HistoryRule.Default) with { Bytes = value } },
         Setting.Revisions => this with { Revisions = (RevisionScope)value },
+        Setting.EntryBytes => this with { EntryLimit = EntryLimit with { Bytes = value } },
         _ => throw new ArgumentOutOfRangeException(nameof(setting)),
     };
 }

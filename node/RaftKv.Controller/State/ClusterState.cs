@@ -22,6 +22,9 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>From this cluster version on, every node speaks protocol 6, so the formats of release 1.4 may be used.</summary>
     public const byte ClusterTimeVersion = 5;
 
+    /// <summary>From this cluster version on, the entry limit is a setting, and etcd's transactions may have more operations.</summary>
+    public const byte EntryLimitVersion = ClusterTimeVersion;
+
     public const byte NewestVersion = ClusterTimeVersion;
 
     /// <summary>Operations that have ended are forgotten when so many have ended after them.</summary>
@@ -77,6 +80,12 @@ public sealed record ClusterState(ClusterSettings Settings)
 
     /// <summary>Nodes serve no client meanwhile.</summary>
     public bool IsReopening => Reopening is { Stage: not ReopeningStage.Done };
+
+    /// <summary>Whether a new or restored cluster is still at its first version, and has not heard all of its initial members.</summary>
+    public bool IsBootstrapping => Version == BudgetVersion && Members.Any(static node => node.Facts.DiskId == 0);
+
+    /// <summary>The entry limit in force. A restored cluster has its setting before it has the version that can enforce it.</summary>
+    public long EntryBytes => Version >= EntryLimitVersion ? Settings.EntryLimit.Bytes : Kv.EntryLimit.MaxBytes;
 
     public bool IsSplitting => Open.Any(static open => open.Kind == OperationKind.Split);
 

@@ -10,6 +10,7 @@ namespace RaftKv.Controller;
 ///            format 2, only if it has one of these: the same | alarms (optional list) | the settings' <see cref="HistoryRule"/> (optional)
 ///            format 3, only if it has one of these: the same | the settings' revisions (optional u64) | since (optional u64)
 ///            format 4, only if it has one of these: the same | <see cref="Reopening"/> (optional) | list of <see cref="Comparison"/>
+///            format 5, only if that was ever changed: the same | the settings' <see cref="EntryLimit"/>
 /// state:     the change that makes it of nothing, with its number as the basis | last operation id u64 | last shard id u64
 /// settings:  replicas u32 | max shard bytes u64 | split load u64 | down after ms u64 | balance u8
 /// node:      facts | state u8 | joined at u64 | flags u8 (1 has moved, 2 is lost)
@@ -27,6 +28,7 @@ public static class StateCodec
     private const byte ExtendedFormat = 2;
     private const byte SequenceFormat = 3;
     private const byte RecoveryFormat = 4;
+    private const byte EntryLimitFormat = 5;
 
     public static void Write(ByteWriter writer, ClusterState state)
     {
@@ -55,10 +57,14 @@ public static class StateCodec
 
     public static void Write(ByteWriter writer, ClusterChange change)
     {
-        bool hasRecovery = change.Reopening is not null || change.Comparisons.Count > 0;
+        bool hasLimit = change.Settings is not null && change.Settings.EntryLimit != EntryLimit.Default;
+        bool hasRecovery = hasLimit || change.Reopening is not null || change.Comparisons.Count > 0;
         bool hasSequence = hasRecovery || change.Since is not null || change.Settings?.Revisions is not null;
         bool isExtended = hasSequence || change.Alarms is not null || change.Settings?.History is not null;
-        writer.U8(hasRecovery ? RecoveryFormat : hasSequence ? SequenceFormat : isExtended ? ExtendedFormat : Format);
+        writer.U8(hasLimit ? EntryLimitFormat
+            : hasRecovery ? RecoveryFormat
+            : hasSequence ? SequenceFormat
+            : isExtended ? ExtendedFormat : Format);
         writer.U64(change.Basis);
         writer.U8(change.Version);
         writer.Optional(change.Settings, Write);
@@ -74,13 +80,14 @@ public static class StateCodec
         if (!hasRecovery) return;
         writer.Optional(change.Reopening, Reopening.Write);
         writer.List(change.Comparisons, Comparison.Write);
+        if (hasLimit) writer.Raw(change.Settings!.EntryLimit.Encode());
     }
 
     public static ClusterChange ReadChange(ref ByteReader reader)
     {
         byte format = reader.U8();
-        if (format is < Format or > RecoveryFormat)
-            throw new MalformedException($"cluster state of format {format}, this build knows {Format} to {RecoveryFormat}");
+        if (format is < Format or > EntryLimitFormat)
+            throw new MalformedException($"cluster state of format {format}, this build knows {Format} to {EntryLimitFormat}");
         ClusterChange change = new(reader.U64())
         {
             Version = reader.U8(),
@@ -105,6 +112,10 @@ public static class StateCodec
         if (format == SequenceFormat) return change;
         change.Reopening = reader.Optional(Reopening.Read);
         change.Comparisons.AddRange(reader.List(Comparison.Read));
+        if (format == RecoveryFormat) return change;
+
+        EntryLimit limit = EntryLimit.Read(ref reader);
+        change.Settings = (change.Settings ?? throw new MalformedException("an entry limit without settings")) with { EntryLimit = limit };
         return change;
     }
 

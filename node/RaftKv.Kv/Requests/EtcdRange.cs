@@ -17,6 +17,8 @@ public readonly record struct EtcdRange(ReadOnlyMemory<byte> Start, ReadOnlyMemo
 
     public bool IsOneKey => End is null;
 
+    internal bool IsEndless => End is { IsEmpty: true };
+
     public bool Contains(ReadOnlySpan<byte> key)
     {
         if (End is not { } end) return key.SequenceEqual(Start.Span);

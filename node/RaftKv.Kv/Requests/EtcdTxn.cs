@@ -34,10 +34,13 @@ public enum EtcdRefusal
 /// </summary>
 public static class EtcdTxn
 {
-    /// <summary>Comparisons, or operations of a branch; transactions within it share what is left.</summary>
+    /// <summary>The default limit for the comparisons, and for the operations of a branch. Nested transactions get what is left.</summary>
     public const int MaxOperations = 128;
 
-    /// <summary>In all branches on all levels together. It bounds the work of <see cref="RefusalOf(TxnRequest)"/>.</summary>
+    /// <summary>The most that a node may allow instead of <see cref="MaxOperations"/>. Every node takes this many from a peer.</summary>
+    public const int MaxOperationsCeiling = 4_096;
+
+    /// <summary>The limit for all lists on all levels together, unless three full lists have more.</summary>
     public const int MaxOperationsInAll = 1_000;
 
     /// <summary>Transactions within one another. Protobuf parses 100 levels: each takes two, and the innermost answer one more.</summary>
@@ -58,7 +61,9 @@ public static class EtcdTxn
     public static TxnRequest DecodeWhole(ReadOnlyMemory<byte> bytes)
     {
         TxnRequest txn = Decode(bytes);
-        return RefusalOf(txn) is { } refusal ? throw new MalformedException($"a transaction of etcd's API with {refusal}") : txn;
+        return RefusalOf(txn, MaxOperationsCeiling) is { } refusal
+            ? throw new MalformedException($"a transaction of etcd's API with {refusal}")
+            : txn;
     }
 
     /// <summary>The same for a transaction that was checked before.</summary>
@@ -105,11 +110,26 @@ public static class EtcdTxn
         Footprint.Of(txn).HasRanges || Operations(txn).Exists(static operation => operation.RequestRange is { Revision: > 0 });
 
     /// <summary>What is wrong with a transaction, wherever it is run; null if nothing is.</summary>
-    public static EtcdRefusal? RefusalOf(TxnRequest txn)
+    public static EtcdRefusal? RefusalOf(TxnRequest txn, int maxOperations = MaxOperations)
     {
-        int all = 0;
+        int left = Math.Max(MaxOperationsInAll, 3 * maxOperations);
         if (DepthOf(txn) > MaxDepth) return EtcdRefusal.TooManyOperations;
-        return ShapeOf(txn, MaxOperations, ref all) ?? (IsKeyWrittenTwice(txn) ? EtcdRefusal.DuplicateKey : null);
+        return ShapeOf(txn, maxOperations, ref left) ?? (IsKeyWrittenTwice(txn) ? EtcdRefusal.DuplicateKey : null);
+    }
+
+    /// <summary>Whether a transaction, or a shard's part of it, has more operations than releases up to 1.3 accept.</summary>
+    public static bool IsLong(TxnRequest txn)
+    {
+        int left = MaxOperationsInAll;
+        return Exceeds(txn, MaxOperations);
+
+        bool Exceeds(TxnRequest one, int most)
+        {
+            if (!TryCount(one, ref most, ref left)) return true;
+            for (int i = 0; i < StepsIn(one); i++)
+                if (StepOf(one, i).RequestTxn is { } nested && Exceeds(nested, most)) return true;
+            return false;
+        }
     }
 
     public static EtcdRefusal? RefusalOf(RangeRequest range)
@@ -210,21 +230,27 @@ public static class EtcdTxn
         _ => throw new MalformedException($"a {operation.RequestCase} without keys"),
     };
 
-    private static EtcdRefusal? ShapeOf(TxnRequest txn, int most, ref int all)
+    /// <summary>Subtracts a transaction's own lists from what its nesting path may have, and from what is left in all.</summary>
+    private static bool TryCount(TxnRequest txn, ref int most, ref int left)
     {
-        int count = Math.Max(txn.Compare.Count, Math.Max(txn.Success.Count, txn.Failure.Count));
-        all += txn.Compare.Count + txn.Success.Count + txn.Failure.Count;
-        if (count > most || all > MaxOperationsInAll) return EtcdRefusal.TooManyOperations;
+        most -= Math.Max(txn.Compare.Count, Math.Max(txn.Success.Count, txn.Failure.Count));
+        left -= txn.Compare.Count + StepsIn(txn);
+        return most >= 0 && left >= 0;
+    }
+
+    private static EtcdRefusal? ShapeOf(TxnRequest txn, int most, ref int left)
+    {
+        if (!TryCount(txn, ref most, ref left)) return EtcdRefusal.TooManyOperations;
         foreach (Compare compare in txn.Compare)
         {
             if (compare.Key.IsEmpty) return EtcdRefusal.EmptyKey;
             if (!Enum.IsDefined(compare.Result) || !Enum.IsDefined(compare.Target)) return EtcdRefusal.InvalidCompare;
         }
 
-        return ShapeOf(txn.Success, most - count, ref all) ?? ShapeOf(txn.Failure, most - count, ref all);
+        return ShapeOf(txn.Success, most, ref left) ?? ShapeOf(txn.Failure, most, ref left);
     }
 
-    private static EtcdRefusal? ShapeOf(RepeatedField<RequestOp> branch, int most, ref int all)
+    private static EtcdRefusal? ShapeOf(RepeatedField<RequestOp> branch, int most, ref int left)
     {
         foreach (RequestOp operation in branch)
         {
@@ -233,7 +259,7 @@ public static class EtcdTxn
                 RequestOp.RequestOneofCase.RequestRange => RefusalOf(operation.RequestRange),
                 RequestOp.RequestOneofCase.RequestPut => RefusalOf(operation.RequestPut),
                 RequestOp.RequestOneofCase.RequestDeleteRange => RefusalOf(operation.RequestDeleteRange),
-                RequestOp.RequestOneofCase.RequestTxn => ShapeOf(operation.RequestTxn, most, ref all),
+                RequestOp.RequestOneofCase.RequestTxn => ShapeOf(operation.RequestTxn, most, ref left),
                 _ => EtcdRefusal.EmptyOperation,
             };
             if (refusal is not null) return refusal;
@@ -252,12 +278,12 @@ public static class EtcdTxn
     /// These are etcd's own rules, with their gaps, so that whatever etcd takes is taken here. A put in one nested transaction and a delete
     /// in a later one do not collide, and neither does anything with a delete without an end. The last write then counts.
     /// </remarks>
-    private static (HashSet<ByteString> Puts, List<EtcdRange> Deletes)? WritesOf(RepeatedField<RequestOp> branch)
+    private static (HashSet<ByteString> Puts, RangeUnion Deletes)? WritesOf(RepeatedField<RequestOp> branch)
     {
         HashSet<ByteString> puts = [];
-        List<EtcdRange> deletes = [];
+        RangeUnion deletes = new();
         foreach (RequestOp operation in branch)
-            if (operation.RequestDeleteRange is not null) deletes.Add(UseOf(operation).Keys);
+            if (operation.RequestDeleteRange is not null && UseOf(operation).Keys is { IsEndless: false } keys) deletes.Add(keys);
         foreach (RequestOp operation in branch)
         {
             if (operation.RequestTxn is not { } nested) continue;
@@ -265,8 +291,8 @@ public static class EtcdTxn
             if (thenPuts.Concat(elsePuts).Any(Collides)) return null;
             puts.UnionWith(thenPuts);
             puts.UnionWith(elsePuts);
-            deletes.AddRange(thenDeletes);
-            deletes.AddRange(elseDeletes);
+            deletes.Add(thenDeletes);
+            deletes.Add(elseDeletes);
         }
 
         foreach (RequestOp operation in branch)
@@ -278,6 +304,6 @@ public static class EtcdTxn
 
         return (puts, deletes);
 
-        bool Collides(ByteString key) => puts.Contains(key) || deletes.Exists(delete => delete.End is not { IsEmpty: true } && delete.Contains(key.Span));
+        bool Collides(ByteString key) => puts.Contains(key) || deletes.Contains(key.Memory);
     }
 }

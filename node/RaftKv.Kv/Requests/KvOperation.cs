@@ -113,6 +113,9 @@ public enum KvOperation : byte
 
     /// <summary>Replicas are compared at this entry. Its value, u64, is the id of a deep check, or 0.</summary>
     Check = 40,
+
+    /// <summary>Sets the shard's <see cref="EntryLimit"/>.</summary>
+    LimitEntries = 41,
 }
 
 internal enum OperationKind
@@ -174,6 +177,7 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
         KvOperation.Revoke => new(Write, WithEtcd, r => LeaseRequest.Decode(r)) { NeedsRevision = true },
         KvOperation.Renew => new(RepeatableWrite, WithEtcd, r => LeaseRequest.Decode(r)),
         KvOperation.KeepHistory => new(Write, WithBudget, r => HistoryRule.Decode(r.Value)) { LeaderCommand = "a rule of history" },
+        KvOperation.LimitEntries => new(Write, WithEntryLimit, r => EntryLimit.Decode(r.Value)) { LeaderCommand = "an entry limit" },
         KvOperation.Adopt => new(Write, WithBudget) { LeaderCommand = "an adoption" },
         KvOperation.Reopen => new(Write, WithBudget, r => Reopen.Decode(r.Value)) { LeaderCommand = "a reopening" },
         KvOperation.EndLeases => new(Write, WithUniqueLeases, r => LeaseBatch.Decode(r.Value)) { LeaderCommand = "a batch of leases" },

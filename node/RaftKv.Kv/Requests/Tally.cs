@@ -12,16 +12,20 @@ internal sealed class Tally
     /// <summary>The positions of the operations on the path, in order.</summary>
     private readonly List<int> _steps = [];
 
+    /// <summary>The operations of an etcd transaction, by position.</summary>
+    private readonly List<RequestOp>? _operations;
+
     /// <param name="txn">Any shard's part of it will do.</param>
     public Tally(TxnRequest txn, IReadOnlyList<Vote> votes)
     {
         _votes = votes;
-        (List<Compare> compares, List<RequestOp> steps) = (EtcdTxn.Compares(txn), EtcdTxn.Steps(txn));
-        foreach (RequestOp step in EtcdTxn.Follow(txn, Judge)) _steps.Add(PositionOf(step, steps));
+        _operations = EtcdTxn.Steps(txn);
+        var (compares, steps) = (PositionsOf(EtcdTxn.Compares(txn)), PositionsOf(_operations));
+        foreach (RequestOp step in EtcdTxn.Follow(txn, Judge)) _steps.Add(steps[step]);
 
         bool Judge(TxnRequest one)
         {
-            Path.Add(one.Compare.All(compare => Holds(PositionOf(compare, compares)) ?? EtcdTxn.HoldsWithoutKey(compare)));
+            Path.Add(one.Compare.All(compare => Holds(compares[compare]) ?? EtcdTxn.HoldsWithoutKey(compare)));
             return Path[^1];
         }
     }
@@ -42,7 +46,8 @@ internal sealed class Tally
 
     /// <summary>The refusal that one shard with all the keys would have met first; null if there is none.</summary>
     /// <param name="maxWorkBytes">For each shard.</param>
-    public ShardRefusal? RefusalOf(Limits limits, long maxWorkBytes)
+    /// <param name="spentBytes">The work that the deciding entry has done already.</param>
+    public ShardRefusal? RefusalOf(Limits limits, long maxWorkBytes, long spentBytes = 0)
     {
         (ShardRefusal? ofAllPaths, ShardRefusal? onPath, long work, long answer) = (null, null, 0, 0);
         foreach (Vote vote in _votes)
@@ -52,21 +57,27 @@ internal sealed class Tally
             work = Math.Max(work, _steps.Sum(step => vote.Operations.GetValueOrDefault(step)?.WorkBytes ?? 0));
         }
 
-        for (int done = 0; done < _steps.Count; done++)
+        (HashSet<int> done, EtcdRange? deleted) = ([], null);
+        foreach (int step in _steps)
         {
             foreach (Vote vote in _votes)
             {
-                if (!vote.Operations.TryGetValue(_steps[done], out Verdict? verdict)) continue;
-                bool lacksKey = verdict.FailsAfter.Count > 0 && verdict.FailsAfter.Intersect(_steps.Take(done)).Any();
+                if (!vote.Operations.TryGetValue(step, out Verdict? verdict)) continue;
+                bool lacksKey = verdict.FailsAfter.Count > 0 && verdict.FailsAfter.Any(HasRun);
                 ShardRefusal? met = verdict.Refusal ?? (lacksKey ? new(ErrorCode.KeyNotFound) : null);
                 if (met is not null && (onPath is null || RankOf(met) < RankOf(onPath))) onPath = met;
                 answer += verdict.AnswerBytes;
             }
+
+            done.Add(step);
+            if (EndlessDeleteAt(step) is { } keys && deleted?.Contains(keys) != true) deleted = keys;
         }
 
-        return ofAllPaths ?? onPath ?? (work > maxWorkBytes
-            ? new(ErrorCode.BatchTooLarge, new(LimitKind.StoreBytes, limits.MaxEntryBytes, work + limits.MaxEntryBytes - maxWorkBytes))
+        return ofAllPaths ?? onPath ?? (work + spentBytes > maxWorkBytes
+            ? new(ErrorCode.BatchTooLarge, new(LimitKind.StoreBytes, maxWorkBytes, work + spentBytes))
             : ShardRefusal.OfAnswer(answer, limits));
+
+        bool HasRun(int delete) => done.Contains(delete) || (EndlessDeleteAt(delete) is { } named && deleted?.Contains(named) == true);
     }
 
     /// <summary>The results of a transaction of the HTTP API at this revision. The values that its gets have found are marked as gone.</summary>
@@ -80,13 +91,24 @@ internal sealed class Tally
         }),
     ];
 
-    /// <summary>Two steps may be equal. There are at most <see cref="EtcdTxn.MaxOperationsInAll"/>.</summary>
-    private static int PositionOf<T>(T one, List<T> all)
-        where T : class => all.FindIndex(other => ReferenceEquals(one, other));
+    /// <summary>Two steps may be equal, so they are told apart by reference.</summary>
+    private static Dictionary<T, int> PositionsOf<T>(List<T> all)
+        where T : class
+    {
+        Dictionary<T, int> positions = new(all.Count, ReferenceEqualityComparer.Instance);
+        for (int i = 0; i < all.Count; i++) positions.TryAdd(all[i], i);
+        return positions;
+    }
 
     /// <summary>etcd checks puts first, and then revisions. Limits are met while the operations run.</summary>
     private static int RankOf(ShardRefusal refusal) =>
         refusal.Error == ErrorCode.BatchTooLarge ? 2 : refusal.Error == ErrorCode.BadRevision || refusal.Error == ErrorCode.RevisionCompacted ? 1 : 0;
+
+    /// <summary>Every shard's part has the deletes without an end, because they span all shards.</summary>
+    private EtcdRange? EndlessDeleteAt(int step) =>
+        _operations?.ElementAtOrDefault(step) is { RequestDeleteRange: not null } one && EtcdTxn.UseOf(one).Keys is { IsEndless: true } keys
+            ? keys
+            : null;
 
     private IEnumerable<Verdict> VerdictsOn(int step) => _votes.Select(vote => vote.Operations.GetValueOrDefault(step)).OfType<Verdict>();
 

@@ -109,6 +109,7 @@ internal sealed record Vote(HashRange Hashes)
 internal sealed record Verdict(ShardRefusal? Refusal, long WorkBytes, long AnswerBytes)
 {
     /// <summary>For a put that keeps a value or a lease: the positions of the deletes that would take its key away.</summary>
+    /// <remarks>A delete without an end also stands for those that start below it: see <see cref="TxnDeletes"/>.</remarks>
     public IReadOnlyList<int> FailsAfter { get; init; } = [];
 
     /// <summary>In a transaction of the HTTP API: its result, without a value.</summary>

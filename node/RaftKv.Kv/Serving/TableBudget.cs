@@ -33,6 +33,8 @@ public sealed class TableBudget(string nodeName, GroupWorker worker, long maxLea
     /// <summary>The size of the undecided parts on this node at the last <see cref="Measure"/>. Any thread may read it.</summary>
     public long PreparedBytes { get; private set; }
 
+    public EntryGuard Entries { get; } = new(nodeName);
+
     private IEnumerable<KvStateMachine> Shards => worker.Machines.OfType<KvStateMachine>();
 
     /// <summary>Call this periodically. It returns what the peers must be told, or null if this node has free space for everybody.</summary>

@@ -44,4 +44,9 @@ public interface IPeerLinks
     /// See <see cref="Hello.HoldsUpgrade"/>. The answer is at least as new as an earlier one of <see cref="ProtocolOf"/>.
     /// </summary>
     bool HoldsUpgrade(NodeId node) => false;
+
+    /// <summary>
+    /// See <see cref="Hello.EntryBytes"/>. The answer is at least as new as an earlier one of <see cref="ProtocolOf"/>.
+    /// </summary>
+    long EntryBytesOf(NodeId node) => 0;
 }

@@ -22,13 +22,23 @@ public sealed class WriteBatch
     /// <summary>A larger buffer is given back when it is cleared, lest a thousand shards keep their largest each.</summary>
     private const int MaxRetainedBytes = 1024 * 1024;
 
+    private const int MaxHeapBytes = 8 * 1024 * 1024;
+
     private byte[] _bytes = new byte[4096];
     private int _length;
 
     public int Count { get; private set; }
 
-    /// <summary>The canonical form of everything added since the last <see cref="Clear"/>.</summary>
-    public ReadOnlySpan<byte> Bytes => _bytes.AsSpan(0, _length);
+    /// <summary>The canonical form of everything added since the last <see cref="Clear"/>. It is valid until the batch changes.</summary>
+    public ReadOnlySpan<byte> Bytes => Buffer[.._length];
+
+    /// <summary>
+    /// Holds <see cref="Bytes"/> if the batch is large, and is null otherwise. The rows in a block are never overwritten, so a store may
+    /// take a reference on the block instead of copying them.
+    /// </summary>
+    public NativeBlock? Block { get; private set; }
+
+    private Span<byte> Buffer => Block is null ? _bytes : Block.AsSpan();
 
     /// <summary>Returns where in <see cref="Bytes"/> the value begins.</summary>
     public int Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
@@ -47,7 +57,7 @@ public sealed class WriteBatch
     public int Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> head, ReadOnlySpan<byte> rest)
     {
         int at = Put(key, head);
-        BinaryPrimitives.WriteInt32LittleEndian(_bytes.AsSpan(at - 4), head.Length + rest.Length);
+        BinaryPrimitives.WriteInt32LittleEndian(Buffer[(at - 4)..], head.Length + rest.Length);
         rest.CopyTo(Take(rest.Length));
         return at;
     }
@@ -61,18 +71,18 @@ public sealed class WriteBatch
         Count++;
     }
 
-    /// <summary>
-    /// Makes room at once for rows of about so many bytes. A large batch that grows by doubling takes up to three times its size.
-    /// </summary>
+    /// <summary>Makes room at once for rows of about this many bytes, because a batch holds its rows twice while it grows.</summary>
     public void Reserve(long bytes)
     {
         long needed = Math.Min(_length + bytes + MaxRetainedBytes, Array.MaxLength);
-        if (bytes > MaxRetainedBytes && needed > _bytes.Length) ByteWriter.Grow(ref _bytes, needed);
+        if (bytes > MaxRetainedBytes && needed > Buffer.Length) Grow(needed);
     }
 
     public void Clear()
     {
         if (_bytes.Length > MaxRetainedBytes) _bytes = new byte[4096];
+        Block?.Dispose();
+        Block = null;
         _length = 0;
         Count = 0;
     }
@@ -81,10 +91,26 @@ public sealed class WriteBatch
 
     private Span<byte> Take(int count)
     {
-        if (count > _bytes.Length - _length) ByteWriter.Grow(ref _bytes, (long)_length + count);
-        Span<byte> room = _bytes.AsSpan(_length, count);
+        if (count > Buffer.Length - _length) Grow((long)_length + count);
+        Span<byte> room = Buffer.Slice(_length, count);
         _length += count;
         return room;
+    }
+
+    private void Grow(long needed)
+    {
+        int length = ByteWriter.GrownLength(Buffer.Length, needed);
+        if (length <= MaxHeapBytes)
+        {
+            ByteWriter.Resize(ref _bytes, length);
+            return;
+        }
+
+        // Spare pages cost nothing, and they save a copy if an entry writes a little more than it has reserved.
+        NativeBlock larger = new((int)Math.Min((long)length + MaxHeapBytes, Array.MaxLength));
+        Bytes.CopyTo(larger.AsSpan());
+        Block?.Dispose();
+        Block = larger;
     }
 
     /// <summary>One row of a batch. <see cref="Value"/> is empty for a delete.</summary>

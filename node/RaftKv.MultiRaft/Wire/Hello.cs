@@ -20,7 +20,7 @@ namespace RaftKv.MultiRaft.Wire;
 /// | if protocol max is 3 or more: map number u64 | peer address (block)
 /// | if protocol max is 4 or more: release (block) | seen position (absent: none)
 /// | if protocol max is 5 or more: holds an upgrade u8 (absent: 0)
-/// | if protocol max is 6 or more: history (see LogHistory; absent: none)
+/// | if protocol max is 6 or more: history (see LogHistory; absent: none) | entry bytes u64 (absent: 0)
 /// </code>
 /// </remarks>
 public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong ClusterId, ulong MapDigest, NodeId Node, ulong DiskId, ulong BootId, NodeId Addressee, string Name, string ClientUrl = "",
@@ -67,6 +67,9 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
     /// <summary>What the sender's own Raft log contains. It is null from releases up to 1.3.</summary>
     public LogHistory? History { get; init; }
 
+    /// <summary>The largest entry limit that the node has the memory for, or 0. It is sent only with a <see cref="History"/>.</summary>
+    public long EntryBytes { get; init; }
+
     public void Write(ByteWriter writer)
     {
         PeerFrame.Begin(writer, FrameKind.Hello);
@@ -93,6 +96,7 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
         if (ProtocolMax >= BudgetProtocol && (SeenPosition != default || HoldsUpgrade || History is not null)) SeenPosition.Write(writer);
         if (HoldsUpgrade || History is not null) writer.U8(HoldsUpgrade ? (byte)1 : (byte)0);
         History?.Write(writer);
+        if (History is not null && EntryBytes != 0) writer.U64((ulong)EntryBytes);
         PeerFrame.Finish(writer);
     }
 
@@ -111,6 +115,7 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
             hello = hello with { Release = reader.Text(), SeenPosition = DiskPosition.Read(ref reader) };
         if (hello.ProtocolMax >= UniqueLeasesProtocol && reader.Remaining > 0) hello = hello with { HoldsUpgrade = reader.U8() == 1 };
         if (hello.ProtocolMax >= ClusterTimeProtocol && reader.Remaining > 0) hello = hello with { History = LogHistory.Read(ref reader) };
+        if (hello.ProtocolMax >= ClusterTimeProtocol && reader.Remaining > 0) hello = hello with { EntryBytes = (long)reader.U64() };
         // A newer node may add fields behind these, and they are ignored. The versions are compared next.
         return hello with { ClientUrl = clientUrl, Channel = (PeerChannel)channel, MetDiskId = metDiskId };
     }

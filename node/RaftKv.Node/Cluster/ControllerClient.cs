@@ -29,6 +29,9 @@ internal sealed class ControllerClient(ClusterAgent agent, GroupWorker worker)
     /// <inheritdoc cref="ClusterAgent.Hold"/>
     public UpgradeHold? Hold => agent.Hold;
 
+    /// <inheritdoc cref="ClusterAgent.Shortfall"/>
+    public MemoryShortfall? Shortfall => agent.Shortfall;
+
     /// <inheritdoc cref="ClusterAgent.OutdatedNodes"/>
     public Task<string[]> OutdatedNodesAsync(CommandKind command) =>
         worker.OnStepAsync<string[]>((now, done) => done(agent.OutdatedNodes(now, command)));

@@ -115,7 +115,7 @@ internal sealed class KvCalls(Keys keys, Transactions transactions, Lists lists,
     /// <summary>Refuses what is wrong with a transaction. Returns its keys.</summary>
     public Footprint Check(TxnRequest request)
     {
-        EtcdCall.Check(request, EtcdTxn.RefusalOf(request), limits);
+        EtcdCall.Check(request, EtcdTxn.RefusalOf(request, limits.MaxEtcdTxnOperations), limits);
         Footprint named = Footprint.Of(request);
         foreach (UsedRange used in named.Uses)
             if (used.Use.HasFlag(KeyUse.Put)) CheckKey(used.Keys.Start);

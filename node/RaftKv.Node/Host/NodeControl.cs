@@ -24,6 +24,7 @@ internal sealed class NodeControl
             WallClock = clock,
             Initial = node.Initial,
             HoldsUpgrade = options.HoldsUpgrade,
+            EntryBytes = options.Resources.EntryBytes,
             OnState = onState,
             Access = isBeforeUsers ? AccessState.Empty : directory.ReadAccess(),
             OnAccess = state => Security!.OnState(state),

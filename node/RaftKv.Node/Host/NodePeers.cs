@@ -32,6 +32,7 @@ internal sealed class NodePeers : IPeerReceiver
             Release = Release.Own,
             HoldsUpgrade = start.Options.HoldsUpgrade,
             History = Lives.History,
+            EntryBytes = start.Options.Resources.EntryBytes,
         };
         Membership = new PeerMembership(
             node, directory, PeerDisks.Open(PosixDisk.OpenDirectory(directory.Path)), Lives, Addresses,

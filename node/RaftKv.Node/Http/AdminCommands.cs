@@ -89,12 +89,13 @@ internal static class AdminCommands
         if (config.HistoryMillis is { } history) settings.Add((Setting.HistoryMillis, history));
         if (config.HistoryRevisions is { } revisions) settings.Add((Setting.HistoryRevisions, revisions));
         if (config.MaxHistoryBytes is { } historyBytes) settings.Add((Setting.HistoryBytes, historyBytes));
+        if (config.MaxEntryBytes is { } entryBytes) settings.Add((Setting.EntryBytes, entryBytes));
         if (config.Revisions is { } word)
             settings.Add((Setting.Revisions, (long)(RevisionScopes.TryParse(word) ?? throw Bad($"revisions '{Shown(word)}' is neither cluster nor shard"))));
         return settings.Count > 0
             ? new Command(CommandKind.Configure) { Settings = settings, IsConfirmed = config.Confirm }
             : throw Bad("the body names none of replicas, maxShardBytes, splitLoad, downAfterMillis, balance, historyMillis, historyRevisions, "
-                + "maxHistoryBytes, revisions");
+                + "maxHistoryBytes, maxEntryBytes, revisions");
     }
 
     private static ulong Number(string text, string what) =>

@@ -138,6 +138,7 @@ internal static class OptionParser
         MaxConnections = (int)(read.Number(OptionTable.MaxConnections) ?? Limits.Default.MaxConnections),
         MaxValueBytes = (int)(read.Number(OptionTable.MaxValueBytes) ?? Limits.Default.MaxValueBytes),
         MaxEtcdRequestBytes = (int)(read.Number(OptionTable.MaxRequestBytes) ?? Limits.Default.MaxEtcdRequestBytes),
+        MaxEtcdTxnOperations = (int)(read.Number(OptionTable.MaxTxnOps) ?? Limits.Default.MaxEtcdTxnOperations),
         MinFreeDiskBytes = read.Number(OptionTable.MinFreeDiskBytes) ?? Limits.Default.MinFreeDiskBytes,
         MinFreeDiskPercent = (int)(read.Number(OptionTable.MinFreeDiskPercent) ?? Limits.Default.MinFreeDiskPercent),
     };

@@ -230,6 +230,9 @@ internal static class OptionTable
     public static readonly OptionName MaxValueBytes = OptionName.Number(
         "max-value-bytes", "BYTES", Limits.Default.MaxValueBytes, 1, Limits.MaxValueBytesCeiling,
         "The largest value that a client can store. Like all sizes, it accepts a unit, as in 2MiB.");
+    public static readonly OptionName MaxTxnOps = OptionName.Number(
+        "max-txn-ops", "N", Limits.Default.MaxEtcdTxnOperations, 1, Kv.EtcdTxn.MaxOperationsCeiling,
+        "The most operations in each list of an etcd transaction, like etcd's flag of the same name.");
     public static readonly OptionName MaxRequestBytes = OptionName.Number(
         "max-request-bytes", "BYTES", Limits.Default.MaxEtcdRequestBytes, 1, 10 * Mebi,
         "The largest request that the etcd API accepts, like etcd's flag of the same name. "
@@ -271,7 +274,7 @@ internal static class OptionTable
         OidcAuthorityFile, OidcTokenFile, AuditLog, TokenLife, SlidingTokens,
         InitialShards, Replicas, History, HistoryRevisions, Revisions, LeaseReads, ClusterToken,
         TickMillis, HeartbeatMillis, ElectionTimeoutMillis, ElectionPriority, DiskStallTimeoutMillis, TimeScalePercent, MaxInflightBytes, SegmentBytes, SnapshotEntries, SnapshotBytes, CatchUpEntries,
-        MaxValueBytes, MaxRequestBytes, MaxConnections, MemoryBytes, DirectPath,
+        MaxValueBytes, MaxRequestBytes, MaxTxnOps, MaxConnections, MemoryBytes, DirectPath,
         MinFreeDiskBytes, MinFreeDiskPercent, LogLevel, LogFormat, OtlpEndpoint,
     ];
 

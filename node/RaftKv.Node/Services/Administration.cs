@@ -102,9 +102,10 @@ internal sealed class Administration(
         if (command.Kind == CommandKind.Remove) command = command with { IsConfirmed = replicatesEverywhere };
         if (command.Kind == CommandKind.Trust) await ExpectComparingAsync(leftMillis);
 
-        // A controller of release 1.2 drops a command that it does not know, and would seem to be down.
+        // A controller of an older release drops a command that it does not know, and would seem to be down.
         ulong? oldestRevision = null;
-        if (command.Kind is CommandKind.Finalize or CommandKind.Merge or CommandKind.MergeDown)
+        if (command.Kind is CommandKind.Finalize or CommandKind.Merge or CommandKind.MergeDown
+            || command.Settings.Any(one => one.Setting == Setting.EntryBytes))
         {
             ClusterView before = await ViewAsync(caller);
             string[] outdated = await controller.OutdatedNodesAsync(command.Kind);

@@ -56,6 +56,7 @@ internal static class ClusterDocuments
             HistoryMillis = history.Millis == Kv.HistoryRule.UntilCompact ? 0 : history.Millis,
             HistoryRevisions = history.Revisions,
             MaxHistoryBytes = history.Bytes,
+            MaxEntryBytes = settings.EntryLimit.Bytes,
             Revisions = RevisionScopes.WordOf(view.State.Revisions),
         };
     }

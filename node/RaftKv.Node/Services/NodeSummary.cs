@@ -53,6 +53,7 @@ internal sealed record NodeSummary(
         Controllers = new ControllerContact(node.Cluster.Controllers.Length, node.Cluster.HeardControllers),
         IsDiskStalled = node.Disk.IsStalled,
         ClockSkew = node.ClockSkew,
+        MemoryShortfall = node.MemoryShortfall,
         FutureFloors = node.FutureFloors,
         MissedFloorBytes = node.Disk.TakesPuts ? null : node.Disk.FloorBytes,
         ForkedPeers = node.Cluster.ForkedPeers,

@@ -50,7 +50,8 @@ internal sealed class NodeView(
             ProcessFacts.Read(), new RaftLogJson(logDisk.Syncs, logDisk.WrittenBytes, log.Usage.Bytes), new DiskJson(disk.FreeBytes, disk.FloorBytes, disk.TakesPuts, isDiskStalled),
             Release.Own, Cluster(), stall, sequence, security.Describe(access.State.Settings.IsEnabled, caller.Identity.Grants),
             isFrozen ? true : null, controller.Vitals.Degradation,
-            controller.Vitals.ClockSkew, controller.Vitals.FutureFloors is { IsEmpty: false } floors ? [.. floors] : null);
+            controller.Vitals.ClockSkew, controller.Vitals.FutureFloors is { IsEmpty: false } floors ? [.. floors] : null,
+            controller.Shortfall);
     }
 
     /// <summary>
@@ -155,7 +156,7 @@ internal sealed class NodeView(
     public Limits LimitsFor(in Caller caller)
     {
         access.Check(caller, AccessAction.Describe);
-        return limits;
+        return limits with { MaxEntryBytes = controller.State.EntryBytes };
     }
 
     /// <summary>Those that clients have raised, and one more while this node's disk is at its floor. It needs no leader.</summary>

@@ -13,6 +13,9 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
 {
     private const int MaxKeysNamed = 20;
 
+    /// <summary>Every shard votes on each range that spans shards, and all votes must fit into one entry of the home shard.</summary>
+    private const int MaxRangeVotes = 65_536;
+
     /// <summary>A transaction of the HTTP API. A shard's refusal is returned, not thrown.</summary>
     public async Task<KvResponse> RunAsync(Caller caller, KvTxn txn, byte[] idempotencyKey, uint windowMillis, Fence? fence)
     {
@@ -56,6 +59,7 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
     {
         Footprint keys = Footprint.Of(txn) with { Fence = fence };
         ulong user = access.Check(caller, IsResignation(txn) ? AccessAction.Release : AccessAction.Use, keys);
+        if (EtcdTxn.IsLong(txn)) await AdmitLongAsync(caller, keys);
         if (PaysForReads(caller) && keys.HasRanges)
             await ChargeComparedKeysAsync(caller, EtcdTxn.Compares(txn).Select(static one => EtcdRange.Of(one.Key, one.RangeEnd)));
         if (fence is null && EtcdTxn.AsConditionalPut(txn) is { } put && await TryPutAsync(caller, put with { User = user }) is { } written) return written;
@@ -82,6 +86,20 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         Success: [{ RequestDeleteRange: { PrevKv: false, RangeEnd.IsEmpty: true } }],
         Failure: [],
     } && txn.CalculateSize() <= 3 * Limits.Default.MaxKeyBytes;
+
+    private async Task AdmitLongAsync(Caller caller, Footprint keys)
+    {
+        if (!await controller.HasVersionAsync(ClusterState.EntryLimitVersion, caller.RemainingMillis / 2))
+        {
+            throw new ApiException(
+                ErrorCode.UpgradeUnfinished, $"--max-txn-ops counts as {EtcdTxn.MaxOperations} until the upgrade to 1.4 is final");
+        }
+
+        (int ranges, int count) = (keys.Ranges().Count(static range => range.Hash is null), shards.Map.Shards.Length);
+        if (ranges <= MaxRangeVotes / count) return;
+        throw new ApiException(
+            ErrorCode.BatchTooLarge, $"{ranges} ranges span all {count} shards, and the limit is {MaxRangeVotes / count}");
+    }
 
     /// <summary>
     /// A shard does not report how many keys it has compared, so the user pays for a count of each compared range. The count comes first,

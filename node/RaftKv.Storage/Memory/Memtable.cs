@@ -4,7 +4,7 @@ using RaftKv.MultiRaft.Ports;
 namespace RaftKv.Storage.Memory;
 
 /// <summary>
-/// The rows that a store was given since its last flush. Each batch is copied as it is, and sorted into a run for each kind of row. Runs of
+/// The rows that a store was given since its last flush. Each batch is kept as it is, and sorted into a run for each kind of row. Runs of
 /// like length are merged, so a kind has few. That costs a fraction of RocksDB's skip list, which misses the processor's caches at most
 /// steps of each insertion.
 /// </summary>
@@ -15,6 +15,7 @@ namespace RaftKv.Storage.Memory;
 internal sealed unsafe class Memtable() : SafeHandle(0, ownsHandle: true)
 {
     private readonly List<nint> _batches = [];
+    private readonly List<NativeBlock> _blocks = [];
     private readonly List<(byte Kind, List<Row> Rows)> _unsorted = [];
     private volatile Run[] _runs = [];
 
@@ -37,12 +38,10 @@ internal sealed unsafe class Memtable() : SafeHandle(0, ownsHandle: true)
     {
         int length = batch.Bytes.Length;
         if (length == 0) return;
-        byte* copy = (byte*)NativeMemory.Alloc((nuint)length);
-        _batches.Add((nint)copy);
-        batch.Bytes.CopyTo(new Span<byte>(copy, length));
+        byte* start = batch.Block is { } block ? Share(block) : Copy(batch.Bytes);
         for (int at = 0; at < length;)
         {
-            Row row = new(copy + at);
+            Row row = new(start + at);
             UnsortedOf(Row.KindOf(row.Key)).Add(row);
             if (row.IsPut) PutBytes += row.Bytes;
             else Deletes.Add(row.Key);
@@ -80,6 +79,7 @@ internal sealed unsafe class Memtable() : SafeHandle(0, ownsHandle: true)
     protected override bool ReleaseHandle()
     {
         foreach (nint batch in _batches) NativeMemory.Free((void*)batch);
+        foreach (NativeBlock block in _blocks) block.DangerousRelease();
         return true;
     }
 
@@ -95,6 +95,22 @@ internal sealed unsafe class Memtable() : SafeHandle(0, ownsHandle: true)
         }
 
         runs.Add(run);
+    }
+
+    private byte* Copy(ReadOnlySpan<byte> rows)
+    {
+        byte* copy = (byte*)NativeMemory.Alloc((nuint)rows.Length);
+        _batches.Add((nint)copy);
+        rows.CopyTo(new Span<byte>(copy, rows.Length));
+        return copy;
+    }
+
+    private byte* Share(NativeBlock block)
+    {
+        bool isShared = false;
+        block.DangerousAddRef(ref isShared);
+        _blocks.Add(block);
+        return (byte*)block.DangerousGetHandle();
     }
 
     private List<Row> UnsortedOf(byte kind)

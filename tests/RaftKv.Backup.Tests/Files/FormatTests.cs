@@ -65,6 +65,18 @@ public sealed partial class FormatTests
     }
 
     [Fact]
+    public void The_entry_limit_travels_through_a_backup_into_the_restored_cluster()
+    {
+        MultiRaft.Wire.ByteWriter records = new();
+        SourceCluster limited = Settings with { Settings = Settings.Settings with { EntryLimit = new(Kv.EntryLimit.MinBytes, 70) } };
+        BackupRecords.Write(records, new BackupNote.Settings(limited));
+        var read = (BackupNote.Settings)BackupRecords.NotesOf(records.WrittenMemory).Single();
+        ListedSource source = new() { Settings = read.Cluster.Settings };
+        ClusterState restored = new NewCluster(1, ["n1"], 1, 1, 1).StateFor(source);
+        Assert.Equal(new Kv.EntryLimit(Kv.EntryLimit.MinBytes, restored.Number), restored.Settings.EntryLimit);
+    }
+
+    [Fact]
     public void A_wrong_key_a_missing_key_a_plain_file_and_a_newer_format_are_named()
     {
         (byte[] plain, byte[] encrypted) = (Fixture("base", false), Fixture("base", true));

@@ -18,11 +18,15 @@ internal sealed class AgentNode
     /// <param name="saved">Makes the state that the node starts with from the initial one.</param>
     /// <param name="hasJoined">The disk has joined later, so the node does not bootstrap shard 0.</param>
     /// <param name="hasPermissions">The node has saved a copy of the permissions.</param>
-    public AgentNode(Func<ClusterState, ClusterState>? saved = null, bool hasJoined = false, bool hasPermissions = true)
+    /// <param name="first">Changes the initial state, which shard 0 begins with.</param>
+    public AgentNode(
+        Func<ClusterState, ClusterState>? saved = null, bool hasJoined = false, bool hasPermissions = true,
+        Func<ClusterState, ClusterState>? first = null)
     {
         NodeFacts own = new("n1");
         ShardMap map = ShardMap.Initial([own.Name], 1, 1);
         ClusterState initial = ClusterState.Initial(map, ["n1", "n2", "n3"]);
+        initial = first?.Invoke(initial) ?? initial;
         Links = new FakeLinks(Trace) { Nodes = [N2, N3], BootIds = { [N2] = 2, [N3] = 3 } };
         Log = new MemoryLog(Trace);
         Born = NodeBirth.Run(new DiskIdentity(0xC1, own.Id, 0xD1, own.Name, map.ToFile()), map, Log, Stores);
@@ -33,6 +37,7 @@ internal sealed class AgentNode
         if (!hasPermissions) options = options with { Access = null };
         Agent = new ClusterAgent(options, saved?.Invoke(initial) ?? initial, router, Host.Worker, machines, Links);
         Host.Connect(Agent, Agent);
+        Guard = router.Tables.Entries;
     }
 
     public static GroupId Shard { get; } = new(1);
@@ -54,6 +59,8 @@ internal sealed class AgentNode
     public MultiRaftHost Host { get; }
 
     public ClusterAgent Agent { get; }
+
+    public EntryGuard Guard { get; }
 
     public long Now { get; private set; } = 1_000_000;
 

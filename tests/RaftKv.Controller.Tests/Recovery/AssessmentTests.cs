@@ -37,6 +37,17 @@ public sealed class AssessmentTests
         9UL, Assess(Replica(1, revision: 7, (6, 20), (6, 23)), Replica(2, revision: 9, (6, 18), (6, 23))).Ranges.Single().Survives);
 
     [Fact]
+    public void The_surviving_entry_limit_outranks_a_change_that_was_lost_with_the_controller()
+    {
+        ClusterSettings settings = s_state.Settings with { EntryLimit = new(Kv.EntryLimit.MinBytes, Number: 1) };
+        ClusterState state = s_state with { Version = ClusterState.NewestVersion, Settings = settings };
+        Assessment found = new([ReportOf(Replica(1, revision: 7, (6, 20))) with { State = state }]);
+        HashSet<NodeId> lost = [IdOf(2), IdOf(3), IdOf(4), IdOf(5)];
+        ClusterState next = found.ToOrder(1, lost, 0, new Filling(0, 0, _ => []), 0).State;
+        Assert.Equal(new Kv.EntryLimit(Kv.EntryLimit.MinBytes, next.Number), next.Settings.EntryLimit);
+    }
+
+    [Fact]
     public void An_undecided_part_lowers_the_promise() =>
         Assert.Equal(4UL, Assess(Replica(1, revision: 7, (6, 20)) with { Parts = [new UndecidedPart(4, 0, [])] }).Ranges.Single().Survives);
 

@@ -12,7 +12,9 @@ public sealed class ListedSource(params KeyRecord[] versions) : IRestoreSource
 {
     public AccessState Access { get; init; } = AccessState.Empty;
 
-    public SourceCluster Cluster => new(new ClusterSettings(3), Access);
+    public ClusterSettings Settings { get; init; } = new(3);
+
+    public SourceCluster Cluster => new(Settings, Access);
 
     public IReadOnlyList<LeaseRecord> Leases { get; init; } = [];
 

@@ -197,6 +197,23 @@ public sealed class MergedLeaseTests : IDisposable
         Assert.Equal([false, true, false, false, true], leases.Select(lease => Target.Machine.Leases.Contains(lease.Id)));
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_lowered_entry_limit_refuses_only_a_merge_that_has_not_begun(bool hasBegun)
+    {
+        Target.Level = MultiRaft.FeatureLevel.WithEntryLimit;
+        _pair.Split();
+        LeaseName lease = LeaseName.Make(0, 1);
+        Grant(Target, lease);
+        Attach(Target, $"{{{LowerKeys[0]}}}".PadRight(1_500, 'k'), lease);
+        Attach(Source, $"{{{UpperKeys[0]}}}".PadRight(1_500, 'k'), lease);
+        Assert.True(_pair.Judge().IsDone);
+        if (hasBegun) _pair.Begin();
+        Target.Apply(new EntryLimit(EntryLimit.MinBytes, Number: 1).ToCommand());
+        Assert.Equal(hasBegun, (hasBegun ? _pair.Finish() : _pair.Judge()).IsDone);
+    }
+
     private static KvRequest GrantOf(LeaseName lease) => new LeaseRequest([lease], TtlMillis).As(KvOperation.Grant);
 
     private static KvRequest RevokeOf(LeaseName lease) => new LeaseRequest([lease]).As(KvOperation.Revoke);

@@ -32,6 +32,6 @@ public sealed class LimitDetailTests
         Assert.Matches(detail, puts.First(put => put.Error is not null).Detail);
     }
 
-    private static KvResponse Run(RouterNode node, params RequestOp[] operations) =>
+    internal static KvResponse Run(RouterNode node, params RequestOp[] operations) =>
         node.Call(new KvRequest(KvOperation.EtcdTxn, default, new TxnRequest { Success = { operations } }.ToByteArray())).Ended;
 }

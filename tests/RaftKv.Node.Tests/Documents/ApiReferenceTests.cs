@@ -111,6 +111,7 @@ public sealed class ApiReferenceTests
             Setting.HistoryMillis => (Amount(Limits.Default.HistoryMillis, unit), $"{range}, or `until-compact`"),
             Setting.HistoryRevisions => (Amount(Limits.Default.HistoryRevisions, unit), range),
             Setting.HistoryBytes => (Amount(Limits.Default.MaxHistoryBytes, unit), range),
+            Setting.EntryBytes => ($"{Amount(max, unit)}, or less on small nodes", range),
             Setting.Revisions => (AtBootstrap, Code(Enum.GetValues<RevisionScope>().Select(RevisionScopes.WordOf))),
             _ => throw new ArgumentOutOfRangeException(nameof(setting)),
         };

@@ -52,5 +52,40 @@ public sealed class RequestLimitTests
         static void ExpectAll(IEnumerable<KeyValue> rows) => Assert.Equal([Largest, Largest, Largest], rows.Select(row => row.Value.Length));
     }
 
+    [Theory, Trait("Stage", "long")]
+    [InlineData(1)]
+    [InlineData(8)]
+    public async Task The_longest_transaction_passes_every_layer_and_only_the_limit_of_the_asked_node_counts(int shards)
+    {
+        const string TooMany = "InvalidArgument: etcdserver: too many operations in txn request";
+        await using TestCluster cluster = TestCluster.Make(2, shards);
+        foreach (var (node, limit) in cluster.Nodes.Zip(["4096", "128"]))
+            node.Start(arguments: [.. node.Arguments, "--max-txn-ops", limit]);
+        await cluster.WaitReadyAsync();
+        using EtcdClient large = new(cluster.Nodes[0].Url), small = new(cluster.Nodes[1].Url);
+        Assert.Equal((TooMany, TooMany), (await large.CallAsync(CreateOrGet(4_097)), await small.CallAsync(CreateOrGet(129))));
+        Assert.True((await large.CallAsync<TxnRequest, TxnResponse>("KV", "Txn", CreateOrGet(4_096))).Succeeded);
+        TxnResponse again = await large.CallAsync<TxnRequest, TxnResponse>("KV", "Txn", CreateOrGet(4_096));
+        Assert.Equal(4_096, again.Responses.Sum(one => one.ResponseRange.Kvs.Count));
+    }
+
+    [Fact, Trait("Stage", "long")]
+    public async Task A_held_upgrade_takes_no_transaction_that_release_1_3_would_refuse()
+    {
+        await using TestCluster cluster = TestCluster.Make(1, 1);
+        cluster.Nodes[0].Start(arguments: [.. cluster.Nodes[0].Arguments, "--max-txn-ops", "4096", "--hold-upgrade=true"]);
+        await cluster.WaitReadyAsync();
+        using EtcdClient etcd = new(cluster.Nodes[0].Url);
+        Assert.Contains("until the upgrade to 1.4 is final", await etcd.CallAsync(CreateOrGet(129)), StringComparison.Ordinal);
+        Assert.True((await etcd.CallAsync<TxnRequest, TxnResponse>("KV", "Txn", CreateOrGet(128))).Succeeded);
+    }
+
+    private static TxnRequest CreateOrGet(int keys) => new()
+    {
+        Compare = { Enumerable.Range(0, keys).Select(i => new Compare { Key = Bytes($"k{i}") }) },
+        Success = { Enumerable.Range(0, keys).Select(i => new RequestOp { RequestPut = Put($"k{i}", 10) }) },
+        Failure = { Enumerable.Range(0, keys).Select(i => new RequestOp { RequestRange = new() { Key = Bytes($"k{i}") } }) },
+    };
+
     private static PutRequest Put(string key, int bytes) => new() { Key = Bytes(key), Value = ByteString.CopyFrom(new byte[bytes]) };
 }

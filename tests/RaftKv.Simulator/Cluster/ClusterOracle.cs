@@ -116,7 +116,10 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
             if (node.Host!.Worker.Stopped.Any()) return $"{node.Name} has a damaged replica";
             if (Merges.Unsettled(node) is { } left) return left;
             foreach (KvStateMachine shard in node.Host.Machines.OfType<KvStateMachine>().Where(shard => Newest.Shards[shard.Group].IsOn(node.Id)))
+            {
+                if (EntryLimitOperator.Lacks(shard, Newest, world.Dead)) return $"{shard.Group} lacks the entry limit on {node.Name}";
                 if (Newest.Settings.History is { } rule && shard.HistoryRule != rule && HasHeardAll(shard)) return $"{shard.Group} lacks {rule} on {node.Name}";
+            }
         }
 
         int living = world.Nodes.Count(node => node != world.Dead);
@@ -151,6 +154,7 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
         if (state.Version > Newest.Version)
             Invariant.Holds(world.HasHadFaults || world.Nodes.TrueForAll(node => node.Protocol >= Admission.ProtocolOf(state.Version)), "an older node is shut out");
         if (state.Version > Newest.Version) world.Upgrader?.OnVersionRaised(Newest.Version);
+        EntryLimitOperator.Check(Newest, state);
         foreach (ClusterOperation operation in state.Operations) Check(state, operation);
         Newest = state;
         CheckSharedHistory();

@@ -25,6 +25,11 @@ internal sealed partial class SimNode
     /// <summary>The newest state that it has; null if its release or its world has no controller.</summary>
     public ClusterState? Known => IsOfFirstRelease ? null : IsRunning ? _agent?.State : _saved;
 
+    /// <summary>The largest entry limit that the node has the memory for.</summary>
+    public long EntryBytes => _world.Options.ChangesEntryLimit && Protocol == Hello.NewestProtocol
+        ? EntryLimitOperator.Draw(new SplitMix(_world.Options.Seed).Fork(833 + (ulong)Index))
+        : EntryLimit.MaxBytes;
+
     public bool HearsController => _agent?.Vitals.HearsControllerMajority == true;
 
     /// <summary>Null while the process is down.</summary>
@@ -89,6 +94,7 @@ internal sealed partial class SimNode
             WallClock = ClusterClock!,
             Initial = _isFounder ? _world.Cluster!.Initial : null,
             HoldsUpgrade = HoldsUpgrade,
+            EntryBytes = EntryBytes,
             OnState = state =>
             {
                 Invariant.Holds(state.Number > number, $"{Name} takes map {state.Number} after {number}");

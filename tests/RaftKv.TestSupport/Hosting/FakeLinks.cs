@@ -68,6 +68,10 @@ public sealed class FakeLinks(Trace trace) : IPeerLinks
 
     public bool HoldsUpgrade(NodeId node) => UpgradeHolders.Contains(node);
 
+    public Dictionary<NodeId, long> EntryBytes { get; } = [];
+
+    public long EntryBytesOf(NodeId node) => EntryBytes.GetValueOrDefault(node);
+
     public SentFrame[] Take()
     {
         SentFrame[] taken = [.. _sent];

@@ -3,6 +3,7 @@ using RaftKv.Contracts;
 namespace RaftKv.Kv;
 
 /// <summary>Bounds the work of one step of a merge, because all other requests of the node wait meanwhile.</summary>
+/// <remarks>These bounds do not follow the <see cref="EntryLimit"/>, so lowering it cannot stop a running merge.</remarks>
 internal static class MergeLimits
 {
     /// <summary>One step looks at this many rows at most.</summary>

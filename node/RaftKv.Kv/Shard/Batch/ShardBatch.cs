@@ -26,7 +26,10 @@ internal sealed class ShardBatch
         Reopened = Reopened.ReadFrom(store);
         Merge = MergeRow.ReadFrom(store);
         Pace = new MergePace(limits);
-        Work = new EntryWork(Rows, limits.MaxEntryBytes);
+        EntryLimit limit = store.Get([RowLayout.EntryLimitTag]) is { } row
+            ? RowLayout.Parse($"{group}: the entry limit", () => EntryLimit.Decode(row))
+            : EntryLimit.Default;
+        Work = new EntryWork(Rows, limits.MaxEntryBytes) { Limit = limit };
         Revisions = new EntryRevisions(this);
         (_writtenApplied, LastWritten) = (Meta.Applied, Meta.Revision);
     }
@@ -55,6 +58,8 @@ internal sealed class ShardBatch
     public MergePace Pace { get; }
 
     public EntryWork Work { get; }
+
+    public PlannerCopies Copies { get; } = new();
 
     public EntryRevisions Revisions { get; }
 
@@ -106,6 +111,20 @@ internal sealed class ShardBatch
         (Merge = merge).WriteTo(Rows);
     }
 
+    public void SetLimit(EntryLimit limit)
+    {
+        bool isNewer = limit.Number > Work.Limit.Number;
+#if MUTANTS
+        isNewer |= Mutants.On(Mutant.OlderEntryLimitReturns);
+#endif
+        if (!isNewer) return;
+        Work.Limit = limit;
+#if MUTANTS
+        if (Mutants.On(Mutant.EntryLimitNotStored)) return;
+#endif
+        Rows.Put([RowLayout.EntryLimitTag], limit.Encode());
+    }
+
     public void BeginEntry(in Entry entry)
     {
         Work.Begin();
@@ -126,6 +145,7 @@ internal sealed class ShardBatch
     /// <summary>Chains the hash over what the entry wrote and over the meta row, which holds the hash before the entry.</summary>
     public void EndEntry(ulong hashOfRows)
     {
+        Copies.Free();
         Meta.Encode(_value);
         _value.U64(hashOfRows);
         Meta.ChainHash = XxHash64.Hash(_value.Written);

@@ -71,6 +71,8 @@ public static class ShardCheck
             RowLayout.LeasePauseTag when key.Length == 1 =>
                 value.Length == LeaseTable.PauseRowBytes ? null : "a lease pause that does not parse",
             RowLayout.ReopenedTag when key.Length == 1 => value.Length == Reopened.Bytes ? null : "a reopening that does not parse",
+            RowLayout.EntryLimitTag when key.Length == 1 =>
+                value.Length == EntryLimit.EncodedBytes ? null : "an entry limit that does not parse",
             RowLayout.MergeTag when key.Length == 1 => null,
             RowLayout.ParkedTtlTag when key.Length > 17 =>
                 shard.IsOfOtherHalf(RowLayout.TtlKeyOf(key)) ? null : "a parked ttl deadline of a key that the shard owns",

@@ -196,7 +196,10 @@ internal sealed class LeaseTable : ILeaseCounts
         foreach (var (deadline, id) in _byDeadline)
         {
             if (deadline > last || due.Count == MaxEndedLeases || keys >= MaxEndedKeys) break;
-            if ((bytes += _leases[id].EndBytes) > _shard.Limits.MaxEntryBytes / 2 && due.Count > 0) break;
+#if MUTANTS
+            if (Raft.Mutants.On(Raft.Mutant.LeaseAboveLimitNeverEnds) && _leases[id].EndBytes > _shard.Work.MaxBytes) break;
+#endif
+            if ((bytes += _leases[id].EndBytes) > _shard.Work.MaxBytes / 2 && due.Count > 0) break;
             due.Add(id);
             keys += _leases[id].Keys;
         }

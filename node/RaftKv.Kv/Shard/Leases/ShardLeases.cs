@@ -26,15 +26,13 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     private readonly EndedLeases _ended = new(shard);
     private readonly Limits _limits = shard.Limits;
     private readonly ByteWriter _key = new();
+    private Dictionary<long, LeaseTicket>? _tickets;
 
     public ulong? NextMillis => _table.NextMillis;
 
     public LeaseTable Table => _table;
 
     public EndedLeases Ended => _ended;
-
-    /// <summary>Of the entry that is being applied. <see cref="LacksTicket"/> has accepted them.</summary>
-    public List<LeaseTicket> Tickets { get; set; } = [];
 
     /// <summary>The <see cref="KvRequest.User"/> of the entry that is being applied.</summary>
     public ulong User { get; set; }
@@ -217,11 +215,18 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         return shard.Answer(null, leases: new(lease.Owner == 0 ? [] : [new LeaseState(id, 0, 0, lease.Owner)], []) { Spread = SpreadOf(lease) });
     }
 
+    /// <summary>Sets the tickets of the entry that is being applied.</summary>
+    public void UseTickets(List<LeaseTicket>? tickets)
+    {
+        _tickets = null;
+        for (int i = 0; i < tickets?.Count; i++) (_tickets ??= new(tickets.Count)).TryAdd(tickets[i].Lease.Id, tickets[i]);
+    }
+
     /// <summary>Whether a put needs a ticket, or a newer one. A ticket that says that the lease is gone will do.</summary>
-    public bool LacksTicket(ReadOnlySpan<byte> key, long id, List<LeaseTicket> tickets)
+    public bool LacksTicket(ReadOnlySpan<byte> key, long id)
     {
         if (id == 0 || OwnsId(id) || (Find(id) is { } local && !IsAmbiguous(id, local))) return false;
-        if (TicketFor(id, tickets) is not { } ticket) return true;
+        if (TicketFor(id) is not { } ticket) return true;
         bool isFresh = ticket.Number > _ended.RevisionOf(id), isForKey = (ticket.Spread & LeaseSpread.BitOf(KeyHash.Of(key))) != 0;
 #if MUTANTS
         isFresh |= Mutants.On(Mutant.StaleTicketTaken);
@@ -281,7 +286,8 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         if (!isAtHome || MayMeanTwin(key, id)) return new(ErrorCode.LeaseElsewhere);
         if (Find(id) is null)
         {
-            if (TicketFor(id, Tickets) is not { Number: > 0 } ticket || shard.Meta.Range.Contains(ticket.Lease.Home)) return new(ErrorCode.LeaseNotFound);
+            if (TicketFor(id) is not { Number: > 0 } ticket || shard.Meta.Range.Contains(ticket.Lease.Home))
+                return new(ErrorCode.LeaseNotFound);
             if (_table.Find(id) is not { } guest) return RefusalOfAnother();
             if (guest.Home != ticket.Lease.Home) return new(ErrorCode.LeaseElsewhere);
         }
@@ -295,11 +301,11 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         LeaseRow lease = _table.Find(id) ?? default;
         if (lease.Keys + keys > _limits.MaxKeysPerLease)
             return new(ErrorCode.LeaseFull, new(LimitKind.LeaseKeys, _limits.MaxKeysPerLease, lease.Keys + keys - 1));
-        bool isTooLarge = shard.Meta.HasBudget && lease.EndBytes + bytes > _limits.MaxEntryBytes;
+        bool isTooLarge = shard.Meta.HasBudget && lease.EndBytes + bytes > shard.Work.MaxBytes;
 #if MUTANTS
         isTooLarge &= !Mutants.On(Mutant.LeaseOutgrowsBudget);
 #endif
-        return isTooLarge ? new(ErrorCode.LeaseFull, new(LimitKind.LeaseEndBytes, _limits.MaxEntryBytes, lease.EndBytes + bytes)) : null;
+        return isTooLarge ? new(ErrorCode.LeaseFull, new(LimitKind.LeaseEndBytes, shard.Work.MaxBytes, lease.EndBytes + bytes)) : null;
     }
 
     /// <summary>Moves a key from one lease to another. 0 is none.</summary>
@@ -315,13 +321,12 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
 
         if (after == 0) return;
         LeaseRow lease = _table.Find(after) ?? AddGuest(
-            TicketFor(after, Tickets)?.Lease ?? throw new InvariantViolatedException($"{shard.Group}: a put with lease {after:x}, which is gone"));
+            TicketFor(after)?.Lease ?? throw new InvariantViolatedException($"{shard.Group}: a put with lease {after:x}, which is gone"));
         shard.Rows.Put(RowLayout.AttachmentKey(_key, after, key), default);
         _table.Set(after, Noting(lease, KeyHash.Of(key)) with { Keys = lease.Keys + 1, EndBytes = lease.EndBytes + bytes });
     }
 
-    private static LeaseTicket? TicketFor(long id, List<LeaseTicket> tickets) =>
-        tickets.FindIndex(ticket => ticket.Lease.Id == id) is >= 0 and var found ? tickets[found] : null;
+    private LeaseTicket? TicketFor(long id) => _tickets is not null && _tickets.TryGetValue(id, out LeaseTicket ticket) ? ticket : null;
 
     private ShardRefusal? RefusalOfAnother() => _table.Count >= _limits.MaxLeasesPerShard
         ? new(ErrorCode.TooManyLeases, new(LimitKind.Leases, _limits.MaxLeasesPerShard, _table.Count))
@@ -361,7 +366,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         if (Mutants.On(Mutant.StoredTwinTakesAnyKey)) return false;
 #endif
         if (!ReservesIds || shard.Meta.Range.IsFull || Find(id) is not { } local || !local.MayHaveTwin(id)) return false;
-        return local.Home != LeaseName.HomeOf(KeyHash.Of(key)) || (IsAmbiguous(id, local) && TicketFor(id, Tickets) is { Number: > 0 });
+        return local.Home != LeaseName.HomeOf(KeyHash.Of(key)) || (IsAmbiguous(id, local) && TicketFor(id) is { Number: > 0 });
     }
 
     /// <summary>

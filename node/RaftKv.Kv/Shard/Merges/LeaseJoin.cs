@@ -76,7 +76,7 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
             if (ours is null && isFinal && keys.Count > 0 && Range.Contains(theirs.Home)) return Orphaned(id);
             if (ours is not { } row) continue;
             if (row.Home != theirs.Home) return $"both shards have a lease with the id {id:x}; revoke one of them";
-            if (ObstacleOfSize(id, row, keys) is { } tooLarge) return tooLarge;
+            if (ObstacleOfSize(id, row, keys, isFinal) is { } tooLarge) return tooLarge;
         }
 
         int limit = shard.Limits.MaxLeasesPerShard;
@@ -154,9 +154,15 @@ internal sealed class LeaseJoin(ShardBatch shard, ShardLeases leases)
     }
 
     /// <summary>The row also counts keys that a split has taken away, so the target's own keys are counted only if it matters.</summary>
-    private string? ObstacleOfSize(long id, in LeaseRow ours, KeyList theirs)
+    private string? ObstacleOfSize(long id, in LeaseRow ours, KeyList theirs, bool isFinal)
     {
-        (int maxKeys, long maxBytes, long theirBytes) = (shard.Limits.MaxKeysPerLease, shard.Limits.MaxEntryBytes, theirs.EndBytes());
+#if MUTANTS
+        isFinal &= !Raft.Mutants.On(Raft.Mutant.RunningMergeMeetsLowerLimit);
+#endif
+        // A lowered limit stops neither a merge that has begun nor one that makes no lease larger.
+        (int maxKeys, long theirBytes) = (shard.Limits.MaxKeysPerLease, theirs.EndBytes());
+        long maxBytes = isFinal ? long.MaxValue : Math.Max(shard.Work.MaxBytes, Math.Max(ours.EndBytes, theirBytes));
+        maxBytes = Math.Min(maxBytes, shard.Limits.MaxEntryBytes);
         if (theirs.Count == 0 || (ours.Keys + theirs.Count <= maxKeys && ours.EndBytes + theirBytes <= maxBytes)) return null;
         byte[][] own = [.. OwnKeysOf(id, ours)];
         (int keys, long bytes) = (own.Length + theirs.Count, own.Sum(static key => EntryWork.OfLeasedKey(key)) + theirBytes);

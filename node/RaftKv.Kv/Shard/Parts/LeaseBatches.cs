@@ -84,7 +84,7 @@ internal sealed class LeaseBatches(ShardBatch shard, ShardLeases leases, KeyWrit
         foreach (var (i, lease) in batch.Leases.Index())
         {
             bytes += leases.EndBytesOf(lease.Name.Id);
-            bool fits = i == 0 || (keys < LeaseTable.MaxEndedKeys && bytes <= shard.Limits.MaxEntryBytes / 2);
+            bool fits = i == 0 || (keys < LeaseTable.MaxEndedKeys && bytes <= shard.Work.MaxBytes / 2);
 #if MUTANTS
             fits |= Raft.Mutants.On(Raft.Mutant.BatchOutgrowsBudget);
 #endif

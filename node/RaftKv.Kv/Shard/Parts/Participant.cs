@@ -117,8 +117,9 @@ internal sealed class Participant(
     private object? RefusalOf(TxnPart part, ParsedWrite inner, IEnumerable<HashRange>? covered)
     {
         if (part.Version != shard.Meta.Epoch.Version) return shard.Answer(new(ErrorCode.WrongShard));
-        (leases.Tickets, leases.User) = (part.Tickets, inner.Request.User);
-        return inner.LeaseBatch is null ? guard.ConflictOf(inner, part.Id, part.Tickets, covered) : null;
+        leases.UseTickets(part.Tickets);
+        leases.User = inner.Request.User;
+        return inner.LeaseBatch is null ? guard.ConflictOf(inner, part.Id, covered) : null;
     }
 
     /// <returns>The path is null unless the other shards are to commit.</returns>
@@ -158,7 +159,7 @@ internal sealed class Participant(
         return (transactions.WithValues(idempotency.Record(name, entry, applied), txn), tally.Path);
     }
 
-    private ShardRefusal? RefusalOf(Tally tally) => tally.RefusalOf(shard.Limits, shard.Limits.MaxEntryBytes - shard.Work.Bytes);
+    private ShardRefusal? RefusalOf(Tally tally) => tally.RefusalOf(shard.Limits, shard.Work.MaxBytes, shard.Work.Bytes);
 
     private Fence? OwnFenceOf(in KvRequest inner) => inner.Fence is { } fence && shard.Owns(fence.Key.Span) ? fence : null;
 
@@ -184,7 +185,7 @@ internal sealed class Participant(
         // A part that is younger than the decision comes from a repeated Prepare. The first one has been committed.
         if (decision is null || decision.Revision < prepared.Number) return;
         ParsedWrite inner = ParsedWrite.Of(prepared.Part);
-        leases.Tickets = prepared.Part.Tickets;
+        leases.UseTickets(prepared.Part.Tickets);
         leases.User = inner.Request.User;
         Write(inner, decision.Path, decision.Revision);
 #if MUTANTS

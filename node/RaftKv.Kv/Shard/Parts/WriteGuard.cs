@@ -26,20 +26,20 @@ internal sealed class WriteGuard(ShardBatch shard, ShardLeases leases, Parts par
         ErrorCode? elsewhere = request.Operation == KvOperation.Batch ? null : write.Footprint.RefusalBy(owned);
         if (elsewhere == ErrorCode.WrongShard) return null;
         if (elsewhere is not null || (request.Fence is { } fence && !shard.Owns(fence.Key.Span))) return Refuse(ConflictKind.Spans);
-        return ConflictOf(write, default, [], [owned]);
+        return ConflictOf(write, default, [owned]);
     }
 
     /// <summary>For a write whose other shards have been asked, or will be.</summary>
     /// <param name="covered">
     /// The hashes of all shards that take part in the grant or end of a lease. Null: another shard checks that.
     /// </param>
-    public Conflicted? ConflictOf(ParsedWrite write, TxnId id, List<LeaseTicket> tickets, IEnumerable<HashRange>? covered)
+    public Conflicted? ConflictOf(ParsedWrite write, TxnId id, IEnumerable<HashRange>? covered)
     {
         ref readonly KvRequest request = ref write.Request;
         foreach (UsedRange used in write.Footprint.Uses)
         {
             ReadOnlySpan<byte> key = used.Keys.Start.Span;
-            if (used.Lease != 0 && shard.Owns(key) && leases.LacksTicket(key, used.Lease, tickets)) return Refuse(ConflictKind.NoTicket);
+            if (used.Lease != 0 && shard.Owns(key) && leases.LacksTicket(key, used.Lease)) return Refuse(ConflictKind.NoTicket);
         }
 
         if (request.Operation == KvOperation.Revoke && covered is not null && leases.Find(write.Footprint.Leases[0]) is { } lease)

@@ -22,6 +22,7 @@ namespace RaftKv.Kv;
 /// ended leases      0C | slot (u64 BE)                               revision u64: see <see cref="EndedLeases"/>
 /// reopened          0D                                               see <see cref="Reopened"/>
 /// merge             0E                                               see <see cref="MergeRow"/>
+/// entry limit       0F                                               see <see cref="EntryLimit"/>
 /// version           10 | escaped key | ~revision (u64 BE)            kind u8 (0 put, 1 delete) | created u64 LE | version u64 LE | deadline ms u64 LE | value
 ///                   (kind 2 is a put with a lease, whose id stands in the place of the deadline)
 ///                   (with 4 added to the kind it is a run's row, whose key has the run's first revision: see <see cref="ValuePlacement"/>.
@@ -57,6 +58,7 @@ internal static class RowLayout
     public const byte EndedTag = 0x0C;
     public const byte ReopenedTag = 0x0D;
     public const byte MergeTag = 0x0E;
+    public const byte EntryLimitTag = 0x0F;
     public const byte VersionTag = 0x10;
     public const byte ChangeTag = 0x20;
     public const byte DedupTag = 0x30;

@@ -19,6 +19,8 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
     private ulong _revision;
     private ShardRefusal? _badRevision;
     private long _bytes;
+    private TxnDeletes? _deletes;
+    private RequestOp? _lastOperation;
 
     public TxnResponse? Response { get; private set; }
 
@@ -56,12 +58,13 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
         Vote vote = new(Shard.Meta.Range) { Refusal = Refusal, Compares = compares };
         List<RequestOp> steps = withOperations ? EtcdTxn.Steps(request) : [];
         for (int position = 0; position < steps.Count; position++)
-            if (steps[position].RequestCase is not (RequestOneofCase.None or RequestOneofCase.RequestTxn)) vote.Operations[position] = VerdictOn(steps[position], steps);
+            if (steps[position].RequestCase is not (RequestOneofCase.None or RequestOneofCase.RequestTxn))
+                vote.Operations[position] = VerdictOn(steps[position]);
         return vote;
     }
 
     /// <summary>Each operation is tried alone, on the state before the transaction. A range over all shards is read only afterwards.</summary>
-    private Verdict VerdictOn(RequestOp operation, List<RequestOp> steps)
+    private Verdict VerdictOn(RequestOp operation)
     {
         (Writes, Refusal, _badRevision, _bytes, _revision, long before) = (new TxnWrites(), null, null, 0, Vote.OwnRevision, Shard.Work.Bytes);
         if (operation.RequestPut is { } put) CheckPut(put);
@@ -69,9 +72,7 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
         if ((Refusal ??= _badRevision) is null && (operation.RequestRange is null || EtcdTxn.UseOf(operation).Keys.Hash is not null)) Run(operation);
         Verdict verdict = new(Refusal, Shard.Work.Bytes - before + Writes.Bytes, _bytes);
         if (operation.RequestPut is not ({ IgnoreValue: true } or { IgnoreLease: true })) return verdict;
-        return verdict with { FailsAfter = [.. steps.Index().Where(step => Deletes(step.Item, operation.RequestPut.Key)).Select(step => step.Index)] };
-
-        static bool Deletes(RequestOp step, ByteString key) => step.RequestDeleteRange is not null && EtcdTxn.UseOf(step).Keys.Contains(key.Span);
+        return verdict with { FailsAfter = (_deletes ??= new(request)).PositionsFor(operation.RequestPut.Key.Memory) };
     }
 
     private void Judge(TxnRequest txn)
@@ -202,7 +203,7 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
         }
 
         if (put.PrevKv && current.HasValue) response.PrevKv = Show(new FoundKey(put.Key.Memory, current), hasValue: true);
-        ReadOnlyMemory<byte> value = put.IgnoreValue ? ValueOf(new FoundKey(put.Key.Memory, current)).ToArray() : put.Value.Memory;
+        ReadOnlyMemory<byte> value = put.IgnoreValue ? CopyOfValue(new FoundKey(put.Key.Memory, current)) : put.Value.Memory;
         KeyVersion next = current.Next(_revision, 0, ttlMillis: 0, put.Lease);
         // The key keeps its lease, or its ttl.
         if (put.IgnoreLease) next = next with { DeadlineMillis = current.DeadlineMillis, Lease = current.Lease };
@@ -215,7 +216,7 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
         // The response to a cross-shard delete is computed after its commit, while the rows that it has written still fill the memory.
         // If no later operation can miss the deleted keys, they are only counted. The first one gives the header its revision.
         bool onlyCounts = !Shard.IsApplying && !delete.PrevKv
-            && ReferenceEquals(EtcdTxn.OperationsOn(request, _path).Last().RequestDeleteRange, delete);
+            && ReferenceEquals((_lastOperation ??= EtcdTxn.OperationsOn(request, _path).Last()).RequestDeleteRange, delete);
         var (rows, count) = RowsOf(EtcdRange.Of(delete.Key, delete.RangeEnd), wanted: onlyCounts ? 1 : 0);
         DeleteRangeResponse response = new() { Deleted = onlyCounts ? count : rows.Count };
         foreach (FoundKey row in rows)
@@ -249,6 +250,13 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
         ReadOnlySpan<byte> value = CountedValue(row.Key.Span, row.Version);
         Refuse(ExceededBudget);
         return value;
+    }
+
+    /// <summary>A vote goes on after the budget is spent. Its further copies must not pile up until the entry ends.</summary>
+    private ReadOnlyMemory<byte> CopyOfValue(in FoundKey row)
+    {
+        ReadOnlySpan<byte> value = ValueOf(row);
+        return Refusal is null ? Shard.Copies.Of(value) : value.ToArray();
     }
 
     private void Add(TxnWrite write)
@@ -298,11 +306,16 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
     {
         SortedDictionary<ReadOnlyMemory<byte>, KeyVersion> merged = new(ByteArrayComparer.InOrder);
         foreach (FoundKey row in rows) merged[row.Key] = row.Version;
-        for (int i = 0; i < Writes.Count; i++)
+
+        // Releases up to 1.3 look at every write, and all replicas must count alike.
+        bool countsAll = Shard.IsApplying && Shard.Meta.FeatureLevel < MultiRaft.FeatureLevel.WithEntryLimit;
+#if MUTANTS
+        countsAll &= !Mutants.On(Mutant.OwnWritesCountedByNewRule);
+#endif
+        if (countsAll) Shard.Work.OnRead(Writes.KeyBytes);
+        foreach (var (key, replaced, version, _) in Writes.Within(range))
         {
-            var (key, replaced, version, _) = Writes[i];
-            Shard.Work.OnRead(key.Length);
-            if (!range.Contains(key.Span)) continue;
+            if (!countsAll) Shard.Work.OnRead(key.Length);
             merged[key] = version;
             count += (version.HasValue ? 1 : 0) - (replaced.HasValue ? 1 : 0);
         }

@@ -38,13 +38,20 @@ internal abstract class TxnPlanner(ShardBatch shard, VersionStore versions, Shar
     /// <param name="withOperations">False: only the comparisons are wanted.</param>
     public abstract Vote MakeVote(bool withOperations);
 
-    protected void Refuse(LimitExceeded? exceeded) => Refusal ??= exceeded is null || IsDecided ? null : new(ErrorCode.BatchTooLarge, exceeded);
+    protected void Refuse(LimitExceeded? exceeded)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.DecidedPartMeetsLowerLimit) && IsDecided && shard.Work.ExceededBy(Writes.Bytes) is { } over)
+            Refusal ??= new(ErrorCode.BatchTooLarge, over);
+#endif
+        if (exceeded is not null && !IsDecided) Refusal ??= new(ErrorCode.BatchTooLarge, exceeded);
+    }
 
     /// <summary>Counts keys of a range, and the bytes of their rows.</summary>
     protected void Count(int keys, long bytes)
     {
         Shard.Work.OnRead(bytes);
-        if ((_keys += keys) > EtcdTxn.MaxKeysOfRanges) Refuse(new(LimitKind.RangeKeys, EtcdTxn.MaxKeysOfRanges, _keys));
+        if ((_keys += keys) > Shard.Work.MaxKeys) Refuse(new(LimitKind.RangeKeys, Shard.Work.MaxKeys, _keys));
         Refuse(ExceededBudget);
     }
 
@@ -68,7 +75,7 @@ internal abstract class TxnPlanner(ShardBatch shard, VersionStore versions, Shar
             // No scan can jump over a key that was written after the revision, so such a key counts too.
             if (version.HasValue || countsDeleted || scan.IsNewer) Count(1, version.HasValue ? scan.RowBytes : 0);
             if (!version.HasValue) continue;
-            if (isWanted) rows.Add(new FoundKey(scan.Key.ToArray(), version, scan.RowBytes));
+            if (isWanted) rows.Add(new FoundKey(Shard.Copies.Of(scan.Key), version, scan.RowBytes));
             count++;
         }
 

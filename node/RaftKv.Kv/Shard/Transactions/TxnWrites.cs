@@ -14,10 +14,15 @@ internal sealed class TxnWrites
     /// <summary>It shares its keys with the writes, because those of one transaction may take 85 MiB.</summary>
     private readonly Dictionary<ReadOnlyMemory<byte>, int> _positions = new(KeyComparer.Instance);
 
+    /// <summary>The keys are sorted only once a range asks for them.</summary>
+    private SortedSet<ReadOnlyMemory<byte>>? _sorted;
+
     public int Count => _inOrder.Count;
 
     /// <summary>The size of the rows that the writes make.</summary>
     public long Bytes { get; private set; }
+
+    public long KeyBytes { get; private set; }
 
     public TxnWrite this[int i] => _inOrder[i];
 
@@ -33,6 +38,7 @@ internal sealed class TxnWrites
         {
             _positions[write.Key] = _inOrder.Count;
             _inOrder.Add(write);
+            KeyBytes += write.Key.Length;
         }
 
         Bytes += write.Bytes;
@@ -40,6 +46,17 @@ internal sealed class TxnWrites
 
     public TxnWrite? Find(ReadOnlySpan<byte> key) =>
         _positions.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(key, out int position) ? _inOrder[position] : null;
+
+    /// <summary>Returns the writes of the keys in a range. There must be at least one write.</summary>
+    public IEnumerable<TxnWrite> Within(EtcdRange range)
+    {
+        _sorted ??= new(ByteArrayComparer.InOrder);
+        for (int i = _sorted.Count; i < Count; i++) _sorted.Add(_inOrder[i].Key);
+        ReadOnlyMemory<byte> last = range.IsEndless ? _sorted.Max : range.End ?? range.Start;
+        if (range.Start.Span.SequenceCompareTo(last.Span) > 0) yield break;
+        foreach (ReadOnlyMemory<byte> key in _sorted.GetViewBetween(range.Start, last))
+            if (range.Contains(key.Span)) yield return _inOrder[_positions[key]];
+    }
 
     /// <summary>The limit that a lease would pass with all these writes; null if none would.</summary>
     public ShardRefusal? RefusalBy(ShardLeases leases)

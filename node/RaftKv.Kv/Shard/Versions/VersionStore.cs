@@ -83,6 +83,7 @@ internal sealed class VersionStore : IDisposable
     /// <summary>Call this after each batch and each transaction that reads: an open cursor keeps files from being deleted.</summary>
     public void Rest()
     {
+        _shard.Copies.Free();
         _runs.Rest();
         _cursor?.Dispose();
         _cursor = null;

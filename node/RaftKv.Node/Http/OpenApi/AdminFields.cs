@@ -27,6 +27,7 @@ internal static class AdminFields
         new("revisions",
             "Whether all shards share one sequence of revisions. Read [revisions across shards](../operating/revisions.md) before you "
             + "change it."),
+        new("maxEntryBytes", "The most data that [one log entry](../operating/shards.md#the-entry-limit) may read and write."),
     ];
 
     public static readonly FieldTable[] Tables =

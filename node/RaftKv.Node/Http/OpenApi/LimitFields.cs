@@ -16,7 +16,7 @@ internal static class LimitFields
         new("maxEntryBytes",
             "The most data that one transaction, lease revocation or lease expiry may read and write in one shard. Deleting a key "
             + "counts as about three times the key's length, or four times if it has a lease. To delete more, use `shardctl del "
-            + "--prefix`, which works in steps."),
+            + "--prefix`, which works in steps. This is a [cluster setting](../operating/shards.md#the-entry-limit)."),
         new("maxBatchBodyBytes", "The maximum size of the JSON body of a batch or transaction, including base64 and escape overhead."),
         new("maxListKeys", "The maximum number of keys on one page of a list. It does not apply to streamed lists."),
         new("maxListBytes",
@@ -33,7 +33,9 @@ internal static class LimitFields
             "How much of a node's request pool large responses can hold until [clients](errors-and-limits.md#slow-clients) read them. "
             + "Requests and watch events share this memory."),
         new("maxEtcdRequestBytes", "The maximum size of an etcd API request. You can set it with `--max-request-bytes`, up to 10 MiB."),
-        new("maxEtcdTxnOperations", "The maximum length of each list (compare, success and failure) in an etcd transaction."),
+        new("maxEtcdTxnOperations",
+            "The maximum length of each list (compare, success and failure) in an etcd transaction. You can set it with "
+            + "`--max-txn-ops`, up to 4,096."),
         new("maxRequestLineBytes", "The maximum length of the HTTP request line (method, path and query), before percent-decoding."),
         new("maxHeaderBytes", "The maximum total size of a request's headers."),
         new("maxHeaders", "The maximum number of headers in a request."),

@@ -55,6 +55,9 @@ internal static class StatusFields
                 "Present only while [leaders avoid the node](../operating/degraded-nodes.md), as `{ \"cause\", \"peer\", "
                 + "\"isRecovering\" }`. `peer` is the other end of a bad link. `isRecovering` means that the cause has ended a short "
                 + "time ago."),
+            new("memoryShortfall",
+                "Present only while the node is too small for the [entry limit](../operating/shards.md#the-entry-limit), as "
+                + "`{ \"entryBytes\", \"maxEntryBytes\" }`. `entryBytes` is the largest limit that the node has the memory for."),
             new("clockSkew",
                 "Present only while the node's [clock differs](../operating/clocks.md#a-clock-that-differs), as `{ \"aheadMillis\", "
                 + "\"isDisputed\" }`. `aheadMillis` is negative if the clock is behind. `isDisputed` means that no majority says which "

@@ -1,0 +1,53 @@
+using RaftKv.Kv;
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
+
+namespace RaftKv.Controller;
+
+/// <summary>Chooses a new cluster's <see cref="EntryLimit"/>, and brings the setting into the shards that this node leads.</summary>
+/// <remarks>Only the STEP thread may use this class.</remarks>
+internal sealed class EntryLimitDriver(AgentOptions options, GroupWorker worker, IPeerLinks links, Upgrade upgrade, EntryGuard guard)
+{
+    private long _lookAt;
+    private ulong _stateNumber;
+
+    /// <summary>
+    /// Returns the settings for the change that raises the cluster to this version, or null if they stay. The version waits for the
+    /// members' handshakes, and those also tell what each member can apply.
+    /// </summary>
+    public ClusterSettings? SettingsAt(byte version, ClusterState state)
+    {
+        bool isNew = state.IsBootstrapping;
+#if MUTANTS
+        isNew |= Mutants.On(Mutant.UpgradeLowersEntryLimit);
+#endif
+        if (!isNew || version < ClusterState.EntryLimitVersion) return null;
+        long smallest = SmallestOf(state);
+        return smallest < state.Settings.EntryLimit.Bytes ? state.Settings with { EntryLimit = new(smallest, state.Number + 1) } : null;
+    }
+
+    public void OnTick(long now, ClusterState state)
+    {
+        if (now < _lookAt && state.Number == _stateNumber && !state.IsBootstrapping) return;
+        (_lookAt, _stateNumber) = (now + options.RoundMicros, state.Number);
+        EntryLimit limit = state.Settings.EntryLimit;
+        guard.AwaitedBytes = upgrade.HoldOf(state) is not null ? EntryLimit.MaxBytes
+            : state.IsBootstrapping ? SmallestOf(state)
+            : Math.Max(SmallestOf(state), limit.Bytes);
+#if MUTANTS
+        if (Mutants.On(Mutant.EntryLimitStaysInController)) return;
+#endif
+        if (limit == EntryLimit.Default) return;
+        foreach (RaftGroup group in worker.Groups.Where(static group => group.IsSettledLeader).ToArray())
+        {
+            if (worker.MachineOf(group.Group) is not KvStateMachine shard || shard.EntryLimit.Number >= limit.Number) continue;
+            byte level = worker.FeatureLevelOf(shard.Group);
+            if (level >= FeatureLevel.WithEntryLimit) worker.Propose(now, shard.Group, level, limit.ToCommand(), Nobody.Instance);
+        }
+    }
+
+    /// <summary>Returns what the smallest member can apply. A member that has not said so does not count.</summary>
+    private long SmallestOf(ClusterState state) => state.Members
+        .Select(node => node.Id == options.Own.Id ? options.EntryBytes : links.EntryBytesOf(node.Id))
+        .Where(static bytes => bytes >= EntryLimit.MinBytes).Append(EntryLimit.MaxBytes).Min();
+}

@@ -1,0 +1,37 @@
+namespace RaftKv.Kv;
+
+/// <summary>A growing union of keys and of ranges with an end. Adding and searching take logarithmic time on average.</summary>
+internal sealed class RangeUnion
+{
+    /// <summary>Ranges that overlap count as equal. That is an order, because those in the set never overlap.</summary>
+    private static readonly Comparer<EtcdRange> s_order =
+        Comparer<EtcdRange>.Create(static (one, other) => IsBefore(one, other) ? -1 : IsBefore(other, one) ? 1 : 0);
+
+    private readonly SortedSet<EtcdRange> _ranges = new(s_order);
+
+    public bool Contains(ReadOnlyMemory<byte> key) => _ranges.Contains(new EtcdRange(key, null));
+
+    public void Add(RangeUnion other)
+    {
+        foreach (EtcdRange range in other._ranges) Add(range);
+    }
+
+    public void Add(EtcdRange range)
+    {
+        if (range.IsEmpty) return;
+        while (_ranges.TryGetValue(range, out EtcdRange met))
+        {
+            if (met.Contains(range)) return;
+            _ranges.Remove(met);
+            if (IsBelow(met.Start, range.Start)) range = range with { Start = met.Start };
+            if (met.End is { } end && IsBelow(range.End!.Value, end)) range = range with { End = end };
+        }
+
+        _ranges.Add(range);
+    }
+
+    private static bool IsBefore(EtcdRange one, EtcdRange other) =>
+        one.End is { } end ? !IsBelow(other.Start, end) : IsBelow(one.Start, other.Start);
+
+    private static bool IsBelow(ReadOnlyMemory<byte> one, ReadOnlyMemory<byte> other) => one.Span.SequenceCompareTo(other.Span) < 0;
+}

@@ -1,0 +1,35 @@
+using RaftKv.Contracts.Etcd;
+
+namespace RaftKv.Kv;
+
+/// <summary>Finds the deletes of a transaction that may take a put's key away, for <see cref="Verdict.FailsAfter"/>.</summary>
+/// <remarks>
+/// In a valid transaction, only a delete without an end can run before a put of the same key. One such delete stands for all that start
+/// below it, so a vote need name only the highest. Releases up to 1.3 do not know that, and get all deletes of the key.
+/// </remarks>
+internal sealed class TxnDeletes
+{
+    private static readonly Comparer<(int Position, EtcdRange Keys)> s_byStart = Comparer<(int Position, EtcdRange Keys)>.Create(
+        static (one, other) => one.Keys.Start.Span.SequenceCompareTo(other.Keys.Start.Span));
+
+    private readonly List<(int Position, EtcdRange Keys)> _deletes = [];
+    private readonly bool _isLong;
+
+    public TxnDeletes(TxnRequest txn)
+    {
+        _isLong = EtcdTxn.IsLong(txn);
+#if MUTANTS
+        _isLong |= Raft.Mutants.On(Raft.Mutant.ShortVoteForOlderHome);
+#endif
+        foreach (var (position, step) in EtcdTxn.Steps(txn).Index())
+            if (step.RequestDeleteRange is not null) _deletes.Add((position, EtcdTxn.UseOf(step).Keys));
+        if (_isLong) _deletes = [.. _deletes.Where(static delete => delete.Keys.IsEndless).Order(s_byStart)];
+    }
+
+    public int[] PositionsFor(ReadOnlyMemory<byte> key)
+    {
+        if (!_isLong) return [.. _deletes.Where(delete => delete.Keys.Contains(key.Span)).Select(static delete => delete.Position)];
+        int found = _deletes.BinarySearch((0, new EtcdRange(key, null)), s_byStart), highest = found >= 0 ? found : ~found - 1;
+        return highest < 0 ? [] : [_deletes[highest].Position];
+    }
+}

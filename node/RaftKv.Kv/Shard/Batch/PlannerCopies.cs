@@ -1,0 +1,41 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Holds the keys and values that a transaction copies from the store while it is planned. They can take the whole budget of an entry, so
+/// only the first few megabytes lie in the heap. Owned by APPLY.
+/// </summary>
+internal sealed class PlannerCopies
+{
+    private const int MaxHeapBytes = 4 * Limits.Mebi;
+
+    private readonly List<NativeBlock> _blocks = [];
+    private Memory<byte> _free;
+    private long _bytes;
+
+    /// <summary>Returns a copy that is valid until the entry or the read ends. No result may refer to it.</summary>
+    public ReadOnlyMemory<byte> Of(ReadOnlySpan<byte> bytes)
+    {
+        if ((_bytes += bytes.Length) <= MaxHeapBytes) return bytes.ToArray();
+        if (bytes.Length > _free.Length)
+        {
+            _blocks.Add(new NativeBlock(bytes.Length));
+            _free = _blocks[^1].AsMemory();
+        }
+
+        Memory<byte> copy = _free[..bytes.Length];
+        bytes.CopyTo(copy.Span);
+        _free = _free[bytes.Length..];
+        return copy;
+    }
+
+    public void Free()
+    {
+        if (_bytes == 0) return;
+        foreach (NativeBlock block in _blocks) block.Dispose();
+        _blocks.Clear();
+        (_free, _bytes) = (default, 0);
+    }
+}
