@@ -42,7 +42,7 @@ public sealed record Limits
     /// <summary>Keys and values on one page of a list; a page that would have more ends before.</summary>
     public int MaxListBytes { get; init; } = 8 * Mebi;
 
-    /// <summary>Lists that a node works on at once; each may hold a page, and 4 MiB of keys and values that wait to be merged.</summary>
+    /// <summary>Nodes of release 1.3 or older refuse more lists than this at once. Newer nodes let lists wait for memory.</summary>
     public int MaxListsAtOnce { get; init; } = 64;
 
     /// <summary>The longest ttl, a hundred years.</summary>

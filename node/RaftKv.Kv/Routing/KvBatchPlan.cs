@@ -64,6 +64,23 @@ public sealed class KvBatchPlan(
         Plan(moved);
     }
 
+    /// <summary>Drops all that the gets have returned, and plans them again. The writes are never repeated.</summary>
+    public void RestartGets()
+    {
+        int[] gets = [.. Enumerable.Range(0, items.Count).Where(position => !items[position].IsWrite)];
+        foreach (int position in gets) _results[position] = null;
+        (_valueBytes, _isOneByOne) = (0, false);
+        _gets.Clear();
+        Plan(gets);
+    }
+
+    /// <summary>Answers the gets that have not been asked for yet with this error.</summary>
+    public void FailGets(KvResponse failure)
+    {
+        foreach (int position in _gets.SelectMany(static positions => positions)) _results[position] = failure;
+        _gets.Clear();
+    }
+
     /// <summary>Whether a split has taken an item's key from the shard that was asked. Nothing of the item was applied there.</summary>
     private bool HasMoved(int position) =>
         _results[position] is { } result && result.Error == ErrorCode.WrongShard

@@ -101,6 +101,9 @@ public sealed class KvListPlan
 
     public bool WantsLeases => _query.WantsLeases;
 
+    /// <summary>The memory of the chunks that the sources still refer to.</summary>
+    public long HeldBytes => _sources.Sum(static source => source.HeldBytes);
+
     /// <summary>Keys found so far, when only they are wanted.</summary>
     public ulong Count { get; private set; }
 
@@ -171,10 +174,19 @@ public sealed class KvListPlan
         _isPoorRound |= IsPoor(part, chunk);
         _horizon = null;
         bool wasUnknown = source.IsHeadUnknown;
-        source.OnChunk(chunk, answer with { Value = default });
+        source.OnChunk(chunk, answer);
         if (!wasUnknown || source.IsHeadUnknown) return;
         _unknownHeads--;
         Enqueue(source);
+    }
+
+    /// <summary>Drops the keys that wait to be taken. The next parts ask for them again, at the same revisions.</summary>
+    public void DropChunks()
+    {
+        _sources.ForEach(static source => source.DropChunks());
+        _heads.Clear();
+        _unknownHeads = _sources.Count(static source => source.IsHeadUnknown);
+        _horizon = null;
     }
 
     /// <summary>A value that a row left out could not be had: the list ends here.</summary>
@@ -242,7 +254,11 @@ public sealed class KvListPlan
 /// <summary>The keys of a range of hashes, as one shard shows them. Owned by its plan.</summary>
 public sealed class KvListSource
 {
+    /// <summary>The size of an item in the queue, which may be half empty.</summary>
+    private const int ItemBytes = 192;
+
     private readonly Queue<KvListItem> _items = new();
+    private long _chunkBytes;
     private int _chunkRows;
 
     internal KvListSource(HashRange range, ReadOnlyMemory<byte> start, ulong revision = 0)
@@ -267,8 +283,14 @@ public sealed class KvListSource
 
     internal bool IsLow => Next is not null && _items.Count <= _chunkRows / 2;
 
-    internal void OnChunk(KvListChunk chunk, KvResponse at)
+    internal long HeldBytes { get; private set; }
+
+    internal void OnChunk(KvListChunk chunk, KvResponse answer)
     {
+        KvResponse at = answer with { Value = default };
+        long earlierBytes = _items.Count > 0 ? _chunkBytes : 0;
+        _chunkBytes = answer.Value.Length + ((long)chunk.Rows.Length * ItemBytes);
+        HeldBytes = earlierBytes + _chunkBytes;
         Range = chunk.Covered;
         Revision = chunk.Revision;
         Next = chunk.Next;
@@ -277,4 +299,12 @@ public sealed class KvListSource
     }
 
     internal KvListItem Take() => _items.Dequeue();
+
+    internal void DropChunks()
+    {
+        if ((Head ?? Next) is { } next) Next = next.ToArray();
+        _items.Clear();
+        _items.TrimExcess();
+        HeldBytes = 0;
+    }
 }

@@ -1,34 +1,126 @@
 using RaftKv.Contracts;
-using RaftKv.Node.Sockets;
+using RaftKv.Kv;
+using RaftKv.Node.Native;
 
 namespace RaftKv.Node.Calls;
 
-/// <summary>What the answers to one request hold of their connection's share. Disposing gives that back, and it can be used again.</summary>
-internal sealed class AnswerMemory(BudgetShare share) : IDisposable
+/// <summary>
+/// Tracks how much of a caller's reservation is in use while an answer is put together from several reads. The rest pays for the next read.
+/// </summary>
+/// <remarks>
+/// Nobody may wait for the pool while holding data. So if the reservation cannot grow, the owner gets a
+/// <see cref="MemoryShortageException"/>, drops its data, awaits <see cref="RestartAsync"/> and reads again.
+/// </remarks>
+internal sealed class AnswerMemory(Caller caller)
 {
-    private long _bytes;
+    /// <summary>A streamed answer keeps its reservation for this long before it lets waiting calls go first.</summary>
+    private const int TurnMillis = 1_000;
 
-    public BudgetShare Share => share;
+    private long _turnEndsAt = BootClock.DeadlineIn(TurnMillis);
 
-    /// <param name="bytes">A call has taken them from the share already.</param>
-    public void Keep(long bytes) => _bytes += bytes;
+    public RequestPool Pool => Reservation.Pool;
 
-    /// <summary>Counts memory that a request fills by itself. Throws <see cref="ApiException"/> if too little is free.</summary>
-    public void Take(long bytes)
+    public long UsedBytes { get; private set; }
+
+    /// <summary>A reservation of the pool's largest size would wait for all other calls, so this is a little less.</summary>
+    public long MaxBytes => Pool.LargestOf(Reservation.Use) - Math.Min(Pool.LargestOf(Reservation.Use) / 16, 8 * Limits.Mebi);
+
+    /// <summary>An answer that has begun waits longer than one read may, because an error would waste all that was sent.</summary>
+    public bool IsStreaming { get; set; }
+
+    /// <summary>Whether a streamed answer should drop its data and await <see cref="YieldTurnAsync"/>.</summary>
+    public bool IsTurnOver => Pool.HasWaiters && Reservation.Bytes > 0 && BootClock.NowMicros >= _turnEndsAt;
+
+    private MemoryReservation Reservation => caller.Memory!;
+
+    private long SpareBytes => Math.Max(0, Reservation.Bytes - UsedBytes);
+
+    /// <summary>Builds an answer, and builds it again with more memory after each shortage. So building must change nothing.</summary>
+    public static async Task<T> BuildAsync<T>(Caller caller, Func<AnswerMemory, Task<T>> build)
     {
-        if (!share.TryTake(bytes))
+        AnswerMemory memory = new(caller);
+        while (true)
         {
-            ClientBudget all = share.Budget;
-            string detail = $"{all.Used} bytes of answers wait for clients, and maxUntakenAnswerBytes is {all.Limit}";
-            throw new ApiException(ErrorCode.Overloaded, detail, all.Limit, all.Used);
+            try
+            {
+                T answer = await build(memory);
+                memory.Trim();
+                return answer;
+            }
+            catch (MemoryShortageException shortage)
+            {
+                await memory.RestartAsync(shortage.Bytes);
+            }
         }
-
-        Keep(bytes);
     }
 
-    public void Dispose()
+    /// <summary>Makes one read, and counts its answer as used. It waits for memory by itself while nothing is used.</summary>
+    /// <param name="begin">Starts the call with the bytes that are prepaid for it.</param>
+    public async ValueTask<KvResponse> ReadAsync(Func<long, PendingCall> begin)
     {
-        if (_bytes > 0) share.GiveBack(_bytes);
-        _bytes = 0;
+        while (true)
+        {
+            PendingCall call = begin(SpareBytes);
+            KvResponse answer = await call.Completion;
+            if (answer.NeededBytes == 0)
+            {
+                UsedBytes += call.ChargeFor(answer.ValueBytes);
+                return answer;
+            }
+
+            if (UsedBytes > 0) throw new MemoryShortageException(UsedBytes + answer.NeededBytes);
+            await RestartAsync(answer.NeededBytes);
+        }
     }
+
+    /// <summary>Makes reads in parallel, and counts their answers as used.</summary>
+    /// <param name="begin">Starts the call of a part with the bytes that are prepaid for it.</param>
+    public async ValueTask<KvResponse[]> ReadAllAsync<T>(IReadOnlyList<T> parts, Func<T, long, PendingCall> begin)
+    {
+        if (parts.Count == 0) return [];
+        long prepaid = SpareBytes / parts.Count;
+        KvResponse[] answers = await Task.WhenAll(parts.Select(part => begin(part, prepaid).Completion.AsTask()));
+        if (answers.Max(static answer => answer.NeededBytes) is > 0 and var needed)
+            throw new MemoryShortageException(UsedBytes + (needed * parts.Count));
+        Use(UsedBytes + answers.Sum(static answer => answer.ValueBytes));
+        return answers;
+    }
+
+    /// <summary>Sets the number of bytes in use, and enlarges the reservation if they exceed it.</summary>
+    public void Use(long bytes)
+    {
+        long missing = bytes - Reservation.Bytes;
+        if (bytes > Pool.FreeAnswerBytes && missing > 0 && !Reservation.TryGrow(missing)) throw new MemoryShortageException(bytes);
+        UsedBytes = bytes;
+    }
+
+    /// <summary>Records that data was dropped. Its bytes stay reserved for the next read.</summary>
+    public void Drop(long bytes) => UsedBytes = Math.Max(0, UsedBytes - bytes);
+
+    /// <summary>Returns the unused bytes to the pool. Call this after the last read.</summary>
+    public void Trim()
+    {
+        if (SpareBytes > 0) Reservation.Release(SpareBytes);
+    }
+
+    /// <summary>Waits for twice the bytes, so that an answer restarts only a few times. Throws <see cref="ApiException"/>.</summary>
+    public ValueTask RestartAsync(long neededBytes) => AcquireAsync(Math.Max(neededBytes, Math.Min(2 * neededBytes, MaxBytes)));
+
+    /// <summary>Goes to the end of the pool's queue. The owner must have dropped its data. Throws <see cref="ApiException"/>.</summary>
+    public ValueTask YieldTurnAsync() => AcquireAsync(Reservation.Bytes);
+
+    private async ValueTask AcquireAsync(long bytes)
+    {
+        UsedBytes = 0;
+        long deadline = (IsStreaming ? caller with { TimeoutMillis = Limits.Default.MaxDeadlineMillis } : caller).Deadline;
+        await Reservation.AcquireAsync(bytes, deadline, caller.Gone);
+        _turnEndsAt = BootClock.DeadlineIn(TurnMillis);
+    }
+}
+
+/// <summary>An answer has outgrown its reservation, and the pool has no more to give at once. A client never sees this.</summary>
+internal sealed class MemoryShortageException(long bytes) : Exception
+{
+    /// <summary>What the answer needs in total, as far as is known.</summary>
+    public long Bytes => bytes;
 }

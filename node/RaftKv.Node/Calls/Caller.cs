@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.Kv;
 using RaftKv.Node.Native;
 
 namespace RaftKv.Node.Calls;
@@ -9,7 +10,8 @@ namespace RaftKv.Node.Calls;
 /// <param name="Memory">Counts the values of the answers. Null if they have another bound.</param>
 /// <param name="Gone">Fires when the client has gone or cancelled.</param>
 internal readonly record struct Caller(
-    Identity Identity, int TimeoutMillis, long Expiry = long.MaxValue, AnswerMemory? Memory = null, CancellationToken Gone = default)
+    Identity Identity, int TimeoutMillis, long Expiry = long.MaxValue, MemoryReservation? Memory = null,
+    CancellationToken Gone = default)
 {
     /// <summary>A question fails early while its shard has no leader, so that the client can try another node.</summary>
     public bool EndsWithoutLeader { get; init; }
@@ -20,10 +22,13 @@ internal readonly record struct Caller(
     /// </summary>
     public bool AbandonsWhenGone { get; init; }
 
-    /// <inheritdoc cref="Kv.KvCall.NeedsClusterRevision"/>
+    /// <inheritdoc cref="KvCall.NeedsClusterRevision"/>
     public bool NeedsClusterRevision { get; init; }
 
-    /// <summary>For a step of the node's own: the <see cref="Kv.KvRequest.User"/> of the client that it is for.</summary>
+    /// <summary>The memory that an answer takes until it is sent, copies included, as a multiple of its values.</summary>
+    public byte AnswerCopies { get; init; } = 1;
+
+    /// <summary>For a step of the node's own: the <see cref="KvRequest.User"/> of the client that it is for.</summary>
     public ulong LeaseUser { get; init; }
 
     /// <summary>When a question that is asked now must be answered.</summary>
@@ -37,11 +42,13 @@ internal readonly record struct Caller(
     public static Caller OfNode(long deadline) => new(Identity.Node, int.MaxValue, deadline);
 
     /// <param name="deadline">Null if the client has named none.</param>
-    public static Caller OfEtcd(Identity identity, long? deadline, Limits limits, AnswerMemory? memory = null, CancellationToken gone = default) =>
+    public static Caller OfEtcd(
+        Identity identity, long? deadline, Limits limits, MemoryReservation? memory = null, CancellationToken gone = default) =>
         new(identity, deadline is null ? limits.DefaultDeadlineMillis : limits.MaxDeadlineMillis, deadline ?? long.MaxValue, memory, gone)
         {
             EndsWithoutLeader = true,
             AbandonsWhenGone = true,
             NeedsClusterRevision = true,
+            AnswerCopies = 2,
         };
 }

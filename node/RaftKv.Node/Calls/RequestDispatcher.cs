@@ -13,9 +13,13 @@ internal sealed class RequestDispatcher(string nodeName, Limits limits, GroupWor
 
     public Limits Limits => limits;
 
-    /// <summary>The call ends with an answer or at its deadline. A read is refused when the caller's share of memory is used up.</summary>
-    public PendingCall Begin(in Caller caller, byte[] request, KvOperation operation, ulong hash, bool isAdmitted = false) =>
-        Post(new PendingCall(caller, request, operation, hash) { IsAdmitted = isAdmitted });
+    /// <summary>The call ends with an answer or at its deadline. A large answer waits for memory.</summary>
+    public PendingCall Begin(in Caller caller, byte[] request, KvOperation operation, ulong hash) =>
+        Post(new PendingCall(caller, request, operation, hash));
+
+    /// <summary>Begins one of the reads of an <see cref="AnswerMemory"/>. The call reports a shortage instead of waiting.</summary>
+    public PendingCall BeginPart(in Caller caller, byte[] request, KvOperation operation, ulong hash, long prepaidBytes) =>
+        Post(new PendingCall(caller, request, operation, hash) { PrepaidBytes = prepaidBytes, SharesMemory = true });
 
     /// <summary>A call of the node's own. Its answer has no values, or values with another bound.</summary>
     public ValueTask<KvResponse> CallAsync(byte[] request, KvOperation operation, ulong hash, long deadline) =>

@@ -10,7 +10,6 @@ using RaftKv.Node.Etcd;
 using RaftKv.Node.Http;
 using RaftKv.Node.Native;
 using RaftKv.Node.Services;
-using RaftKv.Node.Sockets;
 using RaftKv.Node.Telemetry;
 using RaftKv.Node.Web;
 
@@ -116,9 +115,8 @@ internal sealed class DirectApi(
     }
 
     public async Task AnswerAsync(
-        Identity identity, IMessage rpc, IAnswerWriter answer, BudgetShare share, long? clientDeadline, CancellationToken gone)
+        Identity identity, IMessage rpc, IAnswerWriter answer, MemoryReservation memory, long? clientDeadline, CancellationToken gone)
     {
-        using AnswerMemory memory = new(share);
         Caller caller = Caller.OfEtcd(identity, clientDeadline, limits, memory, gone);
         if (rpc is TxnRequest txn) await answer.WriteWholeAsync(await etcd.RunAsync(txn, caller, fence: null), [], gone);
         else await etcd.SeveralAsync((RangeRequest)rpc, answer, caller);
@@ -227,6 +225,7 @@ internal sealed class DirectApi(
         {
             Standing = asked.Identity.Standing,
             Call = asked.Call,
+            Memory = request.IsWrite ? null : owner.OpenAnswer(asked.Identity),
             Key = request.Key,
             Message = message,
             IsClientDeadline = asked.Deadline == asked.ClientDeadline,

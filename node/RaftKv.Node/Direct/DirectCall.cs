@@ -16,7 +16,7 @@ internal readonly record struct DirectRequest(Call Call, KvRequest Request, long
 
 /// <summary>A call that its connection's loop answers.</summary>
 internal sealed class DirectCall(DirectFilter owner, byte[] request, KvOperation operation, ulong hash, long deadlineMicros)
-    : DispatchedCall(request, operation, hash, deadlineMicros, owner.AnswerShare), ILoopWork, IDirectStream
+    : DispatchedCall(request, operation, hash, deadlineMicros), ILoopWork, IDirectStream
 {
     private KvResponse? _response;
 
@@ -34,15 +34,15 @@ internal sealed class DirectCall(DirectFilter owner, byte[] request, KvOperation
 
     public long Credit { get; set; }
 
-    /// <summary>As at the endpoints: a cancelled gRPC call is not tried again, and an HTTP request gives up only its answer.</summary>
+    /// <summary>As at the endpoints: a cancelled gRPC call is not tried again, and an HTTP write gives up only its answer.</summary>
     public void OnCancelled()
     {
-        if (Call == Call.EtcdKv) Abandon();
+        if (Call == Call.EtcdKv || !IsWrite) Abandon();
     }
 
     public void OnReleased()
     {
-        if (CountedBytes > 0) owner.AnswerShare.GiveBack(CountedBytes);
+        if (Memory is { Bytes: > 0 }) Memory.Dispose();
     }
 
     /// <summary>The front holds a call until its next tick. The values of the answer must not live that long.</summary>

@@ -18,7 +18,7 @@ internal abstract class DirectFilter(IFilteredConnection connection) : Connectio
     /// </summary>
     protected bool IsServersTurn => Environment.TickCount64 >= _serverTurnAt || Connection.Draining.IsCancellationRequested;
 
-    public BudgetShare AnswerShare => Connection.Shares.Answers;
+    public MemoryReservation OpenAnswer(Identity identity) => Connection.Shares.Open(MemoryUse.Answers, identity.Grants?.User.Id ?? 0);
 
     /// <summary>The filter for a new connection. Without <paramref name="api"/> it passes all bytes on as they are.</summary>
     public static ConnectionFilter Of(IFilteredConnection connection, DirectApi? api) => new Undecided(connection, api);

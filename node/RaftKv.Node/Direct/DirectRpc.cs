@@ -1,10 +1,10 @@
 using Google.Protobuf;
 using Grpc.Core;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Etcd;
 using RaftKv.Node.Native;
-using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Direct;
 
@@ -12,7 +12,8 @@ namespace RaftKv.Node.Direct;
 /// A Range over several keys, or a Txn, that its connection's loop answers with the code of the endpoint. The pieces of a shard are copied
 /// once on their way to the socket; through Kestrel they would be copied four times. It runs in a <see cref="LoopContext"/>.
 /// </summary>
-internal sealed class DirectRpc(DirectApi api, Http2Output output, BudgetShare share, Identity identity, IMessage request, long? clientDeadline)
+internal sealed class DirectRpc(
+    DirectApi api, Http2Output output, MemoryReservation memory, Identity identity, IMessage request, long? clientDeadline)
     : IDirectStream, IAnswerWriter, IDisposable
 {
     private readonly CancellationTokenSource _gone = new();
@@ -23,6 +24,8 @@ internal sealed class DirectRpc(DirectApi api, Http2Output output, BudgetShare s
 
     public long Credit { get; set; }
 
+    public long ReservedBytes => memory.Bytes;
+
     public bool HasStarted { get; private set; }
 
     /// <summary>Answers the call and ends the stream. A fault of our own closes the connection.</summary>
@@ -32,7 +35,7 @@ internal sealed class DirectRpc(DirectApi api, Http2Output output, BudgetShare s
         RpcException? error = null;
         try
         {
-            await api.AnswerAsync(identity, request, this, share, clientDeadline, _gone.Token);
+            await api.AnswerAsync(identity, request, this, memory, clientDeadline, _gone.Token);
         }
         catch (Exception failure) when (failure is ApiException or RpcException or OperationCanceledException)
         {
@@ -41,6 +44,7 @@ internal sealed class DirectRpc(DirectApi api, Http2Output output, BudgetShare s
         }
         finally
         {
+            memory.Dispose();
             output.OnRpcEnded();
         }
 
@@ -61,16 +65,20 @@ internal sealed class DirectRpc(DirectApi api, Http2Output output, BudgetShare s
 
     public void OnReleased() => _released!.SetResult();
 
-    public async Task WriteWholeAsync(IMessage message, IReadOnlyList<ReadOnlyMemory<byte>> moreFields, CancellationToken gone)
-    {
-        await StartAsync(message, moreFields.Sum(static piece => piece.Length));
-        for (int i = 0; i < moreFields.Count; i++) await SendAsync(moreFields[i]);
-    }
+    /// <remarks>This method is not async, so that it does not keep the parsed message while the client lags.</remarks>
+    public Task WriteWholeAsync(IMessage message, IReadOnlyList<ReadOnlyMemory<byte>> moreFields, CancellationToken gone) =>
+        SendAfterAsync(StartAsync(message, moreFields.Sum(static piece => piece.Length)), moreFields);
 
     public async Task WriteRowsAsync(RangeResponse rest, long rowBytes, IAsyncEnumerable<ReadOnlyMemory<byte>> rows, CancellationToken gone)
     {
         await StartAsync(rest, (int)rowBytes);
         await foreach (ReadOnlyMemory<byte> piece in rows) await SendAsync(piece);
+    }
+
+    private async Task SendAfterAsync(Task start, IReadOnlyList<ReadOnlyMemory<byte>> parts)
+    {
+        await start;
+        for (int i = 0; i < parts.Count; i++) await SendAsync(parts[i]);
     }
 
     private Task StartAsync(IMessage message, int moreBytes)

@@ -238,7 +238,8 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
     private bool TryBegin(int stream, in DirectRequest request, ReadOnlySpan<byte> body, int credit)
     {
         IDirectStream? call = api.TryBegin(this, request, body, out IMessage? rpc);
-        if (rpc is not null && _output.TryAdmitRpc()) call = new DirectRpc(api, _output, AnswerShare, request.Identity, rpc, request.ClientDeadline);
+        if (rpc is not null && _output.TryAdmitRpc())
+            call = new DirectRpc(api, _output, OpenAnswer(request.Identity), request.Identity, rpc, request.ClientDeadline);
         if (call is null) return false;
         call.Stream = stream;
         _output.Add(call);

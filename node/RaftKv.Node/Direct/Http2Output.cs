@@ -180,8 +180,9 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
             call.Call == Call.EtcdKv ? BodyOf(api.AnswerGrpc(headers, call, response)) : BodyOf(headers, call, response);
         SendHeaders(call.Stream, headers.Bytes, endsStream: body.IsEmpty);
         body = body[SendBody(call, body)..];
+        long pinned = Math.Max(body.Length, call.Memory?.Bytes ?? 0);
         if (body.IsEmpty) Release(call);
-        else _unsent.Add(new Unsent(call, AwaitClient(call.Stream, call.CountedBytes > 0 ? 0 : body.Length)) { Body = Keep(body, response.Value) });
+        else _unsent.Add(new Unsent(call, AwaitClient(call.Stream, pinned)) { Body = Keep(body, response.Value) });
         _message.ReleaseIfEmpty();
     }
 
@@ -190,7 +191,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     {
         // While others wait, it takes its turn after them. Otherwise its many parts would keep the room to themselves.
         if (_unsent.Count == 0) part = part[SendBody(rpc, part.Span)..];
-        if (!part.IsEmpty) _unsent.Add(new Unsent(rpc, AwaitClient(rpc.Stream, 0)) { Body = part });
+        if (!part.IsEmpty) _unsent.Add(new Unsent(rpc, AwaitClient(rpc.Stream, rpc.ReservedBytes)) { Body = part });
         return part.IsEmpty;
     }
 
@@ -300,7 +301,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         return true;
     }
 
-    private ClientWait AwaitClient(int stream, int bytes) => connection.AwaitClient(bytes, () => Reset(stream, InternalError));
+    private ClientWait AwaitClient(int stream, long bytes) => connection.AwaitClient(bytes, () => Reset(stream, InternalError));
 
     private void Reset(int stream, byte error)
     {

@@ -5,7 +5,7 @@ namespace RaftKv.Node.Direct;
 
 /// <summary>Counts the streams of one connection that Kestrel has open. Owned by the connection's loop.</summary>
 /// <remarks>Only the frames tell: a stream outlives its request while the end of its answer waits for a window.</remarks>
-internal sealed class ServerStreams(BudgetShare share)
+internal sealed class ServerStreams(StreamShare share)
 {
     private readonly HashSet<int> _open = [];
 

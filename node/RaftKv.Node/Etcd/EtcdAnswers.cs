@@ -61,7 +61,7 @@ internal sealed class GrpcAnswers(HttpResponse response) : EtcdAnswers(response)
     {
         await StartAsync();
         Begin(rest, (int)rowBytes);
-        await foreach (ReadOnlyMemory<byte> piece in rows) await WritePieceAsync(piece, gone);
+        await foreach (ReadOnlyMemory<byte> piece in rows) await (piece.IsEmpty ? FlushAsync(gone) : WritePieceAsync(piece, gone));
     }
 
     private async ValueTask WritePieceAsync(ReadOnlyMemory<byte> piece, CancellationToken gone)

@@ -1,8 +1,10 @@
 using System.Collections.Frozen;
+using Google.Protobuf;
 using Grpc.AspNetCore.Server.Model;
 using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Node.Calls;
 
 namespace RaftKv.Node.Etcd;
 
@@ -59,16 +61,16 @@ internal sealed class EtcdMethods(
         new EtcdMethod<AuthEnableRequest, AuthEnableResponse>(Auth, "AuthEnable", "/v3/auth/enable", auth.EnableAsync),
         new EtcdMethod<AuthDisableRequest, AuthDisableResponse>(Auth, "AuthDisable", "/v3/auth/disable", auth.DisableAsync),
         new EtcdMethod<AuthenticateRequest, AuthenticateResponse>(Auth, "Authenticate", "/v3/auth/authenticate", auth.AuthenticateAsync),
-        new EtcdMethod<AuthUserListRequest, AuthUserListResponse>(Auth, "UserList", "/v3/auth/user/list", auth.UsersAsync),
-        new EtcdMethod<AuthRoleListRequest, AuthRoleListResponse>(Auth, "RoleList", "/v3/auth/role/list", auth.RolesAsync),
+        Document<AuthUserListRequest, AuthUserListResponse>(Auth, "UserList", "/v3/auth/user/list", auth.UsersAsync),
+        Document<AuthRoleListRequest, AuthRoleListResponse>(Auth, "RoleList", "/v3/auth/role/list", auth.RolesAsync),
         new EtcdMethod<AuthUserAddRequest, AuthUserAddResponse>(Auth, "UserAdd", "/v3/auth/user/add", auth.AddUserAsync),
         new EtcdMethod<AuthRoleAddRequest, AuthRoleAddResponse>(Auth, "RoleAdd", "/v3/auth/role/add", auth.AddRoleAsync),
-        new EtcdMethod<AuthUserGetRequest, AuthUserGetResponse>(Auth, "UserGet", "/v3/auth/user/get", auth.UserAsync),
+        Document<AuthUserGetRequest, AuthUserGetResponse>(Auth, "UserGet", "/v3/auth/user/get", auth.UserAsync),
         new EtcdMethod<AuthUserDeleteRequest, AuthUserDeleteResponse>(Auth, "UserDelete", "/v3/auth/user/delete", auth.DeleteUserAsync),
         new EtcdMethod<AuthUserChangePasswordRequest, AuthUserChangePasswordResponse>(Auth, "UserChangePassword", "/v3/auth/user/changepw", auth.ChangePasswordAsync),
         new EtcdMethod<AuthUserGrantRoleRequest, AuthUserGrantRoleResponse>(Auth, "UserGrantRole", "/v3/auth/user/grant", auth.GrantRoleAsync),
         new EtcdMethod<AuthUserRevokeRoleRequest, AuthUserRevokeRoleResponse>(Auth, "UserRevokeRole", "/v3/auth/user/revoke", auth.RevokeRoleAsync),
-        new EtcdMethod<AuthRoleGetRequest, AuthRoleGetResponse>(Auth, "RoleGet", "/v3/auth/role/get", auth.RoleAsync),
+        Document<AuthRoleGetRequest, AuthRoleGetResponse>(Auth, "RoleGet", "/v3/auth/role/get", auth.RoleAsync),
         new EtcdMethod<AuthRoleDeleteRequest, AuthRoleDeleteResponse>(Auth, "RoleDelete", "/v3/auth/role/delete", auth.DeleteRoleAsync),
         new EtcdMethod<AuthRoleGrantPermissionRequest, AuthRoleGrantPermissionResponse>(Auth, "RoleGrantPermission", "/v3/auth/role/grant", auth.GrantKeysAsync),
         new EtcdMethod<AuthRoleRevokePermissionRequest, AuthRoleRevokePermissionResponse>(Auth, "RoleRevokePermission", "/v3/auth/role/revoke", auth.RevokeKeysAsync),
@@ -89,4 +91,16 @@ internal sealed class EtcdMethods(
 
     /// <summary>The methods of the JSON gateway by their paths.</summary>
     public FrozenDictionary<string, EtcdMethod> ByJsonPath() => All.Where(method => method.JsonPath is not null).ToFrozenDictionary(method => method.JsonPath!, StringComparer.Ordinal);
+
+    /// <summary>Makes a method that only shows what the node knows. An answer that does not fit waits, and is built again.</summary>
+    private static EtcdMethod<TRequest, TResponse> Document<TRequest, TResponse>(
+        string service, string name, string jsonPath, Func<TRequest, EtcdCall, Task<TResponse>> show)
+        where TRequest : class, IMessage<TRequest>, new()
+        where TResponse : class, IMessage<TResponse>, new() =>
+        new(service, name, jsonPath, (request, call) => AnswerMemory.BuildAsync(call.Caller, async memory =>
+        {
+            TResponse response = await show(request, call);
+            memory.Use((long)response.CalculateSize() * call.Caller.AnswerCopies);
+            return response;
+        }));
 }

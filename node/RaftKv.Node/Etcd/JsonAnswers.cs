@@ -3,6 +3,7 @@ using System.Text;
 using Google.Protobuf;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
 using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
@@ -37,8 +38,7 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
         ArrayBufferWriter<byte> fields = new(1 + moreFields.Sum(static piece => piece.Length));
         foreach (ReadOnlyMemory<byte> piece in moreFields) fields.Write(piece.Span);
         message.MergeFrom(fields.WrittenSpan);
-        if (!Response.HasStarted)
-            return ApiResponse.WriteBytesAsync(Response.HttpContext, Encoding.UTF8.GetBytes(s_formatter.Format(message)), ContentType);
+        if (!Response.HasStarted) return ApiResponse.WriteBytesAsync(Response.HttpContext, DocumentOf(message), ContentType);
 
         // The line is formatted straight into bytes. As a string, it would take several times its size.
         using MemoryStream line = new(capacity: fields.WrittenCount / 2 * 3);
@@ -62,13 +62,12 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
             string before = $"{{ \"header\": {s_formatter.Format(rest.Header)}, \"kvs\": [ ";
             await foreach (ReadOnlyMemory<byte> piece in rows)
             {
-                foreach (KeyValue row in RangeResponse.Parser.ParseFrom(piece.Span).Kvs)
+                if (piece.IsEmpty) await FlushAsync(gone);
+                for (int at = 0; at < piece.Length; before = ", ")
                 {
-                    WriteText(before + s_formatter.Format(row));
-                    before = ", ";
+                    at += WriteFirstRow(before, piece[at..]);
+                    if (Response.BodyWriter.UnflushedBytes >= ClientFlow.PieceBytes) await FlushAsync(gone);
                 }
-
-                if (Response.BodyWriter.UnflushedBytes >= ClientFlow.PieceBytes) await FlushAsync(gone);
             }
 
             WriteText($" ], {(rest.More ? "\"more\": true, " : "")}\"count\": \"{rest.Count}\" }}");
@@ -102,6 +101,23 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
     {
         _lines.Enqueue(line);
         _lineBytes += line.Length;
+    }
+
+    /// <summary>Formats straight into bytes. As a string, a large document would take several times its size.</summary>
+    private static ReadOnlyMemory<byte> DocumentOf(IMessage message)
+    {
+        using MemoryStream bytes = new(capacity: message.CalculateSize() / 2 * 3);
+        using (StreamWriter text = new(bytes, leaveOpen: true)) s_formatter.Format(message, text);
+        return bytes.GetBuffer().AsMemory(0, (int)bytes.Length);
+    }
+
+    /// <summary>Returns the encoded size of the row.</summary>
+    private int WriteFirstRow(string before, ReadOnlyMemory<byte> rows)
+    {
+        int bytes = EtcdWire.FirstRowOf(rows).Bytes;
+        WriteText(before);
+        WriteText(s_formatter.Format(RangeResponse.Parser.ParseFrom(rows.Span[..bytes]).Kvs[0]));
+        return bytes;
     }
 
     private void WriteText(string text) => Response.BodyWriter.Write(Encoding.UTF8.GetBytes(text));

@@ -14,6 +14,9 @@ namespace RaftKv.Node.Etcd;
 /// </summary>
 internal sealed class JsonGateway(EtcdMethods methods, BodyReader bodies)
 {
+    /// <summary>An answer exists as it was read, parsed, and in base64 with the names of its fields.</summary>
+    private const byte AnswerCopies = 4;
+
     private readonly FrozenDictionary<string, EtcdMethod> _methods = methods.ByJsonPath();
 
     public async Task HandleAsync(HttpContext http, string path)
@@ -26,7 +29,7 @@ internal sealed class JsonGateway(EtcdMethods methods, BodyReader bodies)
             path = path.Replace("/kv/lease/", "/lease/", StringComparison.Ordinal).Replace("/v3beta/", "/v3/", StringComparison.Ordinal);
             if (!_methods.TryGetValue(path, out EtcdMethod? method))
                 throw new RpcException(new Status(StatusCode.NotFound, "Not Found"));
-            call = methods.Admit(call, method);
+            call = methods.Admit(call with { Caller = call.Caller with { AnswerCopies = AnswerCopies } }, method);
             await method.AnswerAsync(await bodies.ReadDocumentAsync(http.Request, call.Caller.Deadline), answers, call);
         }
         catch (Exception exception) when (StatusOf(exception, call) is { } status)

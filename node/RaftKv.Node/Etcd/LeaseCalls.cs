@@ -38,13 +38,16 @@ internal sealed class LeaseCalls(EtcdHeaders headers, Leases leases, Renewals re
         return response;
     }
 
-    public async Task<LeaseLeasesResponse> ListAsync(LeaseLeasesRequest request, EtcdCall call)
+    public Task<LeaseLeasesResponse> ListAsync(LeaseLeasesRequest request, EtcdCall call) =>
+        AnswerMemory.BuildAsync(call.Caller, memory => CollectAsync(call, memory));
+
+    private async Task<LeaseLeasesResponse> CollectAsync(EtcdCall call, AnswerMemory memory)
     {
         LeaseLeasesResponse response = new();
-        await foreach (var (some, answer) in leases.ListAsync(call.Short))
+        await foreach (var (some, answer) in leases.ListAsync(call.Short, memory))
         {
             call.Gone.ThrowIfCancellationRequested();
-            if (some.Count > 0) call.Caller.Memory!.Take(some.Count * ListedLeaseBytes);
+            memory.Use(memory.UsedBytes + (some.Count * ListedLeaseBytes));
             response.Header ??= headers.OfCluster(answer.Revision);
             response.Leases.AddRange(some.Select(lease => new LeaseStatus { ID = lease.Id }));
         }

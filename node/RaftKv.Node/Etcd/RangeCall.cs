@@ -6,16 +6,14 @@ using RaftKv.Kv;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Native;
 using RaftKv.Node.Services;
-using RaftKv.Node.Sockets;
 using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
 
 /// <summary>One attempt to answer a Range over several keys. The answer may be as large as a message of gRPC, as in etcd.</summary>
 /// <remarks>
-/// A message begins with its length, so all rows are read before the first is sent. They are kept while the node's answers take less than a
-/// fifth of their limit, because a slow client that holds a quarter is ended. The others are only measured, and are read again at the same
-/// revision while the client takes them.
+/// A message begins with its length, so all rows are read before the first is sent. The first rows are kept, unless other calls wait for
+/// memory. The others are only measured, and are read again at the same revision while the client takes them.
 /// </remarks>
 internal sealed class RangeCall(RangeReader reader, EtcdHeaders headers, RangeRequest request, IAnswerWriter answers, Caller caller)
 {
@@ -31,11 +29,15 @@ internal sealed class RangeCall(RangeReader reader, EtcdHeaders headers, RangeRe
         while (true)
         {
             using RangeReader reader = lists.Open(caller, request);
-            RangeCall range = new(reader, headers, request, answers, caller);
             try
             {
-                await (EtcdRows.IsPlain(request) ? range.AnswerPlainAsync() : range.AnswerSortedAsync());
+                await new RangeCall(reader, headers, request, answers, caller).RunAsync();
                 return;
+            }
+            catch (MemoryShortageException shortage) when (!answers.HasStarted)
+            {
+                reader.GiveBack();
+                await reader.Memory.RestartAsync(shortage.Bytes);
             }
             catch (ApiException overtaken) when (request.Revision <= 0 && RangeReader.LacksRevision(overtaken.Error) && !answers.HasStarted)
             {
@@ -53,22 +55,24 @@ internal sealed class RangeCall(RangeReader reader, EtcdHeaders headers, RangeRe
         throw new RpcException(new Status(StatusCode.ResourceExhausted, detail));
     }
 
+    private Task RunAsync() => EtcdRows.IsPlain(request) ? AnswerPlainAsync() : AnswerSortedAsync();
+
     /// <summary>The rows stay as the shard has encoded them.</summary>
     private async Task AnswerPlainAsync()
     {
-        ClientBudget budget = caller.Memory!.Share.Budget;
-        while (reader.WantsMore && (_kept.Count == 0 || budget.Used < budget.Limit / 5))
+        RequestPool pool = reader.Memory.Pool;
+        while (reader.WantsMore && (_kept.Count == 0 || (_bytes < pool.CapacityBytes / 20 && !pool.HasWaiters)))
         {
             _kept.Add((await reader.ReadAsync()).Rows);
             _bytes += _kept[^1].Length;
         }
 
-        using RangeReader measuring = reader.Fork(isAdmitted: false);
+        using RangeReader measuring = reader.Fork();
         for (; measuring.WantsMore; measuring.GiveBack()) CheckSize(_bytes += await measuring.MeasureAsync());
         RangeResponse rest = await measuring.FinishAsync();
         rest.Header = headers.Of(rest.Header);
         measuring.GiveBack();
-        if (reader.WantsMore && _bytes > DispatchedCall.SmallBytes) reader.Reserve(_bytes);
+        if (!reader.WantsMore) reader.Memory.Trim();
         if (_bytes == 0 || (!reader.WantsMore && _bytes <= ClientFlow.PieceBytes)) await answers.WriteWholeAsync(rest, _kept, caller.Gone);
         else await answers.WriteRowsAsync(rest, _bytes, PiecesAsync(), caller.Gone);
     }
@@ -79,10 +83,15 @@ internal sealed class RangeCall(RangeReader reader, EtcdHeaders headers, RangeRe
         foreach (ReadOnlyMemory<byte> rows in _kept) yield return rows;
         _kept.Clear();
         reader.GiveBack();
-        using RangeReader again = reader.Fork(isAdmitted: true);
+        reader.Memory.IsStreaming = true;
+        using RangeReader again = reader.Fork(isCounted: true);
         for (; again.WantsMore; again.GiveBack())
         {
+            // The empty piece replaces the last one in the enumerator, which would otherwise keep it during a wait for memory.
+            yield return default;
+            if (again.Memory.IsTurnOver) await again.Memory.YieldTurnAsync();
             ReadOnlyMemory<byte> rows = (await again.ReadAsync()).Rows;
+            if (!again.Memory.Pool.HasWaiters) again.Memory.Trim();
             if ((left -= rows.Length) < 0) break;
             yield return rows;
         }
@@ -92,8 +101,9 @@ internal sealed class RangeCall(RangeReader reader, EtcdHeaders headers, RangeRe
 
     private async Task AnswerSortedAsync()
     {
-        using SortedRows rows = new(request, caller.Memory!.Share);
+        SortedRows rows = new(request, reader.Memory);
         for (; reader.WantsMore; reader.GiveBack()) rows.Add((await reader.ReadAsync()).ParseRows());
+        rows.ReserveEncoding(caller.AnswerCopies);
         RangeResponse counted = await reader.FinishAsync();
         RangeResponse answer = rows.Answer(counted.Count);
         answer.Header = headers.Of(counted.Header);

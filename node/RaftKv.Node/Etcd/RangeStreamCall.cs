@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
+using RaftKv.Node.Calls;
 using RaftKv.Node.Services;
 
 namespace RaftKv.Node.Etcd;
@@ -15,33 +16,49 @@ internal sealed class RangeStreamCall(EtcdAnswers answers, EtcdCall call) : IAns
     /// <summary>As in etcd, the first message is small, so that the client can begin while the rest is on the wire.</summary>
     private const int FirstMessageKeys = 10;
 
+    /// <summary>Only deleted keys may follow a piece, so it is held back until more keys are found.</summary>
+    private ReadOnlyMemory<byte> _held;
+
+    /// <summary>This reader keeps the memory of the held piece counted.</summary>
+    private RangeReader? _holder;
+
     public bool HasStarted => answers.HasStarted;
 
     /// <summary>Sends keys in their stored order while it reads them. It disposes of the reader.</summary>
     public async Task StreamAsync(RangeReader reader, EtcdHeaders headers)
     {
-        // Only deleted keys may follow a piece, so it is held back until more keys are found. Its reader keeps its memory counted.
-        RangeReader? holder = null;
-        ReadOnlyMemory<byte> held = default;
         try
         {
             for (; reader.WantsMore; reader.GiveBack())
             {
                 call.ThrowIfStopping();
-                if ((await reader.ReadAsync()).Rows is not { IsEmpty: false } rows) continue;
-                if (held.IsEmpty) rows = await SendFirstKeysAsync(rows);
-                else await SendAsync(held);
-                holder?.Dispose();
-                (held, holder, reader) = (rows, reader, reader.Fork(isAdmitted: false));
+                reader.Memory.IsStreaming = HasStarted;
+                try
+                {
+                    bool wasHolding = !_held.IsEmpty;
+                    if (!await TryAdvanceAsync(reader)) continue;
+                    reader = reader.Fork();
+
+                    // Each turn sends at least one piece.
+                    if (!wasHolding || !reader.WantsMore || !reader.Memory.IsTurnOver) continue;
+                    DropHeld(reader);
+                    await reader.Memory.YieldTurnAsync();
+                }
+                catch (MemoryShortageException shortage)
+                {
+                    DropHeld(reader);
+                    await reader.Memory.RestartAsync(shortage.Bytes);
+                }
             }
 
+            reader.Memory.Trim();
             RangeResponse rest = await reader.FinishAsync();
             rest.Header = headers.Of(rest.Header);
-            await WriteWholeAsync(rest, [held], call.Gone);
+            await WriteWholeAsync(rest, [_held], call.Gone);
         }
         finally
         {
-            holder?.Dispose();
+            _holder?.Dispose();
             reader.Dispose();
         }
     }
@@ -62,6 +79,24 @@ internal sealed class RangeStreamCall(EtcdAnswers answers, EtcdCall call) : IAns
             rowBytes -= piece.Length;
             if (!piece.IsEmpty) await WriteWholeAsync(rowBytes == 0 ? rest : new RangeResponse(), [piece], gone);
         }
+    }
+
+    /// <summary>Reads a piece. If it has keys, it sends the held piece and holds this one instead.</summary>
+    private async Task<bool> TryAdvanceAsync(RangeReader reader)
+    {
+        if ((await reader.ReadAsync()).Rows is not { IsEmpty: false } rows) return false;
+        if (!_held.IsEmpty) await SendAsync(_held);
+        else if (!HasStarted) rows = await SendFirstKeysAsync(rows);
+        _holder?.Dispose();
+        (_held, _holder) = (rows, reader);
+        return true;
+    }
+
+    private void DropHeld(RangeReader reader)
+    {
+        reader.Unread(_held);
+        _holder?.Dispose();
+        (_held, _holder) = (default, null);
     }
 
     /// <summary>Returns the rows that are left. It sends nothing unless some are left.</summary>

@@ -1,30 +1,27 @@
 using Grpc.Core;
+using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
-using RaftKv.Node.Sockets;
+using RaftKv.Node.Calls;
 
 namespace RaftKv.Node.Etcd;
 
 /// <summary>The rows of a Range that sorts or filters. They must all be in memory, but for those that its limit rules out.</summary>
-/// <remarks>
-/// They count in the connection's share, and further pieces are refused when that is used up. But one range at a time may grow to the size
-/// of a message, or to a quarter of the heap. Only a third of the node's limit counts for it then, so that other reads go on.
-/// </remarks>
-internal sealed class SortedRows(RangeRequest request, BudgetShare share) : IDisposable
+internal sealed class SortedRows(RangeRequest request, AnswerMemory memory)
 {
     /// <summary>The objects of a parsed row.</summary>
     private const int RowOverheadBytes = 160;
 
-    /// <summary>The range that may exceed its share. A process is one node.</summary>
-    private static SortedRows? s_oversized;
+    /// <summary>The rows leave this much of the largest reservation for the piece that is being read.</summary>
+    private const int PieceBytes = 4 * Limits.Mebi;
 
     private List<KeyValue> _rows = [];
     private long _bytes;
-    private long _taken;
 
     /// <summary>The next rows in the order of their keys.</summary>
     public void Add(IList<KeyValue> rows)
     {
+        long before = _bytes;
         foreach (KeyValue row in rows.Where(row => EtcdRows.Passes(request, (ulong)row.CreateRevision, (ulong)row.ModRevision)))
         {
             _rows.Add(row);
@@ -33,32 +30,25 @@ internal sealed class SortedRows(RangeRequest request, BudgetShare share) : IDis
 
         if (request.Limit > 0 && _rows.Count / 2 > request.Limit) KeepFirst(request.Limit + 1);
         RangeCall.CheckSize(_bytes - (long)_rows.Count * RowOverheadBytes);
-        long most = share.Budget.Limit / 3;
-        if (_bytes > most)
-        {
-            CheckHeap();
-            Interlocked.CompareExchange(ref s_oversized, this, null);
-        }
+        CheckLimit();
+        memory.Use(memory.UsedBytes + _bytes - before);
+    }
 
-        long counted = s_oversized == this ? Math.Min(_bytes, most) : _bytes;
-        share.Take(counted - _taken);
-        _taken = counted;
+    /// <summary>Call this after the last piece. The rows are sent one by one, so only the largest needs room for its copies.</summary>
+    public void ReserveEncoding(int copies)
+    {
+        if (_rows.Count > 0) memory.Use(_bytes + (_rows.Max(SizeOf) * copies));
+        memory.Trim();
     }
 
     /// <param name="count">Of all keys in the range.</param>
     public RangeResponse Answer(long count) => EtcdRows.Answer(request, _rows, count);
 
-    public void Dispose()
-    {
-        share.GiveBack(_taken);
-        Interlocked.CompareExchange(ref s_oversized, null, this);
-    }
-
     private static long SizeOf(KeyValue row) => row.CalculateSize() + RowOverheadBytes;
 
-    private void CheckHeap()
+    private void CheckLimit()
     {
-        long limit = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 4;
+        long limit = memory.MaxBytes - PieceBytes;
         if (_bytes <= limit) return;
         string detail = $"a range that sorts or filters may keep {limit} bytes in this node's memory, and this one keeps {_bytes} or more: give it a limit";
         throw new RpcException(new Status(StatusCode.ResourceExhausted, detail));

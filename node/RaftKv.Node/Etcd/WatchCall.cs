@@ -6,7 +6,6 @@ using RaftKv.Kv;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Services;
-using RaftKv.Node.Sockets;
 using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
@@ -78,10 +77,8 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
     private async Task SendAsync(CancellationToken end)
     {
         _grace = end.Register(() => _writing.CancelAfter(s_writeGrace));
-        BudgetShare share = call.Http.AnswerShare();
         while (await _subscription.WaitAsync(end))
         {
-            await share.WhenAvailableAsync(end);
             await InTurnAsync(null, end);
         }
     }

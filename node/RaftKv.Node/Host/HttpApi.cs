@@ -30,6 +30,7 @@ internal sealed partial class HttpApi(
 {
     private static readonly TimeSpan LongestDrain = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Quiet = TimeSpan.FromMilliseconds(100);
+    private readonly Documents _documents = new();
     private volatile bool _isDraining;
     private volatile bool _isStopping;
     private long _drained;
@@ -89,7 +90,8 @@ internal sealed partial class HttpApi(
             bool isPreflight = origins.Admit(http, route);
             if (_isStopping && !call.IsProbe()) throw new ApiException(ErrorCode.ShuttingDown, $"node {nodeName} is stopping");
             if (connection.Origin is { IsRefusedAsPlain: true }) throw new ApiException(ErrorCode.BadArgument, Origin.PlainClientRefusal);
-            if (!isPreflight && await authentication.TryAdmitAsync(http, target.Path, call)) await AnswerAsync(http, target, route, call);
+            if (!isPreflight && await authentication.TryAdmitAsync(http, target.Path, call))
+                await (Documents.IsShown(http, call) ? ShowAsync(http, target, route, call) : AnswerAsync(http, target, route, call));
             await http.FlushRestAsync();
             if (!isStream) await BodyReader.DiscardRestAsync(http.Request, isUrgent: false);
         }
@@ -136,6 +138,9 @@ internal sealed partial class HttpApi(
         if (HttpProtocol.IsHttp2(http.Request.Protocol)) http.Features.GetRequiredFeature<IConnectionLifetimeNotificationFeature>().RequestClose();
         else http.Response.Headers.Connection = "close";
     }
+
+    private ValueTask ShowAsync(HttpContext http, RequestTarget target, Route? route, Call call) =>
+        _documents.ShowAsync(http, call, () => AnswerAsync(http, target, route, call));
 
 #pragma warning disable CS8524 // Without a default arm a case that is missing does not compile (CS8509). This warning is about numbers outside the enum.
     private ValueTask AnswerAsync(HttpContext http, RequestTarget target, Route? route, Call call)

@@ -84,7 +84,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _metrics.Watch(_host, node.Log, node.LogDisk, _pumpTelemetry, _rocks, _space, gate);
 
         _services = new NodeServices(start, _peers, _host, _control, _space, _metrics, _exporters, _clock, _stopping.Token);
-        ClientBudgets clients = new(_services.Limits, _resources) { Pool = router.Pool };
+        ClientBudgets clients = new(_resources, router.Pool);
         RegisterServiceMetrics(start, clients);
         MemoryMeter memory = new(
             _resources.Memory, _host, router, _peers.Links, _rocks, _pumpTelemetry, gate, clients, () => _services.Watches.Count);

@@ -24,7 +24,7 @@ internal sealed class BatchEndpoint(Keys keys, BodyReader bodies, Limits limits)
         body.Json.WriteStartArray("results");
         for (int i = 0; i < items.Length; i++)
         {
-            body.Result(items[i], results[i], i);
+            await body.ResultAsync(items[i], results[i], i);
             await body.YieldAsync();
         }
 

@@ -56,16 +56,17 @@ internal sealed class JsonBody : IDisposable
     /// </remarks>
     public void Bytes(string name, ReadOnlySpan<byte> bytes)
     {
-        bool isText = Utf8.IsValid(bytes);
-        _json.WritePropertyName(isText ? name : name + "Base64");
-        do
-        {
-            int length = Math.Min(bytes.Length, SegmentBytes);
-            if (isText) _json.WriteStringValueSegment(bytes[..length], isFinalSegment: length == bytes.Length);
-            else _json.WriteBase64StringSegment(bytes[..length], isFinalSegment: length == bytes.Length);
-            bytes = bytes[length..];
-        }
+        bool isText = BeginBytes(name, bytes);
+        do bytes = bytes[Segment(bytes, isText)..];
         while (!bytes.IsEmpty);
+    }
+
+    /// <summary>Writes like <see cref="Bytes"/>, but waits for the client between segments. As JSON, a value can grow sixfold.</summary>
+    public async ValueTask BytesAsync(string name, ReadOnlyMemory<byte> bytes)
+    {
+        bool isText = BeginBytes(name, bytes.Span);
+        while (!(bytes = bytes[Segment(bytes.Span, isText)..]).IsEmpty)
+            if (_http.Response.BodyWriter.UnflushedBytes >= ClientFlow.PieceBytes / 2) await FlushAsync();
     }
 
     /// <summary>The position of a result. Every item of every answer has the same members for it.</summary>
@@ -81,7 +82,7 @@ internal sealed class JsonBody : IDisposable
     }
 
     /// <summary>The result of one put, get or delete, with what the call on one key would have answered.</summary>
-    public void Result(in KvRequest asked, KvResponse result, int item)
+    public async ValueTask ResultAsync(KvRequest asked, KvResponse result, int item)
     {
         bool isAbsent = asked.Operation == KvOperation.Get && result.Error is null && !result.Existed;
         ErrorCode? error = isAbsent ? ErrorCode.KeyNotFound : result.Error;
@@ -94,7 +95,7 @@ internal sealed class JsonBody : IDisposable
             if (result.Index.Value != 0) _json.WriteNumber("revision", result.Revision);
             Error(error, isAbsent ? "the key has no value" : result.Detail, ApiResponse.ExceededBy(asked, result));
         }
-        else if (asked.Operation == KvOperation.Get) Found(result);
+        else if (asked.Operation == KvOperation.Get) await FoundAsync(result);
         else Written(asked.Operation, result, result.Revision);
         if (result.IsReplay) _json.WriteBoolean("replayed", true);
         _json.WriteEndObject();
@@ -105,7 +106,7 @@ internal sealed class JsonBody : IDisposable
     /// </summary>
     /// <param name="revision">The transaction's revision, or the shard's newest one if it changed nothing. A delete of nothing shows it
     /// too.</param>
-    public void Step(in KvRequest asked, KvResponse result, int item, ulong revision)
+    public async ValueTask StepAsync(KvRequest asked, KvResponse result, int item, ulong revision)
     {
         _json.WriteStartObject();
         Asked(asked);
@@ -129,7 +130,7 @@ internal sealed class JsonBody : IDisposable
             }
             else
             {
-                Found(result);
+                await FoundAsync(result);
             }
         }
 
@@ -137,12 +138,12 @@ internal sealed class JsonBody : IDisposable
     }
 
     /// <summary>Writes one key of a list.</summary>
-    public void Row(KvListItem listed, bool keysOnly)
+    public async ValueTask RowAsync(KvListItem listed, bool keysOnly)
     {
         KvRow row = listed.Row;
         _json.WriteStartObject();
         Bytes("key", row.Key.Span);
-        if (!keysOnly) Bytes("value", row.Value.Span);
+        if (!keysOnly) await BytesAsync("value", row.Value);
         Position(listed.At, 0);
         Version(row.Revision, row.Created, row.Version, row.TtlMillis, row.Lease);
         _json.WriteEndObject();
@@ -163,6 +164,23 @@ internal sealed class JsonBody : IDisposable
         _json.Reset();
     }
 
+    /// <summary>Returns whether the bytes are text.</summary>
+    private bool BeginBytes(string name, ReadOnlySpan<byte> bytes)
+    {
+        bool isText = Utf8.IsValid(bytes);
+        _json.WritePropertyName(isText ? name : name + "Base64");
+        return isText;
+    }
+
+    /// <summary>Returns how many bytes it has written.</summary>
+    private int Segment(ReadOnlySpan<byte> rest, bool isText)
+    {
+        int length = Math.Min(rest.Length, SegmentBytes);
+        if (isText) _json.WriteStringValueSegment(rest[..length], isFinalSegment: length == rest.Length);
+        else _json.WriteBase64StringSegment(rest[..length], isFinalSegment: length == rest.Length);
+        return length;
+    }
+
     private void Asked(in KvRequest asked)
     {
         _json.WriteString("op", asked.Operation switch
@@ -175,9 +193,9 @@ internal sealed class JsonBody : IDisposable
         Bytes("key", asked.Key.Span);
     }
 
-    private void Found(KvResponse found)
+    private async ValueTask FoundAsync(KvResponse found)
     {
-        Bytes("value", found.Value.Span);
+        await BytesAsync("value", found.Value);
         Version(found.Revision, found.Created, found.Version, found.TtlMillis, found.Lease);
     }
 

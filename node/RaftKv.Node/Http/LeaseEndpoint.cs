@@ -88,8 +88,10 @@ internal sealed class LeaseEndpoint(Leases leases, Renewals renewals, BodyReader
     public async Task ListAsync(HttpContext http)
     {
         Caller caller = http.Caller(limits).WithoutExpiry;
-        await using var pages = leases.ListAsync(caller).GetAsyncEnumerator();
+        AnswerMemory memory = new(caller);
+        await using var pages = leases.ListAsync(caller, memory).GetAsyncEnumerator();
         bool hasMore = await pages.MoveNextAsync();
+        memory.IsStreaming = true;
         using JsonBody body = new(http, "application/json");
         body.Json.WriteStartObject();
         body.Json.WriteStartArray("leases");

@@ -26,7 +26,7 @@ internal sealed class ListEndpoint(Lists lists, KvAnswers answers, ClusterIdenti
         cluster.Exchange(http, asked.Revision ?? 0);
         if (http.Request.Method == HttpMethods.Head) asked = asked with { Limit = 1 }; // Only the head is sent, and one key is enough to know it.
         if (asked.Revision is { } revision) asked = asked with { Query = await lists.PinAsync(http.Caller(limits), asked.Query, revision) };
-        using ListReader list = lists.Open(http.Caller(limits), asked.Query, isPage: !asked.Query.CountOnly && !isStream);
+        ListReader list = lists.Open(http.Caller(limits), asked.Query, isPage: !asked.Query.CountOnly && !isStream);
         http.Response.Headers["RaftKv-Consistency"] = asked.Query.IsStale ? "stale" : "linearizable";
         await (asked.Query.CountOnly ? CountAsync(http, list, asked, isStream) : isStream ? StreamAsync(http, list, asked) : PageAsync(http, list, asked));
     }
@@ -40,48 +40,46 @@ internal sealed class ListEndpoint(Lists lists, KvAnswers answers, ClusterIdenti
         body.Json.WriteNumber("count", count);
         WriteRevision(body, asked);
         body.Json.WriteEndObject();
-        await list.AwaitClientAsync(body.FlushAsync(), 0);
+        await body.FlushAsync();
     }
 
     private async Task PageAsync(HttpContext http, ListReader list, ListParameters asked)
     {
-        var (items, bytes, cursor) = await list.PageAsync(asked.Limit);
+        var (items, cursor) = await list.PageAsync(asked.Limit);
         ThrowIfFailed(http, list.Failure);
         using JsonBody body = new(http, "application/json");
         body.Json.WriteStartObject();
         body.Json.WriteStartArray("items");
         foreach (KvListItem item in items)
         {
-            body.Row(item, asked.Query.KeysOnly);
-            await list.AwaitClientAsync(body.YieldAsync(), bytes);
+            await body.RowAsync(item, asked.Query.KeysOnly);
+            await body.YieldAsync();
         }
 
         body.Json.WriteEndArray();
         WriteEnd(body, items.Count, cursor);
         WriteRevision(body, asked);
         body.Json.WriteEndObject();
-        await list.AwaitClientAsync(body.FlushAsync(), bytes);
+        await body.FlushAsync();
     }
 
     private async Task StreamAsync(HttpContext http, ListReader list, ListParameters asked)
     {
-        KvListItem? next = await list.NextAsync(asked.Limit);
+        bool hasNext = await list.MoveNextAsync(asked.Limit);
         ThrowIfFailed(http, list.Failure);
         using JsonBody body = new(http, Negotiation.StreamType);
         long count = 0;
-        ReadOnlyMemory<byte> last = default;
-        for (; next is { } item && count < asked.Limit; next = await list.NextAsync(asked.Limit - count))
+        for (; hasNext && count < asked.Limit; hasNext = await list.MoveNextAsync(asked.Limit - count))
         {
-            body.Row(item, asked.Query.KeysOnly);
+            await body.RowAsync(list.Current, asked.Query.KeysOnly);
             body.EndLine();
             count++;
-            last = item.Row.Key;
-            await list.AwaitClientAsync(body.YieldAsync(), ListReader.MaxWaitingBytes);
+            await body.YieldAsync();
         }
 
         body.Json.WriteStartObject();
-        bool hasMore = next is not null || list.Failure is not null;
-        WriteEnd(body, count, hasMore ? last : default(ReadOnlyMemory<byte>?));
+        bool hasMore = hasNext || list.Failure is not null;
+        WriteEnd(body, count, hasMore ? list.PreviousKey : default(ReadOnlyMemory<byte>?));
         WriteRevision(body, asked);
         if (list.Failure is { } failure)
         {
@@ -91,7 +89,7 @@ internal sealed class ListEndpoint(Lists lists, KvAnswers answers, ClusterIdenti
 
         body.Json.WriteEndObject();
         body.EndLine();
-        await list.AwaitClientAsync(body.FlushAsync(), ListReader.MaxWaitingBytes);
+        await body.FlushAsync();
     }
 
     /// <param name="cursor">A key, so it stays valid whatever happens to shards and keys. Null if there is nothing more.</param>

@@ -29,7 +29,7 @@ internal sealed class TxnEndpoint(Transactions transactions, BodyReader bodies, 
         body.Json.WriteStartArray("results");
         for (int i = 0; i < answer.Items.Length; i++)
         {
-            body.Step((answer.Succeeded ? txn.Then : txn.Else)[i], answer.Items[i], i, answer.Revision);
+            await body.StepAsync((answer.Succeeded ? txn.Then : txn.Else)[i], answer.Items[i], i, answer.Revision);
             await body.YieldAsync();
         }
 

@@ -47,7 +47,6 @@ internal sealed class WatchEndpoint(Watches watches, ClusterIdentity cluster, Li
 
                 // A note that is taken counts as sent when the node stops, so all waiting comes before that.
                 await subscription.WaitAsync(end.Token);
-                await stream.Share.WhenAvailableAsync(end.Token);
                 await subscription.AwaitSentAsync(http, SendNotesAsync());
             }
         }

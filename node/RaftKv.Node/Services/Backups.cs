@@ -14,6 +14,9 @@ internal sealed class Backups(
     ulong clusterId, RequestDispatcher dispatcher, Access access, ControllerClient controller, LiveMap map, LastBackup last,
     BackupDestinations destinations, TimeProvider time)
 {
+    /// <summary>A page exists as it was read, as records, and encoded.</summary>
+    private const byte PageCopies = 3;
+
     /// <summary>Returns the source of a backup that this node takes for a caller. Each read gets the caller's timeout.</summary>
     public IBackupSource SourceFor(Caller caller) => new RetryingBackupSource(new Source(this, caller), TimeSpan.FromMilliseconds(100));
 
@@ -60,14 +63,18 @@ internal sealed class Backups(
         // The answer would have a position from after the reopening, and settings that do not tell of it.
         ClusterState state = controller.State;
         if (state.IsReopening) throw new ApiException(ErrorCode.NoLeader, Router.NotReopened);
-        using AnswerMemory? memory = caller.Memory is { } shared ? new AnswerMemory(shared.Share) : null;
-        Caller reader = caller with { Memory = memory };
-        BackupAnswers answers = new(clusterId, map, state, access.State, (request, hash) =>
-            dispatcher.Begin(reader, request.Encode(), request.Operation, hash).Completion.AsTask())
+        Caller reader = caller with { AnswerCopies = PageCopies };
+        BackupPage page = await AnswerMemory.BuildAsync(caller, async memory =>
         {
-            Time = time.GetUtcNow(),
-        };
-        BackupPage page = await answers.AnswerAsync(asked);
+            BackupAnswers answers = new(clusterId, map, state, access.State, (request, hash) =>
+                memory.ReadAsync(paid => dispatcher.BeginPart(reader, request.Encode(), request.Operation, hash, paid)).AsTask())
+            {
+                Time = time.GetUtcNow(),
+            };
+            BackupPage built = await answers.AnswerAsync(asked);
+            memory.Use((long)built.Records.Length * PageCopies);
+            return built;
+        });
         if (asked.Topic == BackupTopic.Saved) return page with { Number = Record(asked) ? 1UL : 0 };
         return asked.Topic == BackupTopic.Size ? page with { Number = await SizeAsync(caller) } : page;
     }
@@ -95,7 +102,10 @@ internal sealed class Backups(
         public async Task<BackupPage> AskAsync(BackupQuestion question)
         {
             caller.Gone.ThrowIfCancellationRequested();
-            BackupPage page = await backups.AnswerAsync(caller, question);
+
+            // A snapshot may ask several questions at once. The copies need no reservation, because a node makes one snapshot at a time.
+            using MemoryReservation memory = caller.Memory!.Pool.Open(MemoryUse.Answers, caller.Memory.Owner);
+            BackupPage page = await backups.AnswerAsync(caller with { Memory = memory }, question);
             BackupPage copy = page with { Records = page.Records.ToArray(), Piece = default };
             page.ReturnPiece();
             return copy;

@@ -34,13 +34,49 @@ internal sealed class Keys(RequestDispatcher dispatcher, Access access, LiveMap 
     {
         ulong user = access.Check(caller, AccessAction.Use, Footprint.Of(items) with { Fence = fence });
         KvBatchPlan plan = new(items, idempotencyKey, windowMillis, map, dispatcher.Limits.MaxBatchBytes, fence, user);
+        AnswerMemory memory = new(caller);
         for (IReadOnlyList<KvBatchPart> parts = plan.TakeParts(); parts.Count > 0; parts = plan.TakeParts())
         {
-            PendingCall[] calls = [.. parts.Select(part => dispatcher.Begin(caller, part.Request, part.Operation, part.Hash))];
-            for (int i = 0; i < parts.Count; i++) plan.OnAnswer(parts[i], await calls[i].Completion);
+            KvBatchPart[] writes = [.. parts.Where(static part => part.Operation != KvOperation.GetMany)];
+            Caller writer = caller with { Memory = null };
+            PendingCall[] calls = [.. writes.Select(part => dispatcher.Begin(writer, part.Request, part.Operation, part.Hash))];
+            long neededBytes = await GetAsync(caller, plan, [.. parts.Except(writes)], memory);
+            for (int i = 0; i < writes.Length; i++) plan.OnAnswer(writes[i], await calls[i].Completion);
+            if (neededBytes > 0) await RestartGetsAsync(plan, memory, neededBytes);
         }
 
+        memory.Trim();
         return [.. items.Zip(plan.Results, Placed)];
+    }
+
+    /// <summary>Returns the bytes that the batch needs if the values did not fit, and otherwise zero.</summary>
+    private async ValueTask<long> GetAsync(Caller caller, KvBatchPlan plan, KvBatchPart[] gets, AnswerMemory memory)
+    {
+        try
+        {
+            KvResponse[] answers = await memory.ReadAllAsync(
+                gets, (part, paid) => dispatcher.BeginPart(caller, part.Request, part.Operation, part.Hash, paid));
+            for (int i = 0; i < gets.Length; i++) plan.OnAnswer(gets[i], answers[i]);
+            return 0;
+        }
+        catch (MemoryShortageException shortage)
+        {
+            return shortage.Bytes;
+        }
+    }
+
+    private async ValueTask RestartGetsAsync(KvBatchPlan plan, AnswerMemory memory, long neededBytes)
+    {
+        plan.RestartGets();
+        try
+        {
+            await memory.RestartAsync(neededBytes);
+        }
+        catch (ApiException refusal)
+        {
+            // An error of the whole batch would say that its writes were not applied.
+            plan.FailGets(KvResponse.Fail(refusal.Error, refusal.Message, dispatcher.NodeName));
+        }
     }
 
     /// <summary>An item that no shard served is shown with the shard that the map names for its key.</summary>

@@ -15,6 +15,9 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
 
     private const int RevokesAtOnce = 64;
 
+    /// <summary>Leases and their keys are small, so decoding and encoding them takes several times their size.</summary>
+    private const byte AnswerCopies = 4;
+
     /// <param name="id">0: the node makes one.</param>
     /// <param name="tagHash">Of the tag that the lease's keys will have.</param>
     public async Task<(long Id, long TtlSeconds, KvResponse Answer)> GrantAsync(Caller caller, long id, ulong? tagHash, long ttlSeconds)
@@ -57,11 +60,11 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
     }
 
     /// <summary>Lists the caller's leases of all shards, some thousands at a time. The list is no snapshot.</summary>
-    public async IAsyncEnumerable<(IReadOnlyList<LeaseState> Leases, KvResponse Answer)> ListAsync(Caller caller)
+    public async IAsyncEnumerable<(IReadOnlyList<LeaseState> Leases, KvResponse Answer)> ListAsync(Caller caller, AnswerMemory memory)
     {
         access.Check(caller, AccessAction.ReadLease);
         ulong? own = SeesAll(caller) ? null : caller.Identity.Grants!.User.Id;
-        await foreach (var (page, answer) in PagesAsync(caller, wantsHomes: false))
+        await foreach (var (page, answer) in PagesAsync(caller, memory, wantsHomes: false))
         {
             IReadOnlyList<LeaseState> leases = own is null ? page.Leases : [.. page.Leases.Where(lease => lease.Owner == own)];
             caller.Identity.Usage?.OnServed(bytes: 0, leases.Count);
@@ -101,7 +104,7 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
         long revoked = 0;
         try
         {
-            await foreach (var (page, _) in PagesAsync(caller.WithoutExpiry, wantsHomes: true))
+            await foreach (var (page, _) in PagesAsync(caller.WithoutExpiry, new AnswerMemory(caller), wantsHomes: true))
             {
                 var owned = page.Leases.Zip(page.Homes).Where(lease => lease.First.Owner == owner);
                 foreach (LeaseName[] some in owned.Select(static lease => new LeaseName(lease.First.Id, lease.Second)).Chunk(RevokesAtOnce))
@@ -131,18 +134,25 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
         }
     }
 
-    /// <summary>Each page counts against the caller's share of the node's memory until the next one is read.</summary>
-    private async IAsyncEnumerable<(LeaseAnswer Page, KvResponse Answer)> PagesAsync(Caller caller, bool wantsHomes)
+    /// <summary>
+    /// Each page counts in the memory until the next one is read. An empty page follows it, because the enumerators would otherwise keep
+    /// the full one during a wait for memory.
+    /// </summary>
+    private async IAsyncEnumerable<(LeaseAnswer Page, KvResponse Answer)> PagesAsync(Caller caller, AnswerMemory memory, bool wantsHomes)
     {
         for (Stack<(HashRange Hashes, long After)> left = new([(HashRange.Full, 0)]); left.TryPop(out var next);)
         {
-            using AnswerMemory memory = new(caller.Memory!.Share);
+            if (memory is { UsedBytes: 0, IsTurnOver: true }) await memory.YieldTurnAsync();
 
             // After a merge the shard also has leases that were listed already. Their homes tell which.
             bool hasMerged = !next.Hashes.Contains(shards.Map.ByHash(next.Hashes.Start).Range);
             LeaseRequest list = new([new LeaseName(next.After, next.Hashes.Start)]) { WantsHomes = wantsHomes || hasMerged };
-            Caller reader = Caller.OfNode(caller.Deadline) with { Memory = memory };
-            KvResponse answer = await dispatcher.AskAsync(reader, list.As(KvOperation.ListLeases), next.Hashes.Start);
+            byte[] request = list.As(KvOperation.ListLeases).Encode();
+            long usedBefore = memory.UsedBytes;
+            KvResponse answer = ApiException.ThrowIfFailed(await memory.ReadAsync(paid => dispatcher.BeginPart(
+                Caller.OfNode(caller.Deadline) with { Memory = caller.Memory, AnswerCopies = AnswerCopies },
+                request, KvOperation.ListLeases, next.Hashes.Start, paid)));
+            long pageBytes = memory.UsedBytes - usedBefore;
 
             // Only the map says for which hashes the shard has answered. What a split has taken from it is listed from the same id on.
             ShardDescription shard = shards.Map.ByHash(next.Hashes.Start);
@@ -150,6 +160,7 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
                 throw new ApiException(ErrorCode.WrongShard, $"shard {shard.Id} was split or merged meanwhile");
             if (answer.Epoch.Version < shard.Epoch.Version || hasMerged == next.Hashes.Contains(shard.Range))
             {
+                memory.Drop(pageBytes);
                 left.Push(next);
                 continue;
             }
@@ -158,13 +169,18 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
             if (shard.Range.Last < next.Hashes.Last) left.Push((new HashRange(shard.Range.End, next.Hashes.End), next.After));
             if (page.Leases.Count == LeaseRequest.MaxLeases) left.Push((shard.Range.Intersect(next.Hashes)!.Value, page.Leases[^1].Id));
             yield return (hasMerged ? page.Within(next.Hashes) : page, answer);
+            yield return (new LeaseAnswer([], []), answer with { Value = default });
+            memory.Drop(pageBytes);
         }
     }
 
     private static bool SeesAll(in Caller caller) => caller.Identity.Grants is null or Grants { MayBackUp: true };
 
-    private ValueTask<KvResponse> AskAsync(in Caller caller, LeaseName lease, bool wantsKeys) =>
-        dispatcher.Begin(caller, new LeaseRequest([lease], WantsKeys: wantsKeys).As(KvOperation.ReadLease).Encode(), KvOperation.ReadLease, lease.Home).Completion;
+    private ValueTask<KvResponse> AskAsync(in Caller caller, LeaseName lease, bool wantsKeys)
+    {
+        KvRequest read = new LeaseRequest([lease], WantsKeys: wantsKeys).As(KvOperation.ReadLease);
+        return dispatcher.Begin(caller with { AnswerCopies = AnswerCopies }, read.Encode(), read.Operation, lease.Home).Completion;
+    }
 
     /// <summary>The refusal names no key, because the user may not know them.</summary>
     private void DemandKeys(in Caller caller, ulong user, KvResponse read, KeyUse use)

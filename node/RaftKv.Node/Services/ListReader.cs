@@ -2,118 +2,189 @@ using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Native;
-using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Services;
 
-/// <summary>Asks the shards for what the plan of one list needs. It counts as a working list until it is disposed of.</summary>
-internal sealed class ListReader(RequestDispatcher dispatcher, KvListPlan plan, Caller caller, Func<int, int> countWorking) : IDisposable
+/// <summary>Asks the shards for what the plan of one list needs.</summary>
+/// <remarks>When memory is short, a page starts again. A stream drops only the keys that it has read ahead.</remarks>
+internal sealed class ListReader(RequestDispatcher dispatcher, Func<KvListPlan> newPlan, Caller caller)
 {
     public const long MaxWaitingBytes = 4 * Limits.Mebi;
 
+    private readonly AnswerMemory _memory = new(caller);
+    private KvListPlan _plan = newPlan();
     private long _hurriesAt = long.MaxValue;
 
     /// <summary>The answer that has ended the list early, if one has.</summary>
-    public KvResponse? Failure => plan.Failure;
+    public KvResponse? Failure => _plan.Failure;
+
+    /// <summary>The caller must not keep this item during <see cref="MoveNextAsync"/>, because it refers to a whole chunk.</summary>
+    public KvListItem Current { get; private set; }
+
+    /// <summary>The key that was <see cref="Current"/> when <see cref="MoveNextAsync"/> was last called.</summary>
+    public ReadOnlyMemory<byte> PreviousKey { get; private set; }
+
+    private bool IsPage => _hurriesAt != long.MaxValue;
 
     public async Task<ulong> CountAsync()
     {
-        while (await AskAsync(long.MaxValue)) caller.Gone.ThrowIfCancellationRequested();
-        caller.Identity.Usage?.OnServed(bytes: 0, (long)plan.Count);
-        return (ulong)plan.Count;
+        await MoveNextAsync(wanted: 0);
+        caller.Identity.Usage?.OnServed(bytes: 0, (long)_plan.Count);
+        return _plan.Count;
     }
 
     /// <summary>When half of the timeout is over, or too many deleted keys are in the way, the page ends with the keys that it has.</summary>
     /// <returns>The cursor is the last key, or a later one up to which everything was looked at. Null if there is nothing more.</returns>
-    public async Task<(List<KvListItem> Items, long Bytes, ReadOnlyMemory<byte>? Cursor)> PageAsync(long limit)
+    public async Task<(List<KvListItem> Items, ReadOnlyMemory<byte>? Cursor)> PageAsync(long limit)
     {
         _hurriesAt = BootClock.DeadlineIn(caller.TimeoutMillis / 2);
+        while (true)
+        {
+            try
+            {
+                return await FillPageAsync(limit);
+            }
+            catch (MemoryShortageException shortage)
+            {
+                (_plan, Current) = (newPlan(), default);
+                await _memory.RestartAsync(shortage.Bytes);
+            }
+        }
+    }
+
+    /// <summary>Moves a stream to its next key. Returns false at the end, or after a <see cref="Failure"/>.</summary>
+    public async ValueTask<bool> MoveNextAsync(long wanted)
+    {
+        (PreviousKey, Current) = (Current.Row.Key, default);
+        _memory.IsStreaming = !PreviousKey.IsEmpty;
+        while (true)
+        {
+            try
+            {
+                if (!await ReadNextAsync(wanted)) return false;
+                caller.Identity.Usage?.OnServed(Current.Row.Key.Length + Current.Row.Value.Length, listedKeys: 1);
+                return true;
+            }
+            catch (MemoryShortageException shortage)
+            {
+                if (!await TryWaitAsync(shortage.Bytes)) return false;
+            }
+        }
+    }
+
+    private async Task<(List<KvListItem>, ReadOnlyMemory<byte>?)> FillPageAsync(long limit)
+    {
         List<KvListItem> items = [];
         long bytes = 0;
         ReadOnlyMemory<byte>? cursor = null;
-        while (cursor is null && await NextAsync(limit - items.Count) is { } item)
+        while (cursor is null && await ReadNextAsync(limit - items.Count))
         {
-            bytes += item.Row.Key.Length + item.Row.Value.Length;
+            bytes += Current.Row.Key.Length + Current.Row.Value.Length;
             if (items.Count == limit || (bytes > dispatcher.Limits.MaxListBytes && items.Count > 0)) cursor = items[^1].Row.Key;
-            else items.Add(item);
+            else items.Add(Current);
         }
 
-        if (plan.EndsEarly && plan.Failure is null) cursor ??= plan.Position;
-        return (items, bytes, cursor);
+        caller.Identity.Usage?.OnServed(bytes, items.Count + (cursor is null ? 0 : 1));
+        if (_plan.EndsEarly && Failure is null) cursor ??= _plan.Position;
+        _memory.Trim();
+        return (items, cursor);
     }
 
-    /// <summary>The next key with its value. Null at the end, or after a <see cref="Failure"/>.</summary>
-    public async ValueTask<KvListItem?> NextAsync(long wanted)
+    /// <summary>After a shortage, <see cref="Current"/> may still lack its value. The next call then goes on with that key.</summary>
+    private async ValueTask<bool> ReadNextAsync(long wanted)
     {
-        KvListItem item;
-        while (!plan.TryTake(out item))
-            if (!await AskAsync(Math.Max(0, wanted) + 1)) return null;
-        caller.Identity.Usage?.OnServed(item.Row.Key.Length + item.Row.Value.Length, listedKeys: 1);
-        if (!item.Row.IsValueLeftOut) return item;
-        if (plan.IsStale) return await ListAloneAsync(item) ?? await NextAsync(wanted);
+        while (Failure is null)
+        {
+            if (!Current.Row.IsValueLeftOut && TryTake() && !Current.Row.IsValueLeftOut) return true;
+            caller.Gone.ThrowIfCancellationRequested();
+            if (BootClock.NowMicros >= _hurriesAt) _plan.HurryUp();
+            if (!IsPage) _memory.Use(_plan.HeldBytes);
+            if (!IsPage && _memory.IsTurnOver && !await TryWaitAsync(neededBytes: null)) break;
+            if (Current.Row.IsValueLeftOut)
+            {
+                if (await (_plan.IsStale ? TryListAloneAsync() : TryGetValueAsync())) return true;
+                Current = default;
+            }
+            else if (!await AskAsync(Math.Max(0, wanted) + 1))
+            {
+                break;
+            }
+        }
 
-        // Values this large are left out of a chunk. This one is read now, as it was when the shard was listed.
-        KvRequest get = new(KvOperation.Get, item.Row.Key, Revision: item.AsOf);
-        KvResponse found = await dispatcher.CallAsync(get.Encode(), get.Operation, KeyHash.Of(item.Row.Key.Span), NextDeadline());
-        caller.Identity.Usage?.OnServed(found.ValueBytes);
-        if (found.Error is null) return item with { Row = item.Row with { Value = found.Value, IsValueLeftOut = false } };
-        plan.OnLost(found);
-        return null;
+        return false;
     }
 
-    /// <summary>
-    /// While a list waits for its client, its keys and values count as an answer, and it does not count as working. So clients that do not
-    /// read cannot keep other lists out.
-    /// </summary>
-    public async ValueTask AwaitClientAsync(ValueTask flush, long heldBytes)
+    private bool TryTake()
     {
-        BudgetShare? share = flush.IsCompleted ? null : caller.Memory!.Share;
-        share?.Take(heldBytes);
-        if (share is not null) countWorking(-1);
+        bool isTaken = _plan.TryTake(out KvListItem item);
+        Current = item;
+        return isTaken;
+    }
+
+    /// <summary>Drops the chunks of a stream, and waits for memory. Returns false if that has failed the list.</summary>
+    /// <param name="neededBytes">Null if the stream has enough, and only lets others go first.</param>
+    private async ValueTask<bool> TryWaitAsync(long? neededBytes)
+    {
+        _plan.DropChunks();
+        PreviousKey = PreviousKey.ToArray();
+        Current = Current with { Row = Current.Row with { Key = Current.Row.Key.ToArray(), Value = default } };
         try
         {
-            await flush;
+            await (neededBytes is { } bytes ? _memory.RestartAsync(bytes) : _memory.YieldTurnAsync());
         }
-        finally
+        catch (ApiException refusal)
         {
-            share?.GiveBack(heldBytes);
-            if (share is not null) countWorking(1);
+            _plan.OnLost(KvResponse.Fail(refusal.Error, refusal.Message, dispatcher.NodeName));
         }
+
+        return Failure is null;
     }
 
-    public void Dispose() => countWorking(-1);
-
-    /// <summary>A get would wait for an undecided transaction. Null if the key has gone meanwhile, or the list has failed.</summary>
-    private async ValueTask<KvListItem?> ListAloneAsync(KvListItem item)
+    /// <summary>Reads a value that was too large for its chunk, as it was when the shard was listed.</summary>
+    private async ValueTask<bool> TryGetValueAsync()
     {
-        ulong hash = KeyHash.Of(item.Row.Key.Span);
-        KvListRequest one = new(
-            new HashRange(hash, unchecked(hash + 1)), item.Row.Key, (byte[])[.. item.Row.Key.Span, 0], 0, 1, uint.MaxValue)
+        KvRequest get = new(KvOperation.Get, Current.Row.Key, Revision: Current.AsOf);
+        KvResponse found = await ReadCurrentAsync(get.Encode(), get.Operation);
+        Current = Current with { Row = Current.Row with { Value = found.Value, IsValueLeftOut = false } };
+        return found.Error is null;
+    }
+
+    /// <summary>A get would wait for an undecided transaction. False if the key has gone meanwhile, or the list has failed.</summary>
+    private async ValueTask<bool> TryListAloneAsync()
+    {
+        ReadOnlyMemory<byte> key = Current.Row.Key;
+        ulong hash = KeyHash.Of(key.Span);
+        KvListRequest one = new(new HashRange(hash, unchecked(hash + 1)), key, (byte[])[.. key.Span, 0], 0, 1, uint.MaxValue)
         {
-            WantsLeases = plan.WantsLeases,
+            WantsLeases = _plan.WantsLeases,
         };
-        KvResponse found = await dispatcher.CallAsync(one.AsStale(), KvOperation.List, hash, NextDeadline());
-        if (found.Error is not null) plan.OnLost(found);
-        if (found.Error is not null || KvListChunk.Decode(found.Value).Rows is not [var row]) return null;
-        caller.Identity.Usage?.OnServed(row.Value.Length);
-        return item with { Row = row };
+        KvResponse found = await ReadCurrentAsync(one.AsStale(), KvOperation.List);
+        if (found.Error is not null || KvListChunk.Decode(found.Value).Rows is not [var row]) return false;
+        Current = Current with { Row = row };
+        return true;
     }
 
-    private long NextDeadline()
+    private async ValueTask<KvResponse> ReadCurrentAsync(byte[] request, KvOperation operation)
     {
-        if (BootClock.NowMicros >= _hurriesAt) plan.HurryUp();
-        return caller.Deadline;
+        ulong[] hashes = [KeyHash.Of(Current.Row.Key.Span)];
+        KvResponse found = (await _memory.ReadAllAsync(hashes, (hash, paid) => Begin(request, operation, hash, paid)))[0];
+        if (found.Error is not null) _plan.OnLost(found);
+        return found;
     }
 
-    /// <summary>False if the plan needs nothing more, or has failed.</summary>
+    /// <summary>False if the plan needs nothing more.</summary>
     private async ValueTask<bool> AskAsync(long maxRows)
     {
-        long deadline = NextDeadline();
-        IReadOnlyList<KvListPart> parts = plan.TakeParts(maxRows);
-        if (parts.Count == 0) return false;
-        KvResponse[] answers =
-            await Task.WhenAll(parts.Select(part => dispatcher.CallAsync(part.Request, KvOperation.List, part.Hash, deadline).AsTask()));
-        for (int i = 0; i < answers.Length; i++) plan.OnAnswer(parts[i], answers[i]);
-        return plan.Failure is null;
+        IReadOnlyList<KvListPart> parts = _plan.TakeParts(maxRows);
+        KvResponse[] answers = await _memory.ReadAllAsync(parts, (part, paid) => Begin(part.Request, KvOperation.List, part.Hash, paid));
+        for (int i = 0; i < answers.Length; i++) _plan.OnAnswer(parts[i], answers[i]);
+
+        // The items of a page keep all earlier chunks too.
+        _memory.Use(Math.Max(_plan.HeldBytes, IsPage ? _memory.UsedBytes : 0));
+        return parts.Count > 0;
     }
+
+    /// <summary>The user pays for the listed keys, and not for those that are read ahead. So the calls are the node's own.</summary>
+    private PendingCall Begin(byte[] request, KvOperation operation, ulong hash, long prepaidBytes) =>
+        dispatcher.BeginPart(Caller.OfNode(caller.Deadline) with { Memory = caller.Memory }, request, operation, hash, prepaidBytes);
 }

@@ -2,22 +2,19 @@ using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.Node.Calls;
-using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Services;
 
 /// <summary>Reads keys in order: a list of the HTTP API, or a range of etcd's API.</summary>
 internal sealed class Lists(RequestDispatcher dispatcher, Access access, ShardResolver shards)
 {
-    private static readonly SemaphoreSlim s_largePieces = new(8);
     private readonly RangeCounts _counts = new();
-    private int _working;
 
     /// <summary>Throws <see cref="ApiException"/>.</summary>
     public RangeReader Open(in Caller caller, RangeRequest range)
     {
         access.Check(caller, AccessAction.Use, Footprint.Of(EtcdRange.Of(range.Key, range.RangeEnd), KeyUse.Read));
-        return new RangeReader(dispatcher, shards, range, caller) { Counts = _counts, LargePieces = s_largePieces };
+        return new RangeReader(dispatcher, shards, range, caller) { Counts = _counts };
     }
 
     /// <summary>The query at one revision of all shards. Throws <see cref="ApiException"/>.</summary>
@@ -47,14 +44,7 @@ internal sealed class Lists(RequestDispatcher dispatcher, Access access, ShardRe
     public ListReader Open(in Caller caller, KvListQuery query, bool isPage)
     {
         access.Check(caller, AccessAction.Use, Footprint.Of(new EtcdRange(query.Start, query.End), KeyUse.Read));
-        (ClientBudget answers, int most) = (caller.Memory!.Share.Budget, dispatcher.Limits.MaxListsAtOnce);
-        if (answers.Used is var used && used >= answers.Limit)
-            throw new ApiException(ErrorCode.Overloaded, $"{used} bytes of answers wait for clients, the limit is {answers.Limit}", answers.Limit, used);
-        if (CountWorking(1) is var lists && lists <= most)
-            return new(dispatcher, new(query, shards.Map, ListReader.MaxWaitingBytes, isPage), isPage ? caller : caller.WithoutExpiry, CountWorking);
-        CountWorking(-1);
-        throw new ApiException(ErrorCode.Overloaded, $"{most} lists are under way, which is the limit", most, lists);
+        Caller reader = isPage ? caller : caller.WithoutExpiry;
+        return new ListReader(dispatcher, () => new KvListPlan(query, shards.Map, ListReader.MaxWaitingBytes, isPage), reader);
     }
-
-    private int CountWorking(int more) => Interlocked.Add(ref _working, more);
 }

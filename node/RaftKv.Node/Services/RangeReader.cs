@@ -8,7 +8,7 @@ namespace RaftKv.Node.Services;
 /// <summary>
 /// Reads a range of keys piece by piece, all at the revision of the first piece. So no piece keeps the shard busy for long.
 /// </summary>
-/// <remarks>The values of the pieces count until <see cref="GiveBack"/>, or until the reader is disposed of.</remarks>
+/// <remarks>The pieces count in <see cref="Memory"/> until <see cref="GiveBack"/>, or until the reader is disposed of.</remarks>
 internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver shards, RangeRequest asked, Caller caller) : IDisposable
 {
     /// <summary>With its last row a piece mostly fits an array of 512 KiB.</summary>
@@ -19,7 +19,6 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
 
     private readonly ulong _hash = shards.HashOf([EtcdRange.Of(asked.Key, asked.RangeEnd)]);
     private readonly EtcdRange _range = EtcdRange.Of(asked.Key, asked.RangeEnd);
-    private readonly Caller _caller = caller with { Memory = new AnswerMemory(caller.Memory!.Share) };
     private readonly List<ReadOnlyMemory<byte>> _rented = [];
 
     /// <summary>How many keys decide the answer; 0: all.</summary>
@@ -29,7 +28,8 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
 
     /// <summary>The keys before <see cref="_next"/>. Those beyond the wanted ones were only counted.</summary>
     private long _count;
-    private bool _isAdmitted;
+    private long _usedBytes;
+    private bool _isCounted;
     private (byte[] Start, long Count)? _earlierPage;
 
     /// <summary>The last of the wanted keys, once it has been read. A client's next page begins at it, or just behind it.</summary>
@@ -42,8 +42,8 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
         init => (field, _earlierPage) = _wanted > 0 && IsWithinLimit ? (value, _at > 0 ? value?.Find(_range, _at) : null) : default;
     }
 
-    /// <summary>Bounds how many of the larger pieces the node reads at a time.</summary>
-    public SemaphoreSlim? LargePieces { get; init; }
+    /// <summary>The forks of a reader share this.</summary>
+    public AnswerMemory Memory { get => field ??= new(caller); private init; }
 
     private bool IsWithinLimit => _range.Start.Length + _range.End!.Value.Length <= (2 * dispatcher.Limits.MaxKeyBytes) + 2;
 
@@ -55,19 +55,10 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
     /// <summary>The next keys in order, whatever the filters say.</summary>
     public async ValueTask<EtcdPiece> ReadAsync()
     {
-        bool isLarge = _wanted > 0 && !_isAdmitted && _range.Hash is null && shards.HasOneSequence && LargePieces?.Wait(0) == true;
-        EtcdPiece piece;
-        try
-        {
-            int pieces = isLarge ? Math.Min(shards.Map.Shards.Length, MaxPiecesAtOnce) : 1;
-            piece = await AskAsync(NextList() with { MaxBytes = (uint)pieces * MaxPieceBytes });
-        }
-        finally
-        {
-            if (isLarge) LargePieces!.Release();
-        }
-
-        _caller.Identity.Usage?.OnServed(bytes: 0, _wanted == 0 ? (long)piece.Chunk.Count : Math.Min(_wanted, (long)piece.Chunk.Count));
+        bool isLarge = _wanted > 0 && !_isCounted && _range.Hash is null && shards.HasOneSequence;
+        int pieces = isLarge ? Math.Min(shards.Map.Shards.Length, MaxPiecesAtOnce) : 1;
+        EtcdPiece piece = await AskAsync(NextList() with { MaxBytes = (uint)pieces * MaxPieceBytes });
+        caller.Identity.Usage?.OnServed(bytes: 0, _wanted == 0 ? (long)piece.Chunk.Count : Math.Min(_wanted, (long)piece.Chunk.Count));
         if (Counts is not null && _count >= _wanted && !piece.Rows.IsEmpty) _lastKey = EtcdWire.LastKeyOf(piece.Rows).ToArray();
         return piece;
     }
@@ -80,29 +71,25 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
     }
 
     /// <summary>Another reader that goes on from here, at the same revision. It holds its own pieces.</summary>
-    /// <param name="isAdmitted">It reads what was counted before. See <see cref="DispatchedCall.IsAdmitted"/>.</param>
-    public RangeReader Fork(bool isAdmitted) => new(dispatcher, shards, asked, _caller)
+    /// <param name="isCounted">It reads keys that were counted before.</param>
+    public RangeReader Fork(bool isCounted = false) => new(dispatcher, shards, asked, caller)
     {
         Counts = Counts,
-        LargePieces = LargePieces,
+        Memory = Memory,
         Header = Header,
         _earlierPage = _earlierPage,
         _lastKey = _lastKey,
         _next = _next,
         _at = _at,
         _count = _count,
-        _isAdmitted = isAdmitted,
+        _isCounted = isCounted,
     };
 
-    /// <summary>
-    /// Takes the memory of one piece of these rows, until <see cref="GiveBack"/>. An admitted reader is never refused and a measure takes
-    /// no memory, so this is the last chance to refuse. Throws <see cref="ApiException"/>.
-    /// </summary>
-    public void Reserve(long rowBytes)
+    /// <summary>Steps back over the last rows that were read, so that they are read again. Only while <see cref="WantsMore"/>.</summary>
+    public void Unread(ReadOnlyMemory<byte> rows)
     {
-        long bytes = Math.Min(rowBytes, MaxPieceBytes);
-        if (!_caller.Memory!.Share.TryTake(bytes)) throw new ApiException(ErrorCode.Overloaded, "too little memory is free for the answer");
-        _caller.Memory.Keep(bytes);
+        if (!rows.IsEmpty) _next = EtcdWire.FirstRowOf(rows).Key.ToArray();
+        for (; !rows.IsEmpty; _count--) rows = rows[EtcdWire.FirstRowOf(rows).Bytes..];
     }
 
     /// <summary>Counts the keys that are left. The answer has everything but keys.</summary>
@@ -132,7 +119,8 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
     /// <summary>Gives back the memory of the pieces so far. They must not be read afterwards.</summary>
     public void GiveBack()
     {
-        _caller.Memory!.Dispose();
+        Memory.Drop(_usedBytes);
+        _usedBytes = 0;
         _rented.ForEach(EtcdPiece.Return);
         _rented.Clear();
     }
@@ -151,7 +139,7 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
             EtcdPiece piece = await AskAsync(NextList() with { End = end, MaxRows = uint.MaxValue, CountOnly = true, CountsRest = false });
 
             // The user pays for each piece, or a count that is cancelled before its end would be free.
-            if (asked.CountOnly) _caller.Identity.Usage?.OnServed(bytes: 0, Math.Min((long)piece.Chunk.Count, wanted));
+            if (asked.CountOnly) caller.Identity.Usage?.OnServed(bytes: 0, Math.Min((long)piece.Chunk.Count, wanted));
         }
     }
 
@@ -161,13 +149,16 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
         uint rows = _wanted == 0 ? uint.MaxValue : uint.CreateSaturating(_wanted - _count);
         return new(_range.Hashes, _next!.Value, _range.End!.Value, _at, rows, MaxPieceBytes, !EtcdRows.NeedsValues(asked))
         {
-            CountsRest = !_isAdmitted && _earlierPage is null,
+            CountsRest = !_isCounted && _earlierPage is null,
         };
     }
 
     private async ValueTask<EtcdPiece> AskAsync(KvListRequest list)
     {
-        KvResponse answer = await AskAsync(new KvRequest(KvOperation.EtcdList, default, list.Encode(), Consistency: ConsistencyOf(asked.Serializable)));
+        KvRequest request = new(KvOperation.EtcdList, default, list.Encode(), Consistency: ConsistencyOf(asked.Serializable));
+        long usedBefore = Memory.UsedBytes;
+        KvResponse answer = await AskAsync(request, list.CountOnly);
+        _usedBytes += Memory.UsedBytes - usedBefore;
         _rented.Add(answer.Value);
         EtcdPiece piece = EtcdPiece.Decode(answer.Value);
         ShardResolver.ExpectAll(list.Range, piece.Chunk.Covered);
@@ -179,17 +170,22 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
     }
 
     /// <summary>Once the revision is fixed, any replica that has it may answer. Only if the nearest lacks it is a majority asked again.</summary>
-    private async ValueTask<KvResponse> AskAsync(KvRequest list)
+    private async ValueTask<KvResponse> AskAsync(KvRequest list, bool isCount)
     {
-        KvResponse answer = await CallAsync(Header is null ? list : list with { Consistency = KvConsistency.Stale });
+        KvResponse answer = await CallAsync(Header is null ? list : list with { Consistency = KvConsistency.Stale }, isCount);
         bool isBehind = Header is not null && LacksRevision(answer.Error);
-        return ApiException.ThrowIfFailed(isBehind ? await CallAsync(list) : answer);
+        return ApiException.ThrowIfFailed(isBehind ? await CallAsync(list, isCount) : answer);
     }
 
-    private ValueTask<KvResponse> CallAsync(KvRequest list)
+    private ValueTask<KvResponse> CallAsync(KvRequest list, bool isCount)
     {
         // The client sees only the header of the first piece.
-        Caller asking = Header is null ? _caller : _caller with { NeedsClusterRevision = false };
-        return dispatcher.Begin(asking, list.Encode(), list.Operation, _hash, _isAdmitted).Completion;
+        Caller asking = Header is null ? caller : caller with { NeedsClusterRevision = false };
+        byte[] request = list.Encode();
+
+        // The answer to a count has at most one key.
+        return isCount
+            ? dispatcher.Begin(asking with { Memory = null }, request, KvOperation.EtcdList, _hash).Completion
+            : Memory.ReadAsync(paid => dispatcher.BeginPart(asking, request, KvOperation.EtcdList, _hash, paid));
     }
 }

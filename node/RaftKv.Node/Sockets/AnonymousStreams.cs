@@ -8,15 +8,15 @@ namespace RaftKv.Node.Sockets;
 internal sealed class AnonymousStreams
 {
     private readonly Lock _lock = new();
-    private readonly BudgetShare _open, _share;
+    private readonly StreamShare _open, _share;
     private long _admitted;
     private int _weight;
     private volatile bool _isAuthenticated;
 
     /// <param name="open">It counts all open streams of the connection, including those that have not asked for admission yet.</param>
-    public AnonymousStreams(BudgetShare open, ClientBudget budget)
+    public AnonymousStreams(StreamShare open, StreamBudget budget)
     {
-        (_open, _share) = (open, new BudgetShare(budget));
+        (_open, _share) = (open, new StreamShare(budget));
         open.OnGivenBack = Release;
     }
 

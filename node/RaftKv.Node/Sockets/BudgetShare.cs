@@ -1,8 +1,18 @@
 namespace RaftKv.Node.Sockets;
 
-/// <summary>What one connection holds of a <see cref="ClientBudget"/>. Thread-safe.</summary>
+/// <summary>How much memory one connection pins in one direction, and how fast its client moves bytes. Thread-safe.</summary>
 internal sealed class BudgetShare(ClientBudget budget)
 {
+    /// <summary>A client keeps pace if it would move all that it pins within this time.</summary>
+    private const int DrainSeconds = 30;
+
+    /// <summary>This many bytes a second are fast enough, however much a client pins.</summary>
+    private const int FairPace = 256 * 1024;
+
+    /// <summary>Windows open in bursts, so a burst pays for a pause of up to this length.</summary>
+    private const int MaxLeadSeconds = 5;
+
+    private long _lastSweep = -1;
     private long _held;
     private long _moved;
     private long _movedAtSweep;
@@ -14,50 +24,18 @@ internal sealed class BudgetShare(ClientBudget budget)
     /// <summary>All bytes that the socket has moved so far.</summary>
     public long Moved => Volatile.Read(ref _moved);
 
-    /// <summary><see cref="GiveBack"/> calls this action on the caller's thread, after it has released the bytes.</summary>
-    public Action? OnGivenBack { get; set; }
+    /// <summary>For how many sweeps the client has been too slow. It is negative while the client is ahead.</summary>
+    internal long SlowSeconds { get; private set; }
 
-    /// <summary>For how many sweeps in a row the connection was slow. Only the sweep uses it.</summary>
-    internal int SlowSeconds { get; set; }
+    /// <summary>Counts bytes as pinned by this client. It reserves nothing.</summary>
+    public void Take(long amount) => Interlocked.Add(ref _held, amount);
 
-    /// <summary>False if too little is free; then nothing is taken.</summary>
-    /// <remarks>
-    /// The more a connection holds or asks for, the more must be free. So one connection gets about two thirds of the limit at most, and
-    /// when the budget runs low, connections that hold little and ask for little are refused last. An idle node refuses nothing.
-    /// </remarks>
-    public bool TryTake(long amount)
-    {
-        long used = budget.Used;
-        if (used > budget.Limit / 16 && Held / 2 + 2 * amount > budget.Limit - used) return false;
-        Take(amount);
-        return true;
-    }
-
-    /// <summary>A stream that cannot be refused awaits this before it writes more.</summary>
-    /// <remarks>It waits where a read would be refused. But a connection that holds nothing goes on up to twice the limit.</remarks>
-    public async ValueTask WhenAvailableAsync(CancellationToken cancel)
-    {
-        while (Held > 0 ? Held / 2 > budget.Limit - budget.Used : budget.Used / 2 >= budget.Limit)
-            await budget.PauseAsync().WaitAsync(cancel);
-    }
-
-    /// <summary>For memory that is needed in any case.</summary>
-    public void Take(long amount)
-    {
-        Interlocked.Add(ref _held, amount);
-        budget.Add(amount);
-    }
-
-    public void GiveBack(long amount)
-    {
-        Take(-amount);
-        OnGivenBack?.Invoke();
-    }
+    public void GiveBack(long amount) => Take(-amount);
 
     /// <summary>The socket has moved so many bytes. Only the connection's loop calls this. Hot path.</summary>
     public void OnMoved(int bytes) => Volatile.Write(ref _moved, _moved + bytes);
 
-    /// <summary>The node begins to wait for the client, and holds <paramref name="bytes"/> more meanwhile.</summary>
+    /// <summary>The node begins to wait for the client, which pins <paramref name="bytes"/> that the caller has reserved.</summary>
     /// <param name="abort">Ends the request or the connection when the wait is overdue. It runs on any thread, and never after the
     /// wait was disposed of.</param>
     public ClientWait BeginWait(long bytes, Action abort)
@@ -67,11 +45,14 @@ internal sealed class BudgetShare(ClientBudget budget)
         return wait;
     }
 
-    /// <summary>The bytes that have moved since the last call.</summary>
-    internal long TakeMoved()
+    internal void OnSweep(long sweep)
     {
-        long before = _movedAtSweep;
-        _movedAtSweep = Volatile.Read(ref _moved);
-        return _movedAtSweep - before;
+        long moved = Moved - _movedAtSweep, pace = (Held / DrainSeconds) + 1;
+
+        // What has moved before the wait began only filled the buffers on the way, and says nothing about the client.
+        if (sweep != _lastSweep + 1) SlowSeconds = 1;
+        else if (moved < Math.Min(pace, FairPace)) SlowSeconds++;
+        else SlowSeconds = -Math.Clamp((moved / pace) - 1, 0, MaxLeadSeconds);
+        (_lastSweep, _movedAtSweep) = (sweep, _movedAtSweep + moved);
     }
 }

@@ -1,35 +1,29 @@
+using RaftKv.Kv;
+
 namespace RaftKv.Node.Sockets;
 
-/// <summary>Memory that the node holds for all clients together, and the rules by which slow clients lose theirs.</summary>
+/// <summary>The rules by which slow clients lose the memory that they pin in the <see cref="RequestPool"/>.</summary>
 /// <remarks>
 /// Each connection has a <see cref="BudgetShare"/>. While the node waits for a client, a <see cref="ClientWait"/> stands here, and a sweep
 /// each second ends those that are overdue. Time is counted in sweeps, so a pause of the node is not held against its clients. Thread-safe.
 /// </remarks>
 /// <param name="sweepsItself">False: the owner calls <see cref="Sweep"/>.</param>
-internal sealed class ClientBudget(long limit, bool sweepsItself = true)
+internal sealed class ClientBudget(RequestPool pool, bool sweepsItself = true)
 {
     /// <summary>No wait lasts longer without progress.</summary>
     public const int MaxIdleSeconds = 600;
 
-    /// <summary>For a slow connection that holds more than a quarter of the limit.</summary>
-    public const int LargeShareSeconds = 30;
+    /// <summary>During a shortage, no wait lasts longer without progress, however small it is and however busy its connection is.</summary>
+    public const int ShortageIdleSeconds = 30;
 
-    /// <summary>For the largest slow connections, while all slow ones hold more than half of the limit.</summary>
+    /// <summary>During a shortage, a connection may be slow for this long.</summary>
     public const int ShortageSeconds = 2;
-
-    /// <summary>A connection is slow if at its pace it would need longer than this for what it holds.</summary>
-    private const int DrainSeconds = 30;
 
     private readonly Lock _lock = new();
     private readonly HashSet<ClientWait> _waits = [];
-    private long _used;
+    private long _sweeps;
     private long _ended;
     private bool _isSweeping;
-    private Task _pause = Task.CompletedTask;
-
-    public long Limit => limit;
-
-    public long Used => Interlocked.Read(ref _used);
 
     /// <summary>How many waits were overdue.</summary>
     public long Ended => Interlocked.Read(ref _ended);
@@ -44,17 +38,23 @@ internal sealed class ClientBudget(long limit, bool sweepsItself = true)
             if (waits.Length == 0) return _isSweeping = false;
         }
 
+        // Buffers are overdrawn, so they can fill the pool although nobody waits.
+        bool isShortage = pool.HasWaiters || pool.UsedBytes > pool.CapacityBytes;
+        int idlePatience = isShortage ? ShortageIdleSeconds : MaxIdleSeconds;
         long heldBySlow = 0;
+        _sweeps++;
         foreach (IGrouping<BudgetShare, ClientWait> own in waits.GroupBy(wait => wait.Share).OrderBy(own => own.Key.Held))
         {
-            (BudgetShare share, long held) = (own.Key, own.Key.Held);
-            share.SlowSeconds = share.TakeMoved() * DrainSeconds < held ? share.SlowSeconds + 1 : 0;
-            if (share.SlowSeconds > 0) heldBySlow += held;
-            int patience = heldBySlow > limit / 2 ? ShortageSeconds : held > limit / 4 ? LargeShareSeconds : int.MaxValue;
+            BudgetShare share = own.Key;
+            share.OnSweep(_sweeps);
+            if (share.SlowSeconds > 0) heldBySlow += share.Held;
+
+            // The smallest slow connections are spared, because ending them would free next to nothing.
+            int patience = isShortage && heldBySlow > pool.CapacityBytes / 32 ? ShortageSeconds : int.MaxValue;
             foreach (ClientWait wait in own)
             {
                 wait.OnSecond();
-                bool isOverdue = wait.IdleSeconds > MaxIdleSeconds || Math.Min(wait.Seconds, share.SlowSeconds) > patience;
+                bool isOverdue = wait.IdleSeconds > idlePatience || Math.Min(wait.Seconds, share.SlowSeconds) > patience;
                 if (isOverdue && wait.TryEnd()) OnEnded();
             }
         }
@@ -64,11 +64,6 @@ internal sealed class ClientBudget(long limit, bool sweepsItself = true)
 
     /// <summary>Counts a request that was aborted because its client was too slow.</summary>
     public void OnEnded() => Interlocked.Increment(ref _ended);
-
-    internal void Add(long amount) => Interlocked.Add(ref _used, amount);
-
-    /// <summary>A moment until memory may be free. All that wait share one timer.</summary>
-    internal Task PauseAsync() => _pause.IsCompleted ? _pause = Task.Delay(100) : _pause;
 
     internal void Enlist(ClientWait wait)
     {

@@ -5,42 +5,37 @@ using RaftKv.Node.Options;
 namespace RaftKv.Node.Sockets;
 
 /// <summary>What all connections of a port may hold together.</summary>
-internal sealed class ClientBudgets(Limits limits, ResourcePlan resources)
+internal sealed class ClientBudgets(ResourcePlan resources, RequestPool pool, bool sweepsItself = true)
 {
     public const int MaxStreamsPerConnection = 100_000;
 
-    public ClientBudgets(Limits limits)
-        : this(limits, ResourcePlan.Unlimited)
-    {
-    }
-
-    public RequestPool Pool { get; init; } = resources.Memory.NewPool();
+    public RequestPool Pool => pool;
 
     /// <summary>A connection is not read while so much waits for the server, and no read takes more.</summary>
     public int InputBytes { get; } = resources.Memory.SocketReadBytes;
 
-    /// <summary>In bytes that clients have not taken yet.</summary>
-    public ClientBudget Answers { get; } = new(limits.MaxUntakenAnswerBytes);
+    /// <summary>Watches the clients that have not taken their answers yet.</summary>
+    public ClientBudget Answers { get; } = new(pool, sweepsItself);
 
-    /// <summary>In bytes of requests that have arrived in part.</summary>
-    public ClientBudget Uploads { get; } = new(limits.MaxArrivingBodyBytes);
+    /// <summary>Watches the clients whose requests have arrived in part.</summary>
+    public ClientBudget Uploads { get; } = new(pool, sweepsItself);
 
     /// <summary>In HTTP/2 streams that Kestrel serves, and direct ranges.</summary>
-    public ClientBudget Streams { get; } = new(resources.Memory.Streams);
+    public StreamBudget Streams { get; } = new(resources.Memory.Streams);
 
     /// <summary>In the weights of <see cref="AnonymousStreams"/>. It leaves most of <see cref="Streams"/> to the users.</summary>
-    public ClientBudget Anonymous { get; } = new(resources.Memory.AnonymousStreams);
+    public StreamBudget Anonymous { get; } = new(resources.Memory.AnonymousStreams);
 
     public ConnectionShares NewShares()
     {
-        BudgetShare streams = new(Streams);
+        StreamShare streams = new(Streams);
         return new(new BudgetShare(Answers), new BudgetShare(Uploads), streams, new AnonymousStreams(streams, Anonymous), Pool);
     }
 }
 
 /// <summary>One connection's shares of the <see cref="ClientBudgets"/>. Its requests find them as a feature.</summary>
 internal sealed record ConnectionShares(
-    BudgetShare Answers, BudgetShare Uploads, BudgetShare Streams, AnonymousStreams Anonymous, RequestPool Pool)
+    BudgetShare Answers, BudgetShare Uploads, StreamShare Streams, AnonymousStreams Anonymous, RequestPool Pool)
 {
     private static ulong s_lastOwner = ulong.MaxValue;
 

@@ -9,7 +9,7 @@ internal sealed class ClientWait(BudgetShare share, Action abort) : IDisposable
 
     public BudgetShare Share => share;
 
-    /// <summary>What is held for this wait alone. Only the owner sets it.</summary>
+    /// <summary>The memory that ending this wait would free. Only the owner sets it.</summary>
     public long Bytes
     {
         get;
@@ -22,7 +22,7 @@ internal sealed class ClientWait(BudgetShare share, Action abort) : IDisposable
 
     public bool WasOverdue { get; private set; }
 
-    internal int Seconds { get; private set; }
+    internal int Seconds { get; set; }
 
     internal int IdleSeconds => _idleSeconds;
 

@@ -6,6 +6,7 @@ using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
+using RaftKv.Kv;
 using RaftKv.Net;
 using RaftKv.Node.Native;
 using RaftKv.Node.Security;
@@ -46,6 +47,7 @@ internal sealed class LoopConnection
     private ValueTaskAwaiter<FlushResult> _flush;
     private Timer? _lingering;
     private ClientWait? _wait;
+    private MemoryReservation? _buffers;
     private int _handedBytes;
     private PollEvents _polled = PollEvents.Readable;
     private bool _isReading;
@@ -215,7 +217,7 @@ internal sealed class LoopConnection
         else Socket.Close(timeout: 0);
         EndInput(reason ?? new ConnectionAbortedException("the connection is closed"));
         _ = _gone.CancelAsync();
-        _wait?.Dispose();
+        EndWait();
         _isReading = false;
         _fromServer.Reader.Complete();
         _lingering?.Dispose();
@@ -336,8 +338,7 @@ internal sealed class LoopConnection
         long bytes = Output.Length + Filter.HeldBytes;
         if (bytes == 0)
         {
-            _wait?.Dispose();
-            _wait = null;
+            EndWait();
             return;
         }
 
@@ -345,6 +346,15 @@ internal sealed class LoopConnection
         _wait ??= AwaitClient(0, () => Close(new ConnectionAbortedException("the client takes no answers")));
         if (bytes < _wait.Bytes || (sent > 0 && Filter.HeldBytes == 0)) _wait.OnProgress();
         _wait.Bytes = bytes;
+        _buffers ??= Shares.Open(MemoryUse.Answers, userId: 0);
+        if (bytes > _buffers.Bytes) _buffers.Overdraw(bytes - _buffers.Bytes);
+    }
+
+    private void EndWait()
+    {
+        _wait?.Dispose();
+        _buffers?.Dispose();
+        (_wait, _buffers) = (null, null);
     }
 
     private void OnEndOfInput()

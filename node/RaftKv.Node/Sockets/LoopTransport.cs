@@ -15,7 +15,7 @@ internal sealed class LoopTransport(BoundPorts ports, ResourcePlan resources, Me
     private readonly SocketLoop[] _loops = [.. Enumerable.Range(0, resources.SocketLoops).Select(_ => new SocketLoop(logger))];
 
     /// <summary>Clients cannot make the connections of peers lose their buffers.</summary>
-    private readonly ClientBudgets _peers = new(Limits.Default);
+    private readonly ClientBudgets _peers = new(ResourcePlan.Unlimited, new(128 * Limits.Mebi));
 
     public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default) =>
         new(Bind(endpoint, static connection => new ConnectionFilter(connection), _peers));
@@ -23,6 +23,7 @@ internal sealed class LoopTransport(BoundPorts ports, ResourcePlan resources, Me
     public IConnectionListener Bind(EndPoint endpoint, Func<IFilteredConnection, ConnectionFilter> filter, ClientBudgets budgets)
     {
         TlsPort? tls = ports.ClientPortAt(endpoint) is { } port ? port.Tls : ports.Tls.Peer;
+        if (budgets != _peers) LimitUnsentBytes(ports.SocketOf(endpoint));
         return new Listener(endpoint, ports.SocketOf(endpoint), _loops, pool, filter, budgets, tls);
     }
 
@@ -30,6 +31,23 @@ internal sealed class LoopTransport(BoundPorts ports, ResourcePlan resources, Me
     public void Dispose()
     {
         foreach (SocketLoop loop in _loops) loop.Dispose();
+    }
+
+    /// <summary>
+    /// By default the kernel buffers megabytes for each slow client. They count against the container's memory, and hide the client's pace
+    /// for many seconds. Accepted sockets inherit the option, which does not limit the bytes in flight.
+    /// </summary>
+    private static void LimitUnsentBytes(Socket listener)
+    {
+        const int TcpNotSentLowWater = 25;
+        try
+        {
+            listener.SetRawSocketOption((int)SocketOptionLevel.Tcp, TcpNotSentLowWater, BitConverter.GetBytes(128 * Limits.Kibi));
+        }
+        catch (SocketException)
+        {
+            // Some sandboxes lack the option. Connections work without it.
+        }
     }
 
     private sealed class Listener(

@@ -37,7 +37,7 @@ internal static class MetricTable
         "If this increases, make clients share connections, or raise `--max-connections`.");
     public static readonly MetricName UntakenBytes = Gauge(
         "raftkv.server.answers.untaken", "By", "Memory held by responses that clients have not read yet",
-        "Near the `maxUntakenAnswerBytes` limit, large reads are rejected. Look for clients that request more data than they read.");
+        "From half of `maxUntakenAnswerBytes`, large reads wait. Look for clients that request more data than they read.");
     public static readonly MetricName OpenStreams = Gauge(
         "raftkv.server.streams", "{stream}", "Open HTTP/2 streams, excluding single-key requests on the direct path",
         "Steady growth means that a client leaks streams. Above 120,000, new streams are rejected.");

@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
 using RaftKv.Contracts.Health;
+using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Node.Cluster;
@@ -163,7 +164,7 @@ internal sealed class NodeMetrics : IDisposable
 
     public void Watch(ClientBudgets clients)
     {
-        Gauge(MetricTable.UntakenBytes, () => clients.Answers.Used);
+        Gauge(MetricTable.UntakenBytes, () => clients.Pool.UsageOf(MemoryUse.Answers).Bytes);
         Gauge(MetricTable.OpenStreams, () => clients.Streams.Used);
         Counter(MetricTable.SlowClients, () => clients.Answers.Ended + clients.Uploads.Ended);
     }

@@ -6,7 +6,6 @@ using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Services;
-using RaftKv.Node.Sockets;
 using RaftKv.Node.Telemetry;
 
 namespace RaftKv.Node.Web;
@@ -28,10 +27,10 @@ internal static class ApiResponse
 
     public static string ETagOf(ulong revision) => string.Create(CultureInfo.InvariantCulture, $"\"{revision}\"");
 
-    public static async Task WriteJsonAsync<T>(HttpContext http, T document, JsonTypeInfo<T> type, int status = StatusCodes.Status200OK)
+    public static Task WriteJsonAsync<T>(HttpContext http, T document, JsonTypeInfo<T> type, int status = StatusCodes.Status200OK)
     {
         http.Response.StatusCode = status;
-        await WriteBytesAsync(http, JsonSerializer.SerializeToUtf8Bytes(document, type), JsonType);
+        return WriteBytesAsync(http, JsonSerializer.SerializeToUtf8Bytes(document, type), JsonType);
     }
 
     public static Task WriteProblemAsync(HttpContext http, ApiException problem)
@@ -70,11 +69,11 @@ internal static class ApiResponse
         return answer.ContentType is null ? Task.CompletedTask : WriteCountedAsync(http, answer.Body, answer.ContentType);
     }
 
-    /// <summary>The body counts in the connection's share until the client has taken it.</summary>
-    public static async Task WriteBytesAsync(HttpContext http, ReadOnlyMemory<byte> body, string contentType)
+    /// <summary>The body counts in the request's reservation until the client has taken it.</summary>
+    public static Task WriteBytesAsync(HttpContext http, ReadOnlyMemory<byte> body, string contentType)
     {
-        using ClientWait? wait = body.Length > DispatchedCall.SmallBytes ? http.AnswerShare().BeginWait(body.Length, http.Abort) : null;
-        await WriteCountedAsync(http, body, contentType);
+        Documents.Count(http, body.Length);
+        return WriteCountedAsync(http, body, contentType);
     }
 
     private static Task WriteCountedAsync(HttpContext http, ReadOnlyMemory<byte> body, string contentType)

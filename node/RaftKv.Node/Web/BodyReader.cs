@@ -67,13 +67,11 @@ internal sealed class BodyReader(Limits limits)
             byte[] document = new byte[whole.Length];
             Take(http, whole, document);
             RefuseCoded(http, document);
-            http.HttpContext.KeepDocument(document.Length);
             return document;
         }
 
         using ArrivingBody body = await GatherAsync(http, tooLarge, limit, deadline);
         RefuseCoded(http, body.Bytes);
-        http.HttpContext.KeepDocument(body.Length);
         return body.Bytes.ToArray();
     }
 

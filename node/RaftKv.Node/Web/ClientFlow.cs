@@ -2,6 +2,7 @@ using System.IO.Pipelines;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using RaftKv.Contracts;
+using RaftKv.Kv;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Native;
 using RaftKv.Node.Sockets;
@@ -21,12 +22,12 @@ internal static class ClientFlow
 
     public static BudgetShare AnswerShare(this HttpContext http) => http.Features.GetRequiredFeature<ConnectionShares>().Answers;
 
-    /// <summary>The values that are read for a request count until it has ended.</summary>
-    public static AnswerMemory NewAnswerMemory(this HttpContext http)
+    /// <summary>Returns the reservation for the request's answer, which is released when the request ends.</summary>
+    public static MemoryReservation AnswerMemory(this HttpContext http)
     {
-        AnswerMemory memory = new(http.AnswerShare());
-        http.Response.RegisterForDispose(memory);
-        return memory;
+        PinnedMemory pinned = PinnedMemory.Of(http);
+        if (pinned.Answer is null) http.Response.RegisterForDispose(pinned.Answer = OpenAnswer(http));
+        return pinned.Answer;
     }
 
     public static Identity Identity(this HttpContext http) => http.Features.GetRequiredFeature<Identity>();
@@ -35,7 +36,7 @@ internal static class ClientFlow
     public static Caller Caller(this HttpContext http, Limits limits)
     {
         int timeoutMillis = KvParameters.ReadTimeoutMillis(http.Request.Headers, limits);
-        return new(http.Identity(), timeoutMillis, BootClock.DeadlineIn(timeoutMillis), http.NewAnswerMemory(), http.RequestAborted);
+        return new(http.Identity(), timeoutMillis, BootClock.DeadlineIn(timeoutMillis), http.AnswerMemory(), http.RequestAborted);
     }
 
     /// <summary>For a call that does not read RaftKv-Timeout.</summary>
@@ -48,7 +49,7 @@ internal static class ClientFlow
     {
         if (!HttpProtocol.IsHttp2(http.Request.Protocol)) return true;
         LoopConnection connection = http.Features.GetRequiredFeature<LoopConnection>();
-        (BudgetShare streams, bool isCounted) = (connection.Shares.Streams, connection.Filter.CountsStreams);
+        (StreamShare streams, bool isCounted) = (connection.Shares.Streams, connection.Filter.CountsStreams);
         if (!streams.TryTake(isCounted ? 0 : 1))
         {
             http.RefuseStream();
@@ -60,7 +61,7 @@ internal static class ClientFlow
 
         static Task Leave(object share)
         {
-            ((BudgetShare)share).GiveBack(1);
+            ((StreamShare)share).GiveBack(1);
             return Task.CompletedTask;
         }
     }
@@ -72,11 +73,8 @@ internal static class ClientFlow
     public static ClientWait BeginUpload(this HttpContext http) =>
         http.Features.GetRequiredFeature<ConnectionShares>().Uploads.BeginWait(0, http.Abort);
 
-    /// <summary>The endpoint keeps this document and its parsed form until it has answered. So both count while the answer waits.</summary>
-    public static void KeepDocument(this HttpContext http, int bytes)
-    {
-        if (bytes > DispatchedCall.SmallBytes) http.Features.Set(new KeptDocument(2L * bytes));
-    }
+    /// <summary>The request holds this reservation until it has answered, so a slow client is judged by it too.</summary>
+    public static void Pin(this HttpContext http, MemoryReservation reservation) => PinnedMemory.Of(http).Add(reservation);
 
     /// <summary>Waits while the client lags. Throws <see cref="OperationCanceledException"/> if it was too slow.</summary>
     public static ValueTask<FlushResult> FlushAsync(this HttpContext http, CancellationToken cancel)
@@ -102,7 +100,7 @@ internal static class ClientFlow
     /// <param name="queuedBytes">What the caller holds to send afterwards. It counts while the client lags.</param>
     public static ValueTask<FlushResult> SendChunkAsync(
         this HttpContext http, ReadOnlyMemory<byte> chunk, long queuedBytes, CancellationToken cancel) =>
-        Counted(http, http.Response.BodyWriter.WriteAsync(chunk, cancel), chunk.Length + queuedBytes);
+        Counted(http, http.Response.BodyWriter.WriteAsync(chunk, cancel), chunk.Length, queuedBytes);
 
     /// <summary>
     /// Call this at the end of an answer. Kestrel would send the rest by itself, but no longer let it be aborted. A small rest is left to
@@ -113,15 +111,22 @@ internal static class ClientFlow
             ? http.FlushAsync(http.RequestAborted)
             : default;
 
-    private static ValueTask<FlushResult> Counted(HttpContext http, ValueTask<FlushResult> flush, long bytes) =>
-        flush.IsCompleted ? flush : AwaitAsync(http, flush, bytes);
+    private static MemoryReservation OpenAnswer(HttpContext http) =>
+        http.Features.GetRequiredFeature<ConnectionShares>().Open(MemoryUse.Answers, http.Features.Get<Identity>()?.Grants?.User.Id ?? 0);
 
-    private static async ValueTask<FlushResult> AwaitAsync(HttpContext http, ValueTask<FlushResult> flush, long bytes)
+    private static ValueTask<FlushResult> Counted(HttpContext http, ValueTask<FlushResult> flush, long bytes, long queuedBytes = 0) =>
+        flush.IsCompleted ? flush : AwaitAsync(http, flush, bytes, queuedBytes);
+
+    private static async ValueTask<FlushResult> AwaitAsync(HttpContext http, ValueTask<FlushResult> flush, long bytes, long queuedBytes)
     {
-        using ClientWait wait = http.AnswerShare().BeginWait(bytes + (http.Features.Get<KeptDocument>()?.Bytes ?? 0), http.Abort);
+        // Whoever writes more than a piece at once has reserved the server's copy.
+        using MemoryReservation buffers = OpenAnswer(http);
+        buffers.Overdraw(Math.Min(bytes, PieceBytes));
+        PinnedMemory pinned = PinnedMemory.Of(http);
+        using ClientWait wait = http.AnswerShare().BeginWait(Math.Max(bytes + queuedBytes, buffers.Bytes + pinned.Bytes), http.Abort);
+        wait.Seconds = pinned.WaitedSeconds;
         FlushResult result = await flush;
+        pinned.WaitedSeconds = wait.Seconds;
         return wait.WasOverdue ? throw new OperationCanceledException() : result;
     }
-
-    private sealed record KeptDocument(long Bytes);
 }

@@ -25,6 +25,7 @@ public sealed class ListPlanTests
                 {
                     Assert.Equal(item.At.Group.Value, shards.OwnerOf(item.Row.Key.Span));
                     listed.Add(Convert.ToHexString(item.Row.Key.Span));
+                    if (random.Next(20) == 0) plan.DropChunks();
                 }
 
                 IReadOnlyList<KvListPart> parts = plan.TakeParts(random.Next(1, 50));

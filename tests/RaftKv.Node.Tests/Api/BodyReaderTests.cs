@@ -7,6 +7,7 @@ using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Native;
+using RaftKv.Node.Options;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Web;
 
@@ -105,7 +106,9 @@ public sealed class BodyReaderTests
     [Fact]
     public void A_stalled_body_is_aborted_when_such_bodies_take_half_of_the_limit()
     {
-        ClientBudget uploads = new(Most, sweepsItself: false);
+        RequestPool full = new(512 * Limits.Kibi);
+        full.Open(MemoryUse.Answers, 1).Overdraw(Limits.Mebi);
+        ClientBudget uploads = new(full, sweepsItself: false);
         Arriving small = new(Most, uploads), large = new(Most, uploads);
         _ = ReadAsync(new BodyReader(Limits.Default), small.Write(Kibi));
         _ = ReadAsync(new BodyReader(Limits.Default), large.Write(30 * Kibi));
@@ -166,8 +169,8 @@ public sealed class BodyReaderTests
             DefaultHttpContext http = new();
             http.Features.Set<IRequestBodyPipeFeature>(this);
             http.Features.Set<IHttpRequestLifetimeFeature>(this);
-            BudgetShare share = new(uploads ?? new ClientBudget(Most, sweepsItself: false));
-            http.Features.Set(new ConnectionShares(share, share, share, new AnonymousStreams(share, share.Budget), new(1L << 30)));
+            BudgetShare share = new(uploads ?? new ClientBudget(new(Most), sweepsItself: false));
+            http.Features.Set(new ClientBudgets(ResourcePlan.Unlimited, new(Limits.Gibi)).NewShares() with { Uploads = share });
             Request = http.Request;
             Request.ContentLength = announced;
         }

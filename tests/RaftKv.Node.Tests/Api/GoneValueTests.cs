@@ -21,7 +21,7 @@ public sealed class GoneValueTests
         using (JsonBody body = new(http, "application/json"))
         {
             KvResponse gone = new() { Existed = true, Revision = 3, Created = 2, Version = 2, Error = ErrorCode.RevisionCompacted, Detail = "why" };
-            body.Step(new KvRequest(KvOperation.Get, "a"u8.ToArray()), gone, item: 0, revision: 12);
+            await body.StepAsync(new KvRequest(KvOperation.Get, "a"u8.ToArray()), gone, item: 0, revision: 12);
             await body.FlushAsync();
         }
 

@@ -2,6 +2,8 @@ using System.Globalization;
 using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Node.Options;
+using RaftKv.Node.Tests.Memory;
 using RaftKv.Node.Tests.Support;
 using static RaftKv.Node.Tests.Direct.DirectNode;
 using Exchange = RaftKv.Node.Tests.Support.RawHttp2.Exchange;
@@ -48,10 +50,10 @@ public sealed class DirectRangeTests(DirectNode node) : IClassFixture<DirectNode
         Assert.True(paused.ResetError == 8 || paused.Headers["grpc-status"] == "4");
     }
 
-    /// <summary>Its first piece is empty, so nothing but the pieces that can no longer be refused would take memory.</summary>
+    /// <summary>Its first piece is empty, so only its later pieces take memory.</summary>
     [Fact]
     [Trait("Stage", "long")]
-    public async Task A_range_that_begins_with_newer_keys_is_refused_too_when_memory_is_used_up()
+    public async Task A_range_that_begins_with_newer_keys_waits_too_when_memory_is_used_up()
     {
         long revision = await PutAsync("late", keys: 1);
         for (int batch = 0; batch < 3; batch++)
@@ -63,13 +65,10 @@ public sealed class DirectRangeTests(DirectNode node) : IClassFixture<DirectNode
 
         using RawHttp2 client = new(node.Port, streamWindow: 0);
         RangeRequest late = new() { Key = ByteString.CopyFromUtf8("late-"), RangeEnd = ByteString.CopyFromUtf8("late."), Revision = revision };
-        for (int asked = 1; ; asked++)
-        {
-            Exchange range = client.Ask("POST /etcdserverpb.KV/Range", Framed(late), AsGrpc);
-            client.ReadUntil(() => range.Status != 0);
-            if (range.Headers.GetValueOrDefault("grpc-message") == "etcdserver: too many requests") break;
-            Assert.InRange(asked * 500L * Limits.Kibi, 0, Limits.Default.MaxUntakenAnswerBytes);
-        }
+        for (long asked = 0; asked < ResourcePlan.Unlimited.Memory.PoolBytes / 4; asked += Large.Length)
+            client.Ask("POST /etcdserverpb.KV/Range", Framed(late), AsGrpc);
+        client.Ping();
+        await AnswerQueueTests.AwaitWaitersAsync(node.Node);
     }
 
     /// <summary>Some are reset before their first piece is read, and some while it waits for a window.</summary>

@@ -4,6 +4,7 @@ using RaftKv.Net;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Direct;
 using RaftKv.Node.Etcd;
+using RaftKv.Node.Options;
 using RaftKv.Node.Security;
 using RaftKv.Node.Services;
 using RaftKv.Node.Sockets;
@@ -49,7 +50,7 @@ internal sealed class FilteredClient : IFilteredConnection
     public bool IsOutputLow => true;
 
     public ConnectionShares Shares { get; } =
-        new(NoShare(), NoShare(), NoShare(), new AnonymousStreams(NoShare(), NoShare().Budget), new(1L << 30));
+        new ClientBudgets(ResourcePlan.Unlimited, new(Limits.Gibi)).NewShares() with { Streams = NoShare() };
 
     public Origin? Origin => null;
 
@@ -101,10 +102,10 @@ internal sealed class FilteredClient : IFilteredConnection
     }
 
     /// <summary>Another connection holds the whole budget.</summary>
-    private static BudgetShare NoShare()
+    private static StreamShare NoShare()
     {
-        ClientBudget budget = new(limit: 1, sweepsItself: false);
-        new BudgetShare(budget).Take(1);
-        return new BudgetShare(budget);
+        StreamBudget budget = new(limit: 1);
+        new StreamShare(budget).Take(1);
+        return new StreamShare(budget);
     }
 }

@@ -183,10 +183,10 @@ public abstract class Http2SharingTests(DirectNode node)
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public void Answers_that_are_reset_or_left_give_their_room_back(bool resets)
+    public async Task Answers_that_are_reset_or_left_give_their_room_back(bool resets)
     {
         const int AtOnce = 16;
-        for (long asked = 0; asked <= new Limits().MaxUntakenAnswerBytes; asked += AtOnce * Large.Length)
+        for (int round = 0; round < 3; round++)
         {
             using RawHttp2 client = new(node.Port, streamWindow: 0);
             List<Exchange> gets = [.. Enumerable.Range(0, AtOnce).Select(_ => client.Ask(GetLarge))];
@@ -195,6 +195,9 @@ public abstract class Http2SharingTests(DirectNode node)
             if (resets) gets.ForEach(client.Reset);
             client.Ping();
         }
+
+        await Wait.UntilAsync("nothing is held", async () =>
+            (await MetricsText.OfAsync(node.Node))["raftkv_server_answers_untaken_bytes"] == 0);
     }
 
     [Fact]

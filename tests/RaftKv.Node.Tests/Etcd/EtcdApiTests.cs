@@ -223,29 +223,6 @@ public sealed class EtcdApiTests
         Assert.Equal(StatusCode.Unavailable, end.StatusCode);
     }
 
-    /// <summary>Long for the memory that it takes: make faults runs it.</summary>
-    [Fact(Explicit = true)]
-    public async Task Answers_that_clients_do_not_read_take_bounded_memory()
-    {
-        const int ValueBytes = 1_400_000;
-        await using TestCluster cluster = await TestCluster.StartAsync(1);
-        using EtcdClient client = new(cluster.Nodes[0].Url);
-        await client.CallAsync<PutRequest, PutResponse>("KV", "Put", new PutRequest { Key = Key("a"), Value = ByteString.CopyFrom(new byte[ValueBytes]) });
-        using HttpClient http = new() { BaseAddress = cluster.Nodes[0].Url, DefaultRequestVersion = HttpVersion.Version20, DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact };
-        List<HttpResponseMessage> unread = [];
-        bool isRefused = false;
-        while (!isRefused && unread.Count * (long)ValueBytes < 2 * Limits.Default.MaxUntakenAnswerBytes)
-        {
-            HttpRequestMessage get = new(HttpMethod.Post, "/etcdserverpb.KV/Range") { Version = HttpVersion.Version20, VersionPolicy = HttpVersionPolicy.RequestVersionExact, Content = Message(new RangeRequest { Key = Key("a") }.ToByteArray()) };
-            unread.Add(await http.SendAsync(get, HttpCompletionOption.ResponseHeadersRead));
-            isRefused = unread[^1].Headers.TryGetValues("grpc-status", out IEnumerable<string>? status) && status.Single() == "8";
-        }
-
-        Assert.True(isRefused, $"{unread.Count} answers of {ValueBytes} bytes wait, and none was refused");
-        foreach (HttpResponseMessage response in unread) response.Dispose();
-        await Wait.UntilAsync("the room is given back", async () => (await client.CallAsync(new RangeRequest { Key = Key("a") })).StartsWith('{'));
-    }
-
     /// <summary>How many calls of the KV service the node has counted with this status of HTTP.</summary>
     internal static async Task<double> CountOfCallsAsync(NodeUnderTest node, int status)
     {

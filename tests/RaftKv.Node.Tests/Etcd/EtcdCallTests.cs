@@ -4,6 +4,7 @@ using RaftKv.Contracts;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Etcd;
 using RaftKv.Node.Native;
+using RaftKv.Node.Options;
 using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Tests.Etcd;
@@ -39,7 +40,7 @@ public sealed class EtcdCallTests
     {
         DefaultHttpContext http = new();
         http.Features.Set(Identity.Node);
-        http.Features.Set(new ClientBudgets(Limits.Default).NewShares());
+        http.Features.Set(new ClientBudgets(ResourcePlan.Unlimited, new(Limits.Gibi)).NewShares());
         return EtcdCall.Of(http, deadline, Limits.Default, CancellationToken.None).Caller;
     }
 }

@@ -8,7 +8,9 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
 using RaftKv.Node.Etcd;
+using RaftKv.Node.Options;
 using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Tests.Etcd;
@@ -90,15 +92,17 @@ public sealed class GrpcStreamTests
     [Fact]
     public async Task A_large_request_that_stalls_is_aborted()
     {
-        ClientBudget uploads = new(50 * Limits.Kibi, sweepsItself: false);
+        RequestPool full = new(512 * Limits.Kibi);
+        full.Open(MemoryUse.Answers, 1).Overdraw(Limits.Mebi);
+        ClientBudget uploads = new(full, sweepsItself: false);
         HttpContext call = await BeginAsync(40, uploads);
-        using (new ArrivingMessages(uploads.Limit).Count(call, CancellationToken.None))
+        using (new ArrivingMessages(50 * Limits.Kibi).Count(call, CancellationToken.None))
         {
             await call.Request.BodyReader.ReadAsync();
             for (int i = 0; i <= ClientBudget.ShortageSeconds; i++) uploads.Sweep();
         }
 
-        Assert.Equal((1, 0), (uploads.Ended, uploads.Used));
+        Assert.Equal(1, uploads.Ended);
     }
 
     /// <summary>gRPC logs every other exception as an error.</summary>
@@ -119,8 +123,8 @@ public sealed class GrpcStreamTests
         Pipe pipe = new();
         await pipe.Writer.WriteAsync(new byte[kibibytes * Limits.Kibi]);
         DefaultHttpContext http = new();
-        BudgetShare share = new(uploads ?? new ClientBudget(Limits.Mebi, sweepsItself: false));
-        http.Features.Set(new ConnectionShares(share, share, share, new AnonymousStreams(share, share.Budget), new(1L << 30)));
+        BudgetShare share = new(uploads ?? new ClientBudget(new(Limits.Mebi), sweepsItself: false));
+        http.Features.Set(new ClientBudgets(ResourcePlan.Unlimited, new(Limits.Gibi)).NewShares() with { Uploads = share });
         http.Features.Set<IRequestBodyPipeFeature>(new Body(pipe.Reader));
         return http;
     }

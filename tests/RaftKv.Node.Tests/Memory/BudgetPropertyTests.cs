@@ -34,7 +34,7 @@ public sealed class BudgetPropertyTests
         static (memory, valueBytes) =>
         {
             NodeOptions options = OptionsOf(memory, valueBytes);
-            (Limits limits, ClientBudgets budgets) = (options.Limits, new(options.Limits, options.Resources));
+            (Limits limits, ClientBudgets budgets) = (options.Limits, new(options.Resources, options.Resources.Memory.NewPool()));
             long request = memory < ResourcePlan.LoadBytes ? limits.MaxEtcdRequestBytes : Math.Max(valueBytes, limits.MaxBatchBytes);
             Assert.InRange(request, 1, limits.MaxCallBytes / 2);
             Assert.InRange(request, 1, limits.MaxUntakenAnswerBytes / 4);
@@ -56,11 +56,11 @@ public sealed class BudgetPropertyTests
     private static Dictionary<string, long> BudgetsOf(long memory, int valueBytes)
     {
         NodeOptions options = OptionsOf(memory, valueBytes);
-        object[] owners = [options.Resources.Memory, options.Limits, new ClientBudgets(options.Limits, options.Resources), HostOf(options)];
+        object[] owners = [options.Resources.Memory, options.Limits, HostOf(options)];
         return new(
             from owner in owners
             from property in owner.GetType().GetProperties()
-            let size = property.GetValue(owner) switch { int count => count, long bytes => bytes, ClientBudget all => all.Limit, _ => -1 }
+            let size = property.GetValue(owner) switch { int count => count, long bytes => bytes, _ => -1 }
             where size >= 0
             select KeyValuePair.Create($"{owner.GetType().Name}.{property.Name}", size));
     }

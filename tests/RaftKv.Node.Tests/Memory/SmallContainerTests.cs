@@ -25,8 +25,7 @@ public sealed class SmallContainerTests
             using EtcdClient etcd = new(away.Node.Url);
             RangeRequest sorted = new() { Key = EtcdClient.Bytes("large/"), RangeEnd = EtcdClient.Bytes("large0"), SortOrder = RangeRequest.Types.SortOrder.Descend };
             RpcException refusal = await Assert.ThrowsAsync<RpcException>(() => all.EtcdAsync(() => etcd.CallAsync<RangeRequest, RangeResponse>("KV", "Range", sorted), cancel));
-            long? heapBytes = new ResourcePlan(cluster.Bytes, Processors: 1).Memory.HeapBytes;
-            Assert.Contains($"may keep {heapBytes / 4} bytes", refusal.Status.Detail, StringComparison.Ordinal);
+            Assert.Contains("a range that sorts or filters may keep", refusal.Status.Detail, StringComparison.Ordinal);
         });
         await away.KillAsync();
         await cluster.StepAsync("one node is away", cancel => two.LargePutsAsync(64, 384, cancel));
@@ -48,7 +47,7 @@ public sealed class SmallContainerTests
             await cluster.WaitLevelAsync();
         });
         TestContext.Current.TestOutputHelper!.WriteLine($"repeated: {string.Join(", ", all.Refusals)}");
-        Assert.Contains("overloaded", all.Refusals.Keys);
+        Assert.NotEqual(0, (await MetricsText.OfAsync(cluster.Nodes[0]))["raftkv_memory_pool_waits_total{raftkv_use=\"answers\"}"]);
     }
 
     [Fact, Trait("Stage", "long")]

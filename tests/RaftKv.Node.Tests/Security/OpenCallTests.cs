@@ -46,16 +46,16 @@ public sealed class OpenCallTests(OpenCallNode node) : IClassFixture<OpenCallNod
     [Fact]
     public void Anonymous_streams_share_one_bound_and_each_connection_has_one_for_free()
     {
-        ClientBudget budget = new(100);
-        BudgetShare[] open = [.. Enumerable.Range(0, 30).Select(_ => new BudgetShare(new ClientBudget(1_000)))];
+        StreamBudget budget = new(100);
+        StreamShare[] open = [.. Enumerable.Range(0, 30).Select(_ => new StreamShare(new StreamBudget(1_000)))];
         AnonymousStreams[] connections = [.. open.Select(share => new AnonymousStreams(share, budget))];
-        foreach (BudgetShare share in open) share.Take(200);
+        foreach (StreamShare share in open) share.Take(200);
         int[] admitted = [.. connections.Select(connection => Enumerable.Range(0, 200).Count(_ => connection.TryAdmit(weight: 2)))];
         Assert.InRange(admitted.Sum() - connections.Length, 45, 50);
         Assert.Equal(1, admitted.Min());
 
         connections[0].OnAuthenticated();
-        foreach (BudgetShare share in open[1..]) share.GiveBack(199);
+        foreach (StreamShare share in open[1..]) share.GiveBack(199);
         Assert.Equal(0, budget.Used);
     }
 

@@ -1,37 +1,43 @@
+using RaftKv.Kv;
 using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Tests.Sockets;
 
-/// <summary>Who is refused when memory runs low, and which waits for clients are ended.</summary>
+/// <summary>Who is refused when streams run low, and which waits for clients are ended.</summary>
 public sealed class ClientBudgetTests
 {
     private const int Limit = 1_000_000;
-    private readonly ClientBudget _budget = new(Limit, sweepsItself: false);
+    private readonly StreamBudget _streams = new(Limit);
+    private readonly RequestPool _pool = new(16 * Limit);
+    private readonly ClientBudget _budget;
+
+    public ClientBudgetTests() => _budget = new(_pool, sweepsItself: false);
 
     [Fact]
     public void Greedy_connections_leave_enough_for_one_that_asks_for_little()
     {
-        Assert.InRange(Fill(new BudgetShare(_budget), 4_000), Limit / 2, 2 * Limit / 3);
-        for (int i = 0; i < 1_000; i++) Fill(new BudgetShare(_budget), 4_000);
-        Assert.InRange(_budget.Used, 0, Limit);
-        Assert.True(new BudgetShare(_budget).TryTake(1_000));
+        Assert.InRange(Fill(new StreamShare(_streams), 4_000), Limit / 2, 2 * Limit / 3);
+        for (int i = 0; i < 1_000; i++) Fill(new StreamShare(_streams), 4_000);
+        Assert.InRange(_streams.Used, 0, Limit);
+        Assert.True(new StreamShare(_streams).TryTake(1_000));
     }
 
     [Fact]
     public void An_idle_node_refuses_nothing()
     {
-        BudgetShare share = new(_budget);
+        StreamShare share = new(_streams);
         Assert.True(share.TryTake(2 * Limit));
         share.GiveBack(2 * Limit);
-        Assert.Equal((0, 0), (share.Held, _budget.Used));
+        Assert.Equal((0, 0), (share.Held, _streams.Used));
     }
 
     [Theory]
-    [InlineData(Limit / 100, ClientBudget.MaxIdleSeconds)]
-    [InlineData(Limit / 3, ClientBudget.LargeShareSeconds)]
-    [InlineData(Limit, ClientBudget.ShortageSeconds)]
-    public void The_more_a_stalled_client_holds_the_sooner_it_loses_it(int bytes, int seconds)
+    [InlineData(10 * Limit, false, ClientBudget.MaxIdleSeconds)]
+    [InlineData(Limit / 100, true, ClientBudget.ShortageIdleSeconds)]
+    [InlineData(Limit, true, ClientBudget.ShortageSeconds)]
+    public void A_stalled_client_loses_its_memory_sooner_if_others_wait_for_it(int bytes, bool doOthersWait, int seconds)
     {
+        if (doOthersWait) QueueACall();
         using ClientWait wait = Begin(bytes);
         Pass(seconds);
         Assert.False(wait.WasOverdue);
@@ -40,8 +46,9 @@ public sealed class ClientBudgetTests
     }
 
     [Fact]
-    public void The_largest_stalled_clients_go_until_the_others_hold_half()
+    public void The_largest_stalled_clients_go_until_the_others_hold_little()
     {
+        QueueACall();
         ClientWait paused = Begin(100);
         ClientWait[] large = [.. Enumerable.Range(0, 9).Select(i => Begin(100_000 + i))];
         Pass(ClientBudget.ShortageSeconds + 1);
@@ -50,14 +57,19 @@ public sealed class ClientBudgetTests
     }
 
     [Theory]
-    [InlineData(Limit / 10, false)]
-    [InlineData(100, true)]
-    public void A_client_that_reads_keeps_its_answers_unless_it_trickles(int bytesPerSecond, bool isEnded)
+    [InlineData(Limit, Limit / 10, 1, false)]
+    [InlineData(Limit, Limit / 2, 7, false)]
+    [InlineData(100 * Limit, 256 * 1024, 1, false)]
+    [InlineData(Limit, 100, 1, true)]
+    [InlineData(Limit, 100 * Limit, 20, true)]
+    public void A_client_that_reads_keeps_its_answers_unless_it_trickles(int bytes, int burstBytes, int everySeconds, bool isEnded)
     {
-        using ClientWait wait = Begin(Limit);
+        QueueACall();
+        using ClientWait wait = Begin(bytes);
+        Pass(1);
         for (int i = 0; i < 2 * ClientBudget.MaxIdleSeconds; i++)
         {
-            wait.Share.OnMoved(bytesPerSecond);
+            if (i % everySeconds == 0) wait.Share.OnMoved(burstBytes);
             wait.OnProgress();
             Pass(1);
         }
@@ -65,21 +77,24 @@ public sealed class ClientBudgetTests
         Assert.Equal(isEnded, wait.WasOverdue);
     }
 
-    [Theory]
-    [InlineData(Limit, true)]
-    [InlineData(2 * Limit, false)]
-    public async Task Streams_of_a_greedy_connection_wait_and_those_of_others_only_at_twice_the_limit(int bytes, bool doOthersGoOn)
+    [Fact]
+    public void A_client_that_has_stalled_for_long_goes_at_the_first_sweep_of_a_shortage()
     {
-        ClientWait wait = Begin(bytes);
-        Task own = wait.Share.WhenAvailableAsync(CancellationToken.None).AsTask();
-        Task others = new BudgetShare(_budget).WhenAvailableAsync(CancellationToken.None).AsTask();
-        Assert.Equal((false, doOthersGoOn), (own.IsCompleted, others.IsCompleted));
-        wait.Dispose();
-        await Task.WhenAll(own, others);
-        Assert.Equal((0, false), (_budget.Used, _budget.Sweep()));
+        using ClientWait wait = Begin(Limit);
+        wait.Share.OnMoved(Limit); // These bytes only fill the socket's buffers.
+        Pass(ClientBudget.ShortageSeconds + 1);
+        QueueACall();
+        Pass(1);
+        Assert.True(wait.WasOverdue);
     }
 
-    private static long Fill(BudgetShare share, int bytes)
+    private void QueueACall()
+    {
+        _pool.Open(MemoryUse.Answers, 1).Overdraw(_pool.LargestOf(MemoryUse.Answers));
+        Assert.Equal(MemoryGrant.Queued, _pool.Open(MemoryUse.Answers, 2).Acquire(Limit, () => { }));
+    }
+
+    private static long Fill(StreamShare share, int bytes)
     {
         for (bool isTaken = true; isTaken;) isTaken = share.TryTake(bytes);
         return share.Held;

@@ -2,8 +2,10 @@ using System.Text;
 using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Node.Options;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Tests.Direct;
+using RaftKv.Node.Tests.Memory;
 using RaftKv.Node.Tests.Support;
 using static RaftKv.Node.Tests.Direct.DirectNode;
 using Exchange = RaftKv.Node.Tests.Support.RawHttp2.Exchange;
@@ -40,9 +42,7 @@ public abstract class SlowClientTests(DirectNode node)
             stalled.Ask(Range, Framed(new RangeRequest { Key = key, RangeEnd = end }), AsGrpc),
         ];
         stalled.ReadUntil(() => answers.All(answer => answer.Window == 0));
-        List<Exchange> gets = [.. Enumerable.Range(0, 200).Select(_ => stalled.Ask(GetLarge))];
-        stalled.ReadUntil(() => gets.All(get => get.Status != 0));
-        Assert.InRange(gets.Count(get => get.Status == 200), 100, 171);
+        await ExceedShareAsync(stalled);
 
         Assert.Equal(200, (await RawHttp.OnceAsync(node.Port, "GET", "/v1/kv/large")).Status);
         stalled.ReadUntil(() => answers.All(answer => answer.HasEnded));
@@ -51,7 +51,7 @@ public abstract class SlowClientTests(DirectNode node)
     }
 
     [Fact]
-    public async Task Stalled_lists_leave_their_places_to_others()
+    public async Task The_number_of_lists_is_not_limited()
     {
         await RawHttp.OnceAsync(node.Port, "PUT", "/v1/kv/listed", new byte[40_000]);
         using RawHttp2 stalled = new(node.Port, streamWindow: 0);
@@ -63,7 +63,7 @@ public abstract class SlowClientTests(DirectNode node)
         }
     }
 
-    /// <summary>With a quarter of the memory for answers in use, a range keeps only its first piece.</summary>
+    /// <summary>While other calls wait for memory, a range keeps only its first piece.</summary>
     [Theory]
     [InlineData(0)]
     [InlineData(5)]
@@ -73,8 +73,7 @@ public abstract class SlowClientTests(DirectNode node)
         for (int i = 0; i < 8; i++) await RawHttp.OnceAsync(node.Port, "PUT", $"/v1/kv/twice{i}", value);
         RangeRequest range = new() { Key = ByteString.CopyFromUtf8("twice"), RangeEnd = ByteString.CopyFromUtf8("twicf"), Limit = limit };
         using RawHttp2 stalled = new(node.Port, streamWindow: 0), client = new(node.Port, streamWindow: 4 * Limits.Mebi);
-        Exchange[] gets = [.. Enumerable.Range(0, 65).Select(_ => stalled.Ask(GetLarge))];
-        stalled.ReadUntil(() => gets.All(get => get.Status == 200));
+        await ExceedShareAsync(stalled);
 
         Exchange plain = client.Ask(Range, Framed(range), AsGrpc);
         client.ReadUntil(() => plain.Status == 200);
@@ -127,7 +126,7 @@ public abstract class SlowClientTests(DirectNode node)
 
     /// <summary>Long for the memory that it takes: make faults runs it.</summary>
     [Fact(Explicit = true)]
-    public async Task A_range_may_be_larger_than_the_limit_of_all_answers()
+    public async Task A_range_may_be_larger_than_the_share_of_a_connection()
     {
         const int Keys = 300;
         await using TestCluster cluster = await TestCluster.StartAsync(1);
@@ -142,6 +141,13 @@ public abstract class SlowClientTests(DirectNode node)
             Assert.Equal("0", answer.Headers["grpc-status"]);
             Assert.Equal(Keys, RangeResponse.Parser.ParseFrom(answer.Body.AsSpan(5)).Kvs.Count(row => row.Value.Span.SequenceEqual(Large)));
         }
+    }
+
+    private Task ExceedShareAsync(RawHttp2 stalled)
+    {
+        for (long asked = 0; asked < ResourcePlan.Unlimited.Memory.PoolBytes / 4; asked += Large.Length) stalled.Ask(GetLarge);
+        stalled.Ping();
+        return AnswerQueueTests.AwaitWaitersAsync(node.Node);
     }
 }
 

@@ -22,8 +22,7 @@ internal static class LimitFields
         new("maxListBytes",
             "The maximum total size of the keys and values on one page of a list. A page ends early rather than exceed it."),
         new("maxListsAtOnce",
-            "The maximum number of lists that a node processes concurrently, excluding lists that are waiting for the client to read. "
-            + "Each list can buffer one page, plus 4 MiB of results to merge."),
+            "Not enforced. Lists wait for memory like other reads, however many of them there are."),
         new("maxTtlSeconds", "The maximum TTL, which is a hundred years."),
         new("maxCallsAtOnce", "The maximum number of requests in flight on a node. A batch or list counts as several requests."),
         new("maxCallBytes",

@@ -1,0 +1,52 @@
+namespace RaftKv.Node.Sockets;
+
+/// <summary>A limit on the HTTP/2 streams of all connections together. Thread-safe.</summary>
+internal sealed class StreamBudget(long limit)
+{
+    private long _used;
+
+    public long Limit => limit;
+
+    public long Used => Interlocked.Read(ref _used);
+
+    internal void Add(long amount) => Interlocked.Add(ref _used, amount);
+}
+
+/// <summary>What one connection holds of a <see cref="StreamBudget"/>. Thread-safe.</summary>
+internal sealed class StreamShare(StreamBudget budget)
+{
+    private long _held;
+
+    public StreamBudget Budget => budget;
+
+    public long Held => Interlocked.Read(ref _held);
+
+    /// <summary><see cref="GiveBack"/> calls this action on the caller's thread, after it has released the streams.</summary>
+    public Action? OnGivenBack { get; set; }
+
+    /// <summary>False if too little is free; then nothing is taken.</summary>
+    /// <remarks>
+    /// The more a connection holds or asks for, the more must be free. So one connection gets about two thirds of the limit at most, and
+    /// when the budget runs low, connections that hold little and ask for little are refused last. An idle node refuses nothing.
+    /// </remarks>
+    public bool TryTake(long amount)
+    {
+        long used = budget.Used;
+        if (used > budget.Limit / 16 && Held / 2 + 2 * amount > budget.Limit - used) return false;
+        Take(amount);
+        return true;
+    }
+
+    /// <summary>Counts streams that are open already.</summary>
+    public void Take(long amount)
+    {
+        Interlocked.Add(ref _held, amount);
+        budget.Add(amount);
+    }
+
+    public void GiveBack(long amount)
+    {
+        Take(-amount);
+        OnGivenBack?.Invoke();
+    }
+}

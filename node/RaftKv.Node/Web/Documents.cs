@@ -1,0 +1,68 @@
+using Microsoft.AspNetCore.Http;
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Telemetry;
+
+namespace RaftKv.Node.Web;
+
+/// <summary>
+/// Reserves memory for answers that the node builds in one piece, such as its status or the list of users. The size of a document is known
+/// only once it is built. If it does not fit, the request drops it, waits for that much memory, and runs again.
+/// </summary>
+internal sealed class Documents
+{
+    /// <summary>This many requests for metrics or status need not wait, because operators need them most when memory is short.</summary>
+    private const int MaxUrgent = 4;
+
+    private int _urgent;
+
+    /// <summary>Whether the request only shows a document, so that it may run twice.</summary>
+    public static bool IsShown(HttpContext http, Call call) => http.Request.Method == "GET"
+        && call is (>= Call.Shards and <= Call.Console) or (>= Call.AdminNodes and <= Call.Cancel)
+            or (>= Call.Metrics and <= Call.DebugLog) or Call.Users;
+
+    /// <summary>Counts a finished body. A request that cannot run again overdraws what it has not reserved beforehand.</summary>
+    public static void Count(HttpContext http, int bytes)
+    {
+        if (http.Features.Get<AnswerMemory>() is { } repeatable)
+        {
+            repeatable.Use(bytes);
+            repeatable.Trim();
+        }
+        else if (bytes > DispatchedCall.SmallBytes)
+        {
+            MemoryReservation memory = http.AnswerMemory();
+            memory.Overdraw(Math.Max(0, bytes - memory.Bytes));
+        }
+    }
+
+    /// <summary>Throws <see cref="ApiException"/>.</summary>
+    public async ValueTask ShowAsync(HttpContext http, Call call, Func<ValueTask> answer)
+    {
+        if (call is Call.Metrics or Call.Status or Call.Overview or Call.Shards or Call.AdminNodes or Call.AdminShards
+            && !http.Request.QueryString.HasValue && await TryShowAtOnceAsync(answer)) return;
+        int millis = KvParameters.ReadTimeoutMillis(http.Request.Headers, Limits.Default, ignoresMalformed: true);
+        Caller caller = new(http.Identity(), millis, Memory: http.AnswerMemory(), Gone: http.RequestAborted);
+        await AnswerMemory.BuildAsync(caller, async memory =>
+        {
+            http.Features.Set(memory);
+            await answer();
+            return true;
+        });
+    }
+
+    private async ValueTask<bool> TryShowAtOnceAsync(Func<ValueTask> answer)
+    {
+        try
+        {
+            if (Interlocked.Increment(ref _urgent) > MaxUrgent) return false;
+            await answer();
+            return true;
+        }
+        finally
+        {
+            Interlocked.Decrement(ref _urgent);
+        }
+    }
+}

@@ -1,0 +1,25 @@
+using Microsoft.AspNetCore.Http;
+using RaftKv.Kv;
+
+namespace RaftKv.Node.Web;
+
+/// <summary>The reservations that a request cannot release until its client has taken the answer.</summary>
+internal sealed class PinnedMemory
+{
+    private MemoryReservation[] _others = [];
+
+    public MemoryReservation? Answer { get; set; }
+
+    public long Bytes => (Answer?.Bytes ?? 0) + _others.Sum(static other => other.Bytes);
+
+    /// <summary>The request's waits for its client add up. Otherwise a client could keep the memory by taking a little at a time.</summary>
+    public int WaitedSeconds { get; set; }
+
+    public static PinnedMemory Of(HttpContext http)
+    {
+        if (http.Features.Get<PinnedMemory>() is not { } pinned) http.Features.Set(pinned = new PinnedMemory());
+        return pinned;
+    }
+
+    public void Add(MemoryReservation reservation) => _others = [.. _others, reservation];
+}
