@@ -34,12 +34,12 @@ internal sealed class WorkQueue<T>(int maxItems, long maxBytes)
         get { lock (_lock) return new QueueDepth(_waiting.Count, _bytes); }
     }
 
-    /// <summary>Adds new work unless the queue is full.</summary>
+    /// <summary>Adds new work unless the queue is full. Work of 0 bytes is counted elsewhere, and only needs a place.</summary>
     public bool TryAdd(T item, long bytes)
     {
         lock (_lock)
         {
-            if (_waiting.Count >= maxItems || _bytes >= maxBytes) return false;
+            if (_waiting.Count >= maxItems || (bytes > 0 && _bytes >= maxBytes)) return false;
             Add(item, bytes);
         }
 

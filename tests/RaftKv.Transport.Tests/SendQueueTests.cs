@@ -14,6 +14,8 @@ public sealed class SendQueueTests
         SendBudget budget = new(2 * large.Length);
         SendQueue stuck = new(100, int.MaxValue, isOpen: true, budget), other = new(100, int.MaxValue, isOpen: true, budget);
         Assert.Equal((null, null, DropReason.QueueFull), (stuck.TryAdd(large), stuck.TryAdd(large), stuck.TryAdd(large)));
+        Assert.Equal((true, false), (stuck.IsCrowded, other.IsCrowded));
+        Assert.Null(stuck.TryAdd(Frame));
         Assert.Equal((null, DropReason.QueueFull), (other.TryAdd(large), other.TryAdd(large)));
 
         stuck.Close();

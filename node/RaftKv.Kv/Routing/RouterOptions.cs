@@ -14,7 +14,7 @@ public sealed record RouterOptions(string NodeName, ulong BootId)
     public int MaxCalls { get; init; } = 65_536;
 
     /// <summary>The maximum total size of the requests in flight. A request stays in memory until its call completes.</summary>
-    public long MaxCallBytes { get; init; } = 256 * Limits.Mebi;
+    public long MaxCallBytes { get; init; } = Limits.Default.MaxCallBytes;
 
     /// <summary>The largest size of the admission window: the number of steps of cross-shard transactions that may be in flight.</summary>
     public int MaxWindowSteps { get; init; } = 2_048;

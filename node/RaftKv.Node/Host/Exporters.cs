@@ -32,7 +32,17 @@ internal sealed class Exporters : IDisposable
         // OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES come last: what the operator says replaces what the node says of itself.
         ResourceBuilder resource = ResourceBuilder.CreateEmpty().AddTelemetrySdk().AddService("raftkv", serviceVersion: Release.Own, serviceInstanceId: node)
             .AddAttributes([new("raftkv.cluster", cluster)]).AddEnvironmentVariableDetector();
+
+        // By default, OpenTelemetry allocates 2,000 series for each metric, which would be most of an idle node's heap.
+        HashSet<string> unlabelled =
+        [
+            .. from section in MetricTable.Sections
+               from metric in section.Metrics
+               where metric.Attributes.Length == 0
+               select metric.Name,
+        ];
         MeterProviderBuilder metrics = Sdk.CreateMeterProviderBuilder().SetResourceBuilder(resource).AddMeter(NodeMetrics.MeterName, TransportMeter, RuntimeMeter)
+            .AddView(instrument => unlabelled.Contains(instrument.Name) ? new MetricStreamConfiguration { CardinalityLimit = 1 } : null)
             .AddReader(new BaseExportingMetricReader(_prometheus));
         if (otlp is not null)
         {

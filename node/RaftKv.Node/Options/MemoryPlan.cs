@@ -17,13 +17,16 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     private const long Kibi = Limits.Kibi;
     private const long Mebi = Limits.Mebi;
 
+    /// <summary>From this much memory on, only caches and the number of leases grow further.</summary>
+    public const long FullSizeBytes = 16 * Limits.Gibi;
+
     /// <summary>What one lease takes of the heap.</summary>
     public const long LeaseBytes = 144;
 
     /// <summary>A larger limit grows no cache. Some tools write a huge number to say that there is none.</summary>
     private const long MaxPlannedBytes = 256 * Limits.Gibi;
 
-    private static readonly long[] s_nodeSizes = [StartBytes, LoadBytes, LargestRequestBytes, PlentyBytes, 16 * Limits.Gibi];
+    private static readonly long[] s_nodeSizes = [StartBytes, LoadBytes, LargestRequestBytes, PlentyBytes, FullSizeBytes];
 
     /// <summary>
     /// The limit of the managed heap. Null leaves it to .NET, which takes three quarters of a container. On a small node, that would

@@ -33,11 +33,10 @@ internal static partial class ProcessMemory
         ResourcePlan plan = options.Resources;
         string source = options.MemoryBytes is null ? "the container's limit" : OptionTable.MemoryBytes.Flag;
         string memory = plan.MemoryBytes is { } bytes ? $"{Mebibytes(bytes)} MiB ({source})" : "no limit";
-        string budgets = plan.IsScarce ? "reduced, see /v1/limits" : "full size";
+        string budgets = plan.MemoryBytes < MemoryPlan.FullSizeBytes ? "reduced, see /v1/limits" : "full size";
         Found(logger, memory, plan.Processors, budgets);
         if (plan.MemoryBytes is not ({ } few and < ResourcePlan.LargestRequestBytes)) return;
-        string danger = few < ResourcePlan.LoadBytes ? "heavy load, or the delete of very many keys at once," : "the delete of very many keys at once";
-        TooLittle(logger, Mebibytes(few), Mebibytes(ResourcePlan.LargestRequestBytes), danger);
+        TooLittle(logger, Mebibytes(few), Mebibytes(ResourcePlan.LargestRequestBytes), Mebibytes(plan.EntryBytes));
     }
 
     /// <summary>
@@ -104,6 +103,7 @@ internal static partial class ProcessMemory
 
     [LoggerMessage(
         8, LogLevel.Warning,
-        "This node has {Mebibytes} MiB of memory, and the largest legal request needs {Needed} MiB: {Danger} may end it, also at each restart, until it has more")]
-    private static partial void TooLittle(ILogger logger, long mebibytes, long needed, string danger);
+        "This node has {Mebibytes} MiB of memory, and the largest legal request needs {Needed} MiB. "
+        + "Keep the cluster's max-entry-size at {Entry} MiB or less")]
+    private static partial void TooLittle(ILogger logger, long mebibytes, long needed, long entry);
 }

@@ -3,6 +3,13 @@ namespace RaftKv.MultiRaft.Tests.Pumps;
 public sealed class WorkQueueTests
 {
     [Fact]
+    public void Work_without_bytes_only_needs_a_place()
+    {
+        WorkQueue<int> queue = new(2, 100);
+        Assert.Equal((true, true, false), (queue.TryAdd(1, 100), queue.TryAdd(2, 0), queue.TryAdd(3, 0)));
+    }
+
+    [Fact]
     public void Everything_that_waits_is_taken_at_once_in_order()
     {
         WorkQueue<int> queue = new(10, 1000);
@@ -38,7 +45,7 @@ public sealed class WorkQueueTests
         Assert.True(queue.TryAdd(1, 99));
         Assert.True(queue.TryAdd(2, 500)); // One item may pass the bound, or a large one would never go.
         Assert.True(queue.IsFull);
-        Assert.False(queue.TryAdd(3, 0));
+        Assert.False(queue.TryAdd(3, 1));
         queue.AddAlways(4, 1000);
         Assert.Equal([1, 2, 4], queue.TakeAll());
         Assert.False(queue.IsFull);

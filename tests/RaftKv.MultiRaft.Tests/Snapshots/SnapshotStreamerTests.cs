@@ -428,7 +428,7 @@ public sealed class SnapshotStreamerTests
     public void What_waits_is_bounded_in_frames_and_bytes_and_what_is_refused_is_counted()
     {
         HostUnderTest two = new TestNetwork().Two;
-        byte[] large = new byte[16 * 1024 * 1024];
+        byte[] large = new byte[1024 * 1024];
         for (int i = 0; i < 3; i++) two.Host.Worker.OnFrame(Some.Node(1), FrameKind.SnapshotChunk, large);
         Assert.Equal(1, two.Host.Worker.DroppedFrames);
         two.Snapshots();

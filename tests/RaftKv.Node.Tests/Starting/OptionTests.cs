@@ -46,15 +46,20 @@ public sealed class OptionTests : IDisposable
         RouterOptions router = new("n1", 4) { WallClock = TimeProvider.System };
         NodeOptions options = Parse([.. s_least, "--max-inflight-bytes", "100000"])!;
         Assert.Equal(plain, NodeProcess.HostOptionsOf(options, identity, 4) with { Seed = 0, Clock = plain.Clock });
-        Assert.Equal(router, NodeProcess.RouterOptionsOf(options, identity, 4, TimeProvider.System));
+        Assert.Equal(router, RouterOf(options));
 
         options = options with { TimeScalePercent = 250, DiskStallTimeoutMillis = 1_000 };
         HostOptions scaled = NodeProcess.HostOptionsOf(options, identity, 4) with { Clock = plain.Clock };
         Assert.Equal(
             (plain.TickMicros * 5 / 2, plain.HeartbeatIntervalMicros * 5 / 2, plain.ElectionTimeoutMicros * 5 / 2, plain.HibernateAfterMicros * 5 / 2, 2_500_000L, plain.DiskStallExitMicros * 5 / 2),
             (scaled.TickMicros, scaled.HeartbeatIntervalMicros, scaled.ElectionTimeoutMicros, scaled.HibernateAfterMicros, scaled.DiskStallMicros, scaled.DiskStallExitMicros));
-        Assert.Equal(router with { RetryMicros = router.RetryMicros * 5 / 2, LeaderlessMicros = router.LeaderlessMicros * 5 / 2 }, NodeProcess.RouterOptionsOf(options, identity, 4, TimeProvider.System));
+        Assert.Equal(
+            router with { RetryMicros = router.RetryMicros * 5 / 2, LeaderlessMicros = router.LeaderlessMicros * 5 / 2 },
+            RouterOf(options));
         Assert.Equal((TimeSpan.FromSeconds(3), TimeSpan.FromSeconds(4.5)), (NodeProcess.HandOverTimeoutOf(plain), NodeProcess.HandOverTimeoutOf(scaled)));
+
+        RouterOptions RouterOf(NodeOptions of) =>
+            NodeProcess.RouterOptionsOf(of, identity, 4, TimeProvider.System) with { Pool = router.Pool };
     }
 
     // Who may be silent for longer before it counts as gone must keep its connections so long; TCP's own times do not shrink with
