@@ -588,20 +588,6 @@ tests:
               summary: n1 refuses connections
               description: "Clients are opening more than `--max-connections` or the open file limit allows."
               runbook: docs/operating/monitoring.md#signs-of-trouble
-  - name: CallsWaitForMemory
-    interval: 1m
-    input_series:
-      - { series: 'raftkv_memory_pool_waiters{job="raftkv",instance="n1",raftkv_use="answers"}', values: 3+0x22 }
-      - { series: 'raftkv_memory_pool_waiters{job="raftkv-well",instance="n1",raftkv_use="answers"}', values: 0+0x22 }
-    alert_rule_test:
-      - { alertname: CallsWaitForMemory, eval_time: 9m, exp_alerts: [] }
-      - alertname: CallsWaitForMemory
-        eval_time: 22m
-        exp_alerts:
-          - exp_labels: { severity: ticket, job: raftkv, instance: n1 }
-            exp_annotations:
-              summary: calls keep waiting for memory on n1
-              runbook: docs/operating/memory.md#the-request-pool
   - name: RequestsRefused
     interval: 1m
     input_series:
@@ -616,6 +602,20 @@ tests:
             exp_annotations:
               summary: n1 rejects requests with status 429
               runbook: docs/operating/monitoring.md#why-is-it-slow
+  - name: CallsWaitForMemory
+    interval: 1m
+    input_series:
+      - { series: 'raftkv_memory_pool_waiters{job="raftkv",instance="n1",raftkv_use="answers"}', values: 3+0x22 }
+      - { series: 'raftkv_memory_pool_waiters{job="raftkv-well",instance="n1",raftkv_use="answers"}', values: 0+0x22 }
+    alert_rule_test:
+      - { alertname: CallsWaitForMemory, eval_time: 9m, exp_alerts: [] }
+      - alertname: CallsWaitForMemory
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: raftkv, instance: n1 }
+            exp_annotations:
+              summary: calls keep waiting for memory on n1
+              runbook: docs/operating/memory.md#the-request-pool
   - name: WritesSlow
     interval: 1m
     input_series:
