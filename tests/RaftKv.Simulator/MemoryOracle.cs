@@ -13,7 +13,7 @@ internal sealed class MemoryOracle(World world, SplitMix random)
     private const long SlackMicros = 200_000_000;
 
     private readonly List<RequestPool> _pools = [];
-    private SimNode? _crowded;
+    private readonly HashSet<SimNode> _crowded = [];
 
     /// <summary>The number of times that a call has queued for memory, on all nodes and in all their lives.</summary>
     public long Waits => _pools.Sum(static pool => Enum.GetValues<MemoryUse>().Sum(use => pool.UsageOf(use).Waits));
@@ -32,26 +32,25 @@ internal sealed class MemoryOracle(World world, SplitMix random)
         SimOptions options = world.Options;
         long bytes = (options.Watches is null ? 64 * Limits.Kibi : Limits.Mebi) + (100L * options.MaxPaddingBytes);
         _pools.Add(options.HasTinyPool
-            ? new RequestPool(bytes) { FreeAnswerBytes = 64 * random.Below(2), SmallBytes = 128 * random.Below(2) }
+            ? new RequestPool(bytes) { FreeAnswerBytes = Sometimes(64), SmallBytes = Sometimes(128) }
             : new RequestPool(Limits.Gibi));
         return _pools[^1];
     }
 
-    public bool HasCrowdedLinks(SimNode node) => node == _crowded;
+    public bool HasCrowdedLinks(SimNode node) => _crowded.Contains(node);
 
-    /// <summary>Again and again, slow clients or peers take nearly all of one node's pool for a moment, and may crowd its links.</summary>
-    public void StartShortages()
+    /// <summary>Again and again, slow clients or peers take nearly all of the node's pool for a moment, and may crowd its links.</summary>
+    public void StartShortages(SimNode node)
     {
         if (world.HasNoFaults) return;
-        SimNode node = world.AnyNode(random);
         MemoryReservation? hog = node.IsRunning ? node.Pool.Open((MemoryUse)random.Below(4), ulong.MaxValue) : null;
-        hog?.Overdraw(hog.Pool.LargestOf(MemoryUse.Answers) - random.Below(300));
-        _crowded = random.Below(4) == 0 ? node : null;
+        hog?.Overdraw(hog.Pool.LargestOf(MemoryUse.Answers) - Sometimes(random.Below(300)));
+        if (random.Below(4) == 0) _crowded.Add(node);
         world.After(random.Below(MaxShortageMicros), () =>
         {
-            _crowded = null;
+            _crowded.Remove(node);
             hog?.Dispose();
-            world.After(random.Below(MaxShortageMicros), StartShortages);
+            world.After(random.Below(2 * MaxShortageMicros), () => StartShortages(node));
         });
     }
 
@@ -67,4 +66,6 @@ internal sealed class MemoryOracle(World world, SplitMix random)
             Invariant.Holds(IsEmpty(), $"reservations of {node.Name} have not come back: {string.Join(", ", uses)}");
         }
     }
+
+    private long Sometimes(long bytes) => random.Below(4) == 0 ? bytes : 0;
 }
