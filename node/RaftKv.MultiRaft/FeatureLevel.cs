@@ -41,6 +41,9 @@ public static class FeatureLevel
     public const byte WithMerges = WithUniqueLeases;
     public const byte WithClusterTime = 4;
     public const byte WithEntryLimit = WithClusterTime;
+
+    /// <summary>The answer of a write may be read afterwards, and an entry keeps its revision meanwhile.</summary>
+    public const byte WithDeferredAnswers = WithClusterTime;
     public const byte Newest = WithClusterTime;
 
     /// <summary>The newest level that a node of this protocol knows.</summary>

@@ -216,9 +216,6 @@ internal sealed class SimCall : KvCall
         // A node that is about to be removed sends its clients elsewhere, as one does that stops.
         bool isFailure = response.Error is { HttpStatus: >= 429 } && response.Error != ErrorCode.ShuttingDown;
 
-        // A transaction over shards reads its answer afterwards, and another client's compaction may come first.
-        isFailure &= !(IsCrossShard && response.Error == ErrorCode.OutcomeUnknown && response.Detail.Contains(ErrorCode.RevisionCompacted.Code, StringComparison.Ordinal));
-
         // A backup asks for the changes of one shard's range. If a split comes first, its agent asks again for the new ranges.
         isFailure &= !(response.Error == ErrorCode.WrongShard && NamesRangeOfShard());
         Invariant.Holds(!isFailure || !isHealthy, $"a {Operation} without faults ends in {response}");

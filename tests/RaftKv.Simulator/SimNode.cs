@@ -330,6 +330,7 @@ internal sealed partial class SimNode
             MaxKeyAheadMillis = World.Limits.MaxIdempotencyKeyAheadMillis,
             MaxLeases = _world.Options.HasSmallNode && Index == 0 ? 12 : World.Limits.MaxLeasesPerNode,
         };
+        if (world.InlineAnswerBytes is { } inline) router = router with { MaxInlineAnswerBytes = inline };
         if (world.HasSmallWindow) router = router with { MaxWindowSteps = 4 };
         Connect(new Router(router, _world.Map, Host.Worker, Links), machines);
         StartSurvivor(log);

@@ -289,6 +289,7 @@ internal sealed partial record SimOptions
         (HasRecentRelease ? $"upgraded from {(HasRelease13 ? "1.3" : "1.2")}{(HoldsUpgrade ? " with a hold" : "")}; " : "") +
         (HasSmallNode ? "one small node; " : "") +
         (HasSmallWindow ? "small windows; " : "") +
+        (InlineAnswerBytes is { } inline ? $"inline answers of {inline} bytes; " : "") +
         (HasBackups ? "backups; " : "") +
         (HasSequence ? $"one sequence{(FirstScope is null ? " later" : "")}{(IsUntagged ? ", no tags" : "")}; " : "") +
         (Settings is null ? "" : $"a controller with {Settings}, {Spares} spares, {Zones} zones, rounds of {RoundMillis} ms; ") +

@@ -860,6 +860,27 @@ public enum Mutant
     /// <summary>The source of a merge sweeps history that it has not exported yet.</summary>
     SweepIgnoresHold,
 
+    /// <summary>The answer of a write is read at the revision after the write.</summary>
+    DeferredAnswerSeesItsOwnWrites,
+
+    /// <summary>The answer of a write is read at a revision that has been swept.</summary>
+    AnswerReadFromSweptHistory,
+
+    /// <summary>The sweep does not wait for the answer of a write.</summary>
+    SweepPassesKeptRevision,
+
+    /// <summary>An applied write gets the error of the read of its answer.</summary>
+    UnreadAnswerCalledNotApplied,
+
+    /// <summary>A merge copies its source although the answer of a write needs older history.</summary>
+    MergeDropsKeptRevision,
+
+    /// <summary>A merged shard sweeps before the answers of its source can keep their revisions there.</summary>
+    SweepFollowsAbsorbAtOnce,
+
+    /// <summary>A transaction commits although its cross-shard ranges are too large to return.</summary>
+    RangeSizeCheckedAfterCommit,
+
     /// <summary>The target of a merge keeps the changes that a split has left it.</summary>
     MergeKeepsForeignChanges,
 

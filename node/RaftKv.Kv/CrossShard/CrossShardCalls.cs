@@ -64,6 +64,13 @@ public sealed class CrossShardCalls : ICrossShardCalls
         if (_host.Router.Map.IsAdopted) _resolver.OnTick(now);
     }
 
+    void ICrossShardCalls.ReadValues(long now, KvCall call, KvResponse applied)
+    {
+        _host.Now = now;
+        call.Become(CallState.CrossShard);
+        _ = ReadValuesAsync(call, applied);
+    }
+
     bool ICrossShardCalls.TryTake(long now, KvCall call, Conflict? conflict)
     {
         bool isSingleKey = call.Operation is KvOperation.Put or KvOperation.Delete or KvOperation.Get;
@@ -175,6 +182,13 @@ public sealed class CrossShardCalls : ICrossShardCalls
         KvOperation.ReadLease => ReadLeaseAsync(calls, request, call.Hash),
         _ => ReadTxnAsync(calls, call.Request),
     };
+
+    private async Pending ReadValuesAsync(KvCall call, KvResponse applied)
+    {
+        PlanCalls calls = new(_host, call.DeadlineMicros, call);
+        WriteResults results = new(calls, _coordinator.Kept, new ParsedWrite(KvRequest.Decode(call.Request)), call.Request);
+        call.TryComplete(await results.OfOneShardAsync(applied));
+    }
 
     private Pending<KvResponse> WriteAsync(PlanCalls calls, KvCall call, Conflict? conflict)
     {

@@ -43,6 +43,8 @@ public enum KvOperation : byte
 
     /// <summary>Lets keys of other shards be attached to a lease: see <see cref="LeaseTicket"/>.</summary>
     Admit = 15,
+
+    /// <summary>Its value may be a mod revision, u64. That version is then found after a compaction too, until it is swept.</summary>
     Get = 16,
     GetMany = 17,
 
@@ -116,6 +118,9 @@ public enum KvOperation : byte
 
     /// <summary>Sets the shard's <see cref="EntryLimit"/>.</summary>
     LimitEntries = 41,
+
+    /// <summary>Briefly puts off the sweep of a revision at which the answer of a write is being read. Its value is that u64.</summary>
+    KeepRevision = 42,
 }
 
 internal enum OperationKind
@@ -160,9 +165,10 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
     public static OperationInfo Of(KvOperation operation) =>
         s_byCode[(byte)operation] ?? throw new InvariantViolatedException($"operation {(byte)operation}, which Decode refuses");
 
-    /// <summary>Tells whether the sealed source of a merge still applies the operation. Neither raises its revision.</summary>
+    /// <summary>Tells whether the sealed source of a merge still applies the operation. None raises its revision.</summary>
     /// <remarks>Even Resolve is refused, because its transaction may belong to the shard that has taken over the source's hashes.</remarks>
-    public static bool PassesSeal(KvOperation operation) => operation is KvOperation.Merge or KvOperation.Check;
+    public static bool PassesSeal(KvOperation operation) =>
+        operation is KvOperation.Merge or KvOperation.Check or KvOperation.KeepRevision;
 
     private static OperationInfo? RowOf(KvOperation operation) => operation switch
     {
@@ -189,6 +195,7 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
         KvOperation.Prepare => new(RepeatableWrite, WithBudget, r => TxnPart.DecodeWhole(r.Value)) { NeedsRevision = true },
         KvOperation.Finish => new(FinalWrite, WithBudget, r => TxnPart.DecodeWhole(r.Value)) { NeedsRevision = true },
         KvOperation.Resolve => new(RepeatableWrite, WithBudget, r => Resolution.Decode(r.Value)),
+        KvOperation.KeepRevision => new(RepeatableWrite, WithDeferredAnswers, ExpectNumber),
         KvOperation.Evaluate => new(Read, WithBudget, r => TxnPart.DecodeWhole(r.Value)),
         KvOperation.ListAttached => new(Read, WithBudget, r => LeaseRequest.Decode(r)),
         KvOperation.ReadAt => new(Read, WithBudget, r => ReadBarrier.Unwrap(r.Value)),

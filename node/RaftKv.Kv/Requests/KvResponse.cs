@@ -126,6 +126,9 @@ public sealed record KvResponse
     /// </summary>
     public TxnDecision? Decision { get; init; }
 
+    /// <summary>How the values of an applied transaction can be read afterwards, or null if they cannot or there are none.</summary>
+    internal DeferredRead? Deferred { get; init; }
+
     /// <summary>
     /// The function that combines several shards' answers into the client's response, or null if there is nothing to combine.
     /// <see cref="Merged"/> calls it later, so that the work does not run on STEP.
@@ -169,6 +172,22 @@ public sealed record KvResponse
     /// <summary>Makes the response that stands in for an answer that does not fit: see <see cref="NeededBytes"/>.</summary>
     internal static KvResponse Needing(long bytes, string node, GroupId group) =>
         new Conflict(ConflictKind.NeedsMemory).ToResponse(node, group).Over(0, bytes);
+
+    /// <summary>Drops the values of an answer that has a <see cref="Deferred"/> read.</summary>
+    internal KvResponse WithoutValues() => this with
+    {
+        Deferred = Deferred! with { IsNeeded = true },
+        Value = default,
+        Items = [.. Items.Select(static item => item.Value.IsEmpty ? item : item.AsValueGone())],
+    };
+
+    /// <summary>Marks the result of a transaction's get as lacking the value that it has found.</summary>
+    internal KvResponse AsValueGone() => this with
+    {
+        Value = default,
+        Error = ErrorCode.RevisionCompacted,
+        Detail = $"the value that was found at revision {Revision} is not repeated; it can be read there while history is kept",
+    };
 
     /// <summary>Adds the exceeded limit and the actual value to an error.</summary>
     public KvResponse Over(long limit, long actual) => this with { Exceeded = (limit, actual) };

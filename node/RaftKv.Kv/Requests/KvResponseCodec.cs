@@ -12,7 +12,7 @@ namespace RaftKv.Kv;
 /// error code (text, empty = none) | detail (text) | node (text) | group u64 | epoch version u64 | epoch conf version u64
 /// | term u64 | index u64 | revision u64 | prev revision u64 | created u64 | version u64 | existed u8 | flags u8 | ttl ms u64
 /// | value (block) | leader hint u64 | age µs i64 (-1 = unknown, or not stale) | succeeded u8
-/// | lease i64 (flag 8) | conflict (flag 16) | decision (flag 32) | item count u32 | item…
+/// | lease i64 (flag 8) | conflict (flag 16) | decision (flag 32) | deferred read (bit 2 of succeeded) | item count u32 | item…
 /// </code>
 /// A field marked "flag N" is present only if the bit with value N is set in the flags byte. Each item (one result of a batch or
 /// transaction) has this same layout. To keep the layout compatible with release 1.0, three properties reuse other fields:
@@ -40,6 +40,9 @@ internal static class KvResponseCodec
     /// <summary>Release 1.2 ignores this flag.</summary>
     private const byte CongestedFlag = 128;
 
+    /// <summary>This bit of the succeeded byte is set only for nodes that know feature level 4.</summary>
+    private const byte DeferredBit = 2;
+
     public static void Write(this KvResponse response, ByteWriter writer)
     {
         writer.Text(response.Error?.Code ?? "");
@@ -60,10 +63,11 @@ internal static class KvResponseCodec
         WriteValue(response, writer);
         writer.U64(response.LeaderHint.Value);
         writer.U64((ulong)(response.AgeMicros ?? -1));
-        writer.Flag(response.Succeeded);
+        writer.U8((byte)((response.Succeeded ? 1 : 0) | (response.Deferred is null ? 0 : DeferredBit)));
         if (response.Lease != 0) writer.U64((ulong)response.Lease);
         response.Conflict?.Write(writer);
         if (response.Decision is { } decision) TxnDecision.Write(writer, decision);
+        response.Deferred?.Write(writer);
         writer.U32((uint)response.Items.Length);
         foreach (KvResponse item in response.Items) item.Write(writer);
     }
@@ -132,7 +136,7 @@ internal static class KvResponseCodec
     private static KvResponse ReadOne(ref ByteReader reader, out int items)
     {
         string code = reader.Text();
-        byte flags;
+        byte flags, succeeded;
         KvResponse response = new()
         {
             // A peer on a newer release may send an error code that this node does not know. This node then cannot tell whether the request
@@ -157,10 +161,11 @@ internal static class KvResponseCodec
             Value = reader.Block(),
             LeaderHint = new NodeId(reader.U64()),
             AgeMicros = reader.I64() is >= 0 and var age ? age : null,
-            Succeeded = reader.U8() != 0,
+            Succeeded = ((succeeded = reader.U8()) & ~DeferredBit) != 0,
             Lease = (flags & KeyLeaseFlag) == 0 ? 0 : reader.I64(),
             Conflict = (flags & ConflictFlag) == 0 ? null : Conflict.Read(ref reader),
             Decision = (flags & DecisionFlag) == 0 ? null : TxnDecision.Read(ref reader),
+            Deferred = (succeeded & DeferredBit) == 0 ? null : DeferredRead.Read(ref reader),
         };
         items = reader.Count(MinBytes);
         if ((flags & ShardRevisionFlag) != 0) response = response with { ShardRevision = response.PrevRevision, PrevRevision = 0 };

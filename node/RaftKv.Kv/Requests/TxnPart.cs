@@ -39,6 +39,15 @@ public sealed record TxnPart(TxnId Id, ulong Version, ReadOnlyMemory<byte> Reque
     /// <summary>In an Evaluate: the path whose answer is wanted. Null: a <see cref="Vote"/> is wanted.</summary>
     public List<bool>? Path { get; init; }
 
+    /// <summary>
+    /// In an Evaluate: the revision that an applied transaction has seen, or zero. The shard reads there even after a compaction. This
+    /// property and the next reuse fields that releases up to 1.3 ignore in an Evaluate.
+    /// </summary>
+    public ulong KeptRevision { get => Fingerprint; init => Fingerprint = value; }
+
+    /// <summary>In an Evaluate without a path: the vote must say how much each range would return.</summary>
+    public bool MeasuresRanges { get => IsExpiry; init => IsExpiry = value; }
+
     public KvRequest As(KvOperation operation)
     {
         ByteWriter writer = new(128 + Request.Length + (32 * Tickets.Count) + Votes.Sum(static vote => 4 + vote.Length));

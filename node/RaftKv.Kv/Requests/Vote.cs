@@ -114,4 +114,7 @@ internal sealed record Verdict(ShardRefusal? Refusal, long WorkBytes, long Answe
 
     /// <summary>In a transaction of the HTTP API: its result, without a value.</summary>
     public KvTxnItem Item { get; init; }
+
+    /// <summary>For a measured range: the number of its rows in <see cref="AnswerBytes"/>. It travels in the unused item.</summary>
+    public long Rows { get => (long)Item.Version; init => Item = Item with { Version = (ulong)value }; }
 }

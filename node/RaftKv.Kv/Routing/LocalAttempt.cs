@@ -18,6 +18,8 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
 
     public override long DeadlineMicros => call.DeadlineMicros;
 
+    public override long? MaxResultBytes => router.MaxInlineAnswerBytes;
+
     public override void OnAppended(Proposal proposal)
     {
         base.OnAppended(proposal);
@@ -45,12 +47,14 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
     protected override void Complete(KvResponse response)
     {
         acknowledged?.OnAppliedHere(response.Index);
+        response = call.KeepOrDropValues(response);
 
         // A repeatable write can have several attempts in flight, so an error from one attempt does not prove that the write failed. Only
         // STEP knows about the other attempts, so the error goes to the router on STEP instead of straight to the client. The answer to a
         // batch goes there too, because its items may contain errors.
         bool needsCertainty = call.IsWrite && call.IsRepeatable && (response.Error is not null || !response.Items.IsEmpty);
-        if (needsCertainty || AsksForRetry(response) || router.Sequence.MayNeedRevision(call, response)) PostToRouter(response);
+        bool needsRouter = needsCertainty || response.Deferred is { IsNeeded: true } || AsksForRetry(response);
+        if (needsRouter || router.Sequence.MayNeedRevision(call, response)) PostToRouter(response);
         else call.TryComplete(response);
     }
 

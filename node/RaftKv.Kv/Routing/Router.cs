@@ -117,6 +117,9 @@ public sealed class Router : IRouter
 
     internal ServingContext Serving { get; }
 
+    /// <summary>The largest answer that APPLY builds for a write, or null if the answer could not be read afterwards.</summary>
+    internal long? MaxInlineAnswerBytes => Sequence.CrossShard is null ? null : Options.MaxInlineAnswerBytes;
+
     public void OnPosted(long now, object work)
     {
         switch (work)
@@ -246,6 +249,13 @@ public sealed class Router : IRouter
     {
         // A cross-shard plan has taken over the call and will complete it, so a late error from an earlier attempt is ignored.
         if (call.IsCrossShard && response.Error is not null) return;
+        response = call.KeepOrDropValues(response);
+        if (response.Deferred is { IsNeeded: true } && call is not InternalCall)
+        {
+            _forwarder.Forget(call);
+            if (!call.IsCrossShard && !call.IsCompleted) Sequence.CrossShard!.ReadValues(now, call, response);
+            return;
+        }
 
         // A serializable read may use a cached read revision, which can be out of date. If the client asked for a later revision, the shard
         // rejects it as a "future revision" even though it may exist. Discard the cached read revision, so that the code below asks the

@@ -22,6 +22,9 @@ public sealed record RouterOptions(string NodeName, ulong BootId)
     /// <summary>The maximum total size of the undecided parts of transactions on this node.</summary>
     public long MaxPreparedBytes { get; init; } = 256 * Limits.Mebi;
 
+    /// <summary>The largest answer that APPLY builds for a write. A larger one is read afterwards.</summary>
+    public long MaxInlineAnswerBytes { get; init; } = 256 * Limits.Kibi;
+
     /// <inheritdoc cref="Limits.MaxLeasesPerNode"/>
     public long MaxLeases { get; init; } = Limits.Default.MaxLeasesPerNode;
 

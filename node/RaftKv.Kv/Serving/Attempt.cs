@@ -37,6 +37,8 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
 
     public bool IsScan { get; set; }
 
+    public virtual long? MaxResultBytes => null;
+
     public long KeysScannedElsewhere => _piggybacks?.ScannedKeys ?? 0;
 
     /// <summary>Tells whether the operation is a read that may pass many keys.</summary>

@@ -45,7 +45,8 @@ public sealed class LoadMeter(ulong seed)
 
     internal void Count(GroupId group, KvOperation operation, ReadOnlyMemory<byte> request)
     {
-        if (operation is KvOperation.Changes or KvOperation.Reach or KvOperation.Resolve) return; // A node asks for these, not a client.
+        // A node asks for these, not a client.
+        if (operation is KvOperation.Changes or KvOperation.Reach or KvOperation.Resolve or KvOperation.KeepRevision) return;
         Tally tally = CollectionsMarshal.GetValueRefOrAddDefault(_tallies, group, out _) ??= new Tally(IsSampled(group));
         bool isWrite = OperationInfo.Of(operation).IsWrite;
         if (isWrite) tally.Writes++;

@@ -179,7 +179,7 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
             request = KvRequest.WithKeyAhead(request, ahead);
         }
 
-        if (operation == KvOperation.Merge && level < FeatureLevel.WithMerges)
+        if (operation is KvOperation.Merge or KvOperation.KeepRevision && level < OperationInfo.Of(operation).Level)
             return Refuse(
                 attempt, KvResponse.Fail(ErrorCode.UpgradeUnfinished, "a member of the shard runs an older release", NodeName, group));
 

@@ -29,7 +29,7 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
             KvOperation.Changes => ServeChanges(state, ChangesRequest.Decode(asked.Value), isExact),
             KvOperation.Evaluate => Describe(state.Applied, state.Evaluate(asked)),
             KvOperation.Reach => At(state) with { Term = state.AppliedTerm },
-            KvOperation.Get => ServeGet(state, asked, ageMicros),
+            KvOperation.Get => ServeCompacted(state, asked) ?? ServeGet(state, asked, ageMicros),
             KvOperation.GetMany => ServeMany(state, KvGets.Decode(asked.Value), ageMicros),
             KvOperation.ReadTxn => Describe(state.Applied, state.ReadTxn(KvTxn.Decode(asked.Value))),
             KvOperation.EtcdRead => Describe(state.Applied, state.ReadEtcd(EtcdTxn.Decode(asked.Value))),
@@ -80,6 +80,16 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
             _ => throw new InvariantViolatedException($"{group}: a transfer ended with {result.Outcome}"),
         };
         return At(LogIndex.Zero, ShardEpoch.Initial) with { Error = error, Detail = detail, LeaderHint = result.Leader };
+    }
+
+    /// <summary>Serves a get of a compacted revision if it names a version that is still stored. Returns null otherwise.</summary>
+    private KvResponse? ServeCompacted(KvStateMachine state, in KvRequest asked)
+    {
+        if (asked.Value.Length != sizeof(ulong) || asked.Revision == 0 || asked.Revision >= state.Meta.CompactRevision) return null;
+        ulong modified = KvRequest.NumberOf(asked);
+        return state.Meta.Range.Contains(KeyHash.Of(asked.Key.Span)) && state.PastValue(asked.Key.Span, modified) is { } value
+            ? At(state) with { Revision = modified, Existed = true, Value = value }
+            : null;
     }
 
     private KvResponse ServeGet(KvStateMachine state, in KvRequest asked, long? ageMicros)
@@ -159,9 +169,11 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
             IsReplay = txn.IsReplay,
         };
         if (txn.Error is { } error) return Refused(whole, error, txn.Exceeded);
-        return whole with
+        return whole with { Items = [.. txn.Items.Select(DescribeItem)], Deferred = txn.Deferred };
+
+        KvResponse DescribeItem(KvTxnItem item)
         {
-            Items = [.. txn.Items.Select(item => whole with
+            KvResponse response = whole with
             {
                 Revision = item.Revision,
                 PrevRevision = item.PrevRevision,
@@ -170,12 +182,9 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
                 Existed = item.Existed,
                 TtlMillis = item.TtlMillis,
                 Value = item.Value,
-                Error = item.IsValueGone ? ErrorCode.RevisionCompacted : null,
-                Detail = item.IsValueGone
-                    ? $"the value that was found at revision {item.Revision} is not repeated; it can be read there while history is kept"
-                    : "",
-            })],
-        };
+            };
+            return item.IsValueGone ? response.AsValueGone() : response;
+        }
     }
 
     private KvResponse Describe(LogIndex index, EtcdApplied txn)
@@ -183,7 +192,7 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
         KvResponse response = At(index, txn.Epoch, txn.Revision);
         if (txn.Error is { } error) return Refused(response, error, txn.Exceeded);
         if (txn.Leases is { } leases) return response with { Value = leases.Encode() };
-        return txn.Response is { } found ? response with { Value = found.ToByteArray() } : response;
+        return response with { Value = txn.Response?.ToByteArray(), Deferred = txn.Deferred };
     }
 
     private KvResponse Describe(LogIndex index, KvApplied[] batch)

@@ -262,6 +262,7 @@ public sealed class TxnPlanTests
     {
         RequestOp range = new() { RequestRange = new RangeRequest { Key = Etcd.Text("a"), RangeEnd = Etcd.Text("z") } };
         Pending<KvResponse> plan = Run([Etcd.Put(KeyIn(1)), range]);
+        Array.ForEach(_rig.ExpectAll(KvOperation.Evaluate, 1, 2), measurement => measurement.VoteYes());
         _rig.Expect(KvOperation.Finish, 1).Decide(revision: 50);
         _rig.AnswerNewest(60);
         foreach (SentCall read in _rig.ExpectAll(KvOperation.Evaluate, 1, 2))

@@ -54,6 +54,26 @@ public sealed class TxnReaderTests
         Assert.Equal(isModified ? 0 : 3, item.Value.Length);
     }
 
+    [Fact]
+    public void The_answer_of_one_shard_is_gathered_from_both_halves_after_a_split()
+    {
+        string[] keys = [KeyIn(2), KeyIn(3)];
+        TxnRequest txn = new() { Success = { keys.Select(key => new RequestOp { RequestRange = new() { Key = Etcd.Text(key) } }) } };
+        TxnReader reader = new(_rig.NewCalls(), default) { Applied = new KvResponse(), IsOfOneShard = true };
+        Pending<KvResponse> plan = reader.ReadResultsAsync(txn, [true], readRevision: 49);
+        SentCall whole = _rig.Expect(KvOperation.Evaluate, 2);
+        _rig.SplitShard2();
+        whole.Fail(ErrorCode.WrongShard);
+        SentCall[] halves = _rig.ExpectAll(KvOperation.Evaluate, 2, 3);
+        Assert.All(halves, half => Assert.Equal(49UL, half.Part.KeptRevision));
+        byte[] ofOtherShard = new TxnResponse { Responses = { new ResponseOp() } }.ToByteArray();
+        halves[0].Succeed((byte[])[.. ResponseWith(keys[0]), .. ofOtherShard]);
+        halves[1].Succeed((byte[])[.. ofOtherShard, .. ResponseWith(keys[1])]);
+
+        TxnResponse response = TxnResponse.Parser.ParseFrom(ResultOf(plan).Merged().Value.Span);
+        Assert.Equal(keys, response.Responses.Select(result => Assert.Single(result.ResponseRange.Kvs).Key.ToStringUtf8()));
+    }
+
     private static byte[] ResponseWith(string key)
     {
         RangeResponse range = new() { Count = 1, Kvs = { new KeyValue { Key = Etcd.Text(key) } } };

@@ -52,6 +52,9 @@ internal sealed partial record SimOptions
     /// <summary>The nodes' admission windows are so small that even a few clients have to wait for them.</summary>
     public bool HasSmallWindow { get; private init; }
 
+    /// <summary>On half of the seeds, writes return no row or only a few at once. The other values are read afterwards.</summary>
+    public long? InlineAnswerBytes => new SplitMix(Seed).Fork(694).Below(4) switch { 0 => 0, 1 => 600, _ => null };
+
     /// <summary>See <see cref="RightsOracle"/>.</summary>
     public bool HasUsers { get; private init; }
 

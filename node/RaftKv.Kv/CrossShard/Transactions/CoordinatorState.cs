@@ -18,6 +18,8 @@ internal sealed class CoordinatorState(PlanHost host)
 
     public KeyQueues Queues { get; } = new(host);
 
+    public KeptRevisions Kept { get; } = new(host);
+
     /// <summary>This completes when the node's next large batch of expired leases may start.</summary>
     public Pending? NewestLargeBatch { get; set; }
 

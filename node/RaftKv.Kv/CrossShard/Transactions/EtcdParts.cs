@@ -40,6 +40,25 @@ internal static class EtcdParts
     /// </summary>
     public static byte[] PartOf(TxnRequest txn, HashRange owned) => Project(txn, owned).ToByteArray();
 
+    /// <summary>Reduces an applied transaction to what its answer depends on, so that unused values are not sent again.</summary>
+    public static TxnRequest ToRead(TxnRequest txn, List<bool> path)
+    {
+        bool onlyPuts = EtcdTxn.OperationsOn(txn, path).All(static operation => operation.RequestPut is not null);
+        int step = 0;
+        return Reduce(txn);
+
+        TxnRequest Reduce(TxnRequest one) => path[step++]
+            ? new TxnRequest { Success = { one.Success.Select(ReduceOperation) } }
+            : new TxnRequest { Failure = { one.Failure.Select(ReduceOperation) } };
+
+        RequestOp ReduceOperation(RequestOp operation) => operation switch
+        {
+            { RequestTxn: { } nested } => new() { RequestTxn = Reduce(nested) },
+            { RequestPut: { } put } when onlyPuts => new() { RequestPut = new PutRequest { Key = put.Key, PrevKv = put.PrevKv } },
+            _ => operation,
+        };
+    }
+
     /// <summary>Merges the shards' responses into the response of the whole transaction, and returns it with its header revision.</summary>
     /// <param name="parts">
     /// The responses of the shards that the executed operations touch. A put needs no response unless it returns the previous value.

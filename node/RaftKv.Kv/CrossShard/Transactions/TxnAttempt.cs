@@ -34,6 +34,9 @@ internal sealed class TxnAttempt(PlanCalls calls, ParsedWrite write, byte[] enco
 
     public required List<LeaseTicket> Tickets { get; init; }
 
+    /// <summary>The sizes of the transaction's cross-shard ranges, if the home shard must check them.</summary>
+    public required RangeSizes? Sizes { get; init; }
+
     /// <inheritdoc cref="TxnPlan.IsExpiry"/>
     public required bool IsExpiry { get; init; }
 
@@ -208,7 +211,7 @@ internal sealed class TxnAttempt(PlanCalls calls, ParsedWrite write, byte[] enco
     {
         TxnPart part = PartFor(division.Home) with
         {
-            Votes = [.. votes.Select(static vote => vote.Value)],
+            Votes = [.. votes.Select((vote, i) => i == 0 && Sizes is not null ? Sizes.AddTo(vote.Value) : vote.Value)],
             IsExpiry = IsExpiry,
             Fingerprint = write.Request.IdempotencyKey.IsEmpty ? 0 : KvRequest.FingerprintOf(encoded),
         };

@@ -16,6 +16,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     private readonly ParsedWrite _write = new(KvRequest.Decode(encoded));
     private UsedRange[] _uses = [];
     private TxnId _id;
+    private RangeSizes? _sizes;
 
     /// <summary>The duration of the last attempt that a participant has aborted for being too slow.</summary>
     private long _abortedAfterMicros;
@@ -88,7 +89,14 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         {
             List<LeaseTicket> tickets = await coordinator.Tickets.GetAsync(calls, _uses, NeedsFreshTickets, _write.Request.User);
             TxnDivision division = Divide(calls.Map);
-            if (_write.Etcd is not null && !division.HomeHasAllKeys) new TxnReader(calls, encoded).ThrowIfBeforeSequence(_write.Etcd);
+            if (_write.Etcd is not null && !division.HomeHasAllKeys && _sizes is null)
+            {
+                TxnReader reader = new(calls, encoded);
+                reader.ThrowIfBeforeSequence(_write.Etcd);
+                _sizes = await new RangeSizes(calls).MeasureAsync(_write.Etcd, reader);
+                if (_sizes.MayBeTooLarge) division = Divide(calls.Map);
+            }
+
             if (!isAdmitted && division.Participants.Length > 0)
             {
                 // Only the first two-phase commit waits for the window. A retry belongs to work that has begun.
@@ -101,12 +109,17 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
             {
                 Id = _id,
                 Tickets = tickets,
+                Sizes = _sizes is { MayBeTooLarge: true } ? _sizes : null,
                 IsExpiry = IsExpiry,
                 AbortedAfterMicros = _abortedAfterMicros,
             };
             KvResponse answer = await _attempt.RunAsync();
             coordinator.OnRevisionSeen(answer.Revision);
-            if (answer.Error is null) return division.HomeHasAllKeys ? answer : await ReadResultsAsync(answer);
+            if (answer.Error is null)
+            {
+                WriteResults results = new(calls, coordinator.Kept, _write, encoded);
+                return await (division.HomeHasAllKeys ? results.OfOneShardAsync(answer) : results.OfAllShardsAsync(answer));
+            }
 
             if (answer.Error == ErrorCode.BadRevision && !division.HomeHasAllKeys && ReadsRevisionIn(reachedRevision, answer.Revision))
             {
@@ -187,7 +200,8 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
             !homeHasAllKeys && _write.Etcd is { } txn ? EtcdParts.ShardsOf(EtcdParts.KeysToLock(txn), map) : touched;
         ShardDescription home = ChooseHome(map, locked);
 
-        IEnumerable<ShardDescription> involved = locked;
+        // The sizes of the ranges need a participant, whose vote carries them to the home shard.
+        IEnumerable<ShardDescription> involved = _sizes is { MayBeTooLarge: true } ? locked.Concat(touched.Take(2)) : locked;
         if (Spread != 0) involved = involved.Concat(map.Shards.Where(shard => LeaseSpread.Touches(Spread, shard.Range)));
         if (_write.Request.Fence is { } fence) involved = involved.Append(map.ByKey(fence.Key.Span));
         ShardDescription[] participants = [.. involved.Where(shard => shard.Id != home.Id).DistinctBy(static shard => shard.Id)];
@@ -205,40 +219,5 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         foreach (UsedRange used in _uses)
             if ((used.Use & KeyUse.Write) != 0 && used.Keys.Hash is { } written) return map.ByHash(written);
         return locked[(int)(_id.Counter % (ulong)locked.Length)];
-    }
-
-    /// <summary>
-    /// Reads the values that a committed transaction returns to its client, because the shards do not return them during the two-phase
-    /// commit. A failure of this read is reported as an unknown outcome, since any other error would tell the client that nothing was
-    /// applied.
-    /// </summary>
-    private async Pending<KvResponse> ReadResultsAsync(KvResponse decided)
-    {
-        calls.HasCommitted = true;
-        TxnReader reader = new(calls, encoded);
-        KvResponse read;
-        try
-        {
-            read = _write.Txn is not null
-                ? await reader.WithValuesAsync(_write.Txn, decided, decided.Revision - 1)
-                : await reader.ReadResultsAsync(_write.Etcd!, decided.Decision!.Path, decided.Decision.Revision - 1);
-        }
-        catch (PlanFailedException failed)
-        {
-            read = failed.Answer;
-        }
-
-        return read.Merge is null ? AnswerWith(read) : decided with { Items = read.Items, Merge = () => AnswerWith(read.Merged()) };
-
-        KvResponse AnswerWith(KvResponse results)
-        {
-            if (results.Error is null)
-                return decided with { Revision = results.Revision, Value = results.Value, Items = results.Items, Decision = null };
-
-            ErrorCode error = results.Conflict?.Kind == ConflictKind.Compacted ? ErrorCode.RevisionCompacted : results.Error;
-            string cause = $"{error.Code}: {results.Detail}";
-            string detail = $"it was applied at revision {decided.Revision}, but its answer could not be read: {cause}";
-            return KvResponse.Fail(ErrorCode.OutcomeUnknown, detail, decided.Node, decided.Group);
-        }
     }
 }

@@ -18,6 +18,15 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     /// </summary>
     private KvResponse _header = new() { Node = calls.Host.Router.NodeName };
 
+    /// <summary>The answer without values, if the transaction has been applied. It is then too late to refuse it for its size.</summary>
+    public KvResponse? Applied { get; init; }
+
+    /// <summary>
+    /// Whether one shard has applied the whole transaction. That shard may count its own revisions, so the reads are linearizable and do
+    /// not involve the sequencer.
+    /// </summary>
+    public bool IsOfOneShard { get; init; }
+
     /// <summary>
     /// Encodes one shard's part of an HTTP transaction. The part keeps every comparison and operation, so that each has the same position
     /// in all parts. Values for other shards' keys are left out, because this shard does not need them.
@@ -73,20 +82,43 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
         return answer.Items.FirstOrDefault(static item => item.Error is not null) ?? answer;
     }
 
+    /// <summary>Asks every shard how much it would return for these ranges now.</summary>
+    public async Pending<Vote[]> MeasureAsync(TxnRequest ranges)
+    {
+        while (true)
+        {
+            if (await calls.ReadShardsAsync(calls.Map.Shards.Select(shard => (MeasureIn(shard), shard)), readRevision: 0) is { } votes)
+                return Array.ConvertAll(votes, static vote => Vote.Decode(vote.Value));
+        }
+
+        KvRequest MeasureIn(ShardDescription shard) =>
+            new TxnPart(default, shard.Epoch.Version, RequestFor(ranges, shard.Range).Encode()) { MeasuresRanges = true }
+                .As(KvOperation.Evaluate);
+    }
+
     /// <summary>Computes the response of an etcd transaction by evaluating its operations on the state at the read revision.</summary>
     /// <param name="path">Whether the comparisons held, for the transaction and each nested one that runs, in execution order.</param>
     public async Pending<KvResponse> ReadResultsAsync(TxnRequest txn, List<bool> path, ulong readRevision)
     {
         RequestOp[] reads = [.. EtcdTxn.OperationsOn(txn, path).Where(static operation => operation.RequestPut is not { PrevKv: false })];
-        if (reads.Length > 0) await calls.NewestRevisionAsync(readRevision);
-        KvResponse[] answers = await EvaluateAsync(reads.Select(EtcdParts.KeysOf), owned => RequestFor(txn, owned), path, readRevision);
-        return _header with { Items = [.. answers], Merge = Merge };
+        if (reads.Length > 0 && !IsOfOneShard) await calls.NewestRevisionAsync(readRevision);
+        bool isWhole = false;
+        KvResponse[] answers = await EvaluateAsync(reads.Select(EtcdParts.KeysOf), WholeOrPart, path, readRevision);
+        return isWhole ? Applied! with { Value = answers[0].Value } : _header with { Items = [.. answers], Merge = Merge };
+
+        // Unless a split has parted the keys, one shard returns the final response, and nothing has to be parsed or merged.
+        KvRequest WholeOrPart(HashRange owned)
+        {
+            isWhole = IsOfOneShard && Footprint.Of(txn).RefusalBy(owned) is null;
+            return isWhole ? new KvRequest(KvOperation.EtcdTxn, default, txn.ToByteArray()) : RequestFor(txn, owned);
+        }
 
         KvResponse Merge()
         {
             IEnumerable<TxnResponse> parts = answers.Select(static answer => TxnResponse.Parser.ParseFrom(answer.Value.Span));
             var (response, revision) = EtcdParts.Merge(txn, path, parts, readRevision);
-            if (ShardRefusal.OfAnswer(BytesOf(response), calls.Host.Limits) is { } tooLarge) return Refused(tooLarge, readRevision);
+            if (Applied is null && ShardRefusal.OfAnswer(BytesOf(response), calls.Host.Limits) is { } tooLarge)
+                return Refused(tooLarge, readRevision);
             return _header with { Revision = revision, Value = response.ToByteArray() };
         }
     }
@@ -99,7 +131,7 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     public async Pending<KvResponse> WithValuesAsync(KvTxn txn, KvResponse answer, ulong readRevision)
     {
         if (answer.Items.All(static item => item.Error is null)) return answer;
-        await calls.NewestRevisionAsync(answer.Revision);
+        if (!IsOfOneShard) await calls.NewestRevisionAsync(answer.Revision);
         ImmutableArray<KvRequest> operations = answer.Succeeded ? txn.Then : txn.Else;
         var fetches = answer.Items.Select((item, i) => WithValueAsync(item, operations[i].Key, Math.Max(readRevision, item.Revision)));
         KvResponse[] items = await Pending.WhenAll(fetches);
@@ -123,7 +155,7 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
 
     /// <summary>
     /// Adds the value to the result of one get, which so far holds only the key's metadata. The value is read at
-    /// <paramref name="revision"/>. If that revision has been compacted, the current value is used instead, provided that the key has not
+    /// <paramref name="revision"/>. If the shard no longer serves that, the current value is used instead, provided that the key has not
     /// been modified since the get ran.
     /// </summary>
     private async Pending<KvResponse> WithValueAsync(KvResponse item, ReadOnlyMemory<byte> key, ulong revision)
@@ -131,7 +163,8 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
         if (item.Error is null) return item;
         ulong hash = KeyHash.Of(key.Span);
         KvRequest get = new(KvOperation.Get, key);
-        KvResponse found = await calls.Send(get with { Revision = revision, Consistency = KvConsistency.Stale }, hash);
+        KvRequest past = KvRequest.OfNumber(KvOperation.Get, item.Revision) with { Key = key, Revision = revision };
+        KvResponse found = await calls.Send(IsOfOneShard ? past : past with { Consistency = KvConsistency.Stale }, hash);
         if (found.Error == ErrorCode.RevisionCompacted) found = await calls.Send(get, hash);
         if (found.Error is not null) throw new PlanFailedException(found);
         return found.Revision == item.Revision ? item with { Error = null, Detail = "", Value = found.Value } : item;
@@ -148,13 +181,16 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
         while (true)
         {
             var reads = EtcdParts.ShardsOf(keys, calls.Map).Select(shard => (EvaluateIn(shard), shard));
-            if (await calls.ReadShardsAsync(reads, readRevision) is not { } answers) continue;
+            if (await calls.ReadShardsAsync(reads, IsOfOneShard ? 0 : readRevision) is not { } answers) continue;
             if (answers is [var first, ..]) _header = _header with { Term = first.Term, Group = first.Group, Epoch = first.Epoch };
             return answers;
         }
 
-        KvRequest EvaluateIn(ShardDescription shard) =>
-            new TxnPart(default, shard.Epoch.Version, partOf(shard.Range).Encode()) { Path = path }.As(KvOperation.Evaluate);
+        KvRequest EvaluateIn(ShardDescription shard) => new TxnPart(default, shard.Epoch.Version, partOf(shard.Range).Encode())
+        {
+            Path = path,
+            KeptRevision = Applied is null ? 0 : readRevision,
+        }.As(KvOperation.Evaluate);
     }
 
     private KvResponse Refused(ShardRefusal refusal, ulong revision) =>

@@ -42,6 +42,11 @@ internal sealed class ForwardedAttempt(
     /// <inheritdoc cref="ForwardFrame.AllowanceBytes"/>
     public long AllowanceBytes { get; init; } = long.MaxValue;
 
+    /// <inheritdoc cref="Router.MaxInlineAnswerBytes"/>
+    public long? MaxInlineAnswerBytes { get; init; }
+
+    public override long? MaxResultBytes => MaxInlineAnswerBytes;
+
     public bool HasUnsent => _isAnswered && _unsent is not null;
 
     /// <summary>Whether the unsent answer is too large for the link at present. Smaller ones may pass it.</summary>
@@ -94,6 +99,8 @@ internal sealed class ForwardedAttempt(
 
     protected override void Complete(KvResponse response)
     {
+        // The answer of a write does not wait for the link, because nobody would keep its revision meanwhile.
+        if (response.Deferred is not null && IsTooLargeForLink(response)) response = response.WithoutValues();
         SendStatus status = IsTooLargeForLink(response) ? SendStatus.Full : Send(response);
         if (status == SendStatus.Full || (status == SendStatus.Unreachable && !IsRepeatable)) Keep(response);
         _isAnswered = true;
@@ -104,6 +111,7 @@ internal sealed class ForwardedAttempt(
     {
         if (Memory is null) return;
         if (response.ValueBytes <= OverheadBytes || Memory.TryGrow(response.ValueBytes)) _unsent = response;
+        else if (response.Deferred is not null) _unsent = response.WithoutValues();
         else if (!IsWrite && OriginKnowsPeerFull) RefuseAsFull();
         else Send(response);
     }

@@ -74,6 +74,7 @@ internal sealed class ForwardedRequests(
         {
             KnownVersion = frame.EpochVersion,
             Barrier = barrier,
+            MaxInlineAnswerBytes = MayDefer(request.Operation, from) ? router.MaxInlineAnswerBytes : null,
             IsRepeatable = isRepeatable,
             IsWrite = request.IsWrite,
             Memory = memory,
@@ -168,6 +169,10 @@ internal sealed class ForwardedRequests(
         if (open.Proposal == default) return true;
         return !open.Proposal.IsLost(worker) && (leaderless.MicrosOf(now, open.Proposal.Group) ?? 0) < router.Timeouts.UnavailableMicros;
     }
+
+    /// <summary>Tells whether the request is a write that may return values, and its origin can read them afterwards.</summary>
+    private bool MayDefer(KvOperation operation, NodeId origin) => operation is KvOperation.Txn or KvOperation.EtcdTxn or KvOperation.Finish
+        && FeatureLevel.Of(links.ProtocolOf(origin)) >= FeatureLevel.WithDeferredAnswers;
 
     private ReplayWindow WindowOf(NodeId origin, ulong originBoot)
     {

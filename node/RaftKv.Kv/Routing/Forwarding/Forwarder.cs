@@ -165,6 +165,8 @@ internal sealed class Forwarder(
             return KvResponse.Fail(ErrorCode.UnknownParameter, Why, options.NodeName, call.Group);
         }
 
+        if (call.Operation == KvOperation.KeepRevision && FeatureLevel.Of(links.ProtocolOf(node)) < call.Info.Level)
+            return KvResponse.Fail(ErrorCode.UpgradeUnfinished, "the shard's leader runs an older release", options.NodeName, call.Group);
         if (call.Info.ForOlderNode is { } rewrite && links.ProtocolOf(node) < Hello.BudgetProtocol) request = rewrite(request);
         if (links.ProtocolOf(node) >= Hello.EtcdProtocol) return null;
         return runner.AdaptToFirstRelease(ref request, call.Group, "the node that leads the shard");

@@ -63,6 +63,20 @@ internal sealed class ShardBatch
 
     public EntryRevisions Revisions { get; }
 
+    public InlineAnswers Answers { get; } = new();
+
+    /// <summary>The oldest revision that the store still has in full. It may be compacted already.</summary>
+    public ulong OldestStored
+    {
+        get
+        {
+#if MUTANTS
+            if (Mutants.On(Mutant.AnswerReadFromSweptHistory)) return 0;
+#endif
+            return Meta.SweepLimit;
+        }
+    }
+
     /// <summary>False between batches of entries, when reads are served.</summary>
     public bool IsApplying { get; set; }
 

@@ -16,12 +16,15 @@ internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
     /// <summary>Bytes of values that one entry sweeps at most. A leader takes no more in one round, so the sweep can keep up.</summary>
     private const int MaxSweptBytesPerEntry = 16 * Limits.Mebi;
 
-    /// <summary>The feeds of running watches get so long to read the changes that a compaction has given up.</summary>
+    /// <summary>The feeds of running watches and the answers of writes get this long to read what a compaction has given up.</summary>
     private const ulong SweepDelayMillis = 2_000;
 
     private readonly History _history = History.ReadFrom(shard);
     private readonly SweepPace _pace = new(shard.Meta);
     private readonly ByteWriter _row = new();
+
+    /// <summary>The recent calls of <see cref="Keep"/>. A restart forgets them, so no entry may depend on them.</summary>
+    private readonly List<(ulong Revision, ulong UntilMillis)> _kept = [];
 
     /// <summary>An undecided part has kept the last step from compacting as far as the rule allows. The next one waits until then.</summary>
     private ulong _heldUntilMillis;
@@ -70,6 +73,24 @@ internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
         return null;
     }
 
+    /// <summary>
+    /// Keeps a revision in the store for <see cref="SweepDelayMillis"/> more. A sweep that is not planned yet waits that long anyway. Later
+    /// writes have later revisions, so their answers cannot put the planned sweep off forever.
+    /// </summary>
+    public void Keep(ulong revision)
+    {
+        _kept.RemoveAll(kept => kept.UntilMillis <= Meta.ShardTimeMillis);
+        _kept.Add((revision, Meta.ShardTimeMillis + SweepDelayMillis));
+#if MUTANTS
+        if (Mutants.On(Mutant.SweepPassesKeptRevision)) return;
+#endif
+        if (revision < Meta.Sweep.NextLimit) PostponeSweep();
+    }
+
+    /// <summary>Tells whether the answer of a write still needs an older revision than this one. Only reads may ask.</summary>
+    public bool KeepsBefore(ulong revision, ulong timeMillis) =>
+        _kept.Exists(kept => kept.Revision < revision && kept.UntilMillis > timeMillis);
+
     /// <summary>The shard has absorbed another one. The bytes that it has imported do not make its own history any larger.</summary>
     public void OnAbsorbed(ulong compactRevision, ulong importedBytes)
     {
@@ -77,6 +98,13 @@ internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
         if (Meta.FeatureLevel >= MultiRaft.FeatureLevel.WithClusterTime) Meta.NumberedWrites++;
         Meta.WrittenBytes += importedBytes;
         _history.ShiftBytes(importedBytes);
+
+        // The nodes that keep revisions of the source need time to turn to this shard.
+        bool postpones = Meta.FeatureLevel >= MultiRaft.FeatureLevel.WithDeferredAnswers;
+#if MUTANTS
+        postpones &= !Mutants.On(Mutant.SweepFollowsAbsorbAtOnce);
+#endif
+        if (postpones) PostponeSweep();
         if (compactRevision > Meta.CompactRevision) GiveUp(compactRevision);
         else PutHistory();
     }
@@ -99,6 +127,8 @@ internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
 
         if (Meta.IsSweeping) Sweep();
     }
+
+    private void PostponeSweep() => Meta.Sweep = Meta.Sweep with { NextMillis = Meta.ShardTimeMillis + SweepDelayMillis };
 
     private void PutHistory()
     {

@@ -5,7 +5,8 @@ namespace RaftKv.Kv;
 
 /// <summary>Holds, exports and seals the shard that a merge removes. Owned by APPLY.</summary>
 /// <remarks>Invariant: while the shard is held or sealed, it keeps every version that stood at the base, and every later change.</remarks>
-internal sealed class MergeSource(ShardBatch shard, VersionStore versions, IdempotencyTable idempotency, LeaseJoin leases)
+internal sealed class MergeSource(
+    ShardBatch shard, VersionStore versions, IdempotencyTable idempotency, LeaseJoin leases, HistorySweep history)
 {
     private readonly ByteWriter _key = new();
 
@@ -50,6 +51,13 @@ internal sealed class MergeSource(ShardBatch shard, VersionStore versions, Idemp
     public MergeAnswer ExportVersions(VersionCursor from, ulong timeMillis)
     {
         if (!IsSource || CompleteRevision < shard.Merge.Base) return MergeAnswer.NotYet;
+
+        // The target gets no history before the base, so the answers that need it must be read first.
+        bool awaitsAnswers = from.IsAt(default) && history.KeepsBefore(shard.Merge.Base, timeMillis);
+#if MUTANTS
+        awaitsAnswers &= !Raft.Mutants.On(Raft.Mutant.MergeDropsKeptRevision);
+#endif
+        if (awaitsAnswers) return MergeAnswer.NotYet;
         VersionPage page = new(shard.Merge.Base, from, from, timeMillis);
         page = from.Revision == 0 ? ReadKeys(page) : ReadChanges(page);
         versions.Rest();

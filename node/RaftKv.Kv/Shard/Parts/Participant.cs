@@ -83,17 +83,26 @@ internal sealed class Participant(
         TxnPart part = TxnPart.Decode(request.Value);
         ParsedWrite inner = ParsedWrite.Of(part);
         if (part.Version != shard.Meta.Epoch.Version) return shard.Answer(new(ErrorCode.WrongShard));
-        if (shard.Now < shard.Meta.CompactRevision) return guard.Refuse(ConflictKind.Compacted);
+        bool isKept = part.KeptRevision != 0;
+        bool isGone = isKept ? part.KeptRevision < shard.OldestStored : shard.Now < shard.Meta.CompactRevision;
+        if (isGone) return guard.Refuse(ConflictKind.Compacted);
+        if (part.KeptRevision > shard.Now) return shard.Answer(new(ErrorCode.BadRevision));
         shard.WriteHeld();
         shard.Work.Begin();
-        object result = part.Path is null
-            ? new StepApplied(shard.Answer(null), Value: VoteOn(inner, withOperations: inner.Txn is not null).Encode())
-            : Answer(new EtcdPlanner(shard, versions, leases, inner.Etcd!, wantsResult: true), part.Path);
+        ulong view = shard.View;
+        if (isKept) shard.View = part.KeptRevision;
+        object result = part.Path is null ? new StepApplied(shard.Answer(null), Value: MakeVote().Encode()) : Answer(part.Path);
+        shard.View = view;
         versions.Rest();
         return result;
 
-        object Answer(EtcdPlanner planner, List<bool> path)
+        Vote MakeVote() => part.MeasuresRanges && inner.Etcd is { } txn
+            ? new EtcdPlanner(shard, versions, leases, txn, wantsResult: false) { MeasuresRanges = true }.MakeVote(withOperations: true)
+            : VoteOn(inner, withOperations: inner.Txn is not null);
+
+        object Answer(List<bool> path)
         {
+            EtcdPlanner planner = new(shard, versions, leases, inner.Etcd!, wantsResult: true) { IsApplied = isKept };
             planner.Plan(path, shard.Now + 1);
             return planner.Refusal is null ? new StepApplied(shard.Answer(null), Value: planner.Response.ToByteArray()) : shard.Answer(planner.Refusal);
         }

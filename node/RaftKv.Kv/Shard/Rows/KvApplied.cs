@@ -77,6 +77,8 @@ public sealed record KvTxnApplied(
 {
     private const int LeastItemBytes = 45;
 
+    internal DeferredRead? Deferred { get; init; }
+
     public bool IsReplay => FirstIndex != LogIndex.Zero;
 
     void IRecordedResult.WriteAsRecord(ByteWriter writer) => WriteRecord.Write(writer, this);

@@ -14,6 +14,9 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
     /// <summary>A transaction that has more writes does not ask an <see cref="AgeIndex"/>.</summary>
     private const int MaxWritesByAge = 100;
 
+    /// <summary>One shard returns at most this much for a transaction that has been applied. More might not fit a peer frame.</summary>
+    private const long MaxAppliedAnswerBytes = 32 * Limits.Mebi;
+
     private List<bool> _path = [];
     private int _steps;
     private ulong _revision;
@@ -21,8 +24,14 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
     private long _bytes;
     private TxnDeletes? _deletes;
     private RequestOp? _lastOperation;
+    private long _rows;
 
     public TxnResponse? Response { get; private set; }
+
+    public List<bool> Path => _path;
+
+    /// <inheritdoc cref="TxnPart.MeasuresRanges"/>
+    public bool MeasuresRanges { get; init; }
 
     /// <summary>The revision before the transaction, and its own once it has written something.</summary>
     private long Now => (long)(Writes.Count > 0 ? _revision : Shard.Now);
@@ -63,13 +72,16 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
         return vote;
     }
 
-    /// <summary>Each operation is tried alone, on the state before the transaction. A range over all shards is read only afterwards.</summary>
+    /// <summary>Each operation is tried alone, on the state before the transaction. A cross-shard range is measured separately.</summary>
     private Verdict VerdictOn(RequestOp operation)
     {
         (Writes, Refusal, _badRevision, _bytes, _revision, long before) = (new TxnWrites(), null, null, 0, Vote.OwnRevision, Shard.Work.Bytes);
         if (operation.RequestPut is { } put) CheckPut(put);
         if (operation.RequestRange is { } range) CheckRevision(range);
-        if ((Refusal ??= _badRevision) is null && (operation.RequestRange is null || EtcdTxn.UseOf(operation).Keys.Hash is not null)) Run(operation);
+        bool runs = MeasuresRanges || operation.RequestRange is null || EtcdTxn.UseOf(operation).Keys.Hash is not null;
+        _rows = 0;
+        if ((Refusal ??= _badRevision) is null && runs) Run(operation);
+        if (MeasuresRanges) return new Verdict(Refusal, WorkBytes: 0, _bytes) { Rows = _rows };
         Verdict verdict = new(Refusal, Shard.Work.Bytes - before + Writes.Bytes, _bytes);
         if (operation.RequestPut is not ({ IgnoreValue: true } or { IgnoreLease: true })) return verdict;
         return verdict with { FailsAfter = (_deletes ??= new(request)).PositionsFor(operation.RequestPut.Key.Memory) };
@@ -95,12 +107,14 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
 
     private void CheckRevision(RangeRequest range)
     {
-        if (range.Revision <= 0) return;
+        // A shard that has not reached the revision yet is measured as it is.
+        if (range.Revision <= 0 || (MeasuresRanges && (ulong)range.Revision > Shard.Now)) return;
 #if MUTANTS
         if (Mutants.On(Mutant.CompactedRangeAnswered) && (ulong)range.Revision < Shard.Meta.CompactRevision) return;
 #endif
+        ulong oldest = IsApplied ? Shard.OldestStored : Shard.Meta.CompactRevision;
         if ((ulong)range.Revision > Shard.Now) _badRevision ??= new(ErrorCode.BadRevision);
-        else if ((ulong)range.Revision < Shard.Meta.CompactRevision) _badRevision ??= new(ErrorCode.RevisionCompacted);
+        else if ((ulong)range.Revision < oldest) _badRevision ??= new(ErrorCode.RevisionCompacted);
     }
 
     /// <summary>Null if the range has no key.</summary>
@@ -230,13 +244,15 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
         return response;
     }
 
-    /// <summary>Counts a key's bytes in the answer. Returns null if nobody waits for the answer.</summary>
+    /// <summary>Counts a key's bytes in the answer. Returns null if nobody waits for the answer, or if it is read afterwards.</summary>
     private KeyValue? Show(in FoundKey row, bool hasValue)
     {
         if (IsDecided) return null;
         ReadOnlySpan<byte> value = hasValue ? ValueOf(row) : default;
-        Refusal ??= ShardRefusal.OfAnswer(_bytes += row.Key.Length + value.Length, Shard.Limits);
-        if (!wantsResult || Refusal is not null) return null;
+        int bytes = row.Key.Length + value.Length;
+        (_bytes, _rows) = (_bytes + bytes, _rows + 1);
+        if (!IsApplied || _bytes > MaxAppliedAnswerBytes) Refusal ??= ShardRefusal.OfAnswer(_bytes, Shard.Limits);
+        if (!wantsResult || Refusal is not null || !Shard.Answers.TryAddRow(bytes)) return null;
         var (modified, _, created, version, _, lease) = row.Version;
         return EtcdRows.Row(ByteString.CopyFrom(row.Key.Span), ByteString.CopyFrom(value), created, modified, version, lease);
     }

@@ -9,6 +9,9 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
     /// <summary>Each prefix is scanned once, however often it is compared, because its user pays for it only once.</summary>
     private Dictionary<byte[], (ulong Count, ulong Revision)>? _scanned;
 
+    /// <summary>The length of the value that each operation has found, whether or not its item holds the value.</summary>
+    private int[] _valueBytes = [];
+
     public bool Succeeded { get; private set; }
 
     public KvTxnItem[] Items { get; private set; } = [];
@@ -22,14 +25,17 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
         Succeeded = path[0];
         ImmutableArray<KvRequest> operations = Succeeded ? txn.Then : txn.Else;
         Items = new KvTxnItem[operations.Length];
+        _valueBytes = new int[operations.Length];
         long valueBytes = 0;
         for (int i = 0; i < Items.Length && Refusal is null; i++)
         {
             KvRequest operation = operations[i];
             if (!Shard.Owns(operation.Key.Span) || (IsDecided && !operation.IsWrite)) continue;
             if (!IsDecided && (Refusal = Leases.RefusalOfPut(operation.Key.Span, operation.Lease)) is not null) return;
-            Items[i] = operation.Operation == KvOperation.Get ? Get(operation.Key.Span) : PlanWrite(operation, revision);
-            Refusal = ShardRefusal.OfAnswer(valueBytes += Items[i].Value.Length, Shard.Limits);
+            Items[i] = operation.Operation == KvOperation.Get
+                ? Get(operation.Key.Span, wantsValue: revision != Vote.OwnRevision, out _valueBytes[i])
+                : PlanWrite(operation, revision);
+            Refusal = ShardRefusal.OfAnswer(valueBytes += _valueBytes[i], Shard.Limits);
         }
 
         Refuse(ExceededBudget);
@@ -63,7 +69,7 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
         for (int i = 0; i < branch.Length; i++)
         {
             if (!Shard.Owns(branch[i].Key.Span)) continue;
-            vote.Operations[first + i] = new Verdict(refusal, work, Items[i].Value.Length) { Item = Items[i] with { Value = default } };
+            vote.Operations[first + i] = new Verdict(refusal, work, _valueBytes[i]) { Item = Items[i] };
             (refusal, work) = (null, 0);
         }
     }
@@ -100,13 +106,16 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
     }
 
     /// <summary>A get sees the transaction's own writes before it.</summary>
-    private KvTxnItem Get(ReadOnlySpan<byte> key)
+    private KvTxnItem Get(ReadOnlySpan<byte> key, bool wantsValue, out int valueBytes)
     {
+        valueBytes = 0;
         TxnWrite? own = Writes.Find(key);
         KeyVersion found = own?.Version ?? Versions.Find(key);
         if (!found.HasValue) return default;
-        ReadOnlyMemory<byte> value = own?.Value ?? CountedValue(key, found).ToArray();
-        return new KvTxnItem(found.Revision, 0, found.Created, found.Version, true, found.TtlLeft(Now), value);
+        ReadOnlySpan<byte> value = own is null ? CountedValue(key, found) : own.Value.Span;
+        valueBytes = value.Length;
+        KvTxnItem item = new(found.Revision, 0, found.Created, found.Version, true, found.TtlLeft(Now));
+        return wantsValue && Shard.Answers.TryAddRow(valueBytes) ? item with { Value = value.ToArray() } : item;
     }
 
     /// <param name="write">A put or a delete: <see cref="KvTxn.Decode"/> accepts no other write.</param>

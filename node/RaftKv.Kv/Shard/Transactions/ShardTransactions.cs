@@ -16,14 +16,23 @@ internal sealed class ShardTransactions(
         if (RefusalOf(txn) is { } elsewhere) return elsewhere;
         WriteName name = request.IdempotencyKey.IsEmpty ? default : idempotency.NameOf(txn.SmallestKey, entry, request);
         if (idempotency.Admit(name)?.ToTxn(shard.Meta.Epoch) is { } known) return wantsResult ? WithValues(known, txn) : known;
-        return idempotency.Record(name, entry, Run(txn, request.Fence));
+        return WithDeferredRead(idempotency.Record(name, entry, Run(txn, request.Fence)));
     }
 
     public EtcdApplied Apply(TxnRequest txn, Fence? fence, bool wantsResult)
     {
         if (!shard.Meta.Range.IsFull && Footprint.Of(txn).RefusalBy(shard.Meta.Range) is { } elsewhere) return shard.Answer(new(elsewhere));
         EtcdPlanner planner = new(shard, versions, leases, txn, wantsResult);
-        return Run(planner, fence) is { } refusal ? shard.Answer(refusal) : shard.Answer(null, wantsResult ? planner.Response : null);
+
+        // A later read cannot name revision 0, and assumes that the writes have taken the very next revision.
+        ulong seen = shard.Now;
+        if (seen == 0 || shard.Revisions.Next != seen + 1) shard.Answers.EndEntry();
+        if (Run(planner, fence) is { } refusal) return shard.Answer(refusal);
+#if MUTANTS
+        if (Mutants.On(Mutant.DeferredAnswerSeesItsOwnWrites)) seen = shard.Now;
+#endif
+        EtcdApplied applied = shard.Answer(null, wantsResult && !shard.Answers.IsExceeded ? planner.Response : null);
+        return shard.Answers.DeferredAt(seen, planner.Path) is { } deferred ? applied with { Deferred = deferred } : applied;
     }
 
     /// <summary>Runs a transaction that has no writes.</summary>
@@ -104,10 +113,19 @@ internal sealed class ShardTransactions(
     {
         KvTxnItem[] items = [.. replay.Items];
         var operations = replay.Succeeded ? txn.Then : txn.Else;
-        for (int i = 0; i < items.Length; i++)
+        for (int i = 0; i < items.Length && !shard.Answers.IsExceeded; i++)
             if (items[i].IsValueGone && shard.Owns(operations[i].Key.Span)
-                && versions.PastValue(operations[i].Key.Span, items[i].Revision) is { } value)
+                && versions.PastValue(operations[i].Key.Span, items[i].Revision) is { } value && shard.Answers.TryAddRow(value.Length))
                 items[i] = items[i] with { Value = value, IsValueGone = false };
-        return replay with { Items = [.. items] };
+        return WithDeferredRead(replay with { Items = [.. items] });
+    }
+
+    /// <summary>Says how the values of a result can be read afterwards, and drops them unless all have fit.</summary>
+    private KvTxnApplied WithDeferredRead(KvTxnApplied result)
+    {
+        if (result.Error is not null || shard.Answers.DeferredAt(result.Revision - 1, path: []) is not { } deferred) return result;
+        if (!deferred.IsNeeded) return result with { Deferred = deferred };
+        var items = result.Items.Select(static item => item with { Value = default, IsValueGone = item.IsFound });
+        return result with { Deferred = deferred, Items = [.. items] };
     }
 }

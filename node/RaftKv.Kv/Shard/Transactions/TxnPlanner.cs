@@ -6,12 +6,21 @@ namespace RaftKv.Kv;
 /// <remarks>Invariant: a planner writes nothing, so a refusal leaves no trace. Each stage checks only the state that it sees.</remarks>
 internal abstract class TxnPlanner(ShardBatch shard, VersionStore versions, ShardLeases leases)
 {
+    /// <summary>The limits on work are this many times higher for the answer of an applied transaction.</summary>
+    private const int AppliedFactor = 2;
+
     private long _keys;
 
     public TxnWrites Writes { get; protected set; } = new();
 
     /// <summary>The votes have been counted. It plans only the writes of this shard, and refuses nothing.</summary>
     public bool IsDecided { get; init; }
+
+    /// <summary>
+    /// Whether the planner computes the answer of a transaction that has been applied. That transaction has passed the limits, but a read
+    /// of the past also counts newer keys, and an unlocked range may have grown since it was measured.
+    /// </summary>
+    public bool IsApplied { get; init; }
 
     /// <summary>The first refusal that a stage has met.</summary>
     public ShardRefusal? Refusal { get; protected set; }
@@ -44,7 +53,8 @@ internal abstract class TxnPlanner(ShardBatch shard, VersionStore versions, Shar
         if (Mutants.On(Mutant.DecidedPartMeetsLowerLimit) && IsDecided && shard.Work.ExceededBy(Writes.Bytes) is { } over)
             Refusal ??= new(ErrorCode.BatchTooLarge, over);
 #endif
-        if (exceeded is not null && !IsDecided) Refusal ??= new(ErrorCode.BatchTooLarge, exceeded);
+        if (exceeded is null || IsDecided || (IsApplied && exceeded.Actual <= AppliedFactor * exceeded.Limit)) return;
+        Refusal ??= new(ErrorCode.BatchTooLarge, exceeded);
     }
 
     /// <summary>Counts keys of a range, and the bytes of their rows.</summary>

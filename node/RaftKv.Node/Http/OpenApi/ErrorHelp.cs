@@ -106,7 +106,7 @@ internal sealed record ErrorHelp(ErrorCode Error, string Fix, string Details = "
         new(ErrorCode.OutcomeUnknown,
             "Without an idempotency key, read the key to see whether it changed. If timeouts are frequent, find out [why requests are "
             + "slow](../operating/monitoring.md#why-is-it-slow).",
-            "The code can also mean that a cross-shard transaction was applied, but its result could not be read."),
+            "The code can also mean that a transaction was applied, but its result could not be read."),
         new(ErrorCode.TransferUnknown, "Check the leader in `shardctl status`."),
         new(ErrorCode.OutOfSpace,
             "If `shardctl status` says that a disk `is below its floor`, [free some "

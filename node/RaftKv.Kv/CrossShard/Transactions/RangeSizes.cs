@@ -1,0 +1,91 @@
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Measures the cross-shard ranges of a writing transaction before its commit, because the shards do not vote on them. If they may be too
+/// large, their sizes join the votes, and the home shard refuses the transaction if it takes their branch.
+/// </summary>
+/// <remarks>The ranges are not locked. One that grows past the limit before the commit is therefore answered in full.</remarks>
+internal sealed class RangeSizes(PlanCalls calls)
+{
+    /// <summary>Ranges whose limits add up to no more than this are not measured. Each waiter of a lock sends such a range.</summary>
+    private const int MaxUnmeasuredRows = 4;
+
+    /// <summary>A range is compared with only this many earlier deletes, so that the work stays linear.</summary>
+    private const int MaxDeletes = 128;
+
+    /// <summary>The verdicts on the ranges, by their positions in <see cref="EtcdTxn.Steps"/>.</summary>
+    private readonly Dictionary<int, Verdict> _verdicts = [];
+
+    public bool MayBeTooLarge { get; private set; }
+
+    /// <summary>Throws <see cref="PlanFailedException"/> if a shard does not answer. Nothing has been applied then.</summary>
+    public async Pending<RangeSizes> MeasureAsync(TxnRequest txn, TxnReader reader)
+    {
+        List<RequestOp> ranges = [.. RangesOf(txn.Success), .. RangesOf(txn.Failure)];
+        bool areFew = ranges.Sum(static range => MostRowsOf(range.RequestRange)) <= MaxUnmeasuredRows;
+#if MUTANTS
+        areFew |= Mutants.On(Mutant.RangeSizeCheckedAfterCommit);
+#endif
+        if (areFew) return this;
+
+        // Both branches often read the same range.
+        TxnRequest distinct = new() { Success = { ranges.Distinct() } };
+        Vote[] votes = await reader.MeasureAsync(distinct);
+        var byRange = distinct.Success.Index().ToDictionary(static one => one.Item, one => Sum(one.Item.RequestRange, one.Index, votes));
+        HashSet<RequestOp> measured = new(ranges, ReferenceEqualityComparer.Instance);
+        foreach (var (position, step) in EtcdTxn.Steps(txn).Index())
+            if (measured.Contains(step)) _verdicts[position] = byRange[step];
+        MayBeTooLarge = _verdicts.Values.Any(static verdict => verdict.Refusal is not null)
+            || _verdicts.Values.Sum(static verdict => verdict.AnswerBytes) > calls.Host.Limits.MaxBatchBytes;
+        return this;
+    }
+
+    /// <summary>Adds the sizes to one participant's encoded vote.</summary>
+    public ReadOnlyMemory<byte> AddTo(ReadOnlyMemory<byte> encoded)
+    {
+        Vote vote = Vote.Decode(encoded);
+        foreach (var (position, verdict) in _verdicts)
+            if (vote.Operations.GetValueOrDefault(position)?.Refusal is null) vote.Operations[position] = verdict;
+        return vote.Encode();
+    }
+
+    private static long MostRowsOf(RangeRequest range) =>
+        range is { Limit: > 0 and <= MaxUnmeasuredRows, SortTarget: not RangeRequest.Types.SortTarget.Value } ? range.Limit : int.MaxValue;
+
+    /// <summary>Returns the cross-shard ranges of a branch, except those that the branch has emptied before it reads them.</summary>
+    private static IEnumerable<RequestOp> RangesOf(IEnumerable<RequestOp> branch)
+    {
+        List<EtcdRange> deleted = [];
+        foreach (RequestOp step in branch)
+        {
+            if (step.RequestTxn is { } nested)
+            {
+                foreach (RequestOp range in RangesOf(nested.Success).Concat(RangesOf(nested.Failure))) yield return range;
+            }
+            else if (step.RequestPut is null && EtcdParts.KeysOf(step) is { Hash: null } keys)
+            {
+                if (step.RequestRange is null) deleted.Add(keys);
+                else if (step.RequestRange.Revision > 0 || !deleted.TakeLast(MaxDeletes).Any(gone => gone.Contains(keys))) yield return step;
+            }
+        }
+    }
+
+    /// <summary>Adds up the shards' shares of a range. A node of a release up to 1.3 reports none.</summary>
+    private Verdict Sum(RangeRequest range, int position, Vote[] votes)
+    {
+        Verdict[] shares = [.. votes.Select(vote => vote.Operations.GetValueOrDefault(position)).OfType<Verdict>()];
+        (long bytes, long rows) = (shares.Sum(static share => share.AnswerBytes), shares.Sum(static share => share.Rows));
+        ShardRefusal? refusal = Array.Find(shares, static share => share.Refusal?.Error == ErrorCode.BatchTooLarge)?.Refusal;
+
+        // Each shard returns rows up to the limit, and this node must hold them all before it can cut them.
+        if (calls.Client is { Memory: { } memory } client && client.ChargeFor(bytes) > memory.Pool.LargestOf(memory.Use))
+            refusal ??= ShardRefusal.OfAnswer(bytes, calls.Host.Limits);
+
+        // It is not known which rows remain after the cut. Each counts with half of the average, so that a doubtful case is answered.
+        if (range.Limit > 0 && range.Limit < rows) bytes = bytes / rows * range.Limit / 2;
+        return new Verdict(refusal, WorkBytes: 0, range.KeysOnly && EtcdRows.NeedsValues(range) ? 0 : bytes);
+    }
+}

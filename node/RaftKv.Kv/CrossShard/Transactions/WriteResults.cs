@@ -1,0 +1,62 @@
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Reads the keys and values that an applied transaction returns to its client. The read waits for memory like any other, and its revision
+/// is kept meanwhile. A failure is reported as an unknown outcome, since any other error would tell the client that nothing was applied.
+/// </summary>
+internal sealed class WriteResults(PlanCalls calls, KeptRevisions kept, ParsedWrite write, byte[] encoded)
+{
+    /// <summary>Completes the answer of a write that one shard has run.</summary>
+    public async Pending<KvResponse> OfOneShardAsync(KvResponse applied)
+    {
+        applied = calls.Client?.KeepOrDropValues(applied) ?? applied;
+        return applied.Deferred is { IsNeeded: true } read ? await ReadAsync(applied, read, isOfOneShard: true) : applied;
+    }
+
+    /// <summary>Completes the answer of a two-phase commit, in which the participants return no values.</summary>
+    public Pending<KvResponse> OfAllShardsAsync(KvResponse decided)
+    {
+        // The home shard's values must not wait for memory together with the others.
+        if (decided.Deferred is not null && calls.Client?.ChargeFor(decided.ValueBytes) > 0) decided = decided.WithoutValues();
+        ulong revision = write.Txn is null ? decided.Decision!.Revision : decided.Revision;
+        return ReadAsync(decided, new DeferredRead(revision - 1, decided.Decision?.Path ?? [], IsNeeded: true), isOfOneShard: false);
+    }
+
+    private static KvResponse AnswerOf(KvResponse applied, KvResponse results)
+    {
+        if (results.Error is null)
+            return applied with { Revision = results.Revision, Value = results.Value, Items = results.Items, Decision = null };
+#if MUTANTS
+        if (Mutants.On(Mutant.UnreadAnswerCalledNotApplied)) return results;
+#endif
+        ErrorCode error = results.Conflict?.Kind == ConflictKind.Compacted ? ErrorCode.RevisionCompacted : results.Error;
+        string detail = $"it was applied at revision {applied.Revision}, but its answer could not be read: {error.Code}: {results.Detail}";
+        return KvResponse.Fail(ErrorCode.OutcomeUnknown, detail, applied.Node, applied.Group);
+    }
+
+    private async Pending<KvResponse> ReadAsync(KvResponse applied, DeferredRead at, bool isOfOneShard)
+    {
+        calls.HasCommitted = true;
+        applied = applied with { Deferred = null };
+        TxnReader reader = new(calls, encoded) { Applied = applied, IsOfOneShard = isOfOneShard };
+        KvResponse read = await (write.Txn is { } txn ? ReadValues(txn) : ReadResults(EtcdParts.ToRead(write.Etcd!, at.Path)));
+        if (read.Merge is null) return AnswerOf(applied, read);
+        return applied with { Items = read.Items, Merge = () => AnswerOf(applied, read.Merged()) };
+
+        Pending<KvResponse> ReadValues(KvTxn http) => kept.KeepAsync(
+            at.Revision, write.Footprint.Ranges(KeyUse.Read),
+            calls.WithMemoryAsync(() => reader.WithValuesAsync(http, applied, at.Revision)));
+
+        Pending<KvResponse> ReadResults(TxnRequest etcd)
+        {
+            List<RequestOp> operations = EtcdTxn.Operations(etcd);
+            var named = operations.Select(static one => one.RequestRange?.Revision ?? 0).Where(static revision => revision > 0);
+            ulong oldest = (ulong)named.Append((long)at.Revision).Min();
+            Pending<KvResponse> results = calls.WithMemoryAsync(() => reader.ReadResultsAsync(etcd, at.Path, at.Revision));
+            return kept.KeepAsync(oldest, operations.Select(EtcdParts.KeysOf), results);
+        }
+    }
+}
