@@ -63,15 +63,14 @@ public sealed record ClusterSettings(int Replicas)
     };
 
     /// <summary>Returns the cluster version from which all nodes know a setting.</summary>
-    public static byte VersionOf(Setting setting) => setting switch
+    public static byte VersionOf(Setting setting)
     {
 #if MUTANTS
-        Setting.EntryBytes when Mutants.On(Mutant.EntryLimitSetBeforeUpgrade) => ClusterState.BudgetVersion,
+        if (Mutants.On(Mutant.EntryLimitSetBeforeUpgrade) && setting == Setting.EntryBytes) return ClusterState.BudgetVersion;
 #endif
-        Setting.EntryBytes => ClusterState.EntryLimitVersion,
-        >= Setting.HistoryMillis => ClusterState.BudgetVersion,
-        _ => ClusterState.ControlledVersion,
-    };
+        if (setting == Setting.EntryBytes) return ClusterState.EntryLimitVersion;
+        return setting >= Setting.HistoryMillis ? ClusterState.BudgetVersion : ClusterState.ControlledVersion;
+    }
 
     public ClusterSettings With(Setting setting, long value) => setting switch
     {
