@@ -42,7 +42,7 @@ public sealed record Limits
     /// <summary>Keys and values on one page of a list; a page that would have more ends before.</summary>
     public int MaxListBytes { get; init; } = 8 * Mebi;
 
-    /// <summary>Nodes of release 1.3 or older refuse more lists than this at once. Newer nodes let lists wait for memory.</summary>
+    /// <summary>Lists that read from the shards at once before they have reserved their memory. Further lists wait.</summary>
     public int MaxListsAtOnce { get; init; } = 64;
 
     /// <summary>The longest ttl, a hundred years.</summary>

@@ -83,6 +83,7 @@ internal sealed class Http1Filter(IFilteredConnection connection, DirectApi api)
     {
         _isClosed = true;
         if (_isAnswered) EndCall();
+        else _call?.OnCancelled();
     }
 
     private bool TryBegin(RequestHead head, ReadOnlySpan<byte> body)

@@ -7,7 +7,11 @@ namespace RaftKv.Node.Services;
 
 /// <summary>Asks the shards for what the plan of one list needs.</summary>
 /// <remarks>When memory is short, a page starts again. A stream drops only the keys that it has read ahead.</remarks>
-internal sealed class ListReader(RequestDispatcher dispatcher, Func<KvListPlan> newPlan, Caller caller)
+/// <param name="places">
+/// A list that has reserved little needs a place to ask the shards. Otherwise a crowd of lists would use up the node's calls, and their
+/// first reads would delay the lists that hold the memory.
+/// </param>
+internal sealed class ListReader(RequestDispatcher dispatcher, Func<KvListPlan> newPlan, Caller caller, SemaphoreSlim places)
 {
     public const long MaxWaitingBytes = 4 * Limits.Mebi;
 
@@ -176,12 +180,29 @@ internal sealed class ListReader(RequestDispatcher dispatcher, Func<KvListPlan> 
     private async ValueTask<bool> AskAsync(long maxRows)
     {
         IReadOnlyList<KvListPart> parts = _plan.TakeParts(maxRows);
-        KvResponse[] answers = await _memory.ReadAllAsync(parts, (part, paid) => Begin(part.Request, KvOperation.List, part.Hash, paid));
-        for (int i = 0; i < answers.Length; i++) _plan.OnAnswer(parts[i], answers[i]);
+        if (parts.Count == 0) return false;
+        bool needsPlace = caller.Memory!.Bytes <= _memory.Pool.SmallBytes;
+        if (needsPlace && !await places.WaitAsync(caller.RemainingMillis / 10 * 9, caller.Gone))
+        {
+            int most = dispatcher.Limits.MaxListsAtOnce;
+            string detail = $"the list did not get its turn before its deadline, and maxListsAtOnce is {most}";
+            _plan.OnLost(KvResponse.Fail(ErrorCode.Overloaded, detail, dispatcher.NodeName).Over(most, most + 1));
+            return false;
+        }
+
+        try
+        {
+            KvResponse[] chunks = await _memory.ReadAllAsync(parts, (part, paid) => Begin(part.Request, KvOperation.List, part.Hash, paid));
+            for (int i = 0; i < chunks.Length; i++) _plan.OnAnswer(parts[i], chunks[i]);
+        }
+        finally
+        {
+            if (needsPlace) places.Release();
+        }
 
         // The items of a page keep all earlier chunks too.
         _memory.Use(Math.Max(_plan.HeldBytes, IsPage ? _memory.UsedBytes : 0));
-        return parts.Count > 0;
+        return true;
     }
 
     /// <summary>The user pays for the listed keys, and not for those that are read ahead. So the calls are the node's own.</summary>

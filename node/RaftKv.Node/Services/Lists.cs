@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
@@ -6,9 +7,11 @@ using RaftKv.Node.Calls;
 namespace RaftKv.Node.Services;
 
 /// <summary>Reads keys in order: a list of the HTTP API, or a range of etcd's API.</summary>
+[SuppressMessage("Design", "CA1001", Justification = "A semaphore whose wait handle is never used needs no disposal.")]
 internal sealed class Lists(RequestDispatcher dispatcher, Access access, ShardResolver shards)
 {
     private readonly RangeCounts _counts = new();
+    private readonly SemaphoreSlim _places = new(dispatcher.Limits.MaxListsAtOnce);
 
     /// <summary>Throws <see cref="ApiException"/>.</summary>
     public RangeReader Open(in Caller caller, RangeRequest range)
@@ -45,6 +48,6 @@ internal sealed class Lists(RequestDispatcher dispatcher, Access access, ShardRe
     {
         access.Check(caller, AccessAction.Use, Footprint.Of(new EtcdRange(query.Start, query.End), KeyUse.Read));
         Caller reader = isPage ? caller : caller.WithoutExpiry;
-        return new ListReader(dispatcher, () => new KvListPlan(query, shards.Map, ListReader.MaxWaitingBytes, isPage), reader);
+        return new ListReader(dispatcher, () => new KvListPlan(query, shards.Map, ListReader.MaxWaitingBytes, isPage), reader, _places);
     }
 }

@@ -51,7 +51,7 @@ public abstract class SlowClientTests(DirectNode node)
     }
 
     [Fact]
-    public async Task The_number_of_lists_is_not_limited()
+    public async Task Stalled_lists_leave_their_places_to_others()
     {
         await RawHttp.OnceAsync(node.Port, "PUT", "/v1/kv/listed", new byte[40_000]);
         using RawHttp2 stalled = new(node.Port, streamWindow: 0);

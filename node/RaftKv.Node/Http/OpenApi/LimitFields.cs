@@ -22,7 +22,7 @@ internal static class LimitFields
         new("maxListBytes",
             "The maximum total size of the keys and values on one page of a list. A page ends early rather than exceed it."),
         new("maxListsAtOnce",
-            "Not enforced. Lists wait for memory like other reads, however many of them there are."),
+            "The maximum number of lists that read from the shards at once before they have reserved their memory. Further lists wait."),
         new("maxTtlSeconds", "The maximum TTL, which is a hundred years."),
         new("maxCallsAtOnce", "The maximum number of requests in flight on a node. A batch or list counts as several requests."),
         new("maxCallBytes",
