@@ -338,6 +338,12 @@ public enum Mutant
     /// <summary>A watcher that has waited for memory resumes after the events that did not fit.</summary>
     ParkedWatcherSkipsNote,
 
+    /// <summary>A read of changes waits for more memory without giving back what it holds.</summary>
+    WatchWaitsWithPartOfRevision,
+
+    /// <summary>The streams of one user may keep any number of large revisions reserved.</summary>
+    OneOwnersWatchersTakeThePool,
+
     /// <summary>A watcher that has gone back during a read of the history continues after that read.</summary>
     WatcherThatWentBackKeepsRead,
 

@@ -129,6 +129,23 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
         Announce(granted);
     }
 
+    /// <summary>Moves all bytes of a reservation to a new one of another owner. The caller then disposes of the old one.</summary>
+    internal MemoryReservation Move(MemoryReservation from, ulong owner)
+    {
+        MemoryReservation to = Open(from.Use, owner);
+        List<Action>? granted;
+        lock (_lock)
+        {
+            (long bytes, bool isSmall) = (from.Bytes, from.IsSmall);
+            Resize(from, 0, isSmall: false);
+            Resize(to, bytes, isSmall);
+            granted = _waiters > 0 ? ServeWaiters() : null;
+        }
+
+        Announce(granted);
+        return to;
+    }
+
     internal void Close(MemoryReservation reservation)
     {
         List<Action>? granted;

@@ -94,6 +94,9 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
 /// <param name="Encoded">An <see cref="Event"/> of etcd's API. Its previous value, if any, begins at <paramref name="PreviousAt"/>.</param>
 public sealed record WatchEvent(ulong Revision, bool IsDelete, ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Encoded, int PreviousAt)
 {
+    /// <summary>What an event takes beyond <see cref="Bytes"/> while it is gathered: padding, and places in lists and indexes.</summary>
+    internal const int GatheringBytes = 48;
+
     /// <summary>About what it takes in memory.</summary>
     public int Bytes => 96 + Key.Length + Encoded.Length;
 
@@ -146,7 +149,7 @@ public sealed record ChangesChunk(HashRange Shard, ulong Oldest, ulong Newest, u
             chunk.Events.Add(new(reader.U64(), reader.U8() != 0, Own(reader.Block()), Own(reader.Block()), (int)reader.U32()));
         return chunk;
 
-        // A slice would keep the whole answer alive, although the budgets of watches count only the event. Only an event that is almost
+        // A slice would keep the whole answer alive, although watches reserve memory only for the event. Only an event that is almost
         // the whole answer needs no copy.
         ReadOnlyMemory<byte> Own(ReadOnlyMemory<byte> slice) =>
             slice.Length > answer.Value.Length / 8 * 7 ? slice : slice.ToArray();

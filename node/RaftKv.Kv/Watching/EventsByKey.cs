@@ -14,8 +14,6 @@ internal sealed class EventsByKey
         _places.AsSpan().Sort((one, other) => events[one].Key.Span.SequenceCompareTo(events[other].Key.Span));
     }
 
-    public long Bytes => _events.Sum(static change => (long)change.Bytes);
-
     public bool HasAny(in EtcdRange keys) => IsIn(keys, FirstFrom(keys.Start.Span));
 
     /// <summary>The events of these keys, in the order in which they were given.</summary>

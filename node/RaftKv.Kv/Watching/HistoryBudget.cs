@@ -1,13 +1,22 @@
 namespace RaftKv.Kv;
 
 /// <summary>One read of a <see cref="HistoryReader"/>: the events of its watchers, up to the revision before <paramref name="Next"/>.</summary>
-internal sealed record HistoryChunk(EventsByKey Events, ulong Next);
+/// <param name="Memory">Null if there are no events.</param>
+internal sealed record HistoryChunk(EventsByKey Events, ulong Next, HeldEvents? Memory)
+{
+    public HashSet<Watcher> Holders { get; } = [];
+
+    public void Drop()
+    {
+        foreach (Watcher holder in Holders.ToArray()) holder.DropHistory();
+    }
+}
 
 /// <summary>
 /// Bounds the history that waits for one stream's client to two chunks, however many watchers and shards the stream has: one that was read
 /// for its sake, and one that was read for others.
 /// </summary>
-internal sealed class HistoryBudget(HeldHistory all)
+internal sealed class HistoryBudget(WatchHub hub)
 {
     private readonly HashSet<HistoryReader> _waiting = [];
 
@@ -37,13 +46,15 @@ internal sealed class HistoryBudget(HeldHistory all)
     public void OnHeld(HistoryChunk chunk, Watcher watcher)
     {
         _holders[chunk] = _holders.GetValueOrDefault(chunk) + 1;
-        all.Add(chunk, watcher);
+        if (chunk.Holders.Count == 0) hub.Untaken.Add(chunk.Memory!, chunk.Drop);
+        chunk.Holders.Add(watcher);
     }
 
     public void OnReleased(HistoryChunk chunk, Watcher watcher)
     {
         if (--_holders[chunk] == 0) _holders.Remove(chunk);
-        all.Remove(chunk, watcher);
+        chunk.Holders.Remove(watcher);
+        if (chunk.Holders.Count == 0) hub.Untaken.Remove(chunk.Memory!);
         ResumeIfFree();
     }
 

@@ -48,6 +48,7 @@ internal sealed class HistoryReader(WatchHub hub, ShardFeed feed)
     public void Resume()
     {
         if (_isReading) return;
+        foreach (Watcher watcher in _places.Keys.Where(static watcher => watcher.LacksShare).ToArray()) watcher.ParkAgain();
         IEnumerable<Place> ready = _places.Values.Where(static place => !place.IsGathering && place.Watcher.Budget.IsFree);
         if ((_beginsFarthestBack ? ready.MinBy(static place => place.Watcher.Next) : ready.MinBy(static place => place.Turn)) is { } first)
         {
@@ -86,7 +87,7 @@ internal sealed class HistoryReader(WatchHub hub, ShardFeed feed)
         _isReading = true;
         budget.OnReadBegun();
         hub.HistoryReads++;
-        hub.ReadRevisions(request, _timeout.Micros, (error, chunk) =>
+        new RevisionRead(hub, request, _timeout.Micros, (error, chunk, held) =>
         {
             _timeout.OnEnded(ChangesRequest.HasTimedOut(error));
             Place[] waiting = Array.FindAll(members, place => place.Watcher is { IsEnded: false, NeedsStore: true } && place.Watcher.Feed == feed);
@@ -96,12 +97,12 @@ internal sealed class HistoryReader(WatchHub hub, ShardFeed feed)
                 waiting = Array.FindAll(
                     members, place => place.Watcher is { IsEnded: false, NeedsStore: true } && place.Watcher.Feed == feed);
 #endif
-            if (error is null) Deliver(waiting, new HistoryChunk(new EventsByKey(chunk!.Events), chunk.Next), budget);
+            if (error is null) Deliver(waiting, new HistoryChunk(new EventsByKey(chunk!.Events), chunk.Next, held), budget);
             else if (chunk is not null) Refuse(waiting.Where(place => place.Watcher.Next == from), error, chunk, isShared: members.Length > 1);
             budget.OnReadEnded();
             if (chunk is null) hub.Later(EndRead);
             else EndRead();
-        });
+        }).Start();
     }
 
     /// <summary>A watcher that still holds its last chunk joins too: its client will mostly have taken that before the answer comes.</summary>
@@ -141,9 +142,13 @@ internal sealed class HistoryReader(WatchHub hub, ShardFeed feed)
             Watcher watcher = place.Watcher;
             if (error == ErrorCode.RevisionCompacted) watcher.Cancel(WatchEnd.Compacted(watcher.Next, chunk.Oldest));
             else if (isShared) place.ReadsAlone = true;
-            else watcher.Cancel(new(error, $"the events of revision {chunk.Next} have more than {hub.Options.MaxRevisionBytes} bytes", watcher.Next));
+            else watcher.Cancel(new(error, DescribeTooLarge(chunk), watcher.Next));
         }
     }
+
+    private string DescribeTooLarge(ChangesChunk chunk) => chunk.NextItem > 0
+        ? $"the events of revision {chunk.Next} have more than {hub.Options.MaxRevisionBytes} bytes"
+        : $"the events of revision {chunk.Next} need more than {hub.Memory.LargestBytes} bytes of memory: give the node more memory";
 
     private void EndRead()
     {

@@ -66,6 +66,7 @@ internal sealed class RecentEvents
 
         if (Start - _first <= _slots.Count / 2) return;
         _slots.RemoveRange(0, (int)(Start - _first));
+        if (_slots.Capacity > BlockEvents + (8 * _slots.Count)) _slots.TrimExcess();
         _first = Start;
     }
 }

@@ -1,13 +1,12 @@
 namespace RaftKv.Kv;
 
-/// <summary>
-/// One stream's part of the node's <see cref="UnsentEvents"/>: the notes of its last <see cref="WatchStream.Take"/>, until they are sent.
-/// </summary>
+/// <summary>Reserves the memory for the notes of a stream's last <see cref="WatchStream.Take"/>, until they are sent.</summary>
+/// <remarks>
+/// A large note shares the reservation of the read that it came from, and the stream pays only for its buffers. For any other note the
+/// stream pays in full, because the cache may drop the events while the stream still sends them.
+/// </remarks>
 public sealed class SendBudget
 {
-    /// <summary>A stream keeps lists of the events that it sends, even if it shares their bytes.</summary>
-    private const int ListBytesPerEvent = 80;
-
     /// <summary>A client is slow if it would need longer than this for its notes, and also reads below the minimum rate.</summary>
     private const int DrainSeconds = 30;
 
@@ -15,28 +14,38 @@ public sealed class SendBudget
     private const long MinBytesPerSecond = 256 * Contracts.Limits.Kibi;
     private const int MaxSlowSeconds = 2;
 
-    private readonly UnsentEvents _all;
-    private readonly long _largeBytes;
-    private readonly int _copies;
-    private IReadOnlyList<WatchEvent> _large = [];
+    private readonly WatchHub _hub;
+    private readonly bool _parsesEvents;
+    private ulong _owner;
+    private ParkedWatchers? _parked;
+    private MemoryReservation? _memory;
+    private List<HeldEvents>? _shared;
     private long _takenBytes;
     private long _smallBytes;
-    private long _privateBytes;
+    private long _reservedBytes;
     private int _seconds;
     private int _slowSeconds;
 
-    /// <param name="largeBytes">A larger note must wait for memory. This exceeds a take's budget, so a take has at most one.</param>
-    /// <param name="copies">How many private copies of a large note the stream makes to send it.</param>
-    internal SendBudget(UnsentEvents all, long largeBytes, int copies) => (_all, _largeBytes, _copies) = (all, largeBytes, copies);
+    internal SendBudget(WatchHub hub, ulong owner, bool parsesEvents) => (_hub, _owner, _parsesEvents) = (hub, owner, parsesEvents);
 
     /// <summary>Whether <see cref="OnSent"/> has memory to give back. The stream's owner may read this without the hub's lock.</summary>
-    public bool IsCounted => _privateBytes > 0;
+    public bool IsCounted => _memory is not null;
+
+    internal ParkedWatchers Parked => _parked ??= new ParkedWatchers(_hub, Owner);
+
+    internal ulong Owner => _owner != 0 ? _owner : _owner = _hub.Memory.NewOwner();
+
+    private RequestPool Pool => _hub.Memory.Pool;
+
+    private OwnerShare Share => _hub.Memory.ShareOf(Owner);
 
     /// <summary>The client does not take the notes at once. Small notes count only from now on, which keeps the usual send cheap.</summary>
     public void OnBlocked()
     {
-        _all.Add(_smallBytes);
-        (_privateBytes, _smallBytes) = (_privateBytes + _smallBytes, 0);
+        if (_smallBytes == 0) return;
+        (_memory ??= Pool.Open(MemoryUse.Watches, Owner)).Overdraw(_smallBytes);
+        Share.Bytes += _smallBytes;
+        (_reservedBytes, _smallBytes) = (_reservedBytes + _smallBytes, 0);
     }
 
     /// <summary>
@@ -48,33 +57,90 @@ public sealed class SendBudget
         _seconds++;
         long allowedSeconds = Math.Max(DrainSeconds, _takenBytes / MinBytesPerSecond);
         _slowSeconds = movedBytes * allowedSeconds < _takenBytes ? _slowSeconds + 1 : 0;
-        return (_slowSeconds >= MaxSlowSeconds || _seconds > allowedSeconds) && _all.IsShort(_takenBytes + _privateBytes);
+        if (!IsCounted || (_slowSeconds < MaxSlowSeconds && _seconds <= allowedSeconds)) return false;
+
+        // A stream that holds little gets more time, because its end would hardly help the calls that wait for the pool.
+        bool keepsPoolWaiting = Pool.HasWaiters && (_takenBytes > Pool.FreeAnswerBytes || _seconds > allowedSeconds);
+        return keepsPoolWaiting || Share.Waiters.Any(waiter => waiter != _parked);
     }
 
     /// <summary>The stream no longer refers to the notes that it has taken.</summary>
     public void OnSent()
     {
-        if (IsCounted) _all.Remove(_large, _privateBytes);
-        (_large, _takenBytes, _smallBytes, _privateBytes, _seconds, _slowSeconds) = ([], 0, 0, 0, 0, 0);
+        (_takenBytes, _smallBytes, _seconds, _slowSeconds) = (0, 0, 0, 0);
+        if (_memory is null) return;
+        foreach (HeldEvents events in _shared ?? [])
+        {
+            if (events.Sender == this) events.Sender = null;
+            Share.Release(events);
+        }
+
+        Share.Bytes -= _reservedBytes;
+        _memory.Dispose();
+        (_memory, _shared, _reservedBytes) = (null, null, 0);
+        _hub.Memory.ServeWaitersOf(Owner);
     }
 
-    /// <summary>Returns false if the events must wait for memory. The watcher is then parked.</summary>
-    internal bool TryTake(Watcher watcher, List<WatchEvent> events)
+    internal void BeginTake()
     {
-        long bytes = 0;
-        foreach (WatchEvent change in events) bytes += change.Bytes;
-        if (bytes > _largeBytes)
+        OnSent();
+        _memory = _parked?.TakeGrant();
+    }
+
+    internal void EndTake()
+    {
+        if (_memory is not null)
         {
-            long privateBytes = (_copies * bytes) + ((long)ListBytesPerEvent * events.Count);
-            if (!_all.TryAdd(watcher, events, privateBytes)) return false;
-            (_large, _privateBytes) = (events, privateBytes);
+            if (_memory.Bytes > _reservedBytes) _memory.Release(_memory.Bytes - _reservedBytes);
+            _hub.Memory.ServeWaitersOf(Owner);
+        }
+
+        _parked?.Ask();
+    }
+
+    internal void Close()
+    {
+        _parked?.EndWait();
+        OnSent();
+    }
+
+    /// <summary>Returns false if the note must wait for memory.</summary>
+    /// <param name="source">The reservation of the note's last revision, unless that revision is only in the cache.</param>
+    internal bool TryTake(NoteSize size, HeldEvents? source, out NoteCost cost)
+    {
+        cost = default;
+        if (_smallBytes + size.Bytes <= Pool.FreeAnswerBytes) _smallBytes += size.Bytes;
+        else if (!TryReserve(size, source, out cost)) return false;
+        _takenBytes += size.Bytes;
+        return true;
+    }
+
+    private bool TryReserve(NoteSize size, HeldEvents? source, out NoteCost cost)
+    {
+        OwnerShare share = Share;
+        HeldEvents? shared = size.Bytes > _hub.Options.LargeNoteBytes ? source : null;
+        long bytes = Math.Min(size.BufferBytes(_hub.Options, _parsesEvents) + (shared is null ? size.Bytes : 0), _hub.Memory.LargestBytes);
+        cost = new NoteCost(bytes, bytes + share.CostOf(shared));
+        _memory ??= Pool.Open(MemoryUse.Watches, Owner);
+        if (!share.Admits(cost.ShareBytes)) return false;
+        if (TryGrow(_memory, _reservedBytes + bytes - _memory.Bytes))
+        {
+            _reservedBytes += bytes;
+            share.Bytes += bytes;
         }
         else
         {
-            _smallBytes += bytes;
+            if (source is not { Sender: null } || !share.Admits(share.CostOf(source))) return false;
+            (source.Sender, shared) = (this, source);
         }
 
-        _takenBytes += bytes;
+        if (shared is null) return true;
+        share.Retain(shared);
+        (_shared ??= []).Add(shared);
         return true;
     }
+
+    /// <summary>Doubles the reservation if it can, so that a take of many small notes seldom needs the pool's lock.</summary>
+    private static bool TryGrow(MemoryReservation memory, long missing) =>
+        missing <= 0 || (memory.Bytes > missing && memory.TryGrow(memory.Bytes)) || memory.TryGrow(missing);
 }

@@ -34,6 +34,7 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
 
     /// <summary>Only the answer to the last read counts.</summary>
     private long _reads;
+    private RevisionRead? _read;
     private ulong _askedAgainAt;
     private ulong _goal;
     private bool _isWaiting;
@@ -44,6 +45,9 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     public ulong Next { get; private set; } = next;
 
     public RecentEvents Recent { get; } = new();
+
+    /// <summary>The last read that was too large for the cache. It stays briefly among the recent events, at the pool's cost.</summary>
+    public HeldEvents? LargeRead { get; private set; }
 
     public HistoryReader History => field ??= new HistoryReader(hub, this);
 
@@ -76,9 +80,13 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         History.Remove(watcher);
         if (!_watchers.IsEmpty) return;
         _reads++;
+        _read?.Cancel();
         Recent.TrimTo(0);
+        DropLargeRead();
         hub.Forget(this);
     }
+
+    public void TrimRecent() => Recent.TrimTo(hub.RecentShare + (LargeRead?.EventBytes ?? 0));
 
     /// <summary>Wakes the watcher when the feed goes on, even without an event for it.</summary>
     public void AwaitProgress(Watcher watcher) => _awaitingProgress.Add(watcher);
@@ -154,15 +162,19 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         int chunks = shard.IsFull ? Math.Min(hub.Map.Current.Shards.Length, MaxChunksOfAllShards) : 1;
         ChangesRequest request = new(shard, _keys.Hull, Next, (uint)(chunks * hub.Options.ChunkBytes));
         if (!waits) StuckParts.OnReadBegun(() => number == _reads && !isAnswered);
-        hub.ReadRevisions(request with { Only = _only, WantsPrevious = _readsPrevious, Waits = waits }, _timeout.Micros, (error, chunk) =>
+        _read?.Cancel();
+        request = request with { Only = _only, WantsPrevious = _readsPrevious, Waits = waits };
+        _read = new RevisionRead(hub, request, _timeout.Micros, OnDone) { CacheBytes = hub.RecentShare / 4 };
+        _read.Start();
+
+        void OnDone(ErrorCode? error, ChangesChunk? chunk, HeldEvents? held)
         {
-            if (number != _reads) return;
-            isAnswered = true;
+            (isAnswered, _read) = (true, null);
             if (!waits) _timeout.OnEnded(ChangesRequest.HasTimedOut(error));
             if (chunk is not null || !waits) StuckParts.OnReadEnded();
-            if (chunk is not null) OnChunk(error, chunk, waits);
+            if (chunk is not null) OnChunk(error, chunk, held, waits);
             else OnFailure(error!, number, waits);
-        });
+        }
     }
 
     /// <summary>A read of all shards ends with wrong-shard too, if one splits at its deadline. Watchers stay then, and need the next read.</summary>
@@ -181,7 +193,7 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         else OnUnconfirmed(error, number);
     }
 
-    private void OnChunk(ErrorCode? error, ChangesChunk chunk, bool hasWaited)
+    private void OnChunk(ErrorCode? error, ChangesChunk chunk, HeldEvents? held, bool hasWaited)
     {
         IsCutOff = false;
         if (error == ErrorCode.RevisionCompacted && !hasWaited && _askedAgainAt != Next)
@@ -192,8 +204,7 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
             return;
         }
 
-        Recent.TrimTo(hub.RecentShare);
-        if (error is null) Offer(chunk);
+        if (error is null) Offer(chunk, held);
         else SkipTo(error == ErrorCode.RevisionCompacted ? chunk.Oldest : chunk.Next + 1);
         foreach (Watcher watcher in _awaitingProgress) watcher.Wake();
         _awaitingProgress.Clear();
@@ -205,8 +216,14 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         FollowMap();
     }
 
-    private void Offer(ChangesChunk chunk)
+    private void Offer(ChangesChunk chunk, HeldEvents? held)
     {
+        if (held is not null)
+        {
+            DropLargeRead();
+            hub.Untaken.Add(LargeRead = held, DropLargeRead);
+        }
+
         foreach (WatchEvent change in chunk.Events)
         {
             Recent.Add(change);
@@ -214,6 +231,15 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         }
 
         Next = chunk.Next;
+        TrimRecent();
+    }
+
+    private void DropLargeRead()
+    {
+        if (LargeRead is not { } held) return;
+        LargeRead = null;
+        TrimRecent();
+        hub.Untaken.Remove(held);
     }
 
     /// <summary>The revisions between are gone, or too large for all keys together. The watchers find out from the store.</summary>

@@ -4,12 +4,12 @@ namespace RaftKv.Kv;
 
 /// <summary>
 /// The watchers of one connection to a client. Its owner takes notes when the client has room for them, and only then is more read for it.
-/// So a client that does not read costs a few chunks, and a queue of numbers for each watcher. <see cref="UnsentEvents"/> and
-/// <see cref="HeldHistory"/> bound the chunks of all streams together.
+/// So a client that does not read costs a few chunks, and a queue of numbers for each watcher.
 /// </summary>
 /// <param name="onReady">Says that <see cref="Take"/> should be called. It must not call into the hub.</param>
-/// <param name="copies">How many private copies of a large note the owner makes to send it.</param>
-public sealed class WatchStream(WatchHub hub, Action onReady, int copies = 0)
+/// <param name="owner">The <see cref="MemoryReservation.Owner"/> of the client. Zero gives the stream a share of its own.</param>
+/// <param name="parsesEvents">Whether the events are parsed and encoded again before they are sent.</param>
+public sealed class WatchStream(WatchHub hub, Action onReady, ulong owner = 0, bool parsesEvents = false)
 {
     private readonly Dictionary<long, Watcher> _watchers = [];
     private readonly Queue<Watcher> _ready = [];
@@ -24,10 +24,12 @@ public sealed class WatchStream(WatchHub hub, Action onReady, int copies = 0)
 
     internal WatchOptions Options => hub.Options;
 
-    internal HistoryBudget Budget { get; } = new(hub.Held);
+    internal WatchMemory Memory => hub.Memory;
+
+    internal HistoryBudget Budget { get; } = new(hub);
 
     /// <summary>Counts the notes that were taken last. The owner tells it how their sending goes.</summary>
-    public SendBudget Sending { get; } = new(hub.Unsent, largeBytes: 2L * hub.Options.ChunkBytes, copies);
+    public SendBudget Sending { get; } = new(hub, owner, parsesEvents);
 
     public int Count => _watchers.Count;
 
@@ -40,6 +42,7 @@ public sealed class WatchStream(WatchHub hub, Action onReady, int copies = 0)
         Watcher watcher = new(id, query, this, hub.FeedOf(query.Keys, head), start) { Number = hub.TakeNumber() };
         _watchers.Add(id, watcher);
         hub.Watchers++;
+        Memory.OnAdded(query.Keys);
         watcher.Feed.Add(watcher);
         if (start < head.Oldest) Cancel(watcher, WatchEnd.Compacted(start, head.Oldest));
         else Wake(watcher);
@@ -69,7 +72,7 @@ public sealed class WatchStream(WatchHub hub, Action onReady, int copies = 0)
     {
         foreach (Watcher watcher in _watchers.Values.ToArray()) End(watcher);
         _notes.Clear();
-        Sending.OnSent();
+        Sending.Close();
     }
 
     /// <summary>Tells the watchers that want it how far they have come, unless their shard is cut off.</summary>
@@ -94,10 +97,11 @@ public sealed class WatchStream(WatchHub hub, Action onReady, int copies = 0)
     /// <summary>The next notes, about a chunk of them; perhaps none. The previous ones must have been sent.</summary>
     public List<WatchNote> Take()
     {
-        Sending.OnSent();
+        Sending.BeginTake();
         Budget.OnTaking();
         long budget = Options.ChunkBytes;
         for (int turns = _ready.Count; turns > 0 && budget > 0; turns--) Serve(_ready.Dequeue(), ref budget);
+        Sending.EndTake();
         if (_progressAt is { } revision) TryTellAll(revision);
         _isSignalled = false;
         if (_ready.Count > 0) Signal();
@@ -199,10 +203,8 @@ public sealed class WatchStream(WatchHub hub, Action onReady, int copies = 0)
 
     private void End(Watcher watcher)
     {
-        watcher.IsEnded = true;
-        watcher.Feed.Remove(watcher);
-        watcher.Release();
-        hub.Unsent.Forget(watcher);
+        watcher.End();
+        Memory.OnRemoved(watcher.Query.Keys);
         _watchers.Remove(watcher.Id);
         hub.Watchers--;
     }

@@ -12,6 +12,10 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
     /// <summary>The numbers take room too, in each watcher of a stream that is not read.</summary>
     private const int MaxQueued = 512;
 
+    /// <summary>The node's plan covers a queue of this length for each watcher. Longer queues share one limit.</summary>
+    private const int PlannedQueued = 16;
+
+    private LinkedListNode<Watcher>? _parking;
     private Queue<long>? _queue;
     private long _queuedBytes;
     private ulong _next = start;
@@ -34,13 +38,20 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
 
     public bool IsBehind { get; private set; } = true;
 
-    public bool IsEnded { get; set; }
+    public bool IsEnded { get; private set; }
 
     /// <summary>It waits in the queue of its stream.</summary>
     public bool IsBusy { get; set; }
 
-    /// <summary>Its next note waits for memory in <see cref="UnsentEvents"/>. It stays busy meanwhile, so nothing else wakes it.</summary>
-    public bool IsParked { get; private set; }
+    /// <summary>Its next note waits for memory. It stays busy meanwhile, so nothing else wakes it.</summary>
+    public bool IsParked => _parking is not null;
+
+    /// <summary>The cost of the note that it was last parked for, until its stream has taken a note.</summary>
+    public NoteCost Awaited { get; private set; }
+
+    /// <summary>Whether a read of the store would be in vain, because its owner's other streams still hold too much.</summary>
+    public bool LacksShare =>
+        Awaited.ShareBytes > 0 && !IsBusy && NeedsStore && !stream.Memory.Admits(stream.Sending.Owner, Awaited.ShareBytes);
 
     /// <summary>It owes a note of progress, as soon as it has reached this revision.</summary>
     public ulong? ProgressAt { get; set; }
@@ -82,13 +93,14 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
 #if MUTANTS
         if (Raft.Mutants.On(Raft.Mutant.WatchDropsOnOverflow) && _queuedBytes > stream.Options.QueueBytes) _next = change.Revision;
 #endif
-        if (_queuedBytes > stream.Options.QueueBytes || _queue.Count == MaxQueued) FallBehind();
+        if (_queuedBytes > stream.Options.QueueBytes || !TryMakeRoom(_queue)) FallBehind();
         else Wake();
     }
 
     public void FallBehind()
     {
-        (_next, IsBehind, _queue, _queuedBytes) = (Next, true, null, 0);
+        (_next, IsBehind) = (Next, true);
+        DropQueue();
         Wake();
     }
 
@@ -105,8 +117,10 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
     {
         if (_queue is { Count: > 0 } && _queue.Peek() < Feed.Recent.Start) FallBehind();
         if (!HasMore || NeedsStore) return null;
-        if (_held is { } chunk) return NoteOf(TakeHeld(chunk, ref budget));
-        return NoteOf(IsBehind ? TakeRecent(ref budget) : TakeQueued(_queue!, ref budget));
+        if (_held is not { } chunk) return NoteOf(IsBehind ? TakeRecent(ref budget) : TakeQueued(_queue!, ref budget), Feed.LargeRead);
+        WatchNote? note = NoteOf(TakeHeld(chunk, ref budget), chunk.Memory);
+        Release();
+        return note;
     }
 
     /// <summary>Goes on after a chunk that begins at or before <see cref="Next"/>, and has no more events for it.</summary>
@@ -137,8 +151,43 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
 
     public void Unpark()
     {
-        (IsParked, IsBusy) = (false, false);
+        stream.Sending.Parked.Remove(_parking!);
+        (_parking, IsBusy) = (null, false);
         Wake();
+    }
+
+    public void ParkAgain()
+    {
+        Park(_next);
+        stream.Sending.Parked.Ask();
+    }
+
+    public void End()
+    {
+        IsEnded = true;
+        Feed.Remove(this);
+        Release();
+        DropQueue();
+        if (_parking is not null) stream.Sending.Parked.Remove(_parking);
+    }
+
+    private static int UnplannedBytesOf(Queue<long>? queue) => sizeof(long) * Math.Max(0, (queue?.Capacity ?? 0) - PlannedQueued);
+
+    /// <summary>Makes sure that the queue can take one more number.</summary>
+    private bool TryMakeRoom(Queue<long> queue)
+    {
+        if (queue.Count < Math.Max(PlannedQueued, queue.Capacity)) return true;
+        if (queue.Count >= MaxQueued || stream.Memory.QueueBytes >= stream.Options.RecentBytes / 2) return false;
+        int before = UnplannedBytesOf(queue);
+        queue.EnsureCapacity(2 * queue.Count);
+        stream.Memory.QueueBytes += UnplannedBytesOf(queue) - before;
+        return true;
+    }
+
+    private void DropQueue()
+    {
+        stream.Memory.QueueBytes -= UnplannedBytesOf(_queue);
+        (_queue, _queuedBytes) = (null, 0);
     }
 
     private List<WatchEvent> TakeHeld(HistoryChunk chunk, ref long budget)
@@ -147,7 +196,6 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
         budget -= events.RemoveAll(change => change.Revision < _next || !query.Matches(change));
         budget -= events.Sum(static change => (long)change.Bytes);
         Pass(chunk);
-        Release();
         return events;
     }
 
@@ -162,6 +210,7 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
             _queuedBytes -= change.Bytes;
         }
 
+        if (queue.Count == 0 && UnplannedBytesOf(queue) > 0 && stream.Memory.QueueBytes > stream.Options.RecentBytes / 4) DropQueue();
         return events;
     }
 
@@ -200,20 +249,22 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
 #if MUTANTS
         if (Raft.Mutants.On(Raft.Mutant.ParkedWatcherSkipsNote)) revision = Next;
 #endif
-        (_next, IsBehind, IsParked, _queue, _queuedBytes) = (revision, true, true, null, 0);
+        (_next, IsBehind, IsBusy, _parking) = (revision, true, true, stream.Sending.Parked.Add(this));
+        DropQueue();
         Feed.History.Remove(this);
     }
 
-    private WatchNote? NoteOf(List<WatchEvent> events)
+    private WatchNote? NoteOf(List<WatchEvent> events, HeldEvents? source)
     {
         if (events.Count == 0) return null;
-        if (!stream.Sending.TryTake(this, events))
+        if (!stream.Sending.TryTake(NoteSize.Of(events), source?.Has(events[^1].Revision) == true ? source : null, out NoteCost cost))
         {
+            Awaited = cost;
             Park(events[0].Revision);
             return null;
         }
 
-        AfterLastEvent = events[^1].Revision + 1;
+        (AfterLastEvent, Awaited) = (events[^1].Revision + 1, default);
         return new WatchNote(id, events[^1].Revision, events) { WantsPrevious = query.WantsPrevious };
     }
 }

@@ -2,6 +2,7 @@ using System.Buffers;
 using Google.Protobuf;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
 using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
@@ -11,9 +12,6 @@ namespace RaftKv.Node.Etcd;
 internal abstract class EtcdAnswers(HttpResponse response) : IAnswerWriter
 {
     public bool HasStarted => response.HasStarted;
-
-    /// <summary>The memory that a large message takes while it waits for the client, as a multiple of its encoded fields.</summary>
-    public virtual int Copies => 0;
 
     protected HttpResponse Response => response;
 
@@ -26,6 +24,17 @@ internal abstract class EtcdAnswers(HttpResponse response) : IAnswerWriter
 
     public abstract Task WriteRowsAsync(
         RangeResponse rest, long rowBytes, IAsyncEnumerable<ReadOnlyMemory<byte>> rows, CancellationToken gone);
+
+    /// <summary>Measures an event as a field of its response, with its tag and its length.</summary>
+    public static int EventFieldBytes(int length) => 1 + CodedOutputStream.ComputeLengthSize(length) + length;
+
+    /// <summary>A call that may use <see cref="WriteEventsAsync"/> calls this before it starts its answer.</summary>
+    public virtual void ExpectEvents()
+    {
+    }
+
+    /// <summary>Writes one message event by event, so that no copy of the whole message exists. It enumerates the events twice.</summary>
+    public abstract Task WriteEventsAsync(WatchResponse rest, IEnumerable<ReadOnlyMemory<byte>> events, CancellationToken gone);
 
     /// <summary>Waits while the client has no room.</summary>
     public virtual async ValueTask FlushAsync(CancellationToken gone)
@@ -62,6 +71,16 @@ internal sealed class GrpcAnswers(HttpResponse response) : EtcdAnswers(response)
         await StartAsync();
         Begin(rest, (int)rowBytes);
         await foreach (ReadOnlyMemory<byte> piece in rows) await (piece.IsEmpty ? FlushAsync(gone) : WritePieceAsync(piece, gone));
+    }
+
+    public override async Task WriteEventsAsync(WatchResponse rest, IEnumerable<ReadOnlyMemory<byte>> events, CancellationToken gone)
+    {
+        Begin(rest, events.Sum(static change => EventFieldBytes(change.Length)));
+        foreach (ReadOnlyMemory<byte> change in events)
+        {
+            await WritePieceAsync(EtcdWire.HeadOf(WatchResponse.EventsFieldNumber, change.Length), gone);
+            await WritePieceAsync(change, gone);
+        }
     }
 
     private async ValueTask WritePieceAsync(ReadOnlyMemory<byte> piece, CancellationToken gone)

@@ -16,16 +16,19 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
     private static readonly JsonFormatter s_formatter = new(JsonFormatter.Settings.Default.WithPreserveProtoFieldNames(true));
 
     private readonly Queue<ReadOnlyMemory<byte>> _lines = [];
-    private long _lineBytes;
 
-    /// <summary>A line in base64 is a third larger than its message, and Kestrel copies the whole line into its buffers.</summary>
-    public override int Copies => 3;
+    /// <summary>Kestrel needs a whole HTTP chunk in memory. A watch therefore frames its chunks itself (RFC 9112 §7.1).</summary>
+    private bool _framesChunks;
+    private long _lineBytes;
 
     public override Task StartAsync()
     {
         if (!Response.HasStarted) Response.ContentType = ContentType;
+        if (!Response.HasStarted && _framesChunks) Response.Headers.TransferEncoding = "chunked";
         return base.StartAsync();
     }
+
+    public override void ExpectEvents() => _framesChunks = HttpProtocol.IsHttp11(Response.HttpContext.Request.Protocol);
 
     public override void Write(IMessage message, ReadOnlySpan<byte> moreFields = default)
     {
@@ -79,16 +82,59 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
         }
     }
 
+    public override async Task WriteEventsAsync(WatchResponse rest, IEnumerable<ReadOnlyMemory<byte>> events, CancellationToken gone)
+    {
+        await SendLinesAsync(gone);
+        try
+        {
+            if (_framesChunks) WriteText($"{await FormatAsync(target: null):x}\r\n");
+            await FormatAsync(Response.BodyWriter);
+            if (_framesChunks) WriteText("\r\n");
+        }
+        catch
+        {
+            Response.HttpContext.Abort(); // The line has no place for an error.
+            throw;
+        }
+
+        async Task<long> FormatAsync(IBufferWriter<byte>? target)
+        {
+            using AsciiWriter text = new(target);
+            string before = $"{{\"result\":{s_formatter.Format(rest)[..^2]}, \"events\": [ ";
+            foreach (ReadOnlyMemory<byte> change in events)
+            {
+                text.Write(before);
+                s_formatter.Format(Event.Parser.ParseFrom(change.Span), text);
+                before = ", ";
+                if (Response.BodyWriter.UnflushedBytes >= ClientFlow.PieceBytes) await FlushAsync(gone);
+            }
+
+            text.Write(" ] }}\n");
+            return text.Bytes;
+        }
+    }
+
     public override async ValueTask FlushAsync(CancellationToken gone)
     {
         await SendLinesAsync(gone);
         await base.FlushAsync(gone);
     }
 
-    public void WriteLine(string member, string json) => Enqueue(Encoding.UTF8.GetBytes($"{{\"{member}\":{json}}}\n"));
+    public void WriteLine(string member, string json)
+    {
+        string line = $"{{\"{member}\":{json}}}\n";
+        Enqueue(Encoding.UTF8.GetBytes(_framesChunks ? $"{Encoding.UTF8.GetByteCount(line):x}\r\n{line}\r\n" : line));
+    }
 
-    /// <summary>Sends each line as one HTTP chunk, because etcd3gw parses every chunk as a message. Call this at the end too.</summary>
-    public async Task SendLinesAsync(CancellationToken gone)
+    /// <summary>Call this at the end of every answer.</summary>
+    public Task EndAsync(CancellationToken gone)
+    {
+        if (_framesChunks && Response.Headers.TransferEncoding.Count > 0) Enqueue("0\r\n\r\n"u8.ToArray());
+        return SendLinesAsync(gone);
+    }
+
+    /// <summary>Sends each line as one HTTP chunk, because etcd3gw parses every chunk as a message.</summary>
+    private async Task SendLinesAsync(CancellationToken gone)
     {
         while (_lines.TryDequeue(out ReadOnlyMemory<byte> line))
         {

@@ -38,7 +38,7 @@ internal sealed class JsonGateway(EtcdMethods methods, BodyReader bodies)
             else await AnswerAsync(http, status);
         }
 
-        await answers.SendLinesAsync(call.Gone);
+        await answers.EndAsync(call.Gone);
     }
 
     /// <summary>An error, before anything else was answered.</summary>

@@ -49,7 +49,7 @@ internal sealed class LockCalls(EtcdHeaders headers, Locks locks, KvCalls kv)
         {
             await answers.StartAsync();
             if (holding.Holder is not null) answers.Write(ResponseOf(holding));
-            await answers.FlushAsync(end.Token);
+            await holding.Source.SuperviseAsync(call.Http, answers.FlushAsync(end.Token));
         }
     }
 

@@ -23,7 +23,7 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
     [ThreadStatic]
     private static ByteWriter? t_events;
 
-    private readonly Subscription _subscription = watches.Subscribe(call.Caller, answers.Copies);
+    private readonly Subscription _subscription = watches.Subscribe(call.Caller, call.Http.OwnerOf(call.Caller), answers is JsonAnswers);
     private readonly HashSet<long> _fragmenting = [];
 
     /// <summary>Held from a change of the subscription until its answer is sent. So no event overtakes "created" or "canceled".</summary>
@@ -41,6 +41,7 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
     public static EtcdStream<IAsyncEnumerable<WatchRequest>> Of(EtcdHeaders headers, Watches watches, bool notifiesAllOnStop) =>
         async (requests, answers, call) =>
         {
+            answers.ExpectEvents();
             using WatchCall watch = new(headers, watches, answers, call);
             try
             {
@@ -77,10 +78,7 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
     private async Task SendAsync(CancellationToken end)
     {
         _grace = end.Register(() => _writing.CancelAfter(s_writeGrace));
-        while (await _subscription.WaitAsync(end))
-        {
-            await InTurnAsync(null, end);
-        }
+        while (await _subscription.WaitAsync(end)) await InTurnAsync(null, end);
     }
 
     /// <summary>etcd sends progress only on request, so a client that has not asked may expect an event in every response.</summary>
@@ -99,10 +97,8 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
         {
             await answers.StartAsync();
             answer?.Invoke();
-            _owesNotes = true;
             if (answer is null) await _subscription.AwaitSentAsync(call.Http, SendNotesAsync());
-            _owesNotes = false;
-            await answers.FlushAsync(_writing.Token);
+            else await answers.FlushAsync(_writing.Token);
         }
         finally
         {
@@ -112,8 +108,11 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
 
     private async ValueTask SendNotesAsync()
     {
+        _owesNotes = true;
         foreach (WatchNote note in _subscription.Take())
             if (!TrySendSmall(note)) await SendLargeAsync(note, _writing.Token);
+        _owesNotes = false;
+        await answers.FlushAsync(_writing.Token);
     }
 
     /// <summary>The watches that follow in the same shard are created with it: their requests had arrived before the shard was asked.</summary>
@@ -231,20 +230,23 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
     /// <summary>All streams send from the same bytes, each as fast as its client reads.</summary>
     private async Task SendLargeAsync(WatchNote note, CancellationToken end)
     {
-        (List<ReadOnlyMemory<byte>> pieces, long bytes) = ([], 0);
-        foreach (ReadOnlyMemory<byte> change in note.Events.Select(change => change.EncodedWith(note.WantsPrevious)))
+        (int first, long bytes) = (0, 0);
+        for (int next = 0; next < note.Events.Count && _fragmenting.Contains(note.Id); next++)
         {
-            if (bytes > 0 && bytes + change.Length > call.Limits.MaxEtcdRequestBytes && _fragmenting.Contains(note.Id))
+            int length = note.Events[next].EncodedWith(note.WantsPrevious).Length;
+            if (bytes > 0 && bytes + length > call.Limits.MaxEtcdRequestBytes)
             {
-                await answers.WriteWholeAsync(ResponseOf(note, isFragment: true), pieces, end);
-                (pieces, bytes) = ([], 0);
+                await answers.WriteEventsAsync(ResponseOf(note, isFragment: true), EventsIn(first..next), end);
+                (first, bytes) = (next, 0);
             }
 
-            pieces.AddRange(EtcdWire.HeadOf(WatchResponse.EventsFieldNumber, change.Length), change);
-            bytes += pieces[^2].Length + change.Length;
+            bytes += EtcdAnswers.EventFieldBytes(length);
         }
 
-        await answers.WriteWholeAsync(ResponseOf(note, isFragment: false), pieces, end);
+        await answers.WriteEventsAsync(ResponseOf(note, isFragment: false), EventsIn(first..note.Events.Count), end);
+
+        IEnumerable<ReadOnlyMemory<byte>> EventsIn(System.Range range) =>
+            note.Events.Take(range).Select(change => change.EncodedWith(note.WantsPrevious));
     }
 
     /// <summary>The header has the revision of the last event, because some clients resume behind that of the header.</summary>

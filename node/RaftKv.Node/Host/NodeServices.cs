@@ -34,7 +34,7 @@ internal sealed class NodeServices
         Transactions = new(dispatcher, access, Shards, controller);
         Leases = new(dispatcher, access, Shards, new LeaseHomes(host.Worker, router.Map));
         Renewals = new(dispatcher, access, router.Map);
-        Watches = new(dispatcher, access, Shards, router.Map, WatchOptionsOf(options));
+        Watches = new(dispatcher, access, Shards, router, WatchOptionsOf(options));
         Locks = new(Transactions, Watches, Leases, access, Shards, Limits, start.Identity.Name, stopping);
 
         // Operators use these services.
@@ -89,6 +89,5 @@ internal sealed class NodeServices
     {
         ConfirmMicros = Math.Max(new WatchOptions().ConfirmMicros, 6 * options.ScaledMicros(options.ElectionTimeoutMillis)),
         RecentBytes = options.Resources.Memory.RecentEventBytes,
-        UnsentBytes = WatchOptions.UnsentBytesOf(options.Limits),
     };
 }

@@ -3,7 +3,6 @@ using System.Text;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Node.Calls;
-using RaftKv.Node.Sockets;
 using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Http;
@@ -14,8 +13,6 @@ internal sealed class EventStream(HttpContext http) : IDisposable
     public const string ContentType = "text/event-stream";
 
     public JsonBody Body { get; } = new(http, ContentType);
-
-    public BudgetShare Share => field ??= http.AnswerShare();
 
     /// <summary>
     /// Answers a watch that cannot begin now with 200 and the event canceled. An EventSource reconnects after the end of a stream, but

@@ -150,9 +150,9 @@ internal sealed class JsonBody : IDisposable
     }
 
     /// <summary>Writes the members of a version that a watch shows.</summary>
-    public void Value(KeyValue row)
+    public async ValueTask ValueAsync(KeyValue row)
     {
-        Bytes("value", row.Value.Span);
+        await BytesAsync("value", row.Value.Memory);
         Version((ulong)row.ModRevision, (ulong)row.CreateRevision, (ulong)row.Version, ttlMillis: 0, row.Lease);
     }
 

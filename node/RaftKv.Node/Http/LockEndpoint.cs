@@ -59,7 +59,7 @@ internal sealed class LockEndpoint(Locks locks, BodyReader bodies, Limits limits
                 stream.Begin(holding.Holder is null ? "vacant" : "held", revision = (ulong)holding.At.Revision);
                 if (holding.Holder is { } holder) Write(stream.Body, holder);
                 stream.End();
-                await stream.FlushAsync(end.Token);
+                await holding.Source.SuperviseAsync(http, stream.FlushAsync(end.Token));
             }
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)

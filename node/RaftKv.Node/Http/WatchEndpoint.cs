@@ -24,7 +24,7 @@ internal sealed class WatchEndpoint(Watches watches, ClusterIdentity cluster, Li
         if (start < head.Oldest)
             throw new ApiException(ErrorCode.RevisionCompacted, WatchEnd.Compacted(start, head.Oldest).Detail, (long)head.Oldest, (long)start);
 
-        using Subscription subscription = watches.Subscribe(caller);
+        using Subscription subscription = watches.Subscribe(caller, http.OwnerOf(caller), parsesEvents: true);
         subscription.Add(0, query, start, head);
         subscription.TellProgressEvery(progress);
         using EventStream stream = new(http);
@@ -41,10 +41,9 @@ internal sealed class WatchEndpoint(Watches watches, ClusterIdentity cluster, Li
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(gone, stopping);
         try
         {
+            await stream.FlushAsync(end.Token);
             while (!hasEnded)
             {
-                await stream.FlushAsync(end.Token);
-
                 // A note that is taken counts as sent when the node stops, so all waiting comes before that.
                 await subscription.WaitAsync(end.Token);
                 await subscription.AwaitSentAsync(http, SendNotesAsync());
@@ -68,6 +67,8 @@ internal sealed class WatchEndpoint(Watches watches, ClusterIdentity cluster, Li
                 (sent, hasEnded) = (note.Revision, note.End is not null);
                 if (hasEnded) return;
             }
+
+            await stream.FlushAsync(end.Token);
         }
     }
 
@@ -91,8 +92,8 @@ internal sealed class WatchEndpoint(Watches watches, ClusterIdentity cluster, Li
             stream.Body.Json.WriteStartArray("events");
             foreach (WatchEvent change in revision)
             {
-                Write(stream.Body, change.Parse(note.WantsPrevious));
-                await YieldAsync(stream, change);
+                await WriteAsync(stream.Body, change.Parse(note.WantsPrevious));
+                await stream.Body.YieldAsync();
             }
 
             stream.Body.Json.WriteEndArray();
@@ -100,34 +101,18 @@ internal sealed class WatchEndpoint(Watches watches, ClusterIdentity cluster, Li
         }
     }
 
-    /// <summary>While the client lags, the event and its parsed copy count too, not only their JSON.</summary>
-    private static async ValueTask YieldAsync(EventStream stream, WatchEvent change)
-    {
-        ValueTask flush = stream.Body.YieldAsync();
-        long bytes = flush.IsCompleted ? 0 : 2L * change.Bytes;
-        if (bytes > 0) stream.Share.Take(bytes);
-        try
-        {
-            await flush;
-        }
-        finally
-        {
-            if (bytes > 0) stream.Share.GiveBack(bytes);
-        }
-    }
-
-    private static void Write(JsonBody body, Event change)
+    private static async ValueTask WriteAsync(JsonBody body, Event change)
     {
         bool isPut = change.Type == Event.Types.EventType.Put;
         body.Json.WriteStartObject();
         body.Json.WriteString("op", isPut ? "put" : "delete");
         body.Bytes("key", change.Kv.Key.Span);
-        if (isPut) body.Value(change.Kv);
+        if (isPut) await body.ValueAsync(change.Kv);
         else body.Json.WriteNumber("revision", change.Kv.ModRevision);
         if (change.PrevKv is { } previous)
         {
             body.Json.WriteStartObject("prev");
-            body.Value(previous);
+            await body.ValueAsync(previous);
             body.Json.WriteEndObject();
         }
 

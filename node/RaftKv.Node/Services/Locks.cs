@@ -10,7 +10,11 @@ using RaftKv.Node.Native;
 namespace RaftKv.Node.Services;
 
 /// <summary>Who holds a lock or leads an election, how many wait after it, and at which revision.</summary>
-internal sealed record Holding(KeyValue? Holder, long Waiting, ResponseHeader At);
+internal sealed record Holding(KeyValue? Holder, long Waiting, ResponseHeader At)
+{
+    /// <summary>The subscription that has reserved the holder's value, if an observer has learned of it by an event.</summary>
+    public Subscription? Source { get; init; }
+}
 
 /// <param name="Fence">Of another lock. The contender takes a place only while that lock is held.</param>
 internal sealed record Contender(LockQueue Queue, long Lease, ByteString Value, Fence? Fence)
@@ -105,7 +109,7 @@ internal sealed class Locks(
         Check(caller, queue, KeyUse.Read);
         using IDisposable? watcher = watches.ReserveFor(caller.Identity);
         using HeldRight right = new(access, caller, Footprint.Of(queue.Keys, KeyUse.Read), gone);
-        await using IAsyncEnumerator<Holding> holdings = HoldingsAsync(queue, right.End).GetAsyncEnumerator(right.End);
+        await using IAsyncEnumerator<Holding> holdings = HoldingsAsync(caller, queue, right.End).GetAsyncEnumerator(right.End);
         for (bool isFirst = true; ; isFirst = false)
         {
             await right.AwaitAsync(holdings.MoveNextAsync().AsTask());
@@ -116,7 +120,7 @@ internal sealed class Locks(
     }
 
     /// <summary>It never ends by itself.</summary>
-    private async IAsyncEnumerable<Holding> HoldingsAsync(LockQueue queue, [EnumeratorCancellation] CancellationToken gone)
+    private async IAsyncEnumerable<Holding> HoldingsAsync(Caller caller, LockQueue queue, [EnumeratorCancellation] CancellationToken gone)
     {
         for (long told = -1; ;)
         {
@@ -125,12 +129,13 @@ internal sealed class Locks(
             told = holding.Holder?.ModRevision ?? 0;
             ByteString? leader = holding.Holder?.Key;
             WatchQuery all = new(queue.Keys) { NeedsLeader = true };
-            await foreach (Event change in EventsAsync([all], holding.At.Revision, limits.DefaultDeadlineMillis, gone))
+            using Subscription events = watches.SubscribeFor(caller.Identity);
+            await foreach (Event change in EventsAsync(events, [all], holding.At.Revision, limits.DefaultDeadlineMillis, gone))
             {
                 if (change.Kv.Key != (leader ??= change.Kv.Key)) continue;
                 if (change.Type == Event.Types.EventType.Delete) break;
                 told = change.Kv.ModRevision;
-                yield return new Holding(change.Kv, 0, new ResponseHeader { Revision = told });
+                yield return new Holding(change.Kv, 0, new ResponseHeader { Revision = told }) { Source = events };
             }
         }
     }
@@ -285,7 +290,8 @@ internal sealed class Locks(
                     patience.ThrowIfCancellationRequested(); // A contender that does not wait needs no watcher.
                     watcher ??= watches.ReserveFor(client);
                     WatchQuery[] deletes = [DeletesOf(before.Key.Memory), DeletesOf(place.Key)];
-                    await EventsAsync(deletes, look.Header.Revision, backoff.TimeoutMillis(limits), patience).AnyAsync(patience);
+                    using Subscription events = watches.SubscribeFor(client);
+                    await EventsAsync(events, deletes, look.Header.Revision, backoff.TimeoutMillis(limits), patience).AnyAsync(patience);
                 }
                 catch (ApiException problem) when (IsTransient(problem.Error))
                 {
@@ -305,10 +311,9 @@ internal sealed class Locks(
 
     /// <summary>The events after a revision, until a watcher is cancelled.</summary>
     private async IAsyncEnumerable<Event> EventsAsync(
-        WatchQuery[] queries, long revision, int timeoutMillis, [EnumeratorCancellation] CancellationToken gone)
+        Subscription subscription, WatchQuery[] queries, long revision, int timeoutMillis, [EnumeratorCancellation] CancellationToken gone)
     {
         Caller node = new(Identity.Node, timeoutMillis, Gone: gone);
-        using Subscription subscription = watches.Subscribe(node);
         for (int id = 0; id < queries.Length; id++)
             subscription.Add(id, queries[id], (ulong)revision + 1, await watches.HeadAsync(node, queries[id].Keys));
         while (true)
@@ -316,7 +321,12 @@ internal sealed class Locks(
             foreach (WatchNote note in await subscription.NextAsync(gone))
             {
                 if (note.End is not null) yield break;
-                foreach (WatchEvent change in note.Events) yield return change.Parse(previous: false);
+                foreach (WatchEvent change in note.Events)
+                {
+                    Event parsed = change.Parse(previous: false);
+                    yield return parsed;
+                    parsed.Kv.Value = ByteString.Empty; // Enumerators keep their last item, which must not outlive its reservation.
+                }
             }
         }
     }

@@ -21,10 +21,10 @@ internal sealed class Subscription : IDisposable
     private Grants? _grants;
     private (ulong User, int Watchers) _counted;
 
-    public Subscription(WatchHub hub, Lock hubLock, WatcherCounts counts, Access access, Caller caller, int copies)
+    public Subscription(Func<Action, WatchStream> open, Lock hubLock, WatcherCounts counts, Access access, Caller caller)
     {
         (_lock, _counts, _access, _caller) = (hubLock, counts, access, caller);
-        _stream = new WatchStream(hub, Wake, copies);
+        _stream = open(Wake);
         _listening = access.Changes.Listen(caller.Identity, Wake);
     }
 
@@ -32,7 +32,7 @@ internal sealed class Subscription : IDisposable
     public void Add(long id, WatchQuery query, ulong start, ChangesChunk head) => With(stream =>
     {
         _access.Check(_caller, AccessAction.Use, Footprint.Of(query.Keys, KeyUse.Read));
-        _counts.Admit(_caller.Identity);
+        _counts.Admit(_caller.Identity, query.Keys);
         stream.Add(id, query, start, head);
     });
 
@@ -59,14 +59,14 @@ internal sealed class Subscription : IDisposable
         if (_stream.Sending.IsCounted) With(static stream => stream.Sending.OnSent());
     }
 
-    /// <summary>Returns at least one note, for a watch of the node's own. Its notes do not count as unsent.</summary>
+    /// <summary>Returns at least one note, for a watch of the node's own. The notes stay reserved until the next call.</summary>
     public async ValueTask<List<WatchNote>> NextAsync(CancellationToken cancellation)
     {
         while (true)
         {
+            OnSent();
             await WaitAsync(cancellation);
             List<WatchNote> notes = Take();
-            OnSent();
             if (notes.Count > 0) return notes;
         }
     }

@@ -10,10 +10,17 @@ internal sealed class WatcherCounts(WatchHub hub, Access access, int maxWatchers
     private readonly Dictionary<ulong, int> _byUser = [];
 
     /// <summary>Throws <see cref="ApiException"/> unless there is room for another.</summary>
-    public void Admit(Identity identity)
+    public void Admit(Identity identity, EtcdRange keys)
     {
         if (hub.Watchers is var count && count >= maxWatchers)
             throw new ApiException(ErrorCode.Overloaded, $"this node has {count} watchers, the limit is {maxWatchers}", maxWatchers, count);
+        (long bytes, long limit) = (hub.Memory.KeyBytes + WatchMemory.KeyBytesOf(keys), hub.Memory.MaxKeyBytes);
+        if (bytes > limit)
+        {
+            string detail = $"the long keys of this node's watchers would take {bytes} bytes, the limit is {limit}";
+            throw new ApiException(ErrorCode.Overloaded, detail, limit, bytes);
+        }
+
         AdmitForUser(identity);
     }
 

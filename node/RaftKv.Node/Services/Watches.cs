@@ -17,10 +17,12 @@ internal sealed class Watches
     private readonly WatcherCounts _counts;
     private readonly Lock _lock = new();
 
-    public Watches(RequestDispatcher dispatcher, Access access, ShardResolver shards, LiveMap map, WatchOptions options)
+    public Watches(RequestDispatcher dispatcher, Access access, ShardResolver shards, Router router, WatchOptions options)
     {
         (_dispatcher, _access, _shards) = (dispatcher, access, shards);
-        _hub = new WatchHub(options, map, (request, hash, timeout, then) => _ = ReadAsync(request, hash, timeout, then), then => _ = LaterAsync(then));
+        _hub = new WatchHub(
+            options, router.Map, router.Pool, (request, hash, timeout, memory, then) => _ = ReadAsync(request, hash, timeout, memory, then),
+            later: then => _ = RunAfterAsync(RetryPause, then), soon: then => _ = RunAfterAsync(TimeSpan.Zero, then));
         _counts = new WatcherCounts(_hub, access, dispatcher.Limits.MaxWatchers);
     }
 
@@ -30,8 +32,13 @@ internal sealed class Watches
 
     public long UnsentBytes => _hub.UnsentBytes;
 
-    /// <param name="copies">How many private copies of a large note the caller makes to send it.</param>
-    public Subscription Subscribe(Caller caller, int copies = 0) => new(_hub, _lock, _counts, _access, caller, copies);
+    /// <summary>Opens a <see cref="WatchStream"/> for the caller.</summary>
+    public Subscription Subscribe(Caller caller, ulong owner, bool parsesEvents) =>
+        new(wake => new WatchStream(_hub, wake, owner, parsesEvents), _lock, _counts, _access, caller);
+
+    /// <summary>Opens a stream with the node's permissions. Its events count in the user's share of the pool.</summary>
+    public Subscription SubscribeFor(Identity identity) =>
+        Subscribe(Caller.OfNode(long.MaxValue), identity.Grants?.User.Id ?? 0, parsesEvents: true);
 
     /// <summary>
     /// Counts one watcher against the user's limit while the node watches on the user's behalf. Returns null while authentication is off.
@@ -68,12 +75,17 @@ internal sealed class Watches
     /// <summary>What to ask for the progress of a watcher of these keys: the keys themselves, or their shard while each counts by itself.</summary>
     public EtcdRange ProgressKeysOf(EtcdRange keys) => _shards.HasOneSequence ? keys : keys with { End = null };
 
-    private async Task ReadAsync(KvRequest request, ulong hash, long timeoutMicros, Action<KvResponse> onAnswer)
+    private async Task ReadAsync(KvRequest request, ulong hash, long timeoutMicros, ReadMemory memory, Action<KvResponse> onAnswer)
     {
         try
         {
-            Task<KvResponse> read = _dispatcher.CallAsync(request.Encode(), request.Operation, hash, BootClock.NowMicros + timeoutMicros).AsTask();
-            KvResponse answer = await read.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            PendingCall call = new(Caller.OfNode(BootClock.NowMicros + timeoutMicros), request.Encode(), request.Operation, hash)
+            {
+                Memory = memory.Reservation,
+                PrepaidBytes = memory.PrepaidBytes,
+                SharesMemory = true,
+            };
+            KvResponse answer = await _dispatcher.Post(call).Completion.AsTask().ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
             lock (_lock) onAnswer(answer);
         }
         catch (Exception reason)
@@ -82,11 +94,11 @@ internal sealed class Watches
         }
     }
 
-    private async Task LaterAsync(Action then)
+    private async Task RunAfterAsync(TimeSpan pause, Action then)
     {
         try
         {
-            await Task.Delay(RetryPause).ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            await Task.Delay(pause).ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
             lock (_lock) then();
         }
         catch (Exception reason)

@@ -43,5 +43,7 @@ internal sealed record ConnectionShares(
     private readonly ulong _owner = Interlocked.Decrement(ref s_lastOwner);
 
     /// <summary>A user's calls share one part of the pool, on however many connections. Without a user, each connection has a part.</summary>
-    public MemoryReservation Open(MemoryUse use, ulong userId) => Pool.Open(use, userId == 0 ? _owner : userId);
+    public MemoryReservation Open(MemoryUse use, ulong userId) => Pool.Open(use, OwnerOf(userId));
+
+    public ulong OwnerOf(ulong userId) => userId == 0 ? _owner : userId;
 }

@@ -51,8 +51,8 @@ internal static class MetricTable
         "raftkv.watch.history.reads", "{read}", "Store reads for watchers whose events were not in memory",
         "Steady growth means that watchers cannot keep up with the writes, or keep reconnecting.");
     public static readonly MetricName WatchUnsent = Gauge(
-        "raftkv.watch.unsent", "By", "Memory held by watch events that wait for clients",
-        "Near half of `maxUntakenAnswerBytes`, large revisions wait and stalled watches are aborted. Look for clients that do not read.");
+        "raftkv.watch.unsent", "By", "Memory reserved for watch events that are being read or wait for clients",
+        "Near half of the request pool, large revisions wait and stalled watches are aborted. Look for clients that do not read.");
 
     public static readonly MetricName Leases = Gauge(
         "raftkv.leases", "{lease}", "Leases in this node's memory, counted once per shard that holds the lease or one of its keys",

@@ -1,24 +1,29 @@
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+using RaftKv.Node.Calls;
 using RaftKv.Node.Services;
 using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Web;
 
-/// <summary>Every API sends watch events through here, so that they count in the node's bound while they wait for a client.</summary>
+/// <summary>Every API sends watch events through here, so that a slow client cannot keep memory that others need.</summary>
 internal static class WatchFlow
 {
     private static readonly TimeSpan s_second = TimeSpan.FromSeconds(1);
 
+    /// <summary>Names the owner whose share of the pool the request's events take.</summary>
+    public static ulong OwnerOf(this HttpContext http, in Caller caller) =>
+        http.Features.GetRequiredFeature<ConnectionShares>().OwnerOf(caller.Identity.Grants?.User.Id ?? 0);
+
     /// <summary>
-    /// Awaits the sending of the notes that were taken last. Aborts the request if its client is slow and other watchers need the memory.
+    /// Awaits the sending of the notes that were taken last. Aborts the request if its client is slow and other calls need the memory.
     /// The client then resumes after the last revision that it has received in full.
     /// </summary>
     public static async ValueTask AwaitSentAsync(this Subscription subscription, HttpContext http, ValueTask sending)
     {
         try
         {
-            if (sending.IsCompleted) await sending;
-            else await SuperviseAsync(subscription, http, sending.AsTask());
+            await subscription.SuperviseAsync(http, sending);
         }
         finally
         {
@@ -26,7 +31,11 @@ internal static class WatchFlow
         }
     }
 
-    private static async Task SuperviseAsync(Subscription subscription, HttpContext http, Task sending)
+    /// <summary>Like <see cref="AwaitSentAsync"/>, but for a part of the notes, so they stay reserved.</summary>
+    public static ValueTask SuperviseAsync(this Subscription? subscription, HttpContext http, ValueTask sending) =>
+        subscription is null || sending.IsCompleted ? sending : new(AwaitBlockedAsync(subscription, http, sending.AsTask()));
+
+    private static async Task AwaitBlockedAsync(Subscription subscription, HttpContext http, Task sending)
     {
         subscription.With(static stream => stream.Sending.OnBlocked());
         BudgetShare share = http.AnswerShare();

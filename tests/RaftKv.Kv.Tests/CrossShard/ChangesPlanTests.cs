@@ -1,5 +1,6 @@
 using System.Text;
 using RaftKv.Contracts;
+using RaftKv.Kv.Tests.Routing;
 using static RaftKv.Kv.Tests.CrossShard.PlanRig;
 
 namespace RaftKv.Kv.Tests.CrossShard;
@@ -130,6 +131,19 @@ public sealed class ChangesPlanTests
         Answer(reads[0], Chunk(next: 20, (20, "a"), (20, "b"), (20, "c")) with { NextItem = 3 });
         Answer(reads[1], Chunk(next: 51));
         Assert.Equal(("a b c", 20UL, 1U), ChangesOf(plan));
+    }
+
+    [Fact]
+    public void A_plan_that_is_short_of_memory_reads_one_shard_at_a_time_and_ends_before_the_events_that_it_drops()
+    {
+        ChangesRequest request = new(HashRange.Full, EtcdRange.OfPrefix(default), 20, Limits.Mebi);
+        using MemoryReservation memory = new RequestPool(2_000).Open(MemoryUse.Watches, 1);
+        TestCall client = new(request.ToRequest(), _rig.Host.Now + TimeoutMicros) { Memory = memory, PrepaidBytes = 1_000 };
+        Pending<KvResponse> plan = new ChangesPlan(new PlanCalls(_rig.Host, client.DeadlineMicros, client), request, _rounds).RunAsync();
+        _rig.AnswerNewest(50);
+        Answer(_rig.Expect(KvOperation.Changes, 1), Chunk(next: 51, (21, "b"), (23, "d")));
+        Answer(_rig.Expect(KvOperation.Changes, 2), Chunk(next: 51, (20, "a"), (22, "c")));
+        Assert.Equal(("a b", 22UL, 0U), ChangesOf(plan));
     }
 
     [Fact]

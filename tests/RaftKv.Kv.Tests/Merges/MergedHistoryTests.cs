@@ -100,17 +100,17 @@ public sealed class MergedHistoryTests : IDisposable
         _pair.MergeAll();
 
         WatchHub hub = new(
-            new WatchOptions(), new LiveMap(ShardMap.Initial(["n1"], 1, 1, false)),
-            (request, _, _, then) => then(new KvResponse { Changes = Target.Machine.Changes(ChangesRequest.Decode(request.Value)) }),
-            _ => { });
+            new WatchOptions(), new LiveMap(ShardMap.Initial(["n1"], 1, 1, false)), new RequestPool(Limits.Gibi),
+            (request, _, _, _, then) => then(new KvResponse { Changes = Target.Machine.Changes(ChangesRequest.Decode(request.Value)) }),
+            _ => { }, _ => { });
         List<WatchEvent> events = [];
         for (ChangesRequest next = ChangesOf(HashRange.Full) with { MaxBytes = maxBytes }; next.Revision <= ofTag;)
         {
-            hub.ReadRevisions(next, confirmMicros: 1, (_, chunk) =>
+            new RevisionRead(hub, next, confirmMicros: 1, (_, chunk, _) =>
             {
                 events.AddRange(chunk!.Events);
                 next = next with { Revision = chunk.Next };
-            });
+            }).Start();
         }
 
         string[] expected = [.. LowerKeys.Concat(UpperKeys).Order(StringComparer.Ordinal), .. tagged];

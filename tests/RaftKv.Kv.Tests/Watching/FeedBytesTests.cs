@@ -53,6 +53,18 @@ public sealed class FeedBytesTests
         Assert.Equal((2, 0), (KeptBytes(reserve, own, own.Hashes) / Limits.Mebi, KeptBytes(reserve, s_ofAllShards, own.Hashes)));
     }
 
+    [Theory]
+    [InlineData(16, 1)]
+    [InlineData(64, 0)]
+    public void A_shards_own_feed_keeps_at_most_its_share_of_32_MiB(int shards, int keptMebi)
+    {
+        ChangesRequest own = s_ofAllShards with { Hashes = ShardMap.Initial(["n1"], shards, 1).Shards[0].Range };
+        FeedReserve reserve = ReserveOf(own.Hashes, revisions: 1);
+        reserve.OnWaiting(own);
+        reserve.BeforeSweep(1);
+        Assert.Equal(keptMebi, KeptBytes(reserve, own, own.Hashes) / Limits.Mebi);
+    }
+
     [Fact]
     public void The_reserve_of_a_feed_that_has_ended_goes_at_the_next_compaction()
     {

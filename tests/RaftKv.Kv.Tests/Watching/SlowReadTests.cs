@@ -12,7 +12,8 @@ public sealed class SlowReadTests
     {
         using DrivenShard shard = new();
         Queue<Action> due = [];
-        WatchHub hub = new(new WatchOptions(), new LiveMap(ShardMap.Initial(["n1"], 1, 1, false)), Read, due.Enqueue);
+        LiveMap map = new(ShardMap.Initial(["n1"], 1, 1, false));
+        WatchHub hub = new(new WatchOptions(), map, new RequestPool(Limits.Gibi), Read, due.Enqueue, due.Enqueue);
         WatchStream stream = new(hub, () => { });
         EtcdRange keys = EtcdRange.OfPrefix(default);
         shard.Put("a");
@@ -29,7 +30,7 @@ public sealed class SlowReadTests
         ulong[] expected = isBehind ? [1, 2] : [2];
         Assert.Equal(expected, notes.SelectMany(note => note.Events).Select(change => change.Revision));
 
-        void Read(KvRequest request, ulong hash, long timeoutMicros, Action<KvResponse> onAnswer) => due.Enqueue(() => onAnswer(
+        void Read(KvRequest request, ulong hash, long timeoutMicros, ReadMemory memory, Action<KvResponse> then) => due.Enqueue(() => then(
             timeoutMicros < 10_000_000
                 ? KvResponse.Fail(ErrorCode.Deadline, "too slow")
                 : new KvResponse { Changes = shard.Machine.Changes(ChangesRequest.Decode(request.Value)) }));

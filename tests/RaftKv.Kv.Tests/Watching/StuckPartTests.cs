@@ -24,7 +24,9 @@ public sealed class StuckPartTests
     public StuckPartTests()
     {
         _sequencer = _node.AdoptSequencer();
-        WatchHub hub = new(new WatchOptions(), _node.Router.Map, Read, then => _paused.Enqueue(then, _node.Now + 100_000));
+        WatchHub hub = new(
+            new WatchOptions(), _node.Router.Map, _node.Router.Pool, Read, then => _paused.Enqueue(then, _node.Now + 100_000),
+            _answers.Enqueue);
         _stream = new WatchStream(hub, () => { });
     }
 
@@ -184,14 +186,14 @@ public sealed class StuckPartTests
     private KvResponse Call(KvRequest request, ulong hash)
     {
         KvResponse? answer = null;
-        Read(request, hash, 1_000_000, response => answer = response);
+        Read(request, hash, 1_000_000, default, response => answer = response);
         Settle();
         Assert.NotNull(answer);
         Assert.Null(answer.Error);
         return answer;
     }
 
-    private void Read(KvRequest request, ulong hash, long timeoutMicros, Action<KvResponse> onAnswer)
+    private void Read(KvRequest request, ulong hash, long timeoutMicros, ReadMemory memory, Action<KvResponse> onAnswer)
     {
         if (request.Operation == KvOperation.Changes && ChangesRequest.Decode(request.Value).AsksForLocks) _lockReads++;
         HubCall call = new(request, hash, _node.Now + timeoutMicros, answer => _answers.Enqueue(() => onAnswer(AsReceived(answer))));

@@ -39,7 +39,7 @@ public sealed class WatchHubTests : IDisposable
         }
 
         Assert.Equal((500, 0), (_answered, _hub.HistoryReads));
-        Assert.InRange(_hub.RecentBytes, 1, s_options.RecentBytes + s_options.ChunkBytes);
+        Assert.InRange(_hub.RecentBytes, 1, s_options.RecentBytes);
         Assert.Equal(Enumerable.Range(1, 500), Drain(stalled).SelectMany(note => note.Events).Select(change => (int)change.Revision));
     }
 
@@ -186,7 +186,7 @@ public sealed class WatchHubTests : IDisposable
     }
 
     [Fact]
-    public void A_stream_that_stalls_in_the_history_holds_one_chunk_and_holds_nobody_up()
+    public void A_stream_that_stalls_in_the_history_loses_its_chunk_and_holds_nobody_up()
     {
         for (int put = 0; put < 500; put++) _shard.Put("a");
         WatchStream stalled = Watch(s_all);
@@ -197,7 +197,7 @@ public sealed class WatchHubTests : IDisposable
         Assert.InRange(_hub.HistoryReads, 100, 130); // A chunk has four or five of these events.
 
         Assert.Empty(DrainAll(eager));
-        Assert.InRange(stalled.Take().Sum(note => note.Events.Count), 1, 10);
+        Assert.Equal(0, _hub.UnsentBytes);
         Assert.Equal(50, Drain(stalled).Where(note => note.Revision == 500).DistinctBy(note => note.Id).Count());
     }
 
@@ -212,7 +212,6 @@ public sealed class WatchHubTests : IDisposable
         WatchStream near = Watch(One(keys[1]), start: 20_000);
         while (near.Take().Count == 0) Assert.True(TryAnswer());
         Assert.InRange(_hub.HistoryReads, 2, 4);
-        Assert.Empty(_paused);
     }
 
     [Fact]
@@ -340,8 +339,8 @@ public sealed class WatchHubTests : IDisposable
     }
 
     private WatchHub NewHub(WatchOptions options, LiveMap? map = null) => new(
-        options, map ?? new LiveMap(ShardMap.Initial(["n1"], 1, 1, false)),
-        (request, _, _, then) => _reads.Add((AsReceived(request.Encode()), then)), _paused.Enqueue);
+        options, map ?? new LiveMap(ShardMap.Initial(["n1"], 1, 1, false)), new RequestPool(Limits.Gibi),
+        (request, _, _, _, then) => _reads.Add((AsReceived(request.Encode()), then)), _paused.Enqueue, _paused.Enqueue);
 
     private ChangesRequest AsReceived(byte[] encoded) =>
         ChangesRequest.Decode(KvRequest.DecodeWhole(_ignoresRanges ? ChangesRequest.WithoutRanges(encoded) : encoded).Value);

@@ -1,3 +1,6 @@
+using System.Net.Sockets;
+using System.Text;
+using System.Text.Json.Nodes;
 using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
@@ -8,7 +11,7 @@ using Exchange = RaftKv.Node.Tests.Support.RawHttp2.Exchange;
 
 namespace RaftKv.Node.Tests.Sockets;
 
-/// <summary>Watchers resume at a revision that has deleted 10 MB, and read nothing. Together they exceed the node's bound.</summary>
+/// <summary>Watchers resume at a revision that has deleted 10 MB, and read nothing. Together they exceed their share of the pool.</summary>
 [Trait("Stage", "long")]
 public sealed class StalledWatcherTests
 {
@@ -29,16 +32,16 @@ public sealed class StalledWatcherTests
         for (int key = 0; key < Keys; key++) await RawHttp.OnceAsync(node.ClientPort, "PUT", $"/v1/kv/k{key}", value);
         await RawHttp.OnceAsync(node.ClientPort, "POST", "/v3/kv/deleterange", """{"key":"aw==","range_end":"bA=="}"""u8.ToArray());
 
-        long limit = new ResourcePlan(MemoryBytes, 1).Memory.Fit(Limits.Default).MaxUntakenAnswerBytes / 2;
+        long limit = new ResourcePlan(MemoryBytes, 1).Memory.PoolBytes / 4;
         using RawHttp2 stalled = new(node.ClientPort, streamWindow: 1_000) { Widens = false };
         for (int watcher = 0; watcher < 6; watcher++)
         {
             Exchange watch = Watch(stalled, api);
             stalled.ReadUntil(() => watch.Window == 0);
 
-            // The bound allows one revision more than its limit, and the gateway holds that revision four times.
+            // Besides the share, the node may be reading the revision once more.
             long unsent = (long)(await MetricsText.OfAsync(node))["raftkv_watch_unsent_bytes"];
-            Assert.InRange(unsent, Keys * ValueBytes, limit + ((api == "gateway" ? 4 : 1) * Keys * (ValueBytes + 1_000)));
+            Assert.InRange(unsent, Keys * ValueBytes, limit + (Keys * (ValueBytes + 1_000)));
         }
 
         Assert.InRange((await MetricsText.OfAsync(node))["raftkv_server_slow_clients_aborted_total"], 1, 6);
@@ -49,6 +52,36 @@ public sealed class StalledWatcherTests
         Assert.DoesNotContain("Exception", node.Output, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task The_gateway_sends_a_revision_near_the_limit_as_one_HTTP_chunk()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1, 1, "--memory-bytes", $"{MemoryBytes}");
+        (int port, CancellationToken end) = (cluster.Nodes[0].ClientPort, TestContext.Current.CancellationToken);
+        for (int key = 0; key < Keys; key++) await RawHttp.OnceAsync(port, "PUT", $"/v1/kv/k{key}", new byte[6 * ValueBytes]);
+        await RawHttp.OnceAsync(port, "POST", "/v3/kv/deleterange", """{"key":"aw==","range_end":"bA=="}"""u8.ToArray());
+
+        using TcpClient client = new("127.0.0.1", port) { ReceiveTimeout = 60_000 };
+        string body = $$$"""{"create_request":{"key":"aw==","range_end":"bA==","start_revision":{{{Revision}}},"prev_kv":true}}""";
+        string request = $"POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nContent-Length: {body.Length}\r\n\r\n{body}";
+        await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes(request), end);
+        using StreamReader reader = new(client.GetStream());
+        Assert.Contains("Transfer-Encoding: chunked", Lines().TakeWhile(line => line != "").ToArray());
+        Assert.True(NextChunk()["created"]!.GetValue<bool>());
+        Assert.Equal(Keys, NextChunk()["events"]!.AsArray().Count);
+
+        IEnumerable<string> Lines()
+        {
+            while (reader.ReadLine() is { } line) yield return line;
+        }
+
+        JsonNode NextChunk()
+        {
+            string[] lines = [.. Lines().Take(3)];
+            Assert.Equal(($"{lines[1].Length + 1:x}", ""), (lines[0], lines[2]));
+            return JsonNode.Parse(lines[1])!["result"]!;
+        }
+    }
+
     private static Exchange Watch(RawHttp2 client, string api)
     {
         (ByteString key, ByteString end) = (ByteString.CopyFromUtf8("k"), ByteString.CopyFromUtf8("l"));
@@ -56,7 +89,7 @@ public sealed class StalledWatcherTests
         return api switch
         {
             "grpc" => client.Ask("POST /etcdserverpb.Watch/Watch", Framed(request), AsGrpc),
-            "gateway" => client.Ask("POST /v3/watch", System.Text.Encoding.ASCII.GetBytes(request.ToString())),
+            "gateway" => client.Ask("POST /v3/watch", Encoding.ASCII.GetBytes(request.ToString())),
             _ => client.Ask($"GET /v1/watch?prefix=k&revision={Revision}&prev=true"),
         };
     }

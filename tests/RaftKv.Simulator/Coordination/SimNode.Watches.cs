@@ -15,14 +15,22 @@ internal sealed partial class SimNode
     private void StartHub(Router router)
     {
         Map = router.Map;
-        if (_world.Options.Watches is { } options && !_world.IsRecovered)
-            Hub = new WatchHub(options, router.Map, ReadForHub, then => InLifeOf(Hub!, 100_000, then));
+        if (_world.Options.Watches is not { } options || _world.IsRecovered) return;
+        WatchHub? hub = null;
+        Hub = hub = new WatchHub(
+            options, router.Map, router.Pool, ReadForHub, then => InLifeOf(hub!, 100_000, then), then => InLifeOf(hub!, 1_000, then));
     }
 
-    private void ReadForHub(KvRequest request, ulong hash, long timeoutMicros, Action<KvResponse> onAnswer)
+    private void ReadForHub(KvRequest request, ulong hash, long timeoutMicros, ReadMemory memory, Action<KvResponse> onAnswer)
     {
         WatchHub hub = Hub!;
-        if (!Host!.Worker.TryPost(new HubCall(request, hash, Now + timeoutMicros, Answer), 0)) Answer(KvResponse.Fail(ErrorCode.Overloaded, ""));
+        HubCall call = new(request, hash, Now + timeoutMicros, Answer)
+        {
+            Memory = memory.Reservation,
+            PrepaidBytes = memory.PrepaidBytes,
+            SharesMemory = true,
+        };
+        if (!Host!.Worker.TryPost(call, 0)) Answer(KvResponse.Fail(ErrorCode.Overloaded, ""));
 
         void Answer(KvResponse answer) => InLifeOf(hub, 1 + _random.Below(20_000), () => onAnswer(answer));
     }

@@ -100,9 +100,20 @@ internal sealed class WatchClient(World world, CoordinationOracle oracle, SplitM
         WatchStream? stream = null;
         stream = new WatchStream(hub, () => world.After(random.Below(!world.IsQuiet && random.Chance(20_000) ? 3_000_000 : 20_000), () =>
         {
-            if (Stream == stream) stream!.Take().ForEach(OnNote);
-        }));
+            if (Stream == stream) Take(stream!);
+        }), owner: (ulong)(_nextId % 2), parsesEvents: _nextId % 3 == 0);
         _link = (node, hub, stream);
+    }
+
+    /// <summary>Notes that have a reservation keep it for a while, as they do on a slow connection.</summary>
+    private void Take(WatchStream stream)
+    {
+        stream.Take().ForEach(OnNote);
+        if (!stream.Sending.IsCounted) return;
+        world.After(random.Below(world.IsQuiet ? 1_000 : 200_000), () =>
+        {
+            if (Stream == stream) stream.Sending.OnSent();
+        });
     }
 
     /// <summary>Then it opens the watch, or asks for its progress.</summary>

@@ -93,7 +93,9 @@ internal sealed class RightsClient(World world, RightsOracle oracle, SplitMix ra
     {
         if (_watch is not var (_, hub, stream) || node.Hub != hub || node.Access!.Copy is not { IsCurrent: true, State: AccessState state }) return;
         stream.CancelDenied(_ => RightsOracle.Allows(state));
-        if (!stream.Take().Exists(static note => note.Events.Count > 0)) return;
+        List<WatchNote> notes = stream.Take();
+        stream.Sending.OnSent();
+        if (!notes.Exists(static note => note.Events.Count > 0)) return;
         Invariant.Holds(RightsOracle.Allows(state), $"{node.Name} tells an event that its rights {state.Number} forbid");
         oracle.CheckCopies();
     }

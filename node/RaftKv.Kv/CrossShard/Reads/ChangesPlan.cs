@@ -11,8 +11,15 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, FeedR
 {
     private const uint MinBytesPerShard = 16 * Limits.Kibi;
 
+    /// <summary>An event takes this much more in memory than in a shard's answer.</summary>
+    private const int BytesPerEvent = 75 + WatchEvent.GatheringBytes;
+
     private Term _term;
     private long _firstRevisionBytes;
+
+    /// <summary>Whether earlier tries have needed so much memory that one answer from every shard might never fit.</summary>
+    private bool ReadsInTurn =>
+        calls.Client is { Memory: { } memory } client && client.PrepaidBytes > memory.Pool.LargestOf(memory.Use) / 4;
 
     public async Pending<KvResponse> RunAsync()
     {
@@ -31,8 +38,11 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, FeedR
         do
         {
             _firstRevisionBytes = 0;
+            calls.Release();
             ShardDescription[] shards = [.. calls.Map.Shards.Where(shard => !readsEvents || !IsUnchanged(shard, readRevision))];
-            chunks = await Pending.WhenAll(shards.Select(shard => ReadAsync(shard, readRevision, first, BytesPerShard(shards.Length))));
+            chunks = ReadsInTurn
+                ? await ReadInTurnAsync(shards, readRevision, first)
+                : await Pending.WhenAll(shards.Select(shard => ReadAsync(shard, readRevision, first, BytesPerShard(shards.Length))));
         }
         while (chunks.Contains(null));
 
@@ -110,6 +120,32 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, FeedR
         return isUpToDate && (last.LastWritten < request.Revision || request.AsksForLocks);
     }
 
+    /// <summary>Reads one shard at a time. Once half of the memory is used, it keeps only the events of the first revision.</summary>
+    private async Pending<ChangesChunk?[]> ReadInTurnAsync(ShardDescription[] shards, ulong readRevision, ulong first)
+    {
+        List<ChangesChunk?> chunks = [];
+        long bytes = 0;
+        foreach (ShardDescription shard in shards)
+        {
+            calls.ExtendDeadline(calls.Host.Timeouts.ChangesPieceMicros);
+            if (await ReadAsync(shard, readRevision, first, BytesPerShard(shards.Length)) is not { } chunk) return [null];
+            bytes += MemoryOf(chunk);
+            if (bytes > calls.Client!.PrepaidBytes / 2 && chunk.Events.FindIndex(change => change.Revision > first) is >= 0 and var later)
+            {
+                ChangesChunk kept = chunk with { Next = chunk.Events[later].Revision, Events = chunk.Events[..later] };
+                calls.Release(MemoryOf(chunk) - MemoryOf(kept));
+                chunk = kept;
+            }
+
+            chunks.Add(chunk);
+            if (chunk.NextItem > 0) break; // The revision is too large, whatever the other shards have.
+        }
+
+        return [.. chunks];
+
+        static long MemoryOf(ChangesChunk chunk) => chunk.Bytes + ((long)BytesPerEvent * chunk.Events.Count);
+    }
+
     /// <summary>
     /// Reads one shard's events, starting at revision <paramref name="first"/>. The events of that revision may need several requests. The
     /// method continues until it has them all, or until they exceed <see cref="Limits.MaxWatchRevisionBytes"/>. Returns null if the shard
@@ -133,6 +169,7 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, FeedR
                 continue;
             }
 
+            calls.Reserve((long)BytesPerEvent * chunk.Events.Count);
             events.AddRange(chunk.Events);
             if (chunk.NextItem == 0 || chunk.Next > first)
             {

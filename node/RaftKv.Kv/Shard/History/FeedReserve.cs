@@ -16,7 +16,10 @@ internal sealed class FeedReserve(Func<ChangesRequest, ChangesChunk> read)
     /// <summary>Both feeds share this limit. The shard's own feed gets at least one read.</summary>
     private const int MaxBytes = 2 * Limits.Mebi;
 
-    /// <summary>The feed of all shards keeps at most this much on a node. Each shard gets the share of its hashes.</summary>
+    /// <summary>
+    /// The feed of all shards keeps at most this much on a node, and all feeds together keep twice as much. Each shard gets the share of
+    /// its hashes.
+    /// </summary>
     private const int MaxBytesOfAllShards = 16 * Limits.Mebi;
 
     private readonly Feed _ofShard = new();
@@ -35,9 +38,10 @@ internal sealed class FeedReserve(Func<ChangesRequest, ChangesChunk> read)
 
         // The feed of all shards keeps changes in every shard of the node at once, so it must not overshoot the limit in any of them.
         // A shard that owns all hashes is exempt, because that feed is its own.
-        if (_ofAllShards.Kept?.Chunk.Shard is not { IsFull: false } owned) return;
+        if ((_ofAllShards.Kept ?? _ofShard.Kept)?.Chunk.Shard is not { IsFull: false } owned) return;
         long share = (long)((owned.Last - owned.Start) / (ulong.MaxValue / MaxBytesOfAllShards));
-        if (_ofAllShards.Bytes > Math.Min(share, MaxBytes - _ofShard.Bytes)) _ofAllShards.Kept = null;
+        if (_ofShard.Bytes > 2 * share) _ofShard.Kept = null;
+        if (_ofAllShards.Bytes > Math.Min(share, Math.Min(2 * share, MaxBytes) - _ofShard.Bytes)) _ofAllShards.Kept = null;
     }
 
     /// <summary>The answer to a request for changes that are gone; null if they were not kept.</summary>

@@ -1,0 +1,29 @@
+namespace RaftKv.Kv;
+
+/// <summary>
+/// The reservation for the events of one read. Feeds, watchers and streams share the events, and the last of them gives the memory back.
+/// </summary>
+/// <remarks>
+/// The reservation includes the buffers of one sender. Otherwise revisions could fill the pool, and no stream could send them.
+/// </remarks>
+internal sealed class HeldEvents(MemoryReservation memory, long eventBytes, ulong first, ulong next)
+{
+    private int _holders = 1;
+
+    public long Bytes { get; } = memory.Bytes;
+
+    /// <summary>The sum of <see cref="WatchEvent.Bytes"/>.</summary>
+    public long EventBytes => eventBytes;
+
+    /// <summary>The stream that uses the included buffers, if any.</summary>
+    public SendBudget? Sender { get; set; }
+
+    public bool Has(ulong revision) => revision >= first && revision < next;
+
+    public void Retain() => _holders++;
+
+    public void Release()
+    {
+        if (--_holders == 0) memory.Dispose();
+    }
+}

@@ -1,0 +1,67 @@
+namespace RaftKv.Kv;
+
+/// <summary>Opens the hub's reservations in the <see cref="RequestPool"/>, and counts what the watchers themselves retain.</summary>
+public sealed class WatchMemory
+{
+    /// <summary>The node's plan covers this much for the keys of each watcher.</summary>
+    private const int PlannedKeyBytes = 384;
+
+    /// <summary>The hub's owners begin here, far from the IDs of users and connections.</summary>
+    private const ulong OwnerOfLargeReads = 1UL << 62;
+
+    private readonly Dictionary<ulong, OwnerShare> _shares = [];
+
+    /// <summary>Long keys count as requests. They stay for days, and a waiter for other memory must not wait for them.</summary>
+    private readonly MemoryReservation _keys;
+    private ulong _lastOwner = OwnerOfLargeReads;
+
+    internal WatchMemory(RequestPool pool) => (Pool, _keys) = (pool, pool.Open(MemoryUse.Requests, NewOwner()));
+
+    /// <summary>The sum of <see cref="KeyBytesOf"/> for all watchers.</summary>
+    public long KeyBytes => _keys.Bytes;
+
+    /// <summary>The caller of <see cref="WatchStream.Add"/> must keep <see cref="KeyBytes"/> within this limit.</summary>
+    public long MaxKeyBytes => Pool.LargestOf(MemoryUse.Requests) / 2;
+
+    internal RequestPool Pool { get; }
+
+    internal long LargestBytes => Pool.LargestOf(MemoryUse.Watches);
+
+    /// <summary>The memory of the watchers' queues that have grown beyond their first size.</summary>
+    internal long QueueBytes { get; set; }
+
+    /// <summary>Measures the keys of a watcher beyond the planned size. The feed's index has a copy of their prefix.</summary>
+    public static long KeyBytesOf(EtcdRange keys) =>
+        Math.Max(0, keys.Start.Length + (keys.End?.Length ?? 0) + keys.Prefix.Length - PlannedKeyBytes);
+
+    internal ulong NewOwner() => ++_lastOwner;
+
+    internal void OnAdded(EtcdRange keys) => _keys.Overdraw(KeyBytesOf(keys));
+
+    internal void OnRemoved(EtcdRange keys) => _keys.Release(KeyBytesOf(keys));
+
+    /// <summary>All large reads have one owner. They therefore take turns among themselves, and ordinary reads pass them.</summary>
+    internal MemoryReservation OpenRead(long bytes = 0) =>
+        Pool.Open(MemoryUse.Watches, bytes > LargestBytes / 16 ? OwnerOfLargeReads : NewOwner());
+
+    /// <summary>Moves bytes of a finished read to an owner of their own, so that a slow client does not prolong the read's turn.</summary>
+    internal MemoryReservation TakeOver(MemoryReservation read, long bytes)
+    {
+        read.Release(read.Bytes - bytes);
+        return Pool.Move(read, NewOwner());
+    }
+
+    /// <summary>A share exists only while it is in use, so do not keep it.</summary>
+    internal OwnerShare ShareOf(ulong owner) =>
+        _shares.TryGetValue(owner, out OwnerShare? share) ? share : _shares[owner] = new OwnerShare(LargestBytes);
+
+    internal bool Admits(ulong owner, long bytes) => _shares.GetValueOrDefault(owner)?.Admits(bytes) != false;
+
+    /// <summary>Call this after the owner's share may have shrunk.</summary>
+    internal void ServeWaitersOf(ulong owner)
+    {
+        if (!_shares.TryGetValue(owner, out OwnerShare? share)) return;
+        share.ServeWaiters();
+        if (share is { Bytes: 0, PromisedBytes: 0 }) _shares.Remove(owner);
+    }
+}
