@@ -43,9 +43,13 @@ internal sealed class MemoryOracle(World world, SplitMix random)
     public void StartShortages(SimNode node)
     {
         if (world.HasNoFaults) return;
-        MemoryReservation? hog = node.IsRunning ? node.Pool.Open((MemoryUse)random.Below(4), ulong.MaxValue) : null;
+
+        // A full peer or link has no queue, so a short call may find it full at every retry. In a calm world no call may fail.
+        bool mayRefuse = !world.Options.IsCalm;
+        MemoryUse use = (MemoryUse)random.Below((int)MemoryUse.Peers + (mayRefuse ? 1 : 0));
+        MemoryReservation? hog = node.IsRunning ? node.Pool.Open(use, ulong.MaxValue) : null;
         hog?.Overdraw(hog.Pool.LargestOf(MemoryUse.Answers) - Sometimes(random.Below(300)));
-        if (random.Below(4) == 0) _crowded.Add(node);
+        if (mayRefuse && random.Below(4) == 0) _crowded.Add(node);
         world.After(random.Below(MaxShortageMicros), () =>
         {
             _crowded.Remove(node);
