@@ -54,7 +54,7 @@ public sealed record Limits
     /// <summary>How much of a node's request pool all requests together may take.</summary>
     public long MaxCallBytes { get; init; } = 416L * Mebi;
 
-    /// <summary>What has arrived of bodies that are not complete, together.</summary>
+    /// <summary>The input that a node has received and not read yet, including that of requests that wait for memory.</summary>
     public long MaxArrivingBodyBytes { get; init; } = 256L * Mebi;
 
     /// <summary>How much of a node's request pool the answers may take until their clients have read them.</summary>

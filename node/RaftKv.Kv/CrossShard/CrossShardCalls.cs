@@ -19,16 +19,12 @@ public sealed class CrossShardCalls : ICrossShardCalls
     private readonly ReadAdmission _reads;
     private readonly FeedRounds _feedRounds = new();
     private readonly SharedDeletes _deletes = new();
-
-    /// <summary>
-    /// The estimated memory use of all running plans. A new plan is refused if the total would exceed the router's <c>MaxCallBytes</c>
-    /// option. Plans are counted separately from calls, because a plan can keep running after its client has cancelled the call.
-    /// </summary>
-    private long _runningBytes;
+    private readonly RunningPlans _running;
 
     public CrossShardCalls(Router router, GroupWorker worker, Limits limits)
     {
         _host = new PlanHost(router, worker, limits);
+        _running = new RunningPlans(router.Options);
         _coordinator = new CoordinatorState(_host);
         _resolver = new TxnResolver(_host, _coordinator);
         _reads = new ReadAdmission(_host, () => worker.RoundTripMicros);
@@ -61,6 +57,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
         _host.Now = now;
         _host.Window.OnTick();
         _reads.OnTick();
+        _running.OnTick();
         if (_host.Router.Map.IsAdopted) _resolver.OnTick(now);
     }
 
@@ -81,13 +78,10 @@ public sealed class CrossShardCalls : ICrossShardCalls
 
         _host.Now = now;
         call.Become(CallState.CrossShard);
-        if (RefusalOf(call) is { } refusal) call.TryComplete(refusal);
+        if (_running.Refusal() is { } refusal) call.TryComplete(refusal);
         else _ = RunAsync(call, conflict);
         return true;
     }
-
-    /// <summary>Estimates the memory that a call's plan needs for the encoded request, its parsed copy and its own state.</summary>
-    private static long BytesOf(KvCall call) => (2L * call.Request.Length) + (2 * Limits.Kibi);
 
     /// <summary>
     /// Tells whether a request is known to need several shards before any shard has been asked. The result is false for a lease revoke,
@@ -136,21 +130,12 @@ public sealed class CrossShardCalls : ICrossShardCalls
         return spread == 0 ? null : new Conflict(ConflictKind.Spread, Spread: spread);
     }
 
-    private KvResponse? RefusalOf(KvCall call)
-    {
-        long limit = _host.Router.Options.MaxCallBytes;
-        long needed = _runningBytes + BytesOf(call);
-        if (needed <= limit) return null;
-        string detail = $"calls over shards of {_runningBytes} bytes are under way, the limit is {limit}";
-        return KvResponse.Fail(ErrorCode.Overloaded, detail, _host.Router.NodeName).Over(limit, needed);
-    }
-
     private async Pending RunAsync(KvCall call, Conflict? conflict)
     {
         PlanCalls calls = new(_host, call.DeadlineMicros, call);
         KvRequest request = KvRequest.Decode(call.Request);
         KvResponse answer;
-        _runningBytes += BytesOf(call);
+        _running.Add(call);
         try
         {
             bool needsPlace = call.Operation is KvOperation.EtcdList or KvOperation.EtcdRead or KvOperation.ReadTxn;
@@ -169,7 +154,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
             answer = failed.Answer;
         }
 
-        _runningBytes -= BytesOf(call);
+        _running.Remove(call);
         _reads.Leave(call);
         bool hasTxnItems = answer.Items.Length > 0 && request.Operation is KvOperation.Txn or KvOperation.ReadTxn;
         call.TryComplete(hasTxnItems ? WithItemShards(answer, KvTxn.Decode(request.Value)) : answer);

@@ -40,7 +40,7 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
 
     protected override void OnRefused(KvResponse refusal)
     {
-        if (refusal.Conflict is null) call.TryComplete(refusal);
+        if (refusal.Conflict is null && !RequestRunner.IsBusy(refusal)) call.TryComplete(refusal);
         else PostToRouter(refusal);
     }
 
@@ -58,7 +58,8 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
         else call.TryComplete(response);
     }
 
-    private static bool AsksForRetry(KvResponse response) => response.Conflict is not null || response.IsMisrouted;
+    private static bool AsksForRetry(KvResponse response) =>
+        response.Conflict is not null || response.IsMisrouted || RequestRunner.IsBusy(response);
 
     private void PostToRouter(KvResponse response) => Context.Post(now =>
     {

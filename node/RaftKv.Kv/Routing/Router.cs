@@ -273,6 +273,7 @@ public sealed class Router : IRouter
         if (response.NeededBytes > 0 && !call.IsWrite) _capacity.AwaitMemory(now, call, response.NeededBytes);
         else if (response.Conflict?.Kind == ConflictKind.PeerFull) CapacityWaits.AwaitPeer(now, call, response);
         else if (hasTime && response.Conflict is { } conflict) OnConflict(now, call, response, conflict);
+        else if (call.IsWrite && RequestRunner.IsBusy(response)) OnLeaderBusy(now, call, response);
         else if (Sequence.MustRereadAtRevision(call, response)) RereadAtRevision(now, call);
         else if (hasTime && response.IsMisrouted) OnMisrouted(now, call, response);
         else call.TryComplete(Map.AtDeadline(response));
@@ -296,7 +297,7 @@ public sealed class Router : IRouter
 
     private KvResponse? RefusalOf(KvCall call) => IsClosed
         ? KvResponse.Fail(ErrorCode.ShuttingDown, $"node {NodeName} is being removed", NodeName)
-        : Alarms.RefusalOf(call, NodeName) ?? _active.RefusalOf(call);
+        : Alarms.RefusalOf(call, NodeName) ?? _active.Refusal();
 
     private bool MustAwaitReopening(KvCall call) => IsReopening && call is not InternalCall;
 
@@ -344,6 +345,18 @@ public sealed class Router : IRouter
     {
         if (call.DeadlineMicros - now > Timeouts.MinTimeToHoldMicros && call.ImmediateRetries++ == 0) Route(now, call);
         else PauseBriefly(now, call, RetryReason.Locked);
+    }
+
+    /// <summary>
+    /// Retries a write that a full queue of the leader has refused, until a tenth of its time is left. A forwarded write pauses for longer,
+    /// because each retry sends it again.
+    /// </summary>
+    private void OnLeaderBusy(long now, KvCall call, KvResponse refusal)
+    {
+        call.OnConflict(refusal);
+        if (now >= Timeouts.EndOfWait(call.AdmittedAt, call.DeadlineMicros)) call.TryComplete(refusal);
+        else if (call.State == CallState.Local) PauseBriefly(now, call, RetryReason.LeaderBusy);
+        else call.WaitToRetry(RetryReason.LeaderBusy);
     }
 
     private void PauseBriefly(long now, KvCall call, RetryReason reason)

@@ -13,9 +13,6 @@ public sealed record RouterOptions(string NodeName, ulong BootId)
     /// <summary>The maximum number of calls in flight. Further calls are refused as overloaded.</summary>
     public int MaxCalls { get; init; } = 65_536;
 
-    /// <summary>The maximum total size of the requests in flight. A request stays in memory until its call completes.</summary>
-    public long MaxCallBytes { get; init; } = Limits.Default.MaxCallBytes;
-
     /// <summary>The largest size of the admission window: the number of steps of cross-shard transactions that may be in flight.</summary>
     public int MaxWindowSteps { get; init; } = 2_048;
 

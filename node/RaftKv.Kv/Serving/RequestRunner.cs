@@ -32,6 +32,7 @@ internal enum RunStatus
 internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, IRevisionGate gate, TableBudget tables)
 {
     public const string Busy = "the leader has too much waiting to be committed";
+    public const string InboxFull = "too much waits for the shard's leader";
 
     private readonly GroupWorker _worker = context.Worker;
     private readonly LockWaits _lockWaits = new(context.NodeName, timeouts, context.Worker);
@@ -44,6 +45,9 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
     public bool HoldsWrites => !_lockWaits.IsEmpty || _paced.HasWaiting;
 
     private string NodeName => context.NodeName;
+
+    /// <summary>Tells whether a full queue of the leader has refused a request. Older releases mark that only by these texts.</summary>
+    public static bool IsBusy(KvResponse answer) => answer.Error == ErrorCode.Overloaded && answer.Detail is Busy or InboxFull;
 
     public void OnTick(long now)
     {

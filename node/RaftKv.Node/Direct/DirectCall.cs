@@ -1,8 +1,11 @@
 using Google.Protobuf;
+using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.Node.Calls;
+using RaftKv.Node.Etcd;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Telemetry;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Direct;
 
@@ -12,6 +15,15 @@ internal readonly record struct DirectRequest(Call Call, KvRequest Request, long
 {
     /// <summary>The deadline that a gRPC client has named. It may be later than the longest one.</summary>
     public long? ClientDeadline { get; init; }
+
+    public RequestSize SizeOf(ReadOnlySpan<byte> body)
+    {
+        if (Call != Call.EtcdKv || body.Length < GrpcPrefix.Bytes) return RequestCost.Value.Of(Request.Key.Length + body.Length);
+        ReadOnlySpan<byte> message = body[GrpcPrefix.Bytes..];
+        return Request.Operation == KvOperation.EtcdTxn
+            ? RequestCost.Txn.Of(message.Length, RequestElements.InMessage(message, TxnRequest.Descriptor))
+            : RequestCost.Value.Of(message.Length, RequestElements.InMessage(message, type: null));
+    }
 }
 
 /// <summary>A call that its connection's loop answers.</summary>
@@ -30,6 +42,8 @@ internal sealed class DirectCall(DirectFilter owner, byte[] request, KvOperation
     /// <summary>The request of a gRPC call that reads.</summary>
     public IMessage? Message { get; init; }
 
+    public MemoryReservation? RequestMemory { get; set; }
+
     public int Stream { get; set; }
 
     public long Credit { get; set; }
@@ -42,6 +56,7 @@ internal sealed class DirectCall(DirectFilter owner, byte[] request, KvOperation
 
     public void OnReleased()
     {
+        RequestMemory?.Dispose();
         if (Memory is { Bytes: > 0 }) Memory.Dispose();
     }
 

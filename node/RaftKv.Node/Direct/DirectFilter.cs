@@ -2,6 +2,7 @@ using RaftKv.Kv;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Security;
 using RaftKv.Node.Sockets;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Direct;
 
@@ -19,6 +20,14 @@ internal abstract class DirectFilter(IFilteredConnection connection) : Connectio
     protected bool IsServersTurn => Environment.TickCount64 >= _serverTurnAt || Connection.Draining.IsCancellationRequested;
 
     public MemoryReservation OpenAnswer(Identity identity) => Connection.Shares.Open(MemoryUse.Answers, identity.Grants?.User.Id ?? 0);
+
+    /// <summary>Returns false if the request would have to wait for memory, which it does at Kestrel.</summary>
+    /// <param name="memory">Null if the request needs no reservation.</param>
+    public bool TryReserve(Identity identity, RequestSize size, out MemoryReservation? memory)
+    {
+        memory = size.IsFree ? null : Connection.Shares.Open(MemoryUse.Requests, identity.Grants?.User.Id ?? 0);
+        return memory is null || memory.TryGrow(size.Bytes);
+    }
 
     /// <summary>The filter for a new connection. Without <paramref name="api"/> it passes all bytes on as they are.</summary>
     public static ConnectionFilter Of(IFilteredConnection connection, DirectApi? api) => new Undecided(connection, api);

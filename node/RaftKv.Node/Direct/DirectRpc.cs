@@ -24,7 +24,9 @@ internal sealed class DirectRpc(
 
     public long Credit { get; set; }
 
-    public long ReservedBytes => memory.Bytes;
+    public MemoryReservation? RequestMemory { get; set; }
+
+    public long ReservedBytes => memory.Bytes + (RequestMemory?.Bytes ?? 0);
 
     public bool HasStarted { get; private set; }
 
@@ -45,6 +47,7 @@ internal sealed class DirectRpc(
         finally
         {
             memory.Dispose();
+            RequestMemory?.Dispose();
             output.OnRpcEnded();
         }
 

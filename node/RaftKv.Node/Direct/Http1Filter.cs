@@ -89,7 +89,11 @@ internal sealed class Http1Filter(IFilteredConnection connection, DirectApi api)
     private bool TryBegin(RequestHead head, ReadOnlySpan<byte> body)
     {
         if (Volatile.Read(ref _atServer) > 0 || !Connection.IsOutputIdle || IsServersTurn) return false;
-        _call = api.TryPrepare(this, head, out DirectRequest request) ? api.TryBegin(this, request, body, out _) : null;
+        if (!api.TryPrepare(this, head, out DirectRequest request)) return false;
+        if (!TryReserve(request.Identity, request.SizeOf(body), out MemoryReservation? memory)) return false;
+        _call = api.TryBegin(this, request, body, out _);
+        if (_call is null) memory?.Dispose();
+        else _call.RequestMemory = memory;
         return _call is not null;
     }
 

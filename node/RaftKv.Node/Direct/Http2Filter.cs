@@ -237,11 +237,17 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
 
     private bool TryBegin(int stream, in DirectRequest request, ReadOnlySpan<byte> body, int credit)
     {
+        if (!TryReserve(request.Identity, request.SizeOf(body), out MemoryReservation? memory)) return false;
         IDirectStream? call = api.TryBegin(this, request, body, out IMessage? rpc);
         if (rpc is not null && _output.TryAdmitRpc())
             call = new DirectRpc(api, _output, OpenAnswer(request.Identity), request.Identity, rpc, request.ClientDeadline);
-        if (call is null) return false;
-        call.Stream = stream;
+        if (call is null)
+        {
+            memory?.Dispose();
+            return false;
+        }
+
+        (call.Stream, call.RequestMemory) = (stream, memory);
         _output.Add(call);
         if (credit > 0) _output.TryWiden(stream, credit);
         if (call is DirectRpc) (_context ??= new LoopContext(Connection)).Run(static rpc => ((DirectRpc)rpc!).Run(), call);

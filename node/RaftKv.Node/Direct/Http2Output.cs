@@ -180,7 +180,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
             call.Call == Call.EtcdKv ? BodyOf(api.AnswerGrpc(headers, call, response)) : BodyOf(headers, call, response);
         SendHeaders(call.Stream, headers.Bytes, endsStream: body.IsEmpty);
         body = body[SendBody(call, body)..];
-        long pinned = Math.Max(body.Length, call.Memory?.Bytes ?? 0);
+        long pinned = Math.Max(body.Length, call.Memory?.Bytes ?? 0) + (call.RequestMemory?.Bytes ?? 0);
         if (body.IsEmpty) Release(call);
         else _unsent.Add(new Unsent(call, AwaitClient(call.Stream, pinned)) { Body = Keep(body, response.Value) });
         _message.ReleaseIfEmpty();

@@ -176,20 +176,5 @@ internal sealed class RequestHead
         return target.IndexOf("%00"u8) < 0;
     }
 
-    /// <summary>At most eight digits, and a unit.</summary>
-    private bool TrySetTimeout(ReadOnlySpan<byte> text)
-    {
-        if (text.Length is < 2 or > 9 || !TryReadLength(text[..^1], out int count)) return false;
-        GrpcTimeoutMicros = (char)text[^1] switch
-        {
-            'H' => count * 3_600_000_000L,
-            'M' => count * 60_000_000L,
-            'S' => count * 1_000_000L,
-            'm' => count * 1_000L,
-            'u' => count,
-            'n' => count / 1_000,
-            _ => 0,
-        };
-        return GrpcTimeoutMicros > 0;
-    }
+    private bool TrySetTimeout(ReadOnlySpan<byte> text) => (GrpcTimeoutMicros = Etcd.GrpcTimeout.MicrosOf(text)) is not null;
 }

@@ -1,141 +1,173 @@
 using System.Buffers;
 using System.IO.Pipelines;
+using System.Text;
+using Google.Protobuf.Reflection;
 using Grpc.Core;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using RaftKv.Contracts;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Native;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
 
-/// <summary>
-/// Limits the memory of gRPC requests that have not arrived completely. The framework limits each message, but not how many it waits for.
-/// </summary>
-/// <remarks>On the hot path. Thread-safe.</remarks>
-internal sealed class ArrivingMessages(long maxBytes)
+/// <summary>The body of a gRPC call. It shows the framework a message only when the memory for all its forms is reserved.</summary>
+/// <remarks>A stream's message stays reserved until the call asks for the next one. This class is on the hot path.</remarks>
+/// <param name="stopping">Only for a stream of requests. Ends a wait for the client with etcd's "server stopped".</param>
+internal sealed class ArrivingMessages(HttpContext http, MessageDescriptor? type, Limits limits, CancellationToken stopping)
+    : PipeReader, IRequestBodyPipeFeature
 {
-    /// <summary>A request up to this size takes one buffer of the server, as every call does. It is neither counted nor refused.</summary>
-    private const int FreeBytes = 4 * Limits.Kibi;
+    /// <summary>gRPC accepts this much beyond the request limit, so that a slightly larger request gets etcd's own error.</summary>
+    public const int OverheadBytes = 512 * Limits.Kibi;
 
-    private long _bytes;
+    /// <summary>The shared pool would keep dozens of buffers of each size.</summary>
+    private static readonly ArrayPool<byte> s_buffers = ArrayPool<byte>.Create(Limits.Mebi, maxArraysPerBucket: 4);
 
-    /// <summary>Counts what the call reads, until its request is complete or the result is disposed of.</summary>
-    /// <param name="stopping">Only for a stream of requests. Ends a wait for the client with etcd's "server stopped".</param>
-    public IDisposable Count(HttpContext http, CancellationToken stopping)
+    private readonly PipeReader _body = http.Request.BodyReader;
+    private readonly RequestMemory _memory = RequestMemory.Of(http);
+    private readonly bool _isOpenCall = OpenCall.IsMarked(http);
+
+    /// <summary>The prefix and the message, if they were copied out of the body.</summary>
+    private byte[]? _gathered;
+    private bool _awaitsEnd;
+
+    public PipeReader Reader => this;
+
+    private bool IsStream => stopping.CanBeCanceled;
+
+    private int MaxBytes => _isOpenCall ? OpenCall.MaxBytes : limits.MaxEtcdRequestBytes + OverheadBytes;
+
+    private RequestCost Cost => type?.Name switch
     {
-        CountedBody body = new(this, http, http.Request.BodyReader, stopping);
-        http.Features.Set<IRequestBodyPipeFeature>(body);
-        return body;
+        "TxnRequest" => RequestCost.Txn,
+        "CampaignRequest" => RequestCost.Campaign,
+        _ => RequestCost.Message,
+    };
+
+    public override async ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default)
+    {
+        CancellationToken cancel = cancellationToken.CanBeCanceled ? cancellationToken : stopping;
+        try
+        {
+            if (IsStream) _memory.Release();
+            ValueTask<ReadResult> reading = _body.ReadAsync(cancel);
+            using ClientWait? wait = _awaitsEnd && !reading.IsCompleted && _memory.Bytes > 0 ? _memory.AwaitClient() : null;
+            ReadResult read = await reading;
+            if (_awaitsEnd || !GrpcPrefix.TryRead(read.Buffer, out byte flag, out uint length)) return read;
+            _awaitsEnd = !IsStream;
+            if (flag == 0 && length <= MaxBytes && TryReserveInPlace(read.Buffer.FirstSpan, (int)length)) return read;
+            _body.AdvanceTo(read.Buffer.GetPosition(GrpcPrefix.Bytes));
+            RefuseIfLarge(length);
+            return new ReadResult(new(await GatherAsync(flag, (int)length, cancel)), isCanceled: false, isCompleted: false);
+        }
+        catch (OperationCanceledException) when (stopping.IsCancellationRequested)
+        {
+            throw new RpcException(EtcdError.Stopped);
+        }
+        catch (Exception broken) when (ErrorOf(broken) is { } error)
+        {
+            throw error;
+        }
     }
 
-    /// <summary>Returns whether the sum is within the limit. The bytes count in either case.</summary>
-    private bool Add(long bytes) => Interlocked.Add(ref _bytes, bytes) <= maxBytes;
-
-    private sealed class CountedBody(ArrivingMessages all, HttpContext http, PipeReader body, CancellationToken stopping)
-        : PipeReader, IRequestBodyPipeFeature, IDisposable
+    /// <summary>A message may have to wait for memory, so only <see cref="ReadAsync"/> returns one.</summary>
+    public override bool TryRead(out ReadResult result)
     {
-        /// <summary>The most that was buffered at once. A message that is parsed still takes that much while the end is awaited.</summary>
-        private long _counted;
-        private ReadOnlySequence<byte> _read;
-        private ClientWait? _wait;
-        private readonly bool _isOpenCall = OpenCall.IsMarked(http);
+        result = default;
+        return false;
+    }
 
-        public PipeReader Reader => this;
+    public override void AdvanceTo(SequencePosition consumed) => AdvanceTo(consumed, consumed);
 
-        public override async ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default)
+    public override void AdvanceTo(SequencePosition consumed, SequencePosition examined)
+    {
+        try
         {
-            try
-            {
-                return Counted(await body.ReadAsync(cancellationToken.CanBeCanceled ? cancellationToken : stopping));
-            }
-            catch (OperationCanceledException) when (stopping.IsCancellationRequested)
-            {
-                throw new RpcException(EtcdError.Stopped);
-            }
-            catch (Exception broken) when (ErrorOf(broken) is { } error)
-            {
-                throw error;
-            }
+            if (_gathered is null) _body.AdvanceTo(consumed, examined);
+            else s_buffers.Return(_gathered);
+            _gathered = null;
         }
-
-        public override bool TryRead(out ReadResult result)
+        catch (Exception broken) when (ErrorOf(broken) is { } error)
         {
-            if (!body.TryRead(out result)) return false;
-            result = Counted(result);
-            return true;
+            throw error;
         }
+    }
 
-        public override void AdvanceTo(SequencePosition consumed) => AdvanceTo(consumed, consumed);
+    public override void CancelPendingRead() => _body.CancelPendingRead();
 
-        public override void AdvanceTo(SequencePosition consumed, SequencePosition examined)
+    public override void Complete(Exception? exception = null) => _body.Complete(exception);
+
+    /// <summary>The body fails before RequestAborted fires, so gRPC would log a cancelled call as a fault of this node.</summary>
+    private RpcException? ErrorOf(Exception exception) => exception switch
+    {
+        ApiException problem when IsStream && problem.Error == ErrorCode.Overloaded => new RpcException(EtcdError.StreamOverloaded),
+        ApiException problem => EtcdError.From(problem),
+        BadHttpRequestException => new RpcException(EtcdError.TimedOut),
+        IOException or ConnectionAbortedException or TaskCanceledException { CancellationToken.CanBeCanceled: false } =>
+            new RpcException(Status.DefaultCancelled),
+        OperationCanceledException when !IsStream => new RpcException(Status.DefaultCancelled),
+        _ => null,
+    };
+
+    private RequestSize SizeOf(ReadOnlySpan<byte> message) => Cost.Of(message.Length, RequestElements.InMessage(message, type));
+
+    private bool TryReserveInPlace(ReadOnlySpan<byte> arrived, int length)
+    {
+        if (arrived.Length < GrpcPrefix.Bytes + length) return false;
+        RequestSize size = SizeOf(arrived.Slice(GrpcPrefix.Bytes, length));
+        return !IsTooComplex(size) && _memory.TryReserve(size);
+    }
+
+    private bool IsTooComplex(RequestSize size) => _isOpenCall && size.Elements > OpenCall.MaxFields;
+
+    private void RefuseIfLarge(long bytes)
+    {
+        if (bytes <= MaxBytes) return;
+        throw _isOpenCall
+            ? EtcdError.From(ErrorCode.BadArgument, $"the request has {bytes} bytes or more, the limit is {OpenCall.MaxBytes}")
+            : new RpcException(new Status(StatusCode.ResourceExhausted, "Received message exceeds the maximum configured message size."));
+    }
+
+    /// <summary>Returns the prefix and the message. The framework rejects a message that is still marked as compressed.</summary>
+    private async ValueTask<ReadOnlyMemory<byte>> GatherAsync(byte flag, int length, CancellationToken cancel)
+    {
+        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(cancel, http.RequestAborted);
+        long? timeout = GrpcTimeout.MicrosOf(Encoding.ASCII.GetBytes(http.Request.Headers.GrpcTimeout.ToString()));
+        long deadline = Caller.OfEtcd(Identity.Node, BootClock.NowMicros + timeout, limits).Deadline;
+        long? unread = IsStream ? null : 0;
+        ArrivingBody arriving = new(_body, () => _body.ReadAsync(cancel), size => Allocate(size, isFinal: size == length))
         {
-            // A stream has no end that would give the room back. Its messages count until they are parsed.
-            long parsed = _counted > 0 && stopping.CanBeCanceled ? Math.Min(_counted, _read.Slice(0, consumed).Length) : 0;
-            if (parsed > 0) Count(-parsed);
-            try
-            {
-                body.AdvanceTo(consumed, examined);
-            }
-            catch (Exception broken) when (ErrorOf(broken) is { } error)
-            {
-                throw error;
-            }
-        }
-
-        public override void CancelPendingRead() => body.CancelPendingRead();
-
-        public override void Complete(Exception? exception = null) => body.Complete(exception);
-
-        public void Dispose()
-        {
-            if (_counted > 0) Count(-_counted);
-        }
-
-        /// <summary>The body fails before RequestAborted fires, so gRPC would log a cancelled call as a fault of this node.</summary>
-        private static RpcException? ErrorOf(Exception exception) => exception switch
-        {
-            BadHttpRequestException => new RpcException(EtcdError.TimedOut),
-            IOException or ConnectionAbortedException or TaskCanceledException { CancellationToken.CanBeCanceled: false } =>
-                new RpcException(Status.DefaultCancelled),
-            _ => null,
+            Reservation = _memory,
+            Cost = Cost,
+            Deadline = deadline,
+            IsInStream = IsStream,
         };
+        Memory<byte> message = length == 0 ? Allocate(0, isFinal: true) : await arriving.GatherAsync(length, isAnnounced: true, end.Token);
+        if (message.Length < length) throw new RpcException(new Status(StatusCode.Internal, "Incomplete message."));
 
-        /// <summary>Returns whether all requests together are within the limit.</summary>
-        private bool Count(long bytes)
+        CompressedMessage compressed = new(new(_gathered!, GrpcPrefix.Bytes, length), http.Request.Headers.GrpcEncoding.ToString());
+        if (flag == 1 && compressed.IsSupported)
         {
-            _counted += bytes;
-            _wait ??= http.BeginUpload();
-            _wait.Bytes = _counted;
-            _wait.OnProgress();
-            if (_counted == 0)
-            {
-                _wait.Dispose();
-                _wait = null;
-            }
-
-            return all.Add(bytes);
+            int inflated = compressed.Measure(MaxBytes);
+            RefuseIfLarge(inflated);
+            await _memory.ReserveAsync(Cost.Expected(Math.Max(length, inflated)), _gathered!.Length, unread, deadline, end.Token);
+            (message, flag) = (Allocate(inflated, isFinal: true), 0);
+            compressed.InflateTo(message.Span);
+            s_buffers.Return(compressed.Packed.Array!);
         }
 
-        private void RefuseIfLarge(in ReadOnlySequence<byte> arrived)
-        {
-            long bytes = GrpcPrefix.MeasureMessage(arrived, http.Request.Headers.GrpcEncoding.FirstOrDefault(), OpenCall.MaxBytes);
-            if (bytes <= OpenCall.MaxBytes) return;
-            body.AdvanceTo(arrived.End);
-            throw EtcdError.From(ErrorCode.BadArgument, $"the request has {bytes} bytes or more, the limit is {OpenCall.MaxBytes}");
-        }
-
-        private ReadResult Counted(ReadResult read)
-        {
-            if (_isOpenCall) RefuseIfLarge(read.Buffer);
-            _read = read.Buffer;
-            if (read.IsCompleted) Dispose();
-            long more = read.Buffer.Length - FreeBytes - _counted;
-            if (read.IsCompleted || more <= 0) return read;
-            if (Count(more)) return read;
-            body.AdvanceTo(read.Buffer.End);
-            throw new RpcException(stopping.CanBeCanceled ? EtcdError.StreamOverloaded : EtcdError.Of(ErrorCode.Overloaded, ""));
-        }
+        RequestSize exact = flag == 0 ? SizeOf(message.Span) : default;
+        if (IsTooComplex(exact))
+            throw EtcdError.From(ErrorCode.BadArgument, $"the request has {exact.Elements} fields, the limit is {OpenCall.MaxFields}");
+        await _memory.ReserveAsync(exact, _gathered!.Length, unread, deadline, end.Token);
+        GrpcPrefix.Write(_gathered, message.Length);
+        _gathered[0] = flag;
+        return _gathered.AsMemory(0, GrpcPrefix.Bytes + message.Length);
     }
+
+    private Memory<byte> Allocate(int size, bool isFinal) =>
+        isFinal ? (_gathered = s_buffers.Rent(GrpcPrefix.Bytes + size)).AsMemory(GrpcPrefix.Bytes, size) : new byte[size];
 }

@@ -1,7 +1,9 @@
 using System.Text.Json;
 using Google.Protobuf;
+using Google.Protobuf.Reflection;
 using Grpc.AspNetCore.Server.Model;
 using Grpc.Core;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
 
@@ -10,6 +12,8 @@ internal abstract record EtcdMethod(string Service, string Name, string? JsonPat
 {
     /// <summary>Its client keeps the request open, to send more.</summary>
     public virtual bool StaysOpen => false;
+
+    public abstract MessageDescriptor RequestType { get; }
 
     /// <summary>Serves it over gRPC.</summary>
     public abstract void AddTo(ServiceMethodProviderContext<EtcdMethods> context);
@@ -37,7 +41,8 @@ internal abstract record EtcdMethod(string Service, string Name, string? JsonPat
     private static Marshaller<T> MarshallerOf<T>()
         where T : class, IMessage<T>, new()
     {
-        MessageParser<T> parser = new(static () => new T());
+        // A call that waits for long would keep the unknown fields of its request.
+        MessageParser<T> parser = new MessageParser<T>(static () => new T()).WithDiscardUnknownFields(true);
         return new Marshaller<T>(
             static (message, context) =>
             {
@@ -65,6 +70,8 @@ internal sealed record EtcdMethod<TRequest, TResponse>(string Service, string Na
     where TRequest : class, IMessage<TRequest>, new()
     where TResponse : class, IMessage<TResponse>, new()
 {
+    public override MessageDescriptor RequestType => field ??= new TRequest().Descriptor;
+
     public override void AddTo(ServiceMethodProviderContext<EtcdMethods> context) => context.AddUnaryMethod(
         MethodOf<TRequest, TResponse>(MethodType.Unary), [], async (methods, request, server) =>
         {
@@ -79,8 +86,12 @@ internal sealed record EtcdMethod<TRequest, TResponse>(string Service, string Na
             }
         });
 
-    public override async Task AnswerAsync(ReadOnlyMemory<byte> json, EtcdAnswers answers, EtcdCall call) =>
-        await answers.WriteWholeAsync(await Answer(JsonRequests.Parse<TRequest>(json), call), [], call.Gone);
+    /// <remarks>An async method would keep the document while a lock waits.</remarks>
+    public override Task AnswerAsync(ReadOnlyMemory<byte> json, EtcdAnswers answers, EtcdCall call) =>
+        WriteAsync(Answer(JsonRequests.Parse<TRequest>(json, call.Limits), call), answers, call);
+
+    private static async Task WriteAsync(Task<TResponse> answer, EtcdAnswers answers, EtcdCall call) =>
+        await answers.WriteWholeAsync(await answer, [], call.Gone);
 }
 
 /// <summary>A call that writes its answers itself. On the wire a stream of one message is the same as one answer.</summary>
@@ -89,13 +100,15 @@ internal sealed record EtcdStreamMethod<TRequest, TResponse>(string Service, str
     where TRequest : class, IMessage<TRequest>, new()
     where TResponse : class, IMessage<TResponse>, new()
 {
+    public override MessageDescriptor RequestType => field ??= new TRequest().Descriptor;
+
     public override void AddTo(ServiceMethodProviderContext<EtcdMethods> context) => context.AddServerStreamingMethod(
         MethodOf<TRequest, TResponse>(MethodType.ServerStreaming),
         [],
         (methods, request, _, server) => StreamAsync(Answer, request, methods.CallOf(server, this)));
 
     public override Task AnswerAsync(ReadOnlyMemory<byte> json, EtcdAnswers answers, EtcdCall call) =>
-        Answer(JsonRequests.Parse<TRequest>(json), answers, call);
+        Answer(JsonRequests.Parse<TRequest>(json, call.Limits), answers, call);
 }
 
 /// <summary>A call with a stream in each direction. In JSON the body has all requests, one after another.</summary>
@@ -105,6 +118,8 @@ internal sealed record EtcdDuplexMethod<TRequest, TResponse>(
     where TResponse : class, IMessage<TResponse>, new()
 {
     public override bool StaysOpen => true;
+
+    public override MessageDescriptor RequestType => field ??= new TRequest().Descriptor;
 
     public override void AddTo(ServiceMethodProviderContext<EtcdMethods> context) => context.AddDuplexStreamingMethod(
         MethodOf<TRequest, TResponse>(MethodType.DuplexStreaming),
@@ -119,7 +134,7 @@ internal sealed record EtcdDuplexMethod<TRequest, TResponse>(
         {
             int start = (int)reader.TokenStartIndex;
             reader.Skip();
-            requests.Enqueue(JsonRequests.Parse<TRequest>(json[start..(int)reader.BytesConsumed]));
+            requests.Enqueue(JsonRequests.Parse<TRequest>(json[start..(int)reader.BytesConsumed], call.Limits));
         }
 
         return Answer(Drain().ToAsyncEnumerable(), answers, call);
@@ -129,6 +144,7 @@ internal sealed record EtcdDuplexMethod<TRequest, TResponse>(
         {
             while (requests.TryDequeue(out TRequest? request)) yield return request;
             requests.TrimExcess();
+            RequestMemory.Release(call.Http);
         }
     }
 }

@@ -11,7 +11,6 @@ using Microsoft.AspNetCore.Routing;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
-using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Web;
@@ -22,11 +21,8 @@ namespace RaftKv.Node.Etcd;
 /// <remarks>The framework's own routing would cost 50 ms at the start, and 7 % of a call's CPU time.</remarks>
 internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health, Access access)
 {
-    /// <summary>gRPC accepts this much beyond the request limit, so that a slightly larger request gets etcd's own error.</summary>
-    private const int OverheadBytes = 512 * Limits.Kibi;
-
-    private readonly ArrivingMessages _arriving = new(methods.Limits.MaxArrivingBodyBytes);
-    private readonly string[] _stayOpen = [.. methods.All.Where(method => method.StaysOpen).Select(method => $"/{method.Service}/{method.Name}")];
+    private readonly FrozenDictionary<string, EtcdMethod> _ofEtcd =
+        methods.All.ToFrozenDictionary(method => $"/{method.Service}/{method.Name}", StringComparer.Ordinal);
     private CancellationToken _stopping;
     private FrozenDictionary<string, RequestDelegate> _byPath = FrozenDictionary<string, RequestDelegate>.Empty;
 
@@ -50,7 +46,7 @@ internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health, Access ac
 
     public void AddTo(IServiceCollection services)
     {
-        services.AddGrpc(grpc => grpc.MaxReceiveMessageSize = methods.Limits.MaxEtcdRequestBytes + OverheadBytes);
+        services.AddGrpc(grpc => grpc.MaxReceiveMessageSize = methods.Limits.MaxEtcdRequestBytes + ArrivingMessages.OverheadBytes);
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IServiceMethodProvider<EtcdMethods>>(methods));
         services.AddSingleton(methods);
         services.AddSingleton(health);
@@ -89,8 +85,12 @@ internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health, Access ac
         if (isReflection) access.Check(http.UntimedCaller(methods.Limits), AccessAction.Describe);
 
         // Requests that do not stay open end by themselves, and are answered before a stop.
-        bool staysOpen = isReflection || _stayOpen.Contains(path);
-        using (_arriving.Count(http, staysOpen ? _stopping : CancellationToken.None)) await method(http);
+        EtcdMethod? known = _ofEtcd.GetValueOrDefault(path);
+        CancellationToken stopping = isReflection || known is { StaysOpen: true } ? _stopping : CancellationToken.None;
+        var type = isReflection ? Grpc.Reflection.V1.ServerReflectionRequest.Descriptor : known?.RequestType;
+        if (isReflection) OpenCall.Mark(http); // An idle stream keeps its last request, which only names a symbol.
+        http.Features.Set<IRequestBodyPipeFeature>(new ArrivingMessages(http, type, methods.Limits, stopping));
+        await method(http);
     }
 
     /// <summary>An answer without a message.</summary>

@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.Buffers.Binary;
-using System.IO.Compression;
 
 namespace RaftKv.Node.Etcd;
 
@@ -17,27 +16,12 @@ internal static class GrpcPrefix
         return room[Bytes..];
     }
 
-    /// <summary>
-    /// Returns the size of the first message as far as the bytes that have arrived tell it. A compressed message is inflated only until it
-    /// exceeds the limit.
-    /// </summary>
-    /// <param name="encoding">The header grpc-encoding.</param>
-    public static long MeasureMessage(in ReadOnlySequence<byte> arrived, string? encoding, int limit)
+    public static bool TryRead(in ReadOnlySequence<byte> arrived, out byte flag, out uint messageBytes)
     {
         SequenceReader<byte> reader = new(arrived);
-        if (!reader.TryRead(out byte isCompressed) || !reader.TryReadBigEndian(out int length)) return 0;
-        if (isCompressed == 0 || (uint)length > limit || reader.Remaining < length) return (uint)length;
-        using MemoryStream packed = new(arrived.Slice(Bytes, length).ToArray());
-        using Stream plain = string.Equals(encoding, "deflate", StringComparison.OrdinalIgnoreCase)
-            ? new ZLibStream(packed, CompressionMode.Decompress)
-            : new GZipStream(packed, CompressionMode.Decompress);
-        try
-        {
-            return plain.ReadAtLeast(new byte[limit + 1], limit + 1, throwOnEndOfStream: false);
-        }
-        catch (Exception malformed) when (malformed is InvalidDataException or IOException)
-        {
-            return length; // The framework fails at the same place, and words the error.
-        }
+        int length = 0;
+        bool isComplete = reader.TryRead(out flag) && reader.TryReadBigEndian(out length);
+        messageBytes = unchecked((uint)length);
+        return isComplete;
     }
 }

@@ -17,6 +17,7 @@ internal sealed class HealthCalls(NodeView view, Limits limits, CancellationToke
     /// <summary>Answers at once, and again whenever the status has changed.</summary>
     public override async Task Watch(HealthCheckRequest request, IServerStreamWriter<HealthCheckResponse> responseStream, ServerCallContext context)
     {
+        request.Service = ""; // The framework keeps the request for as long as the call lasts.
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(context.CancellationToken, stopping);
         HealthCheckResponse.Types.ServingStatus told = HealthCheckResponse.Types.ServingStatus.Unknown;
         try

@@ -30,7 +30,8 @@ internal sealed class JsonGateway(EtcdMethods methods, BodyReader bodies)
             if (!_methods.TryGetValue(path, out EtcdMethod? method))
                 throw new RpcException(new Status(StatusCode.NotFound, "Not Found"));
             call = methods.Admit(call with { Caller = call.Caller with { AnswerCopies = AnswerCopies } }, method);
-            await method.AnswerAsync(await bodies.ReadDocumentAsync(http.Request, call.Caller.Deadline), answers, call);
+            await method.AnswerAsync(
+                await bodies.ReadDocumentAsync(http.Request, call.Caller.Deadline, cost: RequestCost.Gateway), answers, call);
         }
         catch (Exception exception) when (StatusOf(exception, call) is { } status)
         {

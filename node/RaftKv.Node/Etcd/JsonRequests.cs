@@ -1,10 +1,10 @@
 using System.Collections.Concurrent;
 using System.Globalization;
-using System.Text;
 using System.Text.Json;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
 using Grpc.Core;
+using RaftKv.Contracts;
 
 namespace RaftKv.Node.Etcd;
 
@@ -18,14 +18,16 @@ internal static class JsonRequests
     private static readonly JsonParser s_parser = new(JsonParser.Settings.Default.WithIgnoreUnknownFields(true));
     private static readonly ConcurrentDictionary<MessageDescriptor, string[]> s_longFields = new();
 
-    public static T Parse<T>(ReadOnlyMemory<byte> json)
+    public static T Parse<T>(ReadOnlyMemory<byte> json, Limits? limits = null)
         where T : IMessage, new()
     {
         T empty = new();
         if (json.IsEmpty) return empty;
         try
         {
-            return s_parser.Parse<T>(QuoteNumbers(json.Span, s_longFields.GetOrAdd(empty.Descriptor, LongFieldsOf)));
+            int maxChars = 2 * ((limits ?? Limits.Default).MaxEtcdRequestBytes + ArrivingMessages.OverheadBytes);
+            using StreamReader text = new(QuoteNumbers(json.Span, s_longFields.GetOrAdd(empty.Descriptor, LongFieldsOf), maxChars));
+            return s_parser.Parse<T>(text);
         }
         catch (Exception malformed)
             when (malformed is InvalidJsonException or JsonException && empty.Descriptor.FindFieldByName("password") is not null)
@@ -37,23 +39,36 @@ internal static class JsonRequests
     }
 
     /// <summary>Turns the numbers of these fields into strings, because Protobuf's parser reads every number as a double.</summary>
-    private static string QuoteNumbers(ReadOnlySpan<byte> json, string[] fields)
+    private static MemoryStream QuoteNumbers(ReadOnlySpan<byte> json, string[] fields, int maxChars)
     {
-        StringBuilder quoted = new();
+        MemoryStream quoted = new(json.Length + (json.Length / 4)); // The shortest member, "ID":1 with a comma, grows by about this.
         Utf8JsonReader reader = new(json, new JsonReaderOptions { MaxDepth = int.MaxValue }); // The parser limits the depth.
         int copied = 0;
-        while (reader.Read())
+        while (Read(ref reader, maxChars))
         {
-            if (FieldAt(ref reader, fields) is not { } field || !reader.Read()) continue;
+            if (FieldAt(ref reader, fields) is not { } field || !Read(ref reader, maxChars)) continue;
             if (reader.TokenType is JsonTokenType.Number or JsonTokenType.String) RefuseRounded(field, reader.ValueSpan);
             if (reader.TokenType != JsonTokenType.Number) continue;
             int start = (int)reader.TokenStartIndex;
-            quoted.Append(Encoding.UTF8.GetString(json[copied..start]));
-            quoted.Append('"').Append(Encoding.UTF8.GetString(reader.ValueSpan)).Append('"');
+            quoted.Write(json[copied..start]);
+            quoted.WriteByte((byte)'"');
+            quoted.Write(reader.ValueSpan);
+            quoted.WriteByte((byte)'"');
             copied = start + reader.ValueSpan.Length;
         }
 
-        return quoted + Encoding.UTF8.GetString(json[copied..]);
+        quoted.Write(json[copied..]);
+        quoted.Position = 0;
+        return quoted;
+    }
+
+    /// <summary>Refuses a token that no valid request can contain, because the parser would take four bytes for each character.</summary>
+    private static bool Read(ref Utf8JsonReader reader, int maxChars)
+    {
+        if (!reader.Read()) return false;
+        ReadOnlySpan<byte> token = reader.ValueSpan;
+        if (token.Length > maxChars && token.Length - (5 * token.Count(@"\u"u8)) > maxChars) throw new RpcException(EtcdError.TooLarge);
+        return true;
     }
 
     /// <summary>

@@ -4,8 +4,6 @@ using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Services;
-using RaftKv.Node.Sockets;
-using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
 
@@ -18,11 +16,14 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
     /// <summary>With so many renewals unanswered, the stream is not read on.</summary>
     private const int MaxUnanswered = 65_536;
 
-    /// <summary>About what a renewal holds until it is answered. It counts in the connection's share of the answers.</summary>
+    /// <summary>About what a renewal holds until it is answered.</summary>
     private const int RenewalBytes = 64;
 
-    private readonly BudgetShare _share = call.Http.AnswerShare();
-    private readonly SemaphoreSlim _room = new(MaxUnanswered);
+    /// <summary>This many need no reservation. While the pool is full, a stream therefore waits only for its own answers.</summary>
+    private const int FreeRenewals = 512;
+
+    private readonly MemoryReservation _memory = call.Caller.Memory!;
+    private readonly Channel<bool> _freed = Channel.CreateBounded<bool>(1);
     private readonly Channel<bool> _answered = Channel.CreateBounded<bool>(1);
     private readonly Lock _lock = new();
     private readonly OrderedDictionary<RenewalBatch, List<(int Position, bool IsRepetition)>> _open = [];
@@ -30,6 +31,9 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
     /// <summary>Clients send again when no answer comes. Only one failed renewal of each lease is repeated.</summary>
     private readonly HashSet<long> _repeating = [];
     private volatile bool _hasAllRequests;
+    private int _unanswered;
+
+    private int Unanswered => Volatile.Read(ref _unanswered);
 
     public async Task RunAsync(IAsyncEnumerable<LeaseKeepAliveRequest> requests)
     {
@@ -37,19 +41,18 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
         await right.AwaitAsync(Duplex.RunAsync(call with { Caller = call.Caller with { Gone = right.End } }, end => ReceiveAsync(requests, end), SendAsync));
     }
 
-    public void Dispose()
-    {
-        _share.GiveBack((MaxUnanswered - _room.CurrentCount) * RenewalBytes);
-        _room.Dispose();
-    }
+    public void Dispose() => _memory.Release();
+
+    private bool TryMakeRoom() => Unanswered < MaxUnanswered
+        && ((Unanswered - FreeRenewals) * RenewalBytes < _memory.Bytes || _memory.TryGrow(FreeRenewals * RenewalBytes));
 
     private async Task ReceiveAsync(IAsyncEnumerable<LeaseKeepAliveRequest> requests, CancellationToken end)
     {
         ulong? tag = call.TagHash;
         await foreach (LeaseKeepAliveRequest request in requests.WithCancellation(end))
         {
-            await _room.WaitAsync(end);
-            _share.Take(RenewalBytes);
+            while (!TryMakeRoom()) await _freed.Reader.ReadAsync(end);
+            Interlocked.Increment(ref _unanswered);
             Add(renewals.Begin(call.Caller, LeaseName.Of(request.ID, tag)), isRepetition: false);
         }
 
@@ -75,7 +78,7 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
 
     private async Task SendAsync(CancellationToken end)
     {
-        while (!_hasAllRequests || _room.CurrentCount < MaxUnanswered)
+        while (!_hasAllRequests || Unanswered > 0)
         {
             await _answered.Reader.ReadAsync(end);
             await answers.StartAsync();
@@ -88,7 +91,9 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
                 foreach (var (position, isRepetition) in own) mustPause |= !TryAnswer(new Renewal(batch, position), isRepetition, answer);
             }
 
+            _freed.Writer.TryWrite(true);
             await answers.FlushAsync(end);
+            if (_memory.Bytes - (Unanswered * RenewalBytes) is > 0 and var spare) _memory.Release(spare);
             if (failure is not null) call.ThrowUnlessPatient(failure);
             if (mustPause) await Task.Delay(Watches.RetryPause, end);
         }
@@ -118,8 +123,7 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
             return false;
         }
 
-        _share.GiveBack(RenewalBytes);
-        _room.Release();
+        Interlocked.Decrement(ref _unanswered);
         return ttl is not null;
     }
 }

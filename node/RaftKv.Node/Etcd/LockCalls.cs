@@ -12,7 +12,7 @@ internal sealed class LockCalls(EtcdHeaders headers, Locks locks, KvCalls kv)
 {
     public async Task<LockResponse> LockAsync(LockRequest request, EtcdCall call)
     {
-        Holding held = await AcquireAsync(request.Name, request.Lease, ByteString.Empty, call);
+        Holding held = await AcquireAsync(new CampaignRequest { Name = request.Name, Lease = request.Lease }, call);
         return new LockResponse { Header = headers.Of(held.At), Key = held.Holder!.Key };
     }
 
@@ -22,7 +22,7 @@ internal sealed class LockCalls(EtcdHeaders headers, Locks locks, KvCalls kv)
     public async Task<CampaignResponse> CampaignAsync(CampaignRequest request, EtcdCall call)
     {
         EtcdCall.Check(request, null, call.Limits);
-        Holding held = await AcquireAsync(request.Name, request.Lease, request.Value, call);
+        Holding held = await AcquireAsync(request, call);
         LeaderKey leader = new() { Name = request.Name, Key = held.Holder!.Key, Rev = held.Holder.CreateRevision, Lease = held.Holder.Lease };
         return new CampaignResponse { Header = headers.Of(held.At), Leader = leader };
     }
@@ -45,7 +45,9 @@ internal sealed class LockCalls(EtcdHeaders headers, Locks locks, KvCalls kv)
     public async Task ObserveAsync(LeaderRequest request, EtcdAnswers answers, EtcdCall call)
     {
         using CancellationTokenSource end = call.UntilGoneOrStopping();
-        await foreach (Holding holding in locks.ObserveAsync(call.Caller, locks.QueueOf(request.Name.Memory), end.Token))
+        LockQueue queue = locks.QueueOf(request.Name.Memory);
+        RequestMemory.Release(call.Http);
+        await foreach (Holding holding in locks.ObserveAsync(call.Caller, queue, end.Token))
         {
             await answers.StartAsync();
             if (holding.Holder is not null) answers.Write(ResponseOf(holding));
@@ -53,9 +55,13 @@ internal sealed class LockCalls(EtcdHeaders headers, Locks locks, KvCalls kv)
         }
     }
 
-    private async Task<Holding> AcquireAsync(ByteString name, long lease, ByteString value, EtcdCall call)
+    private async Task<Holding> AcquireAsync(CampaignRequest request, EtcdCall call)
     {
-        Contender contender = new(locks.QueueOf(name.Memory), lease, value, call.ReadFence());
+        Contender contender = new(locks.QueueOf(request.Name.Memory), request.Lease, request.Value, call.ReadFence())
+        {
+            OnEntered = () => RequestMemory.Release(call.Http),
+        };
+        request.Value = ByteString.Empty; // The framework keeps the request for as long as the call lasts.
         Holding held = await locks.AcquireAsync(call.Short, contender, Timeout.InfiniteTimeSpan);
         if (!call.Http.Response.HasStarted) call.Http.Response.Headers[LeaseText.FenceHeader] = LeaseText.Of(LockQueue.PlaceOf(held.Holder!));
         return held;

@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using Google.Protobuf;
+using Google.Protobuf.Reflection;
 using RaftKv.Contracts;
 
 namespace RaftKv.Node.Etcd;
@@ -7,7 +8,7 @@ namespace RaftKv.Node.Etcd;
 internal static class RequestBatches
 {
     private const int MaxRequests = 256;
-    private const int MaxBytes = 64 * Limits.Kibi;
+    private const int MaxBytes = 16 * Limits.Kibi;
 
     /// <summary>The requests of a stream, each time with those that have arrived after it. It never waits to fill a batch.</summary>
     public static async IAsyncEnumerable<Queue<T>> InBatchesAsync<T>(
@@ -25,10 +26,16 @@ internal static class RequestBatches
                 {
                     batch.Enqueue(arriving.Current);
                     bytes += arriving.Current.CalculateSize();
-                    next = arriving.MoveNextAsync().AsTask();
+                    if (bytes < MaxBytes) next = arriving.MoveNextAsync().AsTask();
                 }
                 while (batch.Count < MaxRequests && bytes < MaxBytes && next.IsCompletedSuccessfully && await next);
                 yield return batch;
+                if (bytes < MaxBytes) continue;
+
+                // The last request may be large. The next read releases its memory, but the enumerators keep it until another arrives.
+                T last = arriving.Current;
+                foreach (FieldDescriptor field in last.Descriptor.Fields.InDeclarationOrder()) field.Accessor.Clear(last);
+                next = arriving.MoveNextAsync().AsTask();
             }
         }
         finally

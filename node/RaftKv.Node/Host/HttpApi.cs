@@ -106,6 +106,7 @@ internal sealed partial class HttpApi(
         catch (ApiException problem)
         {
             if (problem.Error == ErrorCode.ForeignOrigin) authentication.OnRefused(http, target.Path, problem);
+            RequestMemory.Release(http);
 
             // This precedes the response, because curl breaks off an upload when it sees an error status.
             if (!isStream) await BodyReader.DiscardRestAsync(http.Request, isUrgent: problem.Error.Retryable);
@@ -128,6 +129,7 @@ internal sealed partial class HttpApi(
         }
         finally
         {
+            RequestMemory.Release(http);
             telemetry.End(request, http, isClientGone); // In finally, because the client may go while a problem is written.
         }
     }

@@ -84,7 +84,10 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _metrics.Watch(_host, node.Log, node.LogDisk, _pumpTelemetry, _rocks, _space, gate);
 
         _services = new NodeServices(start, _peers, _host, _control, _space, _metrics, _exporters, _clock, _stopping.Token);
-        ClientBudgets clients = new(_resources, router.Pool);
+        ClientBudgets clients = new(_resources, router.Pool)
+        {
+            Input = new InputBudget(_resources.Memory.UnreadInputBytes, _resources.Memory.StreamWindowBytes),
+        };
         RegisterServiceMetrics(start, clients);
         MemoryMeter memory = new(
             _resources.Memory, _host, router, _peers.Links, _rocks, _pumpTelemetry, gate, clients, () => _services.Watches.Count);
@@ -301,7 +304,6 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         MaxPreparedBytes = options.Resources.Memory.PreparedBytes,
         MaxKeyAheadMillis = options.Limits.MaxIdempotencyKeyAheadMillis,
         MaxCalls = options.Limits.MaxCallsAtOnce,
-        MaxCallBytes = options.Limits.MaxCallBytes,
         MaxLeases = options.Limits.MaxLeasesPerNode,
         RetryMicros = options.ScaledMicros(RetryMillis),
         LeaderlessMicros = options.ScaledMicros(LeaderlessMillis),

@@ -54,6 +54,7 @@ internal static class WebHost
         grpc.FindMethods(app.Services);
         app.Run(http =>
         {
+            InputBuffers.EnterRequest();
             Http1Filter.Follow(http);
             return http.TryAdmit() ? api.HandleAsync(http) : Task.CompletedTask;
         });
@@ -70,6 +71,7 @@ internal static class WebHost
         {
             connection.Features.Set(port);
             if (protocol == HttpProtocols.Http1) connection.Transport = new HalfClosedInput(connection.Transport);
+            else InputBuffers.EnterConnection();
             try
             {
                 // HTTP/1.1 must wait for an answer to say so: a close could cross a request, whose outcome would be unknown.
@@ -98,7 +100,7 @@ internal static class WebHost
         kestrel.MinResponseDataRate = new MinDataRate(bytesPerSecond: 240, TimeSpan.FromSeconds(ClientBudget.MaxIdleSeconds));
         kestrel.Http2.MaxStreamsPerConnection = ClientBudgets.MaxStreamsPerConnection;
         kestrel.Http2.InitialStreamWindowSize = resources.Memory.StreamWindowBytes;
-        kestrel.Http2.InitialConnectionWindowSize = 4 * resources.Memory.StreamWindowBytes;
+        kestrel.Http2.InitialConnectionWindowSize = (int)Limits.Gibi; // It must never block a stream: see InputBudget.
         kestrel.Http2.KeepAlivePingDelay = TimeSpan.FromSeconds(20);
         kestrel.Http2.KeepAlivePingTimeout = TimeSpan.FromMinutes(10); // A debugger or a moving machine may pause a client.
     }

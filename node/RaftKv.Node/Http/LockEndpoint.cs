@@ -51,10 +51,11 @@ internal sealed class LockEndpoint(Locks locks, BodyReader bodies, Limits limits
     {
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(http.RequestAborted, stopping);
         using EventStream stream = new(http);
+        Caller caller = http.UntimedCaller(limits) with { Memory = http.AnswerMemory() };
         ulong revision = 0;
         try
         {
-            await foreach (Holding holding in locks.ObserveAsync(http.UntimedCaller(limits), queue, end.Token))
+            await foreach (Holding holding in locks.ObserveAsync(caller, queue, end.Token))
             {
                 stream.Begin(holding.Holder is null ? "vacant" : "held", revision = (ulong)holding.At.Revision);
                 if (holding.Holder is { } holder) Write(stream.Body, holder);
@@ -98,8 +99,13 @@ internal sealed class LockEndpoint(Locks locks, BodyReader bodies, Limits limits
     /// <summary>The body is read as the value of a put, with the same limit.</summary>
     private async Task<Contender> ReadContenderAsync(HttpContext http, Caller caller, LockQueue queue, long lease)
     {
-        byte[] put = await bodies.ReadPutAsync(http.Request, new KvRequest(KvOperation.Put, "/"u8.ToArray()), caller.Deadline);
-        return new(queue, lease, UnsafeByteOperations.UnsafeWrap(KvRequest.Decode(put).Value), LeaseText.ReadFence(http.Request.Headers));
+        KvRequest template = new(KvOperation.Put, "/"u8.ToArray());
+        byte[] put = await bodies.ReadPutAsync(http.Request, template, caller.Deadline, RequestCost.Campaign);
+        return new(queue, lease, UnsafeByteOperations.UnsafeWrap(KvRequest.Decode(put).Value), LeaseText.ReadFence(http.Request.Headers))
+        {
+            WantsValue = true,
+            OnEntered = () => RequestMemory.Release(http),
+        };
     }
 
     private static long ReadLease(IReadOnlyDictionary<string, string> parameters) => parameters.TryGetValue("lease", out string? text)

@@ -20,7 +20,18 @@ internal sealed record Holding(KeyValue? Holder, long Waiting, ResponseHeader At
 internal sealed record Contender(LockQueue Queue, long Lease, ByteString Value, Fence? Fence)
 {
     /// <inheritdoc cref="KvRequest.User"/>
-    public ulong User { get; init; }
+    public ulong User { get; set; }
+
+    public long Lease { get; set; } = Lease;
+
+    /// <summary>A large value is dropped once it is stored, because the wait may last for days.</summary>
+    public ByteString Value { get; set; } = Value;
+
+    /// <summary>Whether the answer must contain the value, even if it has to be read again.</summary>
+    public bool WantsValue { get; init; }
+
+    /// <summary>Releases the request's memory before the wait. The holder of the lock may need that memory to finish.</summary>
+    public Action? OnEntered { get; init; }
 }
 
 /// <summary>
@@ -36,6 +47,7 @@ internal sealed class Locks(
 
     /// <summary>A slash, a sign and 16 digits.</summary>
     private const int SuffixBytes = 18;
+    private const int MaxKeptValueBytes = 4 * Limits.Kibi;
 
     private static readonly TimeSpan s_withdrawalWait = TimeSpan.FromSeconds(5);
 
@@ -62,17 +74,18 @@ internal sealed class Locks(
     public async Task<Holding> AcquireAsync(Caller caller, Contender contender, TimeSpan wait)
     {
         Footprint keys = Footprint.Of(contender.Queue.Keys, KeyUse.Read | KeyUse.Write) with { Fence = contender.Fence, Leases = [LeaseName.Of(contender.Lease)] };
-        contender = contender with { User = access.Check(caller, AccessAction.Use, keys) };
-        if (contender.Lease == 0) contender = contender with { Lease = (await leases.GrantAsync(caller, 0, contender.Queue.Keys.Hash, DefaultTtlSeconds)).Id };
+        contender.User = access.Check(caller, AccessAction.Use, keys);
+        if (contender.Lease == 0) contender.Lease = (await leases.GrantAsync(caller, 0, contender.Queue.Keys.Hash, DefaultTtlSeconds)).Id;
         ChargeBytes(caller, contender.Queue, contender.Value);
         using HeldRight right = new(access, caller, keys, caller.Gone);
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(right.End, stopping);
+        bool readsValue = contender is { WantsValue: true, Value.Length: > MaxKeptValueBytes };
         Task<Holding> contending = ContendAsync(caller.Identity, contender, wait, caller.Deadline, end.Token);
         _contending[contending] = true;
         try
         {
             await right.AwaitAsync(contending);
-            return await contending;
+            return readsValue ? await WithValueAsync(caller, await contending) : await contending;
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
@@ -96,7 +109,7 @@ internal sealed class Locks(
         {
             TxnResponse all = await RunAsync(queue.Holder(), deadline);
             if (LockQueue.KeyIn(all) is not { } oldest) return new Holding(null, 0, all.Header);
-            TxnResponse one = await RunAsync(EtcdTxn.Of(new() { RequestRange = new() { Key = oldest.Key } }), deadline);
+            TxnResponse one = await ReadAsync(caller, oldest.Key, deadline);
             if (LockQueue.KeyIn(one) is not { } holder || holder.CreateRevision != oldest.CreateRevision) continue;
             ChargeBytes(caller, queue, holder.Value);
             return new Holding(holder, all.Responses[0].ResponseRange.Count - 1, one.Header);
@@ -124,9 +137,10 @@ internal sealed class Locks(
     {
         for (long told = -1; ;)
         {
-            Holding holding = await HoldingAsync(Caller.OfNode(Deadline), queue);
+            Holding holding = await HoldingAsync(ReaderFor(caller, Deadline), queue);
             if (told != (holding.Holder?.ModRevision ?? 0)) yield return holding;
             told = holding.Holder?.ModRevision ?? 0;
+            DropValue(holding, caller.Memory);
             ByteString? leader = holding.Holder?.Key;
             WatchQuery all = new(queue.Keys) { NeedsLeader = true };
             using Subscription events = watches.SubscribeFor(caller.Identity);
@@ -168,6 +182,37 @@ internal sealed class Locks(
     private static void ChargeBytes(in Caller caller, LockQueue queue, ByteString? value) =>
         caller.Identity.Usage?.OnServed(queue.Keys.Start.Length + (value?.Length ?? 0));
 
+    /// <summary>An observer's enumerators keep the last holder until the next change, which may take days.</summary>
+    private static void DropValue(Holding sent, MemoryReservation? memory)
+    {
+        sent.Holder?.Value = ByteString.Empty;
+        memory?.Release();
+    }
+
+    /// <summary>The node reads a value, but it counts as the client's answer: as it was read, parsed and encoded.</summary>
+    private static Caller ReaderFor(in Caller client, long deadline) =>
+        Caller.OfNode(deadline) with { Memory = client.Memory, AnswerCopies = Math.Max(client.AnswerCopies, (byte)3) };
+
+    private Task<TxnResponse> ReadAsync(in Caller caller, ByteString key, long deadline)
+    {
+        caller.Memory?.Release();
+        TxnRequest read = EtcdTxn.Of(new() { RequestRange = new() { Key = key } });
+        return transactions.RunAsync(ReaderFor(caller, deadline), read, fence: null, isResolved: true);
+    }
+
+    private async Task<Holding> WithValueAsync(Caller caller, Holding held)
+    {
+        try
+        {
+            KeyValue? stored = LockQueue.KeyIn(await ReadAsync(caller, held.Holder!.Key, BootClock.DeadlineIn(caller.TimeoutMillis)));
+            return stored?.CreateRevision == held.Holder.CreateRevision ? held with { Holder = stored } : throw PlaceLost(held.Holder);
+        }
+        catch (ApiException problem) when (problem.Error != ErrorCode.PlaceLost)
+        {
+            throw PlaceMayRemain();
+        }
+    }
+
     private void Check(in Caller caller, LockQueue queue, KeyUse use, Fence? fence = null) =>
         access.Check(caller, AccessAction.Use, Footprint.Of(queue.Keys, use) with { Fence = fence });
 
@@ -182,6 +227,8 @@ internal sealed class Locks(
         gone.ThrowIfCancellationRequested();
         LockQueue queue = contender.Queue;
         KeyValue own = await EnterAsync(contender, deadline, gone);
+        if (own.Value.Length > MaxKeptValueBytes) own.Value = contender.Value = ByteString.Empty;
+        contender.OnEntered?.Invoke();
         Fence place = LockQueue.PlaceOf(own);
         using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(gone);
         if (wait == TimeSpan.Zero) await patience.CancelAsync();
@@ -203,7 +250,7 @@ internal sealed class Locks(
         }
 
         if (look.Succeeded) return new Holding(own, look.Responses[0].ResponseRange.Count - 1, look.Header);
-        throw new ApiException(ErrorCode.PlaceLost, $"the key {ApiException.Show(place.Key.Span)} is gone: its lease has ended, or it was released");
+        throw PlaceLost(own);
     }
 
     private async Task<KeyValue> EnterAsync(Contender contender, long deadline, CancellationToken gone)
@@ -333,7 +380,12 @@ internal sealed class Locks(
 
     private async Task<ApiException> HeldByOtherAsync(LockQueue queue) => new(
         ErrorCode.LockHeld,
-        (await HoldingAsync(Caller.OfNode(Deadline), queue)).Holder is { } holder ? $"the key {ApiException.Show(holder.Key.Span)} holds it" : "it was held");
+        LockQueue.KeyIn(await RunAsync(queue.Holder(), Deadline)) is { } holder
+            ? $"the key {ApiException.Show(holder.Key.Span)} holds it"
+            : "it was held");
+
+    private static ApiException PlaceLost(KeyValue own) =>
+        new(ErrorCode.PlaceLost, $"the key {ApiException.Show(own.Key.Span)} is gone: its lease has ended, or it was released");
 
     private static ApiException PlaceMayRemain() =>
         new(ErrorCode.OutcomeUnknown, "the lease may have a place in the queue: repeat the call, release the lock, or revoke the lease");

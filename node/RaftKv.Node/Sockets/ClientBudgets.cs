@@ -11,6 +11,9 @@ internal sealed class ClientBudgets(ResourcePlan resources, RequestPool pool, bo
 
     public RequestPool Pool => pool;
 
+    /// <summary>The peer port has none, because peers must never be paused.</summary>
+    public InputBudget? Input { get; init; }
+
     /// <summary>A connection is not read while so much waits for the server, and no read takes more.</summary>
     public int InputBytes { get; } = resources.Memory.SocketReadBytes;
 

@@ -43,6 +43,9 @@ internal sealed class LoopConnection
     private readonly Action _touch;
     private readonly int _maxInputBytes;
     private readonly ConnectionTls? _tls;
+
+    /// <summary>The connections of peers have none.</summary>
+    private readonly InputShare? _input;
     private ValueTaskAwaiter<ReadResult> _read;
     private ValueTaskAwaiter<FlushResult> _flush;
     private Timer? _lingering;
@@ -73,14 +76,17 @@ internal sealed class LoopConnection
         if (tls is not null) _tls = new ConnectionTls(tls, this, Descriptor, remote, () => Decrypt([]), () => _ = _draining.CancelAsync());
         Features.Set<IPeerIdentity>(_tls);
         ReadScheduler reads = new();
-        _toServer = new Pipe(OptionsOf(reads, PipeScheduler.Inline, _maxInputBytes));
         _touch = () => Post(this);
+        _input = budgets.Input is { } budget ? new InputShare(budget, _touch) : null;
+        InputBuffers? buffers = _input is null ? null : new(MemoryPool<byte>.Shared, _input, servesOutputToo: false);
+        _toServer = new Pipe(OptionsOf(reads, PipeScheduler.Inline, _maxInputBytes, buffers));
         Transport = this;
-        MemoryPool = pool;
+        MemoryPool = _input is null ? pool : new InputBuffers(pool, _input, servesOutputToo: true);
         ConnectionClosed = _gone.Token;
         Filter = filter(this);
         Features.Set(this);
         Features.Set(Shares);
+        Features.Set(_input);
         Features.Set<IMemoryPoolFeature>(this);
         Features.Set<IConnectionSocketFeature>(this);
         Features.Set<IInlineReads>(reads);
@@ -170,7 +176,8 @@ internal sealed class LoopConnection
             return;
         }
 
-        int count = SocketCalls.Receive(Descriptor, _loop.Received.AsSpan(0, Math.Min(_maxInputBytes, SocketLoop.ReceiveBytes)));
+        int most = _input is { Budget.IsShort: true } ? InputShare.ShortReadBytes : Math.Min(_maxInputBytes, SocketLoop.ReceiveBytes);
+        int count = SocketCalls.Receive(Descriptor, _loop.Received.AsSpan(0, most));
         Shares.Uploads.OnMoved(Math.Max(0, count));
         if (count > 0 && _tls is not null) Decrypt(_loop.Received.AsSpan(0, count));
         else if (count > 0) OnReceived(_loop.Received.AsSpan(0, count));
@@ -195,12 +202,14 @@ internal sealed class LoopConnection
         _handedBytes = 0;
         if (_isInputAtEnd && _unfiltered.Length == 0 && !_isFlushing && !Filter.IsBusy) EndInput(reason: null);
         if (Output.Length == 0 && IsOver) CloseOrLinger();
+        bool mayRead = !_isClosed && CheckUnreadInput();
         if (_isClosed) return;
         if (!_hasServerEnded && !_isReading && isOutputLow && !Filter.IsBlocked) BeginRead();
 
         bool hasRecords = _tls is { HasInput: true };
         if (HasRoom && hasRecords) _touch();
-        PollEvents wanted = (HasRoom && !hasRecords ? PollEvents.Readable : 0) | (Output.Length > 0 || _tls is { HasOutput: true } ? PollEvents.Writable : 0);
+        PollEvents wanted = (mayRead && HasRoom && !hasRecords ? PollEvents.Readable : 0)
+            | (Output.Length > 0 || _tls is { HasOutput: true } ? PollEvents.Writable : 0);
         if (wanted != _polled) _loop.Poll.Change(Socket, _polled = wanted, Descriptor);
     }
 
@@ -211,6 +220,7 @@ internal sealed class LoopConnection
         _ = Send();
         if (reason is null) _tls?.End();
         _tls?.Dispose();
+        _input?.Dispose();
         _loop.Remove(this);
         // Kestrel aborts the streams of a client that has ended. That client has done nothing wrong, and expects no reset.
         if (reason is null || (_isInputAtEnd && Output.Length == 0)) Socket.Dispose();
@@ -230,8 +240,21 @@ internal sealed class LoopConnection
     {
     }
 
-    private static PipeOptions OptionsOf(PipeScheduler reader, PipeScheduler writer, int maxBytes) =>
-        new(pool: null, reader, writer, maxBytes, maxBytes / 2, useSynchronizationContext: false);
+    private static PipeOptions OptionsOf(PipeScheduler reader, PipeScheduler writer, int maxBytes, MemoryPool<byte>? pool = null) =>
+        new(pool, reader, writer, maxBytes, maxBytes / 2, useSynchronizationContext: false);
+
+    /// <summary>
+    /// Returns whether the socket may be read. An HTTP/2 connection that stays paused is closed, because the frames that could end or
+    /// unblock its streams cannot arrive.
+    /// </summary>
+    private bool CheckUnreadInput()
+    {
+        if (_input is null || _input.MayRead(_unfiltered.Length)) return true;
+        if (!_input.IsStuck || Filter.AllowsHalfClose) return false;
+        Shares.Uploads.Budget.OnEnded();
+        Close(new ConnectionAbortedException("the client has sent too much that no request reads"));
+        return false;
+    }
 
     private void Decrypt(ReadOnlySpan<byte> bytes)
     {

@@ -13,11 +13,11 @@ namespace RaftKv.Node.Web;
 
 /// <summary>
 /// Reads the bodies of requests. A value is copied once, into the bytes that the raft log, the peers and the store use. Limits are checked
-/// before and while a body is read, and the deadline of the request holds. All bodies that have not arrived completely share one bound, so
-/// slow clients cannot use up the memory. It counts what has arrived, not what a client announces.
+/// before and while a body is read, and the deadline of the request holds. A body counts in its <see cref="RequestMemory"/>
+/// until the request ends.
 /// </summary>
 /// <remarks>
-/// A read throws <see cref="ApiException"/> if the body is too large or too slow, or if too much is being read at once.
+/// A read throws <see cref="ApiException"/> if the body is too large or too slow, or if it gets no memory in time.
 /// </remarks>
 internal sealed class BodyReader(Limits limits)
 {
@@ -26,53 +26,51 @@ internal sealed class BodyReader(Limits limits)
 
     /// <summary>A byte-order mark and white space.</summary>
     private static readonly byte[] s_beforeJson = [0xEF, 0xBB, 0xBF, .. " \t\r\n"u8];
-    private readonly long _maxBytesBeingRead = limits.MaxArrivingBodyBytes;
-
-    /// <summary>The shared pool keeps dozens of buffers of each size. Under a reduced budget they would take more than the budget itself.</summary>
-    private readonly ArrayPool<byte> _buffers = limits.MaxArrivingBodyBytes < Limits.Default.MaxArrivingBodyBytes
-        ? ArrayPool<byte>.Create(Limits.Mebi, maxArraysPerBucket: (int)Math.Max(1, limits.MaxArrivingBodyBytes / 4 / Limits.Mebi))
-        : ArrayPool<byte>.Shared;
-    private long _bytesBeingRead;
-
-    /// <summary>Memory of the bodies that have not arrived completely.</summary>
-    public long BytesBeingRead => Interlocked.Read(ref _bytesBeingRead);
 
     /// <summary>The encoded form of <paramref name="put"/> with the body as its value.</summary>
-    public async ValueTask<byte[]> ReadPutAsync(HttpRequest http, KvRequest put, long deadline)
+    /// <param name="cost">The default is <see cref="RequestCost.Value"/>.</param>
+    public ValueTask<byte[]> ReadPutAsync(HttpRequest http, KvRequest put, long deadline, RequestCost? cost = null)
     {
-        CheckAnnounced(http, ErrorCode.ValueTooLarge, limits.MaxValueBytes);
-        if (TryReadAtOnce(http, out ReadOnlySequence<byte> whole))
+        RequestCost copies = cost ?? RequestCost.Value;
+        if (http.ContentLength > limits.MaxValueBytes || !TryReadAtOnce(http, out ReadOnlySequence<byte> whole))
+            return GatherPutAsync(http, put, deadline, copies);
+        RequestSize size = copies.Of(whole.Length);
+        if (!size.IsFree && !RequestMemory.Of(http.HttpContext).TryReserve(size))
         {
-            byte[] request = put.EncodeFor((int)whole.Length, out Memory<byte> room);
-            Take(http, whole, room.Span);
-            return request;
+            http.BodyReader.AdvanceTo(whole.Start);
+            return GatherPutAsync(http, put, deadline, copies);
         }
 
-        using ArrivingBody body = await GatherAsync(http, ErrorCode.ValueTooLarge, limits.MaxValueBytes, deadline);
-        byte[] encoded = put.EncodeFor(body.Length, out Memory<byte> value);
-        body.Bytes.CopyTo(value.Span);
-        return encoded;
+        byte[] request = put.EncodeFor((int)whole.Length, out Memory<byte> room);
+        Take(http, whole, room.Span);
+        return new(request);
     }
 
     /// <summary>The whole body of a call that takes JSON.</summary>
     /// <param name="maxBytes">Null: the limit of a batch's body.</param>
-    public async ValueTask<ReadOnlyMemory<byte>> ReadDocumentAsync(HttpRequest http, long deadline, int? maxBytes = null)
+    /// <param name="cost">The default is <see cref="RequestCost.Document"/>.</param>
+    public async ValueTask<ReadOnlyMemory<byte>> ReadDocumentAsync(
+        HttpRequest http, long deadline, int? maxBytes = null, RequestCost? cost = null)
     {
         (ErrorCode tooLarge, int limit) = OpenCall.IsMarked(http.HttpContext)
             ? (ErrorCode.BadArgument, OpenCall.MaxBytes)
             : (ErrorCode.BatchTooLarge, maxBytes ?? limits.MaxBatchBodyBytes);
-        CheckAnnounced(http, tooLarge, limit);
-        if (TryReadAtOnce(http, out ReadOnlySequence<byte> whole))
+        RequestCost copies = cost ?? RequestCost.Document;
+        Memory<byte> document;
+        if (http.ContentLength <= Math.Min(limit, ArrivingBody.AtOnceBytes) && TryReadAtOnce(http, out ReadOnlySequence<byte> whole))
         {
-            byte[] document = new byte[whole.Length];
-            Take(http, whole, document);
-            RefuseCoded(http, document);
-            return document;
+            document = new byte[whole.Length];
+            Take(http, whole, document.Span);
+        }
+        else
+        {
+            document = await GatherAsync(http, tooLarge, limit, deadline, copies, static size => new byte[size]);
+            if (http.ContentLength is null) document = document.ToArray(); // Most of its buffer may be unused.
         }
 
-        using ArrivingBody body = await GatherAsync(http, tooLarge, limit, deadline);
-        RefuseCoded(http, body.Bytes);
-        return body.Bytes.ToArray();
+        RefuseCoded(http, document.Span);
+        await ReserveAsync(http, copies.Of(document.Length, RequestElements.InJson(document.Span)), document.Length, deadline);
+        return document;
     }
 
     /// <summary>Discards what an endpoint has not read of an HTTP/2 request's body. It never throws.</summary>
@@ -121,11 +119,6 @@ internal sealed class BodyReader(Limits limits)
         throw new ApiException(ErrorCode.UnsupportedEncoding, $"Content-Encoding: {codings} is not read here; send the JSON as it is");
     }
 
-    private static void CheckAnnounced(HttpRequest http, ErrorCode tooLarge, int limit)
-    {
-        if (http.ContentLength is { } bytes && bytes > limit) throw TooLarge(tooLarge, limit, bytes);
-    }
-
     /// <summary>
     /// The whole body, if it came together with the head of the request. This is the hot path and needs no timer. The caller must call
     /// <see cref="Take"/>.
@@ -153,41 +146,43 @@ internal sealed class BodyReader(Limits limits)
         http.BodyReader.AdvanceTo(whole.End);
     }
 
-    private async ValueTask<ArrivingBody> GatherAsync(HttpRequest http, ErrorCode tooLarge, int limit, long deadline)
+    private static ValueTask ReserveAsync(HttpRequest http, RequestSize size, int keptBytes, long deadline) => size.IsFree
+        ? default
+        : RequestMemory.Of(http.HttpContext).ReserveAsync(size, keptBytes, unreadBytes: 0, deadline, http.HttpContext.RequestAborted);
+
+    private async ValueTask<byte[]> GatherPutAsync(HttpRequest http, KvRequest put, long deadline, RequestCost cost)
     {
+        byte[]? encoded = null;
+        Memory<byte> value = await GatherAsync(http, ErrorCode.ValueTooLarge, limits.MaxValueBytes, deadline, cost, Allocate);
+        if (encoded is null) value.CopyTo(Encode(value.Length));
+        await ReserveAsync(http, cost.Of(value.Length), value.Length, deadline);
+        return encoded!;
+
+        Memory<byte> Allocate(int size) => size == http.ContentLength ? Encode(size) : new byte[size];
+
+        Memory<byte> Encode(int size)
+        {
+            encoded = put.EncodeFor(size, out Memory<byte> room);
+            return room;
+        }
+    }
+
+    private static async ValueTask<Memory<byte>> GatherAsync(
+        HttpRequest http, ErrorCode tooLarge, int limit, long deadline, RequestCost cost, Func<int, Memory<byte>> allocate)
+    {
+        long? announced = http.ContentLength;
+        if (announced > limit) throw TooLarge(tooLarge, limit, announced.Value);
         using CancellationTokenSource timer = TimerUntil(deadline);
-        long announced = http.ContentLength ?? long.MaxValue;
-        using ClientWait wait = http.HttpContext.BeginUpload();
-        ArrivingBody body = new(this);
-        try
+        ArrivingBody arriving = new(http.BodyReader, () => ReadAsync(http, timer.Token), allocate)
         {
-            bool isEnd = false;
-            while (!isEnd && body.Length < announced)
-            {
-                ReadResult read = await ReadAsync(http, timer.Token);
-                long length = body.Length + read.Buffer.Length;
-                try
-                {
-                    if (length > limit) throw TooLarge(tooLarge, limit, length);
-                    body.Add(read.Buffer, (int)Math.Min(limit, announced));
-                }
-                finally
-                {
-                    http.BodyReader.AdvanceTo(read.Buffer.End);
-                }
-
-                isEnd = read.IsCompleted;
-                wait.Bytes = body.Capacity;
-            }
-
-            if (http.ContentLength is not null && body.Length < announced) throw new ApiException(ErrorCode.BadArgument, $"the body ended {announced - body.Length} bytes early");
-            return body;
-        }
-        catch
-        {
-            body.Dispose();
-            throw;
-        }
+            Reservation = RequestMemory.Of(http.HttpContext),
+            Cost = cost,
+            Deadline = deadline,
+        };
+        Memory<byte> body = await arriving.GatherAsync((int)(announced ?? limit + 1), announced.HasValue, http.HttpContext.RequestAborted);
+        if (body.Length > limit) throw TooLarge(tooLarge, limit, body.Length);
+        if (body.Length < announced) throw new ApiException(ErrorCode.BadArgument, $"the body ended {announced - body.Length} bytes early");
+        return body;
     }
 
     /// <summary>
@@ -229,49 +224,4 @@ internal sealed class BodyReader(Limits limits)
 
     private static ApiException TooLarge(ErrorCode error, int limit, long actual) =>
         new(error, $"the {(error == ErrorCode.ValueTooLarge ? "value" : "body")} has {actual} bytes or more, the limit is {limit}", limit, actual);
-
-    /// <summary>The part of a body that has arrived, in a buffer that grows with it.</summary>
-    private sealed class ArrivingBody(BodyReader reader) : IDisposable
-    {
-        private const int LeastBytes = 4096;
-        private byte[] _buffer = [];
-
-        public int Length { get; private set; }
-
-        public int Capacity => _buffer.Length;
-
-        public ReadOnlySpan<byte> Bytes => _buffer.AsSpan(0, Length);
-
-        /// <param name="most">The body never becomes larger than this.</param>
-        public void Add(in ReadOnlySequence<byte> bytes, int most)
-        {
-            int length = Length + (int)bytes.Length;
-            if (length > _buffer.Length) Grow(Math.Max(length, Math.Min(most, Math.Max(LeastBytes, 4 * Length))));
-            bytes.CopyTo(_buffer.AsSpan(Length));
-            Length = length;
-        }
-
-        public void Dispose()
-        {
-            Interlocked.Add(ref reader._bytesBeingRead, -_buffer.Length);
-            if (_buffer.Length > 0) reader._buffers.Return(_buffer);
-            _buffer = [];
-        }
-
-        private void Grow(int least)
-        {
-            byte[] grown = reader._buffers.Rent(least);
-            long all = Interlocked.Add(ref reader._bytesBeingRead, grown.Length) - _buffer.Length;
-            if (all > reader._maxBytesBeingRead)
-            {
-                Interlocked.Add(ref reader._bytesBeingRead, -grown.Length);
-                reader._buffers.Return(grown);
-                throw new ApiException(ErrorCode.Overloaded, $"bodies of {all} bytes are being received, the limit is {reader._maxBytesBeingRead}", reader._maxBytesBeingRead, all);
-            }
-
-            Bytes.CopyTo(grown);
-            Dispose();
-            _buffer = grown;
-        }
-    }
 }

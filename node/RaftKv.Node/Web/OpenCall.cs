@@ -8,6 +8,9 @@ internal sealed class OpenCall
 {
     public const int MaxBytes = 8 * Limits.Kibi;
 
+    /// <summary>A health watch keeps its parsed request, in which each unknown field takes far more than its bytes.</summary>
+    public const int MaxFields = 32;
+
     private static readonly OpenCall s_mark = new();
 
     public static void Mark(HttpContext http)

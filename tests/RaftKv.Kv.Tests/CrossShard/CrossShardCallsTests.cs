@@ -9,7 +9,7 @@ namespace RaftKv.Kv.Tests.CrossShard;
 public sealed class CrossShardCallsTests
 {
     /// <summary>The limits allow only one running plan.</summary>
-    private readonly PlanRig _rig = new(maxCallBytes: 3 * Limits.Kibi);
+    private readonly PlanRig _rig = new(maxCalls: 1);
 
     [Fact]
     public void A_transaction_is_left_to_the_router_until_a_split_separates_its_keys()
@@ -40,14 +40,19 @@ public sealed class CrossShardCallsTests
     }
 
     [Fact]
-    public void A_cancelled_call_is_not_retried_but_counts_against_the_memory_limit_until_its_plan_ends()
+    public void A_cancelled_call_is_not_retried_but_counts_against_the_limits_until_its_plan_ends()
     {
-        KvRequest write = Txn(KvOperation.Put, 1, 2);
+        KvTxn large = new([], [new(KvOperation.Put, Entries.Bytes(KeyIn(1))), new(KvOperation.Put, Entries.Bytes(KeyIn(2)))], []);
+        large = large with { Then = [.. large.Then.Select(put => put with { Value = new byte[1_000] })] };
+        KvRequest write = new(KvOperation.Txn, default, large.Encode());
         _rig.Offer(write).TryComplete(KvResponse.Fail(ErrorCode.Deadline, "cancelled"));
+        _rig.Tick();
+        Assert.InRange(_rig.Host.Router.Pool.UsedBytes, 6_000, 7_000);
         Assert.Equal(ErrorCode.Overloaded, _rig.Offer(write).Ended.Error);
         _rig.Expect(KvOperation.Prepare, 1).Refuse(new Conflict(ConflictKind.Locked));
         _rig.PassBackoff();
         _rig.ExpectNothing();
+        Assert.Equal(0, _rig.Host.Router.Pool.UsedBytes);
         _rig.Offer(write);
         _rig.Expect(KvOperation.Prepare, 1);
     }

@@ -22,7 +22,7 @@ internal sealed class PlanRig : IRouter
     private readonly List<InternalCall> _sent = [];
     private readonly CrossShardCalls _crossShard;
 
-    public PlanRig(Limits? limits = null, long maxCallBytes = Limits.Mebi, int maxWindowSteps = 2_048)
+    public PlanRig(Limits? limits = null, int maxCalls = 512, int maxWindowSteps = 2_048)
     {
         limits ??= Limits.Default;
         ShardMap map = ShardMap.Initial(["n2", "n3"], 2, 1);
@@ -40,7 +40,7 @@ internal sealed class PlanRig : IRouter
         RouterOptions options = new("n1", BootId: 1)
         {
             WallClock = TimeProvider.System,
-            MaxCallBytes = maxCallBytes,
+            MaxCalls = maxCalls,
             MaxWindowSteps = maxWindowSteps,
         };
         Router router = new(options, map, host.Worker, links);
@@ -66,6 +66,8 @@ internal sealed class PlanRig : IRouter
         Assert.True(plan.IsCompleted, "The plan is still running.");
         return plan.GetResult();
     }
+
+    public void Tick() => _crossShard.OnTick(Host.Now);
 
     public PlanCalls NewCalls() => new(Host, Host.Now + TimeoutMicros);
 

@@ -103,23 +103,8 @@ public sealed class LocalCallTests
         Assert.Null(node.Put().Response); // There is room again.
     }
 
-    // Whoever waits for a leader waits with its value; the number alone would let 64 GiB wait.
     [Fact]
-    public void More_bytes_than_the_limit_are_refused_at_once()
-    {
-        RouterNode node = new(ShardMap.Initial(["n1"], 1, 1), options => options with { MaxCallBytes = 2_000 });
-        TestCall waiting = node.Put(new string('x', 1_000), deadlineMicros: 100_000);
-        KvResponse refused = node.Put(new string('x', 1_000)).Ended;
-        Assert.Equal((ErrorCode.Overloaded, $"requests of {waiting.Request.Length} bytes are under way, the limit is 2000"), (refused.Error, refused.Detail));
-        Assert.Equal((2_000L, (long)waiting.Request.Length), refused.Exceeded);
-        Assert.Null(node.Put().Response); // A small one has room.
-        node.After(100_000);
-        Assert.NotNull(waiting.Response);
-        Assert.Null(node.Put(new string('x', 1_000)).Response); // There is room again.
-    }
-
-    [Fact]
-    public void A_write_beyond_what_may_be_uncommitted_is_refused_before_it_is_appended()
+    public void A_write_beyond_what_may_be_uncommitted_waits_and_is_appended_once()
     {
         RouterNode node = RouterNode.Alone(host: options => options with { MaxUncommittedBytes = 100 });
         KvRequest large = new(KvOperation.Put, node.KeyIn(1), new byte[200]);
@@ -127,8 +112,27 @@ public sealed class LocalCallTests
         TestCall second = node.Post(large);
         node.Settle();
         Assert.Null(first.Ended.Error);
-        Assert.Same(ErrorCode.Overloaded, second.Ended.Error);
+        Assert.Null(second.Response);
         Assert.Equal(12UL, node.Group.LastIndex.Value);
+        node.Tick();
+        Assert.Null(second.Ended.Error);
+        Assert.Equal(13UL, node.Group.LastIndex.Value);
+    }
+
+    [Theory]
+    [InlineData("the leader has too much waiting to be committed")]
+    [InlineData("too much waits for the shard's leader")]
+    public void A_write_that_a_busy_leader_keeps_refusing_fails_as_not_applied_when_its_deadline_is_near(string refusal)
+    {
+        RouterNode node = RouterNode.FollowerOfN2();
+        TestCall put = node.Put(deadlineMicros: (3 * RouterNode.TickMicros) + 10_000);
+        for (int attempt = 0; attempt < 4; attempt++)
+        {
+            if (attempt > 0) node.Tick();
+            node.Answered(RouterNode.N2, Assert.Single(node.TakeForwards()).Number, KvResponse.Fail(ErrorCode.Overloaded, refusal, "n2"));
+        }
+
+        Assert.Same(ErrorCode.Overloaded, put.Ended.Error);
     }
 
     [Fact]

@@ -1,17 +1,9 @@
-using System.IO.Pipelines;
 using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Health.V1;
 using Grpc.Net.Client;
 using Grpc.Reflection.V1;
-using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.Http.Features;
-using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
-using RaftKv.Kv;
-using RaftKv.Node.Etcd;
-using RaftKv.Node.Options;
-using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Tests.Etcd;
 
@@ -68,67 +60,6 @@ public sealed class GrpcStreamTests
         await Wait.UntilAsync("the call has ended", async () => await EtcdApiTests.CountOfCallsAsync(node, 499) == 1);
     }
 
-    [Fact]
-    public async Task Requests_that_do_not_end_share_one_bound_and_small_ones_still_pass()
-    {
-        ArrivingMessages arriving = new(50 * Limits.Kibi);
-        HttpContext[] calls = [await BeginAsync(40), await BeginAsync(40), await BeginAsync(1), await BeginAsync(40)];
-        IDisposable[] counts = [.. calls.Select(call => arriving.Count(call, CancellationToken.None))];
-        await calls[0].Request.BodyReader.ReadAsync();
-        RpcException refusal = await Assert.ThrowsAsync<RpcException>(async () => await calls[1].Request.BodyReader.ReadAsync());
-        Assert.Equal(StatusCode.ResourceExhausted, refusal.StatusCode);
-        using CancellationTokenSource stopping = new();
-        HttpContext stream = await BeginAsync(40);
-        using (arriving.Count(stream, stopping.Token))
-            refusal = await Assert.ThrowsAsync<RpcException>(async () => await stream.Request.BodyReader.ReadAsync());
-        Assert.Equal(StatusCode.Unavailable, refusal.StatusCode); // Clients resume a watch only after this code.
-        await calls[2].Request.BodyReader.ReadAsync();
-
-        counts[0].Dispose();
-        counts[1].Dispose();
-        await calls[3].Request.BodyReader.ReadAsync();
-    }
-
-    [Fact]
-    public async Task A_large_request_that_stalls_is_aborted()
-    {
-        RequestPool full = new(512 * Limits.Kibi);
-        full.Open(MemoryUse.Answers, 1).Overdraw(Limits.Mebi);
-        ClientBudget uploads = new(full, sweepsItself: false);
-        HttpContext call = await BeginAsync(40, uploads);
-        using (new ArrivingMessages(50 * Limits.Kibi).Count(call, CancellationToken.None))
-        {
-            await call.Request.BodyReader.ReadAsync();
-            for (int i = 0; i <= ClientBudget.ShortageSeconds; i++) uploads.Sweep();
-        }
-
-        Assert.Equal(1, uploads.Ended);
-    }
-
-    /// <summary>gRPC logs every other exception as an error.</summary>
-    [Fact]
-    public async Task A_request_that_its_client_resets_is_cancelled()
-    {
-        Pipe pipe = new();
-        await pipe.Writer.CompleteAsync(new IOException("The client reset the request stream."));
-        DefaultHttpContext call = new();
-        call.Features.Set<IRequestBodyPipeFeature>(new Body(pipe.Reader));
-        using IDisposable counted = new ArrivingMessages(Limits.Mebi).Count(call, CancellationToken.None);
-        RpcException end = await Assert.ThrowsAsync<RpcException>(async () => await call.Request.BodyReader.ReadAsync());
-        Assert.Equal(StatusCode.Cancelled, end.StatusCode);
-    }
-
-    private static async Task<HttpContext> BeginAsync(int kibibytes, ClientBudget? uploads = null)
-    {
-        Pipe pipe = new();
-        await pipe.Writer.WriteAsync(new byte[kibibytes * Limits.Kibi]);
-        DefaultHttpContext http = new();
-        BudgetShare share = new(uploads ?? new ClientBudget(new(Limits.Mebi), sweepsItself: false));
-        http.Features.Set(new ClientBudgets(ResourcePlan.Unlimited, new(Limits.Gibi)).NewShares() with { Uploads = share });
-        http.Features.Set<IRequestBodyPipeFeature>(new Body(pipe.Reader));
-        return http;
-    }
-
     private static async Task ExpectStoppedAsync<T>(IAsyncStreamReader<T> stream)
         where T : class
     {
@@ -138,6 +69,4 @@ public sealed class GrpcStreamTests
         });
         Assert.Equal((StatusCode.Unavailable, "etcdserver: server stopped"), (end.StatusCode, end.Status.Detail));
     }
-
-    private sealed record Body(PipeReader Reader) : IRequestBodyPipeFeature;
 }

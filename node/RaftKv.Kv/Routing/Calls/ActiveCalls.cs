@@ -2,7 +2,7 @@ using RaftKv.Contracts;
 
 namespace RaftKv.Kv;
 
-/// <summary>Holds the admitted calls in order of arrival, and limits their number and total size.</summary>
+/// <summary>Holds the admitted calls in order of arrival, and limits their number. Their callers reserve their memory.</summary>
 /// <remarks>
 /// Only STEP may use this class, so another thread that completes a call cannot remove it. Completed calls stay here until STEP calls
 /// <see cref="Sweep"/>.
@@ -11,26 +11,29 @@ internal sealed class ActiveCalls(RouterOptions options, Action<KvCall> onRemove
 {
     private const int MinSweepCount = 128;
 
+    /// <summary>A completed call has no reservation any more, so large requests must not stay until the next timer tick.</summary>
+    private const int SweepBytes = 4 * Limits.Mebi;
+
     private readonly List<KvCall> _calls = [];
-    private long _bytes;
+    private long _addedBytes;
     private int _sweepAtCount = MinSweepCount;
 
     public bool IsEmpty => _calls.Count == 0;
 
     public List<KvCall>.Enumerator GetEnumerator() => _calls.GetEnumerator();
 
-    /// <summary>Returns an <c>overloaded</c> error if the call would exceed a limit, and null otherwise.</summary>
-    public KvResponse? RefusalOf(KvCall call)
+    /// <summary>Returns an <c>overloaded</c> error if no further call may be admitted, and null otherwise.</summary>
+    public KvResponse? Refusal()
     {
-        if (_calls.Count >= options.MaxCalls) return Overloaded($"{_calls.Count} requests", options.MaxCalls, _calls.Count);
-        if (_bytes + call.Request.Length <= options.MaxCallBytes) return null;
-        return Overloaded($"requests of {_bytes} bytes", options.MaxCallBytes, _bytes);
+        if (_calls.Count < options.MaxCalls) return null;
+        string detail = $"{_calls.Count} requests are under way, the limit is {options.MaxCalls}";
+        return KvResponse.Fail(ErrorCode.Overloaded, detail, options.NodeName).Over(options.MaxCalls, _calls.Count);
     }
 
     public void Add(long now, KvCall call)
     {
         call.AdmittedAt = now;
-        _bytes += call.Request.Length;
+        _addedBytes += call.Request.Length;
         _calls.Add(call);
     }
 
@@ -40,7 +43,7 @@ internal sealed class ActiveCalls(RouterOptions options, Action<KvCall> onRemove
     /// </summary>
     public void SweepIfGrown()
     {
-        if (_calls.Count >= _sweepAtCount) Sweep();
+        if (_calls.Count >= _sweepAtCount || _addedBytes >= SweepBytes) Sweep();
     }
 
     /// <summary>Removes the completed calls.</summary>
@@ -50,12 +53,9 @@ internal sealed class ActiveCalls(RouterOptions options, Action<KvCall> onRemove
         {
             if (!call.IsCompleted) return false;
             onRemoved(call);
-            _bytes -= call.Request.Length;
             return true;
         });
+        _addedBytes = 0;
         _sweepAtCount = Math.Max(MinSweepCount, 2 * _calls.Count);
     }
-
-    private KvResponse Overloaded(string what, long limit, long actual) =>
-        KvResponse.Fail(ErrorCode.Overloaded, $"{what} are under way, the limit is {limit}", options.NodeName).Over(limit, actual);
 }

@@ -21,6 +21,9 @@ internal enum RetryReason : byte
     /// <summary>The local leader is transferring its leadership, and takes no writes.</summary>
     LeadershipTransfer,
 
+    /// <summary>The leader's inbox is full, or too much of its log is uncommitted.</summary>
+    LeaderBusy,
+
     /// <summary>The local replica has dropped the read, for example after a leader change.</summary>
     ReadDropped,
 

@@ -118,7 +118,7 @@ internal sealed class ForwardedRequests(
     public byte[]? RefusalOf(ReadOnlyMemory<byte> body)
     {
         if (ForwardFrame.TryReadSender(body) is not var (originBoot, number)) return null;
-        return new AnswerFrame(originBoot, number, Fail(ErrorCode.Overloaded, "too much waits for the shard's leader")).ToFrame().ToArray();
+        return new AnswerFrame(originBoot, number, Fail(ErrorCode.Overloaded, RequestRunner.InboxFull)).ToFrame().ToArray();
     }
 
     private bool TryReserve(long now, MemoryReservation memory, in KvRequest request, long bytes)

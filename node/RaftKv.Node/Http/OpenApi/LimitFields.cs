@@ -27,7 +27,7 @@ internal static class LimitFields
         new("maxCallsAtOnce", "The maximum number of requests in flight on a node. A batch or list counts as several requests."),
         new("maxCallBytes",
             "How much of a node's [request pool](../operating/memory.md#the-request-pool) large requests can hold. Further requests wait."),
-        new("maxArrivingBodyBytes", "The maximum total size of the partially received request bodies on a node."),
+        new("maxArrivingBodyBytes", "The maximum total size of the received input that waits to be read on a node."),
         new("maxUntakenAnswerBytes",
             "How much of a node's request pool large responses can hold until [clients](errors-and-limits.md#slow-clients) read them. "
             + "Requests and watch events share this memory."),

@@ -1,0 +1,42 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Bounds the plans that outlive their calls. A client that cancels a call releases the request's memory, but the plan may keep running.
+/// Its copies of the request are then charged to the pool, so that new requests wait for them. Only STEP may use this class.
+/// </summary>
+internal sealed class RunningPlans(RouterOptions options)
+{
+    /// <summary>A plan holds the encoded request, its parsed form, and the parts for the shards.</summary>
+    private const int Copies = 3;
+
+    private readonly Dictionary<KvCall, MemoryReservation> _large = [];
+    private int _count;
+
+    /// <summary>Returns an <c>overloaded</c> error if no further plan may start, and null otherwise.</summary>
+    public KvResponse? Refusal()
+    {
+        if (_count < options.MaxCalls) return null;
+        string detail = $"{_count} cross-shard requests are in flight, the limit is {options.MaxCalls}";
+        return KvResponse.Fail(ErrorCode.Overloaded, detail, options.NodeName).Over(options.MaxCalls, _count);
+    }
+
+    public void Add(KvCall call)
+    {
+        _count++;
+        if (call.Request.Length > Limits.Kibi) _large.Add(call, options.Pool.Open(MemoryUse.Requests, call.UserId));
+    }
+
+    public void Remove(KvCall call)
+    {
+        _count--;
+        if (_large.Remove(call, out MemoryReservation? memory)) memory.Dispose();
+    }
+
+    public void OnTick()
+    {
+        foreach (var (call, memory) in _large)
+            if (call.IsCompleted && memory.Bytes == 0) memory.Overdraw((long)Copies * call.Request.Length);
+    }
+}

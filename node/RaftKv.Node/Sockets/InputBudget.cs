@@ -1,0 +1,48 @@
+namespace RaftKv.Node.Sockets;
+
+/// <summary>Bounds the input that the node has received from all clients, and for which no call has reserved memory. Thread-safe.</summary>
+/// <remarks>
+/// HTTP/2's connection window cannot be this bound. Streams that wait for memory would use it up, and so block the streams that they wait
+/// for. Instead, such a stream takes a place here for all that it may still receive, and its connection keeps being read. The places get
+/// three quarters of the limit. When all other input exceeds the last quarter, the sockets that have delivered it are paused.
+/// </remarks>
+internal sealed class InputBudget(long limit, int streamWindowBytes)
+{
+    private readonly Lock _lock = new();
+    private readonly Dictionary<ulong, long> _placesByOwner = [];
+    private long _placesBytes;
+    private long _excessBytes;
+
+    public int StreamWindowBytes => streamWindowBytes;
+
+    public long PlacesLimit => limit / 4 * 3;
+
+    public long PlacesBytes => Volatile.Read(ref _placesBytes);
+
+    public bool IsShort => Volatile.Read(ref _excessBytes) > limit - PlacesLimit;
+
+    /// <summary>An owner gets at most three quarters of what the others leave free.</summary>
+    public bool TryTakePlace(ulong owner, long bytes)
+    {
+        lock (_lock)
+        {
+            long held = _placesByOwner.GetValueOrDefault(owner);
+            if (bytes > 0 && (held / 3) + bytes > PlacesLimit - _placesBytes) return false;
+            AddPlace(owner, bytes);
+            return true;
+        }
+    }
+
+    public void LeavePlace(ulong owner, long bytes)
+    {
+        lock (_lock) AddPlace(owner, -bytes);
+    }
+
+    public void AddExcess(long bytes) => Interlocked.Add(ref _excessBytes, bytes);
+
+    private void AddPlace(ulong owner, long bytes)
+    {
+        _placesBytes += bytes;
+        if ((_placesByOwner[owner] = _placesByOwner.GetValueOrDefault(owner) + bytes) == 0) _placesByOwner.Remove(owner);
+    }
+}

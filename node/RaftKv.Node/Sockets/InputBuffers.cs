@@ -1,0 +1,45 @@
+using System.Buffers;
+
+namespace RaftKv.Node.Sockets;
+
+/// <summary>Counts the buffers that hold a connection's input in its <see cref="InputShare"/>.</summary>
+/// <remarks>
+/// Kestrel does not report how much an HTTP/2 stream has buffered, but it takes those buffers from the connection's pool. It takes the
+/// buffers of responses there too. The execution context tells them apart: the connection's loop receives, and a request responds.
+/// </remarks>
+internal sealed class InputBuffers(MemoryPool<byte> pool, InputShare share, bool servesOutputToo) : MemoryPool<byte>
+{
+    private static readonly AsyncLocal<object?> s_receiving = new();
+
+    public override int MaxBufferSize => pool.MaxBufferSize;
+
+    /// <summary>Call this before Kestrel begins to serve an HTTP/2 connection.</summary>
+    public static void EnterConnection() => s_receiving.Value = s_receiving;
+
+    /// <summary>Call this at the start of each request, which inherits its connection's context.</summary>
+    public static void EnterRequest() => s_receiving.Value = null;
+
+    public override IMemoryOwner<byte> Rent(int minBufferSize = -1)
+    {
+        IMemoryOwner<byte> buffer = pool.Rent(minBufferSize);
+        if (servesOutputToo && s_receiving.Value is null) return buffer;
+        share.Add(buffer.Memory.Length);
+        return new Counted(buffer, share);
+    }
+
+    protected override void Dispose(bool disposing)
+    {
+        // All connections share the underlying pool.
+    }
+
+    private sealed class Counted(IMemoryOwner<byte> buffer, InputShare share) : IMemoryOwner<byte>
+    {
+        public Memory<byte> Memory => buffer.Memory;
+
+        public void Dispose()
+        {
+            share.Add(-buffer.Memory.Length);
+            buffer.Dispose();
+        }
+    }
+}

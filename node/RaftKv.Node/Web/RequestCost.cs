@@ -1,0 +1,48 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Node.Web;
+
+/// <summary>Estimates the memory that a request takes in all of its forms together.</summary>
+/// <param name="Copies">How many copies of the request's bytes may be alive at once. A UTF-16 string counts as two.</param>
+/// <param name="HasLists">Whether an ordinary request of this kind may have many elements.</param>
+internal readonly record struct RequestCost(int Copies, bool HasLists = false)
+{
+    /// <summary>A request that costs at most this much reserves nothing and never waits. The number of calls bounds those.</summary>
+    public const int FreeBytes = 4 * Limits.Kibi;
+
+    /// <summary>The size of the objects that one field or JSON value is parsed into, however few bytes it has.</summary>
+    public const int ElementBytes = 128;
+
+    private const int UsualElementsBytes = 512 * Limits.Kibi;
+
+    /// <summary>A value is encoded, encoded again with its user or condition, and framed for the leader.</summary>
+    public static RequestCost Value => new(3);
+
+    /// <summary>A message is gathered, parsed, encoded, and framed for the leader.</summary>
+    public static RequestCost Message => new(4);
+
+    /// <summary>A cross-shard plan also parses a transaction, and encodes its parts.</summary>
+    public static RequestCost Txn => new(6, HasLists: true);
+
+    /// <summary>The transaction that enters an election contains the value twice.</summary>
+    public static RequestCost Campaign => new(8);
+
+    /// <summary>A document becomes strings and then bytes. The encoded forms later replace the document and the strings.</summary>
+    public static RequestCost Document => new(5, HasLists: true);
+
+    /// <summary>Protobuf's JSON parser builds each string twice, from a second copy of the document.</summary>
+    public static RequestCost Gateway => new(7, HasLists: true);
+
+    /// <summary>The estimate before the elements can be counted.</summary>
+    public RequestSize Expected(long bytes) => new((Copies * bytes) + (HasLists ? Math.Min(12 * bytes, UsualElementsBytes) : 0), 8);
+
+    public RequestSize Of(long bytes, long elements = 0) => new(Copies * bytes, elements);
+}
+
+/// <summary>The result of a <see cref="RequestCost"/>.</summary>
+internal readonly record struct RequestSize(long CopiedBytes, long Elements)
+{
+    public long Bytes => CopiedBytes + (Elements * RequestCost.ElementBytes);
+
+    public bool IsFree => Bytes <= RequestCost.FreeBytes;
+}

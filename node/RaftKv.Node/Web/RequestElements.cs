@@ -1,0 +1,71 @@
+using System.Text.Json;
+using Google.Protobuf;
+using Google.Protobuf.Reflection;
+
+namespace RaftKv.Node.Web;
+
+/// <summary>Counts the elements of a request without building them. A malformed request counts as far as its parser would get.</summary>
+internal static class RequestElements
+{
+    /// <summary>Protobuf's parser rejects deeper messages.</summary>
+    private const int MaxDepth = 100;
+
+    public static long InJson(ReadOnlySpan<byte> json)
+    {
+        if (json is [0xEF, 0xBB, 0xBF, ..]) json = json[3..];
+        Utf8JsonReader reader = new(json, new JsonReaderOptions { MaxDepth = int.MaxValue, AllowMultipleValues = true });
+        long count = 0;
+        try
+        {
+            while (!json.IsEmpty && reader.Read())
+                if (reader.TokenType is not (JsonTokenType.PropertyName or JsonTokenType.EndObject or JsonTokenType.EndArray)) count++;
+        }
+        catch (JsonException)
+        {
+            // The endpoint's parser words the error.
+        }
+
+        return count;
+    }
+
+    /// <param name="type">Without a type, no field is taken for a nested message.</param>
+    public static long InMessage(ReadOnlySpan<byte> message, MessageDescriptor? type, int depth = 0)
+    {
+        long count = 0;
+        for (; !message.IsEmpty && depth <= MaxDepth; count++)
+        {
+            uint tag = TakeNumber(ref message);
+            WireFormat.WireType wire = WireFormat.GetTagWireType(tag);
+            if (wire == WireFormat.WireType.Varint) _ = TakeNumber(ref message);
+            uint announced = wire switch
+            {
+                WireFormat.WireType.LengthDelimited => TakeNumber(ref message),
+                WireFormat.WireType.Fixed64 => 8,
+                WireFormat.WireType.Fixed32 => 4,
+                _ => 0,
+            };
+            int length = (int)Math.Min(announced, (uint)message.Length);
+            FieldDescriptor? field = length > 0 ? type?.FindFieldByNumber(WireFormat.GetTagFieldNumber(tag)) : null;
+            if (field is { FieldType: FieldType.Message }) count += InMessage(message[..length], field.MessageType, depth + 1);
+            else if (field is { FieldType: FieldType.Enum }) count += length / 8; // Each byte of a packed list takes up to 16.
+            message = message[length..];
+        }
+
+        return count;
+    }
+
+    /// <summary>Reads a varint. Like the parser, it ignores all but the lowest 32 bits.</summary>
+    private static uint TakeNumber(ref ReadOnlySpan<byte> bytes)
+    {
+        uint number = 0;
+        for (int shift = 0; !bytes.IsEmpty; shift += 7)
+        {
+            byte next = bytes[0];
+            bytes = bytes[1..];
+            if (shift < 32) number |= (uint)(next & 0x7F) << shift;
+            if (next < 0x80) break;
+        }
+
+        return number;
+    }
+}

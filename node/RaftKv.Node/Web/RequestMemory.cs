@@ -1,0 +1,104 @@
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Sockets;
+
+namespace RaftKv.Node.Web;
+
+/// <summary>Holds the memory of one request, or of a stream's current message, until the call ends or releases it.</summary>
+/// <remarks>Small requests reserve nothing. Neither does an <see cref="OpenCall"/>, so a probe or a login never waits.</remarks>
+internal sealed class RequestMemory
+{
+    /// <summary>The first and the last buffer of a stream may be nearly empty.</summary>
+    private const int SlackBytes = 8 * Limits.Kibi;
+
+    private readonly HttpContext _http;
+    private readonly MemoryReservation _reservation;
+    private readonly bool _isOpenCall;
+
+    private RequestMemory(HttpContext http)
+    {
+        ulong user = http.Features.Get<Identity>()?.Grants?.User.Id ?? 0;
+        _reservation = http.Features.GetRequiredFeature<ConnectionShares>().Open(MemoryUse.Requests, user);
+        (_http, _isOpenCall) = (http, OpenCall.IsMarked(http));
+        http.Features.Set(this);
+        http.Pin(_reservation);
+    }
+
+    public long Bytes => _reservation.Bytes;
+
+    private long LargestBytes => _reservation.Pool.LargestOf(MemoryUse.Requests);
+
+    /// <summary>The estimates are generous, so the largest reservation is enough for a request that exceeds it by a little.</summary>
+    private long MaxElements => 2 * LargestBytes / RequestCost.ElementBytes;
+
+    public static RequestMemory Of(HttpContext http) => http.Features.Get<RequestMemory>() ?? new RequestMemory(http);
+
+    /// <summary>Call this when the request has ended, or when a call that may last for long has dropped all that is large.</summary>
+    public static void Release(HttpContext http) => http.Features.Get<RequestMemory>()?.Release();
+
+    public void Release()
+    {
+        if (Bytes > 0) _reservation.Release();
+    }
+
+    /// <summary>Grows or shrinks the reservation to this size, if that needs no wait.</summary>
+    public bool TryReserve(RequestSize size)
+    {
+        long more = ChargeOf(size) - Bytes;
+        if (more < 0) _reservation.Release(-more);
+        return size.Elements <= MaxElements && (more <= 0 || _reservation.TryGrow(more));
+    }
+
+    /// <summary>
+    /// Waits until the reservation has this size. A request cannot drop its input to wait, so that input takes a place in the
+    /// <see cref="InputBudget"/> meanwhile. Throws <see cref="ApiException"/>.
+    /// </summary>
+    /// <param name="keptBytes">The size of the buffers into which the caller has already read.</param>
+    /// <param name="unreadBytes">How much of the body is still unread, or null if that is not known.</param>
+    public async ValueTask ReserveAsync(RequestSize size, long keptBytes, long? unreadBytes, long deadline, CancellationToken gone)
+    {
+        if (TryReserve(size)) return;
+        if (size.Elements > MaxElements)
+        {
+            string detail = $"the request has {size.Elements} elements, and this node has the memory to parse {MaxElements}";
+            throw new ApiException(ErrorCode.BatchTooLarge, detail, MaxElements, size.Elements);
+        }
+
+        // An HTTP/1.1 connection carries no other request, so it may be paused instead.
+        InputShare input = _http.Features.GetRequiredFeature<InputShare>();
+        InputBudget budget = input.Budget;
+        bool mayReceive = HttpProtocol.IsHttp2(_http.Request.Protocol) && unreadBytes != 0;
+        long covered = mayReceive ? Math.Min(unreadBytes ?? long.MaxValue, budget.StreamWindowBytes) + SlackBytes : 0;
+        if (!budget.TryTakePlace(_reservation.Owner, keptBytes + covered)) throw QueueIsFull(budget);
+        input.Add(-covered);
+        try
+        {
+            await _reservation.AcquireAsync(ChargeOf(size), deadline, gone);
+        }
+        finally
+        {
+            input.Add(covered);
+            budget.LeavePlace(_reservation.Owner, keptBytes + covered);
+        }
+    }
+
+    /// <summary>Until the result is disposed of, a client that sends too slowly may lose its request.</summary>
+    public ClientWait AwaitClient()
+    {
+        ClientWait wait = _http.BeginUpload();
+        wait.Bytes = Bytes;
+        return wait;
+    }
+
+    private static ApiException QueueIsFull(InputBudget budget)
+    {
+        (long limit, long used) = (budget.PlacesLimit, budget.PlacesBytes);
+        string detail = $"too many requests wait for memory: they hold {used} bytes of input, and the limit for all clients is {limit}";
+        return new ApiException(ErrorCode.Overloaded, detail, limit, used);
+    }
+
+    private long ChargeOf(RequestSize size) => size.IsFree || _isOpenCall ? 0 : Math.Min(size.Bytes, LargestBytes);
+}

@@ -1,0 +1,29 @@
+using RaftKv.Node.Sockets;
+
+namespace RaftKv.Node.Tests.Sockets;
+
+public sealed class InputBudgetTests
+{
+    private readonly InputBudget _budget = new(limit: 4_000, streamWindowBytes: 100);
+
+    [Fact]
+    public void Only_connections_with_much_unread_input_pause_and_only_while_the_budget_is_used_up()
+    {
+        using InputShare modest = new(_budget, static () => { }), busy = new(_budget, static () => { });
+        using (InputShare greedy = new(_budget, static () => { }))
+        {
+            Assert.True(greedy.MayRead(InputShare.FreeBytes + 1_000));
+            Assert.False(busy.MayRead(InputShare.FreeBytes + 1));
+            Assert.True(modest.MayRead(InputShare.FreeBytes));
+        }
+
+        Assert.True(busy.MayRead(InputShare.FreeBytes + 1));
+    }
+
+    [Fact]
+    public void One_owner_cannot_take_all_places()
+    {
+        Assert.Equal(22, Enumerable.Range(0, 30).Count(_ => _budget.TryTakePlace(owner: 1, bytes: 100)));
+        Assert.True(_budget.TryTakePlace(owner: 2, bytes: 100));
+    }
+}
