@@ -70,6 +70,8 @@ internal sealed class ContainedCluster(TestCluster cluster, long bytes) : IAsync
 
     public Task WaitLevelAsync() => cluster.WaitLevelAsync();
 
+    public Task SettledAsync() => cluster.SettledAsync();
+
     public async ValueTask DisposeAsync()
     {
         foreach (Container container in Containers) await container.DisposeAsync();
