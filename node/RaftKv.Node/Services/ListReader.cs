@@ -52,6 +52,7 @@ internal sealed class ListReader(RequestDispatcher dispatcher, Func<KvListPlan> 
             {
                 (_plan, Current) = (newPlan(), default);
                 await _memory.RestartAsync(shortage.Bytes);
+                _hurriesAt = BootClock.DeadlineIn(caller.RemainingMillis / 2);
             }
         }
     }

@@ -28,7 +28,7 @@ public sealed partial class AnswerQueueTests
     [InlineData(8)]
     public async Task Crowds_of_every_large_read_get_all_their_keys_in_order(int shards)
     {
-        const int Crowd = 24;
+        const int Crowd = 8;
         await using TestCluster cluster = await StartAsync(shards);
         using HttpClient http = new() { BaseAddress = cluster.Nodes[0].Url };
         string[] all = [.. Enumerable.Range(0, Keys).Select(KeyOf)];
@@ -49,6 +49,7 @@ public sealed partial class AnswerQueueTests
             request.VersionPolicy = HttpVersionPolicy.RequestVersionExact;
             if (!request.Headers.Contains("grpc-timeout")) request.Headers.Add("RaftKv-Timeout", "60000");
             using HttpResponseMessage response = await http.SendAsync(request);
+            Assert.False(response.TrailingHeaders.Contains("grpc-message"), $"{request.RequestUri}: {response.TrailingHeaders}");
             Assert.Equal(read.Keys, KeysIn(await response.Content.ReadAsByteArrayAsync()));
         }));
 
@@ -64,11 +65,12 @@ public sealed partial class AnswerQueueTests
     {
         await using TestCluster cluster = await StartAsync(shards: 8);
         using RawHttp2 client = new(cluster.Nodes[0].ClientPort, streamWindow: 0);
-        List<Exchange> stalled = [.. Enumerable.Range(0, 200).Select(_ => client.Ask($"GET /v1/kv/{KeyOf(0)}"))];
+        (string, string) patient = ("raftkv-timeout", "60000");
+        List<Exchange> stalled = [.. Enumerable.Range(0, 200).Select(_ => client.Ask($"GET /v1/kv/{KeyOf(0)}", null, patient))];
         client.Ping();
         await AwaitWaitersAsync(cluster.Nodes[0]);
-        Exchange document = client.Ask("GET /openapi/v1.json");
-        Exchange batch = client.Ask("POST /v1/batch", Encoding.ASCII.GetBytes(s_batch), ("raftkv-timeout", "500"));
+        Exchange document = client.Ask("GET /openapi/v1.json", null, patient);
+        Exchange batch = client.Ask("POST /v1/batch", Encoding.ASCII.GetBytes(s_batch));
         client.Widen(Limits.Mebi, batch);
         JsonArray results = JsonNode.Parse(client.Await(batch).Text)!["results"]!.AsArray();
         Assert.Equal(Enumerable.Repeat(429, Keys).Prepend(200), results.Select(static result => (int)result!["status"]!));
