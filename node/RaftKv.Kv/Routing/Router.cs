@@ -273,7 +273,7 @@ public sealed class Router : IRouter
         if (response.NeededBytes > 0 && !call.IsWrite) _capacity.AwaitMemory(now, call, response.NeededBytes);
         else if (response.Conflict?.Kind == ConflictKind.PeerFull) CapacityWaits.AwaitPeer(now, call, response);
         else if (hasTime && response.Conflict is { } conflict) OnConflict(now, call, response, conflict);
-        else if (call.IsWrite && RequestRunner.IsBusy(response)) OnLeaderBusy(now, call, response);
+        else if (RequestRunner.IsBusy(response)) OnLeaderBusy(now, call, response);
         else if (Sequence.MustRereadAtRevision(call, response)) RereadAtRevision(now, call);
         else if (hasTime && response.IsMisrouted) OnMisrouted(now, call, response);
         else call.TryComplete(Map.AtDeadline(response));
@@ -348,7 +348,7 @@ public sealed class Router : IRouter
     }
 
     /// <summary>
-    /// Retries a write that a full queue of the leader has refused, until a tenth of its time is left. A forwarded write pauses for longer,
+    /// Retries a call that a full queue of the leader has refused, until a tenth of its time is left. A forwarded call pauses for longer,
     /// because each retry sends it again.
     /// </summary>
     private void OnLeaderBusy(long now, KvCall call, KvResponse refusal)

@@ -25,7 +25,8 @@ public sealed class WatchMemory
 
     internal RequestPool Pool { get; }
 
-    internal long LargestBytes => Pool.LargestOf(MemoryUse.Watches);
+    /// <summary>A wait for more would never end, because the keys stay as long as their watchers.</summary>
+    internal long LargestBytes => Pool.LargestOf(MemoryUse.Watches) - KeyBytes;
 
     /// <summary>The memory of the watchers' queues that have grown beyond their first size.</summary>
     internal long QueueBytes { get; set; }

@@ -140,7 +140,8 @@ public sealed class WatchStream(WatchHub hub, Action onReady, ulong owner = 0, b
 
     private void Serve(Watcher watcher, ref long budget)
     {
-        if (watcher.IsEnded) return;
+        // A watcher that was parked and resumed within one turn is queued twice, and must not be parked twice.
+        if (watcher.IsEnded || watcher.IsParked) return;
         if (watcher.Take(ref budget) is { } events) _notes.Add(events);
         if (watcher.IsParked) return;
         if (watcher.ProgressAt is { } owed) TryTell(watcher, owed);

@@ -45,6 +45,18 @@ public sealed class PlanCallsTests
     }
 
     [Fact]
+    public void A_margin_does_not_make_a_plan_wait_for_requests_to_end()
+    {
+        Assert.True(_pool.Open(MemoryUse.Requests, owner: 2).TryGrow(_pool.LargestOf(MemoryUse.Requests)));
+        Start();
+        MemoryReservation hog = Fill();
+        foreach (SentCall read in Reads()) read.Succeed(new byte[2 * Limits.Mebi]);
+        Assert.True(_pool.HasWaiters);
+        hog.Dispose();
+        Assert.False(_pool.HasWaiters);
+    }
+
+    [Fact]
     public void A_plan_does_not_wait_while_its_client_holds_other_bytes()
     {
         (TestCall client, Pending<KvResponse> plan) = Start();

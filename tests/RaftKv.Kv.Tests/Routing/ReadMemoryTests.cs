@@ -152,6 +152,26 @@ public sealed class ReadMemoryTests
     }
 
     [Fact]
+    public void A_read_that_a_full_inbox_has_refused_is_sent_again()
+    {
+        RouterNode node = FollowerOfN2();
+        TestCall get = Get(node);
+        node.Answered(N2, 1, KvResponse.Fail(ErrorCode.Overloaded, RequestRunner.InboxFull, "n2"));
+        node.Tick();
+        node.Answered(N2, 2, new KvResponse { Revision = 5 });
+        Assert.Equal(5UL, get.Ended.Revision);
+    }
+
+    [Fact]
+    public void A_full_pool_does_not_refuse_to_keep_the_revision_of_a_waiting_answer()
+    {
+        RouterNode node = Alone(router: options => options with { Pool = new(Limits.Mebi) { SmallBytes = 0 } });
+        Fill(node, MemoryUse.Peers);
+        node.Forwarded(1, KvRequest.OfNumber(KvOperation.KeepRevision, 1));
+        Assert.NotEqual(ErrorCode.Overloaded, Assert.Single(node.TakeAnswers()).Response.Error);
+    }
+
+    [Fact]
     public void Only_large_calls_wait_for_a_crowded_link()
     {
         RouterNode node = FollowerOfN2();

@@ -143,6 +143,14 @@ public sealed class WatchMemoryTests : IDisposable
     }
 
     [Fact]
+    public void A_read_does_not_wait_for_the_memory_of_long_keys()
+    {
+        _hub.Memory.OnAdded(new EtcdRange(new byte[4_096], null));
+        _shard.Put("a", valueBytes: 200_000);
+        Assert.Equal(ErrorCode.BatchTooLarge, Assert.Single(TakeOnce(Watch(1))).End!.Error);
+    }
+
+    [Fact]
     public void A_watcher_whose_history_was_dropped_ignores_the_read_that_was_begun_ahead_of_it()
     {
         for (int write = 0; write < 3; write++) Write(3);

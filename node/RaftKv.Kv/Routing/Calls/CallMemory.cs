@@ -57,8 +57,16 @@ internal sealed class CallMemory(KvCall call, MemoryReservation reservation)
     /// Returns how much to wait for if an answer needs the first size and may grow to the second. The margin takes at most half of the rest
     /// of the pool, because a wait for the whole pool ends only on an idle node.
     /// </summary>
-    public long WithMargin(long neededBytes, long likelyBytes) =>
-        Math.Max(neededBytes, Math.Min(likelyBytes, (neededBytes + reservation.Pool.LargestOf(reservation.Use)) / 2));
+    /// <remarks>
+    /// The call first tries the half that requests leave free. Calls that all waited for more could be waiting for each other's requests.
+    /// </remarks>
+    public long WithMargin(long neededBytes, long likelyBytes)
+    {
+        long largest = reservation.Pool.LargestOf(reservation.Use);
+        long half = largest - reservation.Pool.LargestOf(MemoryUse.Requests);
+        long maxBytes = neededBytes <= half && HeldBytes < half ? half : (neededBytes + largest) / 2;
+        return Math.Max(neededBytes, Math.Min(likelyBytes, maxBytes));
+    }
 
     /// <summary>Releases everything, and takes this many bytes or queues for them. Only STEP may call this.</summary>
     /// <param name="onWaitEnded">Runs on any thread when a queued call gets its bytes or is completed.</param>
