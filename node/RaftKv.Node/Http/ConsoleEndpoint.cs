@@ -48,7 +48,9 @@ internal static class ConsoleEndpoint
         }
 
         if (isPacked) headers.ContentEncoding = "gzip";
-        return ApiResponse.WriteBytesAsync(http, isPacked ? file.Packed : file.Plain, file.Type);
+
+        // All requests share these bytes, so they need no reservation, and the console loads while memory is short.
+        return ApiResponse.WriteAsync(http, new Answer(StatusCodes.Status200OK, file.Type, isPacked ? file.Packed : file.Plain));
     }
 
     private static ConsoleFile Load(string name)

@@ -19,7 +19,7 @@ internal sealed class Documents
 
     /// <summary>Whether the request only shows a document, so that it may run twice.</summary>
     public static bool IsShown(HttpContext http, Call call) => http.Request.Method == "GET"
-        && call is (>= Call.Shards and <= Call.Console) or (>= Call.AdminNodes and <= Call.Cancel)
+        && call is (>= Call.Shards and <= Call.OpenApi) or (>= Call.AdminNodes and <= Call.Cancel)
             or (>= Call.Metrics and <= Call.DebugLog) or Call.Users;
 
     /// <summary>Counts a finished body. A request that cannot run again overdraws what it has not reserved beforehand.</summary>
