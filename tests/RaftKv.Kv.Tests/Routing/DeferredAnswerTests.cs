@@ -152,6 +152,17 @@ public sealed class DeferredAnswerTests
         Assert.Equal(1UL, rig.Node.Call(new KvRequest(KvOperation.Get, Entries.Bytes("marker"))).Ended.Version);
     }
 
+    [Fact]
+    public void The_work_of_a_branch_that_does_not_run_refuses_nothing()
+    {
+        Rig rig = new(shards: 4);
+        rig.Fill(files: 5, LargeBytes);
+        var costly = Enumerable.Range(10, 500).Select(i => new RequestOp { RequestRange = new(s_files.RequestRange) { Limit = i } });
+        TxnRequest txn = new() { Compare = { IsAbsent("file0") }, Success = { costly }, Failure = { Etcd.Put("marker"), s_files } };
+        TestCall call = rig.Run(new KvRequest(KvOperation.EtcdTxn, default, txn.ToByteArray()));
+        Assert.Equal(5, ResponseOf(call).Responses[1].ResponseRange.Kvs.Count);
+    }
+
     [Theory]
     [InlineData(10, false, 10)]
     [InlineData(29, false, 29)]

@@ -76,6 +76,23 @@ public sealed class EntryLimitTests : IDisposable
     }
 
     [Fact]
+    public void The_answer_of_an_applied_write_is_read_above_a_lowered_limit()
+    {
+        for (int i = 0; i < 10; i++) _shard.Put(LongKey(i));
+        RequestOp delete = new() { RequestDeleteRange = new() { Key = Etcd.Text("k"), RangeEnd = Etcd.Text("l"), PrevKv = true } };
+        ulong seen = _shard.Machine.Meta.Revision;
+        Assert.Null(_shard.Run(delete).Error);
+        _shard.Apply(new EntryLimit(EntryLimit.MinBytes, Number: 1).ToCommand());
+        TxnPart part = new(default, _shard.Machine.Meta.Epoch.Version, RequestOf(delete).Encode()) { Path = [true], KeptRevision = seen };
+        StepApplied read = Assert.IsType<StepApplied>(_shard.Machine.Evaluate(part.As(KvOperation.Evaluate)));
+        Assert.Equal(10, TxnResponse.Parser.ParseFrom(read.Value.Span).Responses[0].ResponseDeleteRange.PrevKvs.Count);
+
+        _shard.Now += 60_000;
+        _shard.Put("later");
+        Assert.Same(ErrorCode.BatchTooLarge, Assert.IsType<EtcdApplied>(_shard.Machine.Evaluate(part.As(KvOperation.Evaluate))).Error);
+    }
+
+    [Fact]
     public void The_limit_survives_a_split_and_a_merge()
     {
         using ShardPair pair = new();

@@ -24,20 +24,18 @@ internal sealed class RangeSizes(PlanCalls calls)
     /// <summary>Throws <see cref="PlanFailedException"/> if a shard does not answer. Nothing has been applied then.</summary>
     public async Pending<RangeSizes> MeasureAsync(TxnRequest txn, TxnReader reader)
     {
-        List<RequestOp> ranges = [.. RangesOf(txn.Success), .. RangesOf(txn.Failure)];
+        List<RequestOp> ofFailure = [.. RangesOf(txn.Failure)], ranges = [.. RangesOf(txn.Success), .. ofFailure];
         bool areFew = ranges.Sum(static range => MostRowsOf(range.RequestRange)) <= MaxUnmeasuredRows;
 #if MUTANTS
         areFew |= Mutants.On(Mutant.RangeSizeCheckedAfterCommit);
 #endif
         if (areFew) return this;
 
-        // Both branches often read the same range.
-        TxnRequest distinct = new() { Success = { ranges.Distinct() } };
-        Vote[] votes = await reader.MeasureAsync(distinct);
-        var byRange = distinct.Success.Index().ToDictionary(static one => one.Item, one => Sum(one.Item.RequestRange, one.Index, votes));
-        HashSet<RequestOp> measured = new(ranges, ReferenceEqualityComparer.Instance);
-        foreach (var (position, step) in EtcdTxn.Steps(txn).Index())
-            if (measured.Contains(step)) _verdicts[position] = byRange[step];
+        await AddVerdictsAsync(txn, ranges, reader);
+
+        // The ranges of one measurement share a budget of work. The first branch may have spent it, although only one branch will run.
+        bool isSpent = _verdicts.Values.Any(static one => one.Refusal?.Exceeded?.Kind is LimitKind.StoreBytes or LimitKind.RangeKeys);
+        if (isSpent && ofFailure.Count > 0 && ofFailure.Count < ranges.Count) await AddVerdictsAsync(txn, ofFailure, reader);
         MayBeTooLarge = _verdicts.Values.Any(static verdict => verdict.Refusal is not null)
             || _verdicts.Values.Sum(static verdict => verdict.AnswerBytes) > calls.Host.Limits.MaxBatchBytes;
         return this;
@@ -71,6 +69,17 @@ internal sealed class RangeSizes(PlanCalls calls)
                 else if (step.RequestRange.Revision > 0 || !deleted.TakeLast(MaxDeletes).Any(gone => gone.Contains(keys))) yield return step;
             }
         }
+    }
+
+    private async Pending AddVerdictsAsync(TxnRequest txn, List<RequestOp> ranges, TxnReader reader)
+    {
+        // Both branches often read the same range.
+        TxnRequest distinct = new() { Success = { ranges.Distinct() } };
+        Vote[] votes = await reader.MeasureAsync(distinct);
+        var byRange = distinct.Success.Index().ToDictionary(static one => one.Item, one => Sum(one.Item.RequestRange, one.Index, votes));
+        HashSet<RequestOp> measured = new(ranges, ReferenceEqualityComparer.Instance);
+        foreach (var (position, step) in EtcdTxn.Steps(txn).Index())
+            if (measured.Contains(step)) _verdicts[position] = byRange[step];
     }
 
     /// <summary>Adds up the shards' shares of a range. A node of a release up to 1.3 reports none.</summary>

@@ -16,8 +16,12 @@ internal sealed class ShardBatch
 {
     public ShardMeta Meta;
 
+    /// <summary>The answer of a write is read within this time, because its revision is kept no longer.</summary>
+    private const ulong FormerLimitMillis = 60_000;
+
     private readonly ByteWriter _value = new();
     private LogIndex _writtenApplied;
+    private (long Bytes, ulong UntilMillis) _formerLimit;
 
     public ShardBatch(GroupId group, IOrderedStore store, Limits limits)
     {
@@ -58,6 +62,9 @@ internal sealed class ShardBatch
     public MergePace Pace { get; }
 
     public EntryWork Work { get; }
+
+    /// <summary>The highest entry limit that a recent write may have passed. A restart forgets it, so no entry may depend on it.</summary>
+    public long RecentLimitBytes => Math.Max(Work.Limit.Bytes, Meta.ShardTimeMillis < _formerLimit.UntilMillis ? _formerLimit.Bytes : 0);
 
     public PlannerCopies Copies { get; } = new();
 
@@ -132,6 +139,7 @@ internal sealed class ShardBatch
         isNewer |= Mutants.On(Mutant.OlderEntryLimitReturns);
 #endif
         if (!isNewer) return;
+        _formerLimit = (RecentLimitBytes, Meta.ShardTimeMillis + FormerLimitMillis);
         Work.Limit = limit;
 #if MUTANTS
         if (Mutants.On(Mutant.EntryLimitNotStored)) return;

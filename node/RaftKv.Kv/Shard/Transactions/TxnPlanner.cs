@@ -53,7 +53,10 @@ internal abstract class TxnPlanner(ShardBatch shard, VersionStore versions, Shar
         if (Mutants.On(Mutant.DecidedPartMeetsLowerLimit) && IsDecided && shard.Work.ExceededBy(Writes.Bytes) is { } over)
             Refusal ??= new(ErrorCode.BatchTooLarge, over);
 #endif
-        if (exceeded is null || IsDecided || (IsApplied && exceeded.Actual <= AppliedFactor * exceeded.Limit)) return;
+        if (exceeded is null || IsDecided) return;
+
+        // The limit may have been lowered since the transaction passed it.
+        if (IsApplied && exceeded.Actual <= AppliedFactor * exceeded.Limit * shard.RecentLimitBytes / shard.Work.Limit.Bytes) return;
         Refusal ??= new(ErrorCode.BatchTooLarge, exceeded);
     }
 
