@@ -67,8 +67,7 @@ public sealed class DirectRangeTests(DirectNode node) : IClassFixture<DirectNode
         RangeRequest late = new() { Key = ByteString.CopyFromUtf8("late-"), RangeEnd = ByteString.CopyFromUtf8("late."), Revision = revision };
         for (long asked = 0; asked < ResourcePlan.Unlimited.Memory.PoolBytes / 4; asked += Large.Length)
             client.Ask("POST /etcdserverpb.KV/Range", Framed(late), AsGrpc);
-        client.Ping();
-        await AnswerQueueTests.AwaitWaitersAsync(node.Node);
+        await AnswerQueueTests.SendUntilReadsWaitAsync(client, node.Node);
     }
 
     /// <summary>Some are reset before their first piece is read, and some while it waits for a window.</summary>

@@ -16,7 +16,7 @@ namespace RaftKv.Node.Tests.Memory;
 public sealed partial class AnswerQueueTests
 {
     private const string Range = "/etcdserverpb.KV/Range", RangeStream = Range + "Stream";
-    private const string Waiters = "raftkv_memory_pool_waiters{raftkv_use=\"answers\"}";
+    private const string Waits = "raftkv_memory_pool_waits_total{raftkv_use=\"answers\"}";
     private const int Keys = 100;
 
     private static readonly string s_batch = $$"""
@@ -55,7 +55,7 @@ public sealed partial class AnswerQueueTests
 
         NodeUnderTest node = cluster.Nodes[0];
         Assert.Equal(Crowd + 1, (await RawHttp.OnceAsync(node.ClientPort, "PUT", "/v1/kv/count", [1])).Number("version"));
-        Assert.NotEqual(0, (await MetricsText.OfAsync(node))["raftkv_memory_pool_waits_total{raftkv_use=\"answers\"}"]);
+        Assert.NotEqual(0, (await MetricsText.OfAsync(node))[Waits]);
         await Wait.UntilAsync("all is given back", async () =>
             (await MetricsText.OfAsync(node))["raftkv_server_answers_untaken_bytes"] == 0);
     }
@@ -67,8 +67,7 @@ public sealed partial class AnswerQueueTests
         using RawHttp2 client = new(cluster.Nodes[0].ClientPort, streamWindow: 0);
         (string, string) patient = ("raftkv-timeout", "60000");
         List<Exchange> stalled = [.. Enumerable.Range(0, 200).Select(_ => client.Ask($"GET /v1/kv/{KeyOf(0)}", null, patient))];
-        client.Ping();
-        await AwaitWaitersAsync(cluster.Nodes[0]);
+        await SendUntilReadsWaitAsync(client, cluster.Nodes[0]);
         Exchange document = client.Ask("GET /openapi/v1.json", null, patient);
         Exchange batch = client.Ask("POST /v1/batch", Encoding.ASCII.GetBytes(s_batch));
         client.Widen(Limits.Mebi, batch);
@@ -93,8 +92,13 @@ public sealed partial class AnswerQueueTests
         Assert.Equal(Enumerable.Range(0, 128).Reverse().Select(KeyOf), KeysIn(answer.Body));
     }
 
-    internal static Task AwaitWaitersAsync(NodeUnderTest node) =>
-        Wait.UntilAsync("reads wait for memory", async () => (await MetricsText.OfAsync(node))[Waiters] > 0);
+    /// <summary>It watches a counter, because the queue empties again as soon as the node aborts the stalled answers.</summary>
+    internal static async Task SendUntilReadsWaitAsync(RawHttp2 client, NodeUnderTest node)
+    {
+        double before = (await MetricsText.OfAsync(node))[Waits];
+        client.Ping();
+        await Wait.UntilAsync("reads wait for memory", async () => (await MetricsText.OfAsync(node))[Waits] > before);
+    }
 
     /// <summary>Two of the values are too large for the chunks of a list.</summary>
     private static async Task<TestCluster> StartAsync(int shards)

@@ -146,8 +146,7 @@ public abstract class SlowClientTests(DirectNode node)
     private Task ExceedShareAsync(RawHttp2 stalled)
     {
         for (long asked = 0; asked < ResourcePlan.Unlimited.Memory.PoolBytes / 4; asked += Large.Length) stalled.Ask(GetLarge);
-        stalled.Ping();
-        return AnswerQueueTests.AwaitWaitersAsync(node.Node);
+        return AnswerQueueTests.SendUntilReadsWaitAsync(stalled, node.Node);
     }
 }
 
