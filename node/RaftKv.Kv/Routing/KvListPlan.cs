@@ -169,7 +169,12 @@ public sealed class KvListPlan
         }
 
         // The shard has split. Its child has the history too, and goes on at the revision of the earlier chunks, if there were any.
-        foreach (HashRange missing in Missing(source.Range, chunk.Covered)) Add(new KvListSource(missing, source.Next!.Value, source.Revision));
+        foreach (HashRange missing in Missing(source.Range, chunk.Covered))
+        {
+            _sources.Add(source.SplitOff(missing));
+            FindHeads();
+        }
+
         Count += chunk.Count;
         _isPoorRound |= IsPoor(part, chunk);
         _horizon = null;
@@ -184,9 +189,7 @@ public sealed class KvListPlan
     public void DropChunks()
     {
         _sources.ForEach(static source => source.DropChunks());
-        _heads.Clear();
-        _unknownHeads = _sources.Count(static source => source.IsHeadUnknown);
-        _horizon = null;
+        FindHeads();
     }
 
     /// <summary>A value that a row left out could not be had: the list ends here.</summary>
@@ -226,6 +229,14 @@ public sealed class KvListPlan
     {
         _sources.Add(source);
         _unknownHeads++;
+        _horizon = null;
+    }
+
+    private void FindHeads()
+    {
+        _heads.Clear();
+        _sources.ForEach(Enqueue);
+        _unknownHeads = _sources.Count(static source => source.IsHeadUnknown);
         _horizon = null;
     }
 
@@ -299,6 +310,19 @@ public sealed class KvListSource
     }
 
     internal KvListItem Take() => _items.Dequeue();
+
+    /// <summary>The new source takes its waiting keys along, because only it could ask for them again after they were dropped.</summary>
+    internal KvListSource SplitOff(HashRange range)
+    {
+        KvListSource child = new(range, Next!.Value, Revision) { _chunkBytes = _chunkBytes };
+        for (int left = _items.Count; left > 0; left--)
+        {
+            KvListItem item = Take();
+            (range.Contains(KeyHash.Of(item.Row.Key.Span)) ? child : this)._items.Enqueue(item);
+        }
+
+        return child;
+    }
 
     internal void DropChunks()
     {
