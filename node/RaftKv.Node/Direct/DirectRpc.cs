@@ -10,7 +10,7 @@ namespace RaftKv.Node.Direct;
 
 /// <summary>
 /// A Range over several keys, or a Txn, that its connection's loop answers with the code of the endpoint. The pieces of a shard are copied
-/// once on their way to the socket; through Kestrel they would be copied four times. It runs in a <see cref="LoopContext"/>.
+/// once on their way to the socket; Kestrel would copy them four times. It runs in a <see cref="Sockets.LoopContext"/>.
 /// </summary>
 internal sealed class DirectRpc(
     DirectApi api, Http2Output output, MemoryReservation memory, Identity identity, IMessage request, long? clientDeadline)

@@ -136,7 +136,7 @@ internal sealed class ArrivingMessages(HttpContext http, MessageDescriptor? type
     {
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(cancel, http.RequestAborted);
         long? timeout = GrpcTimeout.MicrosOf(Encoding.ASCII.GetBytes(http.Request.Headers.GrpcTimeout.ToString()));
-        long deadline = Caller.OfEtcd(Identity.Node, BootClock.NowMicros + timeout, limits).Deadline;
+        long deadline = Caller.OfEtcd(Identity.Node, BootClock.NowMicros + timeout, limits, gone: cancel).Deadline;
         long? unread = IsStream ? null : 0;
         ArrivingBody arriving = new(_body, () => _body.ReadAsync(cancel), size => Allocate(size, isFinal: size == length))
         {

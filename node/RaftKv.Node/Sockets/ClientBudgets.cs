@@ -1,4 +1,3 @@
-using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.Node.Options;
 
