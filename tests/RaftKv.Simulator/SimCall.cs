@@ -50,6 +50,9 @@ internal sealed class SimCall : KvCall
 
     private ImmutableDictionary<GroupId, LogIndex> Acknowledged => _world.Acknowledged.GetValueOrDefault(_bootId, []);
 
+    /// <summary>A write of one shard keeps its position in that shard's log, even if a plan reads its values.</summary>
+    private bool SpansShards => IsCrossShard && !HasDeferredValues;
+
     /// <summary>
     /// Sends an encoded request to a node; <paramref name="onDone"/> hears once how the call ended and what the client may be told then.
     /// </summary>
@@ -131,9 +134,9 @@ internal sealed class SimCall : KvCall
         response = merged;
         _world.Trace(() => $"answer to {Operation} of {response.Group}: {response.Error?.Code ?? "ok"}{(response.IsReplay ? " replayed" : "")}{(response.IsByLease ? " by lease" : "")} revision {response.Revision} at {response.Index}/{response.Term} by {response.Node} {response.Detail}");
         if (_world.Cluster is { } cluster) CheckAcrossChanges(cluster, response);
-        if (HasReadRevision || IsCrossShard) response = response with { Index = default };
+        if (HasReadRevision || SpansShards) response = response with { Index = default };
         if (response.IsReplay || response.Items.Any(item => item.IsReplay)) _world.CountReplay();
-        else if (IsStaleRead && !IsCrossShard) CheckAge(response);
+        else if (IsStaleRead && !SpansShards) CheckAge(response);
         else if (response.Index != LogIndex.Zero) CheckFloor(response);
         CheckOwnWrites(response);
         CheckRoom(response);
@@ -177,7 +180,7 @@ internal sealed class SimCall : KvCall
     /// <summary>A leader whose disk was below the floor all the time cannot have taken a put.</summary>
     private void CheckRoom(KvResponse response)
     {
-        if (response.Error is not null || IsCrossShard || response.IsReplay || response.Items.Any(item => item.IsReplay) || !KvRequest.HasPut(Request)) return;
+        if (response.Error is not null || SpansShards || response.IsReplay || response.Items.Any(item => item.IsReplay) || !KvRequest.HasPut(Request)) return;
         SimNode leader = _world.Nodes.First(node => node.Name == response.Node);
         Invariant.Holds(
             leader.Storage.FullSince is not { } since || since > _begunAt,
@@ -204,7 +207,7 @@ internal sealed class SimCall : KvCall
     private void CheckAcrossChanges(ClusterOracle cluster, KvResponse response)
     {
         if (response.Group != _group) (_group, _floor) = (response.Group, _world.FloorOf(response.Group, _begunAt));
-        if (response.Error is null && !IsCrossShard && Operation is not (KvOperation.Batch or KvOperation.GetMany or KvOperation.List))
+        if (response.Error is null && !SpansShards && Operation is not (KvOperation.Batch or KvOperation.GetMany or KvOperation.List))
             cluster.Splits.OnServed(response.Group, response.Index, Hash);
         if (response.Error is null && Operation == KvOperation.Put && _world.Options.HasSequence) cluster.Watermarks.OnPut(Hash, response.Revision);
         bool isHealthy = _world.Options.IsCalm && _begunAt >= FirstElectionsMicros;

@@ -65,6 +65,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
     {
         _host.Now = now;
         call.Become(CallState.CrossShard);
+        call.HasDeferredValues = true;
         _ = ReadValuesAsync(call, applied);
     }
 

@@ -22,7 +22,7 @@ public sealed class DeferredAnswerTests
         RequestOp past = new() { RequestRange = new RangeRequest(s_files.RequestRange) { Revision = 2, Limit = 1 } };
         RequestOp nested = new() { RequestTxn = new() { Compare = { IsAbsent("file0") }, Failure = { delete, past } } };
         TestCall inline = RunWith(maxInlineBytes: Limits.Mebi), deferred = RunWith(maxInlineBytes: 0);
-        Assert.Equal((false, true), (inline.IsCrossShard, deferred.IsCrossShard));
+        Assert.Equal((false, true), (inline.IsCrossShard, deferred.HasDeferredValues));
         Assert.Equal(ResponseOf(inline), ResponseOf(deferred));
         Assert.Equal((inline.Ended.Revision, inline.Ended.Index), (deferred.Ended.Revision, deferred.Ended.Index));
 

@@ -89,6 +89,9 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
 
     public bool IsCrossShard => State == CallState.CrossShard;
 
+    /// <summary>Whether one shard has applied this write, and a plan has taken over the call only to read the answer's values.</summary>
+    public bool HasDeferredValues { get; internal set; }
+
     public bool IsCompleted => Volatile.Read(ref _isCompleted) != 0;
 
     /// <summary>
