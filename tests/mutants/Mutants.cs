@@ -86,6 +86,9 @@ public enum Mutant
     /// <summary>A forwarded request that ends without a sent answer never gives its memory back.</summary>
     AbandonedForwardKeepsMemory,
 
+    /// <summary>A read that has skipped its large values for lack of memory is answered without them.</summary>
+    AnswerWithSkippedValuesSent,
+
     /// <summary>A node with another disk under the same name takes part.</summary>
     WipedDiskVotesAgain,
 

@@ -108,9 +108,10 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease)
     {
         KvRequest read = KvRequest.Decode(request);
-        KvResponse? response = ServeOrWait((KvStateMachine)machine, group, term, read);
+        KvStateMachine state = (KvStateMachine)machine;
+        KvResponse? response = Context.GaugedReads > 0 ? ServeGauged(state, group, term, read) : ServeOrWait(state, group, term, read);
         if (response is { Error: null } && _piggybacks is not null) response = _piggybacks.AddTo(response, read, Barrier!.Value.At);
-        if (response is not null && !TryReserve(response.ValueBytes)) response = Drop(response, read.Operation);
+        if (response is not null && !TryReserve(response.ValueBytes)) response = Drop(response, read.Operation, response.ValueBytes);
         if (response is not null) Complete(isByLease ? response with { IsByLease = true } : response);
     }
 
@@ -118,7 +119,7 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
 
     public abstract void OnDropped();
 
-    /// <summary>Tells whether the caller has memory for a read's answer. APPLY builds one answer at a time before it asks.</summary>
+    /// <summary>Tells whether the caller has memory for a read's answer.</summary>
     protected virtual bool TryReserve(long valueBytes) => true;
 
     protected abstract void Complete(KvResponse response);
@@ -133,16 +134,42 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     {
     }
 
-    /// <summary>Replaces an answer that does not fit with its size.</summary>
-    private static KvResponse Drop(KvResponse answer, KvOperation operation)
+    /// <summary>Without the gauge, a crowd of large reads would keep APPLY busy for seconds with answers that it then drops.</summary>
+    private KvResponse? ServeGauged(KvStateMachine state, GroupId group, Term term, in KvRequest read)
     {
+        Context.GaugedReads--;
+        ValueGauge gauge = new(TryReserve, Contracts.Limits.Default.MaxBatchBytes);
+        state.SetGauge(gauge);
+        try
+        {
+            KvResponse? response = ServeOrWait(state, group, term, read);
+#if MUTANTS
+            if (Mutants.On(Mutant.AnswerWithSkippedValuesSent)) return response;
+#endif
+            if (response is null || !gauge.HasSkipped) return response;
+
+            // The margin is for the keys and headers that were skipped with the values.
+            return Drop(response, read.Operation, gauge.Bytes + (gauge.Bytes / 16) + response.ValueBytes);
+        }
+        finally
+        {
+            state.SetGauge(null);
+        }
+    }
+
+    /// <summary>Replaces an answer that does not fit with its size.</summary>
+    private KvResponse Drop(KvResponse answer, KvOperation operation, long neededBytes)
+    {
+        // A gauge costs a lookup for each value, so reads get one only while answers are being dropped.
+        const int GaugedReadsAfterDrop = 1_024;
+        Context.GaugedReads = GaugedReadsAfterDrop;
         if (operation == KvOperation.EtcdList)
         {
             EtcdPiece.Return(answer.Value);
             foreach (KvResponse piggybacked in answer.Items) EtcdPiece.Return(piggybacked.Value);
         }
 
-        return KvResponse.Needing(answer.ValueBytes, answer.Node, answer.Group);
+        return KvResponse.Needing(neededBytes, answer.Node, answer.Group);
     }
 
     private ShardAnswers AnswersOf(GroupId group, Term term) => new(Context, request, group, term);

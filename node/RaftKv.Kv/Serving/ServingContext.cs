@@ -30,6 +30,9 @@ internal sealed class ServingContext(
     /// <summary>A scratch buffer in which the APPLY thread collects the answers of <see cref="PiggybackedReads"/>.</summary>
     public ByteWriter PiggybackedPages { get; } = new();
 
+    /// <summary>The number of further reads that get a <see cref="ValueGauge"/>. Only APPLY uses it.</summary>
+    public int GaugedReads { get; set; }
+
     /// <summary>Queues an action for the STEP thread. Any thread may call this.</summary>
     public void Post(Action<long> action) => Worker.PostCompletion(action);
 }

@@ -28,6 +28,20 @@ public sealed class ReadMemoryTests
     }
 
     [Fact]
+    public void A_crowd_waits_without_fetching_its_values_and_then_gets_them()
+    {
+        RouterNode node = WithLargeValue();
+        MemoryReservation hog = Fill(node, MemoryUse.Answers);
+        Get(node);
+        long before = GC.GetAllocatedBytesForCurrentThread();
+        TestCall[] crowd = [.. Enumerable.Range(0, 10).Select(_ => Get(node))];
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 2 * Large);
+        hog.Dispose();
+        node.Settle();
+        Assert.All(crowd, static get => Assert.Equal(Large, get.Ended.Value.Length));
+    }
+
+    [Fact]
     public void A_small_read_passes_a_full_pool()
     {
         RouterNode node = Alone();

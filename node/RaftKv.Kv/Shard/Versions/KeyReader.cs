@@ -99,21 +99,24 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
                 return true;
             }
 
+            if (etcdRows is null) return TryAdd(version);
+            if (!asked.KeysOnly && versions.Gauge is { } gauge && gauge.Skips(scan.ValueBytesOf(version))) return gauge.Bytes <= asked.MaxBytes;
             ReadOnlySpan<byte> value = asked.KeysOnly ? default : scan.ValueOf(version);
-            if (etcdRows is null) return TryAdd(version, value);
             ulong ttl = asked.WantsTtl ? version.TtlLeft(shard.Meta.ShardTimeMillis) : 0;
             EtcdWire.WriteRow(etcdRows, RangeResponse.KvsFieldNumber, scan.Key, version, value, ttl);
             return true;
         }
 
-        bool TryAdd(in KeyVersion version, ReadOnlySpan<byte> value)
+        bool TryAdd(in KeyVersion version)
         {
-            bytes += scan.Key.Length + value.Length;
+            int valueBytes = asked.KeysOnly ? 0 : scan.ValueBytesOf(version);
+            bytes += scan.Key.Length + valueBytes;
             bool isTooLarge = bytes > asked.MaxBytes;
             if (isTooLarge && rows.Count > 0) return false;
-            bool isLeftOut = isTooLarge && !value.IsEmpty;
+            bool isLeftOut = isTooLarge && valueBytes > 0;
+            byte[] value = isLeftOut || valueBytes == 0 ? [] : scan.ValueOf(version).ToArray();
             KvRow row = new(scan.Key.ToArray(), version.Revision, version.Created, version.Version,
-                version.TtlLeft(shard.Meta.ShardTimeMillis), isLeftOut, isLeftOut ? default : value.ToArray());
+                version.TtlLeft(shard.Meta.ShardTimeMillis), isLeftOut, value);
             rows.Add(asked.WantsLeases ? row with { Lease = version.Lease } : row);
             return true;
         }

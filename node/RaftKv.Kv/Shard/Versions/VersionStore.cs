@@ -42,6 +42,9 @@ internal sealed class VersionStore : IDisposable
 
     public KeyScan Scan { get; private set; }
 
+    /// <summary>Set only during a read, and only while memory is short. An entry must never be applied with it.</summary>
+    public ValueGauge? Gauge { get; set; }
+
     /// <summary>
     /// Begins with empty caches, because the shard owns keys that they know nothing or something outdated of. The old ones stay as they
     /// are, since the child of an earlier split may still read them. No versions may be among the held rows.
@@ -166,15 +169,16 @@ internal sealed class VersionStore : IDisposable
     {
         if (revision == 0 && _known.TryGet(key, out found))
             return !found.HasValue ? null
-                : _newest.ValueAt(key, found.Revision) ?? _newest.KeepValue(key, found.Revision, ValueOf(key, found));
+                : _newest.ValueAt(key, found.Revision) ?? (Skips(key, found) ? [] : _newest.KeepValue(key, found.Revision, Fetch(key, found)));
         using IOrderedCursor cursor = _shard.OpenCursor(RowLayout.VersionTag);
         found = Seek(cursor, key, revision);
-        return found.HasValue ? RowLayout.ValueOf(found.IsInRun ? _runs.VersionAt(found.Revision) : cursor.Value).ToArray() : null;
+        if (!found.HasValue) return null;
+        return Skips(key, found) ? [] : RowLayout.ValueOf(found.IsInRun ? _runs.VersionAt(found.Revision) : cursor.Value).ToArray();
     }
 
     /// <summary>The value of a version that was just found; valid until the next write or read.</summary>
     public ReadOnlySpan<byte> ValueOf(ReadOnlySpan<byte> key, scoped in KeyVersion version) =>
-        _held.TryGet(key, out _, out ReadOnlySpan<byte> held) ? held : RowLayout.ValueOf(RowAt(key, version.Revision, version.IsInRun));
+        Skips(key, version) ? default : Fetch(key, version);
 
     /// <summary>The value that was put at exactly this revision, held or stored. Null when the sweep has deleted it.</summary>
     public byte[]? PastValue(ReadOnlySpan<byte> key, ulong revision)
@@ -202,6 +206,13 @@ internal sealed class VersionStore : IDisposable
         ulong superseded = row.Revision > 1 ? Seek(cursor, row.Key, row.Revision - 1).LiveRevision : 0;
         return new Change(superseded, Seek(cursor, row.Key, row.Revision).IsDelete);
     }
+
+    private ReadOnlySpan<byte> Fetch(ReadOnlySpan<byte> key, scoped in KeyVersion version) =>
+        _held.TryGet(key, out _, out ReadOnlySpan<byte> held) ? held : RowLayout.ValueOf(RowAt(key, version.Revision, version.IsInRun));
+
+    /// <summary>Large values are in runs. A run's row has the length of its last value, which is a good enough guess for the others.</summary>
+    private bool Skips(ReadOnlySpan<byte> key, in KeyVersion version) => Gauge is { } gauge && version.IsInRun
+        && _shard.Store.Get(RowLayout.VersionKey(_key, key, version.RunStart)) is { } run && gauge.Skips(RowLayout.ValueBytesOf(run));
 
     /// <summary>Returns where in the batch key and value end.</summary>
     private (int, int) PutAlone(ReadOnlySpan<byte> key, in KeyVersion version, ReadOnlySpan<byte> value, in Change change, uint item)
