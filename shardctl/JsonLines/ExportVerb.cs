@@ -55,9 +55,9 @@ internal static class ExportVerb
     {
         Argument<string> file = new Argument<string>("file")
         {
-            Description = "The output file, or '-' for standard output. "
+            Description = "The output file, or '-' for standard output, which is the default. "
                 + "The export is written to FILE.partial, which replaces FILE once it is complete.",
-            DefaultValueFactory = _ => StandardStream,
+            Arity = ArgumentArity.ZeroOrOne, // The list of commands would show a default value as if it were the command's.
         }.AsPath();
         Option<bool> endMark = new("--end-mark")
         {
@@ -70,7 +70,8 @@ internal static class ExportVerb
         };
         foreach (Option option in RestoreSources.ChoosingOptions) command.Options.Add(option);
         range.AddTo(command);
-        command.SetAction((result, _) => RunAsync(result.Screen, result, result.GetValue(file)!, range, result.GetValue(endMark)));
+        command.SetAction((result, _) =>
+            RunAsync(result.Screen, result, result.GetValue(file) ?? StandardStream, range, result.GetValue(endMark)));
         return command;
     }
 
