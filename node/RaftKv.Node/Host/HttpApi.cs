@@ -74,6 +74,7 @@ internal sealed partial class HttpApi(
         RequestTarget target = RequestTarget.Parse(http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget);
         Route? route = Route.Find(target.Path);
         Call call = route?.CallOf(http.Request.Method, target) ?? Call.None;
+        if (http.Features.Get<ConnectionSlot>() is { IsExcess: true } excess && !TryAdmitExcess(http, excess, call)) return;
         if (!Authentication.TryAdmitStream(http, connection, call)) return;
 
         // Lists and events quote values too. The answers on one key are left as the direct path has them.
@@ -132,6 +133,20 @@ internal sealed partial class HttpApi(
             RequestMemory.Release(http);
             telemetry.End(request, http, isClientGone); // In finally, because the client may go while a problem is written.
         }
+    }
+
+    /// <summary>
+    /// Admits probes, metrics and the calls of <c>shardctl status</c>. Other calls get no response, so that clients try another node.
+    /// </summary>
+    private static bool TryAdmitExcess(HttpContext http, ConnectionSlot slot, Call call)
+    {
+        bool isAdmitted = call.IsProbe() || call is Call.Version or Call.Login or Call.Status or Call.Nodes or Call.Shards
+            || (call is >= Call.AdminNodes and <= Call.Cancel && HttpMethods.IsGet(http.Request.Method));
+        CloseAfterAnswer(http);
+        if (isAdmitted) slot.WasServed = true;
+        else if (HttpProtocol.IsHttp2(http.Request.Protocol)) http.RefuseStream();
+        else http.Abort();
+        return isAdmitted;
     }
 
     private static void CloseAfterAnswer(HttpContext http)

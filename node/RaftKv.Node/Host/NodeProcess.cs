@@ -80,7 +80,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _control = new NodeControl(start, _peers, _host, machines, router, _clock, OnState);
         _pumps = new PumpThreads(_host);
         _space = new DiskSpaceWatch(_directory.Path, options.Limits, _host.Worker, loggers.CreateLogger<DiskSpaceWatch>());
-        ConnectionGate gate = new(_files.Connections);
+        ConnectionGate gate = new(_files.Connections, TimeProvider.System);
+        start.Alarms.Add(gate.Alarms);
         _metrics.Watch(_host, node.Log, node.LogDisk, _pumpTelemetry, _rocks, _space, gate);
 
         _services = new NodeServices(start, _peers, _host, _control, _space, _metrics, _exporters, _clock, _stopping.Token);

@@ -36,8 +36,8 @@ internal static class WebHost
             kestrel.RequestHeaderEncodingSelector = IgnoredAuthority.EncodingOf;
             foreach (ClientPort port in ports.Clients)
             {
-                kestrel.Listen(new SharedPortEndPoint(port.Address, isHttp2: false), http => Serve(http, port, HttpProtocols.Http1, gate));
-                kestrel.Listen(new SharedPortEndPoint(port.Address, isHttp2: true), http => Serve(http, port, HttpProtocols.Http2, gate));
+                kestrel.Listen(EndPointOf(port, isHttp2: false), http => Serve(http, port, HttpProtocols.Http1, gate));
+                kestrel.Listen(EndPointOf(port, isHttp2: true), http => Serve(http, port, HttpProtocols.Http2, gate));
             }
 
             kestrel.Listen(ports.Peer, listen => listen.UseConnectionHandler<PeerConnectionHandler>());
@@ -64,6 +64,9 @@ internal static class WebHost
             socket => DirectFilter.Of(socket, port.IsForMonitoring ? direct?.Closed() : direct);
     }
 
+    private static SharedPortEndPoint EndPointOf(ClientPort port, bool isHttp2) =>
+        new(port.Address, isHttp2) { IsForMonitoring = port.IsForMonitoring };
+
     private static void Serve(ListenOptions listen, ClientPort port, HttpProtocols protocol, ConnectionGate gate)
     {
         listen.Protocols = protocol;
@@ -81,7 +84,7 @@ internal static class WebHost
             finally
             {
                 await connection.DisposeAsync(); // The gate counts sockets, and this one may outlive Kestrel's work.
-                gate.Leave();
+                gate.Leave(connection);
             }
         });
     }

@@ -94,7 +94,8 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
         if (limit < least)
             throw new OptionException($"this process may open {limit} files and needs {least}: {OfProcess} for itself, {ofLog} for the raft log, {ofStores} for {stores} stores, {ofPeers} for peers, {clients} for clients; raise its limit (ulimit -n)");
 
-        long spare = Math.Max(0, limit - least - MoreOfLog(limit, segmentBytes));
+        // The connections for probes come out of the spare files, so that they do not raise the limit that a node needs to start.
+        long spare = Math.Max(0, limit - least - MoreOfLog(limit, segmentBytes) - MemoryPlan.ReservedConnections);
 
         // A table file holds 16 MiB. A high limit lets a large store keep more of them open, and still leaves room for about 1,000 stores.
         long mostTableFiles = Math.Clamp(limit / 1_024, RocksStoreOptions.Default.MaxOpenFiles, 1_024);

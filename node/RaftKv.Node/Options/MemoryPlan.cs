@@ -23,6 +23,11 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     /// <summary>What one lease takes of the heap.</summary>
     public const long LeaseBytes = 144;
 
+    /// <summary>The metrics ports have this many connections, and the client ports have as many for probes beyond their limit.</summary>
+    public const int ConnectionsPerReserve = 32;
+
+    public const int ReservedConnections = 2 * ConnectionsPerReserve;
+
     /// <summary>A larger limit grows no cache. Some tools write a huge number to say that there is none.</summary>
     private const long MaxPlannedBytes = 256 * Limits.Gibi;
 
@@ -142,7 +147,7 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     {
         MemoryUnit.Replica => replicas,
         MemoryUnit.Peer => peers,
-        MemoryUnit.Connection => Connections,
+        MemoryUnit.Connection => Connections + ReservedConnections,
         MemoryUnit.Stream => Streams,
         MemoryUnit.Watcher => Watchers,
         MemoryUnit.Call => Calls,

@@ -13,9 +13,13 @@ internal sealed record SecurityAlarm(string Kind, string Text)
     public const string IssuerAway = "issuer-away";
     public const string AuditLost = "audit-lost";
     public const string EmptyPassword = "empty-password";
+    public const string ConnectionLimit = "connection-limit";
 
     public static IReadOnlyList<string> Kinds { get; } =
-        [Unprotected, BrokenCertificate, ExpiringCertificate, FailedLogins, UnconfirmedRights, ExposedKey, IssuerAway, AuditLost, EmptyPassword];
+    [
+        Unprotected, BrokenCertificate, ExpiringCertificate, FailedLogins, UnconfirmedRights, ExposedKey, IssuerAway, AuditLost,
+        EmptyPassword, ConnectionLimit,
+    ];
 }
 
 /// <summary>Asks its sources for alarms every five seconds, and logs each one when it appears. Any thread.</summary>

@@ -1,28 +1,93 @@
+using Microsoft.AspNetCore.Connections;
+using RaftKv.Node.Options;
+using RaftKv.Node.Security;
+
 namespace RaftKv.Node.Sockets;
 
 /// <summary>
-/// Limits the connections of all clients together. A connection beyond the limit is closed as soon as it is accepted. So clients never take
-/// the file descriptors that the raft log, the stores and the peers need. Kestrel has such a limit too, but it counts each version of HTTP
-/// separately, and only after a connection has shown its version. Any thread.
+/// Limits the connections of all clients together, so that they never take the file descriptors that the raft log, the stores and the
+/// peers need. Kestrel's own limit counts each version of HTTP separately, and only after a connection has shown its version. Any thread.
 /// </summary>
-internal sealed class ConnectionGate(int limit)
+/// <remarks>
+/// Connections beyond the limit share a small reserve, because they may be probes. The metrics ports have a second reserve. In a full
+/// reserve, a new connection displaces the oldest one, so idle connections cannot keep a probe out.
+/// </remarks>
+internal sealed class ConnectionGate(int limit, TimeProvider time, int reserve = MemoryPlan.ConnectionsPerReserve)
 {
+    /// <summary>An alarm is logged when it appears, so this is also the least time between two log lines.</summary>
+    private static readonly TimeSpan s_alarmDuration = TimeSpan.FromMinutes(1);
+
+    private readonly Lock _lock = new();
+    private readonly List<ConnectionContext> _excess = [];
+    private readonly List<ConnectionContext> _monitoring = [];
+    private long? _exceededAt;
     private int _open;
     private long _refused;
 
+    /// <summary>The connections that count against the limit.</summary>
     public int Open => Volatile.Read(ref _open);
 
     public long Refused => Interlocked.Read(ref _refused);
 
-    /// <summary>False if there are too many connections. This one then counts as refused.</summary>
-    public bool TryEnter()
+    /// <summary>Gives the connection its <see cref="ConnectionSlot"/> as a feature.</summary>
+    /// <param name="displaced">The caller must abort this connection.</param>
+    public ConnectionSlot Enter(ConnectionContext connection, bool isForMonitoring, out ConnectionContext? displaced)
     {
-        if (Interlocked.Increment(ref _open) <= limit) return true;
-        Interlocked.Decrement(ref _open);
-        Interlocked.Increment(ref _refused);
-        return false;
+        displaced = null;
+        lock (_lock)
+        {
+            ConnectionSlot slot = new(isForMonitoring, isExcess: !isForMonitoring && _open >= limit);
+            connection.Features.Set(slot);
+            if (slot.IsExcess) _exceededAt = time.GetTimestamp();
+            if (ReserveOf(slot) is not { } reserved)
+            {
+                _open++;
+                return slot;
+            }
+
+            if (reserved.Count == reserve) reserved.Remove(displaced = reserved[0]);
+            reserved.Add(connection);
+            return slot;
+        }
     }
 
-    /// <summary>Call this when a connection that entered has ended.</summary>
-    public void Leave() => Interlocked.Decrement(ref _open);
+    /// <summary>Call this when a connection has ended, even if it was displaced.</summary>
+    public void Leave(ConnectionContext connection)
+    {
+        ConnectionSlot slot = connection.Features.Get<ConnectionSlot>()!;
+        if (slot is { IsExcess: true, WasServed: false }) Interlocked.Increment(ref _refused);
+        lock (_lock)
+        {
+            if (ReserveOf(slot) is { } reserved) reserved.Remove(connection);
+            else _open--;
+        }
+    }
+
+    /// <summary>A source of <see cref="SecurityAlarms"/>.</summary>
+    public IEnumerable<SecurityAlarm> Alarms()
+    {
+        lock (_lock)
+        {
+            if (_open >= limit) _exceededAt = time.GetTimestamp();
+            if (_exceededAt is not { } at || time.GetElapsedTime(at) >= s_alarmDuration) return [];
+        }
+
+        const string Advice = "look for a client that leaks connections, or raise --max-connections";
+        return [new(SecurityAlarm.ConnectionLimit, $"clients have reached the limit of {limit} connections; {Advice}")];
+    }
+
+    private List<ConnectionContext>? ReserveOf(ConnectionSlot slot) =>
+        slot.IsForMonitoring ? _monitoring : slot.IsExcess ? _excess : null;
+}
+
+/// <summary>How the <see cref="ConnectionGate"/> counts a connection.</summary>
+internal sealed class ConnectionSlot(bool isForMonitoring, bool isExcess)
+{
+    public bool IsForMonitoring => isForMonitoring;
+
+    /// <summary>The connection is beyond the clients' limit. It serves only probes, metrics and status, and then closes.</summary>
+    public bool IsExcess => isExcess;
+
+    /// <summary>An excess connection that was served does not count as refused.</summary>
+    public bool WasServed { get; set; }
 }

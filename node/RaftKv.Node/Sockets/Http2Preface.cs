@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.IO.Pipelines;
+using RaftKv.Net;
 
 namespace RaftKv.Node.Sockets;
 
@@ -13,22 +14,43 @@ internal static class Http2Preface
     /// <summary>
     /// Whether the connection begins with the preface. It decides at the first byte that differs, and leaves all bytes in the pipe.
     /// </summary>
-    public static async ValueTask<bool> BeginsAsync(PipeReader input, CancellationToken cancel)
+    public static ValueTask<bool> BeginsAsync(PipeReader input, CancellationToken cancel) => PeekAsync(input, Decide, cancel);
+
+    /// <summary>Whether a request begins within the connection's first KiB. All bytes stay in the pipe.</summary>
+    public static ValueTask<bool> IsFollowedByRequestAsync(PipeReader input, CancellationToken cancel) =>
+        PeekAsync(input, HasRequest, cancel);
+
+    private static async ValueTask<bool> PeekAsync(
+        PipeReader input, Func<ReadOnlySequence<byte>, bool, bool?> decide, CancellationToken cancel)
     {
         while (true)
         {
             ReadResult read = await input.ReadAsync(cancel);
-            bool? answer = Decide(read.Buffer, read.IsCompleted);
+            bool? answer = decide(read.Buffer, read.IsCompleted);
             // Once it is decided, nothing counts as examined: the next read must return these bytes at once.
             input.AdvanceTo(read.Buffer.Start, answer is null ? read.Buffer.End : read.Buffer.Start);
-            if (answer is { } isHttp2) return isHttp2;
+            if (answer is { } decided) return decided;
         }
     }
 
     /// <summary>Null if there are too few bytes to decide.</summary>
     public static bool? Begins(ReadOnlySpan<byte> bytes) => bytes.StartsWith(Bytes) ? true : Bytes.StartsWith(bytes) ? null : false;
 
-    private static bool? Decide(in ReadOnlySequence<byte> buffer, bool isEnd)
+    private static bool? HasRequest(ReadOnlySequence<byte> buffer, bool isEnd)
+    {
+        const int MaxBytes = 1024;
+        byte[] bytes = buffer.Slice(0, Math.Min(MaxBytes, buffer.Length)).ToArray();
+        for (int at = Length; at + Http2Frame.HeadBytes <= bytes.Length;)
+        {
+            Http2Frame frame = Http2Frame.Read(bytes.AsSpan(at));
+            if (frame.Type == FrameType.Headers) return true;
+            at += Http2Frame.HeadBytes + frame.Length;
+        }
+
+        return isEnd || bytes.Length == MaxBytes ? false : null;
+    }
+
+    private static bool? Decide(ReadOnlySequence<byte> buffer, bool isEnd)
     {
         Span<byte> begin = stackalloc byte[Length];
         int length = (int)Math.Min(begin.Length, buffer.Length);

@@ -11,6 +11,8 @@ internal sealed class SharedPortEndPoint(IPEndPoint address, bool isHttp2) : End
 
     public bool IsHttp2 => isHttp2;
 
+    public bool IsForMonitoring { get; init; }
+
     public override string ToString() => $"{address} ({(isHttp2 ? "HTTP/2" : "HTTP/1.1")})";
 }
 
@@ -31,7 +33,7 @@ internal sealed class SharedPortTransport(Func<EndPoint, IConnectionListener> bi
         SharedPortEndPoint face = (SharedPortEndPoint)endpoint;
         if (!_ports.TryGetValue(face.Address, out SharedPort? port))
         {
-            port = new SharedPort(bind(face.Address), gate);
+            port = new SharedPort(bind(face.Address), gate, face.IsForMonitoring);
             _ports.Add(face.Address, port);
         }
 
@@ -44,6 +46,8 @@ internal sealed class SharedPortTransport(Func<EndPoint, IConnectionListener> bi
         /// <summary>How many connections may have sent too few bytes to decide, and for how long. Further ones are closed.</summary>
         private const int MaxUndecided = 4096;
         private static readonly TimeSpan DecideTimeout = TimeSpan.FromSeconds(30);
+        private static readonly TimeSpan ExcessTimeout = TimeSpan.FromSeconds(5);
+        private static readonly TimeSpan FirstRequestTimeout = TimeSpan.FromSeconds(1);
 
         private readonly IConnectionListener _listener;
         private readonly ConnectionGate _gate;
@@ -53,11 +57,11 @@ internal sealed class SharedPortTransport(Func<EndPoint, IConnectionListener> bi
         private int _undecided;
         private int _open;
 
-        public SharedPort(IConnectionListener listener, ConnectionGate gate)
+        public SharedPort(IConnectionListener listener, ConnectionGate gate, bool isForMonitoring)
         {
             _listener = listener;
             _gate = gate;
-            _ = AcceptAsync();
+            _ = AcceptAsync(isForMonitoring);
         }
 
         public IConnectionListener Open(SharedPortEndPoint face)
@@ -66,15 +70,19 @@ internal sealed class SharedPortTransport(Func<EndPoint, IConnectionListener> bi
             return new Face(face, this, (face.IsHttp2 ? _http2 : _http1).Reader);
         }
 
-        private async Task AcceptAsync()
+        private async Task AcceptAsync(bool isForMonitoring)
         {
             Exception? failure = null;
             try
             {
                 while (await _listener.AcceptAsync() is { } connection)
                 {
-                    if (_gate.TryEnter()) _ = DecideAsync(connection);
-                    else await CloseAsync(connection); // Its loop may be busy, and no bound counts this socket meanwhile.
+                    _ = DecideAsync(connection, _gate.Enter(connection, isForMonitoring, out ConnectionContext? displaced).IsExcess);
+                    if (displaced is null) continue;
+
+                    // Its loop may be busy, and no bound counts this socket meanwhile.
+                    displaced.Abort();
+                    await Task.Delay(Timeout.Infinite, displaced.ConnectionClosed).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 }
             }
             catch (Exception exception)
@@ -95,15 +103,23 @@ internal sealed class SharedPortTransport(Func<EndPoint, IConnectionListener> bi
         /// <summary>
         /// Finds the version of HTTP and hands the connection on. <c>WebHost</c> lets it leave the gate when it has been served.
         /// </summary>
-        private async Task DecideAsync(ConnectionContext connection)
+        private async Task DecideAsync(ConnectionContext connection, bool isExcess)
         {
             bool isTaken = false;
             try
             {
-                if (Interlocked.Increment(ref _undecided) > MaxUndecided) return;
+                if (Interlocked.Increment(ref _undecided) > MaxUndecided && !isExcess) return;
                 using CancellationTokenSource deadline = CancellationTokenSource.CreateLinkedTokenSource(connection.ConnectionClosed, _stopping.Token);
-                deadline.CancelAfter(DecideTimeout);
+                deadline.CancelAfter(isExcess ? ExcessTimeout : DecideTimeout);
                 Channel<ConnectionContext> queue = await Http2Preface.BeginsAsync(connection.Transport.Input, deadline.Token) ? _http2 : _http1;
+                if (isExcess && queue == _http2)
+                {
+                    // A probe sends its request at once, while most gRPC clients wait for the server's settings. They must get none,
+                    // so that they back off and use another node.
+                    deadline.CancelAfter(FirstRequestTimeout);
+                    if (!await Http2Preface.IsFollowedByRequestAsync(connection.Transport.Input, deadline.Token)) return;
+                }
+
                 isTaken = queue.Writer.TryWrite(connection);
             }
             catch (Exception exception) when (exception is OperationCanceledException or IOException or ConnectionAbortedException or ConnectionResetException)
@@ -116,7 +132,7 @@ internal sealed class SharedPortTransport(Func<EndPoint, IConnectionListener> bi
                 if (!isTaken)
                 {
                     await CloseAsync(connection);
-                    _gate.Leave();
+                    _gate.Leave(connection);
                 }
             }
         }

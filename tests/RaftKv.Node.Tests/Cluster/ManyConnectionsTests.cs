@@ -40,7 +40,7 @@ public sealed class ManyConnectionsTests
             foreach (Socket socket in flood) socket.Dispose();
         }
 
-        await Wait.UntilAsync("there is room for clients again", async () => (await RawHttp.OnceAsync(flooded.ClientPort, "GET", "/livez")).Status == 200);
+        await Wait.UntilAsync("there is room for clients again", async () => (await RawHttp.OnceAsync(flooded.ClientPort, "GET", "/v1/limits")).Status == 200);
         Assert.Equal(Outcome.Applied, await Client.PutAsync(flooded.Url, "after", "1"));
         Assert.True((await MetricsText.OfAsync(flooded))["raftkv_server_connections_refused_total"] >= Flood - allowed);
         Assert.DoesNotContain("Too many open files", flooded.Output, StringComparison.Ordinal);

@@ -22,13 +22,13 @@ public sealed class DescriptorPlanTests
 
     [Fact]
     public void Nobody_is_given_more_connections_than_asked_for() =>
-        Assert.Equal(new DescriptorPlan(2_000, TableFilesPerStore: 89, Connections: 5), DescriptorPlan.Share(2_000, stores: 8, members: 1, Segment, maxConnections: 5));
+        Assert.Equal(new DescriptorPlan(2_000, TableFilesPerStore: 85, Connections: 5), DescriptorPlan.Share(2_000, stores: 8, members: 1, Segment, maxConnections: 5));
 
     [Theory]
     [InlineData(796, 8, 64)]
-    [InlineData(4_096, 12, 1_792)]
-    [InlineData(20_000, 66, 10_000)]
-    [InlineData(65_536, 386, 10_000)]
+    [InlineData(4_096, 11, 1_870)]
+    [InlineData(20_000, 65, 10_000)]
+    [InlineData(65_536, 385, 10_000)]
     public void Spare_files_are_kept_for_stores_that_come_later(long limit, int stores, int connections)
     {
         DescriptorPlan plan = DescriptorPlan.WithRoomToGrow(limit, stores: 8, members: 3, Segment, maxConnections: 10_000);
