@@ -18,7 +18,8 @@ internal sealed record OptionName(string Name, string ValueName, string? Default
     public string Variable => "RAFTKV_" + Name.ToUpperInvariant().Replace('-', '_');
 
     /// <summary>For --help.</summary>
-    public string Description => Purpose + (Range is null ? "" : $" Values: {Range}.") + (Default is null ? "" : $" Default: {Default}.");
+    public string Description =>
+        Purpose + (Range is null ? "" : $" Values: {Range}.") + (Default is null ? " Required." : $" Default: {Default}.");
 
     /// <summary>The limits of a number, both included.</summary>
     public (long Min, long Max) Bounds { get; private init; }

@@ -21,8 +21,8 @@ internal static class ApiTables
         from operation in operations
         from parameter in operation.Parameters.Append(ApiParameters.Deadline)
         where parameter.Place == place
-        group operation.Line by parameter with { IsRequired = false } into lines
-        select Row($"`{lines.Key.Name}`", lines.Count() == operations.Length ? "All" : Code(lines), DescriptionOf(lines.Key)));
+        group $"`{operation.Line}`{(parameter.IsRequired ? " (required)" : "")}" by parameter with { IsRequired = false } into lines
+        select Row($"`{lines.Key.Name}`", lines.Count() == operations.Length ? "All" : string.Join(", ", lines), DescriptionOf(lines.Key)));
 
     public static string[] Descriptions(IEnumerable<ApiParameter> parameters) =>
         Table(["Name", "Description"], parameters.Distinct().Select(one => Row($"`{one.Name}`", DescriptionOf(one))));
