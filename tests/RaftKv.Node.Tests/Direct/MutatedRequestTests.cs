@@ -38,6 +38,39 @@ public sealed partial class MutatedRequestTests
     });
 
     [Fact]
+    public void Header_blocks_mean_the_same_to_Kestrels_decoder()
+    {
+        byte[] staticTable = [.. Enumerable.Range(0x81, 61).Select(code => (byte)code)];
+        byte[] evictions = [0x3F, 0x46, .. s_blocks[0][..20], .. s_blocks[1][..17], 0x7E, 1, 0x61, 0xBE, 0xBF, 0x10, 1, 0x62, 0];
+        Mutations.ForAll([.. s_blocks, staticTable, evictions], (input, _) =>
+        {
+            (HeaderReader ours, KestrelHpack theirs, FieldList fields) = (new(), KestrelHpack.Create(), new());
+            if (!BothRead(input)) return false;
+
+            // Further blocks read the dynamic table to its end.
+            byte indexed = 0xBE;
+            while (BothRead([indexed])) indexed++;
+            return true;
+
+            bool BothRead(byte[] block)
+            {
+                bool isRead = Mutations.Parses<WireException>(() => ours.Read(block, fields));
+                string? refusal = theirs.Read(block);
+
+                // Unlike RFC 7541, Kestrel forbids empty names, and integers that are longer than necessary.
+                bool hasEmptyName = fields.All.Exists(one => one.Name.Length == 0);
+                if (refusal is not null && (hasEmptyName || IsPaddedInteger(refusal, block))) return false;
+                Assert.True(isRead == refusal is null, refusal ?? "only Kestrel reads the block");
+                if (isRead) Assert.Equal(theirs.Fields, fields.All);
+                return isRead;
+            }
+        });
+
+        static bool IsPaddedInteger(string refusal, byte[] block) =>
+            refusal.Contains("integer", StringComparison.Ordinal) && block.Zip(block.Skip(1)).Any(pair => pair is (>= 0x80, 0));
+    }
+
+    [Fact]
     public void An_HTTP1_head_is_read_only_if_its_request_can_end_in_one_place() => Mutations.ForAll(s_http1, (input, _) =>
     {
         FilteredClient client = new();
@@ -69,6 +102,7 @@ public sealed partial class MutatedRequestTests
     [Fact]
     public void Over_HTTP2_the_connection_ends_with_an_error_or_the_server_gets_every_header_and_body()
     {
+        _ = TxnRequest.Descriptor; // The process builds this once, which must not count against the first transaction.
         int looks = 0;
         Mutations.ForAll(Http2Samples(), (input, random) =>
         {
@@ -170,6 +204,14 @@ public sealed partial class MutatedRequestTests
             Http2Frame.Add(to, FrameType.GoAway, 0, 0, new byte[8]);
             return to.Waiting.ToArray();
         }
+    }
+
+    private sealed class FieldList : IHeaderSink
+    {
+        public List<(string Name, string Value)> All { get; } = [];
+
+        public void OnField(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value) =>
+            All.Add((Encoding.Latin1.GetString(name), Encoding.Latin1.GetString(value)));
     }
 
     /// <summary>Writes the fields again, without a table.</summary>

@@ -28,6 +28,10 @@ internal static class EtcdConfigFile
         {
             documents.Load(new MergingParser(new Parser(new StringReader(OptionSources.ReadText("--config-file", path)))));
         }
+        catch (KeyNotFoundException)
+        {
+            throw new OptionException($"--config-file {path}: a merge key (<<) refers to an anchor that no mapping has");
+        }
         catch (Exception wrong) when (wrong is YamlException or ArgumentException or InvalidOperationException)
         {
             string place = wrong is YamlException { Start: var start } ? $" in line {start.Line}, column {start.Column}" : "";
