@@ -61,7 +61,7 @@ internal sealed class CallCrowd(Uri node, LargeCall call) : IDisposable
         if (!answer.IsSuccessStatusCode)
             return $"HTTP {(int)answer.StatusCode}: {Encoding.UTF8.GetString(await answer.Content.ReadAsByteArrayAsync(cancel))}";
         if (answer.Headers.TryGetValues("grpc-status", out IEnumerable<string>? status)) return $"gRPC {status.Single()}: {answer.Headers}";
-        if (stalls) await Task.Delay(Timeout.Infinite, cancel);
+        if (stalls) await new TaskCompletionSource().Task.WaitAsync(cancel);
 
         // A stream has no end, so its client leaves when it has got what the row names.
         Stream body = await answer.Content.ReadAsStreamAsync(cancel);
@@ -84,7 +84,7 @@ internal sealed class CallCrowd(Uri node, LargeCall call) : IDisposable
             await stream.WriteAsync(pieces[^1].AsMemory(..^keptBack), cancellationToken);
             if (keptBack == 0) return;
             await stream.FlushAsync(cancellationToken);
-            await Task.Delay(Timeout.Infinite, cancellationToken);
+            await new TaskCompletionSource().Task.WaitAsync(cancellationToken);
         }
 
         protected override bool TryComputeLength(out long length)
