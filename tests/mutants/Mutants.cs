@@ -89,6 +89,9 @@ public enum Mutant
     /// <summary>A read that has skipped its large values for lack of memory is answered without them.</summary>
     AnswerWithSkippedValuesSent,
 
+    /// <summary>An entry counts a value with the length of its run's last stored version, which can differ between replicas.</summary>
+    LengthOfOtherVersionCounted,
+
     /// <summary>A node with another disk under the same name takes part.</summary>
     WipedDiskVotesAgain,
 

@@ -49,6 +49,18 @@ public sealed class DeferredAnswerTests
     }
 
     [Fact]
+    public void A_value_that_is_not_fetched_counts_with_its_own_length()
+    {
+        Rig rig = new(maxInlineBytes: 0);
+        long large = (long)rig.Fill(files: 8, Limits.Mebi);
+        Assert.Equal(ErrorCode.BatchTooLarge, rig.Run(TxnOf(Etcd.Put("marker"), s_files)).Ended.Error);
+        rig.Fill(files: 8, UsualBytes);
+        RequestOp past = new() { RequestRange = new RangeRequest(s_files.RequestRange) { Revision = large } };
+        Assert.Equal(ErrorCode.BatchTooLarge, rig.Run(TxnOf(Etcd.Put("marker"), past)).Ended.Error);
+        Assert.Null(rig.Run(TxnOf(Etcd.Put("marker"), s_files)).Ended.Error);
+    }
+
+    [Fact]
     public void One_batch_of_entries_holds_a_bounded_size_of_answers()
     {
         Rig rig = new(maxInlineBytes: Limits.Mebi);

@@ -21,6 +21,11 @@ internal sealed class InlineAnswers
     /// <summary>Whether the current entry's result must do without its values.</summary>
     public bool IsExceeded => _entryBytes > _allowedBytes;
 
+    public bool IsBounded => _allowedBytes is not null;
+
+    /// <summary>If this is false, <see cref="TryAddRow"/> refuses a row with such a value.</summary>
+    public bool HasRoomFor(long valueBytes) => _allowedBytes is not { } allowed || _entryBytes + valueBytes <= allowed;
+
     public void BeginBatch() => _batchBytes = 0;
 
     public void BeginEntry(long maxBytes) => (_entryBytes, _allowedBytes) = (0, Math.Min(maxBytes, MaxBatchBytes - _batchBytes));

@@ -248,8 +248,19 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
     private KeyValue? Show(in FoundKey row, bool hasValue)
     {
         if (IsDecided) return null;
-        ReadOnlySpan<byte> value = hasValue ? ValueOf(row) : default;
-        int bytes = row.Key.Length + value.Length;
+        ReadOnlySpan<byte> value = default;
+        int bytes = row.Key.Length;
+        if (hasValue && OwnWriteOf(row) is { } own)
+        {
+            value = own.Value.Span;
+            bytes += value.Length;
+        }
+        else if (hasValue)
+        {
+            bytes += CountValue(row.Key.Span, row.Version, wantsResult, out value);
+            Refuse(ExceededBudget);
+        }
+
         (_bytes, _rows) = (_bytes + bytes, _rows + 1);
         if (!IsApplied || _bytes > MaxAppliedAnswerBytes) Refusal ??= ShardRefusal.OfAnswer(_bytes, Shard.Limits);
         if (!wantsResult || Refusal is not null || !Shard.Answers.TryAddRow(bytes)) return null;
@@ -260,9 +271,12 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
     /// <summary>The newest version of a key, the transaction's own included.</summary>
     private KeyVersion VersionOf(ReadOnlySpan<byte> key) => Writes.Find(key)?.Version ?? Versions.Find(key);
 
+    private TxnWrite? OwnWriteOf(in FoundKey row) =>
+        Writes.Find(row.Key.Span) is { } own && own.Version.Revision == row.Version.Revision ? own : null;
+
     private ReadOnlySpan<byte> ValueOf(in FoundKey row)
     {
-        if (Writes.Find(row.Key.Span) is { } own && own.Version.Revision == row.Version.Revision) return own.Value.Span;
+        if (OwnWriteOf(row) is { } own) return own.Value.Span;
         ReadOnlySpan<byte> value = CountedValue(row.Key.Span, row.Version);
         Refuse(ExceededBudget);
         return value;

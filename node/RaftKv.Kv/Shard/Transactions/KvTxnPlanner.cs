@@ -112,8 +112,8 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
         TxnWrite? own = Writes.Find(key);
         KeyVersion found = own?.Version ?? Versions.Find(key);
         if (!found.HasValue) return default;
-        ReadOnlySpan<byte> value = own is null ? CountedValue(key, found) : own.Value.Span;
-        valueBytes = value.Length;
+        ReadOnlySpan<byte> value = own is null ? default : own.Value.Span;
+        valueBytes = own is null ? CountValue(key, found, wantsValue, out value) : value.Length;
         KvTxnItem item = new(found.Revision, 0, found.Created, found.Version, true, found.TtlLeft(Now));
         return wantsValue && Shard.Answers.TryAddRow(valueBytes) ? item with { Value = value.ToArray() } : item;
     }

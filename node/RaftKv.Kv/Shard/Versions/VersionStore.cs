@@ -180,6 +180,17 @@ internal sealed class VersionStore : IDisposable
     public ReadOnlySpan<byte> ValueOf(ReadOnlySpan<byte> key, scoped in KeyVersion version) =>
         Skips(key, version) ? default : Fetch(key, version);
 
+    /// <summary>The exact length of <see cref="ValueOf"/>, if the row of a run has it. The value itself then need not be fetched.</summary>
+    public int? StoredLengthOf(ReadOnlySpan<byte> key, in KeyVersion version)
+    {
+        if (!version.IsInRun || _shard.Store.Get(RowLayout.VersionKey(_key, key, version.RunStart)) is not { } run) return null;
+        bool isLast = RowLayout.ReadVersion(version.RunStart, run).Revision == version.Revision;
+#if MUTANTS
+        isLast |= Mutants.On(Mutant.LengthOfOtherVersionCounted);
+#endif
+        return isLast ? RowLayout.ValueBytesOf(run) : null;
+    }
+
     /// <summary>The value that was put at exactly this revision, held or stored. Null when the sweep has deleted it.</summary>
     public byte[]? PastValue(ReadOnlySpan<byte> key, ulong revision)
     {
