@@ -68,7 +68,7 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
         byte knownLevel = FeatureLevel.Newest)
     {
         RaftGroup? replica = _worker.Find(group);
-        attempt.IsScan = Attempt.Scans(operation);
+        attempt.Operation = operation;
         if (operation == KvOperation.EtcdList && attempt.Barrier is { IsExact: true } && HasState(replica))
             attempt.BeginPiggybacks(now);
         if (attempt.Barrier is { } barrier) return TryReadAt(now, replica, barrier.Watermark, attempt);

@@ -17,7 +17,7 @@ internal readonly record struct Caller(
     public bool EndsWithoutLeader { get; init; }
 
     /// <summary>
-    /// A question ends when <see cref="Gone"/> fires, though a write that has begun continues. HTTP/2 counts a cancelled call until it ends,
+    /// A write ends like a read when <see cref="Gone"/> fires, though it may yet be applied. HTTP/2 counts a cancelled call until it ends,
     /// and closes connections that have too many of them.
     /// </summary>
     public bool AbandonsWhenGone { get; init; }

@@ -14,7 +14,8 @@ internal sealed class PendingCall : DispatchedCall, IValueTaskSource<KvResponse>
     {
         (Memory, EndsWithoutLeader, NeedsClusterRevision) = (caller.Memory, caller.EndsWithoutLeader, caller.NeedsClusterRevision);
         (Standing, AnswerCopies) = (caller.Identity.Standing, caller.AnswerCopies);
-        if (caller.AbandonsWhenGone) _abandonment = caller.Gone.UnsafeRegister(static call => ((PendingCall)call!).Abandon(), this);
+        if (caller.AbandonsWhenGone || !(IsWrite || IsTransfer))
+            _abandonment = caller.Gone.UnsafeRegister(static call => ((PendingCall)call!).Abandon(), this);
     }
 
     /// <summary>The values of the answer count in <see cref="Caller.Memory"/> until the caller releases them.</summary>

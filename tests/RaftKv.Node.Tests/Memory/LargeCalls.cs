@@ -193,7 +193,8 @@ internal static class LargeCalls
 
     private static IEnumerable<object> Gets(string prefix) => Keys(prefix).Select(static key => new { op = "get", key });
 
-    private static IEnumerable<object> Puts(string prefix) => Keys(prefix).Select(static key => new { op = "put", key, value64 = s_value });
+    private static IEnumerable<object> Puts(string prefix) =>
+        Keys(prefix).Select(static key => new { op = "put", key, valueBase64 = s_value });
 
     private static RangeRequest Prefix(string folder) => new() { Key = Bytes(folder), RangeEnd = Bytes(folder[..^1] + "0") };
 

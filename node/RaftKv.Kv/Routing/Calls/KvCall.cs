@@ -210,7 +210,14 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
 
     /// <summary>Returns how much of <see cref="Memory"/> an answer with these <see cref="KvResponse.ValueBytes"/> takes.</summary>
     /// <remarks>A small answer is free, unless a plan collects it with others.</remarks>
-    public long ChargeFor(long valueBytes) => valueBytes > Memory?.Pool.FreeAnswerBytes || Plan is not null ? valueBytes * AnswerCopies : 0;
+    public long ChargeFor(long valueBytes)
+    {
+        if (Plan is null && (Memory is null || valueBytes <= Memory.Pool.FreeAnswerBytes)) return 0;
+
+        // The parts of a cross-shard answer may exceed the limit together. The surplus is parsed once, and never encoded for the client.
+        long surplus = IsCrossShard ? Math.Max(0, valueBytes - Limits.Default.MaxBatchBytes) : 0;
+        return ((valueBytes - surplus) * AnswerCopies) + (surplus * Math.Min(2, AnswerCopies));
+    }
 
     /// <summary>Ensures that the call holds the memory for an answer of this size, if that is free. Any thread may call this.</summary>
     internal bool TryReserve(long valueBytes) => ChargeFor(valueBytes) is var charge && (charge == 0 || Held.TryHold(charge));

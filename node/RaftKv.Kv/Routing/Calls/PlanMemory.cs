@@ -10,6 +10,9 @@ internal sealed class PlanMemory(KvCall client)
 
     public long Bytes => Volatile.Read(ref _bytes);
 
+    /// <summary>Whether nobody wants the results any more. The router then stops retrying the plan's reads.</summary>
+    public bool HasLostClient => client.IsCompleted;
+
     public bool TryGrow(long bytes)
     {
         lock (_lock)
