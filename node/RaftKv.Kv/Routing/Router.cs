@@ -298,7 +298,7 @@ public sealed class Router : IRouter
 
     private KvResponse? RefusalOf(KvCall call) => IsClosed
         ? KvResponse.Fail(ErrorCode.ShuttingDown, $"node {NodeName} is being removed", NodeName)
-        : Alarms.RefusalOf(call, NodeName) ?? _active.Refusal();
+        : Alarms.RefusalOf(call, NodeName) ?? _active.RefusalOf(call);
 
     private bool MustAwaitReopening(KvCall call) => IsReopening && call is not InternalCall;
 

@@ -104,6 +104,18 @@ public sealed class LocalCallTests
     }
 
     [Fact]
+    public void The_reads_of_plans_do_not_keep_out_gets_and_writes()
+    {
+        RouterNode node = new(ShardMap.Initial(["n1"], 1, 1), options => options with { MaxCalls = 2 });
+        KvRequest read = new(KvOperation.Get, "key"u8.ToArray());
+        for (int i = 0; i < 2; i++) new InternalCall(node.Host.Worker, read, 0, node.Now + 100_000, static (_, _) => { }).Post();
+        node.Settle();
+        Assert.Null(node.Put().Response);
+        Assert.Null(node.Get().Response);
+        Assert.Equal(ErrorCode.Overloaded, node.Put().Ended.Error);
+    }
+
+    [Fact]
     public void A_write_beyond_what_may_be_uncommitted_waits_and_is_appended_once()
     {
         RouterNode node = RouterNode.Alone(host: options => options with { MaxUncommittedBytes = 100 });

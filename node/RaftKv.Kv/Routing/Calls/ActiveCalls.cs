@@ -16,6 +16,7 @@ internal sealed class ActiveCalls(RouterOptions options, Action<KvCall> onRemove
 
     private readonly List<KvCall> _calls = [];
     private long _addedBytes;
+    private int _internalReads;
     private int _sweepAtCount = MinSweepCount;
 
     public bool IsEmpty => _calls.Count == 0;
@@ -23,9 +24,11 @@ internal sealed class ActiveCalls(RouterOptions options, Action<KvCall> onRemove
     public List<KvCall>.Enumerator GetEnumerator() => _calls.GetEnumerator();
 
     /// <summary>Returns an <c>overloaded</c> error if no further call may be admitted, and null otherwise.</summary>
-    public KvResponse? Refusal()
+    /// <remarks>A cross-shard read makes an internal call for each shard. A crowd of those must not keep out gets and writes.</remarks>
+    public KvResponse? RefusalOf(KvCall call)
     {
-        if (_calls.Count < options.MaxCalls) return null;
+        int ignored = call.IsWrite || call.Operation == KvOperation.Get ? _internalReads : 0;
+        if (_calls.Count - ignored < options.MaxCalls) return null;
         string detail = $"{_calls.Count} requests are under way, the limit is {options.MaxCalls}";
         return KvResponse.Fail(ErrorCode.Overloaded, detail, options.NodeName).Over(options.MaxCalls, _calls.Count);
     }
@@ -34,6 +37,7 @@ internal sealed class ActiveCalls(RouterOptions options, Action<KvCall> onRemove
     {
         call.AdmittedAt = now;
         _addedBytes += call.Request.Length;
+        if (call is InternalCall { IsWrite: false }) _internalReads++;
         _calls.Add(call);
     }
 
@@ -52,6 +56,7 @@ internal sealed class ActiveCalls(RouterOptions options, Action<KvCall> onRemove
         _calls.RemoveAll(call =>
         {
             if (!call.IsCompleted) return false;
+            if (call is InternalCall { IsWrite: false }) _internalReads--;
             onRemoved(call);
             return true;
         });
