@@ -9,7 +9,9 @@ public sealed class MemoryReservation : IDisposable
 
     public MemoryUse Use { get; }
 
-    /// <summary>Identifies the user, or else the connection or the peer. Owners take turns, and each gets only a part of the pool.</summary>
+    /// <summary>
+    /// Identifies the user, or else the connection or the peer. Owners take turns, and each gets only a part of the pool.
+    /// </summary>
     public ulong Owner { get; }
 
     public long Bytes { get; internal set; }
@@ -21,14 +23,18 @@ public sealed class MemoryReservation : IDisposable
 
     internal LinkedListNode<MemoryWait>? Wait { get; set; }
 
-    /// <summary>Adds bytes if they are free and it is this owner's turn. Otherwise the holder must release all and wait, or give up.</summary>
+    /// <summary>
+    /// Adds bytes if they are free and it is this owner's turn. Otherwise the holder must release all and wait, or give up.
+    /// </summary>
     public bool TryGrow(long bytes) => Pool.TryGrow(this, bytes);
 
     /// <summary>
-    /// Releases what the reservation holds, and then takes this many bytes or queues for them. The holder must have dropped its data, because
-    /// two holders that waited with their data could wait for each other.
+    /// Releases what the reservation holds, and then takes this many bytes or queues for them. The holder must have dropped its data,
+    /// because two holders that waited with their data could wait for each other.
     /// </summary>
-    /// <param name="onGranted">Runs only after <see cref="MemoryGrant.Queued"/>, on whichever thread frees the bytes. It must not block.</param>
+    /// <param name="onGranted">
+    /// Runs only after <see cref="MemoryGrant.Queued"/>, on whichever thread frees the bytes. It must not block.
+    /// </param>
     public MemoryGrant Acquire(long bytes, Action onGranted) => Pool.Acquire(this, bytes, onGranted);
 
     /// <summary>Leaves the queue. Returns false if the reservation was not in it, for example because it has just been granted.</summary>

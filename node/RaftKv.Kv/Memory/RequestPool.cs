@@ -3,8 +3,8 @@ using RaftKv.Contracts;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// The memory that all calls of a node share. A call reserves bytes before it allocates them, and waits in a bounded, fair queue if they are
-/// not free. Committed entries, lease renewals and probes never come here.
+/// The memory that all calls of a node share. A call reserves bytes before it allocates them, and waits in a bounded, fair queue if they
+/// are not free. Committed entries, lease renewals and probes never come here.
 /// </summary>
 /// <remarks>
 /// A use that holds half of the pool gets no further reservation, and neither does an owner that holds a quarter for one use. A single
@@ -29,7 +29,9 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
         /// <summary>The owner has its share. Other owners may pass.</summary>
         OwnerIsFull,
 
-        /// <summary>The bytes are held by requests, whose calls may be further back in the queue. All others must be able to pass.</summary>
+        /// <summary>
+        /// The bytes are held by requests, whose calls may be further back in the queue. All others must be able to pass.
+        /// </summary>
         NeedsRequestsToEnd,
 
         /// <summary>The use has its share. Other uses may pass.</summary>

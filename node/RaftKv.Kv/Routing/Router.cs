@@ -174,7 +174,8 @@ public sealed class Router : IRouter
         {
             if (call.IsCompleted || call.IsCrossShard) continue;
             call.ImmediateRetries = 0;
-            if (call.Plan is { HasLostClient: true }) call.TryComplete(KvResponse.Fail(ErrorCode.Deadline, "the client has gone", NodeName));
+            if (call.Plan is { HasLostClient: true })
+                call.TryComplete(KvResponse.Fail(ErrorCode.Deadline, "the client has gone", NodeName));
             else if (call.WaitReason == RetryReason.NoMemory || call.IsAwaitingMemory) _capacity.OnTick(now, call);
             else if (call.State == CallState.WaitingForMap) OnAnswer(now, call, call.DeferredAnswer!);
             else if (_deadlines.IsDue(now, call)) _deadlines.Expire(now, call, MustAwaitReopening(call));

@@ -37,7 +37,9 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
 
     public KvOperation Operation { get; set; }
 
-    /// <summary>While memory is short, a crowd may be making large reads. All reads of several keys then yield to entries and gets.</summary>
+    /// <summary>
+    /// While memory is short, a crowd may be making large reads. All reads of several keys then yield to entries and gets.
+    /// </summary>
     public bool IsScan => Scans(Operation) || (Context.GaugedReads > 0 && Operation is KvOperation.Evaluate or KvOperation.EtcdRead
         or KvOperation.ReadTxn or KvOperation.GetMany or KvOperation.ReadLease or KvOperation.ListLeases or KvOperation.ListAttached);
 

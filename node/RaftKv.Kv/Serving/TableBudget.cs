@@ -114,7 +114,8 @@ public sealed class TableBudget(string nodeName, GroupWorker worker, long maxLea
     private KvResponse? RefusalOfPart(GroupId group)
     {
         if (FullFollowersOf(group).Prepend(_full).FirstOrDefault(static tables => tables is { RefusesParts: true }) is not { } full) return null;
-        string detail = $"node {full.Node} holds {full.PreparedBytes} bytes of undecided transactions, and its limit is {full.MaxPreparedBytes}";
+        string detail =
+            $"node {full.Node} holds {full.PreparedBytes} bytes of undecided transactions, and its limit is {full.MaxPreparedBytes}";
         return KvResponse.Fail(ErrorCode.Overloaded, detail, nodeName, group).Over(full.MaxPreparedBytes, full.PreparedBytes);
     }
 

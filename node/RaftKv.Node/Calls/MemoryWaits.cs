@@ -8,8 +8,8 @@ namespace RaftKv.Node.Calls;
 internal static class MemoryWaits
 {
     /// <summary>
-    /// Releases what the reservation holds, and waits for this many bytes. Throws <see cref="ApiException"/> if the queue is full, or when a
-    /// tenth of the time is left, so that the client still learns that nothing was applied.
+    /// Releases what the reservation holds, and waits for this many bytes. Throws <see cref="ApiException"/> if the queue is full, or when
+    /// a tenth of the time is left, so that the client still learns that nothing was applied.
     /// </summary>
     public static async ValueTask AcquireAsync(this MemoryReservation memory, long bytes, long deadline, CancellationToken gone)
     {

@@ -44,7 +44,9 @@ internal sealed record ConnectionShares(
     /// <summary>These numbers count down, so that they never meet the IDs of users.</summary>
     private readonly ulong _owner = Interlocked.Decrement(ref s_lastOwner);
 
-    /// <summary>A user's calls share one part of the pool, on however many connections. Without a user, each connection has a part.</summary>
+    /// <summary>
+    /// A user's calls share one part of the pool, on however many connections. Without a user, each connection has a part.
+    /// </summary>
     public MemoryReservation Open(MemoryUse use, ulong userId) => Pool.Open(use, OwnerOf(userId));
 
     public ulong OwnerOf(ulong userId) => userId == 0 ? _owner : userId;

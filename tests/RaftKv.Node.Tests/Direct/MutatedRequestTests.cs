@@ -67,7 +67,7 @@ public sealed partial class MutatedRequestTests
         });
 
         static bool IsPaddedInteger(string refusal, byte[] block) =>
-            refusal.Contains("integer", StringComparison.Ordinal) && block.Zip(block.Skip(1)).Any(pair => pair is (>= 0x80, 0));
+            refusal.Contains("integer", StringComparison.Ordinal) && block.Zip(block.Skip(1)).Any(pair => pair is ( >= 0x80, 0));
     }
 
     [Fact]

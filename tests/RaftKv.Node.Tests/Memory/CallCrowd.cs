@@ -57,7 +57,8 @@ internal sealed class CallCrowd(Uri node, LargeCall call) : IDisposable
         };
         if (call.IsGrpc) request.Content!.Headers.ContentType = new("application/grpc");
         request.Headers.Add(call.IsGrpc ? "grpc-timeout" : "RaftKv-Timeout", call.IsGrpc ? "30S" : "30000");
-        using HttpResponseMessage answer = await _http[client % Connections].SendAsync(request, HttpCompletionOption.ResponseHeadersRead, cancel);
+        using HttpResponseMessage answer =
+            await _http[client % Connections].SendAsync(request, HttpCompletionOption.ResponseHeadersRead, cancel);
         if (!answer.IsSuccessStatusCode)
             return $"HTTP {(int)answer.StatusCode}: {Encoding.UTF8.GetString(await answer.Content.ReadAsByteArrayAsync(cancel))}";
         if (answer.Headers.TryGetValues("grpc-status", out IEnumerable<string>? status)) return $"gRPC {status.Single()}: {answer.Headers}";

@@ -48,7 +48,8 @@ public sealed class EveryCallTests
             (long deleted, long token) = await LargeCalls.StoreAsync(cluster.Nodes[0], Clients + 1, cancel);
             rows = LargeCalls.All(deleted, token);
             using StringContent noTransfers = new("""{"balance":false}""");
-            (await Client.Http.PatchAsync(new Uri(cluster.Nodes[0].Url, "/v1/admin/config"), noTransfers, cancel)).EnsureSuccessStatusCode();
+            (await Client.Http.PatchAsync(new Uri(cluster.Nodes[0].Url, "/v1/admin/config"),
+                noTransfers, cancel)).EnsureSuccessStatusCode();
             await cluster.SettledAsync();
         });
 
@@ -85,7 +86,8 @@ public sealed class EveryCallTests
             await Wait.UntilAsync($"every reservation of {each.Name} has come back", async () =>
             {
                 MetricsText metrics = await MetricsText.OfAsync(each);
-                string[] uses = [.. metrics.Series.Where(static name => name.StartsWith("raftkv_memory_pool_used_bytes{", StringComparison.Ordinal))];
+                string[] uses =
+                    [.. metrics.Series.Where(static name => name.StartsWith("raftkv_memory_pool_used_bytes{", StringComparison.Ordinal))];
                 Assert.NotEmpty(uses);
                 held = [.. uses.Where(use => metrics[use] > 0).Select(use => $"{use} {metrics[use]}")];
                 return held.Length == 0;
@@ -100,7 +102,8 @@ public sealed class EveryCallTests
     {
         using EtcdClient etcd = new(node.Url) { Timeout = TimeSpan.FromMilliseconds(Limits.Default.DefaultDeadlineMillis) };
         using CallCrowd crowd = new(node.Url, row);
-        using CancellationTokenSource leave = new(row.AnswerBytes is null || row.Method == "GET" && row.AnswerBytes == 0 ? s_stay / 3 : s_stay);
+        using CancellationTokenSource leave =
+            new(row.AnswerBytes is null || row.Method == "GET" && row.AnswerBytes == 0 ? s_stay / 3 : s_stay);
         using PeriodicTimer pace = new(TimeSpan.FromMilliseconds(50));
         Task running = crowd.RunAsync(Clients, stalls, leave.Token);
         int rounds = 0;

@@ -8,7 +8,9 @@ namespace RaftKv.Node.Tests.Memory;
 
 /// <summary>A row of <see cref="LargeCalls"/>: one request as it goes over the wire.</summary>
 /// <param name="Line">The method and target. <c>LEASE</c> stands for the lease of the client.</param>
-/// <param name="AnswerBytes">A lone call must succeed with at least so many bytes. Null if the node reads it and may then reject it.</param>
+/// <param name="AnswerBytes">
+/// A lone call must succeed with at least so many bytes. Null if the node reads it and may then reject it.
+/// </param>
 /// <param name="BodyOf">The body for a client's number. It comes in pieces, so that a thousand clients can share the large one.</param>
 internal sealed record LargeCall(string Line, long? AnswerBytes, Func<int, byte[][]> BodyOf, bool IsGrpc = false)
 {

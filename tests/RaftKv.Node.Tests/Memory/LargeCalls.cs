@@ -91,7 +91,8 @@ internal static class LargeCalls
             SortOrder = RangeRequest.Types.SortOrder.Descend,
         }),
         .. LargeCall.Etcd("RangeStream", RangeValues * ValueBytes, Prefix("spread/")),
-        .. LargeCall.Etcd("Txn", PageBytes, Txn(new RequestOp { RequestRange = new(Prefix("spread/")) { Limit = PageValues - 1 } }, Get("hot"))),
+        .. LargeCall.Etcd("Txn", PageBytes,
+            Txn(new RequestOp { RequestRange = new(Prefix("spread/")) { Limit = PageValues - 1 } }, Get("hot"))),
         .. LargeCall.Etcd("Snapshot", RangeValues * ValueBytes, new SnapshotRequest()),
         .. LargeCall.Etcd("Hash", 0, new HashRequest()),
         .. LargeCall.Etcd("HashKV", 0, new HashKVRequest()),
@@ -105,7 +106,8 @@ internal static class LargeCalls
         LargeCall.Http($"DELETE /v1/kv?key64={s_longName}"),
         LargeCall.Http("POST /v1/batch", body: Json(new { operations = Puts("written/") })),
         LargeCall.Http("POST /v1/txn", body: Json(new { then = Puts("written/") })),
-        LargeCall.Http("POST /v1/txn", PageBytes, Json(new { then = Gets("{one}/").Append(new { op = "put", key = "{one}", value = "" }) })),
+        LargeCall.Http("POST /v1/txn", PageBytes,
+            Json(new { then = Gets("{one}/").Append(new { op = "put", key = "{one}", value = "" }) })),
         .. LargeCall.Etcd("Put", ValueBytes, new PutRequest { Key = Bytes("hot"), Value = s_wrapped, PrevKv = true }),
         .. LargeCall.Etcd("Txn", PageBytes, Txn(Put("{one}"), new RequestOp { RequestRange = Prefix("{one}/") })),
         .. LargeCall.Etcd("Txn", PageBytes, Txn([Put("small"), .. Keys("spread/").Select(Get)])),
@@ -161,7 +163,9 @@ internal static class LargeCalls
             new ServerReflectionRequest { Host = new('h', ValueBytes), FileContainingSymbol = "etcdserverpb.KV" }.ToByteArray())),
     ];
 
-    /// <summary>These calls have small answers. They get the largest body, and name nothing that exists, so the cluster stays as it is.</summary>
+    /// <summary>
+    /// These calls have small answers. They get the largest body, and name nothing that exists, so the cluster stays as it is.
+    /// </summary>
     private static LargeCall[] Commands() =>
     [
         .. Words("""
@@ -198,7 +202,8 @@ internal static class LargeCalls
 
     private static RangeRequest Prefix(string folder) => new() { Key = Bytes(folder), RangeEnd = Bytes(folder[..^1] + "0") };
 
-    private static DeleteRangeRequest Delete(string folder) => new() { Key = Bytes(folder), RangeEnd = Prefix(folder).RangeEnd, PrevKv = true };
+    private static DeleteRangeRequest Delete(string folder) =>
+        new() { Key = Bytes(folder), RangeEnd = Prefix(folder).RangeEnd, PrevKv = true };
 
     private static RequestOp Get(string key) => new() { RequestRange = new() { Key = Bytes(key) } };
 

@@ -66,7 +66,8 @@ internal sealed class RangeSizes(PlanCalls calls)
             else if (step.RequestPut is null && EtcdParts.KeysOf(step) is { Hash: null } keys)
             {
                 if (step.RequestRange is null) deleted.Add(keys);
-                else if (step.RequestRange.Revision > 0 || !deleted.TakeLast(MaxDeletes).Any(gone => gone.Contains(keys))) yield return step;
+                else if (step.RequestRange.Revision > 0 || !deleted.TakeLast(MaxDeletes).Any(gone => gone.Contains(keys)))
+                    yield return step;
             }
         }
     }

@@ -100,7 +100,8 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
             }
 
             if (etcdRows is null) return TryAdd(version);
-            if (!asked.KeysOnly && versions.Gauge is { } gauge && gauge.Skips(scan.ValueBytesOf(version))) return gauge.Bytes <= asked.MaxBytes;
+            if (!asked.KeysOnly && versions.Gauge is { } gauge && gauge.Skips(scan.ValueBytesOf(version)))
+                return gauge.Bytes <= asked.MaxBytes;
             ReadOnlySpan<byte> value = asked.KeysOnly ? default : scan.ValueOf(version);
             ulong ttl = asked.WantsTtl ? version.TtlLeft(shard.Meta.ShardTimeMillis) : 0;
             EtcdWire.WriteRow(etcdRows, RangeResponse.KvsFieldNumber, scan.Key, version, value, ttl);

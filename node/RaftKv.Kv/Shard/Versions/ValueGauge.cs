@@ -1,8 +1,8 @@
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Asks a read's caller for memory before each large value is fetched. After the first refusal the read sees those values as empty, and only
-/// adds up their lengths. Its answer is then wrong and must be dropped, but it has cost APPLY next to nothing.
+/// Asks a read's caller for memory before each large value is fetched. After the first refusal the read sees those values as empty, and
+/// only adds up their lengths. Its answer is then wrong and must be dropped, but it has cost APPLY next to nothing.
 /// </summary>
 /// <param name="tryReserve">Tells whether the caller has memory for so many bytes in total.</param>
 /// <param name="maxBytes">The most to ask for. Comparisons may look at far more than an answer can hold.</param>

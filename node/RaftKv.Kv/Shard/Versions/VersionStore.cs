@@ -169,7 +169,8 @@ internal sealed class VersionStore : IDisposable
     {
         if (revision == 0 && _known.TryGet(key, out found))
             return !found.HasValue ? null
-                : _newest.ValueAt(key, found.Revision) ?? (Skips(key, found) ? [] : _newest.KeepValue(key, found.Revision, Fetch(key, found)));
+                : _newest.ValueAt(key, found.Revision)
+                    ?? (Skips(key, found) ? [] : _newest.KeepValue(key, found.Revision, Fetch(key, found)));
         using IOrderedCursor cursor = _shard.OpenCursor(RowLayout.VersionTag);
         found = Seek(cursor, key, revision);
         if (!found.HasValue) return null;
@@ -221,7 +222,9 @@ internal sealed class VersionStore : IDisposable
     private ReadOnlySpan<byte> Fetch(ReadOnlySpan<byte> key, scoped in KeyVersion version) =>
         _held.TryGet(key, out _, out ReadOnlySpan<byte> held) ? held : RowLayout.ValueOf(RowAt(key, version.Revision, version.IsInRun));
 
-    /// <summary>Large values are in runs. A run's row has the length of its last value, which is a good enough guess for the others.</summary>
+    /// <summary>
+    /// Large values are in runs. A run's row has the length of its last value, which is a good enough guess for the others.
+    /// </summary>
     private bool Skips(ReadOnlySpan<byte> key, in KeyVersion version) => Gauge is { } gauge && version.IsInRun
         && _shard.Store.Get(RowLayout.VersionKey(_key, key, version.RunStart)) is { } run && gauge.Skips(RowLayout.ValueBytesOf(run));
 
