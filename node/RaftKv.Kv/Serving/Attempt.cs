@@ -166,9 +166,10 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     /// <summary>Replaces an answer that does not fit with its size.</summary>
     private KvResponse Drop(KvResponse answer, KvOperation operation, long neededBytes)
     {
-        // A gauge costs a lookup for each value, so reads get one only while answers are being dropped.
-        const int GaugedReadsAfterDrop = 1_024;
-        Context.GaugedReads = GaugedReadsAfterDrop;
+        // A gauge costs a lookup for each value, so reads get one only while answers are being dropped. A modest answer that exceeds a
+        // peer's allowance shows only that the peer has guessed too low.
+        const int GaugedReadsAfterDrop = 1_024, LargeBytes = 256 * Contracts.Limits.Kibi;
+        if (Origin == default || neededBytes >= LargeBytes) Context.GaugedReads = GaugedReadsAfterDrop;
         if (operation == KvOperation.EtcdList)
         {
             EtcdPiece.Return(answer.Value);

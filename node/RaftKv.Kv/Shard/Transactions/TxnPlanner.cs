@@ -107,14 +107,15 @@ internal abstract class TxnPlanner(ShardBatch shard, VersionStore versions, Shar
             return length;
         }
 
-        value = CountedValue(key, version);
+        value = versions.ValueOf(key, version);
+        shard.Work.OnRead(value.Length);
         return value.Length;
     }
 
     /// <summary>Reads a value, and counts it against the budget.</summary>
     protected ReadOnlySpan<byte> CountedValue(ReadOnlySpan<byte> key, scoped in KeyVersion version)
     {
-        ReadOnlySpan<byte> value = versions.ValueOf(key, version);
+        ReadOnlySpan<byte> value = versions.Fetch(key, version);
         shard.Work.OnRead(value.Length);
         return value;
     }

@@ -5,7 +5,7 @@ namespace RaftKv.Kv;
 /// only adds up their lengths. Its answer is then wrong and must be dropped, but it has cost APPLY next to nothing.
 /// </summary>
 /// <param name="tryReserve">Tells whether the caller has memory for so many bytes in total.</param>
-/// <param name="maxBytes">The most to ask for. Comparisons may look at far more than an answer can hold.</param>
+/// <param name="maxBytes">The most to ask for. A read that skips its values does not notice the limit of its answer.</param>
 internal sealed class ValueGauge(Func<long, bool> tryReserve, long maxBytes)
 {
     public long Bytes { get; private set; }

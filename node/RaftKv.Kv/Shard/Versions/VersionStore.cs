@@ -219,7 +219,8 @@ internal sealed class VersionStore : IDisposable
         return new Change(superseded, Seek(cursor, row.Key, row.Revision).IsDelete);
     }
 
-    private ReadOnlySpan<byte> Fetch(ReadOnlySpan<byte> key, scoped in KeyVersion version) =>
+    /// <summary>Like <see cref="ValueOf"/>, but for a value that no answer keeps, so the gauge does not count it.</summary>
+    public ReadOnlySpan<byte> Fetch(ReadOnlySpan<byte> key, scoped in KeyVersion version) =>
         _held.TryGet(key, out _, out ReadOnlySpan<byte> held) ? held : RowLayout.ValueOf(RowAt(key, version.Revision, version.IsInRun));
 
     /// <summary>
