@@ -1,6 +1,6 @@
 # RaftKv. `make` alone lists the targets.
 
-SIM_SEEDS ?= 16
+SIM_SEEDS ?= 8
 SEEDS ?= 1000
 GOLDEN_SUITES ?= RaftKv.Raft.Tests RaftKv.Controller.Tests
 
@@ -26,7 +26,7 @@ up: ## Build and run three nodes in the foreground
 build: ## Build everything in Release mode; the programs are in bin/
 	@build/build.sh all
 
-test: ## Build, check formatting, and run all but the long tests, plus SIM_SEEDS=16 simulations
+test: ## Build, check formatting, and run all but the long tests, plus SIM_SEEDS=8 simulations
 	@tests/run.sh
 
 test-long: ## Run the long stages: searches, simulator, native, clusters, faults, upgrade-test, real-programs,

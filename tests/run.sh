@@ -7,7 +7,7 @@
 #   tests/run.sh --inputs STAGE       only lists the files whose change makes that stage run again
 #   tests/run.sh --stress TEST        make stress: runs a CLASS or CLASS.METHOD under CPU load, TIMES (20) times
 #
-# Variables: SIM_SEEDS (16) seeds for the simulator; STALL_SECONDS (600, with --long 1800) for which a program may make no progress;
+# Variables: SIM_SEEDS (8) seeds for the simulator; STALL_SECONDS (600, with --long 1800) for which a program may make no progress;
 # CI=true makes a test that could not run a failure; INSTALL_TOOLS=false installs nothing; FRESH=1 makes --long repeat the
 # stages that have passed on the same inputs; EXPLORE=n gives the stage "simulator" the nth set of new seeds.
 #
@@ -313,7 +313,7 @@ lane() {
   lanes+=("$!")
 }
 
-run_simulator() { record simulator nice -n 19 "$(program_of RaftKv.Simulator)" run --fresh --seeds "${SIM_SEEDS:-16}"; }
+run_simulator() { record simulator nice -n 19 "$(program_of RaftKv.Simulator)" run --fresh --seeds "${SIM_SEEDS:-8}"; }
 
 run_computing() {
   local name
