@@ -78,21 +78,16 @@ check() {
   settle_check "$name" "$start" "$status"
 }
 
-# begin NAME COMMAND...: the same, beside what comes next; finish says what became of it.
-begin() {
-  local name=$1
+# run_check NAME COMMAND...: the same, for the background. Once it has ended, add_check says what became of it.
+run_check() {
+  local name=$1 start=$SECONDS status=0
   shift
-  (
-    start=$SECONDS status=0
-    ("$@") >"$results/$name.log" 2>&1 || status=$?
-    echo "$status $((SECONDS - start))" >"$results/$name.status"
-  ) &
-  beside=$!
+  ("$@") >"$results/$name.log" 2>&1 || status=$?
+  echo "$status $((SECONDS - start))" >"$results/$name.status"
 }
 
-finish() {
+add_check() {
   local status seconds
-  wait "$beside"
   read -r status seconds <"$results/$1.status"
   settle_check "$1" $((SECONDS - seconds)) "$status"
 }
@@ -231,8 +226,12 @@ sdk() { DOTNET_TieredPGO=0 dotnet "$@"; }
 
 build() { sdk build "$1" --configuration Release --verbosity quiet --property:RestoreLockedMode=true; }
 
+# A waking thread takes the core from a program of the idle class at once, which nice does not ensure. Some sandboxes lack that class.
+lowest_priority=(chrt --idle 0)
+"${lowest_priority[@]}" true 2>/dev/null || lowest_priority=(nice -n 19)
+
 # Whitespace only. The build enforces style and analyzers, and UsingOrderTests the order of usings.
-format() { sdk format whitespace . --folder --exclude artifacts --verify-no-changes; }
+format() { DOTNET_TieredPGO=0 "${lowest_priority[@]}" dotnet format whitespace . --folder --exclude artifacts --verify-no-changes; }
 
 # with_tool PROGRAM COMMAND...: a command for record, or a line "not run" if the program is missing.
 readonly with_tool=(bash -c 'command -v "$0" >/dev/null && exec "$@"; echo "not run: $0 is missing; run: sudo apt-get install $0 ($1)"')
@@ -254,7 +253,7 @@ readonly with_processes=(env DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=100
 readonly briefly=(env DOTNET_TieredPGO=0 TEST_EFFORT=quarter)
 
 # For suites that only compute. Nobody minds the pause of a collection there.
-readonly in_idle_time=(nice -n 19 "${briefly[@]}" DOTNET_gcConcurrent=0)
+readonly in_idle_time=("${lowest_priority[@]}" "${briefly[@]}" DOTNET_gcConcurrent=0)
 
 # By project, not by what lies in artifacts/: so a suite that was not built is seen, and a removed one is not run.
 all_suites() {
@@ -276,34 +275,42 @@ run_some() {
 }
 
 run_all() {
-  local name installing status=0
+  local name installing compiling status=0
   check dependencies tests/deps.sh run || return 0
   install_tools &
   installing=$!
-  begin format format # The build begins on one core.
+  lane run_check format format
   check build build RaftKv.sln || status=$?
-  finish format || true
   wait "$installing"
-  [ "$status" -eq 0 ] || return 0
+  if [ "$status" -ne 0 ]; then
+    finish_lanes
+    add_check format || true
+    return 0
+  fi
 
   touch "$cores_are_taken"
   lane run_simulator
-  begin compile-node compile_node
+  {
+    run_check compile-node compile_node
+    run_check build-DotNextKv build shardctl/Bench/DotNextKv # Not in the solution: only a benchmark needs it.
+  } &
+  compiling=$!
   for name in $(all_suites); do if ! has_processes "$name" && ! only_computes "$name"; then suite "$name" "${briefly[@]}"; fi; done
 
   # Before the suites that start nodes, because the compiler server does not run at the lowest priority.
-  check build-DotNextKv build shardctl/Bench/DotNextKv || true # Not in the solution: only a benchmark needs it.
-  if finish compile-node; then use_compiled_node; fi
+  wait "$compiling"
+  add_check build-DotNextKv || true
+  if add_check compile-node; then use_compiled_node; fi
   lane run_computing
   for name in $(all_suites); do if has_processes "$name"; then suite "$name" "${with_processes[@]}"; fi; done
   rm "$cores_are_taken"
-  wait "${lanes[@]}"
-  lanes=()
+  finish_lanes
+  add_check format || true
   for name in $(all_suites); do if only_computes "$name"; then add_suite "$name"; fi; done
   for name in scripts console simulator; do add_computed "$name"; done
 }
 
-# lane COMMAND...: in the background, for programs of the lowest priority. There are two, so that a program of one thread leaves no core idle.
+# lane COMMAND...: in the background, for programs of the lowest priority. With several, a program of one thread leaves no core idle.
 lane() {
   (
     foreground=false # Ctrl-C does not reach the background. When close ends the watchdog, that ends its process group.
@@ -313,13 +320,18 @@ lane() {
   lanes+=("$!")
 }
 
-run_simulator() { record simulator nice -n 19 "$(program_of RaftKv.Simulator)" run --fresh --seeds "${SIM_SEEDS:-8}"; }
+finish_lanes() {
+  wait "${lanes[@]}"
+  lanes=()
+}
+
+run_simulator() { record simulator "${lowest_priority[@]}" "$(program_of RaftKv.Simulator)" run --fresh --seeds "${SIM_SEEDS:-8}"; }
 
 run_computing() {
   local name
   for name in $(all_suites); do if only_computes "$name"; then run_suite "$name" "${in_idle_time[@]}"; fi; done
-  record scripts nice -n 19 "${with_tool[@]}" shellcheck tests/scripts.sh
-  record console nice -n 19 "${with_tool[@]}" npm node/console/check.sh
+  record scripts "${lowest_priority[@]}" "${with_tool[@]}" shellcheck tests/scripts.sh
+  record console "${lowest_priority[@]}" "${with_tool[@]}" npm node/console/check.sh
 }
 
 # is_among WORD WORD...
