@@ -12,11 +12,15 @@ public sealed class CrashEnumerationTests
     private const int Batches = 40;
     private static readonly int s_samplesPerPoint = Effort.Of(12);
 
-    [Theory]
-    [InlineData(1)]
+    [Fact]
+    public void A_crash_at_any_point_recovers_what_was_acknowledged_or_that_and_the_batch_in_flight() => CrashEverywhere(seed: 1);
+
+    [Theory, Trait("Stage", "long")]
     [InlineData(2)]
     [InlineData(3)]
-    public void A_crash_at_any_point_recovers_what_was_acknowledged_or_that_and_the_batch_in_flight(ulong seed)
+    public void Other_scripts_recover_from_a_crash_at_any_point_too(ulong seed) => CrashEverywhere(seed);
+
+    private static void CrashEverywhere(ulong seed)
     {
         string[] texts = TextsAfterEachBatch(seed);
         MemoryDisk disk = new();

@@ -3,18 +3,26 @@ namespace RaftKv.Simulator.Tests;
 /// <summary>The themes that no seed draws by itself, so that <c>make test</c> would not see them otherwise.</summary>
 public sealed class ThemeTests
 {
+    public static TheoryData<string> Themes =>
+    [
+        nameof(SimTheme.Backups), nameof(SimTheme.PlantedDifferences), nameof(SimTheme.OldDisks), nameof(SimTheme.Disasters),
+        nameof(SimTheme.BusyOperations),
+    ];
+
     [Theory]
-    [InlineData(nameof(SimTheme.Backups))]
-    [InlineData(nameof(SimTheme.PlantedDifferences))]
-    [InlineData(nameof(SimTheme.OldDisks))]
-    [InlineData(nameof(SimTheme.Disasters))]
-    [InlineData(nameof(SimTheme.BusyOperations))]
+    [MemberData(nameof(Themes))]
+    public void The_first_world_keeps_every_promise(string theme) => Check(theme, seed: 1);
+
+    [Theory, Trait("Stage", "long")]
+    [MemberData(nameof(Themes))]
     public void The_first_worlds_keep_every_promise(string theme)
     {
-        for (ulong seed = 1; seed <= (ulong)Effort.Of(8); seed++)
-        {
-            (_, Exception? failure) = Runs.TryRun(seed, seconds: 12, null, Enum.Parse<SimTheme>(theme));
-            Assert.True(failure is null, $"seed {seed} of {theme}, 12 seconds: {failure}");
-        }
+        for (ulong seed = 1; seed <= 8; seed++) Check(theme, seed);
+    }
+
+    private static void Check(string theme, ulong seed)
+    {
+        (_, Exception? failure) = Runs.TryRun(seed, seconds: 12, null, Enum.Parse<SimTheme>(theme));
+        Assert.True(failure is null, $"seed {seed} of {theme}, 12 seconds: {failure}");
     }
 }

@@ -50,6 +50,15 @@ public sealed class DataDirectoryGoldenTests
 
     [Theory]
     [MemberData(nameof(Fixtures))]
+    public async Task Nodes_start_on_the_directories_of_a_release_and_serve_what_they_hold(string fixture)
+    {
+        await using TestCluster cluster = TestCluster.Make(3);
+        await StartOnAsync(fixture, cluster);
+        await ServeAsync(cluster, fixture, shards: 2);
+    }
+
+    [Theory, Trait("Stage", "long")]
+    [MemberData(nameof(Fixtures))]
     public async Task Nodes_start_on_the_directories_of_a_release_serve_what_they_hold_and_split_it_under_load(string fixture)
     {
         await using TestCluster cluster = TestCluster.Make(3);
@@ -116,7 +125,7 @@ public sealed class DataDirectoryGoldenTests
         return cluster.WaitReadyAsync();
     }
 
-    private static async Task ServeAndSplitAsync(TestCluster cluster, string fixture, int shards, int nextShard)
+    private static async Task ServeAsync(TestCluster cluster, string fixture, int shards)
     {
         string keys = DataDirectoryFixture.Text(fixture + ".keys.txt");
         foreach (NodeUnderTest node in cluster.Nodes) Assert.Equal(keys, await DataDirectoryFixture.KeysAsync(node));
@@ -129,8 +138,12 @@ public sealed class DataDirectoryGoldenTests
         // The release has applied the last entries on some replicas, and today's build on the others.
         await Wait.UntilAsync("all nodes are known to compare replicas", async () => (await cluster.Nodes[0].PostAsync("/v1/admin/shards/1/check", "")).Status < 300);
         await Task.WhenAll(Enumerable.Range(1, shards).Select(shard => AssertReplicasAreEqualAsync(cluster, shard)));
+    }
 
-        keys = await DataDirectoryFixture.KeysAsync(cluster.Nodes[0]);
+    private static async Task ServeAndSplitAsync(TestCluster cluster, string fixture, int shards, int nextShard)
+    {
+        await ServeAsync(cluster, fixture, shards);
+        string keys = await DataDirectoryFixture.KeysAsync(cluster.Nodes[0]);
         await cluster.Nodes[0].SplitAsync(1, child: nextShard);
         Assert.Equal(keys, await DataDirectoryFixture.KeysAsync(cluster.Nodes[1]));
         WriteLoad load = new(cluster.Nodes, clients: 3);

@@ -9,6 +9,16 @@ public sealed class ClusterTermTests
     private const ulong Term = 1_000_000_000;
 
     [Fact]
+    public async Task The_term_stays_through_the_first_split()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1);
+        NodeUnderTest node = cluster.Nodes[0];
+        Assert.Equal(Term, Assert.Single(await TermsAsync(node)));
+        await node.SplitAsync(shard: 1, child: 2);
+        Assert.Equal(Term, Assert.Single(await TermsAsync(node)));
+    }
+
+    [Fact, Trait("Stage", "long")]
     public async Task The_term_stays_and_the_index_grows_through_the_first_split_a_restart_and_a_merge()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1);

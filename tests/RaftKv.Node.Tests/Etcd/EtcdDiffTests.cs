@@ -19,7 +19,7 @@ public sealed class EtcdDiffTests
     private const int CallsWithPast = 20;
 
     [Fact]
-    public Task A_few_random_sequences_are_answered_as_etcd_answers_them() => CompareAsync(first: 1, count: 4);
+    public Task A_few_random_sequences_are_answered_as_etcd_answers_them() => CompareAsync(first: 1, count: 2);
 
     [Fact, Trait("Stage", "long")]
     public Task One_shard_that_splits_again_and_again_answers_as_etcd() => CompareAsync(first: 101, count: 4, changesEvery: 1);

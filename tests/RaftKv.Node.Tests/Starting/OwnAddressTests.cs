@@ -32,7 +32,7 @@ public sealed class OwnAddressTests
         Assert.Equal(expected, OwnFacts.PeerAddressOf(options, listening, options.InitialCluster ?? [], listenedAt: null, last));
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_member_keeps_its_address_without_etcds_initial_flags_and_advertises_no_wildcard()
     {
         await using TestCluster cluster = TestCluster.Make(1);
