@@ -38,6 +38,11 @@ internal static unsafe class RocksOpening
     private const byte Xxh3Checksum = 4;
     private const int TwoLevelIndex = 2;
 
+    // A row that does not fit into the current block starts a new one, unless that block is more than 99 % empty. By default a large value
+    // would share its block with the small rows before it, and every lookup of those rows would load megabytes.
+    private const int BlockBytes = 5 * 1024;
+    private const int MaxFreePercentOfBlock = 99;
+
     private const int OwnCacheBytes = 1024 * 1024;
 
     /// <summary>Who only looks reads from front to end.</summary>
@@ -194,6 +199,8 @@ internal static unsafe class RocksOpening
     {
         TableOptions* table = rocksdb_block_based_options_create();
         rocksdb_block_based_options_set_block_cache(table, cache.Pointer);
+        rocksdb_block_based_options_set_block_size(table, BlockBytes);
+        rocksdb_block_based_options_set_block_size_deviation(table, MaxFreePercentOfBlock);
         rocksdb_block_based_options_set_cache_index_and_filter_blocks(table, 1); // else their memory has no bound
         // In pieces of a few KiB: whole, those of a large table file take a MiB each, more than one of the cache's many shards holds, and every read would load
         // them anew (measured: 2–5 ms of CPU for each write with an idempotency key, from some 650,000 on).

@@ -22,6 +22,9 @@ internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string dir
     /// <summary>Such rows in a file of their own are compressed: they may stay for good. Smaller ones are mostly deleted soon.</summary>
     private const int LargeRowBytes = 1024;
 
+    /// <summary>A first row of this size gets a small block in front of it: see <see cref="AddSmallFirstBlock"/>.</summary>
+    private const int HugeRowBytes = 32 * 1024;
+
     private readonly List<string> _paths = [];
     private TableWriter* _writer;
     private RocksCompression _compression = RocksCompression.None;
@@ -41,6 +44,8 @@ internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string dir
         bool isApart = _writer != null && (rest.Length >= ManyRows || bytes >= ManyBytes) && IsAboveAllStored(rest[0].Key);
         if (isApart) Finish();
         if (isApart && bytes / rest.Length >= LargeRowBytes) _compression = database.Compression;
+        if (isApart && rest[0].Bytes >= HugeRowBytes)
+            AddSmallFirstBlock(after: deletes > 0 ? last[deletes - 1].Key : kinds[^2].Rows[^1].Key, before: rest[0].Key);
         Add(rest);
         Finish();
         return isApart ? new FileInfo(_paths[^1]).Length : 0;
@@ -66,6 +71,21 @@ internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string dir
         using RocksCursor stored = new(database, directory, end: []);
         stored.Seek(key);
         return !stored.IsValid;
+    }
+
+    /// <summary>
+    /// Every seek to a smaller key loads the first block of the file. To keep that block small, the file begins with the delete of a key
+    /// that does not exist. The key is just long enough to get a block of its own.
+    /// </summary>
+    private void AddSmallFirstBlock(ReadOnlySpan<byte> after, ReadOnlySpan<byte> before)
+    {
+        if (before.TrimEnd((byte)0) is not [.. var start, var last]) return;
+        byte[] unused = [.. start, (byte)(last - 1), .. Enumerable.Repeat(byte.MaxValue, 64)];
+        if (after.SequenceCompareTo(unused) >= 0 || !IsAboveAllStored(unused)) return;
+        Begin();
+        byte* error = null;
+        fixed (byte* key = unused) rocksdb_sstfilewriter_delete(_writer, key, (nuint)unused.Length, &error);
+        Check(error);
     }
 
     private void Add(ReadOnlySpan<Row> rows)

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Security.Cryptography;
 using RaftKv.MultiRaft.Ports;
 using static RaftKv.Storage.TableFiles;
@@ -70,6 +71,47 @@ public sealed class LargeFlushTests : IDisposable
 
         store.Flush();
         Assert.True(block.IsClosed);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Reads_of_small_rows_do_not_load_the_large_value_after_them(bool isInOwnFile)
+    {
+        using RocksOrderedStore store = _stores.Open();
+        byte[] large = RandomNumberGenerator.GetBytes(2 * ManyBytes);
+        store.Put([0x10, 1], new byte[64]);
+        store.Put([0x20, 1, 0], large);
+        if (!isInOwnFile) store.Put([0x40], [1]);
+        store.Flush();
+        Assert.Equal(isInOwnFile ? 2 : 1, Directory.GetFiles(store.DirectoryPath, "*.sst").Length);
+
+        long before = BytesReadByThread();
+        Assert.NotNull(store.Get([0x10, 1]));
+        using IOrderedCursor cursor = store.OpenCursor(end: [0x11]);
+        cursor.Seek([0x10, 2]);
+        Assert.False(cursor.IsValid);
+        Assert.InRange(BytesReadByThread() - before, 0, large.Length / 10);
+        Assert.Equal(large, store.Get([0x20, 1, 0]));
+        Assert.True(BytesReadByThread() - before > large.Length);
+
+        static long BytesReadByThread() =>
+            long.Parse(File.ReadLines("/proc/thread-self/io").First().Split(' ')[1], CultureInfo.InvariantCulture);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void The_delete_in_front_of_a_large_value_hits_no_existing_key(bool isFlushed)
+    {
+        using RocksOrderedStore store = _stores.Open();
+        byte[] justBelow = [0x1F, .. Enumerable.Repeat(byte.MaxValue, 64)];
+        store.Put(justBelow, [1]);
+        if (isFlushed) store.Flush();
+        store.Put([0x10], [1]);
+        store.Put([0x20], new byte[ManyBytes]);
+        store.Flush();
+        Assert.NotNull(store.Get(justBelow));
     }
 
     [Fact]

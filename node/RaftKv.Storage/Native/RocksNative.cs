@@ -80,6 +80,8 @@ internal static unsafe partial class RocksNative
     [LibraryImport(Library)] internal static partial void rocksdb_block_based_options_set_partition_filters(TableOptions* table, byte value);
     [LibraryImport(Library)] internal static partial void rocksdb_block_based_options_set_format_version(TableOptions* table, int version);
     [LibraryImport(Library)] internal static partial void rocksdb_block_based_options_set_index_block_restart_interval(TableOptions* table, int keys);
+    [LibraryImport(Library)] internal static partial void rocksdb_block_based_options_set_block_size(TableOptions* table, nuint bytes);
+    [LibraryImport(Library)] internal static partial void rocksdb_block_based_options_set_block_size_deviation(TableOptions* table, int percent);
     [LibraryImport(Library)] internal static partial void rocksdb_block_based_options_set_metadata_block_size(TableOptions* table, ulong bytes);
     [LibraryImport(Library)] internal static partial void rocksdb_block_based_options_set_checksum(TableOptions* table, byte type);
     /// <summary>Takes ownership of <paramref name="policy"/>.</summary>

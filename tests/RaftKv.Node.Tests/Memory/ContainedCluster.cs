@@ -54,7 +54,8 @@ internal sealed class ContainedCluster(TestCluster cluster, long bytes) : IAsync
             Task running = step(limit.Token);
             do
             {
-                await look.WaitForNextTickAsync(limit.Token);
+                await Task.WhenAny(running, look.WaitForNextTickAsync(limit.Token).AsTask());
+                limit.Token.ThrowIfCancellationRequested();
                 foreach (Container container in Containers) container.AssertUnharmed();
             }
             while (!running.IsCompleted);

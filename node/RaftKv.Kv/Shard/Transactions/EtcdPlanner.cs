@@ -257,7 +257,7 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
         }
         else if (hasValue)
         {
-            bytes += CountValue(row.Key.Span, row.Version, wantsResult, out value);
+            bytes += MeasureValue(row.Key.Span, row.Version, wantsResult, out value);
             Refuse(ExceededBudget);
         }
 
@@ -277,7 +277,7 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
     private ReadOnlySpan<byte> ValueOf(in FoundKey row)
     {
         if (OwnWriteOf(row) is { } own) return own.Value.Span;
-        ReadOnlySpan<byte> value = CountedValue(row.Key.Span, row.Version);
+        ReadOnlySpan<byte> value = ReadValue(row.Key.Span, row.Version);
         Refuse(ExceededBudget);
         return value;
     }

@@ -80,7 +80,7 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
         ReadOnlySpan<byte> key = compare.Key.Span;
         KeyVersion current = Versions.Find(key);
         if (compare.Target == KvTarget.Value)
-            return current.HasValue && compare.IsMet(CountedValue(key, current).SequenceCompareTo(compare.Value.Span));
+            return current.HasValue && compare.IsMet(ReadValue(key, current).SequenceCompareTo(compare.Value.Span));
         ulong actual = !current.HasValue ? 0 : compare.Target switch
         {
             KvTarget.Revision => current.Revision,
@@ -113,7 +113,7 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
         KeyVersion found = own?.Version ?? Versions.Find(key);
         if (!found.HasValue) return default;
         ReadOnlySpan<byte> value = own is null ? default : own.Value.Span;
-        valueBytes = own is null ? CountValue(key, found, wantsValue, out value) : value.Length;
+        valueBytes = own is null ? MeasureValue(key, found, wantsValue, out value) : value.Length;
         KvTxnItem item = new(found.Revision, 0, found.Created, found.Version, true, found.TtlLeft(Now));
         return wantsValue && Shard.Answers.TryAddRow(valueBytes) ? item with { Value = value.ToArray() } : item;
     }

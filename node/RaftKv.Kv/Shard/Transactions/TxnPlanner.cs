@@ -95,9 +95,9 @@ internal abstract class TxnPlanner(ShardBatch shard, VersionStore versions, Shar
         return (rows, count);
     }
 
-    /// <summary>Counts a value like <see cref="CountedValue"/>, and returns its length, but fetches it only if that is necessary.</summary>
+    /// <summary>Counts a value like <see cref="ReadValue"/>, and returns its length, but fetches it only if that is necessary.</summary>
     /// <param name="isWanted">Whether somebody waits for the value. It still stays empty if the entry's answer has no room for it.</param>
-    protected int CountValue(ReadOnlySpan<byte> key, scoped in KeyVersion version, bool isWanted, out ReadOnlySpan<byte> value)
+    protected int MeasureValue(ReadOnlySpan<byte> key, scoped in KeyVersion version, bool isWanted, out ReadOnlySpan<byte> value)
     {
         bool mayOmit = !isWanted || shard.Answers.IsBounded;
         if (mayOmit && versions.StoredLengthOf(key, version) is { } length && !(isWanted && shard.Answers.HasRoomFor(length)))
@@ -113,7 +113,7 @@ internal abstract class TxnPlanner(ShardBatch shard, VersionStore versions, Shar
     }
 
     /// <summary>Reads a value, and counts it against the budget.</summary>
-    protected ReadOnlySpan<byte> CountedValue(ReadOnlySpan<byte> key, scoped in KeyVersion version)
+    protected ReadOnlySpan<byte> ReadValue(ReadOnlySpan<byte> key, scoped in KeyVersion version)
     {
         ReadOnlySpan<byte> value = versions.Fetch(key, version);
         shard.Work.OnRead(value.Length);

@@ -184,7 +184,7 @@ internal sealed class VersionStore : IDisposable
     /// <summary>The exact length of <see cref="ValueOf"/>, if the row of a run has it. The value itself then need not be fetched.</summary>
     public int? StoredLengthOf(ReadOnlySpan<byte> key, in KeyVersion version)
     {
-        if (!version.IsInRun || _shard.Store.Get(RowLayout.VersionKey(_key, key, version.RunStart)) is not { } run) return null;
+        if (RunRowOf(key, version) is not { } run) return null;
         bool isLast = RowLayout.ReadVersion(version.RunStart, run).Revision == version.Revision;
 #if MUTANTS
         isLast |= Mutants.On(Mutant.LengthOfOtherVersionCounted);
@@ -226,8 +226,11 @@ internal sealed class VersionStore : IDisposable
     /// <summary>
     /// Large values are in runs. A run's row has the length of its last value, which is a good enough guess for the others.
     /// </summary>
-    private bool Skips(ReadOnlySpan<byte> key, in KeyVersion version) => Gauge is { } gauge && version.IsInRun
-        && _shard.Store.Get(RowLayout.VersionKey(_key, key, version.RunStart)) is { } run && gauge.Skips(RowLayout.ValueBytesOf(run));
+    private bool Skips(ReadOnlySpan<byte> key, in KeyVersion version) =>
+        Gauge is { } gauge && RunRowOf(key, version) is { } run && gauge.Skips(RowLayout.ValueBytesOf(run));
+
+    private byte[]? RunRowOf(ReadOnlySpan<byte> key, in KeyVersion version) =>
+        version.IsInRun ? _shard.Store.Get(RowLayout.VersionKey(_key, key, version.RunStart)) : null;
 
     /// <summary>Returns where in the batch key and value end.</summary>
     private (int, int) PutAlone(ReadOnlySpan<byte> key, in KeyVersion version, ReadOnlySpan<byte> value, in Change change, uint item)
