@@ -380,6 +380,9 @@ public enum Mutant
     /// <summary>A contender that finds nobody before it does not look whether its own key is still there.</summary>
     LockGivenAfterLeaseEnded,
 
+    /// <summary>A call for a lock's holder takes the answer of a read that began before the call.</summary>
+    EarlierReadOfHolderShared,
+
     /// <summary>A learner that is far behind gets entries more slowly than clients write them.</summary>
     LearnerPacedBelowWrites,
 

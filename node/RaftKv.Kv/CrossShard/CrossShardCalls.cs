@@ -139,8 +139,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
         _running.Add(call);
         try
         {
-            bool needsPlace = call.Operation is KvOperation.EtcdList or KvOperation.EtcdRead or KvOperation.ReadTxn;
-            if (needsPlace && !_reads.TryEnter(call) && !await _reads.WaitAsync(call))
+            if (ReadAdmission.AppliesTo(request) && !_reads.TryEnter(call) && !await _reads.WaitAsync(call))
                 throw calls.Failure(ErrorCode.Overloaded, "the read has waited too long for other cross-shard reads");
             answer = await (call.Operation switch
             {

@@ -13,6 +13,8 @@ internal sealed class MemoryQueue(int capacity)
     /// <summary>The waits of each owner, beginning with the owner whose turn it is.</summary>
     public IEnumerable<LinkedList<MemoryWait>> Turns => _turns;
 
+    public bool Has(ulong owner) => _byOwner.ContainsKey(owner);
+
     /// <summary>An owner may fill at most half of the places that the others leave free.</summary>
     public bool TryAdd(in MemoryWait wait)
     {

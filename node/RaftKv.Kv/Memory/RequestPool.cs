@@ -15,12 +15,18 @@ namespace RaftKv.Kv;
 /// <param name="maxWaiters">The length of each use's queue.</param>
 public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
 {
+    /// <summary>The owner of bytes that count as requests but may stay for days. No request waits for these bytes alone.</summary>
+    internal const ulong LastingOwner = 1UL << 61;
+
     private readonly Lock _lock = new();
     private readonly UseState[] _uses = [.. Enum.GetValues<MemoryUse>().Select(_ => new UseState(maxWaiters))];
     private readonly OwnedBytes _small = new();
     private long _usedBytes;
     private long _peakBytes;
     private int _waiters;
+
+    /// <summary>Whether some waiter is held back by more than its owner's share.</summary>
+    private bool _isContended;
 
     private enum Fit
     {
@@ -58,7 +64,6 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
 
     public long PeakBytes => Volatile.Read(ref _peakBytes);
 
-    /// <summary>While this is true, clients that are slow to send or take their bytes keep others waiting.</summary>
     public bool HasWaiters => Volatile.Read(ref _waiters) > 0;
 
     private long SharedBytes => capacityBytes - SmallCallsBytes - PeersBytes;
@@ -73,6 +78,13 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
         MemoryUse.Peers => SharedBytes + PeersBytes,
         _ => SharedBytes,
     };
+
+    /// <summary>Tells whether this owner's bytes could help a waiter. They cannot help another owner that has used up its share.</summary>
+    public bool IsAwaited(ulong owner)
+    {
+        if (!HasWaiters) return false;
+        lock (_lock) return _isContended || Array.Exists(_uses, state => state.Queue.Has(owner));
+    }
 
     public MemoryUsage UsageOf(MemoryUse use)
     {
@@ -191,7 +203,10 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
         long largest = LargestOf(use);
         if (held.Of(reservation.Owner) - own >= SharedBytes / 4) return Fit.OwnerIsFull;
         if (use != MemoryUse.Requests && size > largest - StateOf(MemoryUse.Requests).Large.Total) return Fit.NeedsRequestsToEnd;
-        if (use == MemoryUse.Requests ? others + size > largest : others >= SharedBytes / 2) return Fit.UseIsFull;
+        bool isUseFull = use == MemoryUse.Requests
+            ? size > largest || (others + size > largest && others > held.Of(LastingOwner))
+            : others >= SharedBytes / 2;
+        if (isUseFull) return Fit.UseIsFull;
         long keptForPeers = Math.Max(0, PeersBytes - StateOf(MemoryUse.Peers).Large.Total);
         long free = Math.Max(0, SharedBytes + PeersBytes - keptForPeers - (_usedBytes - _small.Total));
         return size - own <= free + (use == MemoryUse.Peers ? keptForPeers : 0) ? Fit.Fits : Fit.PoolIsFull;
@@ -214,6 +229,7 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
     {
         List<Action>? granted = null;
         foreach (UseState state in _uses) state.IsBlocked = false;
+        _isContended = false;
         for (MemoryUse use = MemoryUse.Peers; use >= MemoryUse.Requests; use--)
         {
             while (NextToServe(use) is var (reservation, bytes, onGranted))
@@ -250,6 +266,7 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
 
     private void Block(MemoryUse use, Fit fit)
     {
+        _isContended |= fit != Fit.OwnerIsFull;
         if (fit == Fit.UseIsFull) StateOf(use).IsBlocked = true;
         for (; fit == Fit.PoolIsFull && use >= MemoryUse.Requests; use--) StateOf(use).IsBlocked = true;
     }

@@ -170,6 +170,13 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
     public static bool PassesSeal(KvOperation operation) =>
         operation is KvOperation.Merge or KvOperation.Check or KvOperation.KeepRevision;
 
+    /// <summary>Tells whether the operation is a read that may pass many keys.</summary>
+    public static bool Scans(KvOperation operation) => operation is KvOperation.List or KvOperation.EtcdList;
+
+    /// <summary>Tells whether the operation is a read that is usually small, but may return many keys or leases.</summary>
+    public static bool ReadsSeveralKeys(KvOperation operation) => operation is KvOperation.Evaluate or KvOperation.EtcdRead
+        or KvOperation.ReadTxn or KvOperation.GetMany or KvOperation.ReadLease or KvOperation.ListLeases or KvOperation.ListAttached;
+
     private static OperationInfo? RowOf(KvOperation operation) => operation switch
     {
         KvOperation.Put or KvOperation.Delete => new(Write, First) { IsOnOneKey = true, NeedsRevision = true },

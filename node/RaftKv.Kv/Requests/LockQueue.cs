@@ -71,6 +71,9 @@ public sealed class LockQueue(ReadOnlyMemory<byte> name)
     /// <summary>The key that <see cref="Enter"/>, <see cref="Look"/> or <see cref="Holder"/> has found.</summary>
     public static KeyValue? KeyIn(TxnResponse answer) => answer.Responses.LastOrDefault()?.ResponseRange.Kvs.FirstOrDefault();
 
+    /// <summary>Tells whether <see cref="Withdraw"/> or <see cref="WithdrawBehind"/> has deleted the contender's key.</summary>
+    public static bool HasWithdrawn(TxnResponse answer) => answer.Responses is [{ ResponseTxn.Succeeded: true }];
+
     public static Fence PlaceOf(KeyValue key) => new(key.Key.Memory, (ulong)key.CreateRevision);
 
     private RangeRequest ByAge(RangeRequest.Types.SortOrder order) =>

@@ -40,15 +40,11 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     /// <summary>
     /// While memory is short, a crowd may be making large reads. All reads of several keys then yield to entries and gets.
     /// </summary>
-    public bool IsScan => Scans(Operation) || (Context.GaugedReads > 0 && Operation is KvOperation.Evaluate or KvOperation.EtcdRead
-        or KvOperation.ReadTxn or KvOperation.GetMany or KvOperation.ReadLease or KvOperation.ListLeases or KvOperation.ListAttached);
+    public bool IsScan => OperationInfo.Scans(Operation) || (Context.GaugedReads > 0 && OperationInfo.ReadsSeveralKeys(Operation));
 
     public virtual long? MaxResultBytes => null;
 
     public long KeysScannedElsewhere => _piggybacks?.ScannedKeys ?? 0;
-
-    /// <summary>Tells whether the operation is a read that may pass many keys.</summary>
-    public static bool Scans(KvOperation operation) => operation is KvOperation.List or KvOperation.EtcdList;
 
     /// <summary>Whether the call still waits for this attempt, and has not started a later one. Only STEP may read this.</summary>
     public virtual bool IsCurrent => true;

@@ -60,7 +60,7 @@ public sealed class SendBudget
         if (!IsCounted || (_slowSeconds < MaxSlowSeconds && _seconds <= allowedSeconds)) return false;
 
         // A stream that holds little gets more time, because its end would hardly help the calls that wait for the pool.
-        bool keepsPoolWaiting = Pool.HasWaiters && (_takenBytes > Pool.FreeAnswerBytes || _seconds > allowedSeconds);
+        bool keepsPoolWaiting = Pool.IsAwaited(Owner) && (_takenBytes > Pool.FreeAnswerBytes || _seconds > allowedSeconds);
         return keepsPoolWaiting || Share.Waiters.Any(waiter => waiter != _parked);
     }
 

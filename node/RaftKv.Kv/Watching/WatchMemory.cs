@@ -15,7 +15,7 @@ public sealed class WatchMemory
     private readonly MemoryReservation _keys;
     private ulong _lastOwner = OwnerOfLargeReads;
 
-    internal WatchMemory(RequestPool pool) => (Pool, _keys) = (pool, pool.Open(MemoryUse.Requests, NewOwner()));
+    internal WatchMemory(RequestPool pool) => (Pool, _keys) = (pool, pool.Open(MemoryUse.Requests, RequestPool.LastingOwner));
 
     /// <summary>The sum of <see cref="KeyBytesOf"/> for all watchers.</summary>
     public long KeyBytes => _keys.Bytes;

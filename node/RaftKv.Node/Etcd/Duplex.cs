@@ -3,21 +3,24 @@ namespace RaftKv.Node.Etcd;
 internal static class Duplex
 {
     /// <summary>Runs the two halves of a call with two streams. If one fails it ends the other. Both have ended when this has.</summary>
-    public static async Task RunAsync(EtcdCall call, Func<CancellationToken, Task> receive, Func<CancellationToken, Task> send)
-    {
-        using CancellationTokenSource end = call.UntilGoneOrStopping();
-        await Task.WhenAll(RunHalfAsync(receive), RunHalfAsync(send));
+    /// <remarks>Nearly every stream ends by cancellation, and throwing is slow. So this passes a failure on without throwing.</remarks>
+    public static Task RunAsync(EtcdCall call, Func<CancellationToken, Task> receive, Func<CancellationToken, Task> send) =>
+        RunAsync(call.UntilGoneOrStopping(), receive, send);
 
-        async Task RunHalfAsync(Func<CancellationToken, Task> half)
+    /// <param name="end">Is disposed of when both halves have ended.</param>
+    internal static Task RunAsync(CancellationTokenSource end, Func<CancellationToken, Task> receive, Func<CancellationToken, Task> send)
+    {
+        return AwaitBothAsync().Unwrap();
+
+        async Task<Task> AwaitBothAsync()
         {
-            try
+            using (end)
             {
-                await half(end.Token);
-            }
-            catch
-            {
-                await end.CancelAsync();
-                throw;
+                Task[] halves = [receive(end.Token), send(end.Token)];
+                if (!(await Task.WhenAny(halves)).IsCompletedSuccessfully) await end.CancelAsync();
+                Task both = Task.WhenAll(halves);
+                await both.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                return both;
             }
         }
     }

@@ -55,6 +55,7 @@ internal sealed class Locks(
     private const int WithdrawalMillis = 10 * 60 * 1000;
 
     private readonly ConcurrentDictionary<Task, bool> _contending = [];
+    private readonly QueueReads _reads = new((txn, deadline) => transactions.RunAsync(Caller.OfNode(deadline), txn, isResolved: true));
 
     private long Deadline => BootClock.DeadlineIn(limits.DefaultDeadlineMillis);
 
@@ -107,7 +108,7 @@ internal sealed class Locks(
         long deadline = caller.Deadline;
         while (true)
         {
-            TxnResponse all = await RunAsync(queue.Holder(), deadline);
+            TxnResponse all = await _reads.HolderAsync(queue, deadline);
             if (LockQueue.KeyIn(all) is not { } oldest) return new Holding(null, 0, all.Header);
             TxnResponse one = await ReadAsync(caller, oldest.Key, deadline);
             if (LockQueue.KeyIn(one) is not { } holder || holder.CreateRevision != oldest.CreateRevision) continue;
@@ -191,7 +192,7 @@ internal sealed class Locks(
 
     /// <summary>The node reads a value, but it counts as the client's answer: as it was read, parsed and encoded.</summary>
     private static Caller ReaderFor(in Caller client, long deadline) =>
-        Caller.OfNode(deadline) with { Memory = client.Memory, AnswerCopies = Math.Max(client.AnswerCopies, (byte)3) };
+        Caller.OfNode(deadline) with { Memory = client.Memory, Gone = client.Gone, AnswerCopies = Math.Max(client.AnswerCopies, (byte)3) };
 
     private Task<TxnResponse> ReadAsync(in Caller caller, ByteString key, long deadline)
     {
@@ -298,7 +299,8 @@ internal sealed class Locks(
         {
             try
             {
-                if (!await TryWithdrawBehindHolderAsync(queue, own, backoff)) await RunAsync(queue.Withdraw(own), backoff);
+                TxnResponse done = await TryWithdrawBehindHolderAsync(queue, own, backoff) ?? await RunAsync(queue.Withdraw(own), backoff);
+                if (LockQueue.HasWithdrawn(done)) return new TxnResponse { Succeeded = false }; // A look would fail too.
                 return await RunAsync(queue.Look(LockQueue.PlaceOf(own)), backoff);
             }
             catch (ApiException problem) when (problem.Error.Retryable)
@@ -314,10 +316,11 @@ internal sealed class Locks(
         }
     }
 
-    private async Task<bool> TryWithdrawBehindHolderAsync(LockQueue queue, KeyValue own, Backoff backoff) =>
+    private async Task<TxnResponse?> TryWithdrawBehindHolderAsync(LockQueue queue, KeyValue own, Backoff backoff) =>
         queue.Keys.Hash is null && shards.HasOneSequence
-        && LockQueue.KeyIn(await RunAsync(queue.Holder(), backoff)) is { } holder && holder.CreateRevision < own.CreateRevision
-        && (await RunAsync(LockQueue.WithdrawBehind(own, holder), backoff)).Succeeded;
+        && LockQueue.KeyIn(await _reads.HolderAsync(queue, BootClock.DeadlineIn(backoff.TimeoutMillis(limits)))) is { } holder
+        && holder.CreateRevision < own.CreateRevision
+        && await RunAsync(LockQueue.WithdrawBehind(own, holder), backoff) is { Succeeded: true } done ? done : null;
 
     /// <summary>Returns the look that shows the lock held, or the place lost. Each contender watches only the one before it.</summary>
     private async Task<TxnResponse> AwaitTurnAsync(Identity client, LockQueue queue, Fence place, CancellationToken patience)
@@ -331,7 +334,9 @@ internal sealed class Locks(
                 try
                 {
                     // A repeated look may take long, so it ends with the client's patience. A client that does not wait needs the first.
-                    TxnResponse look = await RunAsync(queue.Look(place), backoff).WaitAsync(backoff.HasFailed ? patience : default);
+                    // In a crowd it may get none. Its withdrawal then finds out whether it holds the lock.
+                    Task<TxnResponse> looking = _reads.LookAsync(queue, place, backoff.TimeoutMillis(limits), patience);
+                    TxnResponse look = await looking.WaitAsync(backoff.HasFailed ? patience : default);
                     if (LockQueue.KeyIn(look) is not { } before) return look;
                     backoff.Reset();
                     patience.ThrowIfCancellationRequested(); // A contender that does not wait needs no watcher.
@@ -380,7 +385,7 @@ internal sealed class Locks(
 
     private async Task<ApiException> HeldByOtherAsync(LockQueue queue) => new(
         ErrorCode.LockHeld,
-        LockQueue.KeyIn(await RunAsync(queue.Holder(), Deadline)) is { } holder
+        LockQueue.KeyIn(await _reads.HolderAsync(queue, Deadline)) is { } holder
             ? $"the key {ApiException.Show(holder.Key.Span)} holds it"
             : "it was held");
 

@@ -1,7 +1,7 @@
 namespace RaftKv.Node.Sockets;
 
 /// <summary>How much memory one connection pins in one direction, and how fast its client moves bytes. Thread-safe.</summary>
-internal sealed class BudgetShare(ClientBudget budget)
+internal sealed class BudgetShare(ClientBudget budget, ConnectionOwners owners)
 {
     /// <summary>A client keeps pace if it would move all that it pins within this time.</summary>
     private const int DrainSeconds = 30;
@@ -18,6 +18,8 @@ internal sealed class BudgetShare(ClientBudget budget)
     private long _movedAtSweep;
 
     public ClientBudget Budget => budget;
+
+    public ConnectionOwners Owners => owners;
 
     public long Held => Interlocked.Read(ref _held);
 

@@ -39,15 +39,20 @@ internal sealed class ClientBudget(RequestPool pool, bool sweepsItself = true)
         }
 
         // Buffers are overdrawn, so they can fill the pool although nobody waits.
-        bool isShortage = pool.HasWaiters || pool.UsedBytes > pool.CapacityBytes;
-        int idlePatience = isShortage ? ShortageIdleSeconds : MaxIdleSeconds;
+        bool isOverdrawn = pool.UsedBytes > pool.CapacityBytes;
+
+        // The first abort may end the shortage for a moment, so all connections are judged before it.
+        HashSet<BudgetShare> awaited = [.. waits.Select(wait => wait.Share)];
+        if (!isOverdrawn) awaited.RemoveWhere(share => !share.Owners.AreAwaitedIn(pool));
         long heldBySlow = 0;
         _sweeps++;
         foreach (IGrouping<BudgetShare, ClientWait> own in waits.GroupBy(wait => wait.Share).OrderBy(own => own.Key.Held))
         {
             BudgetShare share = own.Key;
             share.OnSweep(_sweeps);
-            if (share.SlowSeconds > 0) heldBySlow += share.Held;
+            bool isShortage = awaited.Contains(share);
+            int idlePatience = isShortage ? ShortageIdleSeconds : MaxIdleSeconds;
+            if (isShortage && share.SlowSeconds > 0) heldBySlow += share.Held;
 
             // The smallest slow connections are spared, because ending them would free next to nothing.
             int patience = isShortage && heldBySlow > pool.CapacityBytes / 32 ? ShortageSeconds : int.MaxValue;

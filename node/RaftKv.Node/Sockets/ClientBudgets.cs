@@ -31,7 +31,8 @@ internal sealed class ClientBudgets(ResourcePlan resources, RequestPool pool, bo
     public ConnectionShares NewShares()
     {
         StreamShare streams = new(Streams);
-        return new(new BudgetShare(Answers), new BudgetShare(Uploads), streams, new AnonymousStreams(streams, Anonymous), Pool);
+        ConnectionOwners owners = new();
+        return new(new(Answers, owners), new(Uploads, owners), streams, new AnonymousStreams(streams, Anonymous), Pool);
     }
 }
 
@@ -39,15 +40,10 @@ internal sealed class ClientBudgets(ResourcePlan resources, RequestPool pool, bo
 internal sealed record ConnectionShares(
     BudgetShare Answers, BudgetShare Uploads, StreamShare Streams, AnonymousStreams Anonymous, RequestPool Pool)
 {
-    private static ulong s_lastOwner = ulong.MaxValue;
-
-    /// <summary>These numbers count down, so that they never meet the IDs of users.</summary>
-    private readonly ulong _owner = Interlocked.Decrement(ref s_lastOwner);
-
     /// <summary>
     /// A user's calls share one part of the pool, on however many connections. Without a user, each connection has a part.
     /// </summary>
     public MemoryReservation Open(MemoryUse use, ulong userId) => Pool.Open(use, OwnerOf(userId));
 
-    public ulong OwnerOf(ulong userId) => userId == 0 ? _owner : userId;
+    public ulong OwnerOf(ulong userId) => Answers.Owners.For(userId);
 }

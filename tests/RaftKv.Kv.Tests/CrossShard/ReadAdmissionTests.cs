@@ -30,6 +30,14 @@ public sealed class ReadAdmissionTests
     }
 
     [Fact]
+    public void A_new_watch_needs_a_place_and_a_read_of_events_does_not()
+    {
+        ChangesRequest head = ChangesRequest.Head(EtcdRange.OfPrefix(default));
+        Assert.True(ReadAdmission.AppliesTo(head.ToRequest()));
+        Assert.False(ReadAdmission.AppliesTo((head with { Revision = 1 }).ToRequest()));
+    }
+
+    [Fact]
     public void Users_take_turns()
     {
         Pending<bool>[] waiting = [_reads.WaitAsync(Read(user: 1)), _reads.WaitAsync(Read(user: 1)), _reads.WaitAsync(Read(user: 2))];

@@ -76,6 +76,29 @@ public sealed class RequestPoolTests
     }
 
     [Fact]
+    public void An_owner_that_has_its_share_waits_for_no_other_owner()
+    {
+        Hold(MemoryUse.Answers, owner: 1, 300);
+        Queue(MemoryUse.Answers, owner: 1, 100);
+        MemoryReservation large = Queue(MemoryUse.Answers, owner: 3, 900);
+        Assert.True(_pool.IsAwaited(2));
+        large.Dispose();
+        Assert.Equal((true, false), (_pool.IsAwaited(1), _pool.IsAwaited(2)));
+    }
+
+    [Fact]
+    public void The_largest_request_waits_for_other_requests_but_not_for_watched_keys()
+    {
+        new WatchMemory(_pool).OnAdded(new EtcdRange(new byte[400], null));
+        Assert.True(_pool.UsedBytes > _pool.SmallBytes);
+        MemoryReservation other = Hold(MemoryUse.Requests, owner: 1, 20);
+        MemoryReservation largest = Queue(MemoryUse.Requests, owner: 2, Shared / 2);
+        other.Dispose();
+        Assert.Equal([largest], _granted);
+        Assert.False(largest.TryGrow(1));
+    }
+
+    [Fact]
     public void A_late_attempt_takes_nothing_for_a_call_that_has_ended()
     {
         MemoryReservation ended = Hold(MemoryUse.Answers, owner: 1, 300);

@@ -88,6 +88,18 @@ public sealed class ClientBudgetTests
         Assert.True(wait.WasOverdue);
     }
 
+    [Fact]
+    public void A_user_who_waits_for_their_own_share_costs_only_their_own_stalled_clients()
+    {
+        (ClientWait own, ClientWait other, ClientWait proxy) = (Begin(Limit), Begin(Limit), Begin(Limit));
+        _pool.Open(MemoryUse.Answers, other.Share.Owners.For(2)).Overdraw(Limit);
+        _pool.Open(MemoryUse.Answers, proxy.Share.Owners.For(2)).Overdraw(Limit);
+        _pool.Open(MemoryUse.Answers, proxy.Share.Owners.For(1)).Overdraw(4 * Limit);
+        Assert.Equal(MemoryGrant.Queued, _pool.Open(MemoryUse.Answers, own.Share.Owners.For(1)).Acquire(Limit, () => { }));
+        Pass(ClientBudget.ShortageIdleSeconds + 1);
+        Assert.Equal((true, false, true), (own.WasOverdue, other.WasOverdue, proxy.WasOverdue));
+    }
+
     private void QueueACall()
     {
         _pool.Open(MemoryUse.Answers, 1).Overdraw(_pool.LargestOf(MemoryUse.Answers));
@@ -100,7 +112,7 @@ public sealed class ClientBudgetTests
         return share.Held;
     }
 
-    private ClientWait Begin(int bytes) => new BudgetShare(_budget).BeginWait(bytes, abort: () => { });
+    private ClientWait Begin(int bytes) => new BudgetShare(_budget, new()).BeginWait(bytes, abort: () => { });
 
     private void Pass(int seconds)
     {

@@ -24,6 +24,11 @@ internal sealed class ReadAdmission(PlanHost host, Func<long> roundTripMicros)
     /// <summary>Every 10 ms of the round trip add as many places again, because reads that wait for the network need no CPU.</summary>
     private bool HasPlace => _running.Count < Places * (1 + (10 * Math.Min(roundTripMicros(), CountedMicros) / CountedMicros));
 
+    /// <summary>Tells whether a request needs a place. Each new watch reads its head, whereas watches share the reads of events.</summary>
+    public static bool AppliesTo(in KvRequest request) =>
+        request.Operation is KvOperation.EtcdList or KvOperation.EtcdRead or KvOperation.ReadTxn
+        || (request.Operation == KvOperation.Changes && ChangesRequest.Decode(request.Value).Revision == 0);
+
     /// <summary>Takes a free place if there is one. The read must call <see cref="Leave"/> when it ends.</summary>
     public bool TryEnter(KvCall read)
     {

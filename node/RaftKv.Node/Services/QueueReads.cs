@@ -1,0 +1,60 @@
+using System.Runtime.CompilerServices;
+using Google.Protobuf;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Native;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>
+/// Bounds the reads of each lock's queue. Such a read may ask every shard and pass every contender's key, so a crowd of them would keep
+/// APPLY from all other calls. Thread-safe.
+/// </summary>
+/// <param name="read">Runs a transaction with a deadline.</param>
+internal sealed class QueueReads(Func<TxnRequest, long, Task<TxnResponse>> read)
+{
+    public const int Places = 8;
+
+    private readonly Turns<object> _looks = new(Places);
+    private readonly Turns<StrongBox<FinishedRead?>> _holders = new(Places);
+    private ulong _clock;
+
+    /// <summary>Runs <see cref="LockQueue.Look"/>. The oldest contender goes first, so a crowd does not delay the next holder.</summary>
+    /// <param name="patience">Ends the wait for other contenders' reads.</param>
+    public Task<TxnResponse> LookAsync(LockQueue queue, Fence place, int timeoutMillis, CancellationToken patience) =>
+        _looks.RunAsync(NameOf(queue), place.Token, _ => read(queue.Look(place), BootClock.DeadlineIn(timeoutMillis)), patience);
+
+    /// <summary>Runs <see cref="LockQueue.Holder"/>, or shares another call's answer. Throws <see cref="ApiException"/>.</summary>
+    public async Task<TxnResponse> HolderAsync(LockQueue queue, long deadline)
+    {
+        ulong arrivedAt = Interlocked.Increment(ref _clock);
+        using CancellationTokenSource expiry = new(TimeSpan.FromMicroseconds(Math.Max(0, deadline - BootClock.NowMicros)));
+        try
+        {
+            return (await _holders.RunAsync(NameOf(queue), arrivedAt, ShareOrReadAsync, expiry.Token)).Clone();
+        }
+        catch (OperationCanceledException)
+        {
+            throw new ApiException(ErrorCode.Deadline, $"the timeout expired while {Places} earlier calls were reading the lock's holder");
+        }
+
+        async Task<TxnResponse> ShareOrReadAsync(StrongBox<FinishedRead?> last)
+        {
+#if MUTANTS
+            if (Raft.Mutants.On(Raft.Mutant.EarlierReadOfHolderShared) && last.Value is { } earlier) return earlier.Answer;
+#endif
+            // A read that began before this call could miss a write that the client has seen.
+            if (last.Value is { } shared && shared.BegunAt > arrivedAt) return shared.Answer;
+            ulong begunAt = Interlocked.Increment(ref _clock);
+            TxnResponse answer = await read(queue.Holder(), deadline);
+            last.Value = new FinishedRead(begunAt, answer);
+            return answer;
+        }
+    }
+
+    private static ByteString NameOf(LockQueue queue) => UnsafeByteOperations.UnsafeWrap(queue.Keys.Start);
+
+    private sealed record FinishedRead(ulong BegunAt, TxnResponse Answer);
+}

@@ -1,0 +1,59 @@
+using Google.Protobuf;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>Lets a few callers at a time work on each name. Of those that wait, the lowest rank goes first. Thread-safe.</summary>
+/// <typeparam name="TShared">What the callers of one name share. It is dropped when the last of them has left.</typeparam>
+internal sealed class Turns<TShared>(int places)
+    where TShared : new()
+{
+    private readonly Lock _lock = new();
+    private readonly Dictionary<ByteString, Line> _lines = [];
+    private long _arrivals;
+
+    /// <param name="patience">Ends only the wait. A caller that finds a free place runs even if this has fired.</param>
+    public async Task<T> RunAsync<T>(ByteString name, ulong rank, Func<TShared, Task<T>> work, CancellationToken patience)
+    {
+        TaskCompletionSource turn = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        (ulong, long) position = (rank, Interlocked.Increment(ref _arrivals));
+        Line? line;
+        lock (_lock)
+        {
+            if (!_lines.TryGetValue(name, out line)) _lines.Add(name, line = new Line());
+            if (line.Callers++ < places) turn.SetResult();
+            else line.Waiting.Add(position, turn);
+        }
+
+        try
+        {
+            await turn.Task.WaitAsync(patience);
+            return await work(line.Shared);
+        }
+        finally
+        {
+            Leave(name, line, position);
+        }
+    }
+
+    private void Leave(ByteString name, Line line, (ulong, long) position)
+    {
+        lock (_lock)
+        {
+            if (--line.Callers == 0) _lines.Remove(name);
+            if (line.Waiting.Remove(position) || line.Waiting.Count == 0) return;
+            var (next, turn) = line.Waiting.First();
+            line.Waiting.Remove(next);
+            turn.SetResult();
+        }
+    }
+
+    private sealed class Line
+    {
+        /// <summary>Counts those that run and those that wait.</summary>
+        public int Callers { get; set; }
+
+        public SortedDictionary<(ulong Rank, long Arrival), TaskCompletionSource> Waiting { get; } = [];
+
+        public TShared Shared { get; } = new();
+    }
+}
