@@ -15,9 +15,10 @@ internal abstract class DirectFilter(IFilteredConnection connection) : Connectio
 
     /// <summary>
     /// Kestrel gets a connection's first request, and one every ten seconds. So its own timers tell an idle connection from a busy one.
-    /// It gets all requests of a connection that drains, because it tells the client so.
+    /// It gets all requests of a connection that drains or is beyond the limit, because it tells the client so.
     /// </summary>
-    protected bool IsServersTurn => Environment.TickCount64 >= _serverTurnAt || Connection.Draining.IsCancellationRequested;
+    protected bool IsServersTurn =>
+        Environment.TickCount64 >= _serverTurnAt || !Connection.IsWithinLimit || Connection.Draining.IsCancellationRequested;
 
     public MemoryReservation OpenAnswer(Identity identity) => Connection.Shares.Open(MemoryUse.Answers, identity.Grants?.User.Id ?? 0);
 
@@ -50,6 +51,8 @@ internal abstract class DirectFilter(IFilteredConnection connection) : Connectio
 
     private sealed class Undecided(IFilteredConnection connection, DirectApi? api) : ConnectionFilter(connection)
     {
+        public override bool IsUndecided => true;
+
         public override int OnInput(ReadOnlySpan<byte> bytes)
         {
             if (Http2Preface.Begins(bytes) is not { } isHttp2) return 0;

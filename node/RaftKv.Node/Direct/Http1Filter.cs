@@ -28,7 +28,10 @@ internal sealed class Http1Filter(IFilteredConnection connection, DirectApi api)
     /// <summary>Call this for each request that Kestrel serves.</summary>
     public static void Follow(HttpContext http)
     {
-        if (http.Features.Get<LoopConnection>()?.Filter is not Http1Filter filter) return;
+        if (http.Features.Get<LoopConnection>()?.Filter is not { AllowsHalfClose: true } http1) return;
+        http1.StatusLine.IsDue = true;
+        http.Response.OnStarting(OnAnswerStarting, http1.StatusLine);
+        if (http1 is not Http1Filter filter) return;
         http.Response.OnCompleted(() =>
         {
             if (http.Response.Headers.Connection != "close") Interlocked.Decrement(ref filter._atServer);
@@ -63,12 +66,12 @@ internal sealed class Http1Filter(IFilteredConnection connection, DirectApi api)
             return;
         }
 
-        _isAnswered = true;
+        (_isAnswered, StatusLine.IsDue) = (true, false);
         HeaderBlock headers = api.BeginHeaders(isHttp2: false);
         Answer answer = api.AnswerHttp(headers, call, response);
         ByteQueue output = Connection.Output;
-        if (answer.Status == StatusCodes.Status200OK) output.Add("HTTP/1.1 200 OK\r\n"u8);
-        else output.Add(Encoding.ASCII.GetBytes($"HTTP/1.1 {answer.Status} {ReasonPhrases.GetReasonPhrase(answer.Status)}\r\n"));
+        if (answer.Status == StatusCodes.Status200OK) OnServerOutput("HTTP/1.1 200 OK\r\n"u8);
+        else OnServerOutput(Encoding.ASCII.GetBytes($"HTTP/1.1 {answer.Status} {ReasonPhrases.GetReasonPhrase(answer.Status)}\r\n"));
         output.Add(headers.Bytes);
         output.Add("\r\n"u8);
         output.Add(answer.Body.Span);
@@ -86,6 +89,12 @@ internal sealed class Http1Filter(IFilteredConnection connection, DirectApi api)
         else _call?.OnCancelled();
     }
 
+    private static Task OnAnswerStarting(object statusLine)
+    {
+        ((EarlyStatusLine)statusLine).IsDue = false;
+        return Task.CompletedTask;
+    }
+
     private bool TryBegin(RequestHead head, ReadOnlySpan<byte> body)
     {
         if (Volatile.Read(ref _atServer) > 0 || !Connection.IsOutputIdle || IsServersTurn) return false;
@@ -93,7 +102,7 @@ internal sealed class Http1Filter(IFilteredConnection connection, DirectApi api)
         if (!TryReserve(request.Identity, request.SizeOf(body), out MemoryReservation? memory)) return false;
         _call = api.TryBegin(this, request, body, out _);
         if (_call is null) memory?.Dispose();
-        else _call.RequestMemory = memory;
+        else (_call.RequestMemory, StatusLine.IsDue) = (memory, true);
         return _call is not null;
     }
 

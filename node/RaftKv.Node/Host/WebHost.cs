@@ -73,6 +73,8 @@ internal static class WebHost
         listen.Use(next => async connection =>
         {
             connection.Features.Set(port);
+            connection.Features.GetRequiredFeature<LoopConnection>().IsWithinLimit =
+                !connection.Features.GetRequiredFeature<ConnectionSlot>().IsExcess;
             if (protocol == HttpProtocols.Http1) connection.Transport = new HalfClosedInput(connection.Transport);
             else InputBuffers.EnterConnection();
             try

@@ -1,4 +1,5 @@
 using System.ComponentModel;
+using System.Runtime;
 using RaftKv.Contracts;
 using RaftKv.Node.Native;
 using RaftKv.RaftLog;
@@ -16,10 +17,10 @@ namespace RaftKv.Node.Options;
 /// <param name="Connections">How many connections all clients together may have.</param>
 internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Connections)
 {
-    /// <summary>
-    /// The runtime keeps the files of all assemblies open, about 180 (measured). Pipes, listening sockets and the connection to a collector
-    /// come on top.
-    /// </summary>
+    /// <summary>A build that is not native needs this many more, because its assemblies keep about 410 descriptors open.</summary>
+    public const int MoreOfJit = 200;
+
+    /// <summary>The runtime's files, pipes, listening sockets and the connection to a collector.</summary>
     private const int OfProcess = 300;
 
     /// <summary>Files that flushes and compactions write, snapshots that are read or received, and the small store of shard 0.</summary>
@@ -57,7 +58,9 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
     {
         NodeLayout layout = new(options.DataDirectory);
         int members = options.InitialCluster?.Count ?? (File.Exists(layout.Peers) ? File.ReadLines(layout.Peers).Count() : 1);
-        var plan = WithRoomToGrow(RaiseLimit(), StoresOf(options, layout), members, options.SegmentBytes, options.Limits.MaxConnections);
+        int taken = JitInfo.GetCompiledMethodCount() > 0 ? MoreOfJit : 0;
+        DescriptorPlan plan =
+            WithRoomToGrow(RaiseLimit(), StoresOf(options, layout), members, options.SegmentBytes, options.Limits.MaxConnections, taken);
 
         // Each open table file keeps a part of its index in memory.
         int scarce = Math.Min(plan.TableFilesPerStore, RocksStoreOptions.Default.MaxOpenFiles);
@@ -68,9 +71,10 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
     /// Also keeps files for stores that come later, each with all its table files and one more peer: what the clients do not need, and at
     /// least a quarter of what is spare.
     /// </summary>
-    public static DescriptorPlan WithRoomToGrow(long limit, int stores, int members, long segmentBytes, int maxConnections)
+    /// <param name="taken">Descriptors that are not spare, although a node starts without room for them.</param>
+    public static DescriptorPlan WithRoomToGrow(long limit, int stores, int members, long segmentBytes, int maxConnections, int taken = 0)
     {
-        DescriptorPlan now = Share(limit, stores, members, segmentBytes, maxConnections, out long unused);
+        DescriptorPlan now = Share(limit, stores, members, segmentBytes, maxConnections, taken, out long unused);
         int each = OfStore + now.TableFilesPerStore + OfPeer;
         int later = (int)(Math.Max(unused / 4, unused - Math.Max(0, now.Connections - LeastConnections)) / each);
         long connections = Math.Min(now.Connections, LeastConnections + unused - ((long)later * each));
@@ -80,10 +84,11 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
     /// <param name="members">The number of members of the cluster, this node included.</param>
     /// <param name="maxConnections">No more connections than this are planned for clients.</param>
     public static DescriptorPlan Share(long limit, int stores, int members, long segmentBytes, int maxConnections) =>
-        Share(limit, stores, members, segmentBytes, maxConnections, out _);
+        Share(limit, stores, members, segmentBytes, maxConnections, taken: 0, out _);
 
     /// <param name="unused">What is left when the clients have only their least.</param>
-    private static DescriptorPlan Share(long limit, int stores, int members, long segmentBytes, int maxConnections, out long unused)
+    private static DescriptorPlan Share(
+        long limit, int stores, int members, long segmentBytes, int maxConnections, int taken, out long unused)
     {
         int open = stores + 1; // While a snapshot replaces a store, both are open.
         long ofLog = OfLog(segmentBytes);
@@ -95,7 +100,7 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
             throw new OptionException($"this process may open {limit} files and needs {least}: {OfProcess} for itself, {ofLog} for the raft log, {ofStores} for {stores} stores, {ofPeers} for peers, {clients} for clients; raise its limit (ulimit -n)");
 
         // The connections for probes come out of the spare files, so that they do not raise the limit that a node needs to start.
-        long spare = Math.Max(0, limit - least - MoreOfLog(limit, segmentBytes) - MemoryPlan.ReservedConnections);
+        long spare = Math.Max(0, limit - least - MoreOfLog(limit, segmentBytes) - MemoryPlan.ReservedConnections - taken);
 
         // A table file holds 16 MiB. A high limit lets a large store keep more of them open, and still leaves room for about 1,000 stores.
         long mostTableFiles = Math.Clamp(limit / 1_024, RocksStoreOptions.Default.MaxOpenFiles, 1_024);

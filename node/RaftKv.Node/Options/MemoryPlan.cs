@@ -16,6 +16,7 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
 {
     private const long Kibi = Limits.Kibi;
     private const long Mebi = Limits.Mebi;
+    private const int MaxStreams = 131_072;
 
     /// <summary>From this much memory on, only caches and the number of leases grow further.</summary>
     public const long FullSizeBytes = 16 * Limits.Gibi;
@@ -39,7 +40,8 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     /// </summary>
     public long? HeapBytes => memoryBytes < PlentyBytes ? Size(Mebi, 152, 356, 672, 3072) : null;
 
-    public long PoolBytes => Size(Mebi, 28, 96, 200, 640, 1024);
+    /// <summary>Once the streams have their full number, spare memory goes to the pool, until a sorted range of 2 GiB fits.</summary>
+    public long PoolBytes => Size(Mebi, 28, 96, 200, 640, 1024) + Math.Clamp((SpareBytes - (5L * Limits.Gibi)) / 8 * 3, 0, 1536 * Mebi);
 
     /// <summary>The highest limit on an entry's work that this node can apply.</summary>
     public long EntryBytes => memoryBytes switch { < LoadBytes => 32 * Mebi, < LargestRequestBytes => 64 * Mebi, _ => 256 * Mebi };
@@ -73,7 +75,7 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     public long WaitingEntryBytes => Size(Mebi, 1, 2, 4, 32, 128);
 
     /// <summary>The size of the send queues of all peers together.</summary>
-    public long SendQueueBytes => Size(Mebi, 2, 6, 8, 32, 128);
+    public long SendQueueBytes => Size(Mebi, 2, 6, 6, 32, 128);
 
     /// <summary>A shard's window for one follower. The entries themselves are counted where they wait.</summary>
     public int InFlightBytes => (int)Size(Mebi, 1, 2, 2, 8);
@@ -89,7 +91,8 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
 
     public int Connections => (int)Size(1, 128, 666, 2_000, 10_000);
 
-    public int Streams => (int)Size(1, 256, 2_048, 3_300, 16_384, 131_072);
+    public int Streams =>
+        memoryBytes is null ? MaxStreams : (int)Math.Min(MaxStreams, Size(1, 256, 2_048, 3_300, 18_000) + (SpareBytes / (40 * Kibi)));
 
     /// <summary>Clients without credentials leave most of the <see cref="Streams"/> to the users.</summary>
     public int AnonymousStreams => (int)Size(1, 64, 512, 512, 4_096);
@@ -97,7 +100,7 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     public int Watchers => (int)Size(1, 2_048, 6_666, 20_000, 100_000);
 
     /// <summary>A list makes a call for each shard.</summary>
-    public int Calls => (int)Size(1, 4_096, 8_192, 8_192, 65_536);
+    public int Calls => (int)Size(1, 4_096, 8_192, 13_108, 65_536);
 
     public IReadOnlyList<MemoryPart> Parts =>
     [

@@ -244,7 +244,7 @@ internal static class OptionTable
         + "The default is lower on nodes with little memory.");
     public static readonly OptionName MemoryBytes = OptionName.Number(
         "memory-bytes", "BYTES", 0, ResourcePlan.StartBytes, long.MaxValue,
-        "How much memory the node may use. Below 4GiB, the node shrinks its caches and buffers, and limits its heap.") with
+        "How much memory the node may use. Its queues and limits reach their full size at 16GiB. Below 4GiB, it limits its heap.") with
     { Default = "the container's limit, if there is one" };
     public static readonly OptionName DirectPath = new(
         "direct-path", "true|false", "true", null,

@@ -15,6 +15,9 @@ internal interface IFilteredConnection
     /// <summary>Little waits for the socket. Only then is more of the server's output taken.</summary>
     bool IsOutputLow { get; }
 
+    /// <summary>Whether the connection is known to be within the limit of the <see cref="ConnectionGate"/>.</summary>
+    bool IsWithinLimit { get; }
+
     ConnectionShares Shares { get; }
 
     /// <summary>Null if the port has no TLS. Known before the filter gets the first byte.</summary>
@@ -58,6 +61,12 @@ internal class ConnectionFilter(IFilteredConnection connection)
     /// <summary>A client that has ended its direction may still wait for answers, as in HTTP/1.1. Otherwise it has gone.</summary>
     public bool AllowsHalfClose { get; init; }
 
+    /// <summary>Too few bytes have arrived to tell the version of HTTP.</summary>
+    public virtual bool IsUndecided => false;
+
+    /// <summary>It is never due outside HTTP/1.1.</summary>
+    public EarlyStatusLine StatusLine { get; } = new();
+
     /// <summary>After the last answer, the client gets a moment to close first.</summary>
     public virtual bool Lingers => false;
 
@@ -70,7 +79,7 @@ internal class ConnectionFilter(IFilteredConnection connection)
         return bytes.Length;
     }
 
-    public virtual void OnServerOutput(ReadOnlySpan<byte> bytes) => connection.Output.Add(bytes);
+    public virtual void OnServerOutput(ReadOnlySpan<byte> bytes) => StatusLine.AddRest(bytes, connection.Output);
 
     /// <summary>The socket has taken as much of the output as it could. The filter may add more, and may write to the server.</summary>
     public virtual void OnSent()

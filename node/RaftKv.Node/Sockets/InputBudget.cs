@@ -19,7 +19,10 @@ internal sealed class InputBudget(long limit, int streamWindowBytes)
 
     public long PlacesBytes => Volatile.Read(ref _placesBytes);
 
-    public bool IsShort => Volatile.Read(ref _excessBytes) > limit - PlacesLimit;
+    /// <param name="isReadingAhead">
+    /// The input may be an HTTP/1.1 body that must wait for memory. Such sockets pause sooner, so that they do not slow the others.
+    /// </param>
+    public bool IsShort(bool isReadingAhead) => Volatile.Read(ref _excessBytes) > (limit - PlacesLimit) / (isReadingAhead ? 2 : 1);
 
     /// <summary>An owner gets at most three quarters of what the others leave free.</summary>
     public bool TryTakePlace(ulong owner, long bytes)

@@ -46,14 +46,14 @@ internal sealed class InputShare(InputBudget budget, Action wake) : IDisposable
 
     /// <summary>Only the connection's loop may call this. It is on the hot path.</summary>
     /// <param name="ownBytes">The input that the loop itself holds now.</param>
-    public bool MayRead(int ownBytes)
+    public bool MayRead(int ownBytes, bool isReadingAhead = false)
     {
         if (ownBytes != _ownBytes) Add(ownBytes - _ownBytes);
         _ownBytes = ownBytes;
-        if (_pause is null && !budget.IsShort) return true;
+        if (_pause is null && !budget.IsShort(isReadingAhead)) return true;
         lock (_lock)
         {
-            if (_excess > 0 && budget.IsShort) _pause ??= new Timer(OnPoll, null, PollMillis, PollMillis);
+            if (_excess > 0 && budget.IsShort(isReadingAhead)) _pause ??= new Timer(OnPoll, null, PollMillis, PollMillis);
             else EndPause();
             return _pause is null;
         }

@@ -49,6 +49,7 @@ internal sealed class LoopConnection
     private ValueTaskAwaiter<ReadResult> _read;
     private ValueTaskAwaiter<FlushResult> _flush;
     private Timer? _lingering;
+    private Timer? _probing;
     private ClientWait? _wait;
     private MemoryReservation? _buffers;
     private int _handedBytes;
@@ -114,6 +115,8 @@ internal sealed class LoopConnection
     /// <summary>The loop will call <see cref="EndTurn"/>.</summary>
     public bool IsTouched { get; set; }
 
+    public bool IsWithinLimit { get; set; }
+
     public ConnectionFilter Filter { get; set; }
 
     public ByteQueue Output { get; } = new();
@@ -127,6 +130,9 @@ internal sealed class LoopConnection
     PipeWriter IDuplexPipe.Output => _fromServer.Writer;
 
     private bool HasRoom => !_isInputAtEnd && !_isFlushing && _unfiltered.Length < SocketLoop.ReceiveBytes && _tls is not { IsLent: true };
+
+    /// <summary>What arrives now may be an HTTP/1.1 body that has no memory yet.</summary>
+    private bool IsReadingAhead => (Filter.AllowsHalfClose || Filter.IsUndecided) && Shares.Uploads.Held == 0;
 
     /// <summary>No more output will come. A client that has ended widens no window, so answers that wait for one are lost.</summary>
     private bool IsOver => _hasClientEnded ? _hasServerEnded || Filter.IsBlocked : _hasServerEnded && !Filter.IsBusy;
@@ -176,7 +182,8 @@ internal sealed class LoopConnection
             return;
         }
 
-        int most = _input is { Budget.IsShort: true } ? InputShare.ShortReadBytes : Math.Min(_maxInputBytes, SocketLoop.ReceiveBytes);
+        bool isShort = _input is not null && _input.Budget.IsShort(IsReadingAhead);
+        int most = isShort ? InputShare.ShortReadBytes : Math.Min(_maxInputBytes, SocketLoop.ReceiveBytes);
         int count = SocketCalls.Receive(Descriptor, _loop.Received.AsSpan(0, most));
         Shares.Uploads.OnMoved(Math.Max(0, count));
         if (count > 0 && _tls is not null) Decrypt(_loop.Received.AsSpan(0, count));
@@ -211,6 +218,8 @@ internal sealed class LoopConnection
         PollEvents wanted = (mayRead && HasRoom && !hasRecords ? PollEvents.Readable : 0)
             | (Output.Length > 0 || _tls is { HasOutput: true } ? PollEvents.Writable : 0);
         if (wanted != _polled) _loop.Poll.Change(Socket, _polled = wanted, Descriptor);
+        if ((wanted & PollEvents.Readable) != 0 || !Filter.AllowsHalfClose) EndProbing();
+        else _probing ??= new Timer(_ => Post(new LoopWork(Probe)), null, Filter.StatusLine.Pause, Timeout.InfiniteTimeSpan);
     }
 
     public void Close(Exception? reason)
@@ -231,6 +240,7 @@ internal sealed class LoopConnection
         _isReading = false;
         _fromServer.Reader.Complete();
         _lingering?.Dispose();
+        EndProbing();
         _closed.SetResult();
         Filter.OnClosed();
     }
@@ -249,11 +259,24 @@ internal sealed class LoopConnection
     /// </summary>
     private bool CheckUnreadInput()
     {
-        if (_input is null || _input.MayRead(_unfiltered.Length)) return true;
+        if (_input is null || _input.MayRead(_unfiltered.Length, IsReadingAhead)) return true;
         if (!_input.IsStuck || Filter.AllowsHalfClose) return false;
         Shares.Uploads.Budget.OnEnded();
         Close(new ConnectionAbortedException("the client has sent too much that no request reads"));
         return false;
+    }
+
+    /// <summary>While the socket is not read, only sending can show that the client has gone.</summary>
+    private void Probe()
+    {
+        if (_probing is not null && (_isInputAtEnd || Shares.Pool.HasWaiters)) Filter.StatusLine.SendByte(this);
+        EndProbing();
+    }
+
+    private void EndProbing()
+    {
+        _probing?.Dispose();
+        _probing = null;
     }
 
     private void Decrypt(ReadOnlySpan<byte> bytes)

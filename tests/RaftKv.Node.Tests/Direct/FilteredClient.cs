@@ -56,6 +56,8 @@ internal sealed class FilteredClient : IFilteredConnection
 
     public Credential? Credential => null;
 
+    public bool IsWithinLimit => true;
+
     public CancellationToken Draining => CancellationToken.None;
 
     public ConnectionFilter Filter { get; set; }

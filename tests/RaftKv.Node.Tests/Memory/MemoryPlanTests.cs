@@ -13,9 +13,9 @@ public sealed class MemoryPlanTests
 
     private static readonly MemoryPlan[] s_columns = [new(512 * Mebi), new(Limits.Gibi), new(4 * Limits.Gibi), new(null)];
 
-    /// <summary>Every MiB up to 4 GiB, and every GiB up to 512 GiB.</summary>
+    /// <summary>Every MiB up to 4 GiB, and every 256 MiB up to 512 GiB.</summary>
     private static IEnumerable<long> Sizes =>
-        Enumerable.Range(256, 3_840).Select(count => count * Mebi).Concat(Enumerable.Range(4, 509).Select(count => count * Limits.Gibi));
+        Enumerable.Range(256, 3_840).Select(count => count * Mebi).Concat(Enumerable.Range(16, 2_033).Select(count => count * 256 * Mebi));
 
     [Fact]
     public void The_heap_and_the_native_parts_fit_the_container() =>
@@ -42,6 +42,15 @@ public sealed class MemoryPlanTests
         Assert.True(plan.NewPool().Open(MemoryUse.Answers, owner: 1).TryGrow(128 * Mebi));
         Assert.InRange(Limits.MaxValueBytesCeiling, 0, plan.NewPool().PeersBytes);
     }
+
+    [Fact]
+    public void Limits_are_no_lower_than_in_1_3_except_where_the_upgrade_notes_say_so() => Assert.All(Sizes.Skip(256), bytes =>
+    {
+        MemoryPlan plan = new(bytes);
+        Assert.InRange(plan.Calls, Math.Clamp(65_536 * (bytes - (256 * Mebi)) / (3_840 * Mebi), 8_192, 65_536), 65_536);
+        if (bytes >= 9L * Limits.Gibi) Assert.Equal(131_072, plan.Streams);
+        if (bytes >= MemoryPlan.FullSizeBytes) Assert.True(plan.NewPool().Open(MemoryUse.Answers, owner: 1).TryGrow(int.MaxValue));
+    });
 
     [Fact]
     public void The_limits_name_what_the_pool_grants() => Assert.All(s_columns, plan =>

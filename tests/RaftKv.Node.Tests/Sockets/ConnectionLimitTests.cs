@@ -8,6 +8,8 @@ namespace RaftKv.Node.Tests.Sockets;
 
 public sealed class ConnectionLimitTests
 {
+    private const string PrefaceAndSettings = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\u0004\0\0\0\0\0";
+
     [Fact]
     public async Task A_connection_displaces_only_the_oldest_of_its_own_reserve()
     {
@@ -68,8 +70,13 @@ public sealed class ConnectionLimitTests
                 Assert.Contains("connection-limit", await http.GetStringAsync("/v1/status"), StringComparison.Ordinal);
             }
 
+            // A connection's second request could take the direct path.
+            using RawHttp eager = new(node.ClientPort);
+            await eager.WriteAsync(PrefaceAndSettings + Http2Request(1, "GET", "/livez") + Http2Request(3, "PUT", "/v1/kv/a"));
+            Assert.NotEmpty(await eager.ReadToEndAsync());
+
             using RawHttp grpc = new(node.ClientPort);
-            await grpc.WriteAsync("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\u0004\0\0\0\0\0");
+            await grpc.WriteAsync(PrefaceAndSettings);
             await Assert.ThrowsAnyAsync<IOException>(grpc.ReadToEndAsync);
             Assert.Equal(404, (await client.SendAsync("GET", "/v1/kv/a")).Status);
         }
@@ -83,5 +90,14 @@ public sealed class ConnectionLimitTests
             for (int i = 0; i < MemoryPlan.ReservedConnections; i++) idle.Add(new RawHttp(port));
             Assert.Equal(200, (await RawHttp.OnceAsync(port, "GET", "/livez")).Status);
         }
+    }
+
+    /// <summary>Returns a HEADERS frame that ends its stream.</summary>
+    private static string Http2Request(int stream, string method, string path)
+    {
+        string block = Field(":method", method) + Field(":scheme", "http") + Field(":authority", "test") + Field(":path", path);
+        return $"\0\0{(char)block.Length}\u0001\u0005\0\0\0{(char)stream}{block}";
+
+        static string Field(string name, string value) => $"\0{(char)name.Length}{name}{(char)value.Length}{value}";
     }
 }

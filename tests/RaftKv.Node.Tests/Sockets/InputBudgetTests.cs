@@ -21,6 +21,14 @@ public sealed class InputBudgetTests
     }
 
     [Fact]
+    public void Uploads_without_memory_pause_before_they_slow_other_sockets()
+    {
+        using InputShare waiting = new(_budget, static () => { }), served = new(_budget, static () => { });
+        Assert.False(waiting.MayRead(InputShare.FreeBytes + 501, isReadingAhead: true));
+        Assert.True(served.MayRead(InputShare.FreeBytes + 499));
+    }
+
+    [Fact]
     public void One_owner_cannot_take_all_places()
     {
         Assert.Equal(22, Enumerable.Range(0, 30).Count(_ => _budget.TryTakePlace(owner: 1, bytes: 100)));

@@ -36,6 +36,13 @@ public sealed class DescriptorPlanTests
     }
 
     [Theory]
+    [InlineData(796, 796)]
+    [InlineData(2_000, 1_800)]
+    public void The_assemblies_of_a_JIT_build_take_spare_files_and_prevent_no_start(long limit, long likeNative) => Assert.Equal(
+        DescriptorPlan.WithRoomToGrow(likeNative, stores: 8, members: 3, Segment, maxConnections: 10_000) with { Limit = limit },
+        DescriptorPlan.WithRoomToGrow(limit, stores: 8, members: 3, Segment, maxConnections: 10_000, DescriptorPlan.MoreOfJit));
+
+    [Theory]
     [InlineData(796, 4)]
     [InlineData(65_536, 10)]
     [InlineData(1 << 20, 66)]
