@@ -93,6 +93,10 @@ internal static class BenchCatalog
             "Puts from 256 clients and ranges of 10 keys from 24, after 64 shards with 200,000 keys have merged down to 8, compared "
             + "with 8 shards from the start.",
             HasPeer: false, MergedSuite.RunAsync, IsUsual: false),
+        new(BaselineSuite.Name,
+            "The loads of grpc-shards and kubernetes on a store of 600,000 keys (times --scale), with 1 GiB per node and without a limit, "
+            + $"compared with the raftkv-node executable that the variable {BaselineSuite.Variable} names.",
+            HasPeer: false, BaselineSuite.RunAsync, BaselineSuite.WhyMissing, IsUsual: false),
         new(SecureSuite.Name,
             "Puts and gets over gRPC with TLS and a user's token, also compared with RaftKv without them. Needs etcd 3.5.",
             HasPeer: true, SecureSuite.RunAsync, IsUsual: false),

@@ -1,0 +1,51 @@
+using RaftKv.Bench.Meters;
+using RaftKv.Bench.Streams;
+using RaftKv.Shardctl.Bench.Servers;
+
+namespace RaftKv.Shardctl.Bench.Suites;
+
+/// <summary>Compares this build of the node with another one, such as the last release, to find regressions.</summary>
+internal static class BaselineSuite
+{
+    public const string Name = "baseline";
+    public const string Variable = "BASELINE_NODE";
+    private const int Shards = 8;
+    private const double Goal = 0.9;
+
+    private static string? Program => Environment.GetEnvironmentVariable(Variable);
+
+    public static string? WhyMissing() => File.Exists(Program) ? null : $"set {Variable} to the raftkv-node executable to compare with";
+
+    public static async Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
+    {
+        int keys = settings.Scaled(600_000);
+        CaseOutput[] cases = [.. await MeasureAsync("1 GiB", "--memory-bytes", "1GiB"), .. await MeasureAsync("no limit")];
+        string title = $"this build and a baseline over gRPC, {keys} keys on {Shards} shards, clients at all nodes";
+        return new BenchOutput(Name, title, Findings.Throughputs(cases, Goal), [.. cases]);
+
+        async Task<CaseOutput[]> MeasureAsync(string memory, params string[] options)
+        {
+            CompareSettings ofBaseline = settings with { NodeProgram = Path.GetFullPath(Program!) };
+            await using RaftKvCluster baseline = ofBaseline.NewRaftKv(Shards, $"{Name} {memory}", options: options);
+            await using RaftKvCluster own = settings.NewRaftKv(Shards, $"{CompareSettings.RaftKv} {memory}", options: options);
+            BenchRounds rounds = new(settings, progress, cancellation);
+            await rounds.StartAsync(baseline, own);
+            await rounds.FillAsync(own, Loads.Filling(keys));
+            await rounds.FillAsync(baseline, Loads.Filling(keys));
+            return [.. await rounds.RunAsync(SideBySide.Pair(CasesOf(baseline), CasesOf(own)))];
+        }
+
+        IEnumerable<BenchCase> CasesOf(BenchCluster cluster)
+        {
+            KubernetesLoad kubernetes =
+                new(settings.Scaled(1_000), cluster.Meter, BlockDevice.Under(settings.Directory), progress.Detail, cancellation);
+            foreach (BenchCase shape in Loads.Spread(cluster, settings.Choice.Shapes(256)))
+            {
+                BenchCase onAllKeys = shape with { Plan = shape.Plan with { Keys = keys } };
+                yield return onAllKeys.OverGrpc("puts");
+                yield return onAllKeys.OverGrpc("gets", readShare: 1);
+                yield return shape.OverGrpc("Kubernetes' writes") with { Run = async plan => (await kubernetes.RunAsync(plan)).Writes };
+            }
+        }
+    }
+}
