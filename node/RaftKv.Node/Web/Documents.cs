@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Kv;
@@ -15,6 +16,13 @@ internal sealed class Documents
     /// <summary>This many requests for metrics or status need not wait, because operators need them most when memory is short.</summary>
     private const int MaxUrgent = 4;
 
+    /// <summary>
+    /// Only this many documents of one kind are built at once. A thousand would fill the thread pool's queue for seconds, ahead of all
+    /// other calls.
+    /// </summary>
+    private const int MaxBuilding = 16;
+
+    private readonly ConcurrentDictionary<Call, SemaphoreSlim> _builders = new();
     private int _urgent;
 
     /// <summary>Whether the request only shows a document, so that it may run twice.</summary>
@@ -25,10 +33,11 @@ internal sealed class Documents
     /// <summary>Counts a finished body. A request that cannot run again overdraws what it has not reserved beforehand.</summary>
     public static void Count(HttpContext http, int bytes)
     {
-        if (http.Features.Get<AnswerMemory>() is { } repeatable)
+        if (http.Features.Get<Building>() is { } building)
         {
-            repeatable.Use(bytes);
-            repeatable.Trim();
+            building.Dispose(); // A client that reads slowly must not hold up the next document.
+            building.Memory.Use(bytes);
+            building.Memory.Trim();
         }
         else if (bytes > DispatchedCall.SmallBytes)
         {
@@ -46,7 +55,11 @@ internal sealed class Documents
         Caller caller = new(http.Identity(), millis, Memory: http.AnswerMemory(), Gone: http.RequestAborted);
         await AnswerMemory.BuildAsync(caller, async memory =>
         {
-            http.Features.Set(memory);
+            SemaphoreSlim builders = _builders.GetOrAdd(call, static _ => new SemaphoreSlim(MaxBuilding));
+            if (!await builders.WaitAsync(caller.RemainingMillis, caller.Gone))
+                throw new ApiException(ErrorCode.Overloaded, $"the node builds {MaxBuilding} such responses at once, and too many are waiting");
+            using Building building = new(memory, builders);
+            http.Features.Set(building);
             await answer();
             return true;
         });
@@ -63,6 +76,20 @@ internal sealed class Documents
         finally
         {
             Interlocked.Decrement(ref _urgent);
+        }
+    }
+
+    /// <summary>One attempt to build a document. It holds a place among the builders until it is disposed.</summary>
+    private sealed class Building(AnswerMemory memory, SemaphoreSlim builders) : IDisposable
+    {
+        private bool _hasEnded;
+
+        public AnswerMemory Memory => memory;
+
+        public void Dispose()
+        {
+            if (!_hasEnded) builders.Release();
+            _hasEnded = true;
         }
     }
 }
