@@ -247,7 +247,9 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
         var (kind, limit, actual) = exceeded;
         return kind switch
         {
-            LimitKind.AnswerBytes => $"it would answer with {actual} bytes of keys and values or more; the limit is {limit}",
+            LimitKind.AnswerBytes => $"the response would exceed the limit of {limit} bytes of keys and values. "
+                + $"Counting stopped at {actual} bytes, so it may be far larger. "
+                + "Ask for fewer keys; in an etcd transaction or delete, drop prev_kv or give each range a limit",
             LimitKind.StoreBytes => $"it would read and write {actual} bytes in the store or more; the limit is {limit}",
             LimitKind.RangeKeys => $"it would look at {actual} keys in its ranges or more; the limit is {limit}",
             LimitKind.Leases => $"the shard has {actual} leases, the limit is {limit}",

@@ -15,7 +15,8 @@ namespace RaftKv.Node.Etcd;
 /// A message begins with its length, so all rows are read before the first is sent. The first rows are kept, unless other calls wait for
 /// memory. The others are only measured, and are read again at the same revision while the client takes them.
 /// </remarks>
-internal sealed class RangeCall(RangeReader reader, EtcdHeaders headers, RangeRequest request, IAnswerWriter answers, Caller caller)
+internal sealed class RangeCall(
+    RangeReader reader, Turns<object> turns, long startedAt, EtcdHeaders headers, RangeRequest request, IAnswerWriter answers, Caller caller)
 {
     /// <summary>A little is left for the header of the answer.</summary>
     private const long MaxRowBytes = int.MaxValue - 1024;
@@ -25,13 +26,13 @@ internal sealed class RangeCall(RangeReader reader, EtcdHeaders headers, RangeRe
 
     public static async Task AnswerAsync(Lists lists, EtcdHeaders headers, RangeRequest request, IAnswerWriter answers, Caller caller)
     {
-        long deadline = caller.Deadline;
+        (long startedAt, long deadline) = (BootClock.NowMicros, caller.Deadline);
         while (true)
         {
             using RangeReader reader = lists.Open(caller, request);
             try
             {
-                await new RangeCall(reader, headers, request, answers, caller).RunAsync();
+                await new RangeCall(reader, lists.Measurements, startedAt, headers, request, answers, caller).RunAsync();
                 return;
             }
             catch (MemoryShortageException shortage) when (!answers.HasStarted)
@@ -68,13 +69,40 @@ internal sealed class RangeCall(RangeReader reader, EtcdHeaders headers, RangeRe
         }
 
         using RangeReader measuring = reader.Fork();
-        for (; measuring.WantsMore; measuring.GiveBack()) CheckSize(_bytes += await measuring.MeasureAsync());
+        if (measuring.WantsMore) _bytes = await MeasureInTurnAsync(measuring);
         RangeResponse rest = await measuring.FinishAsync();
         rest.Header = headers.Of(rest.Header);
         measuring.GiveBack();
         if (!reader.WantsMore) reader.Memory.Trim();
         if (_bytes == 0 || (!reader.WantsMore && _bytes <= ClientFlow.PieceBytes)) await answers.WriteWholeAsync(rest, _kept, caller.Gone);
         else await answers.WriteRowsAsync(rest, _bytes, PiecesAsync(), caller.Gone);
+    }
+
+    /// <summary>Returns the size of all rows. The turn ends before any is sent, so that a slow client cannot hold it.</summary>
+    private async Task<long> MeasureInTurnAsync(RangeReader measuring)
+    {
+        ByteString name = request.ToByteString();
+        CancellationToken noWait = new(canceled: true);
+        try
+        {
+            return await turns.RunAsync(name, (ulong)startedAt, _ => MeasureAsync(measuring), noWait);
+        }
+        catch (OperationCanceledException busy) when (busy.CancellationToken == noWait)
+        {
+            // A call waits without memory, because the calls before it may need that memory to finish.
+            for (int i = _kept.Count - 1; i >= 0; i--) reader.Unread(_kept[i]);
+            _kept.Clear();
+            reader.GiveBack();
+            reader.Memory.Trim();
+            return await turns.RunAsync(name, (ulong)startedAt, _ => MeasureAsync(measuring), caller.Gone);
+        }
+    }
+
+    private async Task<long> MeasureAsync(RangeReader measuring)
+    {
+        long bytes = _bytes;
+        for (; measuring.WantsMore; measuring.GiveBack()) CheckSize(bytes += await measuring.MeasureAsync());
+        return bytes;
     }
 
     private async IAsyncEnumerable<ReadOnlyMemory<byte>> PiecesAsync()

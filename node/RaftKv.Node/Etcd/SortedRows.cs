@@ -50,7 +50,8 @@ internal sealed class SortedRows(RangeRequest request, AnswerMemory memory)
     {
         long limit = memory.MaxBytes - PieceBytes;
         if (_bytes <= limit) return;
-        string detail = $"a range that sorts or filters may keep {limit} bytes in this node's memory, and this one keeps {_bytes} or more: give it a limit";
+        string detail = $"a range that sorts or filters may keep {limit} bytes in this node's memory. Counting stopped at {_bytes} bytes, "
+            + "so this one may be far larger. Give it a limit, or drop the sort and the filters";
         throw new RpcException(new Status(StatusCode.ResourceExhausted, detail));
     }
 

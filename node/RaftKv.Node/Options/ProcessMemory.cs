@@ -36,7 +36,7 @@ internal static partial class ProcessMemory
         string budgets = plan.MemoryBytes < MemoryPlan.FullSizeBytes ? "reduced, see /v1/limits" : "full size";
         Found(logger, memory, plan.Processors, budgets);
         if (plan.MemoryBytes is not ({ } few and < ResourcePlan.LargestRequestBytes)) return;
-        TooLittle(logger, Mebibytes(few), Mebibytes(ResourcePlan.LargestRequestBytes), Mebibytes(plan.EntryBytes));
+        SupportsEntries(logger, Mebibytes(few), Mebibytes(plan.EntryBytes));
     }
 
     /// <summary>
@@ -102,8 +102,8 @@ internal static partial class ProcessMemory
     private static partial void Found(ILogger logger, string memory, int processors, string budgets);
 
     [LoggerMessage(
-        8, LogLevel.Warning,
-        "This node has {Mebibytes} MiB of memory, and the largest legal request needs {Needed} MiB. "
-        + "Keep the cluster's max-entry-size at {Entry} MiB or less")]
-    private static partial void TooLittle(ILogger logger, long mebibytes, long needed, long entry);
+        8, LogLevel.Information,
+        "With {Mebibytes} MiB of memory, this node supports a max-entry-size of up to {Entry} MiB. "
+        + "If the cluster's setting is higher, shardctl status reports it")]
+    private static partial void SupportsEntries(ILogger logger, long mebibytes, long entry);
 }

@@ -13,6 +13,9 @@ internal sealed class Lists(RequestDispatcher dispatcher, Access access, ShardRe
     private readonly RangeCounts _counts = new();
     private readonly SemaphoreSlim _places = new(dispatcher.Limits.MaxListsAtOnce);
 
+    /// <summary>Identical large ranges are measured a few at a time. If a crowd shared the processors, all of it would time out.</summary>
+    public Turns<object> Measurements { get; } = new(places: Math.Max(1, Environment.ProcessorCount / 2));
+
     /// <summary>Throws <see cref="ApiException"/>.</summary>
     public RangeReader Open(in Caller caller, RangeRequest range)
     {

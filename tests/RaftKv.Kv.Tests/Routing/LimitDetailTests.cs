@@ -11,7 +11,7 @@ public sealed class LimitDetailTests
     private static readonly string LongKey = new('k', 2_000);
 
     [Theory]
-    [InlineData(1_000, 1_000_000, "it would answer with [0-9]+ bytes of keys and values or more; the limit is 1000$")]
+    [InlineData(1_000, 1_000_000, "the limit of 1000 bytes of keys and values. Counting stopped at [0-9]+ bytes.*drop prev_kv")]
     [InlineData(1_000_000, 200_000, "it would read and write [0-9]+ bytes in the store or more; the limit is 200000$")]
     public void Of_a_transaction(int maxBatchBytes, long maxEntryBytes, string detail)
     {

@@ -60,6 +60,24 @@ public sealed partial class AnswerQueueTests
             (await MetricsText.OfAsync(node))["raftkv_server_answers_untaken_bytes"] == 0);
     }
 
+    /// <summary>The ranges are too large to be kept, so those that wait for their turn must read their first rows again.</summary>
+    [Fact]
+    public async Task Identical_large_ranges_that_take_turns_get_all_their_keys()
+    {
+        const int AllKeys = 4 * Keys;
+        await using TestCluster cluster = await StartAsync(shards: 8);
+        using EtcdClient etcd = new(cluster.Nodes[0].Url);
+        await Task.WhenAll(Enumerable.Range(Keys, AllKeys - Keys).Select(i => etcd.PutAsync(KeyOf(i), valueBytes: 30_000)));
+        using HttpClient http = new() { BaseAddress = cluster.Nodes[0].Url };
+        await Task.WhenAll(Enumerable.Range(0, 16).Select(async _ =>
+        {
+            using HttpRequestMessage request = Grpc(Range, All());
+            (request.Version, request.VersionPolicy) = (HttpVersion.Version20, HttpVersionPolicy.RequestVersionExact);
+            using HttpResponseMessage response = await http.SendAsync(request);
+            Assert.Equal(Enumerable.Range(0, AllKeys).Select(KeyOf), KeysIn(await response.Content.ReadAsByteArrayAsync()));
+        }));
+    }
+
     [Fact]
     public async Task Behind_stalled_answers_a_batch_fails_only_its_gets_and_a_document_waits()
     {

@@ -14,7 +14,7 @@ public sealed class SmallContainerTests
     {
         await using ContainedCluster cluster = await ContainedCluster.StartAsync(ResourcePlan.LoadBytes, "--snapshot-bytes", "16MiB");
         Container away = cluster.Containers[2];
-        await away.Node.SaysAsync($"the largest legal request needs {ResourcePlan.LargestRequestBytes / Limits.Mebi} MiB");
+        await away.Node.SaysAsync("supports a max-entry-size of up to 64 MiB");
         Assert.Equal(78 * Limits.Mebi, (await Client.GetJsonAsync(away.Node.Url, "/v1/limits")).GetProperty("maxUntakenAnswerBytes").GetInt64());
 
         using HeavyLoad all = new(cluster.Nodes), two = new(cluster.Nodes[..2]);
