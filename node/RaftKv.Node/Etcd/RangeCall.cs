@@ -16,7 +16,8 @@ namespace RaftKv.Node.Etcd;
 /// memory. The others are only measured, and are read again at the same revision while the client takes them.
 /// </remarks>
 internal sealed class RangeCall(
-    RangeReader reader, Turns<object> turns, long startedAt, EtcdHeaders headers, RangeRequest request, IAnswerWriter answers, Caller caller)
+    RangeReader reader, Turns<object> turns, long startedAt, EtcdHeaders headers, RangeRequest request,
+    IAnswerWriter answers, Caller caller)
 {
     /// <summary>A little is left for the header of the answer.</summary>
     private const long MaxRowBytes = int.MaxValue - 1024;
