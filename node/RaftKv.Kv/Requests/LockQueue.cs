@@ -13,6 +13,8 @@ public sealed class LockQueue(ReadOnlyMemory<byte> name)
     private readonly ByteString _start = ByteString.CopyFrom([.. name.Span, (byte)'/']);
     private readonly ByteString _end = ByteString.CopyFrom([.. name.Span, '/' + 1]);
 
+    public ByteString Prefix => _start;
+
     public EtcdRange Keys => EtcdRange.Of(_start, _end);
 
     /// <summary>The id is written as Go's <c>%x</c> writes it.</summary>

@@ -55,6 +55,9 @@ internal sealed class Locks(
     private const int WithdrawalMillis = 10 * 60 * 1000;
 
     private readonly ConcurrentDictionary<Task, bool> _contending = [];
+
+    /// <summary>A crowd that left at once would fill the memory for prepared transactions, abort as a whole, and retry for minutes.</summary>
+    private readonly Turns<object> _withdrawals = new(places: 16);
     private readonly QueueReads _reads = new((txn, deadline) => transactions.RunAsync(Caller.OfNode(deadline), txn, isResolved: true));
 
     private long Deadline => BootClock.DeadlineIn(limits.DefaultDeadlineMillis);
@@ -299,9 +302,7 @@ internal sealed class Locks(
         {
             try
             {
-                TxnResponse done = await TryWithdrawBehindHolderAsync(queue, own, backoff) ?? await RunAsync(queue.Withdraw(own), backoff);
-                if (LockQueue.HasWithdrawn(done)) return new TxnResponse { Succeeded = false }; // A look would fail too.
-                return await RunAsync(queue.Look(LockQueue.PlaceOf(own)), backoff);
+                return await _withdrawals.RunAsync(queue.Prefix, (ulong)own.CreateRevision, _ => AttemptAsync(), CancellationToken.None);
             }
             catch (ApiException problem) when (problem.Error.Retryable)
             {
@@ -313,6 +314,13 @@ internal sealed class Locks(
                 await RunAsync(LockQueue.Leave(LockQueue.PlaceOf(own)), Deadline); // So many keys have the name that no look can succeed.
                 throw;
             }
+        }
+
+        async Task<TxnResponse> AttemptAsync()
+        {
+            TxnResponse done = await TryWithdrawBehindHolderAsync(queue, own, backoff) ?? await RunAsync(queue.Withdraw(own), backoff);
+            if (LockQueue.HasWithdrawn(done)) return new TxnResponse { Succeeded = false }; // A look would fail too.
+            return await RunAsync(queue.Look(LockQueue.PlaceOf(own)), backoff);
         }
     }
 

@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
@@ -24,7 +23,7 @@ internal sealed class QueueReads(Func<TxnRequest, long, Task<TxnResponse>> read)
     /// <summary>Runs <see cref="LockQueue.Look"/>. The oldest contender goes first, so a crowd does not delay the next holder.</summary>
     /// <param name="patience">Ends the wait for other contenders' reads.</param>
     public Task<TxnResponse> LookAsync(LockQueue queue, Fence place, int timeoutMillis, CancellationToken patience) =>
-        _looks.RunAsync(NameOf(queue), place.Token, _ => read(queue.Look(place), BootClock.DeadlineIn(timeoutMillis)), patience);
+        _looks.RunAsync(queue.Prefix, place.Token, _ => read(queue.Look(place), BootClock.DeadlineIn(timeoutMillis)), patience);
 
     /// <summary>Runs <see cref="LockQueue.Holder"/>, or shares another call's answer. Throws <see cref="ApiException"/>.</summary>
     public async Task<TxnResponse> HolderAsync(LockQueue queue, long deadline)
@@ -33,7 +32,7 @@ internal sealed class QueueReads(Func<TxnRequest, long, Task<TxnResponse>> read)
         using CancellationTokenSource expiry = new(TimeSpan.FromMicroseconds(Math.Max(0, deadline - BootClock.NowMicros)));
         try
         {
-            return (await _holders.RunAsync(NameOf(queue), arrivedAt, ShareOrReadAsync, expiry.Token)).Clone();
+            return (await _holders.RunAsync(queue.Prefix, arrivedAt, ShareOrReadAsync, expiry.Token)).Clone();
         }
         catch (OperationCanceledException)
         {
@@ -53,8 +52,6 @@ internal sealed class QueueReads(Func<TxnRequest, long, Task<TxnResponse>> read)
             return answer;
         }
     }
-
-    private static ByteString NameOf(LockQueue queue) => UnsafeByteOperations.UnsafeWrap(queue.Keys.Start);
 
     private sealed record FinishedRead(ulong BegunAt, TxnResponse Answer);
 }

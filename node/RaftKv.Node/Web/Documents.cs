@@ -17,12 +17,10 @@ internal sealed class Documents
     private const int MaxUrgent = 4;
 
     /// <summary>
-    /// Only this many documents of one kind are built at once. A thousand would fill the thread pool's queue for seconds, ahead of all
-    /// other calls.
+    /// The documents of one kind take turns on one thread. Otherwise a crowd would fill the thread pool's queue for seconds, ahead of all
+    /// other calls. A request that waits for the controller or its client holds up nobody.
     /// </summary>
-    private const int MaxBuilding = 16;
-
-    private readonly ConcurrentDictionary<Call, SemaphoreSlim> _builders = new();
+    private readonly ConcurrentDictionary<Call, TaskScheduler> _builders = new();
     private int _urgent;
 
     /// <summary>Whether the request only shows a document, so that it may run twice.</summary>
@@ -33,11 +31,10 @@ internal sealed class Documents
     /// <summary>Counts a finished body. A request that cannot run again overdraws what it has not reserved beforehand.</summary>
     public static void Count(HttpContext http, int bytes)
     {
-        if (http.Features.Get<Building>() is { } building)
+        if (http.Features.Get<AnswerMemory>() is { } repeatable)
         {
-            building.Dispose(); // A client that reads slowly must not hold up the next document.
-            building.Memory.Use(bytes);
-            building.Memory.Trim();
+            repeatable.Use(bytes);
+            repeatable.Trim();
         }
         else if (bytes > DispatchedCall.SmallBytes)
         {
@@ -53,16 +50,16 @@ internal sealed class Documents
             && !http.Request.QueryString.HasValue && await TryShowAtOnceAsync(answer)) return;
         int millis = KvParameters.ReadTimeoutMillis(http.Request.Headers, Limits.Default, ignoresMalformed: true);
         Caller caller = new(http.Identity(), millis, Memory: http.AnswerMemory(), Gone: http.RequestAborted);
-        await AnswerMemory.BuildAsync(caller, async memory =>
+        TaskScheduler builder = _builders.GetOrAdd(
+            call, static _ => new ConcurrentExclusiveSchedulerPair(TaskScheduler.Default, 1, maxItemsPerTask: 1).ExclusiveScheduler);
+        await Task.Factory.StartNew(() => AnswerMemory.BuildAsync(caller, BuildAsync), caller.Gone, TaskCreationOptions.None, builder).Unwrap();
+
+        async Task<bool> BuildAsync(AnswerMemory memory)
         {
-            SemaphoreSlim builders = _builders.GetOrAdd(call, static _ => new SemaphoreSlim(MaxBuilding));
-            if (!await builders.WaitAsync(caller.RemainingMillis, caller.Gone))
-                throw new ApiException(ErrorCode.Overloaded, $"the node builds {MaxBuilding} such responses at once, and too many are waiting");
-            using Building building = new(memory, builders);
-            http.Features.Set(building);
+            http.Features.Set(memory);
             await answer();
             return true;
-        });
+        }
     }
 
     private async ValueTask<bool> TryShowAtOnceAsync(Func<ValueTask> answer)
@@ -70,26 +67,13 @@ internal sealed class Documents
         try
         {
             if (Interlocked.Increment(ref _urgent) > MaxUrgent) return false;
+            await Task.Yield(); // Requests that are already in the thread pool's queue must count too.
             await answer();
             return true;
         }
         finally
         {
             Interlocked.Decrement(ref _urgent);
-        }
-    }
-
-    /// <summary>One attempt to build a document. It holds a place among the builders until it is disposed.</summary>
-    private sealed class Building(AnswerMemory memory, SemaphoreSlim builders) : IDisposable
-    {
-        private bool _hasEnded;
-
-        public AnswerMemory Memory => memory;
-
-        public void Dispose()
-        {
-            if (!_hasEnded) builders.Release();
-            _hasEnded = true;
         }
     }
 }
