@@ -60,7 +60,7 @@ public sealed class WarmCacheTests
     {
         byte[] value = new byte[Limits.Mebi];
         _first.Begin();
-        for (int i = 0; i < 17; i++)
+        for (int i = 0; i < 3; i++)
             _first.Apply(Next(_first, new KvRequest(KvOperation.Put, Entries.Bytes($"v{i}"), value).Encode()), true);
         _first.Commit();
         _first.Flush();

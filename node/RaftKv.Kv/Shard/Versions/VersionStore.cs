@@ -8,6 +8,9 @@ namespace RaftKv.Kv;
 /// <remarks>Invariant: a cache never changes a result. Only a key's newest version is found among the held rows. Owned by APPLY.</remarks>
 internal sealed class VersionStore : IDisposable
 {
+    /// <summary>After this many cache misses, the cache is fitted to the store, which may have grown.</summary>
+    private const int MissesPerFit = 1_024;
+
     private readonly ShardBatch _shard;
     private readonly WriteBatch _rows;
     private readonly HeldVersions _held;
@@ -23,6 +26,7 @@ internal sealed class VersionStore : IDisposable
     private FolderFilters _folders;
     private readonly int _cacheGrowth;
     private long _cacheBytes;
+    private int _misses;
     private IOrderedCursor? _cursor;
 
     public VersionStore(ShardBatch shard, long cacheBytes, int shortcutKeys, int cacheGrowth = NewestVersions.MaxGrowth)
@@ -271,6 +275,7 @@ internal sealed class VersionStore : IDisposable
         if (!cursor.IsValid || RowLayout.RevisionOf(cursor.Key, _key.Written[..prefixLength]) is not { } first) return default;
         KeyVersion found = RowLayout.ReadVersion(first, cursor.Value);
         if (revision > 0) return _runs.AsOf(revision, found);
+        if (++_misses % MissesPerFit == 0) FitToStore();
         _known.Remember(key, found);
         return found;
     }
