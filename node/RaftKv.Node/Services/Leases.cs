@@ -1,3 +1,4 @@
+using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
 using RaftKv.Controller;
@@ -17,6 +18,9 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
 
     /// <summary>Leases and their keys are small, so decoding and encoding them takes several times their size.</summary>
     private const byte AnswerCopies = 4;
+
+    /// <summary>The size of a lease's keys is known only after a scan. A crowd would keep APPLY busy with lists that it then drops.</summary>
+    private readonly Turns<object> _keyReads = new(places: 4);
 
     /// <param name="id">0: the node makes one.</param>
     /// <param name="tagHash">Of the tag that the lease's keys will have.</param>
@@ -46,7 +50,7 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
     {
         KvRequest revoke = new LeaseRequest([lease]).As(KvOperation.Revoke) with { Fence = fence };
         ulong user = access.Check(caller, AccessAction.WriteLease, Footprint.Of(revoke));
-        if (user != 0) DemandKeys(caller, user, ApiException.ThrowIfFailed(await AskAsync(caller, lease, wantsKeys: true)), KeyUse.Delete);
+        if (user != 0) DemandKeys(caller, user, ApiException.ThrowIfFailed(await AskWithKeysAsync(caller, lease)), KeyUse.Delete);
         return await dispatcher.AskAsync(Caller.OfNode(caller.Deadline), revoke with { User = user }, lease.Home);
     }
 
@@ -54,7 +58,7 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
     public async ValueTask<KvResponse> ReadAsync(Caller caller, LeaseName lease, bool wantsKeys)
     {
         ulong user = access.Check(caller, AccessAction.ReadLease, new Footprint { Leases = [lease] });
-        KvResponse answer = await AskAsync(caller, lease, wantsKeys);
+        KvResponse answer = await (wantsKeys ? AskWithKeysAsync(caller, lease) : AskAsync(caller, lease, wantsKeys));
         if (wantsKeys && answer.Error is null && !SeesAll(caller)) DemandKeys(caller, user, answer, KeyUse.Read);
         return answer;
     }
@@ -175,6 +179,23 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
     }
 
     private static bool SeesAll(in Caller caller) => caller.Identity.Grants is null or Grants { MayBackUp: true };
+
+    private async ValueTask<KvResponse> AskWithKeysAsync(Caller caller, LeaseName lease)
+    {
+        caller = caller with { Expiry = caller.Deadline };
+        using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(caller.Gone);
+        patience.CancelAfter(caller.RemainingMillis);
+        try
+        {
+            // One user's calls that wait for memory must not hold up those of another.
+            ByteString line = ByteString.CopyFromUtf8($"{lease.Id} {caller.Identity.Grants?.User.Id}");
+            return await _keyReads.RunAsync(line, rank: 0, _ => AskAsync(caller, lease, wantsKeys: true).AsTask(), patience.Token);
+        }
+        catch (OperationCanceledException)
+        {
+            return KvResponse.Fail(ErrorCode.Deadline, "the timeout expired while earlier calls were reading the lease's keys");
+        }
+    }
 
     private ValueTask<KvResponse> AskAsync(in Caller caller, LeaseName lease, bool wantsKeys)
     {

@@ -49,6 +49,12 @@ internal sealed class Locks(
     private const int SuffixBytes = 18;
     private const int MaxKeptValueBytes = 4 * Limits.Kibi;
 
+    /// <summary>The transaction that takes a place names the key four times, and is encoded and parsed again for each shard.</summary>
+    private const int NameCopiesToEnter = 64;
+
+    /// <summary>A name up to this length needs no reservation, because the number of calls bounds its copies.</summary>
+    private const int ShortNameBytes = 256;
+
     private static readonly TimeSpan s_withdrawalWait = TimeSpan.FromSeconds(5);
 
     /// <summary>For so long a withdrawal is tried. After that the place stays until its lease ends or the lock is released.</summary>
@@ -79,12 +85,14 @@ internal sealed class Locks(
     {
         Footprint keys = Footprint.Of(contender.Queue.Keys, KeyUse.Read | KeyUse.Write) with { Fence = contender.Fence, Leases = [LeaseName.Of(contender.Lease)] };
         contender.User = access.Check(caller, AccessAction.Use, keys);
+        if (contender.Queue.Prefix.Length is > ShortNameBytes and var nameBytes && caller.Memory is { } memory)
+            await memory.AcquireAsync(NameCopiesToEnter * nameBytes, caller.Deadline, caller.Gone);
         if (contender.Lease == 0) contender.Lease = (await leases.GrantAsync(caller, 0, contender.Queue.Keys.Hash, DefaultTtlSeconds)).Id;
         ChargeBytes(caller, contender.Queue, contender.Value);
         using HeldRight right = new(access, caller, keys, caller.Gone);
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(right.End, stopping);
         bool readsValue = contender is { WantsValue: true, Value.Length: > MaxKeptValueBytes };
-        Task<Holding> contending = ContendAsync(caller.Identity, contender, wait, caller.Deadline, end.Token);
+        Task<Holding> contending = ContendAsync(caller, contender, wait, end.Token);
         _contending[contending] = true;
         try
         {
@@ -226,13 +234,14 @@ internal sealed class Locks(
     private Task<TxnResponse> RunAsync(TxnRequest txn, Backoff backoff) =>
         RunAsync(txn, BootClock.DeadlineIn(backoff.TimeoutMillis(limits)));
 
-    private async Task<Holding> ContendAsync(Identity client, Contender contender, TimeSpan wait, long deadline, CancellationToken gone)
+    private async Task<Holding> ContendAsync(Caller caller, Contender contender, TimeSpan wait, CancellationToken gone)
     {
         gone.ThrowIfCancellationRequested();
         LockQueue queue = contender.Queue;
-        KeyValue own = await EnterAsync(contender, deadline, gone);
+        KeyValue own = await EnterAsync(contender, caller.Deadline, gone);
         if (own.Value.Length > MaxKeptValueBytes) own.Value = contender.Value = ByteString.Empty;
         contender.OnEntered?.Invoke();
+        caller.Memory?.Release();
         Fence place = LockQueue.PlaceOf(own);
         using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(gone);
         if (wait == TimeSpan.Zero) await patience.CancelAsync();
@@ -240,7 +249,7 @@ internal sealed class Locks(
         TxnResponse look;
         try
         {
-            look = await AwaitTurnAsync(client, queue, place, patience.Token);
+            look = await AwaitTurnAsync(caller.Identity, queue, place, patience.Token);
         }
         catch (Exception reason) when (reason is OperationCanceledException or ApiException)
         {
@@ -318,17 +327,27 @@ internal sealed class Locks(
 
         async Task<TxnResponse> AttemptAsync()
         {
-            TxnResponse done = await TryWithdrawBehindHolderAsync(queue, own, backoff) ?? await RunAsync(queue.Withdraw(own), backoff);
-            if (LockQueue.HasWithdrawn(done)) return new TxnResponse { Succeeded = false }; // A look would fail too.
+            if (await TryWithdrawAsync(queue, own, backoff)) return new TxnResponse { Succeeded = false }; // A look would fail too.
             return await RunAsync(queue.Look(LockQueue.PlaceOf(own)), backoff);
         }
     }
 
-    private async Task<TxnResponse?> TryWithdrawBehindHolderAsync(LockQueue queue, KeyValue own, Backoff backoff) =>
-        queue.Keys.Hash is null && shards.HasOneSequence
-        && LockQueue.KeyIn(await _reads.HolderAsync(queue, BootClock.DeadlineIn(backoff.TimeoutMillis(limits)))) is { } holder
-        && holder.CreateRevision < own.CreateRevision
-        && await RunAsync(LockQueue.WithdrawBehind(own, holder), backoff) is { Succeeded: true } done ? done : null;
+    /// <summary>Returns false if the contender holds the lock, has lost its place, or shares it with a later call.</summary>
+    private async Task<bool> TryWithdrawAsync(LockQueue queue, KeyValue own, Backoff backoff)
+    {
+        if (queue.Keys.Hash is not null || !shards.HasOneSequence)
+            return LockQueue.HasWithdrawn(await RunAsync(queue.Withdraw(own), backoff));
+
+        // Each further round means that one of the older contenders has gone.
+        while (LockQueue.KeyIn(await _reads.HolderAsync(queue, BootClock.DeadlineIn(backoff.TimeoutMillis(limits)))) is { } holder
+            && holder.CreateRevision < own.CreateRevision)
+        {
+            TxnResponse done = await RunAsync(LockQueue.WithdrawBehind(own, holder), backoff);
+            if (done.Succeeded) return LockQueue.HasWithdrawn(done);
+        }
+
+        return false;
+    }
 
     /// <summary>Returns the look that shows the lock held, or the place lost. Each contender watches only the one before it.</summary>
     private async Task<TxnResponse> AwaitTurnAsync(Identity client, LockQueue queue, Fence place, CancellationToken patience)
