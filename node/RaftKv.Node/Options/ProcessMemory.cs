@@ -36,7 +36,8 @@ internal static partial class ProcessMemory
         string budgets = plan.MemoryBytes < MemoryPlan.FullSizeBytes ? "reduced, see /v1/limits" : "full size";
         Found(logger, memory, plan.Processors, budgets);
         if (plan.MemoryBytes is not ({ } few and < ResourcePlan.LargestRequestBytes)) return;
-        SupportsEntries(logger, Mebibytes(few), Mebibytes(plan.EntryBytes));
+        (long mebibytes, long entry) = (Mebibytes(few), Mebibytes(plan.EntryBytes));
+        SupportsEntries(logger, mebibytes, entry);
     }
 
     /// <summary>

@@ -52,7 +52,8 @@ internal sealed class Documents
         Caller caller = new(http.Identity(), millis, Memory: http.AnswerMemory(), Gone: http.RequestAborted);
         TaskScheduler builder = _builders.GetOrAdd(
             call, static _ => new ConcurrentExclusiveSchedulerPair(TaskScheduler.Default, 1, maxItemsPerTask: 1).ExclusiveScheduler);
-        await Task.Factory.StartNew(() => AnswerMemory.BuildAsync(caller, BuildAsync), caller.Gone, TaskCreationOptions.None, builder).Unwrap();
+        await Task.Factory.StartNew(() => AnswerMemory.BuildAsync(caller, BuildAsync), caller.Gone, TaskCreationOptions.None, builder)
+            .Unwrap();
 
         async Task<bool> BuildAsync(AnswerMemory memory)
         {
