@@ -82,7 +82,8 @@ internal sealed class RangeCall(
     /// <summary>Returns the size of all rows. The turn ends before any is sent, so that a slow client cannot hold it.</summary>
     private async Task<long> MeasureInTurnAsync(RangeReader measuring)
     {
-        ByteString name = request.ToByteString();
+        // One user's calls that wait for memory must not hold up those of another.
+        ByteString name = ByteString.CopyFrom([.. BitConverter.GetBytes(caller.Identity.Grants?.User.Id ?? 0), .. request.ToByteArray()]);
         CancellationToken noWait = new(canceled: true);
         try
         {

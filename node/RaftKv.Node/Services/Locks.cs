@@ -62,7 +62,7 @@ internal sealed class Locks(
 
     private readonly ConcurrentDictionary<Task, bool> _contending = [];
 
-    /// <summary>A crowd that left at once would fill the memory for prepared transactions, abort as a whole, and retry for minutes.</summary>
+    /// <summary>With a long name, a crowd that left at once would fill the memory for prepared transactions, and abort as a whole.</summary>
     private readonly Turns<object> _withdrawals = new(places: 16);
     private readonly QueueReads _reads = new((txn, deadline) => transactions.RunAsync(Caller.OfNode(deadline), txn, isResolved: true));
 
@@ -311,6 +311,7 @@ internal sealed class Locks(
         {
             try
             {
+                if (queue.Prefix.Length <= ShortNameBytes) return await AttemptAsync();
                 return await _withdrawals.RunAsync(queue.Prefix, (ulong)own.CreateRevision, _ => AttemptAsync(), CancellationToken.None);
             }
             catch (ApiException problem) when (problem.Error.Retryable)
