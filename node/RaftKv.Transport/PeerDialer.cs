@@ -1,6 +1,6 @@
 using System.IO.Pipelines;
-using System.Net;
 using System.Net.Sockets;
+using RaftKv.Contracts.Dialing;
 
 namespace RaftKv.Transport;
 
@@ -15,13 +15,12 @@ internal static class PeerDialer
     /// </summary>
     public static async Task<PeerConnection> ConnectAsync(string host, int port, TransportOptions options, CancellationToken cancel)
     {
-        using CancellationTokenSource deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
-        deadline.CancelAfter(options.ConnectTimeout);
-        NetworkStream plain = await OpenAsync(host, port, options, deadline.Token);
+        NetworkStream plain = await OpenAsync(host, port, options, cancel);
         string remote = $"{host}:{port}";
         if (options.Tls is not { } tls) return new PeerConnection(new StreamPipes(plain), remote, plain.Dispose);
 
         // The handshake takes another round trip, so it gets its own time.
+        using CancellationTokenSource deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
         deadline.CancelAfter(options.HelloTimeout);
         try
         {
@@ -35,40 +34,27 @@ internal static class PeerDialer
         }
     }
 
-    /// <summary>Tries the addresses of the host one after the other.</summary>
+    /// <summary>A DNS lookup that outlasts the timeout continues, and the next attempt uses its answer.</summary>
     private static async Task<NetworkStream> OpenAsync(string host, int port, TransportOptions options, CancellationToken cancel)
     {
-        SocketException? failure = null;
-        foreach (IPAddress address in await Dns.GetHostAddressesAsync(host, cancel))
-        {
-            try
-            {
-                return await OpenAsync(new IPEndPoint(address, port), options, cancel);
-            }
-            catch (SocketException exception)
-            {
-                failure = exception;
-            }
-        }
-
-        throw failure ?? new SocketException((int)SocketError.HostNotFound);
-    }
-
-    private static async Task<NetworkStream> OpenAsync(IPEndPoint address, TransportOptions options, CancellationToken cancel)
-    {
-        Socket socket = new(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
+        using CancellationTokenSource deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        deadline.CancelAfter(options.ConnectTimeout);
+        Socket? socket = null;
         try
         {
+            socket = await Dialer.Shared.ConnectAsync(host, port, deadline.Token);
             SocketTuning.Apply(socket, options);
-            await socket.ConnectAsync(address, cancel);
+            return new NetworkStream(socket, ownsSocket: true);
+        }
+        catch (OperationCanceledException) when (!cancel.IsCancellationRequested && Dialer.Shared.DnsTimeoutOf(host) is { } why)
+        {
+            throw new IOException(why);
         }
         catch
         {
-            socket.Dispose();
+            socket?.Dispose();
             throw;
         }
-
-        return new NetworkStream(socket, ownsSocket: true);
     }
 
     /// <summary>

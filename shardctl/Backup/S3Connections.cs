@@ -1,6 +1,7 @@
 using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
 using Amazon.Runtime;
+using RaftKv.Contracts.Dialing;
 
 namespace RaftKv.Shardctl.Backup;
 
@@ -25,16 +26,7 @@ internal sealed class S3Connections(X509ChainPolicy? trust) : HttpClientFactory
 
     private static async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken cancel)
     {
-        Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
-        try
-        {
-            await socket.ConnectAsync(context.DnsEndPoint, cancel);
-            return new StallLimitedStream(socket, StallLimit, TimeProvider.System);
-        }
-        catch
-        {
-            socket.Dispose();
-            throw;
-        }
+        Socket socket = await Dialer.Shared.ConnectAsync(context.DnsEndPoint.Host, context.DnsEndPoint.Port, cancel);
+        return new StallLimitedStream(socket, StallLimit, TimeProvider.System);
     }
 }

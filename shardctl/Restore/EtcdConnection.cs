@@ -7,6 +7,7 @@ using System.Net.Sockets;
 using Google.Protobuf;
 using RaftKv.Client;
 using RaftKv.Contracts;
+using RaftKv.Contracts.Dialing;
 using RaftKv.Contracts.Etcd;
 
 namespace RaftKv.Shardctl.Restore;
@@ -63,6 +64,10 @@ internal sealed class EtcdConnection(ClientEndpoint endpoint, ClientTls tls, Tim
                 : endpoint.IsTls ? "; check --cacert, --cert and --key" : "; if it speaks TLS, give --cacert";
             throw new CommandException(ExitCode.CannotConnect, $"cannot ask etcd at {endpoint}: {cause.Message.TrimEnd('.')}{hint}");
         }
+        catch (OperationCanceledException) when (Dialer.Shared.DnsTimeoutOf(endpoint.Host) is { } why)
+        {
+            throw new CommandException(ExitCode.CannotConnect, $"cannot ask etcd at {endpoint}: {why}");
+        }
         catch (OperationCanceledException)
         {
             throw new CommandException(
@@ -79,10 +84,9 @@ internal sealed class EtcdConnection(ClientEndpoint endpoint, ClientTls tls, Tim
 
     private static async ValueTask<Stream> ConnectAsync(ClientEndpoint endpoint, ClientTls tls, CancellationToken cancellation)
     {
-        Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+        Socket socket = await Dialer.Shared.ConnectAsync(endpoint.Host, endpoint.Port, cancellation);
         try
         {
-            await socket.ConnectAsync(endpoint.Host, endpoint.Port, cancellation);
             NetworkStream plain = new(socket, ownsSocket: true);
             if (!endpoint.IsTls) return plain;
             SslStream encrypted = new(plain);

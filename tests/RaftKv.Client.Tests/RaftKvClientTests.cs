@@ -277,6 +277,7 @@ public sealed class RaftKvClientTests
         using RaftKvClient client = new(new RaftKvClientOptions { Endpoints = [new ClientEndpoint("no-such-host.invalid", 1)], FailWhenNoneListens = true });
         WriteResult written = await client.DeleteAsync(Key);
         Assert.Equal((RequestOutcome.Rejected, RequestError.CannotConnect), (written.Outcome, written.Error?.Code));
+        Assert.Contains("the DNS lookup of no-such-host.invalid", written.Error?.Detail, StringComparison.Ordinal);
     }
 
     /// <summary>Such a server has applied nothing and holds no keys, so none of its answers counts.</summary>

@@ -85,6 +85,15 @@ restarts_and_stops() {
   expect '^success$' property raftkv-backup Result
 }
 
+starts_once_its_certificate_arrives() {
+  rm "$root/etc/raftkv/tls/tls.crt"
+  inside systemctl start raftkv-node
+  wait_until 30 grep 'tls.crt: there is no such file' "$root/raftkv-node.log"
+  install_certificate n1 raftkv-tls tls
+  wait_until 30 expect hello shardctl get greeting
+  inside systemctl stop raftkv-node
+}
+
 # Each copy of the unit reads /etc/default/ with its own name.
 etcds_unit_starts_three_nodes() {
   local i members=e1=http://127.0.0.1:2381,e2=http://127.0.0.1:2382,e3=http://127.0.0.1:2383
@@ -112,4 +121,5 @@ check_or_stop "the node serves with TLS, as a dynamic user behind a filter of sy
 check "the node reads a renewed certificate" node_reads_a_renewal
 check "the agent saves a backup" agent_saves
 check "a killed node is started again, and both stop cleanly" restarts_and_stops
+check "a node whose certificate arrives late is started again" starts_once_its_certificate_arrives
 check "Debian's unit for etcd starts three nodes from their environment files" etcds_unit_starts_three_nodes

@@ -677,6 +677,9 @@ public enum Mutant
     /// <summary>A node exits on the word of a peer that itself lacks what the node has seen of it.</summary>
     ForkedPeerBelieved,
 
+    /// <summary>A peer certificate for *.etcd.test also passes from a host named other-etcd.test.</summary>
+    WildcardMatchesInsideLabel,
+
     /// <summary>A node ignores the position in a heartbeat that seems overtaken, and later takes a fork for its own rollback.</summary>
     OvertakenPositionIgnored,
 

@@ -41,12 +41,14 @@ internal sealed class EndpointLink
     public void AvoidHttp2(TimeProvider time, int seconds) =>
         Volatile.Write(ref _http1Until, time.GetTimestamp() + (seconds * time.TimestampFrequency));
 
-    public void OnConnectFailed(SocketException failure) => _refusal = new(failure.SocketErrorCode, Stopwatch.GetTimestamp());
+    public void OnConnectFailed(SocketException failure) =>
+        _refusal = new(failure.SocketErrorCode, failure.Message, Stopwatch.GetTimestamp());
 
     /// <summary>.NET connects once for each queued HTTP/2 request, in turn. This fails them all after one round trip.</summary>
     public void ThrowIfJustRefused()
     {
-        if (_refusal is var (error, at) && Stopwatch.GetElapsedTime(at) < s_refusalLasts) throw new SocketException((int)error);
+        if (_refusal is var (error, message, at) && Stopwatch.GetElapsedTime(at) < s_refusalLasts)
+            throw new SocketException((int)error, message);
     }
 
     /// <summary>A connection counts from the end of its handshake until its stream is disposed of.</summary>
@@ -57,7 +59,7 @@ internal sealed class EndpointLink
         stream.Link = this;
     }
 
-    private sealed record Refusal(SocketError Error, long Timestamp);
+    private sealed record Refusal(SocketError Error, string Message, long Timestamp);
 
     public sealed class LinkStream(Socket socket) : NetworkStream(socket, ownsSocket: true)
     {

@@ -1,6 +1,7 @@
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
+using RaftKv.Contracts.Dialing;
 
 namespace RaftKv.Client;
 
@@ -52,7 +53,7 @@ internal static class HttpConnections
     {
         HttpRequestException { InnerException: SocketException socket } => socket.Message,
         HttpRequestException { InnerException: AuthenticationException refused } => refused.Message,
-        HttpRequestException { HttpRequestError: HttpRequestError.NameResolutionError } => "unknown host",
+        HttpRequestException { HttpRequestError: HttpRequestError.NameResolutionError } => "the DNS lookup failed",
         HttpRequestException { HttpRequestError: HttpRequestError.ResponseEnded } => "the connection was closed before the answer",
         { InnerException: HttpProtocolException } => "the request or its connection was reset before the answer",
         { InnerException: TimeoutException } => "no connection in time",
@@ -60,23 +61,25 @@ internal static class HttpConnections
         _ => exception.Message.ReplaceLineEndings(" "),
     };
 
-    /// <summary>As the framework connects by itself, but the connection is counted, and has the newest certificates.</summary>
+    /// <summary>Call this after a timeout. Returns the error's text if DNS is the cause, and null otherwise.</summary>
+    public static string? DnsTimeoutOf(ClientEndpoint endpoint) => Dialer.Shared.DnsTimeoutOf(endpoint.Url.IdnHost);
+
+    /// <summary>Opens a connection that is counted, and has the newest certificates.</summary>
     /// <param name="requireHttp2">Throws unless the new connection speaks HTTP/2. Pass null for an HTTP/1.1 connection.</param>
     public static async Task<Stream> ConnectAsync(
         SocketsHttpConnectionContext context, ClientTls? tls, Func<Stream, Task>? requireHttp2, CancellationToken cancellation)
     {
-        Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+        (string host, int port) = (context.DnsEndPoint.Host.Trim('[', ']'), context.DnsEndPoint.Port);
+        Socket socket = await Dialer.Shared.ConnectAsync(host, port, cancellation).ConfigureAwait(false);
         SslStream? encrypted = null;
         try
         {
-            await socket.ConnectAsync(context.DnsEndPoint, cancellation).ConfigureAwait(false);
             EndpointLink.LinkStream plain = new(socket);
             if (context.InitialRequestMessage.RequestUri!.Scheme == Uri.UriSchemeHttps)
             {
                 encrypted = new SslStream(plain);
                 List<SslApplicationProtocol> offered = [SslApplicationProtocol.Http11];
                 if (requireHttp2 is not null) offered.Insert(0, SslApplicationProtocol.Http2);
-                string host = context.DnsEndPoint.Host.Trim('[', ']');
                 await (tls ?? new ClientTls()).NegotiateAsync(encrypted, host, offered, cancellation).ConfigureAwait(false);
             }
 

@@ -125,6 +125,8 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
         catch (Exception exception) when (HttpConnections.IsFailure(exception))
         {
             cancellation.ThrowIfCancellationRequested();
+            if (exception is OperationCanceledException && HttpConnections.DnsTimeoutOf(node) is { } why)
+                throw new NodeUnreachableException(node, why, isListening: false);
             throw new NodeUnreachableException(node, HttpConnections.Explain(exception), isListening: exception is OperationCanceledException { InnerException: not TimeoutException });
         }
     }

@@ -313,7 +313,8 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
             bool hadConnection = wasOpen || link.Made != madeBefore; // By now the cancellation has closed it.
             if (WasSent(request, exception, hadConnection)) return HttpAttempt.Failed(endpoint, AttemptResult.Lost, HttpConnections.Explain(exception));
             return exception is OperationCanceledException
-                ? HttpAttempt.Failed(endpoint, AttemptResult.NoConnection, "no connection in time")
+                ? HttpAttempt.Failed(
+                    endpoint, AttemptResult.NoConnection, HttpConnections.DnsTimeoutOf(endpoint) ?? "no connection in time")
                 : HttpAttempt.Failed(endpoint, AttemptResult.NotSent, HttpConnections.Explain(exception));
         }
         finally

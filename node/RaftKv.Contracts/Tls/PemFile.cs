@@ -5,7 +5,11 @@ using System.Security.Cryptography.X509Certificates;
 namespace RaftKv.Contracts.Tls;
 
 /// <summary>A file of certificates or a key is unusable. The message is one line that names the file.</summary>
-public sealed class CertificateException(string message) : Exception(message);
+public sealed class CertificateException(string message) : Exception(message)
+{
+    /// <summary>Whether a certificate is not valid yet, so that the same files may work later.</summary>
+    internal bool IsEarly { get; init; }
+}
 
 /// <summary>A file of certificates or a key, as it was read. Every method throws <see cref="CertificateException"/>.</summary>
 public sealed record PemFile

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using RaftKv.Contracts.Dialing;
 using RaftKv.Node.Options;
 
 namespace RaftKv.Node.Cluster;
@@ -7,20 +8,19 @@ namespace RaftKv.Node.Cluster;
 /// <summary>The addresses of --join. One name may stand for many nodes, as that of a headless service in Kubernetes does.</summary>
 internal static class JoinAddresses
 {
-    /// <summary>A name with one address or none stays as it is: dialling it says what is wrong.</summary>
-    public static async Task<ClusterMember[]> ResolveAsync(NodeOptions options, CancellationToken cancel)
-    {
-        IPAddress[][] found = await Task.WhenAll(options.Join!.Select(given => LookUpAsync(given.Host, cancel)));
-        return [.. options.Join!.Zip(found).SelectMany(pair => Expand(pair.First, pair.Second, options.ListenPeer.AddressFamily))];
-    }
+    /// <summary>Never uses an earlier answer of DNS, because a node that overlooks a member might bootstrap a second cluster.</summary>
+    public static Task<ClusterMember[]> ResolveAsync(NodeOptions options, CancellationToken cancel) =>
+        ExpandAllAsync(options, given => Dns.GetHostAddressesAsync(given.Host, cancel));
 
     /// <summary>Leaves out this node, which answers no peer while it joins, unless there is no other.</summary>
     public static async Task<ClusterMember[]> ResolveOthersAsync(NodeOptions options, CancellationToken cancel)
     {
-        ClusterMember[] all = await ResolveAsync(options, cancel);
+        ClusterMember[] all = await ExpandAllAsync(options, AskDialerAsync);
         if ((options.AdvertisePeer ?? options.InitialCluster?.FirstOrDefault(member => member.Name == options.Name)) is not { } own) return all;
-        string[] hosts = [own.Host, .. (await LookUpAsync(own.Host, cancel)).Select(address => $"{address}")];
+        string[] hosts = [own.Host, .. (await LookUpAsync(own, AskDialerAsync)).Select(address => $"{address}")];
         return Array.FindAll(all, member => member.Port != own.Port || !hosts.Contains(member.Host)) is [_, ..] others ? others : all;
+
+        Task<IPAddress[]> AskDialerAsync(ClusterMember member) => Dialer.Shared.ResolveAsync(member.Host, member.Port, cancel);
     }
 
     /// <summary>A node may have an address of each family, so only one family counts: that of this node's own port, if the name has it.</summary>
@@ -30,11 +30,18 @@ internal static class JoinAddresses
         return nodes.Length < 2 ? [given] : nodes.Select(address => $"{address}").Order(StringComparer.Ordinal).Select(host => given with { Host = host });
     }
 
-    private static async Task<IPAddress[]> LookUpAsync(string host, CancellationToken cancel)
+    /// <summary>A name with one address or none stays as it is: dialling it says what is wrong.</summary>
+    private static async Task<ClusterMember[]> ExpandAllAsync(NodeOptions options, Func<ClusterMember, Task<IPAddress[]>> lookUp)
+    {
+        IPAddress[][] found = await Task.WhenAll(options.Join!.Select(given => LookUpAsync(given, lookUp)));
+        return [.. options.Join!.Zip(found).SelectMany(pair => Expand(pair.First, pair.Second, options.ListenPeer.AddressFamily))];
+    }
+
+    private static async Task<IPAddress[]> LookUpAsync(ClusterMember member, Func<ClusterMember, Task<IPAddress[]>> lookUp)
     {
         try
         {
-            return await Dns.GetHostAddressesAsync(host, cancel);
+            return await lookUp(member);
         }
         catch (Exception unknown) when (unknown is SocketException or ArgumentException)
         {

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using RaftKv.Contracts.Dialing;
 using RaftKv.Controller;
 using RaftKv.Node.Options;
 
@@ -37,7 +38,7 @@ internal static class Loopback
         if (IPAddress.TryParse(target.Host, out _)) return false;
         try
         {
-            return (await Dns.GetHostAddressesAsync(target.Host)).Any(IPAddress.IsLoopback);
+            return (await Dialer.Shared.ResolveAsync(target.Host, target.Port, CancellationToken.None)).Any(IPAddress.IsLoopback);
         }
         catch (SocketException)
         {

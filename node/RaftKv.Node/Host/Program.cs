@@ -59,6 +59,10 @@ internal static class Program
         {
             return Complain(exception.Message, Usage);
         }
+        catch (Exception exception) when (IsDiskFull(exception))
+        {
+            return Complain($"cannot start: {exception.Message}", FatalError.ExitCode); // A restart succeeds once space has been freed.
+        }
         catch (Exception exception) when (exception is StartRefusedException or LogCorruptException or DiskFailedException or StoreFailedException or InvariantViolatedException)
         {
             return Complain(exception.Message, Refused);
@@ -87,6 +91,11 @@ internal static class Program
         return Stopped;
     }
 
+    /// <summary>RocksDB reports errors only as text, so this method looks for libc's words for ENOSPC and EDQUOT.</summary>
+    private static bool IsDiskFull(Exception failure) => failure is DiskFailedException or StoreFailedException or IOException
+        && (failure.Message.Contains("No space left on device", StringComparison.Ordinal)
+            || failure.Message.Contains("Disk quota exceeded", StringComparison.Ordinal));
+
     /// <summary>Ends a stop that takes too long. Every acknowledged write is in the raft log already.</summary>
     private static void ExitUnfinished()
     {
@@ -109,7 +118,7 @@ internal static class Program
         LogSwitch levels = new(options.LogLevel);
         using ILoggerFactory loggers = ConsoleLog.Create(levels, options.LogFormat);
         IgnoredVariables.Log(loggers.CreateLogger<NodeOptions>(), options.EtcdNotes);
-        using NodeTls tls = new(options, loggers.CreateLogger<TlsPort>());
+        using NodeTls tls = await CertificateWait.OpenAsync(options, loggers.CreateLogger<TlsPort>(), stop);
         await using SecurityAlarms alarms = new(TimeSpan.FromMicroseconds(options.ScaledMicros(LookMillis)), loggers.CreateLogger<SecurityAlarms>());
         alarms.Add(tls.Look);
         await using AuditLog? auditLog = options.AuditLog is { } path ? new(path) : null;

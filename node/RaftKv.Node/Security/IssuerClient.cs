@@ -6,6 +6,7 @@ using Microsoft.IdentityModel.Protocols;
 using Microsoft.IdentityModel.Protocols.OpenIdConnect;
 using Microsoft.IdentityModel.Tokens;
 using RaftKv.Contracts;
+using RaftKv.Contracts.Dialing;
 using RaftKv.Contracts.Tls;
 using RaftKv.MultiRaft;
 
@@ -34,7 +35,8 @@ internal sealed class IssuerClient(string? authorityFile, string? tokenFile, lon
         {
             bool isHttps = issuer.StartsWith(Uri.UriSchemeHttps, StringComparison.OrdinalIgnoreCase);
             using CancellationTokenSource late = new(Timeout);
-            using HttpClient client = new(new SocketsHttpHandler { AllowAutoRedirect = false, SslOptions = ReadTls() });
+            using HttpClient client = new(
+                new SocketsHttpHandler { AllowAutoRedirect = false, SslOptions = ReadTls(), ConnectCallback = Dialer.ConnectHttpAsync });
             client.MaxResponseContentBufferSize = MaxDocumentBytes;
             if (isHttps && tokenFile is not null)
                 client.DefaultRequestHeaders.Authorization = new("Bearer", (await File.ReadAllTextAsync(tokenFile, late.Token)).Trim());
@@ -53,7 +55,7 @@ internal sealed class IssuerClient(string? authorityFile, string? tokenFile, lon
             throw new IOException(cause switch
             {
                 CertificateException or AuthenticationException => cause.Message,
-                OperationCanceledException => "it has not answered in time",
+                OperationCanceledException => Dialer.Shared.DnsTimeoutOf(new Uri(issuer).IdnHost) ?? "it has not answered in time",
                 _ when cause.Data[HttpDocumentRetriever.StatusCode] is HttpStatusCode status => $"it answers with status {(int)status}",
                 _ when cause.Message.StartsWith("IDX", StringComparison.Ordinal) => "its documents are malformed, or name a URL without https://",
                 _ => ShownCertificate.Printable(cause.Message),

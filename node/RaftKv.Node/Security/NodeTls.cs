@@ -10,7 +10,7 @@ internal sealed class NodeTls : IPeerTls, IDisposable
 {
     private readonly NodeOptions _options;
 
-    /// <summary>Throws <see cref="OptionException"/>.</summary>
+    /// <summary>Throws <see cref="CertificateException"/>.</summary>
     public NodeTls(NodeOptions options, ILogger<TlsPort> logger)
     {
         _options = options;
@@ -19,10 +19,10 @@ internal sealed class NodeTls : IPeerTls, IDisposable
             Peer = Open(options.PeerTls, options.Name, Insecure.PlainPeers, handshakeThreads: 1);
             Client = Open(options.ClientTls, node: null, Insecure.PlainClients, options.Resources.HandshakeThreads);
         }
-        catch (CertificateException wrong)
+        catch (CertificateException)
         {
             Dispose();
-            throw new OptionException(wrong.Message);
+            throw;
         }
 
         TlsPort? Open(TlsFiles? files, string? node, Insecure plain, int handshakeThreads)

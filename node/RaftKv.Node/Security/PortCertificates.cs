@@ -29,17 +29,20 @@ internal sealed class PortCertificates
 
     private PortCertificates((PemFile? Authorities, PemFile Certificate, PemFile Key) files, string? node, TlsFiles rules)
     {
+        DateTimeOffset now = DateTimeOffset.UtcNow; // Read it first, because NTP may step the clock during the checks.
         (_files, _allowsWeakSignatures) = (files, rules.AllowsWeakSignatures);
         Authorities = new TrustedAuthorities(files.Authorities?.Certificates() ?? [], "the node's trusted CAs");
         Context = files.Certificate.WithKey(files.Key);
         _leaf = ShownCertificate.Of(Context.TargetCertificate);
         _issuers = [.. IssuersIn(files.Authorities).Concat(IssuersIn(files.Certificate)).OrderByDescending(static one => one.Certificate.NotAfter)];
         Own = node is null ? _leaf : RefuseIfWeak(Authorities.Judge(Context), [Context.TargetCertificate, .. Context.IntermediateCertificates]);
-        string? fault = Own.Refusal ?? Own.RefusalAt(DateTimeOffset.UtcNow)
+        string? fault = Own.Refusal ?? Own.RefusalAt(now)
             ?? (node is null || rules.Hosts is not null || Own.Nodes.Contains(node) ? null
                 : $"{Own.Title} lacks the URI {ShownCertificate.NodeUri}{node} among its alternative names")
             ?? HandshakeFailure();
-        if (fault is not null) throw new CertificateException($"{files.Certificate.Path}: {fault}");
+        if (fault is null) return;
+        bool isEarly = now < _leaf.NotBefore || (Own.Refusal is not null && _issuers.Any(issuer => now < issuer.Certificate.NotBefore));
+        throw new CertificateException($"{files.Certificate.Path}: {fault}") { IsEarly = isEarly };
     }
 
     public TrustedAuthorities Authorities { get; }

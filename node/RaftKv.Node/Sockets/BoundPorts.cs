@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using RaftKv.Contracts.Dialing;
 using RaftKv.Node.Options;
 using RaftKv.Node.Security;
 
@@ -81,6 +82,7 @@ internal sealed class BoundPorts : IDisposable
         Socket socket = new(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
         try
         {
+            TcpKeepAlive.Enable(socket);
             socket.Bind(address);
             socket.Listen(Backlog);
             return socket;

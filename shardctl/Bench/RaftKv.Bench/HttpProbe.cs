@@ -1,6 +1,7 @@
 using System.Net.Security;
 using System.Net.Sockets;
 using RaftKv.Client;
+using RaftKv.Contracts.Dialing;
 
 namespace RaftKv.Bench;
 
@@ -10,23 +11,21 @@ public static class HttpProbe
     /// <param name="tls">Null: this machine's CAs, and no certificate.</param>
     public static SocketsHttpHandler NewHandler(ClientTls? tls, SslApplicationProtocol protocol)
     {
-        return new SocketsHttpHandler { UseProxy = false, ConnectCallback = tls is null ? null : ConnectAsync };
+        return new SocketsHttpHandler { UseProxy = false, ConnectCallback = ConnectAsync };
 
         async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken cancellation)
         {
-            Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+            Stream plain = await Dialer.ConnectHttpAsync(context, cancellation);
             try
             {
-                await socket.ConnectAsync(context.DnsEndPoint, cancellation);
-                NetworkStream plain = new(socket, ownsSocket: true);
-                if (context.InitialRequestMessage.RequestUri!.Scheme != Uri.UriSchemeHttps) return plain;
+                if (tls is null || context.InitialRequestMessage.RequestUri!.Scheme != Uri.UriSchemeHttps) return plain;
                 SslStream encrypted = new(plain);
                 await tls.AuthenticateAsync(encrypted, context.DnsEndPoint.Host.Trim('[', ']'), protocol, cancellation);
                 return encrypted;
             }
             catch
             {
-                socket.Dispose();
+                await plain.DisposeAsync();
                 throw;
             }
         }

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using RaftKv.Bench.Loop;
 using RaftKv.Bench.Meters;
 using RaftKv.Client;
+using RaftKv.Contracts.Dialing;
 
 namespace RaftKv.Bench;
 
@@ -77,8 +78,7 @@ public static class LoadRun
         limit.CancelAfter(ConnectPatience);
         try
         {
-            using TcpClient probe = new();
-            await probe.ConnectAsync(endpoint.Host, endpoint.Port, limit.Token);
+            using Socket probe = await Dialer.Shared.ConnectAsync(endpoint.Host, endpoint.Port, limit.Token);
         }
         catch (SocketException failure)
         {
@@ -86,7 +86,8 @@ public static class LoadRun
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {
-            throw new LoadException($"cannot connect to {endpoint}: no connection within {ConnectPatience.TotalSeconds} s", isUnreachable: true);
+            string why = Dialer.Shared.DnsTimeoutOf(endpoint.Host) ?? $"no connection within {ConnectPatience.TotalSeconds} s";
+            throw new LoadException($"cannot connect to {endpoint}: {why}", isUnreachable: true);
         }
     }
 }

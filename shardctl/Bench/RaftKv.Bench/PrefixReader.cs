@@ -3,6 +3,7 @@ using Google.Protobuf;
 using RaftKv.Bench.Streams;
 using RaftKv.Bench.Wire;
 using RaftKv.Client;
+using RaftKv.Contracts.Dialing;
 using RaftKv.Contracts.Etcd;
 
 namespace RaftKv.Bench;
@@ -16,7 +17,12 @@ public sealed class PrefixReader : IDisposable
     private readonly MemoryStream _body = new();
 
     public PrefixReader()
-        : this(new SocketsHttpHandler { UseProxy = false, InitialHttp2StreamWindowSize = GrpcConnection.LargestWindowBytes })
+        : this(new SocketsHttpHandler
+        {
+            UseProxy = false,
+            InitialHttp2StreamWindowSize = GrpcConnection.LargestWindowBytes,
+            ConnectCallback = Dialer.ConnectHttpAsync,
+        })
     {
     }
 

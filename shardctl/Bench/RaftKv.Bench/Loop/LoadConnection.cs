@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using RaftKv.Bench.Wire;
+using RaftKv.Contracts.Dialing;
 
 namespace RaftKv.Bench.Loop;
 
@@ -103,6 +104,7 @@ internal sealed class LoadConnection(LoadLoop loop, int number, LoadTarget[] tar
         _connectingSince = now;
         IPEndPoint endpoint = targets[_target].EndPoint;
         _socket = new Socket(endpoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp) { Blocking = false, NoDelay = true };
+        TcpKeepAlive.Enable(_socket);
         try
         {
             _socket.Connect(endpoint);

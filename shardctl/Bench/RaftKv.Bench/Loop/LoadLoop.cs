@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Security;
 using RaftKv.Bench.Wire;
 using RaftKv.Client;
+using RaftKv.Contracts.Dialing;
 
 namespace RaftKv.Bench.Loop;
 
@@ -179,7 +180,9 @@ internal sealed class LoadLoop : IDisposable
     {
         try
         {
-            return new IPEndPoint(Dns.GetHostAddresses(endpoint.Host)[0], endpoint.Port);
+            // The address that has answered the run's probe comes first.
+            IPAddress[] found = Dialer.Shared.ResolveAsync(endpoint.Host, endpoint.Port, CancellationToken.None).GetAwaiter().GetResult();
+            return new IPEndPoint(found[0], endpoint.Port);
         }
         catch (System.Net.Sockets.SocketException failure)
         {

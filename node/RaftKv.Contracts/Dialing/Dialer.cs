@@ -1,0 +1,109 @@
+using System.Collections.Concurrent;
+using System.Net;
+using System.Net.Sockets;
+
+namespace RaftKv.Contracts.Dialing;
+
+/// <summary>Opens TCP connections for nodes, the client and shardctl. A name's addresses race with staggered starts (RFC 8305).</summary>
+/// <remarks>Thread-safe.</remarks>
+internal sealed class Dialer(
+    Func<string, Task<IPAddress[]>> lookUp, Func<IPEndPoint, CancellationToken, Task<Socket>> connect, TimeProvider time)
+{
+    private const int MaxRemembered = 4096;
+
+    /// <summary>The Connection Attempt Delay of RFC 8305 §5.</summary>
+    private static readonly TimeSpan s_stagger = TimeSpan.FromMilliseconds(250);
+
+    private readonly DnsLookups<IPAddress> _lookups = new(lookUp, maxAge: TimeSpan.MaxValue, time);
+    private readonly ConcurrentDictionary<(string Host, int Port), IPAddress> _lastGood = new();
+
+    public static Dialer Shared { get; } = new(Dns.GetHostAddressesAsync, OpenAsync, TimeProvider.System);
+
+    /// <summary>Serves as a <see cref="SocketsHttpHandler.ConnectCallback"/>.</summary>
+    public static async ValueTask<Stream> ConnectHttpAsync(SocketsHttpConnectionContext context, CancellationToken cancel) =>
+        new NetworkStream(
+            await Shared.ConnectAsync(context.DnsEndPoint.Host, context.DnsEndPoint.Port, cancel).ConfigureAwait(false), ownsSocket: true);
+
+    /// <summary>Returns a socket with keep-alives and without Nagle's algorithm. Throws <see cref="SocketException"/>.</summary>
+    public async Task<Socket> ConnectAsync(string host, int port, CancellationToken cancel)
+    {
+        IPAddress[] addresses = await ResolveAsync(host, port, cancel).ConfigureAwait(false);
+        if (addresses is [var only]) return await connect(new IPEndPoint(only, port), cancel).ConfigureAwait(false);
+        var (socket, winner) = await RaceAsync(new Queue<IPAddress>(addresses), port, cancel).ConfigureAwait(false);
+        if (_lastGood.Count >= MaxRemembered) _lastGood.Clear();
+        _lastGood[(host, port)] = winner;
+        return socket;
+    }
+
+    /// <summary>Returns at least one address. The last good one comes first, and the families alternate (RFC 8305 §4).</summary>
+    public async Task<IPAddress[]> ResolveAsync(string host, int port, CancellationToken cancel)
+    {
+        if (IPAddress.TryParse(host, out IPAddress? literal)) return [literal];
+        IPAddress[] found = await _lookups.GetAsync(host).WaitAsync(cancel).ConfigureAwait(false);
+        _lastGood.TryGetValue((host, port), out IPAddress? good);
+        var families = found.Distinct().OrderByDescending(address => address.Equals(good)).GroupBy(static address => address.AddressFamily);
+        return [.. families.SelectMany(static family => family.Index()).OrderBy(static one => one.Index).Select(static one => one.Item)];
+    }
+
+    /// <summary>Call this after a timeout. Returns the error's text if DNS is the cause, and null otherwise.</summary>
+    public string? DnsTimeoutOf(string host) => _lookups.IsPending(host) ? $"the DNS lookup of {host} did not finish in time" : null;
+
+    private static async Task<Socket> OpenAsync(IPEndPoint target, CancellationToken cancel)
+    {
+        if (target.Address.IsIPv4MappedToIPv6) target = new IPEndPoint(target.Address.MapToIPv4(), target.Port);
+        Socket socket = new(target.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
+        try
+        {
+            socket.NoDelay = true;
+            TcpKeepAlive.Enable(socket);
+            await socket.ConnectAsync(target, cancel).ConfigureAwait(false);
+            return socket;
+        }
+        catch
+        {
+            socket.Dispose();
+            throw;
+        }
+    }
+
+    private static async Task DiscardAsync(Task<Socket> attempt)
+    {
+        await ((Task)attempt).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (attempt.IsCompletedSuccessfully) (await attempt.ConfigureAwait(false)).Dispose();
+    }
+
+    /// <summary>Starts another attempt whenever one fails or the delay has passed. Earlier attempts keep running.</summary>
+    private async Task<(Socket Socket, IPAddress Address)> RaceAsync(Queue<IPAddress> untried, int port, CancellationToken cancel)
+    {
+        using CancellationTokenSource race = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        Dictionary<Task<Socket>, IPAddress> running = [];
+        SocketException? failure = null;
+        try
+        {
+            while (untried.Count + running.Count > 0)
+            {
+                cancel.ThrowIfCancellationRequested();
+                Task delay = Task.Delay(untried.Count > 1 ? s_stagger : Timeout.InfiniteTimeSpan, time, race.Token);
+                if (untried.TryDequeue(out IPAddress? next)) running.Add(connect(new IPEndPoint(next, port), race.Token), next);
+                if (await Task.WhenAny(running.Keys.Append<Task>(delay)).ConfigureAwait(false) is not Task<Socket> ended) continue;
+                running.Remove(ended, out IPAddress? address);
+                try
+                {
+                    return (await ended.ConfigureAwait(false), address!);
+                }
+                catch (SocketException another)
+                {
+                    // A refusal comes from the host, so it says more than a missing route for the other address family.
+                    if (failure?.SocketErrorCode != SocketError.ConnectionRefused) failure = another;
+                }
+            }
+
+            throw failure!;
+        }
+        finally
+        {
+            await race.CancelAsync().ConfigureAwait(false);
+            await Task.WhenAll(running.Keys.Select(DiscardAsync)).ConfigureAwait(false);
+        }
+    }
+}
