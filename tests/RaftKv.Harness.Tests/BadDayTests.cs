@@ -54,6 +54,26 @@ public sealed class BadDayTests
             Result("expiry/1/8", ("keys left", 0), ("CPU seconds", seconds), ("failed", 0)),
             Result("expiry/1/1", ("keys left", 0), ("CPU seconds", 2), ("failed", 0))));
 
+    [Theory]
+    [InlineData(0, 5, 600, "")]
+    [InlineData(1, 5, 600, "elections,leases ended")]
+    [InlineData(0, 6, 599, "large failed,small failed,kB a second")]
+    public void Full_links_are_judged_against_etcd_but_allow_no_election_or_ended_lease(int lost, int failed, int rate, string missed)
+    {
+        Assert.Equal(missed, MissesOf(Of(lost, failed, rate), Of(lost: 1, failed: 5, rate: 600) with { System = "etcd" }));
+
+        static BadDayResult Of(int lost, int failed, int rate) => Result(
+            "full-links/10", ("elections", lost), ("leases ended", lost), ("large failed", failed), ("small failed", failed),
+            ("kB a second", rate));
+    }
+
+    [Theory]
+    [InlineData(39, 0, 120, "")]
+    [InlineData(40, 0, 50, "seconds")]
+    [InlineData(20, 1, 121, "others degraded,% of data sent")]
+    public void A_catch_up_must_end_without_waste_or_blame(int seconds, int degraded, int percent, string missed) => Assert.Equal(
+        missed, MissesOf(Result("catch-up", ("seconds", seconds), ("others degraded", degraded), ("% of data sent", percent))));
+
     [Fact, Trait("Stage", "long")]
     public async Task Real_nodes_fail_no_call_once_they_have_coped_with_a_cut_link_or_a_stuttering_node()
     {

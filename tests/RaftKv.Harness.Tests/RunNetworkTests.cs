@@ -72,6 +72,7 @@ public sealed class RunNetworkTests
              backlog 0b 0p requeues 0
             """;
         Assert.Equal((2_912, 3), PacketCounters.OfQueue(Said));
+        Assert.Equal(25_714, PacketCounters.BytesOfQueue(Said));
         Assert.Equal((0, 0), PacketCounters.OfQueue("qdisc noqueue 0: root refcnt 2"));
     }
 

@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using RaftKv.Bench;
 using RaftKv.Bench.Calls;
+using RaftKv.Harness.Cluster;
 using RaftKv.Harness.Failover;
 using RaftKv.Harness.Faults;
 
@@ -28,6 +29,8 @@ internal abstract class BadDay(string name, ClusterShape shape)
 {
     protected const int DefaultShards = 8;
     protected const string Failed = "failed";
+    protected const string Elections = "elections";
+    protected const string EndedLeases = "leases ended";
 
     /// <summary>The usual rate of <see cref="SteadyCalls"/>, per second.</summary>
     protected const int SteadyRate = 120;
@@ -46,7 +49,7 @@ internal abstract class BadDay(string name, ClusterShape shape)
 
     public virtual bool RunsOnEtcd => true;
 
-    public virtual FaultNeeds Needs => FaultNeeds.Nothing;
+    public virtual FaultNeeds Needs => shape.HasNamespaces ? FaultNeeds.Root | FaultNeeds.Namespaces : FaultNeeds.Nothing;
 
     public abstract Task<Observation> RunAsync(FailoverCluster cluster, CancellationToken stop);
 
@@ -54,6 +57,10 @@ internal abstract class BadDay(string name, ClusterShape shape)
     public abstract IEnumerable<string>? Misses(Medians medians);
 
     protected static int FailuresIn(IEnumerable<LoggedCall> calls) => calls.Count(call => call.Failure is not null);
+
+    /// <summary>Counts how often the nodes have logged that they are degraded. etcd has no such verdict.</summary>
+    protected static int DegradationsOf(IEnumerable<HarnessNode> nodes) =>
+        nodes.Sum(node => File.ReadLines(node.LogFile).Count(line => line.Contains("This node is degraded", StringComparison.Ordinal)));
 
     /// <summary>A failed call counts with the time that it took to fail.</summary>
     protected static double MillisAt(double share, IEnumerable<LoggedCall> calls) => Quantile.Of(calls.Select(call => call.Millis), share);

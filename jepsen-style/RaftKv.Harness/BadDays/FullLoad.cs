@@ -7,7 +7,6 @@ namespace RaftKv.Harness.BadDays;
 internal sealed class FullLoad() : BadDay("load", new ClusterShape(Members: 3, DefaultShards))
 {
     private const string Puts = "puts a second";
-    private const string Elections = "elections";
     private const string Degraded = "times degraded";
     private static readonly TimeSpan Duration = TimeSpan.FromMinutes(10);
 
@@ -30,11 +29,10 @@ internal sealed class FullLoad() : BadDay("load", new ClusterShape(Members: 3, D
         }
 
         Leadership after = await cluster.SettledAsync(stop);
-        int degraded = cluster.Nodes.Sum(
-            node => File.ReadLines(node.LogFile).Count(line => line.Contains("This node is degraded", StringComparison.Ordinal)));
+        int degraded = DegradationsOf(cluster.Nodes);
         return Observation.Of(
             [], (Puts, Math.Round(tally.Puts.Count / Duration.TotalSeconds)), (Failed, tally.Failures), (Degraded, degraded),
-            (Elections, after.Terms - before.Terms + (after.Sequencer == before.Sequencer ? 0 : 1)));
+            (Elections, after.ElectionsSince(before)));
     }
 
     public override IEnumerable<string> Misses(Medians medians) => ((string[])[Failed, Degraded]).Where(figure => medians.Own[figure] > 0);

@@ -15,7 +15,6 @@ internal sealed class SickNode(int members, Sickness? sickness, bool hitsLeader)
     private const string FailedAtFirst = "failed in 10 s";
     private const string Slowest = "slowest ms";
     private const string P99 = "p99 ms";
-    private const string EndedLeases = "leases ended";
     private const int AllowedSlowdown = 3;
     private static readonly TimeSpan WarmUp = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan Grace = TimeSpan.FromSeconds(10);

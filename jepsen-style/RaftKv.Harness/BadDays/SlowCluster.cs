@@ -10,7 +10,6 @@ internal sealed class SlowCluster(bool areDisks, int millis)
     : BadDay($"slow/{(areDisks ? "disks" : "links")}/{millis}", new ClusterShape(Members: 3, DefaultShards))
 {
     private const string Calls = "calls";
-    private const string EndedLeases = "leases ended";
     private const int Rate = 60;
     private static readonly CallKind[] s_timed = [CallKind.Put, CallKind.Txn, CallKind.Watch];
     private static readonly TimeSpan WarmUp = TimeSpan.FromSeconds(2);

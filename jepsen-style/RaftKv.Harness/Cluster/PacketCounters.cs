@@ -22,11 +22,15 @@ internal static partial class PacketCounters
     /// <param name="said">The output of <c>tc -s qdisc show</c>.</param>
     public static (long HeldBack, long Dropped) OfQueue(string said) => Queue().Match(said) is { Success: true } queue ? (Number(queue, "over"), Number(queue, "dropped")) : (0, 0);
 
+    /// <summary>Reads the bytes that a qdisc has passed on, packet headers included.</summary>
+    /// <param name="said">The output of <c>tc -s qdisc show</c>.</param>
+    public static long BytesOfQueue(string said) => Number(Queue().Match(said), "bytes");
+
     private static long Number(Match match, string group) => long.Parse(match.Groups[group].ValueSpan, CultureInfo.InvariantCulture);
 
     [GeneratedRegex(@"^\s*(?<packets>\d+)\s+(?<bytes>\d+)\s+\S", RegexOptions.Multiline | RegexOptions.ExplicitCapture)]
     private static partial Regex Rule();
 
-    [GeneratedRegex(@"dropped (?<dropped>\d+), overlimits (?<over>\d+)", RegexOptions.ExplicitCapture)]
+    [GeneratedRegex(@"Sent (?<bytes>\d+) bytes \d+ pkt \(dropped (?<dropped>\d+), overlimits (?<over>\d+)", RegexOptions.ExplicitCapture)]
     private static partial Regex Queue();
 }

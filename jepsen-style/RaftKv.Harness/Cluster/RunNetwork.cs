@@ -84,6 +84,20 @@ internal sealed class RunNetwork
 
     public Task WidenAsync(int node) => Shell.RunAsync("tc", "-n", _namespaces[node], "qdisc", "delete", "dev", Inside, "root");
 
+    /// <summary>Gives a node a link of this speed for all that it sends, with the short queue of a switch.</summary>
+    public Task LimitSendingAsync(int node, int megabits) =>
+        Shell.RunAsync(["tc", "-n", _namespaces[node], .. LimitOf(Inside, megabits)]);
+
+    /// <summary>Gives a node a link of this speed for all that it receives, with the short queue of a switch.</summary>
+    public Task LimitReceivingAsync(int node, int megabits) => Shell.RunAsync(["tc", .. LimitOf(_namespaces[node], megabits)]);
+
+    /// <summary>Returns the bytes that a node has received since <see cref="LimitReceivingAsync"/>.</summary>
+    public async Task<long> CountReceivedAsync(int node) =>
+        PacketCounters.BytesOfQueue(await Shell.ReadAsync("tc", "-s", "qdisc", "show", "dev", _namespaces[node]));
+
+    private static string[] LimitOf(string device, int megabits) =>
+        ["qdisc", "add", "dev", device, "root", "tbf", "rate", $"{megabits}mbit", "burst", "32kb", "latency", "20ms"];
+
     private async Task MakeAsync(int node, MadeThings made)
     {
         string name = _namespaces[node];
@@ -95,7 +109,9 @@ internal sealed class RunNetwork
         _undo.Push(["ip", "link", "delete", name]); // This removes the other end too.
         await Shell.RunAsync("ip", "link", "set", name, "master", _bridge, "up");
         await Shell.RunAsync("ip", "-n", name, "address", "add", $"{Block.OfNode(node)}/{AddressBlock.PrefixLength}", "dev", Inside);
-        await Shell.RunAsync("ip", "-n", name, "link", "set", Inside, "up");
+
+        // The kernel would otherwise pass on packets of 64 KiB, each of which fills the queue of a limited link.
+        await Shell.RunAsync("ip", "-n", name, "link", "set", Inside, "gso_max_segs", "16", "up");
         await Shell.RunAsync("ip", "-n", name, "link", "set", "lo", "up");
         await Shell.RunAsync([.. Iptables(node), "-N", Chain]);
         await Shell.RunAsync([.. Iptables(node), "-I", "INPUT", "-j", Chain]);

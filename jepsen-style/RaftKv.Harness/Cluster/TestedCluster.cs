@@ -31,7 +31,8 @@ internal sealed class TestedCluster : IAsyncDisposable
     private readonly List<PeerProxy>[] _proxiesOf;
     private readonly MadeThings _made;
 
-    private TestedCluster(RunPlan plan, string program, string directory, FaultNeeds needs, RunNetwork? network, MadeThings made)
+    private TestedCluster(
+        RunPlan plan, string program, string directory, FaultNeeds needs, RunNetwork? network, MadeThings made, bool isDirect)
     {
         (_made, Network) = (made, network);
         bool hasImages = needs.HasFlag(FaultNeeds.Image);
@@ -64,7 +65,7 @@ internal sealed class TestedCluster : IAsyncDisposable
                     _proxiesOf[other].Add(proxy);
                 }
 
-                members.Add($"{names[other]}={(other == own ? Addresses.Peer(own) : Addresses.Proxy(own, other))}");
+                members.Add($"{names[other]}={(other == own || isDirect ? Addresses.Peer(other) : Addresses.Proxy(own, other))}");
             }
 
             string home = Path.Combine(directory, names[own]);
@@ -151,12 +152,15 @@ internal sealed class TestedCluster : IAsyncDisposable
     /// <param name="needs">What the run and its faults need. It decides whether each node gets its own disk image, namespace and
     /// clock.</param>
     /// <param name="keepsData">See <see cref="KeepsData"/>. It also holds for nodes that do not come up.</param>
-    public static async Task<TestedCluster> StartAsync(RunPlan plan, string program, string directory, FaultNeeds needs, MadeThings made, CancellationToken stop, bool keepsData = false)
+    /// <param name="isDirect">Whether the nodes connect to each other without the proxies, so that <see cref="Links"/> do nothing.</param>
+    public static async Task<TestedCluster> StartAsync(
+        RunPlan plan, string program, string directory, FaultNeeds needs, MadeThings made, CancellationToken stop, bool keepsData = false,
+        bool isDirect = false)
     {
         RunNetwork? network = needs.HasFlag(FaultNeeds.Namespaces) ? await RunNetwork.ChooseAsync(plan.Nodes) : null;
         if (!plan.HasOneSequence && await KnowsRevisionsAsync(program))
             plan = plan with { NodeOptions = [.. plan.NodeOptions, $"{RevisionsFlag}={plan.Revisions}"] };
-        TestedCluster cluster = new(plan, program, directory, needs, network, made) { KeepsData = keepsData };
+        TestedCluster cluster = new(plan, program, directory, needs, network, made, isDirect) { KeepsData = keepsData };
         try
         {
             if (network is not null) await network.MakeAsync(made);

@@ -15,8 +15,15 @@ internal sealed record Leadership(HarnessNode Leader, ImmutableArray<int> Led, s
     /// <summary>The node that every write depends on: etcd's leader, or the leader of RaftKv's controller.</summary>
     public HarnessNode Sequencer { get; init; } = Leader;
 
+    /// <summary>Whether <see cref="Sequencer"/> leads a group that <see cref="Terms"/> leaves out.</summary>
+    public bool HasController { get; init; }
+
     /// <summary>The sum of the terms of all shards. It grows with every election.</summary>
     public long Terms { get; init; }
+
+    /// <summary>Counts the elections since an earlier look. Those of RaftKv's controller count as one if its leader has changed.</summary>
+    public long ElectionsSince(Leadership before) =>
+        Terms - before.Terms + (HasController && Sequencer != before.Sequencer ? 1 : 0);
 
     /// <summary>Whether nothing has changed between two looks.</summary>
     public bool IsSameAs(Leadership? other) => other is not null && Leader == other.Leader && Applied == other.Applied && Led.SequenceEqual(other.Led);
@@ -25,7 +32,10 @@ internal sealed record Leadership(HarnessNode Leader, ImmutableArray<int> Led, s
 /// <summary>How a cluster is set up. etcd ignores the shards and balancing.</summary>
 /// <param name="HasImages">Whether each member has its own disk image.</param>
 /// <param name="Balances">Whether RaftKv balances its leaders, as it does by default.</param>
-internal sealed record ClusterShape(int Members, int Shards, bool HasImages = false, bool Balances = true);
+/// <param name="HasNamespaces">
+/// Whether each member has its own network namespace. The members then connect directly, because a proxy would buffer their traffic.
+/// </param>
+internal sealed record ClusterShape(int Members, int Shards, bool HasImages = false, bool Balances = true, bool HasNamespaces = false);
 
 /// <summary>
 /// The servers of a system whose failover is measured. They are processes of this machine, with the harness's proxies between them.
@@ -47,6 +57,12 @@ internal abstract class FailoverCluster : IAsyncDisposable
 
     /// <summary>The stream of writes. Its clients are spread over all members.</summary>
     public abstract LoadPlan Load { get; }
+
+    /// <summary>This is null unless the members have <see cref="ClusterShape.HasNamespaces"/>.</summary>
+    public abstract RunNetwork? Network { get; }
+
+    /// <summary>Returns the member's applied index for each shard, or null if the member does not answer.</summary>
+    public abstract Task<ulong[]?> AppliedAsync(HarnessNode node, CancellationToken stop);
 
     public abstract Link LinkBetween(HarnessNode from, HarnessNode to);
 

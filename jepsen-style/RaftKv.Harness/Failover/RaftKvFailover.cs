@@ -38,14 +38,32 @@ internal sealed class RaftKvFailover : FailoverCluster
 
     public override LoadPlan Load { get; }
 
+    public override RunNetwork? Network => _cluster.Network;
+
     public static async Task<FailoverCluster> StartAsync(
         string program, string directory, ClusterShape shape, LoadProtocol protocol, int seed, CancellationToken stop)
     {
         RunPlan plan = RunPlan.Of("failover") with { Nodes = shape.Members, Shards = shape.Shards, Seed = seed };
         MadeThings made = MadeThings.Begin(string.Create(CultureInfo.InvariantCulture, $"{Environment.ProcessId}-{Path.GetFileName(directory)}-{Name}"));
         FaultNeeds needs = shape.HasImages ? FaultNeeds.Image : FaultNeeds.Nothing;
-        TestedCluster cluster = await TestedCluster.StartAsync(plan, program, Path.Combine(directory, Name), needs, made, stop);
+        if (shape.HasNamespaces) needs |= FaultNeeds.Namespaces;
+        TestedCluster cluster = await TestedCluster.StartAsync(
+            plan, program, Path.Combine(directory, Name), needs, made, stop, isDirect: shape.HasNamespaces);
         return new RaftKvFailover(cluster, shape, protocol);
+    }
+
+    /// <inheritdoc/>
+    public override async Task<ulong[]?> AppliedAsync(HarnessNode node, CancellationToken stop)
+    {
+        try
+        {
+            NodeStatus status = await _asker.StatusAsync(node.Client, stop);
+            return [.. _shards.Select(shard => status.Groups.FirstOrDefault(group => group.Shard == shard)?.Applied ?? 0)];
+        }
+        catch (NodeUnreachableException)
+        {
+            return null;
+        }
     }
 
     /// <inheritdoc/>
@@ -78,6 +96,7 @@ internal sealed class RaftKvFailover : FailoverCluster
                 string.Join(' ', _shards.Select(shard => groups[shard].First().Applied)))
             {
                 Sequencer = Nodes.First(node => node.Name == sequencer),
+                HasController = true,
                 Terms = _shards.Sum(shard => (long)groups[shard].First().Term),
             };
         }

@@ -24,7 +24,7 @@ internal static class BadDaysVerb
         ComparisonOptions comparison = new("out/bad-days");
         Command command = new(
             "bad-days",
-            "Measure what clients notice of one sick node or link, of slow disks and links, of overload, and of mass expiry. "
+            "Measure what clients notice of one sick node or link, of slow disks, of slow or full links, of overload, and of mass expiry. "
             + "All cases take about 90 minutes. An interrupted run resumes unless the node build has changed.")
         {
             cases, list, repetitions,

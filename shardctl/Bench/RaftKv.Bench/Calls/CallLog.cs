@@ -18,13 +18,16 @@ public sealed class CallLog
     public TimeSpan Now => Stopwatch.GetElapsedTime(_start);
 
     /// <summary>Makes one call and returns whether it succeeded. A call that <paramref name="stop"/> cancels is not recorded.</summary>
-    public async Task<bool> CallAsync(EtcdCaller caller, CallKind kind, CancellationToken stop)
+    public Task<bool> CallAsync(EtcdCaller caller, CallKind kind, CancellationToken stop) =>
+        RecordAsync(kind, () => caller.CallAsync(kind, stop), stop);
+
+    internal async Task<bool> RecordAsync(CallKind kind, Func<Task> call, CancellationToken stop)
     {
         TimeSpan began = Now;
         string? failure = null;
         try
         {
-            await caller.CallAsync(kind, stop);
+            await call();
         }
         catch (Exception exception) when (exception is LoadException or OperationCanceledException)
         {

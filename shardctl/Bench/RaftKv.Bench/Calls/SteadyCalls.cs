@@ -19,6 +19,9 @@ public sealed class SteadyCalls : IAsyncDisposable
 
     private SteadyCalls(IEnumerable<ClientEndpoint> servers) => _callers = [.. servers.Select(server => new EtcdCaller(server))];
 
+    /// <summary>The time in which every lease is renewed once.</summary>
+    public static TimeSpan RenewalInterval => TimeSpan.FromSeconds(LeaseSeconds / 3);
+
     public CallLog Log { get; } = new();
 
     /// <summary>How many leases have ended although they were renewed on schedule.</summary>
