@@ -157,7 +157,7 @@ public sealed partial class GroupWorker
             _health.Watch(now, node, mayBeSilent: protocol is > 0 and < Hello.ControllerProtocol);
             byte[] heartbeat = _nodes.HeartbeatTo(
                 now, node, _options.BootId, condition, _stoppedVersion, _cluster?.MapNumber ?? 0, _options.Lives?.Position ?? default,
-                protocol >= Hello.UniqueLeasesProtocol ? _health.ReportTo(node) : null,
+                protocol >= Hello.UniqueLeasesProtocol ? _health.ReportTo(node, withSuspects: protocol >= Hello.ClusterTimeProtocol) : null,
                 protocol >= Hello.ClusterTimeProtocol ? wallClock : null);
             if (_links.Send(node, heartbeat) != SendStatus.Queued) _options.Observer.OnHeartbeatNotSent(node);
         }

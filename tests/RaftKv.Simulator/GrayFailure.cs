@@ -9,6 +9,9 @@ internal enum GrayFault
     CutLinkOneWay,
     SlowLink,
     SlowNetwork,
+
+    /// <summary>Two links of one node are slow in turn, as when it catches up from two leaders.</summary>
+    SlowLinksInTurn,
     SlowDisk,
     SlowApply,
     HungFlush,
@@ -62,6 +65,9 @@ internal sealed class GrayFailure(World world, GrayFault fault, SplitMix random)
             case GrayFault.SlowNetwork:
                 foreach (SimNode other in world.Nodes) world.Network.Delay(node, other, delayMicros);
                 break;
+            case GrayFault.SlowLinksInTurn:
+                DelayInTurn(node, peer, world.Nodes.First(other => other != node && other != peer), delayMicros);
+                break;
             case GrayFault.SlowDisk:
                 node.Storage.ExtraWriteMicros = 200_000 + random.Below(700_000);
                 break;
@@ -92,6 +98,14 @@ internal sealed class GrayFailure(World world, GrayFault fault, SplitMix random)
         if (fault is not (GrayFault.AllDisksSlowAndRestart or GrayFault.AllLinksSlowAndRestart)) return;
         node.Crash(cutPower: false);
         node.Start();
+    }
+
+    private void DelayInTurn(SimNode node, SimNode slow, SimNode fast, long micros)
+    {
+        if (world.IsQuiet) return;
+        world.Network.Delay(node, slow, micros);
+        world.Network.Delay(node, fast, 0);
+        world.After(3_500_000, () => DelayInTurn(node, fast, slow, micros));
     }
 
     private void Freeze(SimNode node, long micros, long periodMicros)

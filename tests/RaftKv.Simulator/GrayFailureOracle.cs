@@ -7,7 +7,7 @@ namespace RaftKv.Simulator;
 
 /// <summary>
 /// Demands progress while a gray fault stays. It puts, gets and lists keys at every healthy node. Once the cluster has had ten seconds to
-/// cope, none of these calls may fail, and none may be slow unless all nodes are.
+/// cope, none of these calls may fail, and none may be slow unless all nodes are. No other node may then be degraded beside a sick one.
 /// </summary>
 internal sealed class GrayFailureOracle(World world, GrayFailure failure, SplitMix random)
 {
@@ -27,6 +27,7 @@ internal sealed class GrayFailureOracle(World world, GrayFailure failure, SplitM
         if (world.IsQuiet) return;
         foreach (SimNode node in world.Nodes.Where(node => node != failure.SickNode))
         {
+            CheckVerdict(node);
             byte[] key = Encoding.ASCII.GetBytes($"gray/{random.Below(Keys)}");
             Call(node, new KvRequest(KvOperation.Put, key, new byte[8]), KeyHash.Of(key));
             Call(node, new KvRequest(KvOperation.Get, key), KeyHash.Of(key));
@@ -35,6 +36,13 @@ internal sealed class GrayFailureOracle(World world, GrayFailure failure, SplitM
 
         Start();
     });
+
+    private void CheckVerdict(SimNode node)
+    {
+        if (failure.SickNode is not { } sick || world.Now < failure.BeginsAt + GraceMicros || node.Host is not { } host) return;
+        Invariant.Holds(
+            !host.Worker.Health.IsDegraded, $"{failure.Fault} at {sick.Name}: {node.Name} is degraded by {host.Worker.Health.Cause}");
+    }
 
     private void Call(SimNode node, KvRequest request, ulong hash)
     {

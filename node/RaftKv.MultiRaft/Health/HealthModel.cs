@@ -26,7 +26,9 @@ internal sealed class HealthModel
     private const int Factor = 4;
 
     private readonly SortedDictionary<NodeId, LinkHealth> _links = [];
+    private readonly List<NodeId> _suspects = [];
     private readonly List<long> _roundTrips = [];
+    private readonly LinkBlame _blame;
     private readonly Outages _outages;
     private readonly Stalls _stalls;
     private readonly Probation _probation;
@@ -47,6 +49,7 @@ internal sealed class HealthModel
     public HealthModel(long electionTimeoutMicros)
     {
         _unitMicros = Math.Max(500_000, electionTimeoutMicros);
+        _blame = new LinkBlame(_links);
         _outages = new Outages(SilenceMicros, memoryMicros: 240 * _unitMicros);
         _stalls = new Stalls(windowMicros: 4 * _unitMicros);
         _probation = new Probation(firstMicros: 20 * _unitMicros);
@@ -78,10 +81,11 @@ internal sealed class HealthModel
         // With a single peer, an outage may have been that peer's. It has forgotten its share of them, so this node does too.
         if (hasRestarted && !_links.Values.Any(other => other != link && other.IsHeard(now))) _outages.Clear();
         _outages.OnHeartbeat(now, hasRestarted);
-        link.OnHeartbeat(now, report, roundTripMicros);
+        link.OnHeartbeat(now, report, roundTripMicros, hasRestarted);
     }
 
-    public HealthReport ReportTo(NodeId peer) => new(Verdict, _links[peer].IsSilent(_now), _reported, _isLogIdle);
+    public HealthReport ReportTo(NodeId peer, bool withSuspects = true) =>
+        new(Verdict, _links[peer].IsSilent(_now), _reported, _isLogIdle) { Suspects = withSuspects ? [.. _suspects] : null };
 
     /// <summary>Returns the verdict that the peer last reported. A peer that reports none counts as healthy.</summary>
     public HealthVerdict VerdictOf(NodeId peer) => _links.GetValueOrDefault(peer)?.Report?.Verdict ?? default;
@@ -112,7 +116,7 @@ internal sealed class HealthModel
         long elapsed = Math.Clamp(now - _now, 0, _unitMicros / 2);
         _now = now;
         MeasureSelf(signs, elapsed);
-        MeasureLinks();
+        MeasureLinks(elapsed);
         MeasureRoundTrip();
         HealthCause gravest = HealthCause.None;
         foreach (HealthCause cause in HealthMeasures.Causes)
@@ -127,7 +131,7 @@ internal sealed class HealthModel
         else
         {
             _probation.OnDegraded(now);
-            Verdict = new HealthVerdict(gravest, IsRecovering: false, PeerToBlame(gravest) ?? before.Peer);
+            Verdict = new HealthVerdict(gravest, IsRecovering: false, OtherEndOf(gravest) ?? before.Peer);
         }
 
         return Verdict != before;
@@ -151,13 +155,16 @@ internal sealed class HealthModel
     }
 
     /// <summary>A peer that is down or slow gives all other nodes the same bad link, so it makes none of them worse.</summary>
-    private void MeasureLinks()
+    private void MeasureLinks(long elapsed)
     {
         int cut = 0;
         (long Least, long Most)? fastest = null;
         (long Least, long Most) slowest = default;
-        foreach (LinkHealth link in _links.Values)
+        _suspects.Clear();
+        foreach ((NodeId peer, LinkHealth link) in _links)
         {
+            link.Tick(_now, elapsed, FloorOf(HealthCause.SlowLink));
+            if (link.IsSuspect) _suspects.Add(peer);
             if (link.IsCut(_now)) cut++;
             if (!link.IsHeard(_now)) continue;
             (long least, long most) = (link.Delays.Least, link.Delays.Most);
@@ -213,7 +220,8 @@ internal sealed class HealthModel
             if (IsClearlyWorse(cause, theirs)) better++;
         }
 
-        return better > 0 && 2 * better >= compared;
+        bool isOfLink = cause is HealthCause.CutLink or HealthCause.SlowLink;
+        return better > 0 && 2 * better >= compared && (!isOfLink || OtherEndOf(cause) is not null);
     }
 
     private bool IsClearlyWorse(HealthCause cause, long theirs)
@@ -244,19 +252,22 @@ internal sealed class HealthModel
         // An older release reports no measures. It must still be able to take over from a node whose log hangs.
         if (link.Report is not { } report) return cause == HealthCause.LogStalled ? 0 : null;
 
+        if (cause == HealthCause.SlowLink && _blame.IsOwnFault(_now, report)) return 0;
+
         // The peer at the other end of a slow link is no better, even if it has restarted and takes the delay for distance.
         return Math.Max(report.Measures.Of(cause), cause == HealthCause.SlowLink ? link.Delays.Most : 0);
     }
 
-    /// <summary>Returns the peer at the other end of the bad link, or null if that link has healed.</summary>
-    /// <remarks>If several links are cut, it blames the newest, because the others probably lead to nodes that are down.</remarks>
-    private NodeId? PeerToBlame(HealthCause cause) => cause switch
+    /// <summary>Returns the peer at the other end of the bad link, or null if each such link has healed or is that peer's fault.</summary>
+    /// <remarks>If several links are cut, it names the newest, because the others probably lead to nodes that are down.</remarks>
+    private NodeId? OtherEndOf(HealthCause cause) => cause switch
     {
         HealthCause.CutLink => Worst(link => link.IsCut(_now), static link => link.HeardAt),
         HealthCause.SlowLink => Worst(link => link.IsHeard(_now) && link.Delays.Least >= FloorOf(cause), static link => link.Delays.Least),
         _ => default(NodeId),
     };
 
-    private NodeId? Worst(Func<LinkHealth, bool> isBad, Func<LinkHealth, long> order) =>
-        _links.Where(pair => isBad(pair.Value)).OrderBy(pair => order(pair.Value)).Select(static pair => (NodeId?)pair.Key).LastOrDefault();
+    private NodeId? Worst(Func<LinkHealth, bool> isBad, Func<LinkHealth, long> order) => _links
+        .Where(pair => isBad(pair.Value) && !_blame.IsFaultOfPeer(_now, pair.Key))
+        .OrderBy(pair => order(pair.Value)).Select(static pair => (NodeId?)pair.Key).LastOrDefault();
 }

@@ -1,14 +1,27 @@
 using System.Runtime.CompilerServices;
 using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
 
 namespace RaftKv.MultiRaft.Health;
 
 /// <summary>The end of a heartbeat between nodes of protocol 5: the sender's verdict, and the measures that peers compare with.</summary>
-/// <remarks><code>verdict | misses the addressee u8 | log is idle u8 | a u32 for each cause, in the order of their numbers</code></remarks>
+/// <remarks>
+/// <code>
+/// verdict | misses the addressee u8 | log is idle u8 | a u32 for each cause, in the order of their numbers
+///         | number of suspects u8 | a node id u64 for each (both from protocol 6 on)
+/// </code>
+/// </remarks>
 /// <param name="MissesAddressee">The sender does not hear the node that this report is for.</param>
 internal sealed record HealthReport(HealthVerdict Verdict, bool MissesAddressee, HealthMeasures Measures, bool IsLogIdle = false)
 {
+    /// <summary>The size without the suspects.</summary>
     public const int Bytes = 12 + (4 * (int)HealthCause.LogStalled);
+
+    /// <summary>The peers whose links to the sender are <see cref="LinkHealth.IsSuspect"/>. This is null in protocol 5.</summary>
+    public NodeId[]? Suspects { get; init; }
+
+    /// <summary>Release 1.3 names a bad link only in its verdict.</summary>
+    public bool HasBadLinkTo(NodeId node) => Suspects?.Contains(node) ?? (Verdict.IsDegraded && Verdict.Peer == node);
 
     public static HealthReport Read(ref ByteReader reader)
     {
@@ -17,7 +30,9 @@ internal sealed record HealthReport(HealthVerdict Verdict, bool MissesAddressee,
         bool isLogIdle = reader.Flag();
         HealthMeasures measures = default;
         foreach (HealthCause cause in HealthMeasures.Causes) measures.Set(cause, reader.U32());
-        return new HealthReport(verdict, missesAddressee, measures, isLogIdle);
+        NodeId[]? suspects = reader.Remaining > 0 ? new NodeId[reader.U8()] : null;
+        foreach (ref NodeId suspect in suspects.AsSpan()) suspect = new NodeId(reader.U64());
+        return new HealthReport(verdict, missesAddressee, measures, isLogIdle) { Suspects = suspects };
     }
 
     public void Write(ByteWriter writer)
@@ -26,6 +41,10 @@ internal sealed record HealthReport(HealthVerdict Verdict, bool MissesAddressee,
         writer.Flag(MissesAddressee);
         writer.Flag(IsLogIdle);
         foreach (HealthCause cause in HealthMeasures.Causes) writer.U32((uint)Measures.Of(cause));
+        if (Suspects is null) return;
+        byte count = byte.CreateSaturating(Suspects.Length);
+        writer.U8(count);
+        foreach (NodeId suspect in Suspects.AsSpan(0, count)) writer.U64(suspect.Value);
     }
 }
 

@@ -8,9 +8,13 @@ internal sealed class LinkHealth(long watchedSince, long silenceMicros)
 {
     private const long BaselineMicros = 1_800_000_000;
 
+    /// <summary>A link takes this many times as long to lose suspicion as to earn it.</summary>
+    private const int MemoryFactor = 5;
+
     private long _shortest = long.MaxValue;
     private long _shortestBefore = long.MaxValue;
     private long _baselineBegunAt = watchedSince;
+    private long _badMicros;
     private bool _wasHeard;
 
     public long HeardAt { get; private set; } = watchedSince;
@@ -25,6 +29,9 @@ internal sealed class LinkHealth(long watchedSince, long silenceMicros)
     /// <summary>Release 1.0 sends heartbeats only to nodes that it shares a shard with, so its silence means nothing.</summary>
     public bool MayBeSilent { get; set; }
 
+    /// <summary>Whether the link has lately been cut or slow. This outlasts the good moments of a lossy or congested link.</summary>
+    public bool IsSuspect { get; private set; }
+
     public bool IsHeard(long now) => _wasHeard && !IsSilent(now);
 
     public bool IsSilent(long now) => !MayBeSilent && now - HeardAt >= silenceMicros;
@@ -32,8 +39,18 @@ internal sealed class LinkHealth(long watchedSince, long silenceMicros)
     /// <summary>Whether heartbeats are lost in either direction.</summary>
     public bool IsCut(long now) => IsSilent(now) || Report is { MissesAddressee: true };
 
-    public void OnHeartbeat(long now, HealthReport? report, long? roundTripMicros)
+    /// <param name="slowMicros">The delay from which a round trip counts against the link.</param>
+    public void Tick(long now, long elapsedMicros, long slowMicros)
     {
+        bool isBad = IsCut(now) || Delays.Most >= slowMicros;
+        _badMicros = Math.Clamp(_badMicros + (isBad ? elapsedMicros : -elapsedMicros / MemoryFactor), 0, silenceMicros);
+        if (_badMicros == 0 || _badMicros == silenceMicros) IsSuspect = _badMicros > 0;
+    }
+
+    public void OnHeartbeat(long now, HealthReport? report, long? roundTripMicros, bool hasRestarted)
+    {
+        // The silence of a peer that was not running says nothing about the link.
+        if (hasRestarted || !_wasHeard) (_badMicros, IsSuspect) = (0, false);
         _wasHeard = true;
         HeardAt = now;
         Report = report;

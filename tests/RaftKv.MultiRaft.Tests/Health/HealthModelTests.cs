@@ -4,19 +4,22 @@ using RaftKv.Raft;
 
 namespace RaftKv.MultiRaft.Tests.Health;
 
-/// <summary>Three models exchange reports every 100 ms. A test sets what each node measures, and how the links behave.</summary>
+/// <summary>Models, usually three, exchange reports every 100 ms. A test sets what each node measures, and how the links behave.</summary>
 public sealed class HealthModelTests
 {
     private const long Cut = -1;
     private const long FastRoundTrip = 1_000;
 
     private static readonly LocalSigns SlowLog = new(TypicalWriteMicros: 400_000, SlowestWriteMicros: 400_000);
-    private static readonly int[] Nodes = [0, 1, 2];
 
-    private readonly HealthModel[] _models = [new(500_000), new(500_000), new(500_000)];
-    private readonly LocalSigns[] _signs = new LocalSigns[3];
+    private readonly List<HealthModel> _models = [new(500_000), new(500_000), new(500_000)];
+    private readonly LocalSigns[] _signs = new LocalSigns[5];
     private readonly Dictionary<(int From, int To), long> _roundTrips = [];
+    private readonly HashSet<int> _everDegraded = [];
+    private int? _nodeOfProtocol5;
     private long _now;
+
+    private IEnumerable<int> Nodes => Enumerable.Range(0, _models.Count);
 
     [Theory]
     [InlineData(HealthCause.SlowLog)]
@@ -133,6 +136,111 @@ public sealed class HealthModelTests
         Assert.Equal("None SlowLink SlowLink", After(seconds: 4));
     }
 
+    /// <summary>In <paramref name="links"/>, 0x1 is a cut link between nodes 0 and 1, and 0~1 is a slow one.</summary>
+    [Theory]
+    [InlineData(3, "0x2 1~2", "2")]
+    [InlineData(5, "0x4 1x4", "4")]
+    [InlineData(5, "0~4 1~4", "4")]
+    [InlineData(5, "0x4 1~4", "4")]
+    [InlineData(5, "0~4 1~4 2~4", "4")]
+    [InlineData(5, "0x1", "0 1")]
+    [InlineData(5, "0~1", "0 1")]
+    [InlineData(5, "0x1 0x4 1x4 2x4 3x4", "0 1")] // Node 4 is down.
+    [InlineData(5, "0~1 0x4 1x4 2x4 3x4", "0 1")]
+    [InlineData(5, "0x2 1x2 0x4 1x4 2x4 3x4", "2")]
+    [InlineData(5, "0x1 0~4 1~4 2~4 3~4", "0 1 4")]
+    [InlineData(5, "0x2 0x3 1x2 1x3", "0 1 2 3")] // Only node 4 reaches all others, so it must lead.
+    [InlineData(3, "0x1 0~2 1~2", "0 1")]
+    public void Bad_links_degrade_only_the_node_that_they_have_in_common_or_else_both_ends(int nodes, string links, string degraded)
+    {
+        Start(nodes);
+        foreach (string link in links.Split(' ')) SetLink(link[0] - '0', link[2] - '0', link[1] == 'x' ? Cut : 300_000);
+        foreach (int seconds in (int[])[4, 10])
+        {
+            After(seconds);
+            Assert.Equal(degraded, string.Join(' ', _everDegraded.Order()));
+            Assert.All(_everDegraded, node => Assert.True(_models[node].Verdict.IsDegraded));
+        }
+    }
+
+    [Fact]
+    public void A_node_with_two_slow_links_may_hand_its_leaders_over_them()
+    {
+        Start(nodes: 5);
+        SetLink(0, 4, 300_000);
+        SetLink(1, 4, 300_000);
+        After(seconds: 4);
+        Assert.True(_models[4].IsBetter(Some.Node(0)));
+    }
+
+    /// <summary>Under packet loss all of a node's links are a little late, and TCP stalls now on one and now on another.</summary>
+    [Theory]
+    [InlineData(3, 900_000)]
+    [InlineData(3, Cut)]
+    [InlineData(5, 900_000)]
+    [InlineData(5, Cut)]
+    public void Links_of_one_node_that_stall_in_turn_degrade_no_other(int nodes, long stall)
+    {
+        Start(nodes);
+        for (int turn = 0; turn < 6; turn++)
+        {
+            SetLinksOfLastNode(200_000);
+            After(seconds: 1);
+            SetLinksOfLastNode(FastRoundTrip);
+            SetLink(turn % 2, nodes - 1, stall);
+            After(seconds: 4);
+        }
+
+        Assert.Equal(nodes - 1, Assert.Single(_everDegraded));
+    }
+
+    [Theory]
+    [InlineData(3)]
+    [InlineData(5)]
+    public void Links_that_are_all_saturated_degrade_no_node(int nodes)
+    {
+        Start(nodes);
+        SplitMix random = new(1);
+        for (int second = 0; second < 30; second++)
+        {
+            foreach (int node in Nodes)
+                foreach (int peer in Nodes.Take(node)) SetLink(node, peer, 50_000 + random.Below(400_000));
+            After(seconds: 1);
+        }
+
+        Assert.Empty(_everDegraded);
+    }
+
+    [Fact]
+    public void The_last_bad_link_of_a_node_degrades_both_its_ends()
+    {
+        Start(nodes: 3);
+        SetLinksOfLastNode(Cut);
+        After(seconds: 5);
+        SetLink(0, 2, FastRoundTrip);
+        Assert.Equal("None CutLink CutLink", After(seconds: 8));
+    }
+
+    [Fact]
+    public void A_node_that_starts_late_does_not_delay_the_verdict_on_a_cut_link()
+    {
+        SetLinksOfLastNode(Cut);
+        After(seconds: 5);
+        SetLink(0, 2, FastRoundTrip);
+        Assert.Equal("None CutLink CutLink", After(seconds: 3));
+    }
+
+    [Fact]
+    public void A_node_of_protocol_5_is_a_witness_by_its_verdict()
+    {
+        _nodeOfProtocol5 = 0;
+        Start(nodes: 5);
+        SetLink(0, 4, Cut);
+        Assert.Equal("CutLink None None None CutLink", After(seconds: 4));
+        SetLink(1, 4, Cut);
+        Assert.Equal("CutLink None None None CutLink", After(seconds: 10));
+    }
+
     [Fact]
     public void A_distant_node_is_healthy()
     {
@@ -239,7 +347,16 @@ public sealed class HealthModelTests
 
     private void SetLinksOfLastNode(long roundTrip)
     {
-        foreach (int peer in Nodes[..2]) _roundTrips[(peer, 2)] = _roundTrips[(2, peer)] = roundTrip;
+        foreach (int peer in Nodes.SkipLast(1)) SetLink(peer, _models.Count - 1, roundTrip);
+    }
+
+    private void SetLink(int one, int other, long roundTrip) => _roundTrips[(one, other)] = _roundTrips[(other, one)] = roundTrip;
+
+    /// <summary>Grows the cluster, and lets its nodes learn the usual round trip.</summary>
+    private void Start(int nodes)
+    {
+        while (_models.Count < nodes) _models.Add(new HealthModel(500_000));
+        After(seconds: 1);
     }
 
     /// <summary>Lets time pass, and returns the cause in each node's verdict.</summary>
@@ -257,19 +374,19 @@ public sealed class HealthModelTests
     private void Tick(int node)
     {
         _models[node].Tick(_now, _signs[node]);
+        if (_models[node].Verdict.IsDegraded) _everDegraded.Add(node);
         foreach (int peer in Nodes.Where(peer => peer != node))
         {
             _models[node].Watch(_now, Some.Node(peer));
             long roundTrip = _roundTrips.GetValueOrDefault((node, peer), FastRoundTrip);
-            if (roundTrip != Cut) _models[peer].OnHeartbeat(_now, Some.Node(node), OverTheWire(node, Some.Node(peer)), roundTrip);
+            if (roundTrip != Cut) _models[peer].OnHeartbeat(_now, Some.Node(node), OverTheWire(node, peer), roundTrip);
         }
     }
 
-    private HealthReport OverTheWire(int from, NodeId to)
+    private HealthReport OverTheWire(int from, int to)
     {
         ByteWriter writer = new();
-        _models[from].ReportTo(to).Write(writer);
-        Assert.Equal(HealthReport.Bytes, writer.Written.Length);
+        _models[from].ReportTo(Some.Node(to), withSuspects: from != _nodeOfProtocol5 && to != _nodeOfProtocol5).Write(writer);
         ByteReader reader = new(writer.ToArray());
         return HealthReport.Read(ref reader);
     }
