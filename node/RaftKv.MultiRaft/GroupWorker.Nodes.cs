@@ -172,7 +172,12 @@ public sealed partial class GroupWorker
         if (news.WallClock is { } reading)
             ClusterClock?.OnHeartbeat(now, from, reading, news.MaxDelayMicros, validMicros: 4 * _options.ElectionTimeoutMicros);
         if (ClusterClock is { AwaitsPeers: true }) CompareClocks(now);
-        if (news.RoundTripMicros is { } micros) _options.Observer.OnRoundTrip(from, micros);
+        if (news.RoundTripMicros is { } micros)
+        {
+            _options.Observer.OnRoundTrip(from, micros);
+            Flows.To(from)?.OnRoundTrip(micros);
+        }
+
         if (news.IsGone) OnNodeGone(now, from);
         if (news.HasLostUs || news.HasStoppedReplica) WakeLeadersWithMemberOn(now, from);
         if (news.HasStoppedReplica) OnNodeStoppedReplica(now, from);

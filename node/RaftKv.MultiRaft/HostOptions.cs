@@ -66,6 +66,12 @@ public sealed record HostOptions
     /// <summary>Entry bytes of a group on their way to one follower.</summary>
     public int MaxInFlightBytes { get; init; } = 8 * 1024 * 1024;
 
+    /// <summary>The largest append, call or answer that may share a connection with heartbeats.</summary>
+    public int SmallDataBytes { get; init; } = 32 * 1024;
+
+    /// <summary>A write or an answer of up to this size is never held back at its leader by a full window.</summary>
+    public int TinyDataBytes => SmallDataBytes / 32;
+
     public int MaxUncommittedBytes { get; init; } = 16 * 1024 * 1024;
 
     /// <summary>Entries of one group that are not applied yet, in memory or evicted.</summary>

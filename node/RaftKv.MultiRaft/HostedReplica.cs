@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft.Flow;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Snapshots;
 using RaftKv.Raft;
@@ -74,6 +75,9 @@ internal sealed class HostedReplica(RaftGroup group, IStateMachine machine, Comm
     public LogCompaction Compaction { get; } = new();
 
     public CatchUpPace CatchUp { get; } = new();
+
+    /// <summary>This is null until the replica first leads.</summary>
+    public GroupRoutes? Routes { get; set; }
 
     /// <summary>Changed by APPLY when a snapshot is installed. SNAPSHOT reads it to make checkpoints; a store that is just closed refuses.</summary>
     public IStateMachine Machine

@@ -124,6 +124,10 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
 
     public bool IsConnected(NodeId node) => _peers.TryGetValue(node, out Peer? peer) && peer.ConnectedBootId != 0;
 
+    /// <summary>Whether the node's connection has broken, and neither a new one nor a heartbeat has come since.</summary>
+    public bool HasLostConnection(NodeId node) =>
+        _peers.TryGetValue(node, out Peer? peer) && peer.ConnectedBootId == 0 && peer.GoneAt != long.MaxValue;
+
     /// <summary>A heartbeat arrived.</summary>
     public NodeNews OnHeartbeat(long now, NodeId node, byte[] body)
     {

@@ -5,10 +5,13 @@ using RaftKv.Raft;
 namespace RaftKv.MultiRaft;
 
 /// <summary>Gathers one turn's messages into one frame per peer. Owned by one pump.</summary>
-internal sealed class PeerOutbox(IPeerLinks links)
+internal sealed class PeerOutbox(IPeerLinks links, PeerChannel channel = PeerChannel.Messages)
 {
     /// <summary>A frame larger than this leaves before the turn ends, so that a follower can begin to work on it.</summary>
     private const int FlushBytes = 1024 * 1024;
+
+    /// <summary>A queue that is not crowded has space for this much, so it drops nothing that the window has let through.</summary>
+    private const int BulkFlushBytes = 128 * 1024;
 
     private readonly List<(NodeId Node, ByteWriter Frame)> _frames = [];
 
@@ -20,7 +23,7 @@ internal sealed class PeerOutbox(IPeerLinks links)
         ByteWriter frame = FrameFor(node);
         if (frame.Length == 0) PeerFrame.Begin(frame, FrameKind.RaftMessages);
         RaftMessageCodec.Write(frame, group, message);
-        if (frame.Length >= FlushBytes) Send(node, frame);
+        if (frame.Length >= (channel == PeerChannel.Bulk ? BulkFlushBytes : FlushBytes)) Send(node, frame);
     }
 
     public void Flush()
@@ -32,7 +35,8 @@ internal sealed class PeerOutbox(IPeerLinks links)
     private void Send(NodeId node, ByteWriter frame)
     {
         PeerFrame.Finish(frame);
-        links.Send(node, frame.Written);
+        if (channel == PeerChannel.Bulk) links.SendData(node, frame.Written);
+        else links.Send(node, frame.Written);
         frame.Clear();
     }
 

@@ -33,6 +33,9 @@ internal sealed class StepInbox(HostOptions options)
     /// <summary>The same for what comes of work that was taken before.</summary>
     public void PostCompletion(object work) => _queue.AddAlways(new StepEvent(StepEventKind.Router, null, 0, work));
 
+    /// <summary>Causes a turn, at whose end STEP asks for the receipts that are due.</summary>
+    public void PostDataSent() => _queue.AddAlways(new StepEvent(StepEventKind.DataSent, null, 0, null));
+
     public void PostConnection(NodeId peer, ulong bootId) => _queue.AddAlways(new StepEvent(StepEventKind.Connection, null, bootId, null, peer));
 
     public void PostPersisted(HostedReplica replica, ulong readyNumber) => Post(StepEventKind.Persisted, replica, readyNumber);
@@ -85,6 +88,7 @@ internal enum StepEventKind : byte
     SnapshotEnded,
     Removed,
     SplitReached,
+    DataSent,
 }
 
 /// <summary>One thing that STEP is told. What number and payload are depends on the kind.</summary>

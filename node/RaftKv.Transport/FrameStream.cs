@@ -11,12 +11,14 @@ internal static class FrameStream
     /// declares is checked as soon as its header is there. Throws <see cref="MalformedException"/>, also for a frame that belongs on the
     /// other channel: a snapshot among the messages would delay them, and the channels exist to prevent that. Close the connection then.
     /// </summary>
-    public static bool TryRead(ref ReadOnlySequence<byte> buffer, PeerChannel channel, out FrameKind kind, out byte[] body)
+    /// <param name="channel">Null if the peer has flow control, and chooses the channel for each frame.</param>
+    public static bool TryRead(ref ReadOnlySequence<byte> buffer, PeerChannel? channel, out FrameKind kind, out byte[] body)
     {
         if (!PeerFrame.TryRead(ref buffer, out kind, out body)) return false;
         if (kind == FrameKind.Hello) throw new MalformedException("a second Hello");
         if (!Enum.IsDefined(kind) || kind == FrameKind.Exchange) throw new MalformedException($"frame kind {(byte)kind}");
-        if (PeerFrame.ChannelOf(kind) != channel) throw new MalformedException($"a frame of kind {kind} on the channel for {channel}");
+        if (channel is not null && PeerFrame.ChannelOf(kind) != channel)
+            throw new MalformedException($"a frame of kind {kind} on the channel for {channel}");
         return true;
     }
 }

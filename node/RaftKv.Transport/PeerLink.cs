@@ -7,18 +7,18 @@ namespace RaftKv.Transport;
 
 /// <summary>
 /// One channel to one peer: its connection, the queue in front of it, and what is known of the peer. It dials, shakes hands, and sends what
-/// is queued until the connection ends. Then it waits and dials again. The channel for messages is always kept up. The one for snapshots is
-/// dialled when there is something to send, and closed when there has been nothing for a long time.
+/// is queued until the connection ends. Then it waits and dials again. The channel for messages is always kept up. The bulk channel is
+/// dialled when there is something to send. If it carries only snapshots, it is closed when there has been nothing for a long time.
 /// </summary>
 /// <remarks>
 /// <see cref="Send"/>, <see cref="BootId"/> and the listener's calls may come from any thread. The rest belongs to the loop in
-/// <see cref="RunAsync"/>. While there is no connection, the queue is closed and empty. Only the channel for snapshots then holds the
+/// <see cref="RunAsync"/>. While there is no connection, the queue is closed and empty. Only the bulk channel then holds the
 /// frames that it is dialled for.
 /// </remarks>
-/// <param name="origin">The <see cref="Origin"/> of the peer's channel for messages.</param>
+/// <param name="messages">Returns the same peer's channel for messages.</param>
 internal sealed class PeerLink(
     Hello own, PeerAddress[] addresses, PeerChannel channel, TransportOptions options, TransportMetrics metrics, TransportLog log,
-    TimeProvider time, IMembership membership, SendBudget budget, Func<string?> origin) : IDisposable
+    TimeProvider time, IMembership membership, SendBudget budget, Func<PeerLink?> messages) : IDisposable
 {
     /// <summary>A frame for snapshots may come before the loop has begun.</summary>
     private readonly SendQueue _queue = channel == PeerChannel.Bulk
@@ -44,6 +44,7 @@ internal sealed class PeerLink(
     private long _usedAt;
     private long _receivedAt;
     private bool _wasUp;
+    private volatile Failure? _failure;
 
     /// <summary>The peer, with the address that was dialled last.</summary>
     public PeerAddress Peer => _peer;
@@ -75,6 +76,14 @@ internal sealed class PeerLink(
         get { lock (_gate) return _accepted?.Remote; }
     }
 
+    public bool HasFlowControl => _protocol >= Hello.FlowControlProtocol;
+
+    public bool IsUp => Volatile.Read(ref _dialled) is not null;
+
+    /// <summary>Whether this bulk channel has lately failed while the same process of the peer was heard on the other channel.</summary>
+    public bool HasFailedAlone =>
+        _failure is { } failure && time.GetElapsedTime(failure.At) < options.DetourTime && failure.BootId == messages()?.BootId;
+
     public long QueuedBytes => _queue.Bytes;
 
     public bool IsCrowded => _queue.IsCrowded;
@@ -98,7 +107,12 @@ internal sealed class PeerLink(
             if (IsOnDemand && !await IsWantedAsync(ended.Token)) return;
             await Task.Yield(); // A pump may have ended that wait.
             var opened = await TryOpenAnyAsync(ended.Token);
-            if (opened is null) GiveUpWaiting();
+            if (opened is null)
+            {
+                NoteFailure();
+                GiveUpWaiting();
+            }
+
             while (opened is var (connection, hello)) opened = await UseAsync(connection, hello, ended.Token);
             await PauseAsync(ended.Token);
         }
@@ -227,7 +241,7 @@ internal sealed class PeerLink(
     /// </summary>
     private IEnumerable<PeerAddress> Origins()
     {
-        if (origin() is not { } host) yield break;
+        if (messages()?.Origin is not { } host) yield break;
         foreach (PeerAddress named in _addresses.Where(address => !IPAddress.TryParse(address.Host, out _)).DistinctBy(address => address.Port))
             yield return named with { Host = host };
     }
@@ -339,7 +353,7 @@ internal sealed class PeerLink(
         using (stopping.UnsafeRegister(static state => ((PeerConnection)state!).Abort(CloseReason.Stopping), connection))
         {
             List<Task<string>> running = [DrainAsync(connection), WatchAsync(connection)];
-            if (IsOnDemand) running.Add(IdleAsync(ended.Token));
+            if (IsOnDemand && !HasFlowControl) running.Add(IdleAsync(ended.Token));
             var replacing = ReplaceAsync(connection, ended.Token);
             connection.Abort(await await Task.WhenAny(running));
             reason = connection.AbortReason!;
@@ -395,9 +409,19 @@ internal sealed class PeerLink(
     private void Down(PeerConnection connection, string reason)
     {
         lock (_gate) _dialled = null;
+
+        // Only one loop sees a timeout as such. If both were waiting for the socket, the other may report the end first.
+        if (reason == CloseReason.TimedOut || (reason is CloseReason.Reset or CloseReason.ClosedByPeer && QueuedBytes > 0)) NoteFailure();
         if (reason is not (CloseReason.Stopping or CloseReason.Idle or CloseReason.Replaced)) log.LinkDown(_peer, reason);
         if (reason != CloseReason.Replaced) metrics.Dropped(_peer.Name, channel, DropReason.LinkLost, _queue.Discard());
         metrics.Closed(_peer.Name, channel, Direction.Dialled, reason);
+    }
+
+    private void NoteFailure()
+    {
+        if (!IsOnDemand || messages() is not { IsUp: true } other) return;
+        bool isHeard = time.GetElapsedTime(Volatile.Read(ref other._receivedAt)) < options.UserTimeout / 2;
+        if (isHeard) _failure = new Failure(time.GetTimestamp(), other.BootId);
     }
 
     private async Task<string> DrainAsync(PeerConnection connection)
@@ -451,4 +475,6 @@ internal sealed class PeerLink(
             return CloseReason.Of(exception, connection);
         }
     }
+
+    private sealed record Failure(long At, ulong BootId);
 }

@@ -234,7 +234,7 @@ internal sealed class PeerListener(
     /// <summary>Delivers frames until the connection ends. Returns the reason of the end.</summary>
     private async Task<string> ReceiveAsync(PeerLink link, PeerConnection connection)
     {
-        if (link.Channel == PeerChannel.Messages) connection.InlineReads?.Begin();
+        if (link.Channel == PeerChannel.Messages || link.HasFlowControl) connection.InlineReads?.Begin();
         try
         {
             while (true)
@@ -259,9 +259,10 @@ internal sealed class PeerListener(
     {
         int frames = 0;
         long before = buffer.Length;
+        PeerChannel? channel = link.HasFlowControl ? null : link.Channel;
         try
         {
-            while (connection.AbortReason is null && FrameStream.TryRead(ref buffer, link.Channel, out FrameKind kind, out byte[] body))
+            while (connection.AbortReason is null && FrameStream.TryRead(ref buffer, channel, out FrameKind kind, out byte[] body))
             {
                 receiver.OnFrame(link.Peer.Node, kind, body);
                 frames++;

@@ -9,7 +9,7 @@ namespace RaftKv.Transport;
 /// <summary>
 /// The links to all other nodes. Each node dials every peer, and sends only on the connections that it dialled. On those that it accepts
 /// (through <see cref="PeerConnectionHandler"/>) it only receives. So two nodes that dial each other at the same moment need no agreement.
-/// Snapshots have a connection of their own while there are any, so they do not delay messages.
+/// Snapshots and other bulk data have a connection of their own, so they do not delay messages.
 /// </summary>
 /// <remarks>
 /// All members may be called from any thread. Frames on one channel to one peer arrive in the order in which they were sent, or not at all.
@@ -48,7 +48,7 @@ public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
         SendBudget = new SendBudget(options.MaxTotalQueuedBytes);
         _makeLink = (addresses, channel) => new PeerLink(
             own, addresses, channel, options, _metrics, log, time, membership, SendBudget,
-            () => LinkTo(addresses[0].Node, PeerChannel.Messages)?.Origin);
+            () => LinkTo(addresses[0].Node, PeerChannel.Messages));
         Listener = new PeerListener(own, LinkTo, receiver, options, _metrics, log, membership);
         SetPeers(peers);
     }
@@ -103,13 +103,25 @@ public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
     public SendStatus Send(NodeId to, ReadOnlySpan<byte> frame) => Send(to, PeerChannel.Messages, frame);
 
     /// <inheritdoc/>
-    public bool IsCrowded(NodeId node) => _links.TryGetValue((node, PeerChannel.Messages), out PeerLink? link) && link.IsCrowded;
+    public bool IsCrowded(NodeId node) => LinkTo(node, PeerChannel.Messages) is { } messages
+        && (messages.IsCrowded || (messages.HasFlowControl && LinkTo(node, PeerChannel.Bulk) is { IsCrowded: true }));
+
+    /// <inheritdoc/>
+    public bool HasFlowControl(NodeId node) => LinkTo(node, PeerChannel.Messages) is { HasFlowControl: true };
 
     /// <inheritdoc/>
     /// <remarks>
-    /// The first frame waits until the connection is dialled. The connection is closed after <see cref="TransportOptions.BulkIdleTimeout"/>
-    /// without frames.
+    /// Without the detour, a leader whose entries never arrive would keep its followers by its heartbeats. With it, either the entries
+    /// arrive or the heartbeats stop too.
     /// </remarks>
+    public SendStatus SendData(NodeId to, ReadOnlySpan<byte> frame) =>
+        LinkTo(to, PeerChannel.Messages) is { IsUp: true, HasFlowControl: true }
+        && LinkTo(to, PeerChannel.Bulk) is { HasFailedAlone: false } bulk
+            ? bulk.Send(frame)
+            : Send(to, frame);
+
+    /// <inheritdoc/>
+    /// <remarks>The first frame waits until the connection is dialled.</remarks>
     public void SendBulk(NodeId to, ReadOnlySpan<byte> frame) => Send(to, PeerChannel.Bulk, frame);
 
     public ulong BootIdOf(NodeId node) => _links.TryGetValue((node, PeerChannel.Messages), out PeerLink? link) ? link.BootId : 0;

@@ -23,17 +23,20 @@ public sealed record TransportOptions
     /// </summary>
     public long MaxQueuedBytes { get; init; } = 8 * 1024 * 1024;
 
-    /// <summary>The same limits for the channel of snapshots. Its sender waits until the receiver asks for the next piece.</summary>
-    public int MaxQueuedBulkFrames { get; init; } = 64;
+    /// <summary>The same limits for the bulk channel.</summary>
+    public int MaxQueuedBulkFrames { get; init; } = 16_384;
 
     /// <inheritdoc cref="MaxQueuedBulkFrames"/>
-    public long MaxQueuedBulkBytes { get; init; } = 4 * 1024 * 1024;
+    public long MaxQueuedBulkBytes { get; init; } = 8 * 1024 * 1024;
 
     /// <summary>The limit of the <see cref="SendBudget"/>, which all peers and both channels share.</summary>
     public long MaxTotalQueuedBytes { get; init; } = 128 * 1024 * 1024;
 
-    /// <summary>A connection for snapshots is closed when it has carried nothing for this long.</summary>
+    /// <summary>A bulk connection to a peer without flow control is closed when it has carried nothing for this long.</summary>
     public TimeSpan BulkIdleTimeout { get; init; } = TimeSpan.FromSeconds(60);
+
+    /// <summary>For this long after the bulk channel alone has failed, its data takes the channel for messages.</summary>
+    public TimeSpan DetourTime { get; init; } = TimeSpan.FromSeconds(30);
 
     /// <summary>How long the other side may take for the handshake of TLS, and then again to send its whole Hello.</summary>
     public TimeSpan HelloTimeout { get; init; } = TimeSpan.FromSeconds(3);

@@ -15,6 +15,7 @@ public sealed class ThemeTests
 
     [Theory, Trait("Stage", "long")]
     [MemberData(nameof(Themes))]
+    [InlineData(nameof(SimTheme.ThinLinks))]
     public void The_first_worlds_keep_every_promise(string theme)
     {
         for (ulong seed = 1; seed <= 8; seed++) Check(theme, seed);

@@ -45,19 +45,19 @@ internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
     public void ForgetPeers() => _peerDisks = null;
 
     /// <inheritdoc/>
-    public SendStatus Send(NodeId to, ReadOnlySpan<byte> frame)
-    {
-        if (node.LivesOracle.PutBack is not null) return SendStatus.Unreachable;
-        byte[] bytes = frame.ToArray();
-        node.LivesOracle.OnSent(bytes);
-        return world.Network.Send(node, to, bytes);
-    }
+    public SendStatus Send(NodeId to, ReadOnlySpan<byte> frame) => Send(to, PeerChannel.Messages, frame);
 
     /// <inheritdoc/>
-    public bool IsCrowded(NodeId peer) => world.Memory.HasCrowdedLinks(node);
+    public SendStatus SendData(NodeId to, ReadOnlySpan<byte> frame) => Send(to, PeerChannel.Bulk, frame);
 
     /// <inheritdoc/>
-    public void SendBulk(NodeId to, ReadOnlySpan<byte> frame) => Send(to, frame);
+    public bool HasFlowControl(NodeId peer) => ProtocolOf(peer) >= Hello.FlowControlProtocol;
+
+    /// <inheritdoc/>
+    public bool IsCrowded(NodeId peer) => world.Memory.HasCrowdedLinks(node) || world.Network.IsCrowded(node, peer);
+
+    /// <inheritdoc/>
+    public void SendBulk(NodeId to, ReadOnlySpan<byte> frame) => Send(to, PeerChannel.Bulk, frame);
 
     /// <inheritdoc/>
     public ulong BootIdOf(NodeId peer) => world.NodeOf(peer).BootId;
@@ -100,6 +100,17 @@ internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
 
     /// <summary>Whether the other node has joined, but this node rejects it because its own cluster state is older.</summary>
     public bool HasYetToAdmit(SimNode other) => node.IsRunning && node.Known?.Number < other.Known?.Number && !Admits(other);
+
+    private SendStatus Send(NodeId to, PeerChannel channel, ReadOnlySpan<byte> frame)
+    {
+        FrameKind kind = (FrameKind)frame[8];
+        bool isUnderstood = HasFlowControl(to) || (kind < FrameKind.ReceiptRequest && PeerFrame.ChannelOf(kind) == channel);
+        Invariant.Holds(isUnderstood, $"{node.Name} sends an older release a frame of kind {kind} on the channel {channel}");
+        if (node.LivesOracle.PutBack is not null) return SendStatus.Unreachable;
+        byte[] bytes = frame.ToArray();
+        node.LivesOracle.OnSent(bytes);
+        return world.Network.Send(node, to, channel, bytes);
+    }
 
     private bool TryConnect(SimNode other) => node.IsRunning && ShakesHandsWith(other) && ComparesLivesWith(other);
 

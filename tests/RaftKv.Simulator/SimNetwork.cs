@@ -1,4 +1,5 @@
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
@@ -19,7 +20,10 @@ internal sealed class SimNetwork(World world, SplitMix random)
     private readonly List<(SimNode From, SimNode To, byte[] Frame)> _old = [];
     private readonly int[] _disksLost = new int[world.Options.Nodes];
     private readonly long[,] _extraMicros = new long[world.Options.Nodes, world.Options.Nodes];
-    private readonly long[,] _lastArrival = new long[world.Options.Nodes, world.Options.Nodes];
+    private readonly long[,,] _lastArrival = new long[world.Options.Nodes, world.Options.Nodes, Enum.GetValues<PeerChannel>().Length];
+    private readonly Uplink[]? _uplinks = world.Options.HasThinLinks
+        ? [.. Enumerable.Range(0, world.Options.Nodes).Select(_ => new Uplink(world, ThinLinkOracle.BytesPerSecond))]
+        : null;
     private bool[,] _cut = new bool[0, 0];
 
     public long Delivered { get; private set; }
@@ -57,8 +61,10 @@ internal sealed class SimNetwork(World world, SplitMix random)
 
     public bool Connects(SimNode one, SimNode other) => !_cut[one.Index, other.Index] && !_cut[other.Index, one.Index];
 
+    public bool IsCrowded(SimNode from, NodeId to) => _uplinks?[from.Index].IsCrowded(world.NodeOf(to)) == true;
+
     /// <summary>Of half of the lost frames, and of half of those to a process that is down, the sender knows it.</summary>
-    public SendStatus Send(SimNode from, NodeId to, byte[] frame)
+    public SendStatus Send(SimNode from, NodeId to, PeerChannel channel, byte[] frame)
     {
         SimNode target = world.NodeOf(to);
         if (target.IsOutside || world.Now < _upAt[from.Index, target.Index]) return SendStatus.Unreachable;
@@ -66,17 +72,18 @@ internal sealed class SimNetwork(World world, SplitMix random)
         bool isQuiet = world.IsQuiet;
         // A real link takes no frames before its first handshake. Other worlds lose them without a word, as one more fault.
         if (options.IsCalm && target.Links.HasYetToAdmit(from)) return SendStatus.Unreachable;
+        if (_uplinks is not null) return SendThrough(_uplinks[from.Index], from, target, channel, frame);
         if (!target.IsRunning && random.Below(2) == 0) return SendStatus.Unreachable;
         if (!isQuiet && random.Chance(options.DropChance)) return (SendStatus)random.Below(3);
-        Transmit(from, target, frame);
+        Transmit(from, target, frame, channel);
         if (isQuiet) return SendStatus.Queued;
-        if (random.Chance(options.DuplicateChance)) Transmit(from, target, frame);
-        if (random.Chance(options.CorruptChance)) Transmit(from, target, Corrupt(frame));
+        if (random.Chance(options.DuplicateChance)) Transmit(from, target, frame, channel);
+        if (random.Chance(options.CorruptChance)) Transmit(from, target, Corrupt(frame), channel);
         if (!random.Chance(options.ReplayChance)) return SendStatus.Queued;
         if (_old.Count < 200) _old.Add((from, target, frame));
         else _old[(int)random.Below(_old.Count)] = (from, target, frame);
         var (oldFrom, oldTarget, oldFrame) = _old[(int)random.Below(_old.Count)];
-        Transmit(oldFrom, oldTarget, oldFrame);
+        Transmit(oldFrom, oldTarget, oldFrame, channel);
         return SendStatus.Queued;
     }
 
@@ -125,7 +132,15 @@ internal sealed class SimNetwork(World world, SplitMix random)
         });
     }
 
-    private void Transmit(SimNode from, SimNode to, byte[] frame)
+    private SendStatus SendThrough(Uplink uplink, SimNode from, SimNode to, PeerChannel channel, byte[] frame)
+    {
+        if (!to.IsRunning) return SendStatus.Unreachable;
+        bool isQueued = uplink.TryAdd(to, channel, frame.Length, () => Transmit(from, to, frame, channel));
+        world.ThinLinks?.OnSent(from, to, frame, isQueued);
+        return isQueued ? SendStatus.Queued : SendStatus.Full;
+    }
+
+    private void Transmit(SimNode from, SimNode to, byte[] frame, PeerChannel channel)
     {
         SimOptions options = world.Options;
         long delay = options.NetworkBaseMicros + random.Below(options.NetworkSpreadMicros) + _extraMicros[from.Index, to.Index];
@@ -134,7 +149,13 @@ internal sealed class SimNetwork(World world, SplitMix random)
 
         // Events of the same moment run in random order, so a world that keeps frames in order lets no two arrive together.
         if (options is { NetworkSpreadMicros: 1, HasLateFrames: false })
-            delay = (_lastArrival[from.Index, to.Index] = Math.Max(world.Now + delay, _lastArrival[from.Index, to.Index] + 1)) - world.Now;
+        {
+            // Only each channel keeps its order. A frame on either may overtake those on the other.
+            if (channel == PeerChannel.Bulk) delay += random.Below(options.NetworkBaseMicros) - (options.NetworkBaseMicros / 2);
+            ref long last = ref _lastArrival[from.Index, to.Index, (int)channel];
+            delay = (last = Math.Max(world.Now + delay, last + 1)) - world.Now;
+        }
+
         int disksLost = _disksLost[from.Index] + _disksLost[to.Index];
         world.After(delay, () =>
         {

@@ -299,6 +299,7 @@ internal sealed partial class SimNode
             Seed = _random.Next(),
             HibernateAfterMicros = world.HibernateAfterMicros,
             MaxAppendBytes = world.MaxAppendBytes,
+            SmallDataBytes = world.SmallDataBytes,
             MaxCachedBytes = world.MaxCachedBytes,
             MaxWaitingEntryBytes = BootId % 8 == 1 ? 200 : world.MaxUncommittedBytes,
             MaxUncommittedBytes = world.MaxUncommittedBytes,

@@ -82,7 +82,7 @@ internal sealed partial record SimOptions
 
     /// <summary>Whether the nodes differ in memory, and an operator changes the entry limit.</summary>
     public bool ChangesEntryLimit =>
-        Settings is not null && !HasBusyOperations && (HasBulkClient || new SplitMix(Seed).Fork(832).Below(3) == 0);
+        Settings is not null && !(HasBusyOperations || HasThinLinks) && (HasBulkClient || new SplitMix(Seed).Fork(832).Below(3) == 0);
 
     /// <summary>The founders begin with release 1.1, and are upgraded one by one. Only in worlds with a controller.</summary>
     public bool HasRelease11 { get; private init; }
@@ -119,11 +119,18 @@ internal sealed partial record SimOptions
 
     /// <summary>Whether wall clocks are set wrong. That needs a majority of nodes that compare their clocks.</summary>
     public bool HasWrongClocks =>
-        Replicas >= 3 && !(IsUpgraded || HasRelease11 || HasRecentRelease || HasDisaster) && new SplitMix(Seed).Fork(890).Below(3) > 0;
+        Replicas >= 3 && !(IsUpgraded || HasRelease11 || HasRecentRelease || HasDisaster || HasThinLinks)
+        && new SplitMix(Seed).Fork(890).Below(3) > 0;
 
     /// <summary>Whether calls must wait for memory. Worlds that judge speed, or whose answers are huge, have enough of it.</summary>
     public bool HasTinyPool => new SplitMix(Seed).Fork(901).Below(5) < 2
-        && !(HasBulkClient || JudgesLateness || HasBusyOperations || HasDisaster) && Overload == Overload.None && GrayFault is null;
+        && !(HasBulkClient || JudgesLateness || HasBusyOperations || HasDisaster || HasThinLinks)
+        && Overload == Overload.None && GrayFault is null;
+
+    /// <summary>Most simulated values are tiny, so some worlds shrink the peers' windows until even those values fill them.</summary>
+    public bool HasTinyLinkWindows => HasTinyPool && !IsCalm && CatchUpMicros == 0 && MaxPaddingBytes <= 2_000 && Seed % 2 == 0;
+
+    public int SmallDataBytes => HasTinyLinkWindows ? 256 : HasThinLinks ? 8 * 1024 : 32 * 1024;
 
     public int MaxAppendBytes { get; private init; }
 
@@ -186,6 +193,7 @@ internal sealed partial record SimOptions
     {
         if (theme == SimTheme.Merges) return DrawMerges(seed, durationMicros);
         if (theme == SimTheme.BusyOperations) return DrawBusyOperations(seed);
+        if (theme == SimTheme.ThinLinks) return DrawThinLinks(seed);
         if (theme == SimTheme.Crowds) return DrawCrowd(seed);
         if (theme == SimTheme.GrayFailures) return DrawGrayFailure(seed, durationMicros);
         if (theme == SimTheme.Backups) return WithBackups(seed, durationMicros);
@@ -283,6 +291,8 @@ internal sealed partial record SimOptions
         (ChangesEntryLimit ? "changing entry limit; " : "") +
         (HasSmallPages ? "small pages; " : "") +
         (HasTinyPool ? "tiny pools; " : "") +
+        (HasTinyLinkWindows ? "tiny link windows; " : "") +
+        (HasThinLinks ? "thin links; " : "") +
         (HasUsers ? "users; " : "") +
         (HasWrongClocks ? "wrong wall clocks; " : "") +
         (GrayFault is null ? "" : $"{GrayFault} stays; ") +

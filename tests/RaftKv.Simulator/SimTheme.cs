@@ -99,6 +99,9 @@ internal enum SimTheme
 
     /// <summary>A disaster follows a merge of idle shards. One in five worlds of <see cref="Disasters"/> is like this.</summary>
     MergeDisasters,
+
+    /// <summary>Only asked for: the links have little bandwidth, which <see cref="ThinLinkOracle"/> uses up.</summary>
+    ThinLinks,
 }
 
 /// <summary>What the nemesis does to the world.</summary>

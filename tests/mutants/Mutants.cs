@@ -953,6 +953,12 @@ public enum Mutant
     /// <summary>A merging shard takes writes faster than they can be copied.</summary>
     WritersOutrunMerge,
 
+    /// <summary>A write that has waited for a full link is appended although its call has failed meanwhile.</summary>
+    HeldWriteOutlivesItsCall,
+
+    /// <summary>A write that has waited for a full link is appended, but its call still reports it as not applied.</summary>
+    HeldWriteCountsAsNotAppended,
+
     /// <summary>A merge renews its drains only between its other steps.</summary>
     DrainLapsesBetweenSteps,
 

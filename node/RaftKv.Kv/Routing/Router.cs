@@ -62,7 +62,7 @@ public sealed class Router : IRouter
         _runner = new RequestRunner(Serving, Timeouts, Sequence, Tables);
         _ownWrites = new OwnWrites(worker, _leaders);
         _local = new LocalCalls(this, worker, _runner, _leaders, _ownWrites);
-        _forwarder = new Forwarder(options, Timeouts, worker, links, _leaders, _runner);
+        _forwarder = new Forwarder(options, Timeouts, worker, links, _leaders, _runner, Resume);
         _fromPeers = new ForwardedRequests(this, worker, links, _runner, _leaderless);
         _capacity = new CapacityWaits(options.NodeName, worker, Resume);
         _deadlines = new CallDeadlines(options.NodeName, Timeouts, Map, _leaders, _leaderless, _forwarder);
@@ -145,6 +145,7 @@ public sealed class Router : IRouter
         if (kind == FrameKind.Forward) _fromPeers.OnForward(now, from, ForwardFrame.Read(ref reader));
         else if (kind == FrameKind.Inquiry) _fromPeers.OnInquiry(now, from, InquiryFrame.Read(ref reader));
         else if (kind == FrameKind.Answer) OnPeerAnswer(now, from, AnswerFrame.Read(ref reader));
+        else if (kind == FrameKind.Delay) _forwarder.OnDelay(now, DelayFrame.Read(ref reader));
         else throw new MalformedException($"frame kind {(byte)kind}");
     }
 
@@ -184,7 +185,7 @@ public sealed class Router : IRouter
         }
 
         _active.Sweep();
-        _forwarder.OnTick();
+        _forwarder.OnTick(now);
     }
 
     public void OnWoken(long now)
@@ -374,7 +375,7 @@ public sealed class Router : IRouter
     private void OnTimeout(long now, KvCall call)
     {
         const string Lost = "the replica that appended the write has lost track of it";
-        if (call.IsLongPoll || _local.IsInProgress(now, call)) return;
+        if (call.IsLongPoll || _local.IsInProgress(now, call) || _forwarder.IsDelayedByLinks(now, call)) return;
         _forwarder.ForgetHint(now, call);
         bool mayRepeat = call.IsRepeatable;
 #if MUTANTS
@@ -394,7 +395,7 @@ public sealed class Router : IRouter
 
     private void OnPeerAnswer(long now, NodeId from, in AnswerFrame answer)
     {
-        if (_forwarder.TakeCallOf(answer) is not { } call) return;
+        if (_forwarder.TakeCallOf(now, answer) is not { } call) return;
         KvResponse response = answer.Response.AsAnswerTo(call.Operation);
         Sequence.Serializable.OnAnswer(response);
 

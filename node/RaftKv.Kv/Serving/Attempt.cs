@@ -35,6 +35,9 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     /// <summary>Whether the answer must say if this node is congested, because the request counts in its sender's window.</summary>
     public bool ReportsCongestion { get; set; }
 
+    /// <summary>Whether <see cref="LinkWaits"/> holds the write.</summary>
+    public bool AwaitsLinks { get; set; }
+
     public KvOperation Operation { get; set; }
 
     /// <summary>
@@ -93,7 +96,7 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     /// <summary>Ends a queued write that is no longer <see cref="IsCurrent"/>. Nobody waits for its answer.</summary>
     public void Discard() => PendingLeases?.Dispose();
 
-    /// <summary>Records the log position of a write that <see cref="IRevisionGate"/> has appended to the Raft log.</summary>
+    /// <summary>Records the log position of a write that was appended to the Raft log after a wait.</summary>
     public virtual void OnAppended(Proposal proposal) => Proposal = proposal;
 
     public void OnApplied(GroupId group, LogIndex index, Term term, object? result)

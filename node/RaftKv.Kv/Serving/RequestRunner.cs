@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Flow;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv;
@@ -21,7 +22,7 @@ internal enum RunStatus
     /// <summary>The local leader is transferring its leadership and takes no writes. The attempt will not be called back.</summary>
     HandingOver,
 
-    /// <summary>The write waits for a lock, a merge or its revision. The attempt will be told when the write is appended.</summary>
+    /// <summary>The write waits for a link, a lock, a merge or its revision. The attempt will be told when it is appended.</summary>
     Waiting,
 }
 
@@ -37,12 +38,13 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
     private readonly GroupWorker _worker = context.Worker;
     private readonly LockWaits _lockWaits = new(context.NodeName, timeouts, context.Worker);
     private readonly PacedWrites _paced = new(context.NodeName, timeouts, context.Worker);
+    private readonly LinkWaits _linkWaits = new(context.NodeName, context.Worker);
 
     /// <summary>The free space on this node's disk. A leader refuses puts when too little is left.</summary>
     public DiskSpace Space { get; set; } = DiskSpace.Plenty;
 
-    /// <summary>Whether any write waits for a lock or a merge.</summary>
-    public bool HoldsWrites => !_lockWaits.IsEmpty || _paced.HasWaiting;
+    /// <summary>Whether any write waits for a link, a lock or a merge.</summary>
+    public bool HoldsWrites => !_lockWaits.IsEmpty || _paced.HasWaiting || !_linkWaits.IsEmpty;
 
     private string NodeName => context.NodeName;
 
@@ -53,6 +55,7 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
     {
         context.Claims.OnTick(now);
         context.Probe.OnTick(now);
+        _linkWaits.OnTick(now);
     }
 
     public void OnTurn(long now)
@@ -86,10 +89,9 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
             attempt.IsTxnStep = operation is KvOperation.Prepare or KvOperation.Finish or KvOperation.Resolve;
             attempt.ReportsCongestion = attempt.IsTxnStep || operation == KvOperation.Admit;
             if (attempt.ReportsCongestion) context.Probe.OnStep(now, group);
-            if (tables.Admit(now, group, operation, request, attempt) is { } full) return Refuse(attempt, full);
-            RunStatus status = TryPropose(now, group, operation, request, attempt, knownLevel);
-            if (status == RunStatus.HandingOver) attempt.PendingLeases?.Dispose();
-            return status;
+            return _linkWaits.AppliesTo(operation, request.Length) && _worker.RoutesOf(group).WaitFor(request.Length) is { } wait
+                ? AwaitLinks(now, group, wait, request, attempt, knownLevel)
+                : TryWrite(now, group, request, attempt, knownLevel);
         }
 
         if (info.Kind == OperationKind.LeaderRead) attempt.TimeMillis = _worker.TimeMillisOf(now, group);
@@ -113,6 +115,24 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
             return KvResponse.Fail(ErrorCode.UpgradeUnfinished, $"{oldNode} still runs the first release", NodeName, group);
         request = KvRequest.WithoutNotes(request);
         return context.KeyClock.RefusalOf(request) is { } refusal ? refusal with { Group = group } : null;
+    }
+
+    private RunStatus AwaitLinks(long now, GroupId group, QuorumWait wait, ReadOnlyMemory<byte> request, Attempt attempt, byte knownLevel)
+    {
+        _linkWaits.Add(now, group, attempt, wait, at =>
+            _worker.Find(group) is { Role: Role.Leader } ? TryWrite(at, group, request, attempt, knownLevel) : RunStatus.NotHere);
+        return RunStatus.Waiting;
+    }
+
+    private RunStatus TryWrite(long now, GroupId group, ReadOnlyMemory<byte> request, Attempt attempt, byte knownLevel)
+    {
+        KvOperation operation = attempt.Operation;
+        if (tables.Admit(now, group, operation, request, attempt) is { } full) return Refuse(attempt, full);
+        RunStatus status = TryPropose(now, group, operation, request, attempt, knownLevel);
+        if (status == RunStatus.HandingOver) attempt.PendingLeases?.Dispose();
+        if (status is RunStatus.Begun or RunStatus.Waiting && _linkWaits.AppliesTo(operation, request.Length))
+            _worker.RoutesOf(group).Reserve(request.Length);
+        return status;
     }
 
     private RunStatus TryReadAsIs(long now, RaftGroup? replica, Attempt attempt)

@@ -46,6 +46,9 @@ internal sealed class Timeouts(long retryMicros, long leaderlessMicros, Func<lon
     /// <summary>Inquiries about one forwarded write are this far apart, so that each can be answered before the next.</summary>
     public long InquiryMicros => retryMicros;
 
+    /// <summary>A node reports the requests that a full network delays this often, so that their attempts do not time out.</summary>
+    public long DelayNoticeMicros => retryMicros / 5;
+
     /// <summary>A call waits this long for an election. After that, the shard may have moved, and any node is asked.</summary>
     public long LeaderWaitMicros => leaderlessMicros;
 
@@ -132,6 +135,13 @@ internal sealed class Timeouts(long retryMicros, long leaderlessMicros, Func<lon
 
     /// <summary>Returns when a wait for capacity fails. A tenth of the time is left to tell the client that nothing was applied.</summary>
     public static long EndOfWait(long begunAt, long deadlineMicros) => deadlineMicros - ((deadlineMicros - begunAt) / 10);
+
+    /// <summary>
+    /// Returns when a wait for a full link fails. A call that left later would use up bandwidth and still miss its deadline, because it
+    /// may have to wait for two links and cross both. Every call may wait for half of its time.
+    /// </summary>
+    public static long EndOfLinkWait(long begunAt, long deadlineMicros, long backlogMicros) =>
+        Math.Min(EndOfWait(begunAt, deadlineMicros), deadlineMicros - Math.Min(4 * backlogMicros, (deadlineMicros - begunAt) / 2));
 
     /// <summary>Returns until when a leader may hold a write for a lock or a merge, or null if the write's deadline is too near.</summary>
     public long? EndOfHold(long now, long deadlineMicros) => deadlineMicros - now < MinTimeToHoldMicros ? null : now + LockWaitMicros;

@@ -25,11 +25,20 @@ public interface IPeerLinks
     /// </summary>
     SendStatus Send(NodeId to, ReadOnlySpan<byte> frame);
 
-    /// <summary>Tells whether the link's queue is nearly full. Large calls and answers then wait, so that heartbeats still fit.</summary>
+    /// <summary>Tells whether a queue to the node is nearly full. Large data then waits, so that no frame is dropped.</summary>
     bool IsCrowded(NodeId node) => false;
 
     /// <summary>Like <see cref="Send"/>, for the pieces of snapshots: on a connection of its own, so that they never delay a heartbeat.</summary>
     void SendBulk(NodeId to, ReadOnlySpan<byte> frame);
+
+    /// <summary>Whether the node returns receipts, and accepts what <see cref="SendData"/> sends.</summary>
+    bool HasFlowControl(NodeId node) => false;
+
+    /// <summary>
+    /// Sends a frame of any kind on the bulk channel, so it may arrive before or after those of <see cref="Send"/>. If only that channel is
+    /// broken, the frame takes the other one.
+    /// </summary>
+    SendStatus SendData(NodeId to, ReadOnlySpan<byte> frame) => Send(to, frame);
 
     /// <summary>Every other node of the cluster.</summary>
     IReadOnlyCollection<NodeId> Nodes { get; }

@@ -65,7 +65,10 @@ internal sealed class IncomingSnapshot : IDisposable
     public void Fetch(IPeerLinks links, long now)
     {
         SnapshotFetch next = IsComplete ? new SnapshotFetch(Offer.Id, _file - 1, Offer.Files[^1].Length) : new SnapshotFetch(Offer.Id, _file, _offset);
-        links.SendBulk(Source, next.ToFrame());
+
+        // A repeated request must stay ahead of the piece's receipt. Otherwise the sender would take the piece for lost.
+        if (links.HasFlowControl(Source)) links.Send(Source, next.ToFrame());
+        else links.SendBulk(Source, next.ToFrame());
         _askedAtMicros = now;
         FetchAtMicros = now + _retry.Micros;
     }

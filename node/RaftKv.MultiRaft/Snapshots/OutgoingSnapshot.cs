@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft.Flow;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -15,6 +16,8 @@ internal sealed class OutgoingSnapshot(HostedReplica replica, Member target, ulo
     private readonly ByteWriter _frame = new();
     private byte[] _offerFrame = [];
     private IEnumerator<long>? _verification;
+    private SnapshotFetch _served;
+    private long _servedPosition;
 
     public HostedReplica Replica { get; } = replica;
 
@@ -48,20 +51,30 @@ internal sealed class OutgoingSnapshot(HostedReplica replica, Member target, ulo
         OfferAtMicros = now + intervalMicros;
     }
 
-    /// <summary>The frame of the piece asked for, valid until the next call; null when the request makes no sense.</summary>
-    public ReadOnlyMemory<byte>? Read(in SnapshotFetch fetch, int maxBytes, long now)
+    /// <summary>Sends the piece that is asked for, unless it is still in transit. Returns false if the request makes no sense.</summary>
+    public bool TryServe(in SnapshotFetch fetch, IPeerLinks links, PeerFlow? flow, int maxBytes, long now)
     {
         LastHeardMicros = now;
         OfferAtMicros = long.MaxValue;
         IsFetched = true;
-        if (fetch.File >= checkpoint.Files.Count || fetch.Offset > checkpoint.Files[fetch.File].Length) return null;
+        if (fetch.File >= checkpoint.Files.Count || fetch.Offset > checkpoint.Files[fetch.File].Length) return false;
+        if (fetch == _served && flow?.IsInTransit(_servedPosition) == true) return true;
+        _served = fetch;
+        if (flow is null) links.SendBulk(target.Node, Read(fetch, maxBytes));
+        else flow.SendBulk(Read(fetch, Math.Min(maxBytes, flow.ChunkBytes)), out _servedPosition);
+        return true;
+    }
+
+    /// <summary>Returns the frame of a piece, which is valid until the next call.</summary>
+    private ReadOnlySpan<byte> Read(in SnapshotFetch fetch, int maxBytes)
+    {
         CheckpointFile file = checkpoint.Files[fetch.File];
         _piece.Clear();
         Span<byte> bytes = _piece.Take((int)Math.Min(maxBytes, file.Length - fetch.Offset));
         int read = checkpoint.Read(file, fetch.Offset, bytes);
         if (read != bytes.Length) throw new StoreFailedException($"{Id}: {file.Name} ends at {fetch.Offset + read}, expected {file.Length}");
         new SnapshotChunk(Id, fetch.File, fetch.Offset, _piece.WrittenMemory).WriteFrame(_frame);
-        return _frame.WrittenMemory;
+        return _frame.Written;
     }
 
     public void Suspect()

@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft.Flow;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -37,6 +38,7 @@ public sealed partial class SnapshotStreamer : IDisposable
     private readonly HostOptions _options;
     private readonly IStateMachines _machines;
     private readonly IPeerLinks _links;
+    private readonly PeerFlows _flows;
     private readonly SplitMix _numbers;
     private readonly WorkQueue<SnapshotWork> _inbox = new(4096, MaxQueuedBytes);
     private readonly SortedDictionary<GroupId, HostedReplica> _replicas = [];
@@ -61,12 +63,13 @@ public sealed partial class SnapshotStreamer : IDisposable
     /// <summary>The processes that are fetching a snapshot from here.</summary>
     private volatile (NodeId Node, ulong BootId)[] _fetchers = [];
 
-    internal SnapshotStreamer(HostOptions options, StepInbox step, IStateMachines machines, IPeerLinks links)
+    internal SnapshotStreamer(HostOptions options, StepInbox step, IStateMachines machines, IPeerLinks links, PeerFlows flows)
     {
         _step = step;
         _options = options;
         _machines = machines;
         _links = links;
+        _flows = flows;
         _numbers = new SplitMix(options.Seed).Fork(0x534E4150);
         _silenceMicros = Math.Max(MinSilenceMicros, SilentElectionTimeouts * options.ElectionTimeoutMicros);
         _senderSilence = GrowingTimeout.From(_silenceMicros, MaxSilenceFactor);
@@ -232,8 +235,8 @@ public sealed partial class SnapshotStreamer : IDisposable
         if (outgoing is { IsFetched: false }) outgoing.Fetcher = (from, _links.BootIdOf(from));
         try
         {
-            if (outgoing?.Read(fetch, _options.SnapshotChunkBytes, now) is { } frame) _links.SendBulk(from, frame.Span);
-            else _links.SendBulk(from, new SnapshotEnd(id, LogIndex.Zero).ToFrame());
+            if (outgoing?.TryServe(fetch, _links, _flows.To(from), _options.SnapshotChunkBytes, now) != true)
+                _links.SendBulk(from, new SnapshotEnd(id, LogIndex.Zero).ToFrame());
         }
         catch (Exception failure) when (IsFailureOfFiles(failure))
         {

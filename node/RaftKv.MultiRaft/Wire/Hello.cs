@@ -46,6 +46,9 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
     /// <summary>From this protocol on, a forwarded read limits the size of its answer, and a full node has its peers retry.</summary>
     public const ushort AllowanceProtocol = ClusterTimeProtocol;
 
+    /// <summary>From this protocol on, a node returns receipts, and accepts every kind of frame on both channels.</summary>
+    public const ushort FlowControlProtocol = ClusterTimeProtocol;
+
     public const ushort NewestProtocol = ClusterTimeProtocol;
     private const uint Magic = 0x50564B52; // "RKVP"
 

@@ -44,15 +44,24 @@ public enum FrameKind : byte
 
     /// <summary>A node's summary, or the time of the last backup: see MonitoringLinks. The pumps never see it. Since protocol 4.</summary>
     Monitoring = 13,
+
+    /// <summary>Asks the peer to confirm that it has read the channel up to here. Since protocol 6.</summary>
+    ReceiptRequest = 14,
+
+    /// <summary>The answer to a <see cref="ReceiptRequest"/>. Since protocol 6.</summary>
+    Receipt = 15,
+
+    /// <summary>Names the forwarded requests that a full network delays. Since protocol 6.</summary>
+    Delay = 16,
 }
 
 /// <summary>What a connection between two nodes is for. The numbers are on the wire.</summary>
 public enum PeerChannel : byte
 {
-    /// <summary>Everything but snapshots: small, and never behind anything large for long.</summary>
+    /// <summary>Heartbeats, votes and other small frames. Before protocol 6, it carries everything but snapshots.</summary>
     Messages = 0,
 
-    /// <summary>The frames of snapshots.</summary>
+    /// <summary>Snapshots. From protocol 6 on, it also carries the entries, calls and answers that would delay heartbeats.</summary>
     Bulk = 1,
 }
 
@@ -74,7 +83,7 @@ public static class PeerFrame
     public const int MaxBodyBytes = 64 * 1024 * 1024;
     public const byte FormatVersion = 1;
 
-    /// <summary>The channel that frames of this kind travel on, and no other.</summary>
+    /// <summary>The only channel that frames of this kind may take before protocol 6.</summary>
     public static PeerChannel ChannelOf(FrameKind kind) =>
         kind is FrameKind.SnapshotOffer or FrameKind.SnapshotFetch or FrameKind.SnapshotChunk or FrameKind.SnapshotEnd ? PeerChannel.Bulk : PeerChannel.Messages;
 

@@ -223,6 +223,7 @@ internal sealed record NodeOptions
             HelloTimeout = defaults.HelloTimeout * slower,
             // A full queue drops frames. So it holds everything that one shard may have in flight, and as much for others.
             MaxQueuedBytes = Math.Max(defaults.MaxQueuedBytes, 2L * MaxInflightBytes),
+            MaxQueuedBulkBytes = Math.Max(defaults.MaxQueuedBulkBytes, 2L * MaxInflightBytes),
             MaxTotalQueuedBytes = Math.Max(Resources.Memory.SendQueueBytes, 2L * MaxInflightBytes),
         };
     }

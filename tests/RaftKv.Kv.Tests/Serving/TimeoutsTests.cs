@@ -23,6 +23,7 @@ public sealed class TimeoutsTests
             (nameof(Timeouts.QueuedScanMicros), 500, 500, 500),
             (nameof(Timeouts.MaxFollowerAgeMicros), 500, 500, 500),
             (nameof(Timeouts.InquiryMicros), 500, 500, 500),
+            (nameof(Timeouts.DelayNoticeMicros), 100, 100, 100),
             (nameof(Timeouts.LeaderWaitMicros), 1_000, 3_000, 1_000),
             (nameof(Timeouts.LeaderlessGraceMicros), 200, 600, 200),
             (nameof(Timeouts.SilentTargetMicros), 2_000, 6_000, 2_000),

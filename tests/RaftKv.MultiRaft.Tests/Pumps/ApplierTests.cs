@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using RaftKv.MultiRaft.Flow;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Snapshots;
 using RaftKv.Raft;
@@ -19,7 +20,7 @@ public sealed class ApplierTests : IDisposable
     {
         _log = new MemoryLog(_trace);
         FakeLinks links = new(_trace);
-        _applier = new Applier(HostFixture.Options, _step, _log, new SnapshotStreamer(HostFixture.Options, _step, new FakeMachines(_trace), links));
+        _applier = new Applier(HostFixture.Options, _step, _log, NewStreamer(links));
         _machine = new FakeMachine(S1, Some.Birth, _trace);
         _replica = new HostedReplica(Some.Group(1, 3), _machine, Some.Recovered(1, 3).CommitPoint);
     }
@@ -230,7 +231,7 @@ public sealed class ApplierTests : IDisposable
     [Fact]
     public void It_is_full_once_the_bytes_that_wait_reach_the_bound()
     {
-        SnapshotStreamer snapshots = new(HostFixture.Options, _step, new FakeMachines(_trace), new FakeLinks(_trace));
+        SnapshotStreamer snapshots = NewStreamer(new FakeLinks(_trace));
         Applier applier = new(HostFixture.Options with { MaxApplyQueueBytes = 100 }, _step, _log, snapshots);
         applier.Add(new ApplyEntries(_replica, new LogIndex(11), new LogIndex(11), default, null), 99);
         Assert.False(applier.IsFull);
@@ -263,4 +264,7 @@ public sealed class ApplierTests : IDisposable
 
         public void OnDropped() => trace.Add($"{name} dropped");
     }
+
+    private SnapshotStreamer NewStreamer(FakeLinks links) =>
+        new(HostFixture.Options, _step, new FakeMachines(_trace), links, new PeerFlows(HostFixture.Options, links, _step.PostDataSent));
 }

@@ -24,7 +24,11 @@ public sealed class WireGoldenTests
             Assert.Equal($"frame {kind}", name);
         }
 
-        FrameKind[] later = [FrameKind.Control, FrameKind.Exchange, FrameKind.Inquiry, FrameKind.Monitoring];
+        FrameKind[] later =
+        [
+            FrameKind.Control, FrameKind.Exchange, FrameKind.Inquiry, FrameKind.Monitoring,
+            FrameKind.ReceiptRequest, FrameKind.Receipt, FrameKind.Delay,
+        ];
         Assert.Equal(Enum.GetValues<FrameKind>().Except(later).Select(kind => $"frame {kind}").Order(StringComparer.Ordinal), GoldenHex.Load(File).Keys.Where(name => name.StartsWith("frame ", StringComparison.Ordinal)).Order(StringComparer.Ordinal));
     }
 

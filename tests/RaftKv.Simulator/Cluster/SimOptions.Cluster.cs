@@ -170,6 +170,28 @@ internal sealed partial record SimOptions
         SnapshotChunkBytes = 500_000,
     };
 
+    /// <summary>Whether each node sends through an <see cref="Uplink"/>.</summary>
+    public bool HasThinLinks { get; private init; }
+
+    /// <summary>The node that catches up needs snapshots in every other one of its worlds.</summary>
+    private static SimOptions DrawThinLinks(ulong seed) => DrawGrayFailure(seed, ThinLinkOracle.DurationMicros) with
+    {
+        HasThinLinks = true,
+        GrayFault = null,
+        Shards = Pick(new SplitMix(seed).Fork(66), 2, 4, 8),
+        Zones = 0,
+        Settings = new ClusterSettings(3) { Balance = false, DownAfterMillis = 3_600_000, Revisions = null },
+        NetworkBaseMicros = Pick(new SplitMix(seed).Fork(65), 500, 500, 10_000),
+        DuplicateChance = 0,
+        ReplayChance = 0,
+        ThinkMicros = 1_000_000,
+        MaxCachedBytes = 200_000,
+        SegmentBytes = 4_194_304,
+        SnapshotEntries = seed % 4 == 0 ? 50 : 100_000,
+        SnapshotChunkBytes = 500_000,
+        FlushChance = 0,
+    };
+
     private static SimOptions DrawMerges(ulong seed, long durationMicros)
     {
         SplitMix random = new SplitMix(seed).Fork(64);

@@ -27,7 +27,16 @@ public sealed class FakeLinks(Trace trace) : IPeerLinks
     /// <summary>Frames for nodes that are down.</summary>
     public int Refused { get; private set; }
 
-    public SendStatus Send(NodeId to, ReadOnlySpan<byte> frame)
+    /// <summary>The nodes whose receipts the test returns.</summary>
+    public HashSet<NodeId> FlowControlled { get; } = [];
+
+    public bool HasFlowControl(NodeId node) => FlowControlled.Contains(node);
+
+    public SendStatus Send(NodeId to, ReadOnlySpan<byte> frame) => Send(to, PeerChannel.Messages, frame);
+
+    public SendStatus SendData(NodeId to, ReadOnlySpan<byte> frame) => Send(to, PeerChannel.Bulk, frame);
+
+    private SendStatus Send(NodeId to, PeerChannel channel, ReadOnlySpan<byte> frame)
     {
         if (Down.TryGetValue(to, out SendStatus why))
         {
@@ -45,7 +54,7 @@ public sealed class FakeLinks(Trace trace) : IPeerLinks
             return SendStatus.Queued;
         }
 
-        SentFrame sent = new(to, kind, body);
+        SentFrame sent = new(to, kind, body, channel);
         _sent.Add(sent);
         trace.Add(kind == FrameKind.RaftMessages ? $"send {string.Join(", ", sent.Messages())}" : $"send {kind}");
         return SendStatus.Queued;
@@ -55,7 +64,7 @@ public sealed class FakeLinks(Trace trace) : IPeerLinks
 
     public bool IsCrowded(NodeId node) => Crowded.Contains(node);
 
-    public void SendBulk(NodeId to, ReadOnlySpan<byte> frame) => Send(to, frame);
+    public void SendBulk(NodeId to, ReadOnlySpan<byte> frame) => Send(to, PeerChannel.Bulk, frame);
 
     public ulong BootIdOf(NodeId node) => BootIds.GetValueOrDefault(node);
 
@@ -81,7 +90,7 @@ public sealed class FakeLinks(Trace trace) : IPeerLinks
 }
 
 /// <summary>One whole frame on its way to a node.</summary>
-public sealed record SentFrame(NodeId To, FrameKind Kind, byte[] Body)
+public sealed record SentFrame(NodeId To, FrameKind Kind, byte[] Body, PeerChannel Channel = PeerChannel.Messages)
 {
     /// <summary>The messages of a frame of Raft messages, each as <c>s1 r1>r2 …</c>.</summary>
     public IEnumerable<string> Messages() => Raft().Select(sent => $"{sent.Group} {sent.Message}");

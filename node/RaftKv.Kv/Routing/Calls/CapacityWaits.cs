@@ -14,11 +14,12 @@ internal sealed class CapacityWaits(string nodeName, GroupWorker worker, Action<
     private const string TooLate = "the deadline passed before memory could be reserved for the answer";
 
     /// <summary>Has the call retried at the next tick, because its attempt was refused before it could take effect.</summary>
-    public static void AwaitPeer(long now, KvCall call, KvResponse refusal)
+    /// <param name="backlogMicros">The time that data takes on the link, if a full link is the reason.</param>
+    public static void AwaitPeer(long now, KvCall call, KvResponse refusal, long backlogMicros = 0)
     {
         refusal = refusal with { Conflict = null };
         call.OnConflict(refusal);
-        if (now < Timeouts.EndOfWait(call.AdmittedAt, call.DeadlineMicros)) call.WaitToRetry(RetryReason.PeerFull);
+        if (now < Timeouts.EndOfLinkWait(call.AdmittedAt, call.DeadlineMicros, backlogMicros)) call.WaitToRetry(RetryReason.PeerFull);
         else call.TryComplete(refusal);
     }
 

@@ -166,3 +166,29 @@ internal readonly record struct AnswerFrame(ulong OriginBoot, ulong Number, KvRe
         return frame;
     }
 }
+
+/// <summary>Tells a node that a full network delays these requests of it or their answers, so that it does not send them again.</summary>
+/// <remarks>
+/// <code>
+/// format u8 (1) | origin boot u64 | number u64…
+/// </code>
+/// </remarks>
+internal readonly record struct DelayFrame(ulong OriginBoot, List<ulong> Numbers)
+{
+    /// <summary>Encodes this message as a complete peer frame.</summary>
+    public ByteWriter ToFrame()
+    {
+        ByteWriter frame = ForwardFrame.Begin(FrameKind.Delay, 32 + (sizeof(ulong) * Numbers.Count), OriginBoot);
+        foreach (ulong number in Numbers) frame.U64(number);
+        PeerFrame.Finish(frame);
+        return frame;
+    }
+
+    /// <inheritdoc cref="AnswerFrame.Read"/>
+    public static DelayFrame Read(ref ByteReader reader)
+    {
+        DelayFrame frame = new(reader.U64(), []);
+        while (reader.Remaining > 0) frame.Numbers.Add(reader.U64());
+        return frame;
+    }
+}

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft.Flow;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -8,7 +9,7 @@ namespace RaftKv.Kv;
 /// <summary>An attempt for a request that another node has forwarded. The answer goes back to that node over the peer link.</summary>
 internal sealed class ForwardedAttempt(
     ServingContext context, IPeerLinks links, NodeId origin, ulong originBoot, ulong number, ReadOnlyMemory<byte> request,
-    long deadlineMicros) : Attempt(context, request)
+    long deadlineMicros) : Attempt(context, request), IWindowWaiter
 {
     /// <summary>
     /// The approximate fixed memory cost of an attempt and its answer. It excludes the encoded request and the values of any keys that the
@@ -16,7 +17,10 @@ internal sealed class ForwardedAttempt(
     /// </summary>
     public const int OverheadBytes = 512;
 
+    private readonly int _requestBytes = request.Length;
     private KvResponse? _unsent;
+    private long _answerPosition;
+    private bool _awaitsTurn;
     private volatile bool _isAnswered;
     private volatile bool _hasEnded;
 
@@ -50,7 +54,26 @@ internal sealed class ForwardedAttempt(
     public bool HasUnsent => _isAnswered && _unsent is not null;
 
     /// <summary>Whether the unsent answer is too large for the link at present. Smaller ones may pass it.</summary>
-    public bool MustAwaitLink => IsTooLargeForLink(_unsent!);
+    public bool MustAwaitLink => _awaitsTurn || IsTooLargeForLink(_unsent!);
+
+    /// <summary>Whether the answer is on the bulk channel, where the reply to an inquiry would overtake it.</summary>
+    public bool IsAnswerInTransit => _isAnswered && _answerPosition != 0 && Flow?.IsInTransit(_answerPosition) == true;
+
+    /// <summary>Whether the origin should keep waiting, because the write or the answer is only waiting for the network.</summary>
+    public bool IsDelayedByLinks
+    {
+        get
+        {
+            if (Flow is not { } flow) return false;
+            if (_isAnswered) return _awaitsTurn || IsAnswerInTransit;
+            if (Proposal != default && Context.Worker.Find(Proposal.Group) is not { Role: Role.Leader }) return false;
+            return AwaitsLinks || (IsWrite && (_requestBytes > flow.SmallBytes || Context.Worker.Flows.BacklogMicros > 0));
+        }
+    }
+
+    bool IWindowWaiter.IsWaiting => !_hasEnded;
+
+    private PeerFlow? Flow => Context.Worker.Flows.To(origin);
 
     private bool OriginKnowsPeerFull => links.ProtocolOf(origin) >= Hello.AllowanceProtocol;
 
@@ -83,9 +106,16 @@ internal sealed class ForwardedAttempt(
         return _unsent is null;
     }
 
+    void IWindowWaiter.OnTurn(long now)
+    {
+        _awaitsTurn = false;
+        TrySendAgain();
+    }
+
     /// <summary>Gives the memory back. A read that is still waiting is no longer served.</summary>
     public void End()
     {
+        if (_hasEnded) return;
         _hasEnded = true;
 #if MUTANTS
         if (Mutants.On(Mutant.AbandonedForwardKeepsMemory) && (!IsAnswered || HasUnsent)) return;
@@ -99,11 +129,26 @@ internal sealed class ForwardedAttempt(
 
     protected override void Complete(KvResponse response)
     {
+        long bytes = response.ValueBytes;
+        bool mayWait = !IsWrite && bytes > Context.Worker.Flows.TinyBytes;
+        if (mayWait && Flow is { } flow && !flow.MaySend(bytes) && Memory?.TryGrow(bytes) == true)
+        {
+            AwaitTurn(flow, response);
+            return;
+        }
+
         // The answer of a write does not wait for the link, because nobody would keep its revision meanwhile.
         if (response.Deferred is not null && IsTooLargeForLink(response)) response = response.WithoutValues();
         SendStatus status = IsTooLargeForLink(response) ? SendStatus.Full : Send(response);
         if (status == SendStatus.Full || (status == SendStatus.Unreachable && !IsRepeatable)) Keep(response);
         _isAnswered = true;
+    }
+
+    private void AwaitTurn(PeerFlow flow, KvResponse response)
+    {
+        (_unsent, _awaitsTurn) = (response, true);
+        _isAnswered = true;
+        Context.Post(_ => flow.Enqueue(flow.ClassOfCall(response.ValueBytes), this, response.ValueBytes));
     }
 
     /// <summary>Keeps an unsent answer if there is memory. Otherwise a read is repeated later, and a write gets one last send.</summary>
@@ -121,6 +166,9 @@ internal sealed class ForwardedAttempt(
     private SendStatus Send(KvResponse response)
     {
         KvResponse adapted = links.ProtocolOf(origin) < Hello.EtcdProtocol ? response.ForFirstRelease() : response;
-        return links.Send(origin, new AnswerFrame(originBoot, number, adapted).ToFrame().Written);
+        ReadOnlySpan<byte> frame = new AnswerFrame(originBoot, number, adapted).ToFrame().Written;
+
+        // The reply to an inquiry has no request. It stays among the messages, so that it cannot overtake a small answer.
+        return _requestBytes > 0 && Flow is { } flow ? flow.Send(frame, out _answerPosition) : links.Send(origin, frame);
     }
 }

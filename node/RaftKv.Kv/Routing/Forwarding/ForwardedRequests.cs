@@ -25,6 +25,7 @@ internal sealed class ForwardedRequests(
 
     private readonly OpenForwards _open = new(worker);
     private readonly Dictionary<NodeId, (ulong BootId, ReplayWindow Window)> _origins = [];
+    private long _nextDelayNotice;
 
     /// <summary>
     /// Whether any forwarded request is open, which means that this node is tracking it until its answer has been sent. Open requests need
@@ -34,7 +35,14 @@ internal sealed class ForwardedRequests(
 
     private string NodeName => router.NodeName;
 
-    public void OnTick(long now) => _open.Sweep(now);
+    public void OnTick(long now)
+    {
+        _open.Sweep(now);
+        if (_open.IsEmpty || now < _nextDelayNotice) return;
+        _nextDelayNotice = now + router.Timeouts.DelayNoticeMicros;
+        foreach (var numbers in _open.DelayedByLinks.GroupBy(static one => (one.Origin, one.Id.OriginBoot), static one => one.Id.Number))
+            links.Send(numbers.Key.Origin, new DelayFrame(numbers.Key.OriginBoot, [.. numbers]).ToFrame().Written);
+    }
 
     /// <exception cref="MalformedException">The frame holds a request that no correct node would forward.</exception>
     public void OnForward(long now, NodeId from, in ForwardFrame frame)
@@ -165,7 +173,7 @@ internal sealed class ForwardedRequests(
     /// </summary>
     private bool WillAnswer(long now, ForwardedAttempt open)
     {
-        if (open.IsAnswered) return open.HasUnsent;
+        if (open.IsAnswered) return open.HasUnsent || open.IsAnswerInTransit;
         if (open.Proposal == default) return true;
         return !open.Proposal.IsLost(worker) && (leaderless.MicrosOf(now, open.Proposal.Group) ?? 0) < router.Timeouts.UnavailableMicros;
     }

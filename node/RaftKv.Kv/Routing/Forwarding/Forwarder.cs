@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Flow;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -12,7 +13,8 @@ namespace RaftKv.Kv;
 /// </summary>
 /// <remarks>The router owns this class and uses it only on STEP. It is on the hot path.</remarks>
 internal sealed class Forwarder(
-    RouterOptions options, Timeouts timeouts, GroupWorker worker, IPeerLinks links, LeaderSearch leaders, RequestRunner runner)
+    RouterOptions options, Timeouts timeouts, GroupWorker worker, IPeerLinks links, LeaderSearch leaders, RequestRunner runner,
+    Action<long, KvCall> resume)
 {
     /// <summary>
     /// Limits how often per tick this node asks a peer what has happened to a forwarded request, so that thousands of waiting calls do not
@@ -26,12 +28,14 @@ internal sealed class Forwarder(
     /// <summary>The attempts that have timed out and were retried, by number. Each stays until its call is complete.</summary>
     private readonly Dictionary<ulong, Overdue> _overdue = [];
     private readonly AnswerAllowances _allowances = new();
+    private readonly ForwardTurns _turns = new(resume);
     private ulong _lastNumber;
     private int _inquiriesThisTick;
 
     /// <summary>Call this after the router has removed its completed calls, because no further tick may follow.</summary>
-    public void OnTick()
+    public void OnTick(long now)
     {
+        _turns.OnTick(now);
         _inquiriesThisTick = 0;
         foreach ((ulong number, Overdue attempt) in _overdue)
             if (attempt.Call.IsCompleted) _overdue.Remove(number);
@@ -45,13 +49,20 @@ internal sealed class Forwarder(
     /// <summary>Sends the current attempt to the node most likely to serve it. If none is reachable, the call waits for a leader.</summary>
     public void Forward(long now, KvCall call, ReadBarrier? barrier)
     {
-        if (leaders.NodeToAsk(call, hasWaitedLong: now - call.AdmittedAt >= timeouts.LeaderWaitMicros) is not var (node, bootId))
+        // A long wait for a full link is no sign that the shard has moved.
+        bool hasWaitedForLink = worker.Flows.BacklogMicros > 0 && call.LastConflict?.Error == ErrorCode.Overloaded;
+        bool hasWaitedLong = now - call.AdmittedAt >= timeouts.LeaderWaitMicros && !hasWaitedForLink;
+        if (leaders.NodeToAsk(call, hasWaitedLong) is not var (node, bootId))
         {
             call.WaitToRetry(RetryReason.NoLeader);
             return;
         }
 
-        if (call.Request.Length > options.Pool.SmallBytes && links.IsCrowded(node) && !KvRequest.Decode(call.Request).IsCompletion)
+        PeerFlow? flow = worker.Flows.To(node);
+        bool mustWait = flow is null
+            ? call.Request.Length > options.Pool.SmallBytes && links.IsCrowded(node) && !KvRequest.Decode(call.Request).IsCompletion
+            : !_turns.TryPass(now, call, flow);
+        if (mustWait)
         {
             OnNotSent(now, call, node, SendStatus.Full);
             return;
@@ -74,14 +85,16 @@ internal sealed class Forwarder(
             AuthRevision = call.AuthRevision!.Value,
             AllowanceBytes = links.ProtocolOf(node) >= Hello.AllowanceProtocol ? allowance : null,
         };
-        SendStatus status = links.Send(node, frame.ToFrame().Written);
+        ReadOnlySpan<byte> bytes = frame.ToFrame().Written;
+        long position = 0;
+        SendStatus status = flow is null ? links.Send(node, bytes) : flow.Send(bytes, out position);
         if (status != SendStatus.Queued)
         {
             OnNotSent(now, call, node, status);
             return;
         }
 
-        _inFlight.Add(frame.Number, new InFlight(call, node, bootId));
+        _inFlight.Add(frame.Number, new InFlight(call, node, bootId, position));
         call.ForwardNumber = frame.Number;
         call.Timer.Start(now, node);
         call.OnSent();
@@ -89,14 +102,39 @@ internal sealed class Forwarder(
     }
 
     /// <summary>Returns the call that awaits this answer, or null if the answer is a duplicate or of no use any more.</summary>
-    public KvCall? TakeCallOf(in AnswerFrame answer)
+    public KvCall? TakeCallOf(long now, in AnswerFrame answer)
     {
         if (answer.OriginBoot != options.BootId) return null;
         if (_overdue.Remove(answer.Number, out Overdue late)) return late.IsEndedBy(answer.Response) ? late.Call : null;
         if (!_inFlight.Remove(answer.Number, out InFlight sent)) return null;
         sent.Call.ForwardNumber = 0;
         _allowances.OnAnswer(sent.Call.Operation, answer.Response);
+        bool isRefused = answer.Response.Conflict?.Kind == ConflictKind.PeerFull || RequestRunner.IsBusy(answer.Response);
+        if (isRefused && worker.Flows.To(sent.Node) is { } flow) _turns.OnRefused(now, sent.Call, flow);
         return sent.Call;
+    }
+
+    public void OnDelay(long now, in DelayFrame delay)
+    {
+        if (delay.OriginBoot != options.BootId) return;
+        foreach (ulong number in delay.Numbers)
+            if (_inFlight.TryGetValue(number, out InFlight sent)) _inFlight[number] = sent with { DelayedAt = now };
+    }
+
+    /// <summary>
+    /// Tells whether a full network explains why the call's forwarded attempt has timed out. A retry would then only add to the backlog,
+    /// and an inquiry could overtake the request.
+    /// </summary>
+    public bool IsDelayedByLinks(long now, KvCall call)
+    {
+        if (!_inFlight.TryGetValue(call.ForwardNumber, out InFlight sent) || sent is { Position: 0, DelayedAt: null }) return false;
+        if (!worker.IsAlive(now, sent.Node) || links.BootIdOf(sent.Node) != sent.BootId) return false;
+        if (sent.Position == 0) return now - sent.DelayedAt < timeouts.AttemptMicros;
+
+        // The target's time begins when the request has arrived.
+        if (worker.Flows.To(sent.Node)?.IsInTransit(sent.Position) == true) return !call.IsWrite || !IsTargetGone(now, sent);
+        _inFlight[call.ForwardNumber] = sent with { Position = 0, DelayedAt = now };
+        return true;
     }
 
     /// <summary>
@@ -131,6 +169,9 @@ internal sealed class Forwarder(
     {
         if (now - call.Timer.StartedAt < timeouts.WriteNetworkMicros) return;
         if (call.IsLongPoll || !_inFlight.TryGetValue(call.ForwardNumber, out InFlight sent) || sent.HasDroppedHint) return;
+
+        // On a full network, timeouts are common, and a search would send large values to the wrong nodes.
+        if (worker.Flows.BacklogMicros > 0 && worker.IsAlive(now, sent.Node)) return;
         _inFlight[call.ForwardNumber] = sent with { HasDroppedHint = true };
         leaders.Forget(call.Group, sent.Node);
     }
@@ -181,7 +222,10 @@ internal sealed class Forwarder(
         if (status == SendStatus.Full)
         {
             const string Why = "too much waits to be sent to the shard's leader";
-            CapacityWaits.AwaitPeer(now, call, KvResponse.Fail(ErrorCode.Overloaded, Why, options.NodeName, call.Group));
+            KvResponse refusal = KvResponse.Fail(ErrorCode.Overloaded, Why, options.NodeName, call.Group);
+
+            // A silent peer's backlog says nothing about the call's chances, because another node may soon lead.
+            CapacityWaits.AwaitPeer(now, call, refusal, worker.IsAlive(now, node) ? worker.Flows.To(node)?.BacklogMicros ?? 0 : 0);
             return;
         }
 
@@ -227,5 +271,8 @@ internal sealed class Forwarder(
     /// <param name="BootId">
     /// The random id of the target node's process when the request was sent. A different id later means that the node has restarted.
     /// </param>
-    private readonly record struct InFlight(KvCall Call, NodeId Node, ulong BootId, long InquiredAt = 0, bool HasDroppedHint = false);
+    /// <param name="Position">The request's position on the bulk channel until it is known to have left that channel, or zero.</param>
+    /// <param name="DelayedAt">When a full network was last known to delay the attempt.</param>
+    private readonly record struct InFlight(
+        KvCall Call, NodeId Node, ulong BootId, long Position, long? DelayedAt = null, long InquiredAt = 0, bool HasDroppedHint = false);
 }

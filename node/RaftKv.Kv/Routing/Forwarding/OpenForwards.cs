@@ -26,6 +26,8 @@ internal sealed class OpenForwards(GroupWorker worker)
 
     public bool IsEmpty => _open.Count == 0;
 
+    public IEnumerable<ForwardedAttempt> DelayedByLinks => _open.Where(static attempt => attempt.IsDelayedByLinks);
+
     public ForwardedAttempt? Find(ulong originBoot, ulong number) => _unrepeatable.GetValueOrDefault((originBoot, number));
 
     public void Add(long now, ForwardedAttempt attempt)
@@ -54,8 +56,9 @@ internal sealed class OpenForwards(GroupWorker worker)
                 _unreachable.Add(attempt.Origin);
             bool isOpen = attempt.IsAnswered ? attempt.HasUnsent : !attempt.Proposal.IsLost(worker);
             if (isOpen && now < attempt.DeadlineMicros) return false;
-            if (!attempt.IsRepeatable && _unrepeatable.GetValueOrDefault(attempt.Id) == attempt) _unrepeatable.Remove(attempt.Id);
             attempt.End();
+            if (attempt.IsAnswerInTransit && now < attempt.DeadlineMicros) return false;
+            if (!attempt.IsRepeatable && _unrepeatable.GetValueOrDefault(attempt.Id) == attempt) _unrepeatable.Remove(attempt.Id);
             return true;
         });
         _sweepAtCount = Math.Max(MinSweepCount, 2 * _open.Count);

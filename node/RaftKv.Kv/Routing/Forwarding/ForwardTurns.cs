@@ -1,0 +1,63 @@
+using RaftKv.MultiRaft.Flow;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Queues the calls that a peer's full window keeps from being forwarded. The router still routes such a call at each tick, so the call
+/// follows a new leader. It keeps its place meanwhile.
+/// </summary>
+/// <remarks><see cref="Forwarder"/> owns this class and uses it only on STEP.</remarks>
+/// <param name="resume">Starts the call's next attempt.</param>
+internal sealed class ForwardTurns(Action<long, KvCall> resume)
+{
+    /// <summary>A pause lasts this many times as long as the refused request took, which bounds the share of wasted bytes.</summary>
+    private const int PauseFactor = 4;
+
+    private readonly HashSet<(KvCall Call, NodeId Node)> _queued = [];
+    private readonly Dictionary<(NodeId Node, GroupId Group), long> _pausedUntil = [];
+    private KvCall? _current;
+
+    /// <summary>Tells whether the call may be sent now. If not, it is resumed when its turn comes.</summary>
+    public bool TryPass(long now, KvCall call, PeerFlow flow)
+    {
+        int bytes = call.Request.Length;
+        if (_pausedUntil.Count > 0 && now < _pausedUntil.GetValueOrDefault((flow.Node, call.Group)) && IsLarge(call, flow)) return false;
+        if (call == _current || flow.MaySend(bytes)) return true;
+        if (_queued.Add((call, flow.Node)))
+            flow.Enqueue(IsLarge(call, flow) ? TrafficClass.LargeCalls : TrafficClass.UrgentCalls, new Place(this, call, flow.Node), bytes);
+        return false;
+    }
+
+    /// <summary>Pauses a shard's large calls after its leader had no capacity for one, unless the link has bandwidth to spare.</summary>
+    public void OnRefused(long now, KvCall call, PeerFlow flow)
+    {
+        if (flow.BacklogMicros > 0 && IsLarge(call, flow)) _pausedUntil[(flow.Node, call.Group)] = now + (PauseFactor * flow.BacklogMicros);
+    }
+
+    public void OnTick(long now)
+    {
+        _queued.RemoveWhere(static queued => queued.Call.IsCompleted);
+        foreach (var (target, until) in _pausedUntil)
+            if (now >= until) _pausedUntil.Remove(target);
+    }
+
+    private static bool IsLarge(KvCall call, PeerFlow flow) => call.Request.Length > flow.SmallBytes
+        && call.Operation is not (KvOperation.Prepare or KvOperation.Finish) && !KvRequest.Decode(call.Request).IsCompletion;
+
+    private void OnTurn(long now, KvCall call, NodeId node)
+    {
+        _queued.Remove((call, node));
+        if (call.WaitReason != RetryReason.PeerFull) return;
+        _current = call;
+        resume(now, call);
+        _current = null;
+    }
+
+    private sealed class Place(ForwardTurns turns, KvCall call, NodeId node) : IWindowWaiter
+    {
+        public bool IsWaiting => !call.IsCompleted;
+
+        public void OnTurn(long now) => turns.OnTurn(now, call, node);
+    }
+}

@@ -1,0 +1,126 @@
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.MultiRaft.Flow;
+
+/// <summary>
+/// Chooses the channel for one group's appends to one peer, and holds them back while the peer's window is full. The appends change
+/// channels only when none is on the old one, because a follower rejects an append that has overtaken another.
+/// </summary>
+/// <remarks>STEP owns this class. It is on the hot path.</remarks>
+/// <param name="touch">Makes the group try again in this turn.</param>
+internal sealed class FollowerRoute(PeerFlows flows, PeerFlow flow, HostedReplica replica, Action<HostedReplica> touch) : IFollowerLink
+{
+    /// <summary>Changing to the bulk channel drains the pipeline, so a group stays there for this long after it last had to.</summary>
+    private const long StayMicros = 1_000_000;
+
+    private PeerChannel _channel;
+    private long _position;
+    private long _staysUntil;
+    private bool _isDraining;
+    private Place? _place;
+    private long _reservedBytes;
+    private long _reservedAt;
+    private bool _isWatched;
+    private bool _isSendingRead;
+
+    /// <summary>The average size of the entries in the last read of the log.</summary>
+    private long _entryBytes = 4096;
+
+    public PeerFlow Flow => flow;
+
+    public bool IsInTransit => flow.IsInTransit(_position);
+
+    public int MaxProbeBytes => flow.SmallBytes;
+
+    private Term Term => replica.Group.Term;
+
+    private bool IsLeading => replica is { IsRemoved: false, Group.Role: Role.Leader };
+
+    public bool TrySend(int bytes, bool hasInFlight)
+    {
+        bool fits = flow.FitsWithMessages(bytes);
+        bool stays = _channel == PeerChannel.Bulk && (IsInTransit || (flows.Now < _staysUntil && flow.BacklogMicros == 0 && flow.IsOpen));
+        PeerChannel channel = fits && !stays ? PeerChannel.Messages : PeerChannel.Bulk;
+        _isDraining = channel == PeerChannel.Bulk && _channel == PeerChannel.Messages && hasInFlight;
+        if (_isDraining || (channel == PeerChannel.Bulk && !TryTakeTurn(TrafficClass.Entries, bytes))) return false;
+
+        long position = flow.CountAppend(channel, bytes);
+        if (channel == PeerChannel.Bulk) _position = position;
+        if (!fits) _staysUntil = flows.Now + StayMicros;
+        (_channel, _place) = (channel, null);
+        Release(bytes);
+        return true;
+    }
+
+    public int ReserveRead(long entries, bool hasInFlight, bool isCatchUp)
+    {
+        int maxBytes = (int)Math.Min(flow.Window.Bytes / 2, RaftOptions.DefaultLogReadBytes);
+        long expected = Math.Max(_entryBytes, Math.Min(entries * _entryBytes, maxBytes));
+        if ((_isDraining && hasInFlight) || !TryTakeTurn(isCatchUp ? TrafficClass.CatchUp : TrafficClass.Entries, expected)) return 0;
+        _place = null;
+        Reserve(Math.Max(0, expected - _reservedBytes));
+        return maxBytes;
+    }
+
+    /// <summary>Passes a finished read of the log to the group. Its entries have had their turn, so they do not wait again.</summary>
+    public void OnLogRead(LogReadAnswer answer)
+    {
+        if (answer.Entries.Length > 0) _entryBytes = answer.Entries.Sum(static entry => (long)entry.SizeBytes) / answer.Entries.Length;
+        Release(_reservedBytes);
+        _isSendingRead = true;
+        replica.Group.OnLogRead(flows.Now, answer.Request, answer.Entries);
+        _isSendingRead = false;
+    }
+
+    /// <summary>Tells whether a new entry of this size could travel with the heartbeats, whatever the state of the window.</summary>
+    public bool FitsWithMessages(int bytes) => _place is null && !IsInTransit && flow.FitsWithMessages(_reservedBytes + bytes);
+
+    /// <summary>Keeps a part of the window for an append that is about to be made.</summary>
+    public void Reserve(long bytes)
+    {
+        if (_reservedBytes == 0) _reservedAt = flows.Now;
+        _reservedBytes += bytes;
+        flow.ReservedBytes += bytes;
+        if (!_isWatched) flows.WatchReservation(this);
+        _isWatched = true;
+    }
+
+    /// <summary>Returns false while a recent reservation is unused. An older one lapses, because its write may have been refused.</summary>
+    public bool TryEndReservation()
+    {
+        if (_reservedBytes > 0 && flows.Now - _reservedAt < 2 * flow.Window.TargetMicros) return false;
+        Release(_reservedBytes);
+        _isWatched = false;
+        return true;
+    }
+
+    private bool TryTakeTurn(TrafficClass traffic, long bytes)
+    {
+        if (_reservedBytes > 0 || _isSendingRead ? !flow.IsCrowded : flow.IsOpen) return true;
+        if (_place is not { IsWaiting: true }) flow.Enqueue(traffic, _place = new Place(this, Term, bytes), bytes);
+        return false;
+    }
+
+    private void OnTurn(long bytes)
+    {
+        _place = null;
+        Reserve(bytes);
+        touch(replica);
+    }
+
+    private void Release(long bytes)
+    {
+        bytes = Math.Min(bytes, _reservedBytes);
+        _reservedBytes -= bytes;
+        flow.ReservedBytes -= bytes;
+    }
+
+    /// <summary>The route's place in the window's queue, which lasts for one leadership.</summary>
+    private sealed class Place(FollowerRoute route, Term term, long bytes) : IWindowWaiter
+    {
+        public bool IsWaiting => route._place == this && route.IsLeading && route.Term == term;
+
+        public void OnTurn(long now) => route.OnTurn(bytes);
+    }
+}

@@ -1,0 +1,162 @@
+using System.Numerics;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.MultiRaft.Flow;
+
+/// <summary>
+/// Controls the flow of data to one peer: the entries of all groups, forwarded calls, answers and snapshots. A little small data travels
+/// with the heartbeats, which saves packets. The rest takes the bulk channel and shares its window.
+/// </summary>
+/// <remarks>Any thread may send and ask. Only STEP may queue waiters, reserve bytes and call the <c>On</c> methods. Hot path.</remarks>
+public sealed class PeerFlow
+{
+    /// <summary>A link that has been idle for this long may have changed, so its window starts afresh.</summary>
+    private const long IdleMicros = 2_000_000;
+    private const int MinChunkBytes = 32 * 1024;
+
+    private readonly HostOptions _options;
+    private readonly IPeerLinks _links;
+    private readonly Action _wake;
+    private readonly Transit _messages = new();
+    private readonly Transit _bulk = new();
+    private readonly WindowQueue _queue = new();
+
+    /// <summary>The size of the appends for the bulk channel in the current turn of STEP.</summary>
+    private long _turnBytes;
+
+    /// <param name="wake">Causes a turn of STEP.</param>
+    internal PeerFlow(NodeId node, HostOptions options, IPeerLinks links, Action wake)
+    {
+        (Node, _options, _links, _wake) = (node, options, links, wake);
+        Window = new LinkWindow(minBytes: 8L * SmallBytes, maxBytes: options.MaxInboxBytes / 2);
+    }
+
+    public NodeId Node { get; }
+
+    /// <inheritdoc cref="HostOptions.SmallDataBytes"/>
+    public int SmallBytes => _options.SmallDataBytes;
+
+    /// <summary>The time that data currently takes on the bulk channel if that channel has a backlog, and otherwise zero.</summary>
+    public long BacklogMicros { get; private set; }
+
+    internal LinkWindow Window { get; }
+
+    /// <summary>The bytes of the window that are promised to appends that do not exist yet.</summary>
+    internal long ReservedBytes { get; set; }
+
+    /// <summary>Whether the send queue might drop more data. It does not hold this turn's appends yet, so those are limited too.</summary>
+    internal bool IsCrowded => _turnBytes >= _options.MaxInFlightBytes / 4 || _links.IsCrowded(Node);
+
+    internal bool HasSpace => _bulk.Bytes + ReservedBytes < Window.Bytes && !IsCrowded;
+
+    /// <summary>Whether a newcomer may use the window without waiting for its turn.</summary>
+    internal bool IsOpen => _queue.Count == 0 && HasSpace;
+
+    /// <summary>A snapshot has one piece in transit, so the size of its pieces sets its share of the link.</summary>
+    internal int ChunkBytes => Math.Max(MinChunkBytes, 1 << BitOperations.Log2((ulong)Window.Bytes / (_queue.Count > 0 ? 8u : 2u)));
+
+    private int ReceiptBytes => SmallBytes / 2;
+
+    /// <summary>Tells whether data of this size may be sent without waiting for a turn.</summary>
+    public bool MaySend(long bytes) => FitsWithMessages(bytes) || IsOpen;
+
+    public TrafficClass ClassOfCall(long bytes) => bytes <= SmallBytes ? TrafficClass.UrgentCalls : TrafficClass.LargeCalls;
+
+    public void Enqueue(TrafficClass traffic, IWindowWaiter waiter, long bytes) => _queue.Add(traffic, waiter, bytes);
+
+    /// <summary>Sends a frame that may arrive in any order, even if the window is full.</summary>
+    /// <param name="position">The argument for <see cref="IsInTransit"/>. It is zero unless the frame took the bulk channel.</param>
+    public SendStatus Send(ReadOnlySpan<byte> frame, out long position)
+    {
+        if (!FitsWithMessages(frame.Length)) return SendBulk(frame, out position);
+        position = 0;
+        SendStatus status = _links.Send(Node, frame);
+        if (status == SendStatus.Queued) CountSent(_messages, frame.Length);
+        return status;
+    }
+
+    /// <summary>Tells whether a frame on the bulk channel may still arrive, so that other frames could overtake it.</summary>
+    public bool IsInTransit(long position) => position > _bulk.Confirmed;
+
+    internal SendStatus SendBulk(ReadOnlySpan<byte> frame, out long position)
+    {
+        SendStatus status = _links.SendData(Node, frame);
+        position = status == SendStatus.Queued ? CountSent(_bulk, frame.Length) : 0;
+        return status;
+    }
+
+    /// <summary>The last third of the allowance is kept for tiny data, such as lease renewals.</summary>
+    internal bool FitsWithMessages(long bytes) =>
+        bytes <= SmallBytes && _messages.Bytes + bytes <= (bytes <= _options.TinyDataBytes ? 3 : 2) * SmallBytes;
+
+    /// <summary>Counts an append that STEP sends before its turn ends, and returns its position.</summary>
+    internal long CountAppend(PeerChannel channel, int bytes)
+    {
+        if (channel == PeerChannel.Bulk) _turnBytes += bytes;
+        return TransitOf(channel).Add(bytes);
+    }
+
+    internal void OnRoundTrip(long micros) => Window.OnRoundTrip(micros, isBusy: _bulk.Bytes > 0 || BacklogMicros > 0);
+
+    internal void OnReceiptRequest(in Receipt request) => _links.Send(Node, request.ToFrame(FrameKind.Receipt));
+
+    internal void OnReceipt(long now, in Receipt receipt)
+    {
+        if (receipt.BootId != _options.BootId || !TransitOf(receipt.Channel).TryConfirm(now, receipt.Position)) return;
+        if (receipt.Channel == PeerChannel.Bulk) Window.OnDelivered(receipt.InTransitBytes, now - receipt.AskedAt);
+    }
+
+    internal void OnTick(long now)
+    {
+        _queue.Sweep();
+        if (_bulk.Bytes == 0 && now - _bulk.MovedAt >= IdleMicros + Window.TargetMicros) Window.Reset();
+        long delay = Math.Max(Window.DelayMicros, _bulk.AwaitsReceipt ? now - _bulk.MovedAt : 0);
+        BacklogMicros = delay > Window.TargetMicros / 2 ? delay : 0;
+    }
+
+    internal void GiveTurns(long now)
+    {
+        while (_queue.Count > 0 && HasSpace) _queue.Take()?.OnTurn(now);
+    }
+
+    /// <summary>Asks for receipts after the turn's appends have left. Ticks repeat a request, because a connection may break.</summary>
+    internal void EndTurn(long now, bool isTick)
+    {
+        bool hasSent = _turnBytes > 0;
+        _turnBytes = 0;
+        if (hasSent && _queue.Count > 0) _wake();
+        if (IsDue(_messages, _messages.AwaitsReceipt)) AskForReceipt(now, PeerChannel.Messages);
+        if (IsDue(_bulk, _bulk.Bytes > 0)) AskForReceipt(now, PeerChannel.Bulk);
+
+        bool IsDue(Transit transit, bool isWanted) =>
+            transit.Sent - transit.Asked >= ReceiptBytes || (isTick && isWanted && now - transit.AskedAt >= _options.TickMicros);
+    }
+
+    private void AskForReceipt(long now, PeerChannel channel)
+    {
+        Transit transit = TransitOf(channel);
+        transit.OnAsked(now);
+        Receipt receipt = new(_options.BootId, channel, transit.Asked, transit.Asked - transit.Confirmed, now);
+        ReadOnlySpan<byte> frame = receipt.ToFrame(FrameKind.ReceiptRequest);
+
+        // The peer may have come back with an older release. Then, as without a connection, nothing is in transit any more.
+        bool isConnected = _links.HasFlowControl(Node)
+            && (channel == PeerChannel.Bulk ? _links.SendData(Node, frame) : _links.Send(Node, frame)) != SendStatus.Unreachable;
+        if (isConnected) return;
+        transit.TryConfirm(now, transit.Asked);
+        if (channel == PeerChannel.Bulk) Window.Reset();
+    }
+
+    /// <summary>The frame must be queued already, so that no request for its receipt can precede it.</summary>
+    private long CountSent(Transit transit, int bytes)
+    {
+        long position = transit.Add(bytes);
+        long unasked = position - transit.Asked;
+        if (unasked >= ReceiptBytes && unasked - bytes < ReceiptBytes) _wake();
+        return position;
+    }
+
+    private Transit TransitOf(PeerChannel channel) => channel == PeerChannel.Bulk ? _bulk : _messages;
+}

@@ -1,0 +1,72 @@
+using RaftKv.MultiRaft.Ports;
+using RaftKv.Raft;
+
+namespace RaftKv.MultiRaft.Flow;
+
+/// <summary>Holds a node's <see cref="PeerFlow"/> for each peer. docs/internals/peer-protocol.md explains the flow control.</summary>
+/// <remarks>Any thread may use the public members. The others belong to STEP.</remarks>
+public sealed class PeerFlows
+{
+    private readonly HostOptions _options;
+    private readonly IPeerLinks _links;
+    private readonly Action _wake;
+    private readonly Lock _gate = new();
+    private readonly List<FollowerRoute> _reserving = [];
+    private volatile PeerFlow[] _flows = [];
+
+    internal PeerFlows(HostOptions options, IPeerLinks links, Action wake) => (_options, _links, _wake) = (options, links, wake);
+
+    /// <inheritdoc cref="HostOptions.TinyDataBytes"/>
+    public int TinyBytes => _options.TinyDataBytes;
+
+    /// <summary>The longest <see cref="PeerFlow.BacklogMicros"/> of all peers.</summary>
+    public long BacklogMicros { get; private set; }
+
+    /// <summary>The time of STEP's current turn.</summary>
+    internal long Now { get; set; }
+
+    /// <summary>Returns null for a peer without flow control. Its frames go straight to the links.</summary>
+    public PeerFlow? To(NodeId node)
+    {
+        if (!_links.HasFlowControl(node)) return null;
+        if (Find(node) is { } known) return known;
+        lock (_gate)
+        {
+            if (Find(node) is null) _flows = [.. _flows, new PeerFlow(node, _options, _links, _wake)];
+            return Find(node);
+        }
+    }
+
+    /// <summary>Lets the route's reservation lapse in time, even if its replica is removed first.</summary>
+    internal void WatchReservation(FollowerRoute route) => _reserving.Add(route);
+
+    internal void OnTick()
+    {
+        _reserving.RemoveAll(static route => route.TryEndReservation());
+        long backlog = 0;
+        foreach (PeerFlow flow in _flows)
+        {
+            flow.OnTick(Now);
+            backlog = Math.Max(backlog, flow.BacklogMicros);
+        }
+
+        BacklogMicros = backlog;
+    }
+
+    internal void GiveTurns()
+    {
+        foreach (PeerFlow flow in _flows) flow.GiveTurns(Now);
+    }
+
+    internal void EndTurn(bool isTick)
+    {
+        foreach (PeerFlow flow in _flows) flow.EndTurn(Now, isTick);
+    }
+
+    private PeerFlow? Find(NodeId node)
+    {
+        foreach (PeerFlow flow in _flows)
+            if (flow.Node == node) return flow;
+        return null;
+    }
+}

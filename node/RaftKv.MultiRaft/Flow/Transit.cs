@@ -1,0 +1,42 @@
+namespace RaftKv.MultiRaft.Flow;
+
+/// <summary>Counts the data on one channel to one peer. Invariant: Confirmed ≤ Asked ≤ Sent.</summary>
+/// <remarks>Any thread may add bytes and read the counts. Only STEP handles receipts.</remarks>
+internal sealed class Transit
+{
+    private long _sent;
+
+    public long Sent => Volatile.Read(ref _sent);
+
+    /// <summary>The bytes up to this position have arrived or are lost.</summary>
+    public long Confirmed { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
+
+    /// <summary>The position in the last request for a receipt.</summary>
+    public long Asked { get; private set; }
+
+    public long AskedAt { get; private set; }
+
+    /// <summary>When the last receipt came, or when the wait for the next one began if that was later.</summary>
+    public long MovedAt { get; private set; }
+
+    public long Bytes => Sent - Confirmed;
+
+    public bool AwaitsReceipt => Confirmed < Asked;
+
+    /// <summary>Returns the position of the last of these bytes.</summary>
+    public long Add(int bytes) => Interlocked.Add(ref _sent, bytes);
+
+    public void OnAsked(long now)
+    {
+        if (!AwaitsReceipt) MovedAt = now;
+        (Asked, AskedAt) = (Sent, now);
+    }
+
+    /// <summary>Returns false for a receipt that is late, repeated or was never asked for.</summary>
+    public bool TryConfirm(long now, long position)
+    {
+        if (position <= Confirmed || position > Asked) return false;
+        (Confirmed, MovedAt) = (position, now);
+        return true;
+    }
+}

@@ -1,0 +1,89 @@
+namespace RaftKv.MultiRaft.Flow;
+
+/// <summary>The classes of traffic that share a full window.</summary>
+public enum TrafficClass
+{
+    /// <summary>Entries for a follower that keeps up.</summary>
+    Entries,
+
+    /// <summary>Small calls and answers, and the calls that others wait for, such as the steps of transactions.</summary>
+    UrgentCalls,
+
+    LargeCalls,
+
+    /// <summary>Committed entries for a follower that is far behind.</summary>
+    CatchUp,
+}
+
+/// <summary>Something that waits for its turn in a peer's window. It is called on STEP.</summary>
+public interface IWindowWaiter
+{
+    /// <summary>Whether the turn is still wanted. If not, the waiter loses its place without notice.</summary>
+    bool IsWaiting { get; }
+
+    /// <summary>Lets the waiter send or reserve its bytes.</summary>
+    void OnTurn(long now);
+}
+
+/// <summary>
+/// Orders the waiters of one window. Each class is served in order of arrival, and the classes share the bytes by weight, so none starves
+/// (start-time fair queueing: Goyal, Vin and Cheng, 1996).
+/// </summary>
+/// <remarks>STEP owns the queue. Any thread may read <see cref="Count"/>.</remarks>
+internal sealed class WindowQueue
+{
+    private readonly Line[] _lines = [new(cost: 1), new(cost: 1), new(cost: 2), new(cost: 8)];
+    private long _virtualTime;
+
+    public int Count { get; private set; }
+
+    public void Add(TrafficClass traffic, IWindowWaiter waiter, long bytes)
+    {
+        Line line = _lines[(int)traffic];
+        line.Start = Math.Max(line.Start, _virtualTime);
+        line.Waiters.Enqueue((waiter, bytes));
+        Count++;
+    }
+
+    /// <summary>Removes and returns the waiter whose turn it is, or null if nobody waits.</summary>
+    public IWindowWaiter? Take()
+    {
+        while (Count > 0)
+        {
+            Line? first = null;
+            foreach (Line line in _lines)
+                if (line.Waiters.Count > 0 && (first is null || line.Start < first.Start)) first = line;
+            (IWindowWaiter waiter, long bytes) = first!.Waiters.Dequeue();
+            Count--;
+            if (!waiter.IsWaiting) continue;
+            _virtualTime = first.Start;
+            first.Start += bytes * first.Cost;
+            return waiter;
+        }
+
+        return null;
+    }
+
+    /// <summary>Drops the waiters that have given up. A stalled link would otherwise keep their requests in memory.</summary>
+    public void Sweep()
+    {
+        foreach (Line line in _lines)
+        {
+            for (int left = line.Waiters.Count; left > 0; left--)
+            {
+                var next = line.Waiters.Dequeue();
+                if (next.Waiter.IsWaiting) line.Waiters.Enqueue(next);
+                else Count--;
+            }
+        }
+    }
+
+    private sealed class Line(int cost)
+    {
+        public int Cost => cost;
+
+        public long Start { get; set; }
+
+        public Queue<(IWindowWaiter Waiter, long Bytes)> Waiters { get; } = new();
+    }
+}

@@ -1,0 +1,153 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv.Tests.Routing;
+
+/// <summary>One large value fills the window of n2, which returns receipts only when a test says so.</summary>
+public sealed class FullLinkTests
+{
+    private static readonly string s_large = new('v', 300_000);
+
+    [Fact]
+    public void A_large_write_waits_outside_the_log_and_a_small_one_passes_it()
+    {
+        RouterNode leader = LeaderWithFullWindow();
+        leader.Put(s_large);
+        Assert.Equal(12UL, leader.Group.LastIndex.Value);
+        leader.Put();
+        Assert.Equal(13UL, leader.Group.LastIndex.Value);
+        ReturnReceipts(leader);
+        Assert.Equal(14UL, leader.Group.LastIndex.Value);
+    }
+
+    [Fact]
+    public void A_follower_with_a_full_window_does_not_hold_back_the_quorum()
+    {
+        RouterNode leader = WithFlowControl(RouterNode.LeaderOfThree());
+        leader.Receive(Ack(leader, replica: 3, index: 11));
+        for (ulong index = 12; index < 20; index++)
+        {
+            TestCall put = leader.Put(s_large);
+            Assert.Equal(index == 12 ? 1 : 0, leader.Links.Sent.Count(frame => frame.To == RouterNode.N3 && frame.Body.Length > 1_000));
+            ReturnReceipts(leader);
+            leader.Receive(Ack(leader, replica: 2, index));
+            Assert.Null(put.Ended.Error);
+        }
+    }
+
+    [Fact]
+    public void A_held_write_is_refused_before_its_deadline_and_never_appended()
+    {
+        RouterNode leader = LeaderWithFullWindow();
+        TestCall put = leader.Put(s_large, deadlineMicros: 1_000_000);
+        leader.After(900_000);
+        Assert.Same(ErrorCode.Overloaded, put.Ended.Error);
+        ReturnReceipts(leader);
+        Assert.Equal(12UL, leader.Group.LastIndex.Value);
+    }
+
+    [Fact]
+    public void A_held_write_whose_call_has_failed_is_never_appended()
+    {
+        RouterNode leader = LeaderWithFullWindow();
+        leader.Put(s_large).TryComplete(KvResponse.Fail(ErrorCode.NoLeader, "nothing was appended"));
+        ReturnReceipts(leader);
+        Assert.Equal(12UL, leader.Group.LastIndex.Value);
+    }
+
+    [Fact]
+    public void A_held_write_that_was_appended_has_an_unknown_outcome_at_its_deadline()
+    {
+        RouterNode leader = LeaderWithFullWindow();
+        TestCall put = leader.Put(s_large, deadlineMicros: 1_000_000);
+        ReturnReceipts(leader);
+        leader.After(1_000_000);
+        Assert.Same(ErrorCode.OutcomeUnknown, put.Ended.Error);
+    }
+
+    [Fact]
+    public void A_held_write_follows_a_new_leader()
+    {
+        RouterNode leader = LeaderWithFullWindow();
+        leader.Put(s_large);
+        leader.Receive(leader.From(3, MessageKind.Heartbeat, 7));
+        leader.Tick();
+        Assert.Equal(RouterNode.N3, Assert.Single(leader.TakeForwards()).To);
+    }
+
+    [Fact]
+    public void No_append_can_overtake_another_of_its_group()
+    {
+        RouterNode leader = WithFlowControl(RouterNode.LeaderOfThree());
+        leader.Put();
+        leader.Put(new string('v', 40_000));
+        Assert.Equal([PeerChannel.Messages], ChannelsOfAppends());
+        leader.Receive(Ack(leader, replica: 2, index: 12));
+        leader.After(2_000_000);
+        leader.Put();
+        leader.Receive(leader.From(2, MessageKind.HeartbeatResponse, 6));
+        Assert.Equal([PeerChannel.Messages, PeerChannel.Bulk, PeerChannel.Bulk], ChannelsOfAppends());
+        leader.After(2 * RouterNode.TickMicros);
+        ReturnReceipts(leader);
+        leader.Put();
+        Assert.Equal([PeerChannel.Messages], ChannelsOfAppends());
+
+        IEnumerable<PeerChannel> ChannelsOfAppends() => leader.Links.Sent
+            .Where(frame => frame.Kind == FrameKind.RaftMessages && frame.Raft().Exists(sent => sent.Message.Kind == MessageKind.Append))
+            .Select(frame => frame.Channel);
+    }
+
+    [Fact]
+    public void Large_calls_are_forwarded_in_turn_and_no_inquiry_overtakes_them()
+    {
+        RouterNode node = WithFlowControl(RouterNode.FollowerOfN2());
+        node.HearFromN2();
+        foreach (string value in (string[])[s_large, s_large + "2", s_large + "33"]) node.Put(value, deadlineMicros: 60_000_000);
+        int firstBytes = Assert.Single(node.TakeForwards()).Request.Length;
+        node.After(2_000_000);
+        Assert.DoesNotContain(node.Links.Sent, frame => frame.Kind is FrameKind.Forward or FrameKind.Inquiry);
+        node.Put();
+        Assert.Equal(PeerChannel.Messages, Assert.Single(node.Links.Sent, frame => frame.Kind == FrameKind.Forward).Channel);
+        node.After(200_000);
+        ReturnReceipts(node);
+        Assert.Equal(firstBytes + 1, node.TakeForwards()[0].Request.Length);
+    }
+
+    [Fact]
+    public void Large_answers_take_turns_and_their_origin_is_told_to_wait()
+    {
+        RouterNode leader = WithFlowControl(RouterNode.Alone());
+        leader.Put(s_large);
+        for (ulong number = 1; number <= 2; number++) leader.Forwarded(number, new KvRequest(KvOperation.Get, leader.KeyIn(1)));
+        Assert.Equal(1UL, Assert.Single(leader.TakeAnswers()).Number);
+        leader.After(200_000);
+        ByteReader notice = ForwardFrame.Open(Assert.Single(leader.Links.Sent, frame => frame.Kind == FrameKind.Delay).Body);
+        Assert.Equal([1UL, 2UL], DelayFrame.Read(ref notice).Numbers);
+        ReturnReceipts(leader);
+        Assert.Equal(2UL, Assert.Single(leader.TakeAnswers()).Number);
+    }
+
+    private static RouterNode WithFlowControl(RouterNode node)
+    {
+        node.Links.FlowControlled.UnionWith([RouterNode.N2, RouterNode.N3]);
+        return node;
+    }
+
+    /// <summary>Entry 12 is in transit to n2, and n3 has never answered.</summary>
+    private static RouterNode LeaderWithFullWindow()
+    {
+        RouterNode leader = WithFlowControl(RouterNode.LeaderOfThree());
+        leader.Put(s_large);
+        return leader;
+    }
+
+    private static Message Ack(RouterNode leader, ulong replica, ulong index) =>
+        leader.From(replica, MessageKind.AppendResponse, 6) with { Index = new LogIndex(index) };
+
+    private static void ReturnReceipts(RouterNode node)
+    {
+        foreach (SentFrame request in node.Links.Take().Where(frame => frame.Kind == FrameKind.ReceiptRequest && frame.To == RouterNode.N2))
+            node.Deliver(RouterNode.N2, FrameKind.Receipt, request.Body);
+    }
+}
