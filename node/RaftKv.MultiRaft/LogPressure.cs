@@ -23,6 +23,9 @@ internal sealed class LogPressure(IRaftLog log, HostOptions options)
     /// </summary>
     private const int SmallShare = 16;
 
+    /// <summary>Below the disk's floor, cuts begin at this part of the budget, which is two segments by default.</summary>
+    private const int FullDiskShare = 8;
+
     private IReadOnlyList<GroupId> _pinning = [];
     private HostedReplica? _givesWay;
 
@@ -33,7 +36,7 @@ internal sealed class LogPressure(IRaftLog log, HostOptions options)
     public void Look(IEnumerable<HostedReplica> replicas)
     {
         LogUsage usage = log.Usage;
-        _pinning = usage.Bytes > usage.BudgetBytes / 2 ? log.PinningOldest : [];
+        _pinning = usage.Bytes > usage.BudgetBytes / (RoomBytes < 0 ? FullDiskShare : 2) ? log.PinningOldest : [];
         _givesWay = usage.Bytes > usage.MaxHeldBytes(snapshotBytes: 0) ? WhoGivesWay(replicas, usage) : null;
     }
 

@@ -40,6 +40,10 @@ internal sealed class SegmentFreeing(SegmentSet segments, LiveRecords live, Raft
     /// <summary>What the batch being gathered carries.</summary>
     public List<CarriedRecord> Carried => _carried;
 
+    /// <summary>Whether so little of the oldest segment counts that every batch, even an empty one, brings it closer to its end.</summary>
+    public bool IsOldestNearlyEmpty => segments.Oldest != segments.Current && segments.Oldest.Sequence >= First
+        && segments.Oldest.LiveBytes <= Math.Min(options.SegmentBytes / LiveShare, MaxYoungBytes);
+
     /// <summary>
     /// Above the budget any segment is carried forward, however much of it counts: its groups cannot truncate (they have no majority, or a
     /// follower still needs the entries), and the segments behind it may hold little that counts. But not while more than half of the whole

@@ -102,6 +102,9 @@ internal sealed class SegmentSet : IDisposable
     /// <summary>What the disk had free when the newest segment was begun.</summary>
     public long FreeBytes => Volatile.Read(ref _freeBytes);
 
+    /// <summary>Whether the disk has so little free space that the log should give back what it can. This asks the disk.</summary>
+    public bool IsDiskTight => _disk.FreeBytes / 2 < _options.BudgetBytes;
+
     /// <summary>Whether a batch fits into the current segment. One alone always does.</summary>
     public bool HasRoomFor(long span) => _writeOffset == SegmentFormat.BlockBytes || _writeOffset + span <= _options.SegmentBytes;
 
@@ -131,6 +134,7 @@ internal sealed class SegmentSet : IDisposable
         Invariant.Holds(oldest != Current, $"the current segment {oldest} must not be freed");
         _segments = _segments[1..];
         oldest.File.Dispose();
+        if (_spares.Count > FewSpares && IsDiskTight) KeepFewSpares();
         Retire(oldest.Sequence);
         _disk.SyncDirectory();
     }
@@ -151,8 +155,6 @@ internal sealed class SegmentSet : IDisposable
     /// first with zeros.
     /// </summary>
     private bool HasRoomForSpare() => Bytes + ((_spares.Count + 1) * _options.SegmentBytes) <= _options.BudgetBytes && !IsDiskTight;
-
-    private bool IsDiskTight => _disk.FreeBytes / 2 < _options.BudgetBytes;
 
     private void KeepFewSpares()
     {

@@ -118,6 +118,15 @@ public sealed class SegmentedRaftLog : IRaftLog
     public void Commit()
     {
         if (_added.Count == 0) return;
+        WriteBatch();
+
+        // A batch frees at most one segment, and a node that refuses puts may get no further batches.
+        ulong current = _segments.Current.Sequence;
+        while (_segments.Oldest.Sequence < current && _freeing.IsOldestNearlyEmpty && _segments.IsDiskTight) WriteBatch();
+    }
+
+    private void WriteBatch()
+    {
         _freeing.Gather(_batch);
         if (!_segments.HasRoomFor(SegmentFormat.SpanOf(_batch.Length))) _segments.Roll(_nextBatch);
         SegmentFormat.FinishBatch(_batch, _segments.Current.Header.Seal, _nextBatch);

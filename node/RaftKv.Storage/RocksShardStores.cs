@@ -16,10 +16,19 @@ public sealed class RocksShardStores(string directory, RocksEnvironment environm
     /// <inheritdoc/>
     public IReadOnlyList<(GroupId Group, ulong Generation)> List() => _directories.List();
 
-    /// <inheritdoc/>
+    /// <summary>The free space above the disk's floor. It is negative below the floor.</summary>
     public long RoomBytes => _disk.AvailableFreeSpace - limits.FreeDiskFloorBytes(_disk.TotalSize);
 
     private RocksStoreOptions Options => options with { RoomBytes = () => RoomBytes };
+
+    /// <inheritdoc/>
+    public long RoomToReplace(GroupId group)
+    {
+        long replacedBytes = List().Where(store => store.Group == group)
+            .SelectMany(store => new DirectoryInfo(_directories.Of(group, store.Generation)).GetFiles("*.sst"))
+            .Sum(static file => file.Exists ? file.Length : 0);
+        return Math.Max(RoomBytes, Math.Min(replacedBytes, _disk.AvailableFreeSpace) / 2);
+    }
 
     /// <inheritdoc/>
     public IOrderedStore Create(GroupId group, ulong generation)

@@ -5,6 +5,17 @@ public sealed record RocksStoreOptions
 {
     public static RocksStoreOptions Default { get; } = new();
 
+    /// <summary>Returns the defaults with smaller files and compactions, for a small volume. The scale is above 0 and at most 1.</summary>
+    public static RocksStoreOptions ScaledBy(double scale) => new()
+    {
+        FullAtMebibytes = (int)(scale * Default.FullAtMebibytes),
+        ReclaimAfterBytes = (long)(scale * Default.ReclaimAfterBytes),
+        Scale = scale,
+    };
+
+    /// <summary>Multiplies the sizes of RocksDB's levels, files and compactions.</summary>
+    internal double Scale { get; private init; } = 1;
+
     /// <summary>
     /// Whether a directory that holds no store becomes an empty one. The caller knows: a store that ought to exist and
     /// does not must be an error, never an empty store.

@@ -50,7 +50,7 @@ public sealed class RecyclingTests
         disk.FreeBytes = SmallLog.SegmentBytes;
         log.Truncate(segments: 1);
         Assert.Equal((created, newest + 1), (disk.Created, log.Segments[^1]));
-        Assert.Empty(Spares(disk));
+        Assert.Equal([SegmentNames.SpareOf(newest)], Spares(disk)); // The segment that has just been closed is the next reserve.
     }
 
     [Theory]
@@ -70,6 +70,25 @@ public sealed class RecyclingTests
         disk.FreeBytes = SmallLog.BudgetBytes;
         PinAndRoll(log);
         Assert.InRange(Spares(disk).Length, 1, SegmentSet.FewSpares);
+    }
+
+    [Fact]
+    public void On_a_tight_disk_one_cut_frees_all_segments_without_further_writes()
+    {
+        MemoryDisk disk = new();
+        using (SmallLog log = SmallLog.Born(disk))
+        {
+            log.TruncateUntilFreed(1);
+            log.Pin();
+            log.Truncate(segments: 5);
+            disk.FreeBytes = SmallLog.BudgetBytes;
+            log.Unpin();
+            Assert.InRange(log.Segments.Length, 1, 2);
+            Assert.InRange(Spares(disk).Length, 1, SegmentSet.FewSpares);
+        }
+
+        using SmallLog reopened = SmallLog.Open(disk, out _);
+        Assert.InRange(reopened.Segments.Length, 1, 2);
     }
 
     /// <summary>

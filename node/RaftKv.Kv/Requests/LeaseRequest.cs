@@ -29,7 +29,7 @@ public readonly record struct LeaseName(long Id, ulong Home)
 /// <param name="WantsKeys">Of a read.</param>
 /// <remarks>
 /// <code>
-/// ttl ms u64 | flags u8 (1 wants keys, 2 wants homes, 4 checks all homes) | count u32 | count × (id i64 | home u64)
+/// ttl ms u64 | flags u8 (1 wants keys, 2 wants homes, 4 checks all homes, 8 unhurried) | count u32 | count × (id i64 | home u64)
 /// | unless all are 0: count × user u64
 /// </code>
 /// Every release ignores the flags that it does not know.
@@ -54,11 +54,28 @@ public sealed record LeaseRequest(IReadOnlyList<LeaseName> Leases, ulong TtlMill
     /// </summary>
     public bool ChecksAllHomes { get; init; }
 
+    /// <summary>The entry of a renewal with this flag may wait a moment for other entries, to share their sync.</summary>
+    public bool IsUnhurried { get; init; }
+
+    /// <summary>Whether an entry's payload, which may be of any kind, is a renewal that <see cref="IsUnhurried"/>.</summary>
+    public static bool IsUnhurriedRenewal(ReadOnlyMemory<byte> payload)
+    {
+        try
+        {
+            return payload.Span is [_, (byte)KvOperation.Renew, ..]
+                && KvRequest.Decode(payload).Value.Span is { Length: > sizeof(ulong) } value && (value[sizeof(ulong)] & 8) != 0;
+        }
+        catch (MalformedException)
+        {
+            return false;
+        }
+    }
+
     public KvRequest As(KvOperation operation)
     {
         ByteWriter writer = new(13 + (16 * Leases.Count));
         writer.U64(TtlMillis);
-        writer.U8((byte)((WantsKeys ? 1 : 0) | (WantsHomes ? 2 : 0) | (ChecksAllHomes ? 4 : 0)));
+        writer.U8((byte)((WantsKeys ? 1 : 0) | (WantsHomes ? 2 : 0) | (ChecksAllHomes ? 4 : 0) | (IsUnhurried ? 8 : 0)));
         writer.U32((uint)Leases.Count);
         foreach (LeaseName lease in Leases)
         {
@@ -89,6 +106,7 @@ public sealed record LeaseRequest(IReadOnlyList<LeaseName> Leases, ulong TtlMill
             Users = users,
             WantsHomes = (flags & 2) != 0,
             ChecksAllHomes = (flags & 4) != 0,
+            IsUnhurried = (flags & 8) != 0,
         };
     }
 }

@@ -72,7 +72,7 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
         if (any) stores.SyncDirectories();
     }
 
-    public long RoomBytes => stores.RoomBytes;
+    public long RoomToReplace(GroupId group) => stores.RoomToReplace(group);
 
     public IStagedStore Stage(GroupId group, ulong generation)
     {

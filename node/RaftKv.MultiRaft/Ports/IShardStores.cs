@@ -20,8 +20,12 @@ public interface IShardStores
     /// <summary>Turns a checkpoint of one of these stores into a store of its own, without copying. Fails when the directory exists.</summary>
     void Adopt(ICheckpoint checkpoint, GroupId group, ulong generation);
 
-    /// <summary>What may be written here before the disk has less free than its floor; negative when it has. Throws <see cref="IOException"/> when nobody can say.</summary>
-    long RoomBytes { get; }
+    /// <summary>
+    /// Returns how large a snapshot of the group may be: usually the free space above the disk's floor. A snapshot that at least halves
+    /// the group's store may use half of all free space, or a full node that has missed the deletes would stay full.
+    /// Throws <see cref="IOException"/>.
+    /// </summary>
+    long RoomToReplace(GroupId group);
 
     /// <summary>
     /// Marks a store durably, also one that is open. From then on <see cref="Open"/> refuses it with this reason, and <see cref="Delete"/>

@@ -287,7 +287,7 @@ public sealed partial class SnapshotStreamer : IDisposable
     private bool HasRoom(long now, SnapshotOffer offer)
     {
         GroupId group = offer.Id.Group;
-        long room = _machines.RoomBytes - _incoming.Values.Sum(other => other.MissingBytes);
+        long room = _machines.RoomToReplace(group) - _incoming.Values.Sum(other => other.MissingBytes);
         bool hasRoom = offer.Bytes <= room;
         if (hasRoom)
         {

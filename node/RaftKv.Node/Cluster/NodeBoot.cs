@@ -44,8 +44,9 @@ internal static class NodeBoot
         if (disk.List().Count == 0 && stores.List() is { Count: > 0 } orphans)
             throw new StartRefusedException($"{directory.Shards} holds {orphans.Count} stores, but {directory.Log} holds no segment: the raft log was lost");
 
-        RaftLogOptions logOptions =
-            RaftLogOptions.ForSegmentsOf(options.SegmentBytes) with { MaxBytes = files.MaxLogBytes(options.SegmentBytes) };
+        RaftLogOptions sizes = options.Disk.Log(options.SegmentBytes, options.IsGiven(OptionTable.SegmentBytes));
+        long maxSegments = files.MaxLogBytes(options.SegmentBytes) / options.SegmentBytes;
+        RaftLogOptions logOptions = sizes with { MaxBytes = maxSegments * sizes.SegmentBytes };
         RecoveryNote note = directory.ReadRecovery();
         if (note is { Stage: RecoveryStage.Ordered, Order: { } order })
         {

@@ -53,15 +53,16 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
         {
             while (!TryMakeRoom()) await _freed.Reader.ReadAsync(end);
             Interlocked.Increment(ref _unanswered);
-            Add(renewals.Begin(call.Caller, LeaseName.Of(request.ID, tag)), isRepetition: false);
+            Begin(LeaseName.Of(request.ID, tag), isRepetition: false);
         }
 
         _hasAllRequests = true;
         Wake();
     }
 
-    private void Add(Renewal renewal, bool isRepetition)
+    private void Begin(LeaseName lease, bool isRepetition)
     {
+        Renewal renewal = renewals.Begin(call.Caller, lease, isRepetition);
         lock (_lock)
         {
             if (!_open.TryGetValue(renewal.Batch, out var own))
@@ -119,7 +120,7 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
         if (ttl is { } seconds) answers.Write(new LeaseKeepAliveResponse { Header = headers.OfLease(answer), ID = id, TTL = seconds });
         if (ttl is null && _repeating.Add(id))
         {
-            Add(renewals.Begin(call.Caller, renewal.Lease), isRepetition: true);
+            Begin(renewal.Lease, isRepetition: true);
             return false;
         }
 

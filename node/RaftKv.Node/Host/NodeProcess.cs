@@ -118,9 +118,11 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     {
         ResourcePlan plan = options.Resources;
         MemoryPlan memory = plan.Memory;
-        RocksEnvironment rocks = new(memory.BlockCacheBytes, memory.MemtableBytes, plan.CompactionThreads) { PacksIndexes = plan.IsScarce };
-        RocksShardStores stores = new(directory.Shards, rocks, RocksStoreOptions.Default with { MaxOpenFiles = files.TableFilesPerStore }, options.Limits);
-        NewShards newShards = new(new RocksShardStores(directory.Recovering, rocks, RocksStoreOptions.Default, options.Limits), Limits.Default);
+        long memtableBytes = Math.Min(memory.MemtableBytes, options.Disk.MaxMemtableBytes);
+        RocksEnvironment rocks = new(memory.BlockCacheBytes, memtableBytes, plan.CompactionThreads) { PacksIndexes = plan.IsScarce };
+        RocksStoreOptions sizes = options.Disk.Stores;
+        RocksShardStores stores = new(directory.Shards, rocks, sizes with { MaxOpenFiles = files.TableFilesPerStore }, options.Limits);
+        NewShards newShards = new(new RocksShardStores(directory.Recovering, rocks, sizes, options.Limits), Limits.Default);
         BootedNode node = await NodeBoot.RunAsync(options, files, ports, directory, stores, newShards, joiner);
         NodeProcess process = new(new NodeStart(
             options, files, ports, directory, rocks, node, stores, newShards, auditLog, alarms, loggers, levels,

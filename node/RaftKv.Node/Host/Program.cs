@@ -48,7 +48,7 @@ internal static class Program
             NodeOptions? options = EtcdCommand.ArgumentsIn(arguments) is { } ofEtcd
                 ? EtcdCommand.Parse(ofEtcd, IgnoredVariables.OfProcess(), MaintenanceCalls.EtcdVersion, Console.Out)
                 : OptionParser.Parse(arguments, Environment.GetEnvironmentVariable);
-            return options is null ? Stopped : await RunAsync(ProcessMemory.Fit(options));
+            return options is null ? Stopped : await RunAsync(ProcessMemory.Fit(options).With(DiskPlan.Of(options.DataDirectory)));
         }
         catch (OperationCanceledException)
         {

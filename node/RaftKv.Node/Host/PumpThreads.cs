@@ -1,3 +1,4 @@
+using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.Node.Native;
 using RaftKv.Transport;
@@ -15,6 +16,9 @@ namespace RaftKv.Node.Host;
 /// </remarks>
 internal sealed class PumpThreads
 {
+    /// <summary>Gathered renewals leave all nodes together. Their entries wait this long for those of the other leaders.</summary>
+    private const int LingerMillis = 20;
+
     private readonly MultiRaftHost _host;
     private readonly Signal _step = new();
     private readonly Signal _persist = new();
@@ -35,12 +39,13 @@ internal sealed class PumpThreads
             if (!Turn.TryDefer(stepHere)) _step.Set();
         };
         host.LogWriter.OnWork = () => Turn.Defer(wakePersist);
+        host.LogWriter.IsUnhurried = LeaseRequest.IsUnhurriedRenewal;
         host.Applier.OnWork = () => Turn.Defer(wakeApply);
         host.Snapshots.OnWork = _snapshot.Set;
         _threads =
         [
             FatalError.GuardedThread("STEP", RunStep),
-            FatalError.GuardedThread("PERSIST", () => Run(() => host.LogWriter.RunOnce(BootClock.NowMicros), _persist)),
+            FatalError.GuardedThread("PERSIST", () => Run(Persist, _persist)),
             FatalError.GuardedThread("APPLY", () => Run(host.Applier.RunOnce, _apply)),
             FatalError.GuardedThread("SNAPSHOT", RunSnapshot),
         ];
@@ -95,6 +100,14 @@ internal sealed class PumpThreads
         {
             FatalError.Exit("STEP", reason);
         }
+    }
+
+    private bool Persist()
+    {
+        long now = BootClock.NowMicros;
+        for (long end = now + (LingerMillis * 1000); now < end && _host.LogWriter.MayLinger; now = BootClock.NowMicros)
+            _persist.Wait(MillisUntil(end));
+        return _host.LogWriter.RunOnce(now);
     }
 
     private void Run(Func<bool> pump, Signal work)

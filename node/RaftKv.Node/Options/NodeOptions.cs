@@ -173,8 +173,11 @@ internal sealed record NodeOptions
     /// <summary>Counts in place of the container's limit.</summary>
     public long? MemoryBytes { get; init; }
 
-    /// <summary>Set by <see cref="With"/>.</summary>
+    /// <summary>Set by <see cref="With(ResourcePlan)"/>.</summary>
     public ResourcePlan Resources { get; private init; } = ResourcePlan.Unlimited;
+
+    /// <summary>Set by <see cref="With(DiskPlan)"/>.</summary>
+    public DiskPlan Disk { get; private init; } = DiskPlan.FullSize;
 
     public LogLevel LogLevel { get; init; } = LogLevel.Information;
 
@@ -196,9 +199,16 @@ internal sealed record NodeOptions
             Limits = IsGiven(OptionTable.MaxConnections) ? fitted with { MaxConnections = Limits.MaxConnections } : fitted,
             MaxInflightBytes = IsGiven(OptionTable.MaxInflightBytes) ? MaxInflightBytes : plan.Memory.InFlightBytes,
         };
-
-        bool IsGiven(OptionName option) => Given?.ContainsKey(option.Name) == true;
     }
+
+    /// <summary>Returns these options with the sizes for a volume. A floor that was given as an option stays.</summary>
+    public NodeOptions With(DiskPlan plan) => this with
+    {
+        Disk = plan,
+        Limits = IsGiven(OptionTable.MinFreeDiskBytes) ? Limits : Limits with { MinFreeDiskBytes = plan.FloorBytes },
+    };
+
+    public bool IsGiven(OptionName option) => Given?.ContainsKey(option.Name) == true;
 
     /// <summary>With etcd's flags, a node that neither is given a list of members nor has stored one is the only member.</summary>
     public NodeOptions WithImpliedCluster() => EtcdNotes is null || InitialCluster is not null

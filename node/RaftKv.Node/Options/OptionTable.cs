@@ -218,7 +218,8 @@ internal static class OptionTable
         "max-inflight-bytes", "BYTES", 8 * Mebi, 64 * Kibi, 64 * Mebi,
         "The maximum bytes of one shard's log that can be in flight to one follower. The default is lower on nodes with little memory.");
     public static readonly OptionName SegmentBytes = OptionName.Number(
-        "segment-bytes", "BYTES", 64 * Mebi, 64 * Kibi, Gibi, "The size of each Raft log segment file.");
+        "segment-bytes", "BYTES", 64 * Mebi, 64 * Kibi, Gibi,
+        "The size of each Raft log segment file. The default is lower on volumes below 8GiB.");
     public static readonly OptionName SnapshotEntries = OptionName.Number(
         "snapshot-entries", "N", 100_000, 1, 1_000_000_000,
         "Compact a shard's Raft log when it holds more than this many applied entries.");
@@ -252,7 +253,8 @@ internal static class OptionTable
         + "Turn it off if you suspect an incompatibility with a client or proxy.");
     public static readonly OptionName MinFreeDiskBytes = OptionName.Number(
         "min-free-disk-bytes", "BYTES", Limits.Default.MinFreeDiskBytes, 0, long.MaxValue,
-        "The minimum free disk space. Below it, the node rejects puts for the shards that it leads. Deletes still work.");
+        "The minimum free disk space. Below it, the node rejects puts for the shards that it leads. Deletes still work. "
+        + "On volumes below 4GiB, the default is a quarter of the volume, but at least 128MiB.");
     public static readonly OptionName MinFreeDiskPercent = OptionName.Number(
         "min-free-disk-percent", "N", Limits.Default.MinFreeDiskPercent, 0, 99,
         "The minimum free disk space as a percentage of the disk. The larger of this and --min-free-disk-bytes applies.");

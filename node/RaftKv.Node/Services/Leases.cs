@@ -9,7 +9,7 @@ using RaftKv.Node.Native;
 namespace RaftKv.Node.Services;
 
 /// <summary>What both APIs do with leases, apart from <see cref="Renewals"/>. Every method throws <see cref="ApiException"/>.</summary>
-internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardResolver shards, LeaseHomes homes)
+internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardResolver shards, LeaseHomes homes, Renewals renewals)
 {
     /// <summary>As in etcd. A shorter lease could not outlive an election.</summary>
     public const long MinTtlSeconds = 2;
@@ -40,7 +40,9 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
                 : LeaseName.Of(id, tagHash);
             LeaseRequest asked = new([name], (ulong)ttlSeconds * 1000) { ChecksAllHomes = id != 0 };
             KvRequest grant = asked.As(KvOperation.Grant) with { User = owner };
+            long sentAt = BootClock.NowMicros;
             KvResponse answer = await dispatcher.CallAsync(grant.Encode(), grant.Operation, name.Home, deadline);
+            if (answer.Error is null) renewals.OnAnswered(name, sentAt, asked.TtlMillis);
             if (id != 0 || answer.Error != ErrorCode.LeaseExists) return (name.Id, ttlSeconds, ApiException.ThrowIfFailed(answer));
         }
     }
@@ -51,7 +53,9 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
         KvRequest revoke = new LeaseRequest([lease]).As(KvOperation.Revoke) with { Fence = fence };
         ulong user = access.Check(caller, AccessAction.WriteLease, Footprint.Of(revoke));
         if (user != 0) DemandKeys(caller, user, ApiException.ThrowIfFailed(await AskWithKeysAsync(caller, lease)), KeyUse.Delete);
-        return await dispatcher.AskAsync(Caller.OfNode(caller.Deadline), revoke with { User = user }, lease.Home);
+        KvResponse answer = await dispatcher.AskAsync(Caller.OfNode(caller.Deadline), revoke with { User = user }, lease.Home);
+        renewals.OnAnswered(lease, BootClock.NowMicros, ttlMillis: 0);
+        return answer;
     }
 
     /// <summary>The answer may be an error.</summary>

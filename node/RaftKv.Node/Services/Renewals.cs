@@ -6,20 +6,24 @@ using RaftKv.Node.Native;
 namespace RaftKv.Node.Services;
 
 /// <summary>
-/// Gathers the renewals of all clients of this node into one log entry for each shard. A lone renewal leaves at once. The more come, the
-/// longer the next ones gather, because a lease has seconds to spare and an entry costs a sync on every replica. Thread-safe.
+/// Gathers the renewals of all clients of this node into one log entry for each shard. <see cref="RenewalPacer"/> decides when they
+/// leave. Under load, a short pause after each departure lets even urgent renewals share an entry. Thread-safe.
 /// </summary>
-internal sealed class Renewals(RequestDispatcher dispatcher, Access access, LiveMap map)
+internal sealed class Renewals(RequestDispatcher dispatcher, Access access, LiveMap map, TimeProvider clock)
 {
     private const int MaxPauseMillis = 50;
 
     private readonly Lock _lock = new();
     private readonly Dictionary<ulong, RenewalBatch> _byShard = [];
     private readonly Dictionary<ulong, Task> _lastSent = [];
+    private readonly RenewalPacer _pacer = new();
     private bool _isSending;
 
+    /// <summary>The sender's latest sleep, and the signal that ends it early.</summary>
+    private (long Until, TaskCompletionSource? Wake) _sleep;
+
     /// <summary>Throws <see cref="ApiException"/>.</summary>
-    public Renewal Begin(in Caller caller, LeaseName lease)
+    public Renewal Begin(in Caller caller, LeaseName lease, bool isRepetition)
     {
         ulong user = access.Check(caller, AccessAction.Describe, new Footprint { Leases = [lease] });
         ulong shard = map.Current.ByHash(lease.Home).Id;
@@ -29,6 +33,9 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
             batch.Leases.Add(lease);
             batch.Users.Add(user);
             if (batch.Leases.Count == LeaseRequest.MaxLeases && _byShard.Remove(shard)) Send(shard, batch);
+            long timeOfDay = (long)clock.GetUtcNow().TimeOfDay.TotalMicroseconds;
+            _pacer.OnArrived(BootClock.NowMicros, timeOfDay, lease, isRepetition ? 0 : caller.Deadline);
+            WakeIfDueSooner();
             if (!_isSending) _ = Task.Run(SendAllAsync);
             _isSending = true;
             return new Renewal(batch, batch.Leases.Count - 1);
@@ -38,9 +45,9 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
     /// <summary>The lease's ttl in seconds, or 0 if it is gone. Throws <see cref="ApiException"/>.</summary>
     public async Task<long> RenewAsync(Caller caller, LeaseName lease, CancellationToken cancellation)
     {
-        while (true)
+        for (bool isRepetition = false; ; isRepetition = true)
         {
-            Renewal renewal = Begin(caller, lease);
+            Renewal renewal = Begin(caller, lease, isRepetition);
             KvResponse answer = await renewal.Batch.Answer.Task.WaitAsync(cancellation);
             if (answer.Error == ErrorCode.WrongShard) continue; // A split has parted the batch. The map shows that by now.
             ApiException.ThrowIfFailed(answer);
@@ -64,25 +71,46 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
     /// <summary>For a stream of renewals, which ends when its user is gone.</summary>
     public HeldRight Hold(Caller caller) => new(access, caller, keys: default, caller.Gone);
 
+    /// <inheritdoc cref="RenewalPacer.OnAnswered"/>
+    public void OnAnswered(LeaseName lease, long sentAt, ulong ttlMillis)
+    {
+        lock (_lock)
+        {
+            _pacer.OnAnswered(BootClock.NowMicros, lease, sentAt, ttlMillis);
+            WakeIfDueSooner();
+        }
+    }
+
+    private void WakeIfDueSooner()
+    {
+        if (_pacer.DueAt < _sleep.Until) _sleep.Wake?.TrySetResult();
+    }
+
     private async Task SendAllAsync()
     {
-        while (true)
-        {
-            int count = 0;
-            lock (_lock)
-            {
-                foreach (var (shard, batch) in _byShard)
-                {
-                    count += batch.Leases.Count;
-                    Send(shard, batch);
-                }
+        while (SendIfDue() is { } pause) await pause;
+    }
 
-                _byShard.Clear();
-                _isSending = count > 0;
-                if (!_isSending) return;
+    /// <summary>Returns the pause before the next call, or null if no renewal waits.</summary>
+    private Task? SendIfDue()
+    {
+        lock (_lock)
+        {
+            long now = BootClock.NowMicros;
+            _isSending = _byShard.Count > 0;
+            if (!_isSending) return null;
+            if ((_pacer.DueAt - now) / 1000 is > 0 and var millis)
+            {
+                TaskCompletionSource wake = new(TaskCreationOptions.RunContinuationsAsynchronously);
+                _sleep = (_pacer.DueAt, wake);
+                return Task.WhenAny(wake.Task, Task.Delay((int)millis));
             }
 
-            await Task.Delay(Math.Min(count, MaxPauseMillis));
+            int count = _byShard.Values.Sum(static batch => batch.Leases.Count);
+            foreach (var (shard, batch) in _byShard) Send(shard, batch);
+            _byShard.Clear();
+            _pacer.OnSent(now);
+            return Task.Delay(Math.Min(count, MaxPauseMillis));
         }
     }
 
@@ -91,10 +119,14 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
 
     private async Task SendAsync(RenewalBatch batch, Task earlier)
     {
-        byte[] request = new LeaseRequest(batch.Leases) { Users = batch.Users }.As(KvOperation.Renew).Encode();
+        LeaseRequest renewals = new(batch.Leases) { Users = batch.Users, IsUnhurried = _pacer.AreUnhurried };
+        byte[] request = renewals.As(KvOperation.Renew).Encode();
+        long sentAt = BootClock.NowMicros;
         long deadline = BootClock.DeadlineIn(dispatcher.Limits.DefaultDeadlineMillis);
         KvResponse answer = await dispatcher.CallAsync(request, KvOperation.Renew, batch.Leases[0].Home, deadline);
         if (answer.Error is null) batch.States = LeaseAnswer.Decode(answer.Value).Leases;
+        foreach (var (lease, state) in batch.Leases.Zip(batch.States ?? []))
+            if (state.Owner == 0) OnAnswered(lease, sentAt, state.TtlMillis);
         await earlier;
         batch.Answer.SetResult(answer);
     }

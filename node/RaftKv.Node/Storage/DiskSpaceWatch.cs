@@ -5,18 +5,21 @@ using RaftKv.MultiRaft;
 namespace RaftKv.Node.Storage;
 
 /// <summary>
-/// Looks once a second at what is free where the data directory lies, and tells STEP while that is below the floor, and once when it no longer is. Apart from
-/// the pumps, for the question may take as long as the disk pleases.
+/// Measures the free space of the data directory's disk, and tells STEP when it changes. It runs apart from the pumps, because a slow
+/// disk may delay the measurement.
 /// </summary>
 internal sealed partial class DiskSpaceWatch : IAsyncDisposable
 {
     private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(1);
 
+    /// <summary>With less than 1 GiB free, one second of puts could use up the whole floor.</summary>
+    private static readonly TimeSpan LookEveryWhenLow = TimeSpan.FromMilliseconds(100);
+
     private readonly DriveInfo _disk;
     private readonly Limits _limits;
     private readonly GroupWorker _worker;
     private readonly ILogger _logger;
-    private readonly PeriodicTimer _timer = new(LookEvery);
+    private readonly CancellationTokenSource _stop = new();
     private readonly Task _looking;
     private volatile DiskSpace _latest = DiskSpace.Plenty;
 
@@ -36,14 +39,18 @@ internal sealed partial class DiskSpaceWatch : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        _timer.Dispose();
+        await _stop.CancelAsync();
         await _looking;
+        _stop.Dispose();
     }
 
     private async Task LookAgainAsync()
     {
-        while (await _timer.WaitForNextTickAsync())
+        while (true)
         {
+            TimeSpan pause = _latest.FreeBytes < Limits.Gibi ? LookEveryWhenLow : LookEvery;
+            await Task.Delay(pause, _stop.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (_stop.IsCancellationRequested) return;
             try
             {
                 Look();

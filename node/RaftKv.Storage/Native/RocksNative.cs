@@ -63,6 +63,7 @@ internal static unsafe partial class RocksNative
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_table_cache_numshardbits(Options* options, int bits);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_bytes_per_sync(Options* options, ulong bytes);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_max_file_opening_threads(Options* options, int count);
+    [LibraryImport(Library)] internal static partial void rocksdb_options_set_max_manifest_file_size(Options* options, nuint bytes);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_manifest_preallocation_size(Options* options, nuint bytes);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_info_log_level(Options* options, int level);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_keep_log_file_num(Options* options, nuint count);

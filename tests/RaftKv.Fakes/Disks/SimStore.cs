@@ -13,6 +13,8 @@ public sealed class SimShardStores(SplitMix? random = null, int flushChance = 0,
     /// <inheritdoc/>
     public long RoomBytes { get; set; } = long.MaxValue;
 
+    public long RoomToReplace(GroupId group) => RoomBytes;
+
     /// <summary>Whether flushes hang, so that every store asks its node to take no more writes.</summary>
     public bool IsFull { get; set; }
 

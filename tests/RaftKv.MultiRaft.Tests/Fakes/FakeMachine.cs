@@ -226,6 +226,8 @@ internal sealed class FakeMachines(Trace trace) : IStateMachines
 
     public long RoomBytes { get; set; } = long.MaxValue;
 
+    public long RoomToReplace(GroupId group) => RoomBytes;
+
     public Action<ulong> BeforeOpen { get; set; } = static _ => { };
 
     public Action BeforeDelete { get; set; } = static () => { };

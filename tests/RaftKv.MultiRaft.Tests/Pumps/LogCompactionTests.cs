@@ -162,6 +162,21 @@ public sealed class LogCompactionTests
         Assert.Equal(isCut ? 11UL : 10UL, host.Group.SnapshotIndex.Value);
     }
 
+    [Theory]
+    [InlineData(126, 0, false)]
+    [InlineData(125, -1, false)]
+    [InlineData(126, -1, true)]
+    public void Below_the_floor_logs_are_cut_past_an_eighth_of_the_budget(long bytes, long spareBytes, bool isCut)
+    {
+        HostFixture host = HostFixture.Leading(1, HostFixture.Options);
+        host.Machines.Opened[S1].Flush();
+        host.Log.Usage = new LogUsage(bytes, 1000);
+        host.Log.PinningOldest = [S1];
+        host.Worker.SetSpareDiskBytes(host.Now, spareBytes);
+        Tick(host);
+        Assert.Equal(isCut ? 11UL : 10UL, host.Group.SnapshotIndex.Value);
+    }
+
     /// <summary>A leader, alone, with 22 entries applied and nothing flushed.</summary>
     private static HostFixture Filled(out FakeMachine machine)
     {

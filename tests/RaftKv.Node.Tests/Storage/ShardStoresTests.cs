@@ -29,6 +29,15 @@ public sealed class ShardStoresTests : IDisposable
     }
 
     [Fact]
+    public void Below_the_floor_a_snapshot_may_be_half_as_large_as_the_store_that_it_replaces()
+    {
+        RocksShardStores full = new(Shards, _environment, RocksStoreOptions.Default, Limits.Default with { MinFreeDiskBytes = 1L << 60 });
+        string store = Directory.CreateDirectory(Path.Combine(Shards, "1", "1")).FullName;
+        File.WriteAllBytes(Path.Combine(store, "000001.sst"), new byte[1_000]);
+        Assert.Equal((500L, 0L), (full.RoomToReplace(new GroupId(1)), full.RoomToReplace(new GroupId(2))));
+    }
+
+    [Fact]
     public void A_store_that_is_set_aside_never_opens_again_and_the_last_four_are_kept()
     {
         for (ulong generation = 1; generation <= 5; generation++)

@@ -8,7 +8,7 @@ using RaftKv.Raft;
 namespace RaftKv.Simulator;
 
 /// <summary>Takes a lease, attaches keys, renews it for a while, and then revokes it or lets it run out. All along it looks at the keys.</summary>
-internal sealed class LeaseClient(World world, CoordinationOracle oracle, SplitMix random, int id)
+internal sealed class LeaseClient(World world, CoordinationOracle oracle, SimRenewals renewals, SplitMix random, int id)
 {
     private const int Keys = 4;
 
@@ -19,6 +19,7 @@ internal sealed class LeaseClient(World world, CoordinationOracle oracle, SplitM
     private List<byte[]> _keys = [];
     private LeaseName _lease;
     private Lifetime _life = null!;
+    private long _ttlMillis;
     private long _renewsUntil;
     private bool _isLoose;
     private bool _wasRenewed;
@@ -39,6 +40,8 @@ internal sealed class LeaseClient(World world, CoordinationOracle oracle, SplitM
             _life = new Lifetime(world, $"lease {_lease.Id:x}", _lease.Home, ttlMillis, sentAt);
             _renewsUntil = world.Now + (random.Below(3) * ttlMillis * 1_500);
             (_wasRenewed, _wasRevoked, _isToldGone) = (false, false, false);
+            _ttlMillis = ttlMillis;
+            if (granted.Error is null) renewals.OnAnswered(_lease, sentAt, (ulong)ttlMillis);
             if (granted.Error is null) Attach();
             else Start();
         });
@@ -89,12 +92,15 @@ internal sealed class LeaseClient(World world, CoordinationOracle oracle, SplitM
         Start();
     }
 
-    private void Renew()
+    private void Renew() => renewals.Add(_lease, _ttlMillis, _life.SentAt, SendRenewal);
+
+    private void SendRenewal()
     {
         (_wasRenewed, long sentAt) = (true, world.Now);
         Send(new LeaseRequest([_lease]).As(KvOperation.Renew), answer =>
         {
             LeaseState? lease = answer.Error is null ? LeaseAnswer.Decode(answer.Value).Leases[0] : null;
+            if (lease is { } state) renewals.OnAnswered(_lease, sentAt, state.TtlMillis);
             if (lease?.TtlMillis > 0) _life.SentAt = sentAt;
             if (lease?.TtlMillis == 0 && !_isLoose) _life.ExpectNotEarly();
 

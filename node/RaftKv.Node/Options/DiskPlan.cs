@@ -1,0 +1,52 @@
+using RaftKv.Contracts;
+using RaftKv.RaftLog;
+using RaftKv.Storage;
+
+namespace RaftKv.Node.Options;
+
+/// <summary>Scales a node's use of its disk to the size of the volume.</summary>
+/// <remarks>
+/// The floor must hold what is still written after puts are refused: the memtables, and the output of a compaction. All of these
+/// therefore shrink together. Nothing here decides what an entry does, so the nodes of a cluster may have different plans.
+/// </remarks>
+internal sealed record DiskPlan(long VolumeBytes)
+{
+    /// <summary>Smaller volumes get the sizes of this one.</summary>
+    private const long SmallestBytes = 512L * Limits.Mebi;
+
+    private const long FullSizeBytes = 8 * Limits.Gibi;
+
+    /// <summary>The log is freed by whole segments, so its budget holds at least this many.</summary>
+    private const int MinSegments = 4;
+
+    private const int ZeroStepBytes = 64 * Limits.Kibi;
+
+    public static DiskPlan FullSize { get; } = new(FullSizeBytes);
+
+    /// <summary>The default of --min-free-disk-bytes.</summary>
+    public long FloorBytes => Math.Min(Limits.Default.MinFreeDiskBytes, PlannedBytes / 4);
+
+    public long MaxMemtableBytes => FloorBytes / 8;
+
+    public RocksStoreOptions Stores => RocksStoreOptions.ScaledBy(Scale);
+
+    private long PlannedBytes => Math.Clamp(VolumeBytes, SmallestBytes, FullSizeBytes);
+
+    private double Scale => (double)PlannedBytes / FullSizeBytes;
+
+    /// <summary>Measures the volume on which a directory is, or will be created. Throws <see cref="IOException"/>.</summary>
+    public static DiskPlan Of(string directory) =>
+        !Directory.Exists(directory) && Path.GetDirectoryName(directory) is { } parent
+            ? Of(parent)
+            : new(new DriveInfo(directory).TotalSize);
+
+    /// <summary>Returns the sizes of the log. It never has more segments than on a large volume, so it needs no more open files.</summary>
+    public RaftLogOptions Log(long segmentBytes, bool isSegmentSizeGiven)
+    {
+        RaftLogOptions full = RaftLogOptions.ForSegmentsOf(segmentBytes);
+        long segment = isSegmentSizeGiven ? segmentBytes : (long)Math.Ceiling(Scale * segmentBytes / Limits.Mebi) * Limits.Mebi;
+        long budget = Math.Max(PlannedBytes / 8, MinSegments * segment);
+        int zeros = (int)Math.Max(ZeroStepBytes, full.ZeroAheadBytes * segment / segmentBytes / ZeroStepBytes * ZeroStepBytes);
+        return full with { SegmentBytes = segment, BudgetBytes = Math.Min(full.BudgetBytes, budget), ZeroAheadBytes = zeros };
+    }
+}

@@ -1,0 +1,41 @@
+using RaftKv.Kv;
+using RaftKv.Raft;
+
+namespace RaftKv.Simulator;
+
+/// <summary>Lets the renewals of the lease clients wait for each other, as if they all used one node.</summary>
+internal sealed class SimRenewals(World world)
+{
+    private readonly RenewalPacer _pacer = new();
+    private readonly List<(Action Send, long Limit)> _waiting = [];
+
+    /// <summary>Calls <paramref name="send"/> when the renewal is due. The lease's TTL counts from <paramref name="renewedAt"/>.</summary>
+    public void Add(LeaseName lease, long ttlMillis, long renewedAt, Action send)
+    {
+        _waiting.Add((send, Math.Clamp(renewedAt + (ttlMillis * 1000 / 2), world.Now, world.Now + (ttlMillis * 1000 / 10))));
+        _pacer.OnArrived(world.Now, timeOfDay: world.Now, lease, deadline: long.MaxValue);
+        SendIfDue();
+    }
+
+    public void OnAnswered(LeaseName lease, long sentAt, ulong ttlMillis)
+    {
+        _pacer.OnAnswered(world.Now, lease, sentAt, ttlMillis);
+        SendIfDue();
+    }
+
+    private void SendIfDue()
+    {
+        if (_waiting.Count == 0) return;
+        if (_pacer.DueAt > world.Now)
+        {
+            Invariant.Holds(_waiting.All(renewal => _pacer.DueAt <= renewal.Limit), $"a renewal waits too long, until {_pacer.DueAt}");
+            world.After(_pacer.DueAt - world.Now, SendIfDue);
+            return;
+        }
+
+        var due = _waiting.ToArray();
+        _waiting.Clear();
+        _pacer.OnSent(world.Now);
+        foreach (var (send, _) in due) send();
+    }
+}
