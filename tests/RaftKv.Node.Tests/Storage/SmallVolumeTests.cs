@@ -41,10 +41,11 @@ public sealed class SmallVolumeTests
         int keys = 0;
         while (await SendAsync(node, HttpMethod.Put, keys) != HttpStatusCode.InsufficientStorage) Assert.InRange(++keys, 0, 2_048);
         Assert.InRange(keys, 512, 2_048);
+        disk.Fill(mebibytes: 64); // Otherwise cutting the log would be enough to get above the floor.
         for (int key = 0; key < keys; key++) Assert.Equal(HttpStatusCode.OK, await SendAsync(node, HttpMethod.Delete, key));
 
         DriveInfo volume = new(node.Directory);
-        await Wait.UntilAsync("the space is back", () => Task.FromResult(volume.AvailableFreeSpace > 384 * Mebi), () => node.Output);
+        await Wait.UntilAsync("the space is back", () => Task.FromResult(volume.AvailableFreeSpace > 256 * Mebi), () => node.Output);
         await Wait.UntilAsync("puts are taken again", async () => await SendAsync(node, HttpMethod.Put, 0) == HttpStatusCode.OK);
     }
 
