@@ -32,7 +32,8 @@ public interface IWindowWaiter
 /// <remarks>STEP owns the queue. Any thread may read <see cref="Count"/>.</remarks>
 internal sealed class WindowQueue
 {
-    private readonly Line[] _lines = [new(cost: 1), new(cost: 1), new(cost: 2), new(cost: 8)];
+    /// <summary>Large calls weigh far less than entries, because a large write becomes an entry that small ones wait behind.</summary>
+    private readonly Line[] _lines = [new(cost: 1), new(cost: 1), new(cost: 8), new(cost: 16)];
     private long _virtualTime;
 
     public int Count { get; private set; }

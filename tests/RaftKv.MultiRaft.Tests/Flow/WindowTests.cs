@@ -28,8 +28,8 @@ public sealed class WindowTests
         Waiter live = new(), catchUp = new();
         for (int i = 0; i < 100; i++) queue.Add(TrafficClass.CatchUp, catchUp, 1_000);
         for (int i = 0; i < 100; i++) queue.Add(TrafficClass.Entries, live, 1_000);
-        for (int i = 0; i < 90; i++) queue.Take()!.OnTurn(now: 0);
-        Assert.Equal((80, 10), (live.Turns, catchUp.Turns));
+        for (int i = 0; i < 85; i++) queue.Take()!.OnTurn(now: 0);
+        Assert.Equal((80, 5), (live.Turns, catchUp.Turns));
     }
 
     private sealed class Waiter : IWindowWaiter

@@ -185,6 +185,7 @@ internal sealed partial record SimOptions
         DuplicateChance = 0,
         ReplayChance = 0,
         ThinkMicros = 1_000_000,
+        MaxAppendBytes = 65_536,
         MaxCachedBytes = 200_000,
         SegmentBytes = 4_194_304,
         SnapshotEntries = seed % 4 == 0 ? 50 : 100_000,

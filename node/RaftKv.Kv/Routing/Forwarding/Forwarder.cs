@@ -132,7 +132,7 @@ internal sealed class Forwarder(
         if (sent.Position == 0) return now - sent.DelayedAt < timeouts.AttemptMicros;
 
         // The target's time begins when the request has arrived.
-        if (worker.Flows.To(sent.Node)?.IsInTransit(sent.Position) == true) return !call.IsWrite || !IsTargetGone(now, sent);
+        if (worker.Flows.To(sent.Node)?.IsInTransit(sent.Position) == true) return !IsTargetGone(now, sent);
         _inFlight[call.ForwardNumber] = sent with { Position = 0, DelayedAt = now };
         return true;
     }
