@@ -12,6 +12,11 @@ internal sealed class LinkDrain(string peer, PeerChannel channel, SendQueue queu
 
     private byte[] _batch = new byte[SendQueue.InitialBytes];
 
+    public static TimeSpan TrimInterval => TimeSpan.FromSeconds(5);
+
+    /// <inheritdoc cref="SendQueue.Trim"/>
+    public void Trim() => queue.Trim(ref _batch);
+
     /// <summary>
     /// Returns true when the queue is closed or paused, and false when the connection says that it has ended. Any other end is an exception
     /// of the connection.

@@ -353,7 +353,7 @@ internal sealed class PeerLink(
         using (stopping.UnsafeRegister(static state => ((PeerConnection)state!).Abort(CloseReason.Stopping), connection))
         {
             List<Task<string>> running = [DrainAsync(connection), WatchAsync(connection)];
-            if (IsOnDemand && !HasFlowControl) running.Add(IdleAsync(ended.Token));
+            if (IsOnDemand) running.Add(HasFlowControl ? TrimAsync(ended.Token) : IdleAsync(ended.Token));
             var replacing = ReplaceAsync(connection, ended.Token);
             connection.Abort(await await Task.WhenAny(running));
             reason = connection.AbortReason!;
@@ -411,7 +411,8 @@ internal sealed class PeerLink(
         lock (_gate) _dialled = null;
 
         // Only one loop sees a timeout as such. If both were waiting for the socket, the other may report the end first.
-        if (reason == CloseReason.TimedOut || (reason is CloseReason.Reset or CloseReason.ClosedByPeer && QueuedBytes > 0)) NoteFailure();
+        bool hasFailed = reason == CloseReason.TimedOut || (reason is CloseReason.Reset or CloseReason.ClosedByPeer && QueuedBytes > 0);
+        if (hasFailed && _dialledHello!.BootId == messages()?.BootId) NoteFailure();
         if (reason is not (CloseReason.Stopping or CloseReason.Idle or CloseReason.Replaced)) log.LinkDown(_peer, reason);
         if (reason != CloseReason.Replaced) metrics.Dropped(_peer.Name, channel, DropReason.LinkLost, _queue.Discard());
         metrics.Closed(_peer.Name, channel, Direction.Dialled, reason);
@@ -460,6 +461,18 @@ internal sealed class PeerLink(
         {
             return CloseReason.Idle; // The connection ended for another reason, which is the one that counts.
         }
+    }
+
+    /// <summary>Frees the buffers that bursts leave behind, until the connection has ended for a reason of its own.</summary>
+    private async Task<string> TrimAsync(CancellationToken ended)
+    {
+        while (!ended.IsCancellationRequested)
+        {
+            await Task.Delay(LinkDrain.TrimInterval, time, ended).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            _drain!.Trim();
+        }
+
+        return CloseReason.Idle;
     }
 
     /// <summary>Reads from the connection to notice its end. The peer sends nothing on it.</summary>

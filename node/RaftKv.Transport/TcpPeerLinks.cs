@@ -116,8 +116,8 @@ public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
     /// </remarks>
     public SendStatus SendData(NodeId to, ReadOnlySpan<byte> frame) =>
         LinkTo(to, PeerChannel.Messages) is { IsUp: true, HasFlowControl: true }
-        && LinkTo(to, PeerChannel.Bulk) is { HasFailedAlone: false } bulk
-            ? bulk.Send(frame)
+        && LinkTo(to, PeerChannel.Bulk) is { HasFailedAlone: false } bulk && bulk.Send(frame) is not SendStatus.Unreachable and var status
+            ? status
             : Send(to, frame);
 
     /// <inheritdoc/>

@@ -29,7 +29,11 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
     public override void OnSuperseded()
     {
         base.OnSuperseded();
-        Context.Post(now => router.OnSuperseded(now, call));
+        Context.Post(now =>
+        {
+            // An earlier attempt that was never appended has not made the outcome unknown, so it must not vouch for the current one.
+            if (IsCurrent || Proposal != default) router.OnSuperseded(now, call);
+        });
     }
 
     public override void OnDropped() => call.OnReadDropped();

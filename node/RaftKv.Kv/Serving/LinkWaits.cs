@@ -37,7 +37,7 @@ internal sealed class LinkWaits(string nodeName, GroupWorker worker)
             if (!write.IsWaiting) continue;
             write.Wait = worker.Find(write.Group) is { Role: Role.Leader } ? write.Wait?.Review() : null;
             if (write.Wait is null) write.OnTurn(now);
-            else if (now >= Timeouts.EndOfLinkWait(write.HeldAt, write.Work!.Value.Attempt.DeadlineMicros, worker.Flows.BacklogMicros))
+            else if (now >= Timeouts.EndOfLinkWait(write.HeldAt, write.Work!.Value.Attempt.DeadlineMicros, write.Wait.BacklogMicros))
                 write.TakeWork().Attempt.Refuse(KvResponse.Fail(ErrorCode.Overloaded, Full, nodeName, write.Group));
         }
 

@@ -55,7 +55,7 @@ internal sealed class FollowerRoute(PeerFlows flows, PeerFlow flow, HostedReplic
 
     public int ReserveRead(long entries, bool hasInFlight, bool isCatchUp)
     {
-        int maxBytes = (int)Math.Min(flow.Window.Bytes / 2, RaftOptions.DefaultLogReadBytes);
+        int maxBytes = (int)Math.Min(Math.Min(flow.Window.Bytes / 2, flow.MaxTurnBytes), RaftOptions.DefaultLogReadBytes);
         long expected = Math.Max(_entryBytes, Math.Min(entries * _entryBytes, maxBytes));
         if ((_isDraining && hasInFlight) || !TryTakeTurn(isCatchUp ? TrafficClass.CatchUp : TrafficClass.Entries, expected)) return 0;
         _place = null;

@@ -24,6 +24,7 @@ public sealed class GroupRoutes
     public QuorumWait? WaitFor(int bytes)
     {
         int missing = _replica.Group.Configuration.Incoming.Majority - 1;
+        if (missing == 0) return null;
         List<(Member, PeerFlow)>? full = null;
         foreach (Member voter in _replica.Group.Configuration.Incoming.Voters)
         {

@@ -47,7 +47,9 @@ public sealed class PeerFlow
     internal long ReservedBytes { get; set; }
 
     /// <summary>Whether the send queue might drop more data. It does not hold this turn's appends yet, so those are limited too.</summary>
-    internal bool IsCrowded => _turnBytes >= _options.MaxInFlightBytes / 4 || _links.IsCrowded(Node);
+    internal bool IsCrowded => _turnBytes >= MaxTurnBytes || _links.IsCrowded(Node);
+
+    internal int MaxTurnBytes => _options.MaxInFlightBytes / 4;
 
     internal bool HasSpace => _bulk.Bytes + ReservedBytes < Window.Bytes && !IsCrowded;
 
@@ -56,8 +58,6 @@ public sealed class PeerFlow
 
     /// <summary>A snapshot has one piece in transit, so the size of its pieces sets its share of the link.</summary>
     internal int ChunkBytes => Math.Max(MinChunkBytes, 1 << BitOperations.Log2((ulong)Window.Bytes / (_queue.Count > 0 ? 8u : 2u)));
-
-    private int ReceiptBytes => SmallBytes / 2;
 
     /// <summary>Tells whether data of this size may be sent without waiting for a turn.</summary>
     public bool MaySend(long bytes) => FitsWithMessages(bytes) || IsOpen;
@@ -131,7 +131,7 @@ public sealed class PeerFlow
         if (IsDue(_bulk, _bulk.Bytes > 0)) AskForReceipt(now, PeerChannel.Bulk);
 
         bool IsDue(Transit transit, bool isWanted) =>
-            transit.Sent - transit.Asked >= ReceiptBytes || (isTick && isWanted && now - transit.AskedAt >= _options.TickMicros);
+            transit.Sent - transit.Asked >= SmallBytes || (isTick && isWanted && now - transit.AskedAt >= _options.TickMicros);
     }
 
     private void AskForReceipt(long now, PeerChannel channel)
@@ -154,7 +154,7 @@ public sealed class PeerFlow
     {
         long position = transit.Add(bytes);
         long unasked = position - transit.Asked;
-        if (unasked >= ReceiptBytes && unasked - bytes < ReceiptBytes) _wake();
+        if (unasked >= SmallBytes && unasked - bytes < SmallBytes) _wake();
         return position;
     }
 

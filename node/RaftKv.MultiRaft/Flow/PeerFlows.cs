@@ -19,7 +19,7 @@ public sealed class PeerFlows
     /// <inheritdoc cref="HostOptions.TinyDataBytes"/>
     public int TinyBytes => _options.TinyDataBytes;
 
-    /// <summary>The longest <see cref="PeerFlow.BacklogMicros"/> of all peers.</summary>
+    /// <summary>The longest <see cref="PeerFlow.BacklogMicros"/> of the peers that are alive.</summary>
     public long BacklogMicros { get; private set; }
 
     /// <summary>The time of STEP's current turn.</summary>
@@ -40,14 +40,14 @@ public sealed class PeerFlows
     /// <summary>Lets the route's reservation lapse in time, even if its replica is removed first.</summary>
     internal void WatchReservation(FollowerRoute route) => _reserving.Add(route);
 
-    internal void OnTick()
+    internal void OnTick(NodeWatch nodes)
     {
         _reserving.RemoveAll(static route => route.TryEndReservation());
         long backlog = 0;
         foreach (PeerFlow flow in _flows)
         {
             flow.OnTick(Now);
-            backlog = Math.Max(backlog, flow.BacklogMicros);
+            if (nodes.IsAlive(Now, flow.Node)) backlog = Math.Max(backlog, flow.BacklogMicros);
         }
 
         BacklogMicros = backlog;

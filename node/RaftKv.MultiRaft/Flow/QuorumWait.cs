@@ -17,6 +17,9 @@ public sealed class QuorumWait
     internal QuorumWait(GroupRoutes routes, List<(Member, PeerFlow)> awaited, int missing, int bytes) =>
         (_routes, _awaited, _missing, _bytes) = (routes, awaited, missing, bytes);
 
+    /// <summary>The backlog of the fastest link at which the write still waits.</summary>
+    public long BacklogMicros => _awaited.Min(static awaited => awaited.Flow.BacklogMicros);
+
     public void Begin(IWindowWaiter write)
     {
         _write = write;

@@ -99,6 +99,20 @@ public sealed class FullLinkTests
     }
 
     [Fact]
+    public void A_follower_that_acknowledges_only_empty_probes_gets_one_append_at_a_time()
+    {
+        RouterNode leader = LeaderWithFullWindow();
+        ReturnReceipts(leader);
+        leader.Receive(Ack(leader, replica: 2, index: 12) with { Rejected = true, Hint = new LogIndex(11), LogTerm = new Term(6) });
+        Assert.True(Assert.Single(leader.TakeRaftMessages()).Entries.IsEmpty);
+        leader.Put(s_large);
+        leader.Receive(Ack(leader, replica: 2, index: 11));
+        Assert.Equal(11UL, Assert.Single(leader.TakeRaftMessages()).Index.Value);
+        leader.Receive(Ack(leader, replica: 2, index: 12));
+        Assert.Equal(12UL, Assert.Single(leader.TakeRaftMessages()).Index.Value);
+    }
+
+    [Fact]
     public void Large_calls_are_forwarded_in_turn_and_no_inquiry_overtakes_them()
     {
         RouterNode node = WithFlowControl(RouterNode.FollowerOfN2());

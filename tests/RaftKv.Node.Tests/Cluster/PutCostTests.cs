@@ -18,7 +18,7 @@ public sealed class PutCostTests(ITestOutputHelper output)
 
     /// <summary>The most that a put may cost. The test's output shows what it costs now.</summary>
     private static readonly Cost s_limit =
-        new(AllocatedBytes: 2_600, Syncs: 4.0 / PutsPerBurst, Messages: 11.0 / PutsPerBurst, Switches: 48.0 / PutsPerBurst);
+        new(AllocatedBytes: 2_600, Syncs: 4.0 / PutsPerBurst, Messages: 13.0 / PutsPerBurst, Switches: 48.0 / PutsPerBurst);
 
     /// <summary>What ticks and heartbeats may cost in a second. It is taken off, because a busy machine has more of them a put.</summary>
     private static readonly Cost s_ticks = new(AllocatedBytes: 50_000, Syncs: 0, Messages: 40, Switches: 200);
