@@ -14,8 +14,11 @@ internal sealed class Dialer(
     /// <summary>The Connection Attempt Delay of RFC 8305 §5.</summary>
     private static readonly TimeSpan s_stagger = TimeSpan.FromMilliseconds(250);
 
+    /// <summary>A frozen node still accepts connections. If its address stayed first, a client would never reach the others.</summary>
+    private static readonly TimeSpan s_preferenceLasts = TimeSpan.FromSeconds(10);
+
     private readonly DnsLookups<IPAddress> _lookups = new(lookUp, maxAge: TimeSpan.MaxValue, time);
-    private readonly ConcurrentDictionary<(string Host, int Port), IPAddress> _lastGood = new();
+    private readonly ConcurrentDictionary<(string Host, int Port), Preference> _lastGood = new();
 
     public static Dialer Shared { get; } = new(Dns.GetHostAddressesAsync, OpenAsync, TimeProvider.System);
 
@@ -27,11 +30,13 @@ internal sealed class Dialer(
     /// <summary>Returns a socket with keep-alives and without Nagle's algorithm. Throws <see cref="SocketException"/>.</summary>
     public async Task<Socket> ConnectAsync(string host, int port, CancellationToken cancel)
     {
+        if (_lastGood.TryGetValue((host, port), out Preference? old) && time.GetElapsedTime(old.Since) >= s_preferenceLasts)
+            _lastGood.TryRemove((host, port), out _);
         IPAddress[] addresses = await ResolveAsync(host, port, cancel).ConfigureAwait(false);
         if (addresses is [var only]) return await connect(new IPEndPoint(only, port), cancel).ConfigureAwait(false);
         var (socket, winner) = await RaceAsync(new Queue<IPAddress>(addresses), port, cancel).ConfigureAwait(false);
         if (_lastGood.Count >= MaxRemembered) _lastGood.Clear();
-        _lastGood[(host, port)] = winner;
+        if (!winner.Equals(LastGoodOf(host, port))) _lastGood[(host, port)] = new Preference(winner, time.GetTimestamp());
         return socket;
     }
 
@@ -40,9 +45,16 @@ internal sealed class Dialer(
     {
         if (IPAddress.TryParse(host, out IPAddress? literal)) return [literal];
         IPAddress[] found = await _lookups.GetAsync(host).WaitAsync(cancel).ConfigureAwait(false);
-        _lastGood.TryGetValue((host, port), out IPAddress? good);
+        IPAddress? good = LastGoodOf(host, port);
         var families = found.Distinct().OrderByDescending(address => address.Equals(good)).GroupBy(static address => address.AddressFamily);
         return [.. families.SelectMany(static family => family.Index()).OrderBy(static one => one.Index).Select(static one => one.Item)];
+    }
+
+    /// <summary>Waits for a new answer. Even if none comes, later connections do not fall back on an answer from before.</summary>
+    public Task<IPAddress[]> RefreshAsync(string host, int port, CancellationToken cancel)
+    {
+        _lookups.Forget(host);
+        return ResolveAsync(host, port, cancel);
     }
 
     /// <summary>Call this after a timeout. Returns the error's text if DNS is the cause, and null otherwise.</summary>
@@ -71,6 +83,8 @@ internal sealed class Dialer(
         await ((Task)attempt).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (attempt.IsCompletedSuccessfully) (await attempt.ConfigureAwait(false)).Dispose();
     }
+
+    private IPAddress? LastGoodOf(string host, int port) => _lastGood.TryGetValue((host, port), out Preference? good) ? good.Address : null;
 
     /// <summary>Starts another attempt whenever one fails or the delay has passed. Earlier attempts keep running.</summary>
     private async Task<(Socket Socket, IPAddress Address)> RaceAsync(Queue<IPAddress> untried, int port, CancellationToken cancel)
@@ -106,4 +120,6 @@ internal sealed class Dialer(
             await Task.WhenAll(running.Keys.Select(DiscardAsync)).ConfigureAwait(false);
         }
     }
+
+    private sealed record Preference(IPAddress Address, long Since);
 }

@@ -34,6 +34,12 @@ internal sealed class DnsLookups<T>(Func<string, Task<T[]>> lookUp, TimeSpan max
         }
     }
 
+    /// <summary>Later callers get neither the previous answer nor that of a lookup which has already begun.</summary>
+    public void Forget(string name)
+    {
+        lock (_entries) _entries.Remove(name);
+    }
+
     /// <summary>Returns whether callers are kept waiting for this name.</summary>
     public bool IsPending(string name)
     {

@@ -10,7 +10,7 @@ internal static class JoinAddresses
 {
     /// <summary>Never uses an earlier answer of DNS, because a node that overlooks a member might bootstrap a second cluster.</summary>
     public static Task<ClusterMember[]> ResolveAsync(NodeOptions options, CancellationToken cancel) =>
-        ExpandAllAsync(options, given => Dns.GetHostAddressesAsync(given.Host, cancel));
+        ExpandAllAsync(options, given => Dialer.Shared.RefreshAsync(given.Host, given.Port, cancel));
 
     /// <summary>Leaves out this node, which answers no peer while it joins, unless there is no other.</summary>
     public static async Task<ClusterMember[]> ResolveOthersAsync(NodeOptions options, CancellationToken cancel)

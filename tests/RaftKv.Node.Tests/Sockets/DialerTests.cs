@@ -86,6 +86,32 @@ public sealed class DialerTests
         }
     }
 
+    [Fact]
+    public async Task No_earlier_answer_stands_in_during_or_after_a_refresh()
+    {
+        await ResolveAsync(() => Answer(A));
+        Task<IPAddress[]> refresh = _dialer.RefreshAsync(Host, 1, CancellationToken.None);
+        Fail(SocketError.TryAgain);
+        await Assert.ThrowsAsync<SocketException>(() => refresh);
+        await Assert.ThrowsAsync<SocketException>(() => ResolveAsync(() => Fail(SocketError.TryAgain)));
+    }
+
+    [Fact]
+    public async Task An_address_that_keeps_winning_yields_to_the_order_of_DNS_after_ten_seconds()
+    {
+        await ExpectFirstAsync(A, Dial(A, B));
+        _time.Advance(TimeSpan.FromSeconds(9));
+        await ExpectFirstAsync(A, Dial(B, A));
+        _time.Advance(TimeSpan.FromSeconds(1));
+        await ExpectFirstAsync(B, Dial(B, A));
+
+        async Task ExpectFirstAsync(string address, Task<Socket> dial)
+        {
+            using Socket winner = (await NextAsync(address)).Succeed();
+            Assert.Same(winner, await dial);
+        }
+    }
+
     private Task<IPAddress[]> OnLookup(string host)
     {
         _lookups.Add(new());
