@@ -3,6 +3,7 @@ using OpenTelemetry.Exporter;
 using OpenTelemetry.Metrics;
 using OpenTelemetry.Resources;
 using OpenTelemetry.Trace;
+using RaftKv.Contracts.Dialing;
 using RaftKv.Node.Options;
 using RaftKv.Node.Telemetry;
 
@@ -69,5 +70,14 @@ internal sealed class Exporters : IDisposable
     {
         options.Protocol = OtlpExportProtocol.HttpProtobuf;
         options.Endpoint = new Uri(collector.ToString().TrimEnd('/') + path);
+
+        // Only the exporter's own HttpClient uses these certificates.
+        if (IsSet("OTEL_EXPORTER_OTLP_CERTIFICATE") || IsSet("OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE")) return;
+        options.HttpClientFactory = () => new HttpClient(new SocketsHttpHandler { ConnectCallback = Dialer.ConnectHttpAsync })
+        {
+            Timeout = TimeSpan.FromMilliseconds(options.TimeoutMilliseconds),
+        };
+
+        static bool IsSet(string variable) => !string.IsNullOrEmpty(Environment.GetEnvironmentVariable(variable));
     }
 }
