@@ -28,6 +28,8 @@ public sealed class FullDiskTests
         Assert.True((await DiskAsync(full)).GetProperty("takesPuts").GetBoolean());
 
         int stored = await FillByPutsAsync(other);
+        disk.Fill(mebibytes: 17); // Otherwise cutting the log would be enough to get above the floor.
+        await Wait.UntilAsync("it stays below the floor", async () => !(await DiskAsync(full)).GetProperty("takesPuts").GetBoolean());
         foreach (NodeUnderTest asked in cluster.Nodes)
         {
             var (status, problem) = await SendAsync(asked, HttpMethod.Put, "/v1/kv/refused", "value");
