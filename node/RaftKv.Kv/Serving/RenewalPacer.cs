@@ -6,7 +6,8 @@ namespace RaftKv.Kv;
 /// </summary>
 /// <remarks>
 /// A client may renew many leases in turn and wait for each answer. A renewal that waits here then delays renewals that the node has not
-/// seen yet. Therefore nothing waits once any known lease has used half of its TTL. Times are in microseconds. Not thread-safe.
+/// seen yet. Therefore nothing waits when any known lease has just used half of its TTL, or is about to end. Times are in microseconds.
+/// Not thread-safe.
 /// </remarks>
 public sealed class RenewalPacer
 {
@@ -22,7 +23,7 @@ public sealed class RenewalPacer
     /// <summary>A renewal that arrives this soon after an answer may have waited for that answer.</summary>
     private const long MaxTurnaround = 20_000;
 
-    /// <summary>A lease counts as abandoned when it has been overdue for this long, although nothing delayed its client.</summary>
+    /// <summary>An overdue lease may be abandoned, so it stops the gathering only for this long, and again before it ends.</summary>
     private const long MaxOverdue = 10_000_000;
 
     /// <summary>Longer TTLs count as this one, so that a lease which ends at another node is forgotten.</summary>
@@ -86,8 +87,8 @@ public sealed class RenewalPacer
         if (ttlMillis == 0) return;
         KnownLease known = new(sentAt, (long)Math.Min(ttlMillis, MaxTtlMillis) * 1000, wasLate);
         if (_leases.Count < MaxLeases) _leases.Add(lease, known);
-        else _untrackedUntil = Math.Max(_untrackedUntil, known.AbandonedAt);
-        Include(known);
+        else _untrackedUntil = Math.Max(_untrackedUntil, known.EndsAt);
+        Include(now, known);
     }
 
     /// <summary>Periods are a second, or a half, a quarter and so on, so that different periods end together.</summary>
@@ -101,7 +102,7 @@ public sealed class RenewalPacer
     private long WaitOf(long now, LeaseName lease)
     {
         // A client that renews a lease late cannot afford to wait for its other leases. Those with no longer TTL are overdue themselves.
-        if (!_leases.TryGetValue(lease, out KnownLease known) || known.Ttl > _shortestLateTtl) return 0;
+        if (!_leases.TryGetValue(lease, out KnownLease known) || now >= known.OverdueAt || known.Ttl > _shortestLateTtl) return 0;
 
         // A client that renews right after the grant, or in a tight loop, is not idle.
         long wait = Math.Min(known.Ttl / 10, MaxWait);
@@ -115,14 +116,14 @@ public sealed class RenewalPacer
         (_scannedAt, _firstOverdueAt, _shortestLateTtl) = (now, long.MaxValue, long.MaxValue);
         foreach (var (lease, known) in _leases)
         {
-            if (now >= known.AbandonedAt) _leases.Remove(lease);
-            else Include(known);
+            if (now >= known.EndsAt) _leases.Remove(lease);
+            else Include(now, known);
         }
     }
 
-    private void Include(KnownLease known)
+    private void Include(long now, KnownLease known)
     {
-        _firstOverdueAt = Math.Min(_firstOverdueAt, known.OverdueAt);
+        _firstOverdueAt = Math.Min(_firstOverdueAt, now < known.OverdueAt + MaxOverdue ? known.OverdueAt : known.EndsAt - MaxOverdue);
         if (known.WasLate) _shortestLateTtl = Math.Min(_shortestLateTtl, known.Ttl);
     }
 
@@ -130,6 +131,6 @@ public sealed class RenewalPacer
     {
         public long OverdueAt => SentAt + (Ttl / 2);
 
-        public long AbandonedAt => OverdueAt + Math.Min(Ttl / 2, MaxOverdue);
+        public long EndsAt => SentAt + Ttl;
     }
 }

@@ -10,9 +10,9 @@ public sealed class SimShardStores(SplitMix? random = null, int flushChance = 0,
 
     public IReadOnlyList<(GroupId Group, ulong Generation)> List() => [.. _stores.Keys.Select(key => (new GroupId(key.Group), key.Generation))];
 
-    /// <inheritdoc/>
     public long RoomBytes { get; set; } = long.MaxValue;
 
+    /// <inheritdoc/>
     public long RoomToReplace(GroupId group) => RoomBytes;
 
     /// <summary>Whether flushes hang, so that every store asks its node to take no more writes.</summary>

@@ -88,6 +88,21 @@ public sealed class RenewalPacerTests
         Assert.False(WaitsWhenSustained(lease));
         _now = 40 * Second;
         Assert.True(WaitsWhenSustained(lease));
+        _now = 50 * Second;
+        Assert.False(WaitsWhenSustained(lease));
+        _now = 60 * Second;
+        Assert.True(WaitsWhenSustained(lease));
+    }
+
+    [Fact]
+    public void A_lease_that_seems_abandoned_does_not_end_behind_the_other_leases_of_its_client()
+    {
+        StartIdleClients(100, 10);
+        LeaseName[] leases = [.. Enumerable.Range(0, 100).Select(_ => Grant(600)), Grant(60)];
+        bool isDone = false;
+        After(45 * Second, () => RenewInTurn(leases, 0, () => isDone = true));
+        RunFor(60 * Second);
+        Assert.True(isDone);
     }
 
     [Fact]

@@ -20,7 +20,7 @@ public sealed class FullDiskTests
         NodeUnderTest other = cluster.Nodes[1];
         using SmallDisk disk = new(full.Directory, mebibytes: 96);
         await using NodeUnderTest endedBeforeUnmount = full;
-        disk.Fill(mebibytes: 40);
+        disk.Fill(mebibytes: 48); // The values must fit twice, because they are flushed before the log is cut.
         full.Start();
         foreach (NodeUnderTest node in cluster.Others(full)) node.Start(arguments: [.. node.Arguments.Select(word => word == $"{Floor}" ? $"{1L << 60}" : word)]);
         await cluster.WaitReadyAsync();
@@ -28,7 +28,7 @@ public sealed class FullDiskTests
         Assert.True((await DiskAsync(full)).GetProperty("takesPuts").GetBoolean());
 
         int stored = await FillByPutsAsync(other);
-        disk.Fill(mebibytes: 17); // Otherwise cutting the log would be enough to get above the floor.
+        disk.Fill(mebibytes: 9); // Otherwise cutting the log would be enough to get above the floor.
         await Wait.UntilAsync("it stays below the floor", async () => !(await DiskAsync(full)).GetProperty("takesPuts").GetBoolean());
         foreach (NodeUnderTest asked in cluster.Nodes)
         {

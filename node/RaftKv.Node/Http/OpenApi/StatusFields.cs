@@ -38,8 +38,8 @@ internal static class StatusFields
                 "Replicas that have stopped because their store is corrupt, as `{ \"shard\", \"replicaId\", \"reason\" }`. Their "
                 + "shards continue without them. The reason identifies the store, and the file if RocksDB reports one."),
             new("disk",
-                "The state of the data directory's disk, checked once per second. `floorBytes` is the minimum free space. Below it, "
-                + "the node rejects puts for the shards that it leads. `isStalled` is true while a write to the Raft log hangs."),
+                "The state of the data directory's disk, checked at least once per second. `floorBytes` is the minimum free space. "
+                + "Below it, the node rejects puts for the shards that it leads. `isStalled` is true while a write to the Raft log hangs."),
             new("cluster", "The node's local copy of the cluster state."),
             new("sequence",
                 "The state of the [cluster-wide revision sequence](../operating/revisions.md). It is present only if several shards "
