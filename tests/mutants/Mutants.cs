@@ -959,6 +959,9 @@ public enum Mutant
     /// <summary>A write that has waited for a full link is appended, but its call still reports it as not applied.</summary>
     HeldWriteCountsAsNotAppended,
 
+    /// <summary>Data is sent without flow control, so heartbeats wait behind it, and its timeouts send it again.</summary>
+    PeersHaveNoWindow,
+
     /// <summary>A merge renews its drains only between its other steps.</summary>
     DrainLapsesBetweenSteps,
 

@@ -28,6 +28,9 @@ public sealed class PeerFlows
     /// <summary>Returns null for a peer without flow control. Its frames go straight to the links.</summary>
     public PeerFlow? To(NodeId node)
     {
+#if MUTANTS
+        if (Mutants.On(Mutant.PeersHaveNoWindow)) return null;
+#endif
         if (!_links.HasFlowControl(node)) return null;
         if (Find(node) is { } known) return known;
         lock (_gate)
