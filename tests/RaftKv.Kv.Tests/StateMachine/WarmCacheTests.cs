@@ -58,12 +58,7 @@ public sealed class WarmCacheTests
     [InlineData(5, true)]
     public void A_large_store_grows_the_cache_only_as_far_as_the_node_allows(int growth, bool holdsAllKeys)
     {
-        byte[] value = new byte[Limits.Mebi];
-        _first.Begin();
-        for (int i = 0; i < 3; i++)
-            _first.Apply(Next(_first, new KvRequest(KvOperation.Put, Entries.Bytes($"v{i}"), value).Encode()), true);
-        _first.Commit();
-        _first.Flush();
+        StoreLargeValues(_first);
 
         // The versions of all keys need more than twice this share, and less than five times as much.
         KvStateMachines machines = new(_stores, Limits.Default, 128 * Limits.Kibi, Limits.Mebi) { VersionCacheGrowth = growth };
@@ -73,6 +68,28 @@ public sealed class WarmCacheTests
         ((SimStore)_stores.Open(Shard.Id, 1)).IsRotten = true;
         if (holdsAllKeys) AssertPutsMake(version: 3, opened);
         else Assert.ThrowsAny<StoreFailedException>(() => AssertPutsMake(version: 3, opened));
+    }
+
+    [Fact]
+    public void The_cache_grows_while_a_store_is_filled()
+    {
+        KvStateMachine.InitialiseStore(_stores.Create(Shard.Id, 2), Shard.BirthMeta(HashRange.Full), Configuration.Empty);
+        var filled = (KvStateMachine)new KvStateMachines(_stores, Limits.Default, 128 * Limits.Kibi, Limits.Mebi).Open(Shard.Id, 2);
+        StoreLargeValues(filled);
+        AssertPutsMake(version: 1, filled);
+        filled.Flush();
+        ((SimStore)_stores.Open(Shard.Id, 2)).IsRotten = true;
+        AssertPutsMake(version: 2, filled);
+    }
+
+    private static void StoreLargeValues(KvStateMachine machine)
+    {
+        byte[] value = new byte[Limits.Mebi];
+        machine.Begin();
+        for (int i = 0; i < 3; i++)
+            machine.Apply(Next(machine, new KvRequest(KvOperation.Put, Entries.Bytes($"v{i}"), value).Encode()), true);
+        machine.Commit();
+        machine.Flush();
     }
 
     private static Entry Next(KvStateMachine machine, byte[] command) =>

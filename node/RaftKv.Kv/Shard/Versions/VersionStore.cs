@@ -8,8 +8,8 @@ namespace RaftKv.Kv;
 /// <remarks>Invariant: a cache never changes a result. Only a key's newest version is found among the held rows. Owned by APPLY.</remarks>
 internal sealed class VersionStore : IDisposable
 {
-    /// <summary>After this many cache misses, the cache is fitted to the store, which may have grown.</summary>
-    private const int MissesPerFit = 1_024;
+    /// <summary>After this many new keys, the cache is fitted to the store again, so that it grows before it must drop any.</summary>
+    private const int NewKeysPerFit = 1_024;
 
     private readonly ShardBatch _shard;
     private readonly WriteBatch _rows;
@@ -26,7 +26,7 @@ internal sealed class VersionStore : IDisposable
     private FolderFilters _folders;
     private readonly int _cacheGrowth;
     private long _cacheBytes;
-    private int _misses;
+    private int _newKeys;
     private IOrderedCursor? _cursor;
 
     public VersionStore(ShardBatch shard, long cacheBytes, int shortcutKeys, int cacheGrowth = NewestVersions.MaxGrowth)
@@ -123,6 +123,7 @@ internal sealed class VersionStore : IDisposable
         {
             _emptyRanges.OnCreated(key);
             _folders.OnCreated(key);
+            if (++_newKeys % NewKeysPerFit == 0) FitToStore();
         }
 
         if (replaced.HasValue != version.HasValue) Blocks.OnChanged(key, version.HasValue, version.Revision);
@@ -275,7 +276,6 @@ internal sealed class VersionStore : IDisposable
         if (!cursor.IsValid || RowLayout.RevisionOf(cursor.Key, _key.Written[..prefixLength]) is not { } first) return default;
         KeyVersion found = RowLayout.ReadVersion(first, cursor.Value);
         if (revision > 0) return _runs.AsOf(revision, found);
-        if (++_misses % MissesPerFit == 0) FitToStore();
         _known.Remember(key, found);
         return found;
     }
