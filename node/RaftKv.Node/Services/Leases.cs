@@ -19,7 +19,7 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
     /// <summary>Leases and their keys are small, so decoding and encoding them takes several times their size.</summary>
     private const byte AnswerCopies = 4;
 
-    /// <summary>The size of a lease's keys is known only after a scan. A crowd would keep APPLY busy with lists that it then drops.</summary>
+    /// <summary>The size of a lease's keys is known only after a scan. A crowd would keep APPLY busy with lists that it drops.</summary>
     private readonly Turns<object> _keyReads = new(places: 4);
 
     /// <param name="id">0: the node makes one.</param>

@@ -62,7 +62,7 @@ internal sealed class Locks(
 
     private readonly ConcurrentDictionary<Task, bool> _contending = [];
 
-    /// <summary>With a long name, a crowd that left at once would fill the memory for prepared transactions, and abort as a whole.</summary>
+    /// <summary>With a long name, a crowd that left at once would fill the memory for prepared transactions, and all abort.</summary>
     private readonly Turns<object> _withdrawals = new(places: 16);
     private readonly QueueReads _reads = new((txn, deadline) => transactions.RunAsync(Caller.OfNode(deadline), txn, isResolved: true));
 

@@ -20,7 +20,7 @@ public sealed class CheckVerbTests(ITestOutputHelper output)
         await SaysAsync("shard check 1", ExitCode.Ok, "The replicas of shard 1 are equal.");
         Shardctl.Complained(await RunAsync("shard check 9"), ExitCode.NotFound, "there is no shard 9");
 
-        await PlantAsync(n3, (_, batch) => batch.Put([0x0F], "stray"u8));
+        await PlantAsync(n3, (_, batch) => batch.Put([0x1F], "stray"u8));
         await SaysAsync("shard check 1", ExitCode.Unhealthy, "differ (n1, n2 against n3); set aside and being replaced: n3");
         await ExpectRebuiltAsync(n3);
 

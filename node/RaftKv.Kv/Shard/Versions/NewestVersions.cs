@@ -36,7 +36,7 @@ internal sealed class NewestVersions(long maxBytes, int maxGrowth = NewestVersio
         _values.Resize(bytes / 2);
     }
 
-    /// <summary>A large store has more keys, and a search in it costs more. So its versions may take half of its size, in whole MiB.</summary>
+    /// <summary>A large store has more keys, and costs more to search. So its versions may take half of its size, in whole MiB.</summary>
     public void OnStoreSize(long storeBytes)
     {
         Volatile.Write(ref _wantedBytes, storeBytes / 2 / Limits.Mebi * Limits.Mebi);
