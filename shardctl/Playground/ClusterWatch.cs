@@ -35,7 +35,8 @@ internal sealed record StatusDenied : WatchEvent;
 
 /// <summary>Compares one look at the cluster with the one before and says what has changed. Pure: time is an argument.</summary>
 /// <remarks>Owned by the loop that looks; not thread-safe.</remarks>
-internal sealed class ClusterWatch
+/// <param name="announced">The nodes that the screen already shows as up. One of them may end before the first look.</param>
+internal sealed class ClusterWatch(params string[] announced)
 {
     /// <summary>An election takes about a second. A longer time without a leader is told.</summary>
     public static readonly TimeSpan Patience = TimeSpan.FromSeconds(4);
@@ -50,7 +51,7 @@ internal sealed class ClusterWatch
     /// <summary>Whether a shard has no leader among the nodes that answer.</summary>
     public bool HasMissingLeaders => _missing.Count > 0;
 
-    /// <summary>The first call only remembers. Each later one returns what has changed since the call before.</summary>
+    /// <summary>Returns what has changed since the previous call. The first call reports only announced nodes that are down.</summary>
     /// <param name="now">On any monotonic clock.</param>
     public IReadOnlyList<WatchEvent> Observe(IReadOnlyList<NodeSight> sights, TimeSpan now)
     {
@@ -58,7 +59,8 @@ internal sealed class ClusterWatch
         foreach (NodeSight sight in sights)
         {
             bool isKnown = _states.TryGetValue(sight.Name, out NodeState before);
-            if (isKnown && before != sight.State) events.Add(new NodeChanged(sight.Name, sight.State));
+            bool hasChanged = isKnown ? before != sight.State : sight.State == NodeState.Down && announced.Contains(sight.Name);
+            if (hasChanged) events.Add(new NodeChanged(sight.Name, sight.State));
             // The first answer of a node that has just started may be slow. Nobody was told of that, so the node does not come "back".
             _states[sight.Name] = !isKnown && sight.State == NodeState.Silent ? NodeState.Up : sight.State;
         }

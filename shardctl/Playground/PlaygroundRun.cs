@@ -127,7 +127,7 @@ internal sealed class PlaygroundRun(
 
     private async Task WatchAsync(CancellationToken stop)
     {
-        ClusterWatch watch = new();
+        ClusterWatch watch = new([.. _started.Except(_told).Select(started => started.Node.Name)]);
         while (true)
         {
             NodeSight[] sights = await Task.WhenAll(_watched.Select(node => LookAsync(node.Key, node.Value, stop)));

@@ -10,6 +10,11 @@ public sealed class ClusterWatchTests
     private TimeSpan _now;
 
     [Fact]
+    public void A_node_that_ends_before_the_first_look_is_reported() => Assert.Equal(
+        new NodeChanged("n1", NodeState.Down),
+        Assert.Single(new ClusterWatch("n1").Observe([new("n1", NodeState.Down, null), new("n2", NodeState.Down, null)], TimeSpan.Zero)));
+
+    [Fact]
     public void The_first_look_is_no_news() => Assert.Empty(Look(Up("n1", 1, 2), Up("n2"), Up("n3")));
 
     [Fact]
