@@ -17,7 +17,7 @@ public sealed class DeepCheckTests
     {
         using DrivenShard shard = new() { Level = FeatureLevel.WithBudget };
         WriteBatch stray = new();
-        stray.Put([0x0F], [strayByte]);
+        stray.Put([0x1F], [strayByte]);
         shard.Store.Write(stray);
         shard.Put("a");
         if (flushes) shard.Machine.Flush();

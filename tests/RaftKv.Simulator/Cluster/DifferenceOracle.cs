@@ -15,7 +15,7 @@ namespace RaftKv.Simulator;
 internal sealed class DifferenceOracle(World world, ClusterOracle cluster, SplitMix random)
 {
     /// <summary>A tag that no part of a shard reads.</summary>
-    private const byte StrayTag = 0x0F;
+    private const byte StrayTag = 0x1F;
 
     /// <summary>The hashes of the shards that were made to differ. A child inherits the difference.</summary>
     private readonly List<HashRange> _tainted = [];
