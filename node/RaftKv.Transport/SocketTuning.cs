@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using RaftKv.Contracts.Dialing;
 
 namespace RaftKv.Transport;
 
@@ -16,10 +17,7 @@ internal static class SocketTuning
     public static void Apply(Socket socket, TransportOptions options)
     {
         socket.NoDelay = true;
-        socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, Math.Max(1, (int)options.KeepAlive.TotalSeconds));
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, 1);
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveRetryCount, 3);
+        TcpKeepAlive.Enable(socket, idleSeconds: Math.Max(1, (int)options.KeepAlive.TotalSeconds), intervalSeconds: 1, probes: 3);
         if (OperatingSystem.IsLinux()) SetUserTimeout(socket, options.UserTimeout);
     }
 

@@ -54,7 +54,7 @@ internal static class BenchCompareVerb
     private static readonly Option<double> s_scale = new("--scale")
     {
         Description = $"Multiplier of up to {CompareSettings.MaxScale} for the keys or revisions in 'queue', 'ranges', 'catch-up', "
-            + "'kubernetes', 'pages', 'merged', the gets of 'sequence', and the backup and recovery benchmarks.",
+            + "'kubernetes', 'pages', 'merged', 'baseline', the gets of 'sequence', and the backup and recovery benchmarks.",
         HelpName = "FACTOR",
         DefaultValueFactory = _ => 1,
     };

@@ -64,7 +64,7 @@ internal class ConnectionFilter(IFilteredConnection connection)
     /// <summary>Too few bytes have arrived to tell the version of HTTP.</summary>
     public virtual bool IsUndecided => false;
 
-    /// <summary>It is never due outside HTTP/1.1.</summary>
+    /// <summary>Detects an HTTP/1.1 client that has gone. On an HTTP/2 connection, it only passes the output through.</summary>
     public EarlyStatusLine StatusLine { get; } = new();
 
     /// <summary>After the last answer, the client gets a moment to close first.</summary>
