@@ -1,3 +1,4 @@
+using RaftKv.Contracts.Dialing;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Node.Options;
 using RaftKv.Node.Sockets;
@@ -21,7 +22,7 @@ internal static class FounderMeeting
             ports.SocketOf(ports.Peer), ports.Tls.Peer, transport.HelloTimeout, (stream, asker, cancel) => PeerExchange.AnswerAsync(stream, asker, Answer, cancel));
         while (true)
         {
-            ClusterMember[] members = options.MayFound ? await JoinAddresses.ResolveAsync(options, ports.Wait.Stop) : [];
+            ClusterMember[] members = options.MayFound ? await JoinAddresses.ResolveAsync(options, Dialer.Shared, ports.Wait.Stop) : [];
             FounderReply[] replies = await Task.WhenAll(others.Concat(members).Select(AskAsync));
             switch (founding.OnRound(replies[..others.Length], options.MayFound ? replies[others.Length..] : null))
             {

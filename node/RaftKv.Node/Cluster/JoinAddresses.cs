@@ -9,8 +9,14 @@ namespace RaftKv.Node.Cluster;
 internal static class JoinAddresses
 {
     /// <summary>Never uses an earlier answer of DNS, because a node that overlooks a member might bootstrap a second cluster.</summary>
-    public static Task<ClusterMember[]> ResolveAsync(NodeOptions options, CancellationToken cancel) =>
-        ExpandAllAsync(options, given => Dialer.Shared.RefreshAsync(given.Host, given.Port, cancel));
+    public static Task<ClusterMember[]> ResolveAsync(NodeOptions options, Dialer dialer, CancellationToken cancel)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.BootstrapUsesStaleAddresses))
+            return ExpandAllAsync(options, given => dialer.ResolveAsync(given.Host, given.Port, cancel));
+#endif
+        return ExpandAllAsync(options, given => dialer.RefreshAsync(given.Host, given.Port, cancel));
+    }
 
     /// <summary>Leaves out this node, which answers no peer while it joins, unless there is no other.</summary>
     public static async Task<ClusterMember[]> ResolveOthersAsync(NodeOptions options, CancellationToken cancel)

@@ -3,6 +3,8 @@ using System.Net.Sockets;
 using System.Threading.Channels;
 using Microsoft.Extensions.Time.Testing;
 using RaftKv.Contracts.Dialing;
+using RaftKv.Node.Cluster;
+using RaftKv.Node.Options;
 
 namespace RaftKv.Node.Tests.Sockets;
 
@@ -94,6 +96,21 @@ public sealed class DialerTests
         Fail(SocketError.TryAgain);
         await Assert.ThrowsAsync<SocketException>(() => refresh);
         await Assert.ThrowsAsync<SocketException>(() => ResolveAsync(() => Fail(SocketError.TryAgain)));
+    }
+
+    [Fact]
+    public async Task A_bootstrap_uses_no_address_from_before_a_DNS_outage()
+    {
+        NodeOptions options = OptionParser.Parse(["--name", "n1", "--data-dir", "d", "--join", $"{Host}:1"], _ => null)!;
+        Assert.Equal($"{A} {B}", await MembersAsync(() => Answer(A, B)));
+        Assert.Equal(Host, await MembersAsync(() => Fail(SocketError.TryAgain)));
+
+        async Task<string> MembersAsync(Action meanwhile)
+        {
+            var members = JoinAddresses.ResolveAsync(options, _dialer, CancellationToken.None);
+            meanwhile();
+            return string.Join(' ', (await members.WaitAsync(Wait.Limit)).Select(member => member.Host));
+        }
     }
 
     [Fact]
