@@ -40,10 +40,10 @@ internal sealed class DnsLookups<T>(Func<string, Task<T[]>> lookUp, TimeSpan max
         lock (_entries) _entries.Remove(name);
     }
 
-    /// <summary>Returns whether callers are kept waiting for this name.</summary>
-    public bool IsPending(string name)
+    /// <summary>Returns whether a lookup is running for a name that has no previous answer.</summary>
+    public bool AwaitsFirstAnswer(string name)
     {
-        lock (_entries) return _entries.GetValueOrDefault(name)?.Result is { IsCompleted: false };
+        lock (_entries) return _entries.GetValueOrDefault(name) is { Answer: null, Result.IsCompleted: false };
     }
 
     /// <summary>A failure that comes after all callers have left must not reach the application as an unobserved exception.</summary>

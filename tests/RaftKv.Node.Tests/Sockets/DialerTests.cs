@@ -68,6 +68,17 @@ public sealed class DialerTests
     }
 
     [Fact]
+    public async Task The_lookup_of_a_later_caller_is_not_blamed_for_the_timeout_of_a_connected_one()
+    {
+        Task<Socket> dial = Dial(A);
+        using Socket connected = (await NextAsync(A)).Succeed();
+        Assert.Same(connected, await dial);
+        Task<IPAddress[]> later = _dialer.ResolveAsync(Host, 2, CancellationToken.None);
+        Assert.False(later.IsCompleted);
+        Assert.Null(_dialer.DnsTimeoutOf(Host));
+    }
+
+    [Fact]
     public async Task The_previous_answer_stands_in_while_DNS_is_down_or_slow()
     {
         await ResolveAsync(() => Answer(A));
