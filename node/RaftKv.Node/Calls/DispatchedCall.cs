@@ -36,6 +36,11 @@ internal abstract class DispatchedCall(byte[] request, KvOperation operation, ul
     /// <summary>Must not block: it runs on the STEP or APPLY thread.</summary>
     protected abstract void Deliver(KvResponse response);
 
-    /// <summary>The client has gone. Nobody waits any more, but a write that may have begun goes on.</summary>
-    public void Abandon() => TryComplete(KvResponse.Fail(ErrorCode.Deadline, "the client has cancelled the request"));
+    /// <summary>Ends the call because its client has gone. A write or a leadership transfer may still take effect.</summary>
+    /// <remarks>Only STEP knows whether an attempt has begun, so their outcome is always reported as unknown.</remarks>
+    public void Abandon()
+    {
+        ErrorCode error = IsTransfer ? ErrorCode.TransferUnknown : IsWrite ? ErrorCode.OutcomeUnknown : ErrorCode.Deadline;
+        TryComplete(KvResponse.Fail(error, "the client has cancelled the request"));
+    }
 }
