@@ -59,7 +59,8 @@ internal sealed class Dialer(
 
     /// <summary>Call this after a timeout. Returns the error's text if DNS is the cause, and null otherwise.</summary>
     /// <remarks>Once a name has an answer, a running lookup proves nothing: the caller may have connected before it began.</remarks>
-    public string? DnsTimeoutOf(string host) => _lookups.AwaitsFirstAnswer(host) ? $"the DNS lookup of {host} did not finish in time" : null;
+    public string? DnsTimeoutOf(string host) =>
+        _lookups.AwaitsFirstAnswer(host) ? $"the DNS lookup of {host} did not finish in time" : null;
 
     private static async Task<Socket> OpenAsync(IPEndPoint target, CancellationToken cancel)
     {
