@@ -54,6 +54,8 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
         ulong user = access.Check(caller, AccessAction.WriteLease, Footprint.Of(revoke));
         if (user != 0) DemandKeys(caller, user, ApiException.ThrowIfFailed(await AskWithKeysAsync(caller, lease)), KeyUse.Delete);
         KvResponse answer = await dispatcher.AskAsync(Caller.OfNode(caller.Deadline), revoke with { User = user }, lease.Home);
+
+        // A refused or failed revocation has thrown by now, so the pacer still protects its lease.
         renewals.OnAnswered(lease, BootClock.NowMicros, ttlMillis: 0);
         return answer;
     }
@@ -187,18 +189,11 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
     private async ValueTask<KvResponse> AskWithKeysAsync(Caller caller, LeaseName lease)
     {
         caller = caller with { Expiry = caller.Deadline };
-        using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(caller.Gone);
-        patience.CancelAfter(caller.RemainingMillis);
-        try
-        {
-            // One user's calls that wait for memory must not hold up those of another.
-            ByteString line = ByteString.CopyFromUtf8($"{lease.Id} {caller.Identity.Grants?.User.Id}");
-            return await _keyReads.RunAsync(line, rank: 0, _ => AskAsync(caller, lease, wantsKeys: true).AsTask(), patience.Token);
-        }
-        catch (OperationCanceledException)
-        {
-            return KvResponse.Fail(ErrorCode.Deadline, "the timeout expired while earlier calls were reading the lease's keys");
-        }
+
+        // One user's calls that wait for memory must not hold up those of another.
+        ByteString line = ByteString.CopyFromUtf8($"{lease.Id} {caller.Identity.Grants?.User.Id}");
+        return await _keyReads.RunInTimeAsync(
+            caller, line, rank: 0, _ => AskAsync(caller, lease, wantsKeys: true).AsTask(), "reading the lease's keys");
     }
 
     private ValueTask<KvResponse> AskAsync(in Caller caller, LeaseName lease, bool wantsKeys)

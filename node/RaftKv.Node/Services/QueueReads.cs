@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.Node.Calls;
@@ -29,15 +28,8 @@ internal sealed class QueueReads(Func<TxnRequest, long, Task<TxnResponse>> read)
     public async Task<TxnResponse> HolderAsync(LockQueue queue, long deadline)
     {
         ulong arrivedAt = Interlocked.Increment(ref _clock);
-        using CancellationTokenSource expiry = new(TimeSpan.FromMicroseconds(Math.Max(0, deadline - BootClock.NowMicros)));
-        try
-        {
-            return (await _holders.RunAsync(queue.Prefix, arrivedAt, ShareOrReadAsync, expiry.Token)).Clone();
-        }
-        catch (OperationCanceledException)
-        {
-            throw new ApiException(ErrorCode.Deadline, $"the timeout expired while {Places} earlier calls were reading the lock's holder");
-        }
+        Caller caller = Caller.OfNode(deadline);
+        return (await _holders.RunInTimeAsync(caller, queue.Prefix, arrivedAt, ShareOrReadAsync, "reading the lock's holder")).Clone();
 
         async Task<TxnResponse> ShareOrReadAsync(StrongBox<FinishedRead?> last)
         {

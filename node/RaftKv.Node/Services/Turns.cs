@@ -1,4 +1,6 @@
 using Google.Protobuf;
+using RaftKv.Contracts;
+using RaftKv.Node.Calls;
 
 namespace RaftKv.Node.Services;
 
@@ -32,6 +34,24 @@ internal sealed class Turns<TShared>(int places)
         finally
         {
             Leave(name, line, position);
+        }
+    }
+
+    /// <summary>
+    /// Waits for a turn until the caller's deadline, or until the caller has gone. It then throws an <see cref="ApiException"/> that names
+    /// the <paramref name="activity"/> of the earlier calls.
+    /// </summary>
+    public async Task<T> RunInTimeAsync<T>(Caller caller, ByteString name, ulong rank, Func<TShared, Task<T>> work, string activity)
+    {
+        using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(caller.Gone);
+        patience.CancelAfter(caller.RemainingMillis);
+        try
+        {
+            return await RunAsync(name, rank, work, patience.Token);
+        }
+        catch (OperationCanceledException)
+        {
+            throw new ApiException(ErrorCode.Deadline, $"the timeout expired while {places} earlier calls were {activity}");
         }
     }
 
