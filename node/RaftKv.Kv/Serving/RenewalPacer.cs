@@ -6,8 +6,8 @@ namespace RaftKv.Kv;
 /// </summary>
 /// <remarks>
 /// A client may renew many leases in turn and wait for each answer. A renewal that waits here then delays renewals that the node has not
-/// seen yet. Therefore nothing waits when any known lease has just used half of its TTL, or is about to end. Times are in microseconds.
-/// Not thread-safe.
+/// seen yet. <see cref="RenewalSource"/> recognizes most such clients. For the others, nothing waits when any known lease has just used
+/// half of its TTL, or is about to end. Times are in microseconds. Not thread-safe.
 /// </remarks>
 public sealed class RenewalPacer
 {
@@ -55,9 +55,10 @@ public sealed class RenewalPacer
 
     /// <summary>
     /// Adds a renewal to the waiting ones. Its client gives up at <paramref name="deadline"/>. Waits end at round values of
-    /// <paramref name="timeOfDay"/>, so that the renewals of all nodes can share a sync.
+    /// <paramref name="timeOfDay"/>, so that the renewals of all nodes can share a sync. The renewal <paramref name="isPipelined"/> if
+    /// its stream has ever had two renewals unanswered.
     /// </summary>
-    public void OnArrived(long now, long timeOfDay, LeaseName lease, long deadline)
+    public void OnArrived(long now, long timeOfDay, LeaseName lease, long deadline, RenewalSource source, bool isPipelined)
     {
         ScanIfDue(now);
         bool isLone = now - _arrivals.Dequeue() > LoneRenewals * MaxWait;
@@ -65,8 +66,9 @@ public sealed class RenewalPacer
         _isSequential &= _answeredAt >= _arrivedAt && now - _answeredAt <= MaxTurnaround;
         bool mayWait = !isLone && !_isSequential && now >= _untrackedUntil && deadline > now + MaxWait;
         long maxWait = mayWait ? Math.Min(WaitOf(now, lease), (deadline - now) / 2) : 0;
-        _firstDueAt = Math.Min(_firstDueAt, maxWait == 0 ? now : now + UntilRoundTime(timeOfDay, maxWait));
-        _hasUrgent |= maxWait == 0;
+        long wait = source.LimitWait(lease, isPipelined, maxWait == 0 ? 0 : UntilRoundTime(timeOfDay, maxWait));
+        _firstDueAt = Math.Min(_firstDueAt, now + wait);
+        _hasUrgent |= wait == 0;
         _arrivedAt = now;
         _waiting++;
     }
@@ -124,6 +126,9 @@ public sealed class RenewalPacer
     private void Include(long now, KnownLease known)
     {
         _firstOverdueAt = Math.Min(_firstOverdueAt, now < known.OverdueAt + MaxOverdue ? known.OverdueAt : known.EndsAt - MaxOverdue);
+#if MUTANTS
+        if (Mutants.On(Mutant.RenewalsWaitDespiteOverdueLease)) _firstOverdueAt = long.MaxValue;
+#endif
         if (known.WasLate) _shortestLateTtl = Math.Min(_shortestLateTtl, known.Ttl);
     }
 

@@ -1,4 +1,5 @@
 using System.Threading.Channels;
+using Microsoft.AspNetCore.Http.Features;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
@@ -23,6 +24,7 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
     private const int FreeRenewals = 512;
 
     private readonly MemoryReservation _memory = call.Caller.Memory!;
+    private readonly RenewalSource _source = call.Http.Features.GetRequiredFeature<RenewalSource>();
     private readonly Channel<bool> _freed = Channel.CreateBounded<bool>(1);
     private readonly Channel<bool> _answered = Channel.CreateBounded<bool>(1);
     private readonly Lock _lock = new();
@@ -31,6 +33,7 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
     /// <summary>Clients send again when no answer comes. Only one failed renewal of each lease is repeated.</summary>
     private readonly HashSet<long> _repeating = [];
     private volatile bool _hasAllRequests;
+    private volatile bool _isPipelined;
     private int _unanswered;
 
     private int Unanswered => Volatile.Read(ref _unanswered);
@@ -52,7 +55,7 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
         await foreach (LeaseKeepAliveRequest request in requests.WithCancellation(end))
         {
             while (!TryMakeRoom()) await _freed.Reader.ReadAsync(end);
-            Interlocked.Increment(ref _unanswered);
+            if (Interlocked.Increment(ref _unanswered) > 1) _isPipelined = true;
             Begin(LeaseName.Of(request.ID, tag), isRepetition: false);
         }
 
@@ -62,7 +65,7 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
 
     private void Begin(LeaseName lease, bool isRepetition)
     {
-        Renewal renewal = renewals.Begin(call.Caller, lease, isRepetition);
+        Renewal renewal = renewals.Begin(call.Caller, lease, _source, _isPipelined, isRepetition);
         lock (_lock)
         {
             if (!_open.TryGetValue(renewal.Batch, out var own))

@@ -7,6 +7,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using RaftKv.Contracts;
+using RaftKv.Kv;
 using RaftKv.Node.Direct;
 using RaftKv.Node.Etcd;
 using RaftKv.Node.Options;
@@ -73,6 +74,7 @@ internal static class WebHost
         listen.Use(next => async connection =>
         {
             connection.Features.Set(port);
+            connection.Features.Set(new RenewalSource());
             connection.Features.GetRequiredFeature<LoopConnection>().IsWithinLimit =
                 !connection.Features.GetRequiredFeature<ConnectionSlot>().IsExcess;
             if (protocol == HttpProtocols.Http1) connection.Transport = new HalfClosedInput(connection.Transport);

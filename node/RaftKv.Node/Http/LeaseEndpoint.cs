@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
 using RaftKv.Kv;
@@ -35,7 +36,7 @@ internal sealed class LeaseEndpoint(Leases leases, Renewals renewals, BodyReader
         using CancellationTokenSource timeout = new(caller.TimeoutMillis);
         try
         {
-            long ttl = await renewals.RenewAsync(caller, lease, timeout.Token);
+            long ttl = await renewals.RenewAsync(caller, lease, http.Features.GetRequiredFeature<RenewalSource>(), timeout.Token);
             if (ttl == 0) throw new ApiException(ErrorCode.LeaseNotFound, $"lease {id} {NotRenewable}");
             await ApiResponse.WriteJsonAsync(http, new LeaseJson(LeaseText.Of(lease.Id), ttl), ApiJson.Readable.LeaseJson);
         }

@@ -23,7 +23,7 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
     private (long Until, TaskCompletionSource? Wake) _sleep;
 
     /// <summary>Throws <see cref="ApiException"/>.</summary>
-    public Renewal Begin(in Caller caller, LeaseName lease, bool isRepetition)
+    public Renewal Begin(in Caller caller, LeaseName lease, RenewalSource source, bool isPipelined, bool isRepetition)
     {
         ulong user = access.Check(caller, AccessAction.Describe, new Footprint { Leases = [lease] });
         ulong shard = map.Current.ByHash(lease.Home).Id;
@@ -34,7 +34,7 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
             batch.Users.Add(user);
             if (batch.Leases.Count == LeaseRequest.MaxLeases && _byShard.Remove(shard)) Send(shard, batch);
             long timeOfDay = (long)clock.GetUtcNow().TimeOfDay.TotalMicroseconds;
-            _pacer.OnArrived(BootClock.NowMicros, timeOfDay, lease, isRepetition ? 0 : caller.Deadline);
+            _pacer.OnArrived(BootClock.NowMicros, timeOfDay, lease, isRepetition ? 0 : caller.Deadline, source, isPipelined);
             WakeIfDueSooner();
             if (!_isSending) _ = Task.Run(SendAllAsync);
             _isSending = true;
@@ -43,11 +43,11 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
     }
 
     /// <summary>The lease's ttl in seconds, or 0 if it is gone. Throws <see cref="ApiException"/>.</summary>
-    public async Task<long> RenewAsync(Caller caller, LeaseName lease, CancellationToken cancellation)
+    public async Task<long> RenewAsync(Caller caller, LeaseName lease, RenewalSource source, CancellationToken cancellation)
     {
         for (bool isRepetition = false; ; isRepetition = true)
         {
-            Renewal renewal = Begin(caller, lease, isRepetition);
+            Renewal renewal = Begin(caller, lease, source, isPipelined: false, isRepetition);
             KvResponse answer = await renewal.Batch.Answer.Task.WaitAsync(cancellation);
             if (answer.Error == ErrorCode.WrongShard) continue; // A split has parted the batch. The map shows that by now.
             ApiException.ThrowIfFailed(answer);

@@ -1,6 +1,7 @@
 namespace RaftKv.Kv.Tests.Routing;
 
 /// <summary>Clients renew their leases through one pacer, in virtual time. Every answer checks that its lease had not run out.</summary>
+/// <remarks>All renewals count as pipelined, so these rules protect the clients that <see cref="RenewalSource"/> misses.</remarks>
 public sealed class RenewalPacerTests
 {
     private const long Second = 1_000_000;
@@ -65,7 +66,7 @@ public sealed class RenewalPacerTests
         LeaseName lease = Grant(10);
         _now = 3 * Second;
         Assert.True(WaitsWhenSustained(lease));
-        _pacer.OnArrived(_now, timeOfDay: 7_700_000, lease, long.MaxValue);
+        _pacer.OnArrived(_now, timeOfDay: 7_700_000, lease, long.MaxValue, new RenewalSource(), isPipelined: true);
         Assert.Equal(_now + 300_000, _pacer.DueAt);
     }
 
@@ -146,7 +147,7 @@ public sealed class RenewalPacerTests
         for (int i = 0; i < 4; i++)
         {
             _pacer.OnSent(_now);
-            _pacer.OnArrived(_now, _now, lease, long.MaxValue);
+            _pacer.OnArrived(_now, _now, lease, long.MaxValue, new RenewalSource(), isPipelined: true);
         }
 
         Assert.Equal(_pacer.DueAt > _now, _pacer.AreUnhurried);
@@ -182,7 +183,7 @@ public sealed class RenewalPacerTests
     private void Renew(LeaseName lease, long timeout, Action onAnswer)
     {
         _waiting.Add((lease, _now, onAnswer));
-        _pacer.OnArrived(_now, _now, lease, _now + timeout);
+        _pacer.OnArrived(_now, _now, lease, _now + timeout, new RenewalSource(), isPipelined: true);
     }
 
     private void After(long micros, Action action) => _events.Enqueue(action, _now + micros);

@@ -1,0 +1,29 @@
+namespace RaftKv.Kv;
+
+/// <summary>Limits the waits of one client connection's renewals. Only <see cref="RenewalPacer"/> uses it; not thread-safe.</summary>
+/// <remarks>
+/// A client that renews leases in turn adds up their waits, and the lease that runs out may be known only to another node. So a renewal
+/// waits only if the connection's previous renewal was for the same lease, or if its stream does not wait for answers.
+/// </remarks>
+public sealed class RenewalSource
+{
+    /// <summary>All other renewals of a connection may wait this long in total. Only a wait shows that a stream pipelines.</summary>
+    public const long ProbeMicros = 100_000;
+
+    private LeaseName? _previous;
+    private long _probeLeft = ProbeMicros;
+
+    /// <summary>Notes a renewal, and returns how much of the proposed wait it can afford.</summary>
+    internal long LimitWait(LeaseName lease, bool isPipelined, long waitMicros)
+    {
+        LeaseName? previous = _previous;
+        _previous = lease;
+#if MUTANTS
+        if (Mutants.On(Mutant.RenewalsInTurnWait)) return waitMicros;
+#endif
+        if (isPipelined || previous == lease) return waitMicros;
+        long probe = previous is null ? 0 : Math.Min(waitMicros, _probeLeft);
+        _probeLeft -= probe;
+        return probe;
+    }
+}
