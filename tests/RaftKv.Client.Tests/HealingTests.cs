@@ -73,6 +73,23 @@ public sealed class HealingTests
     }
 
     [Fact]
+    public async Task Only_renewals_that_no_caller_waits_for_are_marked_as_background()
+    {
+        List<string?> marks = [];
+        await using FakeNode node = new(request =>
+        {
+            marks.Add(request.Headers.GetValueOrDefault("RaftKv-Background"));
+            return marks.Count <= 2 ? s_lease : Refusal(404, "lease-not-found");
+        });
+        using RaftKvClient client = ClientOf(node);
+        Lease lease = await client.KeepLeaseAsync(Ttl);
+        await client.RenewLeaseAsync(lease.Id);
+        await _time.FireAsync(100);
+        Assert.True(lease.Lost.WaitHandle.WaitOne(ManualTime.Limit));
+        Assert.Equal([null, null, "true"], marks);
+    }
+
+    [Fact]
     public async Task A_lease_is_lost_when_a_node_says_so_or_its_client_is_disposed()
     {
         await using FakeNode node = new(request => request.Target == "/v1/leases" ? s_lease : Refusal(404, "lease-not-found"));

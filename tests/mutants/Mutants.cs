@@ -962,6 +962,15 @@ public enum Mutant
     /// <summary>Data is sent without flow control, so heartbeats wait behind it, and its timeouts send it again.</summary>
     PeersHaveNoWindow,
 
+    /// <summary>During a DNS outage, a node bootstraps on remembered addresses of --join, and may overlook a member.</summary>
+    BootstrapUsesStaleAddresses,
+
+    /// <summary>Renewals keep gathering although a known lease is overdue or about to end.</summary>
+    RenewalsWaitDespiteOverdueLease,
+
+    /// <summary>A connection that renews different leases in turn waits for each of them.</summary>
+    RenewalsInTurnWait,
+
     /// <summary>A merge renews its drains only between its other steps.</summary>
     DrainLapsesBetweenSteps,
 

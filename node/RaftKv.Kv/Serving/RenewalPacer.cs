@@ -56,7 +56,7 @@ public sealed class RenewalPacer
     /// <summary>
     /// Adds a renewal to the waiting ones. Its client gives up at <paramref name="deadline"/>. Waits end at round values of
     /// <paramref name="timeOfDay"/>, so that the renewals of all nodes can share a sync. The renewal <paramref name="isPipelined"/> if
-    /// its stream has ever had two renewals unanswered.
+    /// its client is known to send other renewals without waiting for this one.
     /// </summary>
     public void OnArrived(long now, long timeOfDay, LeaseName lease, long deadline, RenewalSource source, bool isPipelined)
     {

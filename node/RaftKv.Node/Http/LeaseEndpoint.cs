@@ -14,6 +14,7 @@ namespace RaftKv.Node.Http;
 /// <summary>/v1/leases. Every method throws <see cref="ApiException"/>.</summary>
 internal sealed class LeaseEndpoint(Leases leases, Renewals renewals, BodyReader bodies, Limits limits)
 {
+    public const string BackgroundHeader = "RaftKv-Background";
     private const string NotRenewable = "cannot be renewed: it has ended, or it only runs out its remaining time, "
         + "because the cluster was recovered or restored, or a split has separated it from its keys";
 
@@ -33,10 +34,11 @@ internal sealed class LeaseEndpoint(Leases leases, Renewals renewals, BodyReader
     {
         LeaseName lease = NameOf(http, id);
         Caller caller = http.Caller(limits);
+        RenewalSource source = http.Features.GetRequiredFeature<RenewalSource>();
         using CancellationTokenSource timeout = new(caller.TimeoutMillis);
         try
         {
-            long ttl = await renewals.RenewAsync(caller, lease, http.Features.GetRequiredFeature<RenewalSource>(), timeout.Token);
+            long ttl = await renewals.RenewAsync(caller, lease, source, http.Request.Headers[BackgroundHeader] == "true", timeout.Token);
             if (ttl == 0) throw new ApiException(ErrorCode.LeaseNotFound, $"lease {id} {NotRenewable}");
             await ApiResponse.WriteJsonAsync(http, new LeaseJson(LeaseText.Of(lease.Id), ttl), ApiJson.Readable.LeaseJson);
         }

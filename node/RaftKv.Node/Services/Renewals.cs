@@ -43,11 +43,12 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
     }
 
     /// <summary>The lease's ttl in seconds, or 0 if it is gone. Throws <see cref="ApiException"/>.</summary>
-    public async Task<long> RenewAsync(Caller caller, LeaseName lease, RenewalSource source, CancellationToken cancellation)
+    public async Task<long> RenewAsync(
+        Caller caller, LeaseName lease, RenewalSource source, bool isPipelined, CancellationToken cancellation)
     {
         for (bool isRepetition = false; ; isRepetition = true)
         {
-            Renewal renewal = Begin(caller, lease, source, isPipelined: false, isRepetition);
+            Renewal renewal = Begin(caller, lease, source, isPipelined, isRepetition);
             KvResponse answer = await renewal.Batch.Answer.Task.WaitAsync(cancellation);
             if (answer.Error == ErrorCode.WrongShard) continue; // A split has parted the batch. The map shows that by now.
             ApiException.ThrowIfFailed(answer);

@@ -65,7 +65,7 @@ public sealed class Lease : ILease
                 try
                 {
                     // Half the ttl is shared among the endpoints, so a silent one leaves time for the others.
-                    (_, sentAtMicros) = await _client.RenewWithinAsync(Id, _ttlMicros / 2, Lost).ConfigureAwait(false);
+                    (_, sentAtMicros) = await _client.RenewWithinAsync(Id, _ttlMicros / 2, Lost, inBackground: true).ConfigureAwait(false);
                     TrustFrom(sentAtMicros);
                 }
                 catch (RaftKvException failure) when (failure.Error.Code != Contracts.ErrorCode.LeaseNotFound.Code)

@@ -76,14 +76,21 @@ public sealed partial class RaftKvClient
     async Task<ILease> IRaftKvClient.KeepLeaseAsync(LeaseId id, CancellationToken cancellation) =>
         await KeepLeaseAsync(id, cancellation).ConfigureAwait(false);
 
-    internal async Task<(LeaseInfo Lease, long SentAtMicros)> RenewWithinAsync(LeaseId id, long micros, CancellationToken cancellation)
+    internal async Task<(LeaseInfo Lease, long SentAtMicros)> RenewWithinAsync(
+        LeaseId id, long micros, CancellationToken cancellation, bool inBackground = false)
     {
         // A renewal is repeated whatever its outcome, so its little time goes to the node and not to a margin.
         RequestPlanOptions plan = micros < _plan.TimeoutMicros ? _plan with { TimeoutMicros = micros, AnswerMarginMicros = 0 } : _plan;
-        Run run = await RunAsync(
-            OperationNames.LeaseRenew, RequestKind.KeyedWrite, () => Writing(HttpMethod.Post, $"v1/leases/{id}/renew"), cancellation,
-            options: plan, skipsQueue: true).ConfigureAwait(false);
+        Run run = await RunAsync(OperationNames.LeaseRenew, RequestKind.KeyedWrite, Request, cancellation, options: plan, skipsQueue: true)
+            .ConfigureAwait(false);
         return (LeaseOf(run), run.SentAtMicros);
+
+        HttpRequestMessage Request()
+        {
+            HttpRequestMessage request = Writing(HttpMethod.Post, $"v1/leases/{id}/renew");
+            if (inBackground) request.Headers.Add("RaftKv-Background", "true");
+            return request;
+        }
     }
 
     private static LeaseInfo LeaseOf(Run run) => DocumentOf(run, CoordinationJson.Default.LeaseDocument).ToInfo();

@@ -89,7 +89,8 @@ internal static class ApiOperations
             Query("owner", Text, "The user's name."), Query("ownerId", Text, "The ID of a user, who may have been deleted.")),
         Of<LeaseInfo>("GET /v1/leases/{id}", "getLease", "Returns the lease's remaining time.", LeaseId, Tag,
             Query("keys", Flag, "Also returns up to 8 MiB of attached keys.")),
-        Of<LeaseJson>("POST /v1/leases/{id}/renew", "renewLease", "Resets the lease to its full `ttl` (a keep-alive).", LeaseId, Tag),
+        Of<LeaseJson>("POST /v1/leases/{id}/renew", "renewLease", "Resets the lease to its full `ttl` (a keep-alive).",
+            LeaseId, Tag, Background),
         Of<DeleteJson>("DELETE /v1/leases/{id}", "revokeLease", "Revokes the lease and deletes its keys.", LeaseId, Tag, Fence),
     ];
 

@@ -30,6 +30,8 @@ internal static class ApiParameters
     public static readonly ApiParameter Fence = Header("RaftKv-Fence", Text,
         "Applies the request only while the lock that returned this [fence](leases-and-locks.md#fencing) is held.");
     public static readonly ApiParameter Tag = Header("RaftKv-Tag", Text, "The lease's tag. An ID that a node generated needs none.");
+    public static readonly ApiParameter Background = Header(LeaseEndpoint.BackgroundHeader, Flag,
+        "`true` means that no other renewal waits for this one, so it may [share a disk sync](leases-and-locks.md#renewal-latency).");
     public static readonly ApiParameter ETag = Header("ETag", Text,
         "The value to send in a condition. For a key, it is the revision in quotes.");
     public static readonly ApiParameter IfNoneMatch = Header("If-None-Match", Text, "`*` or a list of ETags, none of which may match.");
