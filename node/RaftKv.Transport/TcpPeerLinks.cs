@@ -153,7 +153,7 @@ public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
         lock (_gate) return new ValueTask(_disposal ??= StopAsync());
     }
 
-    private PeerLink? LinkTo(NodeId node, PeerChannel channel) => _links.GetValueOrDefault((node, channel));
+    internal PeerLink? LinkTo(NodeId node, PeerChannel channel) => _links.GetValueOrDefault((node, channel));
 
     private Task RunAsync(PeerLink link) => Task.Run(async () =>
     {

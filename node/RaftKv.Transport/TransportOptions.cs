@@ -35,7 +35,10 @@ public sealed record TransportOptions
     /// <summary>A bulk connection to a peer without flow control is closed when it has carried nothing for this long.</summary>
     public TimeSpan BulkIdleTimeout { get; init; } = TimeSpan.FromSeconds(60);
 
-    /// <summary>For this long after the bulk channel alone has failed, its data takes the channel for messages.</summary>
+    /// <summary>
+    /// If the bulk connection to a peer fails while the message connection still works, bulk data takes the message connection for this
+    /// long. The node then tries the bulk connection again.
+    /// </summary>
     public TimeSpan DetourTime { get; init; } = TimeSpan.FromSeconds(30);
 
     /// <summary>How long the other side may take for the handshake of TLS, and then again to send its whole Hello.</summary>

@@ -26,6 +26,25 @@ public sealed class SendQueueTests
     }
 
     [Fact]
+    public void Trimming_frees_both_buffers_but_only_when_no_frame_needs_them()
+    {
+        SendQueue queue = new(4, int.MaxValue, isOpen: true);
+        byte[] large = new byte[2 * SendQueue.InitialBytes], batch = new byte[large.Length];
+        large[^1] = 7;
+        Assert.Null(queue.TryAdd(large));
+        queue.Trim(ref batch);
+        queue.TakeAll(ref batch);
+        queue.Trim(ref batch);
+        Assert.Equal(large, batch);
+
+        queue.Release(1, large.Length);
+        queue.Trim(ref batch);
+        Assert.Equal(SendQueue.InitialBytes, batch.Length);
+        queue.TakeAll(ref batch);
+        Assert.Equal(SendQueue.InitialBytes, batch.Length);
+    }
+
+    [Fact]
     public void A_closed_queue_takes_nothing()
     {
         SendQueue queue = new(4, 1000);

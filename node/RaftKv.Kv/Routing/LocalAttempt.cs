@@ -32,7 +32,11 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
         Context.Post(now =>
         {
             // An earlier attempt that was never appended has not made the outcome unknown, so it must not vouch for the current one.
-            if (IsCurrent || Proposal != default) router.OnSuperseded(now, call);
+            bool mayRetry = IsCurrent || Proposal != default;
+#if MUTANTS
+            mayRetry |= Raft.Mutants.On(Raft.Mutant.UnappendedAttemptVouchesForLater);
+#endif
+            if (mayRetry) router.OnSuperseded(now, call);
         });
     }
 

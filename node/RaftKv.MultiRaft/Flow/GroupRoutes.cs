@@ -58,6 +58,7 @@ public sealed class GroupRoutes
         if (_replica.NodeOf(follower) is not { } node || _flows.To(node) is not { } flow) return null;
         foreach (FollowerRoute route in _routes)
             if (route.Flow == flow) return route;
+        _routes.RemoveAll(known => _flows.To(known.Flow.Node) != known.Flow);
         _routes.Add(new FollowerRoute(_flows, flow, _replica, _touch));
         return _routes[^1];
     }

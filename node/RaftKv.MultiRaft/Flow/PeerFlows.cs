@@ -51,6 +51,9 @@ public sealed class PeerFlows
         {
             flow.OnTick(Now);
             if (nodes.IsAlive(Now, flow.Node)) backlog = Math.Max(backlog, flow.BacklogMicros);
+
+            // The peer was removed, or runs an older release now. Its flow stays until all waiters have had their turns.
+            if (!_links.HasFlowControl(flow.Node) && flow.IsOpen) Remove(flow);
         }
 
         BacklogMicros = backlog;
@@ -64,6 +67,11 @@ public sealed class PeerFlows
     internal void EndTurn(bool isTick)
     {
         foreach (PeerFlow flow in _flows) flow.EndTurn(Now, isTick);
+    }
+
+    private void Remove(PeerFlow flow)
+    {
+        lock (_gate) _flows = Array.FindAll(_flows, other => other != flow);
     }
 
     private PeerFlow? Find(NodeId node)

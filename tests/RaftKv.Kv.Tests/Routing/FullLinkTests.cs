@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -74,6 +75,67 @@ public sealed class FullLinkTests
         leader.Receive(leader.From(3, MessageKind.Heartbeat, 7));
         leader.Tick();
         Assert.Equal(RouterNode.N3, Assert.Single(leader.TakeForwards()).To);
+    }
+
+    [Fact]
+    public void An_attempt_that_was_never_appended_does_not_vouch_for_a_later_one()
+    {
+        RouterNode leader = RouterNode.LeaderOfThree();
+        TestCall put = leader.Post(new KvRequest(KvOperation.Put, leader.KeyIn(1), "v"u8.ToArray()), deadlineMicros: 1_000_000);
+        LocalAttempt earlier = new(leader.Router, put, acknowledged: null) { KnownVersion = 1 };
+        leader.Settle();
+        Assert.Equal(12UL, leader.Group.LastIndex.Value);
+
+        // The new leader may commit entry 12. No retry can leave, so only that entry makes the outcome unknown.
+        leader.Links.Down[RouterNode.N2] = leader.Links.Down[RouterNode.N3] = SendStatus.Unreachable;
+        leader.Receive(leader.From(3, MessageKind.Heartbeat, 7));
+        earlier.OnSuperseded();
+        leader.Settle();
+        leader.After(1_000_000);
+        Assert.Same(ErrorCode.OutcomeUnknown, put.Ended.Error);
+    }
+
+    [Fact]
+    public void Only_the_backlog_of_a_live_peer_counts_as_a_full_network()
+    {
+        RouterNode leader = LeaderWithFullWindow();
+        leader.After(1_000_000);
+        Assert.Equal(0, leader.Host.Worker.Flows.BacklogMicros);
+        leader.HearFromN2();
+        leader.Tick();
+        Assert.Equal(1_000_000 + RouterNode.TickMicros, leader.Host.Worker.Flows.BacklogMicros);
+    }
+
+    [Fact]
+    public void The_backlog_of_a_slow_follower_does_not_shorten_the_wait_of_a_held_write()
+    {
+        RouterNode leader = WithFlowControl(RouterNode.LeaderOfThree());
+        leader.Receive(Ack(leader, replica: 3, index: 11));
+        leader.Put(s_large);
+        ReturnReceipts(leader);
+        leader.After(3_000_000);
+        byte[] heartbeat = [.. BitConverter.GetBytes(RouterNode.BootOf(RouterNode.N3)), .. new byte[13]];
+        leader.Deliver(RouterNode.N3, FrameKind.NodeHeartbeat, heartbeat);
+        leader.Put(s_large);
+
+        // The backlog of n3 would end the wait after half of this time, which is less than a tick.
+        leader.Put(s_large, deadlineMicros: 80_000);
+        leader.Tick();
+        Assert.Equal(3_000_000 + RouterNode.TickMicros, leader.Host.Worker.Flows.BacklogMicros);
+        Assert.Equal(13UL, leader.Group.LastIndex.Value);
+        ReturnReceipts(leader);
+        Assert.Equal(14UL, leader.Group.LastIndex.Value);
+    }
+
+    [Fact]
+    public void A_write_that_waits_for_a_removed_peer_gets_its_turn()
+    {
+        RouterNode leader = LeaderWithFullWindow();
+        leader.Put(s_large);
+        leader.Links.FlowControlled.Clear();
+        leader.Tick();
+        leader.Tick();
+        Assert.Equal(13UL, leader.Group.LastIndex.Value);
     }
 
     [Fact]

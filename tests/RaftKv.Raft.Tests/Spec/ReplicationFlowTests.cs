@@ -386,6 +386,31 @@ public sealed class ReplicationFlowTests
         Assert.All(cluster.Replicas, replica => Assert.Equal(3UL, replica.Commit));
     }
 
+    [Fact]
+    public void A_follower_that_is_long_behind_yields_to_other_traffic_unless_the_quorum_needs_it()
+    {
+        Replica leader = Pipelining(options => options with { MaxCachedBytes = 0 });
+        FullLink link = new();
+        leader.Group.LinkTo = follower => follower.Value == 3 ? link : null;
+        leader.Propose("x");
+        Pass(millis: 4_900, hearsR2: true);
+        Assert.False(link.IsCatchUp);
+        Pass(millis: 200, hearsR2: true);
+        Assert.True(link.IsCatchUp);
+        Pass(millis: 600, hearsR2: false);
+        Assert.False(link.IsCatchUp);
+
+        void Pass(int millis, bool hearsR2)
+        {
+            for (int passed = 0; passed < millis; passed += 100)
+            {
+                if (hearsR2) leader.Receive(Some.Ack(2, 1, 1, 2));
+                leader.Receive(Some.Ack(3, 1, 1, 1));
+                leader.TickAfter(100);
+            }
+        }
+    }
+
     /// <summary>A leader of term 1 that pipelines to r2 and r3; its no-op, entry 1, is committed.</summary>
     private static Replica Pipelining(Func<RaftOptions, RaftOptions>? configure = null)
     {
@@ -411,4 +436,22 @@ public sealed class ReplicationFlowTests
 
     private static string[] AppendsTo(Replica leader, ulong follower) =>
         [.. leader.TakeSent().Where(message => message.Kind == MessageKind.Append && message.To.Value == follower).Select(message => RaftText.DescribeEntries(message.Entries.Span))];
+
+    /// <summary>Refuses everything, and records how the last read of the log was classified.</summary>
+    private sealed class FullLink : IFollowerLink
+    {
+        public bool? IsCatchUp { get; private set; }
+
+        public bool IsInTransit => false;
+
+        public int MaxProbeBytes => 0;
+
+        public bool TrySend(int bytes, bool hasInFlight) => false;
+
+        public int ReserveRead(long entries, bool hasInFlight, bool isCatchUp)
+        {
+            IsCatchUp = isCatchUp;
+            return 0;
+        }
+    }
 }

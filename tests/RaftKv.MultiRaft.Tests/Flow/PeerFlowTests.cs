@@ -1,0 +1,62 @@
+using RaftKv.MultiRaft.Flow;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.MultiRaft.Tests.Flow;
+
+public sealed class PeerFlowTests
+{
+    [Fact]
+    public void A_receipt_is_requested_after_32_KiB()
+    {
+        HostFixture host = Leading();
+        PeerFlow flow = RouteOf(host).Flow;
+        flow.CountAppend(PeerChannel.Messages, (32 * 1024) - 1);
+        flow.EndTurn(host.Now, isTick: true);
+        Assert.Empty(host.Links.Sent);
+        flow.CountAppend(PeerChannel.Messages, 1);
+        flow.EndTurn(host.Now, isTick: false);
+        Assert.Equal(FrameKind.ReceiptRequest, Assert.Single(host.Links.Sent).Kind);
+    }
+
+    [Fact]
+    public void No_more_is_read_from_the_log_than_one_turn_may_send()
+    {
+        FollowerRoute route = RouteOf(Leading(HostFixture.Options with { MaxInFlightBytes = 256 * 1024 }));
+        Assert.Equal(64 * 1024, route.ReserveRead(entries: 1_000, hasInFlight: false, isCatchUp: false));
+    }
+
+    [Fact]
+    public void A_flow_lasts_until_its_peer_is_removed()
+    {
+        HostFixture host = Leading();
+        PeerFlow flow = RouteOf(host).Flow;
+        host.Pass(HostFixture.Options.TickMicros);
+        Assert.Same(flow, RouteOf(host).Flow);
+        host.Links.FlowControlled.Clear();
+        host.Pass(HostFixture.Options.TickMicros);
+        host.Links.FlowControlled.Add(flow.Node);
+        Assert.NotSame(flow, RouteOf(host).Flow);
+    }
+
+    [Fact]
+    public void A_leader_that_leaves_its_group_to_one_voter_holds_no_write()
+    {
+        GroupId group = new(1);
+        HostFixture host = HostFixture.Leading(voters: 2);
+        host.Links.FlowControlled.Add(Some.Node(2));
+        host.Links.Crowded.Add(Some.Node(2));
+        Assert.NotNull(host.Worker.RoutesOf(group).WaitFor(100_000));
+        Assert.Equal(ProposeStatus.Appended, host.Group.ProposeMembers(host.Now, MemberChange.Remove(new ReplicaId(1))).Status);
+        Assert.Null(host.Worker.RoutesOf(group).WaitFor(100_000));
+    }
+
+    private static HostFixture Leading(HostOptions? options = null)
+    {
+        HostFixture host = HostFixture.Leading(options: options);
+        host.Links.FlowControlled.Add(Some.Node(2));
+        return host;
+    }
+
+    private static FollowerRoute RouteOf(HostFixture host) => host.Worker.RoutesOf(new GroupId(1)).To(new ReplicaId(2))!;
+}
