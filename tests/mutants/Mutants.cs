@@ -962,6 +962,9 @@ public enum Mutant
     /// <summary>Data is sent without flow control, so heartbeats wait behind it, and its timeouts send it again.</summary>
     PeersHaveNoWindow,
 
+    /// <summary>An earlier attempt that was never appended marks the call's current attempt as not applied.</summary>
+    UnappendedAttemptVouchesForLater,
+
     /// <summary>During a DNS outage, a node bootstraps on remembered addresses of --join, and may overlook a member.</summary>
     BootstrapUsesStaleAddresses,
 

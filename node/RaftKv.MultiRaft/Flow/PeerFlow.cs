@@ -104,8 +104,10 @@ public sealed class PeerFlow
 
     internal void OnReceipt(long now, in Receipt receipt)
     {
+        // If an earlier request is still unanswered, data was lost with it. The receipt then says nothing about the link's speed.
+        bool followsLoss = receipt.AskedAt > _bulk.MovedAt;
         if (receipt.BootId != _options.BootId || !TransitOf(receipt.Channel).TryConfirm(now, receipt.Position)) return;
-        if (receipt.Channel == PeerChannel.Bulk) Window.OnDelivered(receipt.InTransitBytes, now - receipt.AskedAt);
+        if (receipt.Channel == PeerChannel.Bulk && !followsLoss) Window.OnDelivered(receipt.InTransitBytes, now - receipt.AskedAt);
     }
 
     internal void OnTick(long now)

@@ -6,6 +6,20 @@ namespace RaftKv.MultiRaft.Tests.Flow;
 
 public sealed class PeerFlowTests
 {
+    [Theory]
+    [InlineData(false, 1024)]
+    [InlineData(true, 256)]
+    public void Only_delivered_data_widens_the_window(bool isLost, int windowKiB)
+    {
+        HostFixture host = Leading();
+        PeerFlow flow = RouteOf(host).Flow;
+        flow.CountAppend(PeerChannel.Bulk, 256 * 1024);
+        if (isLost) flow.EndTurn(host.Now, isTick: false);
+        flow.EndTurn(host.Now + 50_000, isTick: true);
+        flow.OnReceipt(host.Now + 51_000, Receipt.Read(host.Links.Sent[^1].Body));
+        Assert.Equal(windowKiB * 1024, flow.Window.Bytes);
+    }
+
     [Fact]
     public void A_receipt_is_requested_after_32_KiB()
     {
