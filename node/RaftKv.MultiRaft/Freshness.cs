@@ -15,12 +15,17 @@ internal sealed class Freshness
     private (long At, LogIndex Commit)? _mark;
     private long? _completeAt;
 
+    /// <summary>The first commit index that a leader has named to this process. Up to there, the replica has to catch up.</summary>
+    public LogIndex? CatchUpTarget { get; private set; }
+
     /// <summary>In µs; null when this process has never known.</summary>
     public long? AgeMicros(long now) => _completeAt is { } at ? Math.Max(0, now - at) : null;
 
     /// <summary>After the group has handled the message. A heartbeat's Commit is never above what this follower has acknowledged; its Hint is the leader's own.</summary>
     public void OnMessage(in Message message, RaftGroup group)
     {
+        if (CatchUpTarget is null && message.Kind is MessageKind.Heartbeat or MessageKind.Append && message.Term == group.Term)
+            CatchUpTarget = message.Kind == MessageKind.Heartbeat ? message.Hint : message.Commit;
         if (group.MarkedAtMicros(message) is { } at) Mark(at, message.Hint, group.Applied);
     }
 

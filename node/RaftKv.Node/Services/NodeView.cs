@@ -277,6 +277,10 @@ internal sealed class NodeView(
         // The state names the child of a split once it has a leader. Otherwise each split would make all its nodes unready at once.
         if (controller.State.Shards.GetValueOrDefault(group.Group) is not { } shard || shard.Members.HasRemoved(group.Replica)) return null;
         if (group.Leader.IsNone) return $"shard {group.Group.Value}: no leader is known in term {group.Term.Value}";
+
+        // A rolling restart goes on when this node is ready, and the quorum then depends on it.
+        if (!HasBeenReady && host.Worker.CatchUpTargetOf(group.Group) is { } target && group.Applied < target)
+            return $"shard {group.Group.Value}: catching up, at index {group.Applied.Value} of {target.Value}";
         return group.TermAt(group.Applied) == group.Term ? null : $"shard {group.Group.Value}: nothing of term {group.Term.Value} is applied yet, index {group.Applied.Value} of {group.LastIndex.Value}";
     }
 

@@ -52,6 +52,34 @@ public sealed class SnapshotTests
         await load.CheckAsync(away);
     }
 
+    [Fact, Trait("Stage", "long")]
+    public async Task A_restarted_node_is_not_ready_until_it_has_caught_up_with_the_same_leader()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 1, s_smallLogs);
+        NodeUnderTest leader = await cluster.LeaderAsync();
+        NodeUnderTest away = cluster.Others(leader).First();
+        await away.TerminateAsync();
+        WriteLoad load = new([leader]);
+        await load.MoreAppliedAsync(2_000);
+        await load.StopAsync();
+        await Wait.UntilAsync("the log is cut", async () => Group(await StatusAsync(leader)).GetProperty("snapshotIndex").GetUInt64() > 500);
+
+        // Without space for the snapshot, the node stays behind.
+        away.Start(before: ["env", "RAFTKV_MIN_FREE_DISK_BYTES=1000000000000000"]);
+        await away.SaysAsync("snapshot");
+        await Wait.UntilAsync("the probe says why", async () =>
+        {
+            using HttpResponseMessage probe = await Client.Http.GetAsync(new Uri(away.Url, "/readyz"));
+            Assert.False(probe.IsSuccessStatusCode);
+            return (await probe.Content.ReadAsStringAsync()).Contains("shard 1: catching up", StringComparison.Ordinal);
+        });
+
+        await away.TerminateAsync();
+        away.Start();
+        await away.WaitReadyAsync();
+        Assert.InRange(Group(await StatusAsync(away)).GetProperty("applied").GetUInt64(), 2_000ul, ulong.MaxValue);
+    }
+
     // Cuts and flushes under load, and a kill of everybody at any moment of it.
     [Fact(Explicit = true)]
     public async Task When_all_nodes_are_killed_while_their_logs_are_cut_nothing_acknowledged_is_lost()
