@@ -8,8 +8,11 @@ namespace RaftKv.Node.Tests.Etcd;
 /// <summary>Real clients, with their own rules for sending a call again, while the leader dies with their writes.</summary>
 public sealed class KilledLeaderTests
 {
-    /// <summary>Far more than the heartbeats that gather in the sockets of a stopped node.</summary>
-    private const int ValueBytes = 12_000;
+    /// <summary>
+    /// A value is far larger than the heartbeats that gather in the sockets of a stopped node. An append of all three still fits the
+    /// message channel, because a stopped node would not accept a bulk connection.
+    /// </summary>
+    private const int ValueBytes = 10_000;
 
     [Fact, Trait("Stage", "long")]
     public Task The_clients_for_Go_and_dotnet_do_not_repeat_a_write_that_the_dead_leader_has_replicated() => RunAsync(kills: 1);
