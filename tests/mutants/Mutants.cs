@@ -962,6 +962,9 @@ public enum Mutant
     /// <summary>Data is sent without flow control, so heartbeats wait behind it, and its timeouts send it again.</summary>
     PeersHaveNoWindow,
 
+    /// <summary>A learner that lacks few entries becomes a voter, however long they take to arrive.</summary>
+    FewEntriesCountAsCaughtUp,
+
     /// <summary>An earlier attempt that was never appended marks the call's current attempt as not applied.</summary>
     UnappendedAttemptVouchesForLater,
 

@@ -67,6 +67,24 @@ public sealed class LearnerTests
         Assert.Equal(status, leader.Change(MemberChange.Promote(new ReplicaId(4))).Status);
     }
 
+    [Fact]
+    public void A_learner_that_needs_long_for_few_entries_must_fetch_them_first()
+    {
+        Replica leader = Replica.LeadingOf(OneLearner);
+        var fetched = leader.Last;
+        for (int i = 0; i < 3; i++) leader.Propose("large");
+        leader.Receive(Some.Ack(2, 1, 6, leader.Last));
+        for (int i = 0; i < 3; i++)
+        {
+            leader.Clock.Advance(20_000);
+            leader.Receive(Some.Ack(2, 1, 6, leader.Last));
+            Assert.Equal(ProposeStatus.Busy, leader.Change(MemberChange.Promote(new ReplicaId(4))).Status);
+            leader.Receive(Some.Ack(4, 1, 6, ++fetched));
+        }
+
+        Assert.Equal(ProposeStatus.Appended, leader.Change(MemberChange.Promote(new ReplicaId(4))).Status);
+    }
+
     [Theory]
     [InlineData(80, ProposeStatus.Appended)]
     [InlineData(600, ProposeStatus.Busy)]
