@@ -26,6 +26,9 @@ public sealed class PeerFlow
     /// <summary>The size of the appends for the bulk channel in the current turn of STEP.</summary>
     private long _turnBytes;
 
+    /// <summary>Requests from before this time count lost data as in transit, so their receipts overstate the link's speed.</summary>
+    private long _lossSeenAt;
+
     /// <param name="wake">Causes a turn of STEP.</param>
     internal PeerFlow(NodeId node, HostOptions options, IPeerLinks links, Action wake)
     {
@@ -104,10 +107,12 @@ public sealed class PeerFlow
 
     internal void OnReceipt(long now, in Receipt receipt)
     {
-        // If an earlier request is still unanswered, data was lost with it. The receipt then says nothing about the link's speed.
+        // If an earlier request is still unanswered, data was lost with it.
         bool followsLoss = receipt.AskedAt > _bulk.MovedAt;
         if (receipt.BootId != _options.BootId || !TransitOf(receipt.Channel).TryConfirm(now, receipt.Position)) return;
-        if (receipt.Channel == PeerChannel.Bulk && !followsLoss) Window.OnDelivered(receipt.InTransitBytes, now - receipt.AskedAt);
+        if (receipt.Channel != PeerChannel.Bulk) return;
+        if (followsLoss) _lossSeenAt = now;
+        else if (receipt.AskedAt >= _lossSeenAt) Window.OnDelivered(receipt.InTransitBytes, now - receipt.AskedAt);
     }
 
     internal void OnTick(long now)

@@ -7,7 +7,7 @@ namespace RaftKv.MultiRaft.Tests.Flow;
 public sealed class PeerFlowTests
 {
     [Theory]
-    [InlineData(false, 1024)]
+    [InlineData(false, 4 * (256 + 32))]
     [InlineData(true, 256)]
     public void Only_delivered_data_widens_the_window(bool isLost, int windowKiB)
     {
@@ -16,7 +16,10 @@ public sealed class PeerFlowTests
         flow.CountAppend(PeerChannel.Bulk, 256 * 1024);
         if (isLost) flow.EndTurn(host.Now, isTick: false);
         flow.EndTurn(host.Now + 50_000, isTick: true);
-        flow.OnReceipt(host.Now + 51_000, Receipt.Read(host.Links.Sent[^1].Body));
+        flow.CountAppend(PeerChannel.Bulk, 32 * 1024);
+        flow.EndTurn(host.Now + 50_500, isTick: false);
+        flow.OnReceipt(host.Now + 51_000, Receipt.Read(host.Links.Sent[^2].Body));
+        flow.OnReceipt(host.Now + 51_500, Receipt.Read(host.Links.Sent[^1].Body));
         Assert.Equal(windowKiB * 1024, flow.Window.Bytes);
     }
 
