@@ -32,18 +32,27 @@ internal static class BaselineSuite
             await rounds.StartAsync(baseline, own);
             await rounds.FillAsync(own, Loads.Filling(keys));
             await rounds.FillAsync(baseline, Loads.Filling(keys));
-            return [.. await rounds.RunAsync(SideBySide.Pair(CasesOf(baseline), CasesOf(own)))];
+
+            // The gets go first, while the stores are equal. Afterwards, the faster writer has more versions to search.
+            return
+            [
+                .. await rounds.RunAsync(SideBySide.Pair(GetsOf(baseline), GetsOf(own))),
+                .. await rounds.RunAsync(SideBySide.Pair(WritesOf(baseline), WritesOf(own))),
+            ];
         }
 
-        IEnumerable<BenchCase> CasesOf(BenchCluster cluster)
+        BenchCase OnAllKeys(BenchCase shape) => shape with { Plan = shape.Plan with { Keys = keys } };
+
+        IEnumerable<BenchCase> GetsOf(BenchCluster cluster) =>
+            Loads.Spread(cluster, settings.Choice.Shapes(256)).Select(shape => OnAllKeys(shape).OverGrpc("gets", readShare: 1));
+
+        IEnumerable<BenchCase> WritesOf(BenchCluster cluster)
         {
             KubernetesLoad kubernetes =
                 new(settings.Scaled(1_000), cluster.Meter, BlockDevice.Under(settings.Directory), progress.Detail, cancellation);
             foreach (BenchCase shape in Loads.Spread(cluster, settings.Choice.Shapes(256)))
             {
-                BenchCase onAllKeys = shape with { Plan = shape.Plan with { Keys = keys } };
-                yield return onAllKeys.OverGrpc("puts");
-                yield return onAllKeys.OverGrpc("gets", readShare: 1);
+                yield return OnAllKeys(shape).OverGrpc("puts");
                 yield return shape.OverGrpc("Kubernetes' writes") with { Run = async plan => (await kubernetes.RunAsync(plan)).Writes };
             }
         }
