@@ -43,7 +43,9 @@ internal sealed class FollowerRoute(PeerFlows flows, PeerFlow flow, HostedReplic
         bool stays = _channel == PeerChannel.Bulk && (IsInTransit || (flows.Now < _staysUntil && flow.BacklogMicros == 0 && flow.IsOpen));
         PeerChannel channel = fits && !stays ? PeerChannel.Messages : PeerChannel.Bulk;
         _isDraining = channel == PeerChannel.Bulk && _channel == PeerChannel.Messages && hasInFlight;
-        if (_isDraining || (channel == PeerChannel.Bulk && !TryTakeTurn(TrafficClass.Entries, bytes))) return false;
+
+        // A draining route queues too. Otherwise new writes would take its share of the window, and pile up in the log.
+        if ((channel == PeerChannel.Bulk && !TryTakeTurn(TrafficClass.Entries, bytes)) || _isDraining) return false;
 
         long position = flow.CountAppend(channel, bytes);
         if (channel == PeerChannel.Bulk) _position = position;

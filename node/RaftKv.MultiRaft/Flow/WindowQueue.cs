@@ -46,15 +46,22 @@ internal sealed class WindowQueue
         Count++;
     }
 
+    /// <summary>Returns the class whose turn it is, or null if the queue is empty.</summary>
+    public TrafficClass? NextClass()
+    {
+        int? first = null;
+        for (int i = 0; i < _lines.Length; i++)
+            if (_lines[i].Waiters.Count > 0 && (first is null || _lines[i].Start < _lines[first.Value].Start)) first = i;
+        return (TrafficClass?)first;
+    }
+
     /// <summary>Removes and returns the waiter whose turn it is, or null if nobody waits.</summary>
     public IWindowWaiter? Take()
     {
-        while (Count > 0)
+        while (NextClass() is { } traffic)
         {
-            Line? first = null;
-            foreach (Line line in _lines)
-                if (line.Waiters.Count > 0 && (first is null || line.Start < first.Start)) first = line;
-            (IWindowWaiter waiter, long bytes) = first!.Waiters.Dequeue();
+            Line first = _lines[(int)traffic];
+            (IWindowWaiter waiter, long bytes) = first.Waiters.Dequeue();
             Count--;
             if (!waiter.IsWaiting) continue;
             _virtualTime = first.Start;
