@@ -33,7 +33,7 @@ public interface IWindowWaiter
 internal sealed class WindowQueue
 {
     /// <summary>Large calls weigh far less than entries, because a large write becomes an entry that small ones wait behind.</summary>
-    private readonly Line[] _lines = [new(cost: 1), new(cost: 1), new(cost: 8), new(cost: 16)];
+    private readonly Line[] _lines = [new(cost: 1), new(cost: 1), new(cost: 4), new(cost: 16)];
     private long _virtualTime;
 
     public int Count { get; private set; }
