@@ -62,7 +62,8 @@ public sealed class SnapshotTests
         WriteLoad load = new([leader]);
         await load.MoreAppliedAsync(2_000);
         await load.StopAsync();
-        await Wait.UntilAsync("the log is cut", async () => Group(await StatusAsync(leader)).GetProperty("snapshotIndex").GetUInt64() > 500);
+        await Wait.UntilAsync("the log is cut", async () =>
+            Group(await StatusAsync(leader)).GetProperty("snapshotIndex").GetUInt64() > 500);
 
         // Without space for the snapshot, the node stays behind.
         away.Start(before: ["env", "RAFTKV_MIN_FREE_DISK_BYTES=1000000000000000"]);
