@@ -125,21 +125,10 @@ public sealed class PeerFlow
 
     internal void GiveTurns(long now)
     {
-        bool hasServedEntries = false;
-        while (_queue.Count > 0 && HasSpace)
-        {
-            // A group queues one append at a time, so it must be able to queue its next one first. Otherwise new large writes would fill
-            // the log as fast as it is sent, and a backlog would never shrink.
-            TrafficClass? next = _queue.NextClass();
-            if (hasServedEntries && next == TrafficClass.LargeCalls)
-            {
-                _wake();
-                return;
-            }
-
-            hasServedEntries |= next == TrafficClass.Entries;
-            _queue.Take()?.OnTurn(now);
-        }
+        if (_queue.Count == 0) return;
+        _queue.BeginRound();
+        while (HasSpace && _queue.Take() is { } waiter) waiter.OnTurn(now);
+        if (_queue.Count > 0 && HasSpace) _wake();
     }
 
     /// <summary>Asks for receipts after the turn's appends have left. Ticks repeat a request, because a connection may break.</summary>

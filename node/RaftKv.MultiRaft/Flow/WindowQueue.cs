@@ -35,6 +35,7 @@ internal sealed class WindowQueue
     /// <summary>Large calls weigh far less than entries, because a large write becomes an entry that small ones wait behind.</summary>
     private readonly Line[] _lines = [new(cost: 1), new(cost: 1), new(cost: 4), new(cost: 16)];
     private long _virtualTime;
+    private bool _hasServedEntries;
 
     public int Count { get; private set; }
 
@@ -46,24 +47,24 @@ internal sealed class WindowQueue
         Count++;
     }
 
-    /// <summary>Returns the class whose turn it is, or null if the queue is empty.</summary>
-    public TrafficClass? NextClass()
-    {
-        int? first = null;
-        for (int i = 0; i < _lines.Length; i++)
-            if (_lines[i].Waiters.Count > 0 && (first is null || _lines[i].Start < _lines[first.Value].Start)) first = i;
-        return (TrafficClass?)first;
-    }
+    public void BeginRound() => _hasServedEntries = false;
 
-    /// <summary>Removes and returns the waiter whose turn it is, or null if nobody waits.</summary>
+    /// <summary>Removes and returns the waiter whose turn it is. Returns null if nobody waits, or if the round is over.</summary>
+    /// <remarks>
+    /// A round serves no large call after entries. A group queues one append at a time, so it must be able to queue its next one first.
+    /// Otherwise new large writes would fill the log as fast as it is sent, and a backlog would never shrink.
+    /// </remarks>
     public IWindowWaiter? Take()
     {
         while (NextClass() is { } traffic)
         {
             Line first = _lines[(int)traffic];
+            bool isWaiting = first.Waiters.Peek().Waiter.IsWaiting;
+            if (isWaiting && _hasServedEntries && traffic == TrafficClass.LargeCalls) return null;
             (IWindowWaiter waiter, long bytes) = first.Waiters.Dequeue();
             Count--;
-            if (!waiter.IsWaiting) continue;
+            if (!isWaiting) continue;
+            _hasServedEntries |= traffic == TrafficClass.Entries;
             _virtualTime = first.Start;
             first.Start += bytes * first.Cost;
             return waiter;
@@ -84,6 +85,14 @@ internal sealed class WindowQueue
                 else Count--;
             }
         }
+    }
+
+    private TrafficClass? NextClass()
+    {
+        int? first = null;
+        for (int i = 0; i < _lines.Length; i++)
+            if (_lines[i].Waiters.Count > 0 && (first is null || _lines[i].Start < _lines[first.Value].Start)) first = i;
+        return (TrafficClass?)first;
     }
 
     private sealed class Line(int cost)

@@ -32,11 +32,28 @@ public sealed class WindowTests
         Assert.Equal((80, 5), (live.Turns, catchUp.Turns));
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_large_call_waits_for_the_next_round_after_entries(bool followsAbandonedCall)
+    {
+        WindowQueue queue = new();
+        Waiter entries = new(), large = new();
+        queue.Add(TrafficClass.Entries, entries, 1_000);
+        if (followsAbandonedCall) queue.Add(TrafficClass.UrgentCalls, new Waiter { IsWaiting = false }, 1_000);
+        queue.Add(TrafficClass.LargeCalls, large, 100_000);
+
+        Assert.Same(entries, queue.Take());
+        Assert.Null(queue.Take());
+        queue.BeginRound();
+        Assert.Same(large, queue.Take());
+    }
+
     private sealed class Waiter : IWindowWaiter
     {
         public int Turns { get; private set; }
 
-        public bool IsWaiting => true;
+        public bool IsWaiting { get; init; } = true;
 
         public void OnTurn(long now) => Turns++;
     }
