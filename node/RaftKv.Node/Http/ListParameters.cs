@@ -51,10 +51,13 @@ internal sealed record ListParameters(KvListQuery Query, long Limit, ulong? Revi
         return KvParameters.TryReadNumber(text, most, out long limit) ? limit : throw KvParameters.NotUpTo(most, limit, ErrorCode.BadCursor, $"limit '{text}' is not a number");
     }
 
-    public static bool ReadFlag(Dictionary<string, string> parameters, string name) => parameters.GetValueOrDefault(name, "false") switch
+    public static bool ReadFlag(Dictionary<string, string> parameters, string name) => ReadFlag(name, parameters.GetValueOrDefault(name));
+
+    /// <param name="value">The value of the parameter or header, or null if the request lacks it.</param>
+    public static bool ReadFlag(string name, string? value) => value switch
     {
         "" or "true" => true,
-        "false" => false,
+        null or "false" => false,
         var other => throw new ApiException(ErrorCode.BadArgument, $"{name} '{other}' is neither true nor false"),
     };
 }
