@@ -23,7 +23,11 @@ replay.SetAction(result => Runs.Replay(
 Command fingerprints = new("fingerprints", "Print a hash of each seed's events, to compare two builds") { seeds, start, seconds, theme };
 fingerprints.SetAction(result =>
     Runs.PrintFingerprints(result.GetValue(start), result.GetValue(seeds), result.GetValue(seconds), result.GetValue(theme)));
+Option<int> nodes = new("--nodes") { Description = "The number of nodes", DefaultValueFactory = _ => 3 };
+Option<int> shards = new("--shards") { Description = "The number of shards", DefaultValueFactory = _ => 8 };
+Command costs = new("costs", "Print the round trips and syncs that each kind of call waits for at each node") { nodes, shards };
+costs.SetAction(result => CallCosts.Print(result.GetValue(nodes), result.GetValue(shards), Console.Out));
 return new RootCommand("RaftKv's deterministic simulator: whole nodes under faults, one seed one run")
 {
-    run, replay, fingerprints, MutantTrial.Subcommand(extraDraws), SchedulerTrial.Subcommand(),
+    run, replay, fingerprints, costs, MutantTrial.Subcommand(extraDraws), SchedulerTrial.Subcommand(),
 }.Parse(args).Invoke();

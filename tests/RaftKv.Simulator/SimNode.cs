@@ -331,7 +331,7 @@ internal sealed partial class SimNode
             MaxKeyAheadMillis = World.Limits.MaxIdempotencyKeyAheadMillis,
             MaxLeases = _world.Options.HasSmallNode && Index == 0 ? 12 : World.Limits.MaxLeasesPerNode,
         };
-        if (world.InlineAnswerBytes is { } inline) router = router with { MaxInlineAnswerBytes = inline };
+        if (world is { IsCounting: false, InlineAnswerBytes: { } inline }) router = router with { MaxInlineAnswerBytes = inline };
         if (world.HasSmallWindow) router = router with { MaxWindowSteps = 4 };
         Connect(new Router(router, _world.Map, Host.Worker, Links), machines);
         StartSurvivor(log);
@@ -371,7 +371,7 @@ internal sealed partial class SimNode
     }
 
     /// <summary>Whoever asked has gone.</summary>
-    private sealed class Nobody : ITransferOwner
+    internal sealed class Nobody : ITransferOwner
     {
         public void OnEnded(GroupId group, TransferResult result)
         {

@@ -78,11 +78,15 @@ internal sealed partial record SimOptions
 
     public bool HasBulkClient { get; private init; }
 
+    /// <summary>Whether the world counts the costs of calls. Its seed then draws no disturbances.</summary>
+    public bool IsCounting { get; private init; }
+
     public long MaxEntryBytes => HasBulkClient || HasSmallPages ? BulkClient.MaxEntryBytes : World.Limits.MaxEntryBytes;
 
     /// <summary>Whether the nodes differ in memory, and an operator changes the entry limit.</summary>
     public bool ChangesEntryLimit =>
-        Settings is not null && !(HasBusyOperations || HasThinLinks) && (HasBulkClient || new SplitMix(Seed).Fork(832).Below(3) == 0);
+        Settings is not null && !(HasBusyOperations || HasThinLinks || IsCounting)
+        && (HasBulkClient || new SplitMix(Seed).Fork(832).Below(3) == 0);
 
     /// <summary>The founders begin with release 1.1, and are upgraded one by one. Only in worlds with a controller.</summary>
     public bool HasRelease11 { get; private init; }
@@ -119,12 +123,12 @@ internal sealed partial record SimOptions
 
     /// <summary>Whether wall clocks are set wrong. That needs a majority of nodes that compare their clocks.</summary>
     public bool HasWrongClocks =>
-        Replicas >= 3 && !(IsUpgraded || HasRelease11 || HasRecentRelease || HasDisaster || HasThinLinks)
+        Replicas >= 3 && !(IsUpgraded || HasRelease11 || HasRecentRelease || HasDisaster || HasThinLinks || IsCounting)
         && new SplitMix(Seed).Fork(890).Below(3) > 0;
 
     /// <summary>Whether calls must wait for memory. Worlds that judge speed, or whose answers are huge, have enough of it.</summary>
     public bool HasTinyPool => new SplitMix(Seed).Fork(901).Below(5) < 2
-        && !(HasBulkClient || JudgesLateness || HasBusyOperations || HasDisaster || HasThinLinks)
+        && !(HasBulkClient || JudgesLateness || HasBusyOperations || HasDisaster || HasThinLinks || IsCounting)
         && Overload == Overload.None && GrayFault is null;
 
     /// <summary>Most simulated values are tiny, so some worlds shrink the peers' windows until even those values fill them.</summary>
@@ -281,6 +285,37 @@ internal sealed partial record SimOptions
         world = world.WithController(changes, new SplitMix(seed).Fork(18));
         return crossShard is { } kind ? world.WithSequence(kind, sequence) : world;
     }
+
+    /// <summary>Returns a world without clients and faults, in which only the links take time. See <see cref="CallCosts"/>.</summary>
+    public static SimOptions ForCounting(int nodes, int shards, long roundTripMicros) => new()
+    {
+        Seed = 2,
+        Nodes = nodes,
+        Shards = shards,
+        Replicas = 3,
+        Settings = new Controller.ClusterSettings(3) { Balance = false, Revisions = null },
+        HasSequence = shards > 1,
+        FirstScope = shards > 1 ? Contracts.RevisionScope.Cluster : null,
+        IsCalm = true,
+        IsCounting = true,
+        HasLateFrames = false,
+        FaultWeights = Only(),
+        CommandMicros = long.MaxValue / 4,
+        RoundMillis = 1_000,
+        NetworkBaseMicros = Math.Max(2, roundTripMicros / 2),
+        NetworkSpreadMicros = 1,
+        SyncMicros = 1,
+        ApplyMicros = 1,
+        MaxAppendBytes = 262_144,
+        MaxCachedBytes = 1_000_000,
+        MaxUncommittedBytes = 16_000_000,
+        SegmentBytes = 4_194_304,
+        SnapshotEntries = 100_000,
+        SnapshotChunkBytes = 500_000,
+        HibernateAfterMicros = 100_000_000,
+        ManyFollowers = 8,
+        ShortcutKeys = KvStateMachine.ShortcutKeys,
+    };
 
     public string Describe() =>
         $"seed {Seed}: {Nodes} nodes, {Shards} shards × {Replicas}, {Clients} clients ({PlannedClientPercent} % by plan, trouble {ClientTroubleChance} ppm) on {Keys} keys and {ManyKeysClients} on many, {EtcdClients} of etcd's API, {DurationMicros / 1_000_000} s; " +
