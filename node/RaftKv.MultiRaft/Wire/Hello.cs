@@ -49,6 +49,9 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
     /// <summary>From this protocol on, a node returns receipts, and accepts every kind of frame on both channels.</summary>
     public const ushort FlowControlProtocol = ClusterTimeProtocol;
 
+    /// <summary>From this protocol on, a node knows commit notices, witnesses and the positions of its forwarded writes.</summary>
+    public const ushort PairProtocol = ClusterTimeProtocol;
+
     public const ushort NewestProtocol = ClusterTimeProtocol;
     private const uint Magic = 0x50564B52; // "RKVP"
 

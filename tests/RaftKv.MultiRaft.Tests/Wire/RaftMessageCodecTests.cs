@@ -72,7 +72,7 @@ public sealed class RaftMessageCodecTests
     /// <summary>A newer node's: whatever stands in it, it is skipped by its length, and what follows is read.</summary>
     [Theory]
     [InlineData(0)]
-    [InlineData(16)]
+    [InlineData(17)]
     [InlineData(255)]
     public void A_message_of_an_unknown_kind_is_skipped_by_its_length(byte kind)
     {

@@ -10,6 +10,8 @@ public sealed class WireGoldenTests
 {
     private const string File = "peer-frames-v1.txt";
 
+    private static IEnumerable<Message> MessagesOfVersion1 => Samples.OneOfEachKind().Where(message => message.Kind < MessageKind.CommitNotice);
+
     [Fact]
     public void What_is_written_is_what_version_1_wrote() => GoldenHex.AssertEqual(File, Cases());
 
@@ -40,7 +42,7 @@ public sealed class WireGoldenTests
         ByteReader reader = new(golden["configuration"]);
         Assert.Equal(Samples.Joint, ConfigurationCodec.Read(ref reader));
         ByteReader messages = new(golden["frame RaftMessages"].AsMemory(PeerFrame.HeaderBytes));
-        foreach (Message message in Samples.OneOfEachKind())
+        foreach (Message message in MessagesOfVersion1)
         {
             Samples.AssertSame(message, Assert.NotNull(RaftMessageCodec.Read(ref messages, out GroupId group)));
             Assert.Equal(0x0A0BUL, group.Value);
@@ -59,7 +61,7 @@ public sealed class WireGoldenTests
         Samples.Hello.Write(writer);
         yield return ("frame Hello", writer.ToArray());
 
-        yield return ("frame RaftMessages", Frame(FrameKind.RaftMessages, Some.Body([.. Samples.OneOfEachKind().Select(message => (0x0A0BUL, message))])));
+        yield return ("frame RaftMessages", Frame(FrameKind.RaftMessages, Some.Body([.. MessagesOfVersion1.Select(message => (0x0A0BUL, message))])));
         // What stands in these bodies belongs to RaftKv.Kv, which has golden bytes of its own.
         yield return ("frame Forward", Frame(FrameKind.Forward, "forward"u8));
         yield return ("frame Answer", Frame(FrameKind.Answer, []));

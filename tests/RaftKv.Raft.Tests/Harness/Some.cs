@@ -68,6 +68,9 @@ internal static class Some
     public static Message Heartbeat(ulong from, ulong to, ulong term, ulong commit = 0, ulong round = 0) =>
         Message(MessageKind.Heartbeat, from, to, term) with { Commit = new LogIndex(commit), ReadRound = round };
 
+    public static Message Notice(ulong from, ulong to, ulong term, ulong commit, ulong synced = 0) =>
+        Message(MessageKind.CommitNotice, from, to, term) with { Commit = new LogIndex(commit), Index = new LogIndex(synced) };
+
     public static Message HeartbeatResponse(ulong from, ulong to, ulong term, ulong round = 0) =>
         Message(MessageKind.HeartbeatResponse, from, to, term) with { ReadRound = round };
 

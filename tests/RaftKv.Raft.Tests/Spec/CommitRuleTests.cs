@@ -167,12 +167,13 @@ public sealed class CommitRuleTests
     }
 
     [Fact]
-    public void Followers_learn_of_the_commit_by_the_next_append_or_heartbeat()
+    public void A_heartbeat_repairs_the_loss_of_a_commit_notice()
     {
         Cluster cluster = new(3);
         cluster.Elect(1);
         cluster[1].Propose("x");
-        cluster.Deliver();
+        cluster.Deliver(message => message.Kind != MessageKind.CommitNotice);
+        Assert.Equal(2, cluster.Drop().Length);
         Assert.Equal(2UL, cluster[1].Commit);
         cluster.Heartbeat(1);
         Assert.All(cluster.Replicas, replica => Assert.Equal(2UL, replica.Commit));

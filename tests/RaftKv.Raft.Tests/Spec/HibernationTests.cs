@@ -162,7 +162,7 @@ public sealed class HibernationTests
         }
     }
 
-    // Whatever it is; only a late answer of one that sleeps is no reason.
+    // Whatever it is; only a late commit notice, or a late answer of one that sleeps, is no reason.
     [Fact]
     public void Any_message_wakes_but_a_late_answer_of_a_sleeper()
     {
@@ -170,7 +170,7 @@ public sealed class HibernationTests
         {
             Cluster cluster = Asleep();
             cluster[1].Receive(Some.Message(kind, 2, 1, 6));
-            Assert.Equal(kind == MessageKind.HibernateResponse, cluster[1].Group.IsAsleep);
+            Assert.Equal(kind is MessageKind.HibernateResponse or MessageKind.CommitNotice, cluster[1].Group.IsAsleep);
         }
 
         foreach (MessageKind kind in (MessageKind[])[MessageKind.Append, MessageKind.Heartbeat, MessageKind.PreVote, MessageKind.AmIMember])
