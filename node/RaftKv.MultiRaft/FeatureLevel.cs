@@ -44,6 +44,9 @@ public static class FeatureLevel
 
     /// <summary>The answer of a write may be read afterwards, and an entry keeps its revision meanwhile.</summary>
     public const byte WithDeferredAnswers = WithClusterTime;
+
+    /// <summary>A leader may count itself and one follower as a quorum. This changes no entry.</summary>
+    public const byte WithPairs = WithClusterTime;
     public const byte Newest = WithClusterTime;
 
     /// <summary>The newest level that a node of this protocol knows.</summary>

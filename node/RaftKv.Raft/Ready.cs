@@ -135,6 +135,9 @@ public sealed class Ready
     /// </summary>
     public bool AsksEverybody { get; internal set; }
 
+    /// <summary>Reads wait for a round of heartbeats that may begin at this time, so the host should take another Ready then.</summary>
+    public long? DueAtMicros { get; internal set; }
+
     public bool IsEmpty =>
         !MustPersist && !AsksEverybody && SendNow.Count == 0 && ApplyLast == LogIndex.Zero && ReadGrants.Count == 0 && ReadsDropped.Count == 0 && LogReads.Count == 0
         && SnapshotsToSend.Count == 0;
@@ -145,6 +148,7 @@ public sealed class Ready
         LogStart = null;
         IsRemoved = AsksEverybody = false;
         HardState = null;
+        DueAtMicros = null;
         Entries = default;
         SendNow.Clear();
         SendAfterPersist.Clear();

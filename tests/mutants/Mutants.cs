@@ -1009,6 +1009,36 @@ public enum Mutant
 
     /// <summary>A shard that takes its revisions from the shared sequence discards its history at every mark, however recent.</summary>
     SharedHistoryEndsEarly,
+
+    /// <summary>A witness confirms a leader although it has moved on to a later term.</summary>
+    WitnessOfLaterTermCounts,
+
+    /// <summary>A leader and one follower count as a quorum while the voters are changing.</summary>
+    PairCountsInJointConfiguration,
+
+    /// <summary>A leader and one follower count as a quorum of five voters.</summary>
+    PairCountsAmongFiveVoters,
+
+    /// <summary>A leader and a learner count as a quorum.</summary>
+    PairCountsWithLearner,
+
+    /// <summary>A leader counts pairs while a follower of release 1.3 would take its read index for committed.</summary>
+    PairsCountBeforeUpgrade,
+
+    /// <summary>A deposed sequencer gives any write its revision.</summary>
+    WriteNeedsNoProof,
+
+    /// <summary>A deposed sequencer gives a read its revision.</summary>
+    ReadNeedsNoProof,
+
+    /// <summary>A deposed sequencer numbers a Finish, which may then lie below its Prepare.</summary>
+    FinishNeedsNoProof,
+
+    /// <summary>A call without a proof shares the proof of the other calls in its request to the sequencer.</summary>
+    UnprovedCallJoinsProvedRequest,
+
+    /// <summary>The sequencer accepts a proof that was made for another term.</summary>
+    ProofOfEarlierTermCounts,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

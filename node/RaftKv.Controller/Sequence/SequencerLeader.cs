@@ -6,8 +6,8 @@ namespace RaftKv.Controller;
 
 /// <summary>
 /// Runs the <see cref="Sequencer"/> on the controller's leader for one term. Before it answers a node's request for revisions, it confirms
-/// its leadership with a quorum, as in ReadIndex. It gives out only revisions that it has reserved in the controller's log, so the next
-/// leader cannot reuse them. It runs on STEP and is on the hot path.
+/// its leadership: by the request's witness, or else by a round of heartbeats. It gives out only revisions that it has reserved in the
+/// controller's log, so the next leader cannot reuse them. It runs on STEP and is on the hot path.
 /// </summary>
 internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, ControlLinks links)
 {
@@ -17,8 +17,11 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
     /// </summary>
     private const ulong MinReserve = 100_000;
 
-    /// <summary>The id of each node's last request, and its answer once there is one. A resent request gets the same answer.</summary>
-    private readonly Dictionary<NodeId, (ulong Id, RevisionAnswer? Answer)> _last = [];
+    /// <summary>A node numbers its requests in turn, and rarely has more than this many in flight.</summary>
+    private const int RememberedRequests = 32;
+
+    /// <summary>The ids of each node's last requests, and their answers once there are any. A resent request gets the same answer.</summary>
+    private readonly Dictionary<NodeId, (ulong? Id, RevisionAnswer? Answer)[]> _last = [];
     private readonly SortedDictionary<NodeId, SequencerPosition> _awaiting = [];
     private readonly Queue<(NodeId From, RevisionRequest Request)> _confirmed = [];
     private Sequencer? _sequencer;
@@ -28,21 +31,23 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
 
     public void OnRequest(long now, NodeId from, RevisionRequest request)
     {
-        if (_last.TryGetValue(from, out var last) && last.Id == request.Id)
+        ref var last = ref SlotOf(from, request.Id);
+        if (last.Id == request.Id)
         {
             if (last.Answer is { } given) links.Send([from], ControlKind.RevisionAnswer, given.Write);
             return;
         }
 
-        _last[from] = (request.Id, null);
-        Proof proof = new(this, from, request);
-#if MUTANTS
-        if (Mutants.On(Mutant.SequencerWithoutProof))
+        last = (request.Id, null);
+        if (IsProved(request))
         {
-            proof.TryEndAtProof(now, Term);
+            // The followers of a hibernating group would take longer to replace a sequencer that has died.
+            worker.KeepAwake(now, GroupId.Controller);
+            _confirmed.Enqueue((from, request));
             return;
         }
-#endif
+
+        Proof proof = new(this, from, request);
         if (!worker.TryRead(now, GroupId.Controller, proof)) proof.OnDropped();
     }
 
@@ -69,7 +74,7 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
             if (needed != 0) Reserve(now, needed, bound);
             if (needed > bound) break;
             RevisionAnswer answer = _sequencer.Answer(next.Request);
-            if (_last.GetValueOrDefault(next.From).Id == answer.Id) _last[next.From] = (answer.Id, answer);
+            if (SlotOf(next.From, answer.Id).Id == answer.Id) SlotOf(next.From, answer.Id).Answer = answer;
             links.Send([next.From], ControlKind.RevisionAnswer, answer.Write);
         }
 
@@ -79,6 +84,21 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
             _awaiting.Remove(node);
             links.Send([node], ControlKind.WatermarkUpdate, _sequencer.UpdateAfter(known).Write);
         }
+    }
+
+    private bool IsProved(RevisionRequest request)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.SequencerWithoutProof)) return true;
+        if (Mutants.On(Mutant.ProofOfEarlierTermCounts) && request.ProvedIn != Term.Zero) return true;
+#endif
+        return request.ProvedIn == Term || request.ProvedIn == RevisionRequest.AnyTerm || group.IsConfirmedBy(request.Witness);
+    }
+
+    private ref (ulong? Id, RevisionAnswer? Answer) SlotOf(NodeId node, ulong id)
+    {
+        if (!_last.TryGetValue(node, out var slots)) _last[node] = slots = new (ulong?, RevisionAnswer?)[RememberedRequests];
+        return ref slots[id % RememberedRequests];
     }
 
     private static ulong BaseOf(ulong bound)
@@ -118,7 +138,7 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
 
         public void OnDropped()
         {
-            if (leader._last.GetValueOrDefault(from).Id == request.Id) leader._last.Remove(from);
+            if (leader.SlotOf(from, request.Id).Id == request.Id) leader.SlotOf(from, request.Id) = default;
         }
 
         public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease) =>

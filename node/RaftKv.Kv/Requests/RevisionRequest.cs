@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
@@ -62,9 +63,23 @@ public readonly record struct RevisionReservation(HashRange Hashes, ulong Revisi
 /// The sequencer's newest revision as far as the node knows. The answer omits watermarks up to this revision, because the node already has
 /// them.
 /// </param>
-/// <remarks><code>id u64 | position | list of (hash start u64 | hash end u64 | revision u64 | count u32)</code></remarks>
+/// <remarks>
+/// <code>
+/// id u64 | position | list of (hash start u64 | hash end u64 | revision u64 | count u32)
+/// | optional, and ignored up to release 1.3: witness replica u64 | witness term u64 | proved in term u64
+/// </code>
+/// </remarks>
 public sealed record RevisionRequest(ulong Id, SequencerPosition Known, IReadOnlyList<RevisionReservation> Reservations)
 {
+    /// <summary>The value of <see cref="ProvedIn"/> for steps that change no key, and that even a deposed sequencer may number.</summary>
+    public static Term AnyTerm => new(ulong.MaxValue);
+
+    /// <summary>The sender's replica of shard 0, as it was after all calls of this request had begun.</summary>
+    public Witness Witness { get; init; }
+
+    /// <summary>The term whose sequencer is already known to have led after each call of this request began, or zero.</summary>
+    public Term ProvedIn { get; init; }
+
     public void Write(ByteWriter writer)
     {
         writer.U64(Id);
@@ -74,12 +89,19 @@ public sealed record RevisionRequest(ulong Id, SequencerPosition Known, IReadOnl
             Write(to, reservation.Hashes, reservation.Revision);
             to.U32(reservation.Count);
         });
+        if (Witness == default && ProvedIn == Term.Zero) return;
+        writer.Witness(Witness);
+        writer.U64(ProvedIn.Value);
     }
 
     public static RevisionRequest Read(ref ByteReader reader) => new(
         reader.U64(),
         SequencerPosition.Read(ref reader),
-        reader.List(static (ref from) => new RevisionReservation(from.Hashes(), from.U64(), from.U32())));
+        reader.List(static (ref from) => new RevisionReservation(from.Hashes(), from.U64(), from.U32())))
+    {
+        Witness = reader.Remaining > 0 ? reader.Witness() : default,
+        ProvedIn = reader.Remaining > 0 ? new Term(reader.U64()) : Term.Zero,
+    };
 
     internal static void Write(ByteWriter writer, HashRange hashes, ulong revision)
     {

@@ -81,6 +81,9 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     /// <summary>The ID of the node that forwarded the request, or zero if the request was not forwarded.</summary>
     public virtual NodeId Origin => default;
 
+    /// <summary>The forwarding node's replica of shard 0, as it was when that node sent this write.</summary>
+    public Witness Witness { get; init; }
+
     protected ServingContext Context { get; } = context;
 
     /// <summary>Lets a range read at an exact revision also read the further shards that its request names.</summary>

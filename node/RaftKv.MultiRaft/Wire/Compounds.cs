@@ -1,3 +1,5 @@
+using RaftKv.Raft;
+
 namespace RaftKv.MultiRaft.Wire;
 
 /// <summary>Flags, enums, lists and optional items in a format. Reading throws <see cref="MalformedException"/>.</summary>
@@ -12,6 +14,14 @@ public static class Compounds
     public static void Flag(this ByteWriter writer, bool value) => writer.U8(value ? (byte)1 : (byte)0);
 
     public static bool Flag(this ref ByteReader reader) => reader.U8() != 0;
+
+    public static void Witness(this ByteWriter writer, Witness witness)
+    {
+        writer.U64(witness.Replica.Value);
+        writer.U64(witness.Term.Value);
+    }
+
+    public static Witness Witness(this ref ByteReader reader) => new(new ReplicaId(reader.U64()), new Term(reader.U64()));
 
     /// <summary>A member of an enum of bytes.</summary>
     public static T OneOf<T>(this ref ByteReader reader) where T : struct, Enum

@@ -1,6 +1,5 @@
 using RaftKv.Contracts;
 using RaftKv.MultiRaft;
-using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv.Tests.Routing;
@@ -28,7 +27,7 @@ public sealed class LeaseExpiryTests
     [Fact]
     public void Each_lease_has_its_own_revoke_while_a_node_may_run_release_1_2()
     {
-        _node = new SequencedNode(shards: 3, new ClusterBeforeUpgrade());
+        _node = new SequencedNode(shards: 3, new ClusterAtLevel(FeatureLevel.WithBudget));
         Grant(s_inShard2);
         Grant(s_inShard2);
         Assert.Equal([KvOperation.Revoke, KvOperation.Revoke], AwaitPrepares().Select(static sent => WriteOf(sent).Request.Operation));
@@ -198,22 +197,5 @@ public sealed class LeaseExpiryTests
         Vote vote = new(_node.Map.Shards[(int)prepare.Group - 1].Range) { Compares = { [batch.Length] = false } };
         foreach (BatchedLease lease in batch.Leases.Where(lease => lease.Name != skipped)) vote.Compares[lease.Position] = true;
         _node.Answered(prepare.To, prepare.Number, new KvResponse { Value = vote.Encode() });
-    }
-
-    private sealed class ClusterBeforeUpgrade : IClusterKnowledge
-    {
-        public ulong MapNumber => 0;
-
-        public byte MaxFeatureLevel => FeatureLevel.WithBudget;
-
-        public bool HasRemoved(NodeId node) => false;
-
-        public void OnHeartbeat(long now, NodeId from, ulong mapNumber)
-        {
-        }
-
-        public bool MayCreate(long now, GroupId group, ReplicaId replica, bool isOfLeader) => false;
-
-        public bool MayInstall(GroupId group, ulong epochVersion) => false;
     }
 }

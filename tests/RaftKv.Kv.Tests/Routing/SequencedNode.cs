@@ -26,6 +26,8 @@ internal sealed class SequencedNode : RouterNode, ISequencerLink
 
     public KvStateMachine Shard => (KvStateMachine)Host.Worker.MachineOf(Group.Group)!;
 
+    public RevisionRequest? LastRequest { get; private set; }
+
     /// <summary>Returns a transaction that puts the key of shard 1.</summary>
     public KvTxn Put() => new([], [new KvRequest(KvOperation.Put, KeyIn(1))], []);
 
@@ -60,6 +62,7 @@ internal sealed class SequencedNode : RouterNode, ISequencerLink
 
     void ISequencerLink.Ask(RevisionRequest request, bool isRepeated)
     {
+        LastRequest = request;
         List<ulong> firstRevisions = [];
         foreach (RevisionReservation reservation in request.Reservations)
         {

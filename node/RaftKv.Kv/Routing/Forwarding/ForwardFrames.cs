@@ -21,6 +21,7 @@ namespace RaftKv.Kv;
 /// <code>
 /// format u8 (1) | origin boot u64 | addressee boot u64 | number u64 | hops u8 | remaining µs u64 | group u64 | epoch version u64
 /// | request (block) | auth revision u64 (omitted if 0 and last) | allowance i64 (optional, since protocol 6)
+/// | witness replica u64 and term u64 (optional, since protocol 6)
 /// </code>
 /// </remarks>
 internal readonly record struct ForwardFrame(
@@ -42,17 +43,22 @@ internal readonly record struct ForwardFrame(
     /// <summary>The largest <see cref="KvResponse.ValueBytes"/> that the sender has memory for, or null if it takes any answer.</summary>
     public long? AllowanceBytes { get; init; }
 
+    /// <inheritdoc cref="Attempt.Witness"/>
+    public Witness Witness { get; init; }
+
     /// <summary>Encodes this message as a complete peer frame.</summary>
     public ByteWriter ToFrame()
     {
-        ByteWriter frame = Begin(FrameKind.Forward, 96 + Request.Length, OriginBoot, AddresseeBoot, Number);
+        ByteWriter frame = Begin(FrameKind.Forward, 112 + Request.Length, OriginBoot, AddresseeBoot, Number);
         frame.U8(Hops);
         frame.U64(RemainingMicros);
         frame.U64(Group.Value);
         frame.U64(EpochVersion);
         frame.Block(Request.Span);
-        if (AuthRevision != 0 || AllowanceBytes is not null) frame.U64(AuthRevision);
-        if (AllowanceBytes is { } allowance) frame.U64((ulong)allowance);
+        long? allowance = Witness == default ? AllowanceBytes : AllowanceBytes ?? long.MaxValue;
+        if (AuthRevision != 0 || allowance is not null) frame.U64(AuthRevision);
+        if (allowance is not null) frame.I64(allowance.Value);
+        if (Witness != default) frame.Witness(Witness);
         PeerFrame.Finish(frame);
         return frame;
     }
@@ -67,6 +73,7 @@ internal readonly record struct ForwardFrame(
             reader.U64(), reader.U64(), reader.U64(), reader.U8(), reader.U64(), new GroupId(reader.U64()), reader.U64(), reader.Block());
         if (reader.Remaining > 0) frame = frame with { AuthRevision = reader.U64() };
         if (reader.Remaining > 0) frame = frame with { AllowanceBytes = Math.Max(0, reader.I64()) };
+        if (reader.Remaining > 0) frame = frame with { Witness = reader.Witness() };
         reader.ExpectEnd();
         if (frame.Number == 0 || frame.Hops > MaxHops)
             throw new MalformedException($"forwarded request {frame.Number} after {frame.Hops} hops");

@@ -82,6 +82,7 @@ internal sealed class ForwardedRequests(
         {
             KnownVersion = frame.EpochVersion,
             Barrier = barrier,
+            Witness = frame.Witness,
             MaxInlineAnswerBytes = MayDefer(request.Operation, from) ? router.MaxInlineAnswerBytes : null,
             IsRepeatable = isRepeatable,
             IsWrite = request.IsWrite,

@@ -84,6 +84,7 @@ internal sealed class Forwarder(
         {
             AuthRevision = call.AuthRevision!.Value,
             AllowanceBytes = links.ProtocolOf(node) >= Hello.AllowanceProtocol ? allowance : null,
+            Witness = call.Info.NeedsRevision && links.ProtocolOf(node) >= Hello.PairProtocol ? worker.SequencerWitness : default,
         };
         ReadOnlySpan<byte> bytes = frame.ToFrame().Written;
         long position = 0;

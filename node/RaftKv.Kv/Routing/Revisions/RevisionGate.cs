@@ -7,7 +7,7 @@ namespace RaftKv.Kv;
 
 /// <summary>
 /// Batches this node's requests to the sequencer. Writes of the shards that this node leads wait here for their revisions, and reads wait
-/// for a read revision. The gate appends the writes when the answer arrives. Only on a slow network are several requests in flight.
+/// for a read revision. The gate appends the writes when the answer arrives. Several requests may be in flight.
 /// </summary>
 /// <remarks>
 /// A call that arrives while a request is in flight waits for the next request. Otherwise the call could get a revision that the sequencer
@@ -20,7 +20,9 @@ internal sealed class RevisionGate(
 
     private readonly Dictionary<GroupId, ShardQueue> _shards = [];
     private readonly List<ShardQueue> _waitingShards = [];
+    private readonly LeadershipProofs _proofs = new(worker);
     private List<KvCall> _waitingReads = [];
+    private Term _readsProvedIn = RevisionRequest.AnyTerm;
 
     /// <summary>The unanswered requests, oldest first.</summary>
     private readonly List<Batch> _inFlight = [];
@@ -48,7 +50,7 @@ internal sealed class RevisionGate(
     /// </summary>
     public bool IsStalled { get; private set; }
 
-    public bool HasCalls => _waitingShards.Count > 0 || (_inFlight.Count > 0 && (!IsStalled || _hasDemand));
+    public bool HasCalls => _waitingShards.Count > 0 || _proofs.HasCalls || (_inFlight.Count > 0 && (!IsStalled || _hasDemand));
 
     public GateCounts Counts { get; } = new();
 
@@ -64,7 +66,7 @@ internal sealed class RevisionGate(
     public bool TryAdd(GroupId group, Attempt attempt, ReadOnlyMemory<byte> request, byte level, uint count)
     {
         _hasDemand = true;
-        if (!IsStalled) Enqueue(group).Waiting.Add(new WaitingWrite(attempt, request, level, count));
+        if (!IsStalled) Add(group, new WaitingWrite(attempt, request, level, count));
         return !IsStalled;
     }
 
@@ -76,9 +78,8 @@ internal sealed class RevisionGate(
     {
         _hasDemand = true;
         if (_shards.GetValueOrDefault(group) is { HasExpiry: true } || IsStalled) return;
-        ShardQueue shard = Enqueue(group);
-        shard.HasExpiry = true;
-        shard.Waiting.Add(new WaitingWrite(null, KvRequest.ExpireCommand, 0, KvStateMachine.ExpiryRevisions));
+        QueueOf(group).HasExpiry = true;
+        Add(group, new WaitingWrite(null, KvRequest.ExpireCommand, 0, KvStateMachine.ExpiryRevisions));
     }
 
     /// <summary>
@@ -103,12 +104,14 @@ internal sealed class RevisionGate(
 #if MUTANTS
         if (Mutants.On(Mutant.ReadTakesEarlierQuestion) && _inFlight.Count > 0) _inFlight[^1].Reads.Add(read);
 #endif
-        _waitingReads.Add(read);
+        if (_proofs.ProofOf(write: null) is { } term) AddRead(read, term);
+        else AwaitProof(read);
     }
 
     /// <summary>Sends the sequencer one request for all waiting calls, unless they must wait for an earlier answer.</summary>
     public void OnTurn(long now)
     {
+        _proofs.OnTurn(now);
         if ((_waitingShards.Count == 0 && _waitingReads.Count == 0) || !MayRequest(now)) return;
 #if MUTANTS
         foreach (ShardQueue shard in _waitingShards.Where(static shard => shard is { Spare: > 0, Waiting: [{ Count: 1 }] }).ToList())
@@ -125,7 +128,8 @@ internal sealed class RevisionGate(
         if (reservations.Count == 0 && _waitingReads.Count == 0) return;
         _spare = null;
         (batch.Reads, _waitingReads) = (_waitingReads, batch.Reads);
-        batch.Request = new RevisionRequest(++_lastId, watermarks.Position, reservations);
+        batch.Request = new RevisionRequest(++_lastId, watermarks.Position, reservations) { ProvedIn = ProofOf(batch) };
+        _readsProvedIn = RevisionRequest.AnyTerm;
         batch.FirstSentAt = now;
         _inFlight.Add(batch);
         Counts.Requests++;
@@ -145,7 +149,7 @@ internal sealed class RevisionGate(
             isNeeded |= batch.Reads.Count > 0;
         }
 
-        // The sequencer recognizes only a repetition of the last request that it has received, so requests are resent one at a time.
+        // The other requests have probably been delayed or lost with the oldest. Resending them all would add to a congestion.
         long resendMicros = Math.Max(timeouts.SequencerResendMicros, timeouts.SequencerNetworkMicros);
         if (isNeeded && now - _inFlight[0].LastSentAt >= resendMicros) Send(now, _inFlight[0], isRepeated: true);
     }
@@ -183,12 +187,43 @@ internal sealed class RevisionGate(
         _spare = batch;
     }
 
-    /// <summary>
-    /// Calls normally gather until the request in flight is answered. On a slow network that would cost them up to two more round trips, so
-    /// further requests follow at intervals, for as long as the network explains why the oldest one has no answer.
-    /// </summary>
-    private bool MayRequest(long now) => _inFlight.Count == 0
-        || (WaitedMicros(now) < timeouts.SequencerNetworkMicros && now - _inFlight[^1].FirstSentAt >= timeouts.SequencerResendMicros);
+    private bool MayRequest(long now)
+    {
+        if (_inFlight.Count == 0) return true;
+        long? due = timeouts.NextRequestAt(now, _inFlight[0].FirstSentAt, _inFlight[^1].FirstSentAt);
+        if (due > now) worker.TurnAt(due.Value);
+        return due <= now;
+    }
+
+    private void Add(GroupId group, in WaitingWrite write)
+    {
+        if (_proofs.ProofOf(write.Attempt) is { } term) Enqueue(group).Waiting.Add(write with { ProvedIn = term });
+        else AwaitProof(group, write);
+    }
+
+    private void AwaitProof(GroupId group, WaitingWrite write) => _proofs.Await(term =>
+    {
+        ShardQueue shard = Enqueue(group);
+        shard.Waiting.Add(write with { ProvedIn = term });
+        if (IsStalled) RefuseAsStalled(shard, shard.Waiting);
+    });
+
+    private void AwaitProof(KvCall read) => _proofs.Await(term => AddRead(read, term));
+
+    private void AddRead(KvCall read, Term provedIn)
+    {
+        _waitingReads.Add(read);
+        _readsProvedIn = LeadershipProofs.Combine(_readsProvedIn, provedIn);
+    }
+
+    private Term ProofOf(Batch batch)
+    {
+        if (!worker.CountsPairs) return Term.Zero;
+        Term term = _readsProvedIn;
+        foreach (var (_, writes) in batch.Shards)
+            foreach (WaitingWrite write in writes) term = LeadershipProofs.Combine(term, write.ProvedIn);
+        return term;
+    }
 
     /// <summary>A sealed shard uses up no revisions, so what was appended before a merge was undone may never be reached.</summary>
     private (Term Term, ulong ConfVersion) LeadershipOf(GroupId group) =>
@@ -198,12 +233,14 @@ internal sealed class RevisionGate(
     {
         _lastSentAt = batch.LastSentAt = now;
         _hasDemand = false;
-        watermarks.Link!.Ask(batch.Request!, isRepeated);
+        watermarks.Link!.Ask(batch.Request! with { Witness = worker.SequencerWitness }, isRepeated);
     }
+
+    private ShardQueue QueueOf(GroupId group) => CollectionsMarshal.GetValueRefOrAddDefault(_shards, group, out _) ??= new(group);
 
     private ShardQueue Enqueue(GroupId group)
     {
-        ShardQueue shard = CollectionsMarshal.GetValueRefOrAddDefault(_shards, group, out _) ??= new ShardQueue(group);
+        ShardQueue shard = QueueOf(group);
         if (!shard.IsWaiting) _waitingShards.Add(shard);
         shard.IsWaiting = true;
         return shard;
@@ -229,7 +266,7 @@ internal sealed class RevisionGate(
 
         if (shard.Waiting.Count == 0 && machine.CommittedRevision < watermark && !shard.HasAppended(LeadershipOf(shard.Group), watermark))
         {
-            shard.Waiting.Add(new WaitingWrite(null, s_fill, FeatureLevel.WithBudget, 1));
+            shard.Waiting.Add(new WaitingWrite(null, s_fill, FeatureLevel.WithBudget, 1) { ProvedIn = RevisionRequest.AnyTerm });
             Counts.Fills++;
         }
 
@@ -296,21 +333,21 @@ internal sealed class RevisionGate(
     private void Stall()
     {
         IsStalled = true;
-        foreach (var (shard, writes) in _inFlight.SelectMany(static batch => batch.Shards)) Refuse(shard, writes);
-        foreach (ShardQueue shard in _waitingShards) Refuse(shard, shard.Waiting);
+        foreach (var (shard, writes) in _inFlight.SelectMany(static batch => batch.Shards)) RefuseAsStalled(shard, writes);
+        foreach (ShardQueue shard in _waitingShards) RefuseAsStalled(shard, shard.Waiting);
 
         // Resending the later requests one at a time would block new ones for long. Their reads join the next request instead.
         foreach (Batch later in _inFlight.Skip(1))
         {
             foreach (var (shard, writes) in later.Shards) shard.OnAnswered(writes);
-            _waitingReads.AddRange(later.Reads);
+            foreach (KvCall read in later.Reads) AddRead(read, provedIn: Term.Zero);
         }
 
         _inFlight.RemoveRange(1, _inFlight.Count - 1);
-
-        void Refuse(ShardQueue shard, List<WaitingWrite> writes) => Drop(
-            shard, writes, attempt => attempt.Refuse(new Conflict(ConflictKind.NoSequencer).ToResponse(options.NodeName, shard.Group)));
     }
+
+    private void RefuseAsStalled(ShardQueue shard, List<WaitingWrite> writes) =>
+        Drop(shard, writes, attempt => attempt.Refuse(new Conflict(ConflictKind.NoSequencer).ToResponse(options.NodeName, shard.Group)));
 
     private static void Drop(ShardQueue shard, List<WaitingWrite> writes, Action<Attempt> notify)
     {
@@ -330,6 +367,9 @@ internal sealed class RevisionGate(
     /// </param>
     private readonly record struct WaitingWrite(Attempt? Attempt, ReadOnlyMemory<byte> Request, byte Level, uint Count)
     {
+        /// <inheritdoc cref="RevisionRequest.ProvedIn"/>
+        public Term ProvedIn { get; init; }
+
         public bool IsExpiry => Attempt is null && Count == KvStateMachine.ExpiryRevisions;
     }
 

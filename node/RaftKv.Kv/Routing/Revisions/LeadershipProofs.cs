@@ -1,0 +1,81 @@
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Proves on the sequencer's node that the sequencer led after a call began. A forwarded write usually brings a witness for that. Other
+/// calls wait here for a round of heartbeats, so that they do not delay the witnessed ones in the <see cref="RevisionGate"/>.
+/// </summary>
+/// <remarks>docs/internals/pair-quorums.md has the argument. Only STEP uses this class. It is on the hot path.</remarks>
+internal sealed class LeadershipProofs(GroupWorker worker)
+{
+    private List<Action<Term>> _waiting = [];
+    private int _rounds;
+
+    public bool HasCalls => _waiting.Count > 0 || _rounds > 0;
+
+    /// <summary>Returns the term that is proved for a batch, given the terms that are proved for two parts of it.</summary>
+    public static Term Combine(Term one, Term other)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.UnprovedCallJoinsProvedRequest) && (one == Term.Zero || other == Term.Zero)) return one > other ? one : other;
+#endif
+        if (one == RevisionRequest.AnyTerm) return other;
+        return other == RevisionRequest.AnyTerm || other == one ? one : Term.Zero;
+    }
+
+    /// <summary>
+    /// Returns the call's <see cref="RevisionRequest.ProvedIn"/>, or null if the call should <see cref="Await"/> a proof first. Zero leaves
+    /// the proof to the sequencer.
+    /// </summary>
+    /// <param name="write">The attempt of a client's write, or null for a read or an expiry.</param>
+    public Term? ProofOf(Attempt? write)
+    {
+        bool changesNoKey = write?.Operation is KvOperation.Prepare or KvOperation.Admit;
+#if MUTANTS
+        changesNoKey |= Mutants.On(Mutant.FinishNeedsNoProof) && write?.Operation is KvOperation.Finish;
+        changesNoKey |= Mutants.On(Mutant.WriteNeedsNoProof) && write is not null;
+        changesNoKey |= Mutants.On(Mutant.ReadNeedsNoProof) && write is null;
+#endif
+        if (changesNoKey) return RevisionRequest.AnyTerm;
+        if (worker.Find(GroupId.Controller) is not { Role: Role.Leader, CountsPairs: true } sequencer) return Term.Zero;
+        return write is not null && sequencer.IsConfirmedBy(write.Witness) ? sequencer.Term : null;
+    }
+
+    /// <param name="then">Gets the term that the heartbeats have proved, or zero if the leadership was lost.</param>
+    public void Await(Action<Term> then) => _waiting.Add(then);
+
+    public void OnTurn(long now)
+    {
+        if (_waiting.Count == 0) return;
+        Round round = new(this, _waiting);
+        _waiting = [];
+        _rounds++;
+        if (!worker.TryRead(now, GroupId.Controller, round)) round.OnDropped();
+    }
+
+    /// <summary>A round ends late in a turn, when the gate has already sent its request. The calls therefore resume in the next.</summary>
+    private void End(List<Action<Term>> calls, Term term) => worker.PostCompletion((Action<long>)(_ =>
+    {
+        _rounds--;
+        foreach (Action<Term> then in calls) then(term);
+    }));
+
+    private sealed class Round(LeadershipProofs proofs, List<Action<Term>> calls) : IReadOwner
+    {
+        public bool IsWanted => true;
+
+        public bool TryEndAtProof(long now, Term term)
+        {
+            proofs.End(calls, term);
+            return true;
+        }
+
+        public void OnDropped() => proofs.End(calls, Term.Zero);
+
+        public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease) =>
+            throw new InvariantViolatedException("a proof of leadership is served as a read");
+    }
+}

@@ -1,0 +1,22 @@
+namespace RaftKv.Raft;
+
+/// <summary>
+/// Spaces exchanges that serve a batch of calls, such as rounds of heartbeats. With only one in flight, a call would wait for up to two.
+/// Without spacing, each call would get its own.
+/// </summary>
+public static class Pipelining
+{
+    private const int ExchangesPerRoundTrip = 8;
+    private const long MinSpacingMicros = 250;
+    private const long MaxSpacingMicros = 50_000;
+
+    /// <summary>An exchange takes at most two round trips. If the oldest is not answered after three, more would not help.</summary>
+    private const int MaxRoundTrips = 3;
+
+    /// <summary>Returns when another exchange may begin beside the unanswered ones, or null if it must wait for an answer.</summary>
+    public static long? NextAt(long now, long oldestSentAt, long newestSentAt, long roundTripMicros)
+    {
+        long due = Math.Max(now, newestSentAt + Math.Clamp(roundTripMicros / ExchangesPerRoundTrip, MinSpacingMicros, MaxSpacingMicros));
+        return due - oldestSentAt < MaxRoundTrips * roundTripMicros ? due : null;
+    }
+}

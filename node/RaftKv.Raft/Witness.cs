@@ -1,0 +1,7 @@
+namespace RaftKv.Raft;
+
+/// <summary>
+/// States that a replica was in this term when it sent a message, and had therefore not voted in a later one. The default value states
+/// nothing. See <see cref="RaftGroup.IsConfirmedBy"/>.
+/// </summary>
+public readonly record struct Witness(ReplicaId Replica, Term Term);
