@@ -1039,6 +1039,12 @@ public enum Mutant
 
     /// <summary>The sequencer accepts a proof that was made for another term.</summary>
     ProofOfEarlierTermCounts,
+
+    /// <summary>A transaction reads its results without waiting for the undecided parts of other transactions.</summary>
+    ResultsSkipOtherTransactionsPart,
+
+    /// <summary>A contender takes the lock for granted although its queue has an older key.</summary>
+    LockGivenBehindOlderKey,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

@@ -32,7 +32,7 @@ internal enum ControlKind : byte
     /// <summary>A <see cref="RevisionAnswer"/>.</summary>
     RevisionAnswer = 8,
 
-    /// <summary>A <see cref="SequencerPosition"/>: send a watermark update once the sequencer is past it.</summary>
+    /// <summary>A <see cref="SequencerPosition"/>: send watermark updates once the sequencer is past it.</summary>
     AwaitUpdate = 9,
 
     /// <summary>A <see cref="WatermarkUpdate"/>.</summary>

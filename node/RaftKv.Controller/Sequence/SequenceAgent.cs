@@ -24,6 +24,10 @@ internal sealed class SequenceAgent(
     private SequencerLeader? Leader => _leader = worker.Find(GroupId.Controller) is not { Role: Role.Leader } group ? null
         : _leader?.Term == group.Term ? _leader : new SequencerLeader(worker, group, links);
 
+    private NodeId? LikelySequencer => worker.LeaderNodeOf(GroupId.Controller) ?? _answerer;
+
+    public bool KeepsSending => LikelySequencer is { } node && links.Speaks(node, Hello.PairProtocol);
+
     public void Ask(RevisionRequest request, bool isRepeated) =>
         links.Send(Addressees(isRepeated), ControlKind.RevisionRequest, request.Write);
 
@@ -38,7 +42,7 @@ internal sealed class SequenceAgent(
                 Leader?.OnRequest(now, from, RevisionRequest.Read(ref reader));
                 break;
             case ControlKind.AwaitUpdate:
-                Leader?.OnAwaitUpdate(from, SequencerPosition.Read(ref reader));
+                Leader?.OnAwaitUpdate(now, from, SequencerPosition.Read(ref reader));
                 break;
             case ControlKind.RevisionAnswer:
                 _answerer = from;
@@ -63,8 +67,7 @@ internal sealed class SequenceAgent(
 
     private IEnumerable<NodeId> Addressees(bool isRepeated)
     {
-        NodeId? likely = worker.LeaderNodeOf(GroupId.Controller) ?? _answerer;
-        if (likely is not { } node) return ControlLinks.Members(state());
+        if (LikelySequencer is not { } node) return ControlLinks.Members(state());
         return isRepeated ? ControlLinks.Members(state()).Union([node]) : [node];
     }
 

@@ -1,6 +1,7 @@
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Controller;
 
@@ -17,12 +18,15 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
     /// </summary>
     private const ulong MinReserve = 100_000;
 
+    /// <summary>A node that has asked for an update gets all updates for this long, so that its next reads find them there.</summary>
+    private const long SubscriptionMicros = 1_000_000;
+
     /// <summary>A node numbers its requests in turn, and rarely has more than this many in flight.</summary>
     private const int RememberedRequests = 32;
 
     /// <summary>The ids of each node's last requests, and their answers once there are any. A resent request gets the same answer.</summary>
     private readonly Dictionary<NodeId, (ulong? Id, RevisionAnswer? Answer)[]> _last = [];
-    private readonly SortedDictionary<NodeId, SequencerPosition> _awaiting = [];
+    private readonly List<(NodeId Node, SequencerPosition Known, long Until)> _awaiting = [];
     private readonly Queue<(NodeId From, RevisionRequest Request)> _confirmed = [];
     private Sequencer? _sequencer;
     private (ulong Bound, ulong Reserve, ulong Newest, long At) _raised = (0, MinReserve, 0, 0);
@@ -51,7 +55,12 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
         if (!worker.TryRead(now, GroupId.Controller, proof)) proof.OnDropped();
     }
 
-    public void OnAwaitUpdate(NodeId from, SequencerPosition known) => _awaiting[from] = known;
+    /// <summary>A node of release 1.3 asks again after each update, so it gets only one.</summary>
+    public void OnAwaitUpdate(long now, NodeId from, SequencerPosition known)
+    {
+        _awaiting.RemoveAll(awaiting => awaiting.Node == from);
+        _awaiting.Add((from, known, links.Speaks(from, Hello.PairProtocol) ? now + SubscriptionMicros : now));
+    }
 
     /// <summary>
     /// Answers the nodes' waiting requests for revisions. A request waits until a quorum has confirmed that this node is still the leader,
@@ -78,11 +87,18 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
             links.Send([next.From], ControlKind.RevisionAnswer, answer.Write);
         }
 
-        if (_awaiting.Count == 0 || since is null) return;
-        foreach (var (node, known) in _awaiting.Where(one => _sequencer.IsAfter(one.Value) || one.Value == default).ToArray())
+        if (since is not null) SendUpdates(now, _sequencer);
+    }
+
+    private void SendUpdates(long now, Sequencer sequencer)
+    {
+        for (int i = _awaiting.Count - 1; i >= 0; i--)
         {
-            _awaiting.Remove(node);
-            links.Send([node], ControlKind.WatermarkUpdate, _sequencer.UpdateAfter(known).Write);
+            var (node, known, until) = _awaiting[i];
+            if (!sequencer.IsAfter(known)) continue;
+            links.Send([node], ControlKind.WatermarkUpdate, sequencer.UpdateAfter(known).Write);
+            if (now < until) _awaiting[i] = (node, sequencer.Position, until);
+            else _awaiting.RemoveAt(i);
         }
     }
 

@@ -10,6 +10,14 @@ public static class LeaseSpread
 
     public static ulong BitOf(ulong hash) => 1UL << (int)(hash >> Shift);
 
+    /// <summary>Returns the bits whose hashes all lie in the range.</summary>
+    public static ulong Within(HashRange range)
+    {
+        const ulong Rest = (1UL << Shift) - 1;
+        ulong shared = ((range.Start & Rest) == 0 ? 0 : BitOf(range.Start)) | ((range.Last & Rest) == Rest ? 0 : BitOf(range.Last));
+        return Between(range.Start, range.Last) & ~shared;
+    }
+
     /// <summary>Whether a shard with these hashes may have keys of the lease.</summary>
     public static bool Touches(ulong spread, HashRange range) => (spread & Between(range.Start, range.Last)) != 0;
 

@@ -34,6 +34,24 @@ public sealed class LockQueue(ReadOnlyMemory<byte> name)
         };
     }
 
+    /// <summary>Like <see cref="Enter"/>, but a new contender also reads the oldest key. A free lock then needs no <see cref="Look"/>.</summary>
+    public TxnRequest EnterAndLook(long lease, ByteString value)
+    {
+        TxnRequest enter = Enter(lease, value);
+        enter.Failure.Insert(1, new RequestOp { RequestRange = ByAge(RangeRequest.Types.SortOrder.Ascend) });
+        return enter;
+    }
+
+    /// <summary>Returns the number of other contenders if the answer of <see cref="EnterAndLook"/> grants the lock, or else null.</summary>
+    public static long? WaitersIfGranted(TxnResponse entered)
+    {
+        if (entered.Responses is not [_, { ResponseRange: { Kvs: [var oldest] } queue }, { ResponseRange.Kvs: [var own] }]) return null;
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.LockGivenBehindOlderKey)) oldest = own;
+#endif
+        return oldest.Key == own.Key ? queue.Count - 1 : null;
+    }
+
     /// <summary>Fails if the place is lost. Otherwise it answers with the key before that place; with none the lock is held.</summary>
     /// <remarks>Both are read in one state: a contender whose lease ended while it waited never believes that it holds the lock.</remarks>
     public TxnRequest Look(Fence place)

@@ -62,6 +62,9 @@ internal sealed class Locks(
 
     private readonly ConcurrentDictionary<Task, bool> _contending = [];
 
+    /// <summary>The queues in which a contender of this node has used <see cref="LockQueue.EnterAndLook"/>, and has not finished.</summary>
+    private readonly ConcurrentDictionary<ByteString, bool> _lookingAtOnce = [];
+
     /// <summary>With a long name, a crowd that left at once would fill the memory for prepared transactions, and all abort.</summary>
     private readonly Turns<object> _withdrawals = new(places: 16);
     private readonly QueueReads _reads = new((txn, deadline) => transactions.RunAsync(Caller.OfNode(deadline), txn, isResolved: true));
@@ -92,7 +95,11 @@ internal sealed class Locks(
         using HeldRight right = new(access, caller, keys, caller.Gone);
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(right.End, stopping);
         bool readsValue = contender is { WantsValue: true, Value.Length: > MaxKeptValueBytes };
-        Task<Holding> contending = ContendAsync(caller, contender, wait, end.Token);
+
+        // Reading the queue passes every contender's key, so the rest of a crowd takes turns for that in QueueReads.
+        ByteString prefix = contender.Queue.Prefix;
+        bool looksAtOnce = prefix.Length <= ShortNameBytes && _lookingAtOnce.TryAdd(prefix, true);
+        Task<Holding> contending = ContendAsync(caller, contender, looksAtOnce, wait, end.Token);
         _contending[contending] = true;
         try
         {
@@ -106,6 +113,7 @@ internal sealed class Locks(
         finally
         {
             _contending.TryRemove(contending, out _);
+            if (looksAtOnce) _lookingAtOnce.TryRemove(prefix, out _);
         }
     }
 
@@ -234,14 +242,15 @@ internal sealed class Locks(
     private Task<TxnResponse> RunAsync(TxnRequest txn, Backoff backoff) =>
         RunAsync(txn, BootClock.DeadlineIn(backoff.TimeoutMillis(limits)));
 
-    private async Task<Holding> ContendAsync(Caller caller, Contender contender, TimeSpan wait, CancellationToken gone)
+    private async Task<Holding> ContendAsync(Caller caller, Contender contender, bool looksAtOnce, TimeSpan wait, CancellationToken gone)
     {
         gone.ThrowIfCancellationRequested();
         LockQueue queue = contender.Queue;
-        KeyValue own = await EnterAsync(contender, caller.Deadline, gone);
+        (KeyValue own, Holding? granted) = await EnterAsync(contender, looksAtOnce, caller.Deadline, gone);
         if (own.Value.Length > MaxKeptValueBytes) own.Value = contender.Value = ByteString.Empty;
         contender.OnEntered?.Invoke();
         caller.Memory?.Release();
+        if (granted is not null) return granted;
         Fence place = LockQueue.PlaceOf(own);
         using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(gone);
         if (wait == TimeSpan.Zero) await patience.CancelAsync();
@@ -266,7 +275,8 @@ internal sealed class Locks(
         throw PlaceLost(own);
     }
 
-    private async Task<KeyValue> EnterAsync(Contender contender, long deadline, CancellationToken gone)
+    private async Task<(KeyValue Own, Holding? Granted)> EnterAsync(
+        Contender contender, bool looksAtOnce, long deadline, CancellationToken gone)
     {
         var (queue, lease, value, fence) = contender;
         Backoff backoff = new();
@@ -275,9 +285,11 @@ internal sealed class Locks(
         {
             try
             {
-                TxnResponse entered = await RunAsync(queue.Enter(lease, value), deadline, fence, contender.User);
+                TxnRequest enter = looksAtOnce ? queue.EnterAndLook(lease, value) : queue.Enter(lease, value);
+                TxnResponse entered = await RunAsync(enter, deadline, fence, contender.User);
                 KeyValue own = new(LockQueue.KeyIn(entered)) { Value = value };
-                if (!entered.Succeeded) return own;
+                if (LockQueue.WaitersIfGranted(entered) is { } waiters) return (own, new Holding(own, waiters, entered.Header));
+                if (!entered.Succeeded) return (own, null);
 
                 // An earlier call has taken the place, and its client has lost the connection. A write keeps that call from withdrawing it.
                 // A user's call writes also if the lock is held, because only a put with the lease compares its owner.
@@ -292,7 +304,7 @@ internal sealed class Locks(
                     own.ModRevision = kept.Header.Revision;
                 }
 
-                if (kept.Succeeded) return own;
+                if (kept.Succeeded) return (own, null);
             }
             catch (ApiException problem) when (problem.Error.Retryable && problem.Error != ErrorCode.OutOfSpace)
             {

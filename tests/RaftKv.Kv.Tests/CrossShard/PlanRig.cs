@@ -12,7 +12,7 @@ namespace RaftKv.Kv.Tests.CrossShard;
 /// Runs cross-shard plans on a worker without replicas. The rig takes the router's place: it collects the calls that plans send, and the
 /// test answers them. The map has two shards, each with half of the hashes, until <see cref="SplitShard2"/>.
 /// </summary>
-internal sealed class PlanRig : IRouter
+internal sealed class PlanRig : IRouter, ISequencerLink
 {
     public const long TimeoutMicros = 5_000_000;
 
@@ -44,6 +44,7 @@ internal sealed class PlanRig : IRouter
             MaxWindowSteps = maxWindowSteps,
         };
         Router router = new(options, map, host.Worker, links);
+        router.Sequence.Link = this;
         Host = new PlanHost(router, host.Worker, limits);
         Coordinator = new CoordinatorState(Host);
         _crossShard = new CrossShardCalls(router, host.Worker, limits);
@@ -65,6 +66,12 @@ internal sealed class PlanRig : IRouter
     {
         Assert.True(plan.IsCompleted, "The plan is still running.");
         return plan.GetResult();
+    }
+
+    void ISequencerLink.Ask(RevisionRequest request, bool isRepeated) => Assert.Fail("A plan asks the sequencer only through calls.");
+
+    void ISequencerLink.AwaitUpdate(SequencerPosition known, bool isRepeated)
+    {
     }
 
     public void Tick() => _crossShard.OnTick(Host.Now);

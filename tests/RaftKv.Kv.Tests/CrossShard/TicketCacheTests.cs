@@ -28,11 +28,28 @@ public sealed class TicketCacheTests
     [Fact]
     public void A_key_outside_the_hash_ranges_of_the_cached_ticket_needs_a_new_one()
     {
+        _rig.SplitShard2();
         Get(KeyIn(2));
         Admit(revision: 20);
         Get(KeyIn(3));
         _rig.Expect(KvOperation.Admit, 1);
     }
+
+    [Fact]
+    public void A_ticket_covers_the_other_keys_of_its_shard()
+    {
+        Get(KeyIn(2));
+        ulong spread = LeaseTicket.Decode(_rig.Expect(KvOperation.Admit, 1).Request.Value).Spread;
+        Assert.Equal(ulong.MaxValue << 32, spread);
+    }
+
+    [Theory]
+    [InlineData(0UL, 1UL << 59, 0b11UL)]
+    [InlineData(1UL, 1UL << 60, 0b1110UL)]
+    [InlineData(0UL, (1UL << 60) - 1, 0b111UL)]
+    [InlineData(1UL, 2UL, 0UL)]
+    public void A_shards_bits_leave_out_those_that_it_shares_with_a_neighbour(ulong start, ulong end, ulong bits) =>
+        Assert.Equal(bits, LeaseSpread.Within(new HashRange(start, end)));
 
     [Fact]
     public void Another_user_cannot_use_the_owners_cached_ticket()
@@ -51,8 +68,8 @@ public sealed class TicketCacheTests
     {
         Get(KeyIn(2));
         Admit(revision: 20);
-        ulong spread = isTold ? LeaseSpread.BitOf(KeyHash.Of(Entries.Bytes(KeyIn(2)))) : 0;
-        Assert.Equal(spread, _rig.Coordinator.Tickets.TakeSpreadOf(LeaseName.Of(LeaseInShard1), user));
+        ulong bit = LeaseSpread.BitOf(KeyHash.Of(Entries.Bytes(KeyIn(2))));
+        Assert.Equal(isTold ? bit : 0, bit & _rig.Coordinator.Tickets.TakeSpreadOf(LeaseName.Of(LeaseInShard1), user));
         Assert.Equal(0UL, _rig.Coordinator.Tickets.TakeSpreadOf(LeaseName.Of(LeaseInShard1), Owner));
     }
 

@@ -9,7 +9,7 @@ public sealed class KnownWatermarksTests
 {
     private const ulong Base = 100;
     private static readonly ShardMap s_map = ShardMap.Initial(["n1"], 2, 1);
-    private readonly KnownWatermarks _known = new(new LiveMap(s_map), repeatMicros: 1);
+    private readonly KnownWatermarks _known = new(new LiveMap(s_map), repeatMicros: 100);
 
     private (ulong Newest, ulong First, ulong Second) Known =>
         (_known.Newest, _known.WatermarkOf(s_map.Shards[0]), _known.WatermarkOf(s_map.Shards[1]));
@@ -45,7 +45,49 @@ public sealed class KnownWatermarksTests
         Assert.Equal((502UL, 500UL, 502UL), Known);
     }
 
+    [Theory]
+    [InlineData(true, 1)]
+    [InlineData(false, 2)]
+    public void Only_a_sequencer_that_sends_one_update_is_asked_again_after_it(bool keepsSending, int requests)
+    {
+        CountingLink link = Subscribe(keepsSending);
+        Apply(Base, after: 103, (0, 105));
+        _known.Subscribe(now: 99);
+        Assert.Equal(requests, link.Requests);
+    }
+
+    [Fact]
+    public void A_subscription_is_renewed_in_time_and_after_a_gap()
+    {
+        CountingLink link = Subscribe(keepsSending: true);
+        _known.Subscribe(now: 100);
+        Assert.Equal(2, link.Requests);
+        Apply(Base, after: 105, (0, 107));
+        _known.Subscribe(now: 101);
+        Assert.Equal((3, 103UL), (link.Requests, _known.Newest));
+    }
+
+    private CountingLink Subscribe(bool keepsSending)
+    {
+        CountingLink link = new(keepsSending);
+        _known.Link = link;
+        Apply(Base, after: 0, (0, 103));
+        _known.Subscribe(now: 0);
+        return link;
+    }
+
     private void Apply(ulong begin, ulong after, params (int Shard, ulong Revision)[] watermarks) => _known.Apply(new(
         new(begin, watermarks[^1].Revision), Since: 0,
         [.. watermarks.Select(watermark => new Watermark(s_map.Shards[watermark.Shard].Range, watermark.Revision))], after));
+
+    private sealed class CountingLink(bool keepsSending) : ISequencerLink
+    {
+        public int Requests { get; private set; }
+
+        public bool KeepsSending => keepsSending;
+
+        public void Ask(RevisionRequest request, bool isRepeated) => Assert.Fail("a subscription asks for revisions");
+
+        public void AwaitUpdate(SequencerPosition known, bool isRepeated) => Requests++;
+    }
 }

@@ -230,6 +230,19 @@ public sealed class ShardPartsTests : IDisposable
         Assert.Equal("an idempotency deadline without its record", new RecordCheck(shard).OfDedupDeadline(old));
     }
 
+    [Theory]
+    [InlineData(1UL, 40UL, null)]
+    [InlineData(2UL, 40UL, 30UL)]
+    [InlineData(1UL, 0UL, 30UL)]
+    public void Only_a_transactions_read_of_its_results_passes_its_undecided_part(ulong reader, ulong keptRevision, ulong? waitsFor)
+    {
+        Parts parts = new(_shard, Leases);
+        TxnPart part = new(new TxnId(50, 1, 1, 0), 1, new KvRequest(KvOperation.Txn, default, new KvTxn([], [PutOf("a")], []).Encode()).Encode());
+        parts.Add(new PreparedPart(30, part, parts.LocksOf(ParsedWrite.Of(part))), part.As(KvOperation.Prepare).Value.Span);
+        TxnPart read = part with { Id = new TxnId(50, 1, reader, 0), KeptRevision = keptRevision };
+        Assert.Equal(waitsFor, parts.FirstInTheWayOf(read.As(KvOperation.Evaluate)));
+    }
+
     private static KvRequest PutOf(string key) => new(KvOperation.Put, Bytes(key), Bytes("value"));
 
     private void Put(string key)

@@ -17,6 +17,9 @@ internal sealed class CoordinationOracle
     private readonly List<(long Created, long Deleted)> _places = [];
 
     private readonly List<Action> _postponed = [];
+
+    /// <summary>The tokens that held the lock as soon as they were made, and whose rows have not reached a store yet.</summary>
+    private readonly HashSet<long> _unwrittenHolders = [];
     private readonly World _world;
 
     public CoordinationOracle(World world)
@@ -71,6 +74,13 @@ internal sealed class CoordinationOracle
         Invariant.Holds(holder == token, $"at revision {revision} token {token} {what}, but the holder's is {holder}");
     });
 
+    /// <summary>A replica answers a write before it writes out the rows, so this check may have to wait for them.</summary>
+    public void ExpectHolderAtOnce(long token)
+    {
+        if (_places.Exists(place => place.Created == token)) ExpectHolder(token, token, "is given the lock at once");
+        else _unwrittenHolders.Add(token);
+    }
+
     /// <summary>Every transaction has ended in all its shards.</summary>
     public void Settle()
     {
@@ -101,6 +111,7 @@ internal sealed class CoordinationOracle
         {
             if (change.PrevKv is not { CreateRevision: var created }) _places.Add((revision, long.MaxValue));
             else _places[_places.FindLastIndex(place => place.Created == created)] = (created, revision);
+            if (_unwrittenHolders.Remove(revision)) ExpectHolderAtOnce(revision);
         }
         else if (change is { Type: Event.Types.EventType.Delete, PrevKv.Lease: not 0 and var lease } && (key[0] == '{' || _world.Options.IsUntagged) && !key.Span.StartsWith(BulkClient.Tag))
         {

@@ -27,7 +27,16 @@ internal sealed class LockClient(World world, CoordinationOracle oracle, SplitMi
         Send(new LeaseRequest([_lease], 1_000 + (ulong)random.Below(4_000)).As(KvOperation.Grant), _lease.Home, _ => Enter());
     }
 
-    private void Enter() => Run(Queue.Enter(_lease.Id, ByteString.Empty), (entered, _) => Look(LockQueue.KeyIn(entered)!));
+    private void Enter()
+    {
+        TxnRequest enter = random.Below(2) == 0 ? Queue.Enter(_lease.Id, ByteString.Empty) : Queue.EnterAndLook(_lease.Id, ByteString.Empty);
+        Run(enter, (entered, _) =>
+        {
+            KeyValue own = LockQueue.KeyIn(entered)!;
+            if (LockQueue.WaitersIfGranted(entered) is null) Look(own);
+            else Hold(LockQueue.PlaceOf(own), lookedAt: null);
+        });
+    }
 
     private void Look(KeyValue own) => Run(Queue.Look(LockQueue.PlaceOf(own)), (look, revision) =>
     {
@@ -40,9 +49,10 @@ internal sealed class LockClient(World world, CoordinationOracle oracle, SplitMi
     private TxnRequest WithdrawalOf(KeyValue own, KeyValue older) =>
         world.Options.IsUntagged && own.CreateRevision % 2 == 0 ? LockQueue.WithdrawBehind(own, older) : Queue.Withdraw(own);
 
-    private void Hold(Fence place, long revision)
+    private void Hold(Fence place, long? lookedAt)
     {
-        oracle.ExpectHolder((long)place.Token, revision, "is given the lock");
+        if (lookedAt is { } revision) oracle.ExpectHolder((long)place.Token, revision, "is given the lock");
+        else oracle.ExpectHolderAtOnce((long)place.Token);
         Send(WriteWith(place), GuardedHash, _ => Send(WriteWith(_earlier ?? place), GuardedHash, _ =>
         {
             _earlier = place;

@@ -86,9 +86,8 @@ internal sealed class CountedCalls(World world, SimNode node, SplitMix random)
     private Action PrepareLock(LeaseName lease) => () =>
     {
         LockQueue queue = new(ByteString.CopyFromUtf8($"{_name}-lock").Memory);
-        KeyValue own = LockQueue.KeyIn(Run(queue.Enter(lease.Id, ByteString.Empty)))!;
-        TxnResponse look = Run(queue.Look(LockQueue.PlaceOf(own)));
-        Invariant.Holds(look.Succeeded && LockQueue.KeyIn(look) is null, $"a free lock is not granted: {look}");
+        TxnResponse entered = Run(queue.EnterAndLook(lease.Id, ByteString.Empty));
+        Invariant.Holds(LockQueue.WaitersIfGranted(entered) == 0, $"a free lock is not granted: {entered}");
     };
 
     private LeaseName Grant()

@@ -57,7 +57,8 @@ internal sealed class TicketCache
             // this, so the first attempt goes without a ticket.
             bool mayBeLocal = !isCached && lease.All(static put => KeyHash.IsTagged(put.Keys.Start.Span));
             if (isUsable && !mustRefresh) tickets.Add(cached.Ticket);
-            else if (mustRefresh || !mayBeLocal) missing.Add(new LeaseTicket(LeaseName.Of(lease.Key), 0, spread));
+            else if (mustRefresh || !mayBeLocal)
+                missing.Add(new LeaseTicket(LeaseName.Of(lease.Key), 0, spread | ShardsOf(lease, calls.Map)));
         }
 
         if (missing.Count == 0) return tickets;
@@ -70,6 +71,10 @@ internal sealed class TicketCache
         foreach (Pending<LeaseTicket> fetch in fetches) tickets.Add(await fetch);
         return tickets;
     }
+
+    /// <summary>A ticket covers the whole shards of its keys, because the lease's end has to visit those shards anyway.</summary>
+    private static ulong ShardsOf(IEnumerable<UsedRange> puts, ShardMap map) =>
+        puts.Aggregate(0UL, (bits, put) => bits | LeaseSpread.Within(map.ByKey(put.Keys.Start.Span).Range));
 
     /// <summary>
     /// Asks the shard that stores a lease for a ticket, which proves to other shards that the lease exists. If the lease does not exist,

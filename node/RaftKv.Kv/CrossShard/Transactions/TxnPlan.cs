@@ -49,6 +49,10 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     public bool IsPlainDelete => _write.Request is { Fence: null, IdempotencyKey.IsEmpty: true }
         && _write.Etcd is { Compare: [], Success: [{ RequestDeleteRange.PrevKv: false }] };
 
+    private bool ReadsResults => _write.Etcd is { } etcd
+        ? EtcdTxn.Operations(etcd).Exists(TxnReader.HasResult)
+        : _write.Txn!.Then.Concat(_write.Txn.Else).Any(static operation => operation.Operation == KvOperation.Get);
+
     public async Pending<KvResponse> RunAsync()
     {
         _uses = _write.Footprint.Uses.ToArray();
@@ -104,6 +108,8 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
                 isAdmitted = true;
             }
 
+            // The results are read at the commit's revision, whose watermarks would otherwise take another round trip.
+            if (!division.HomeHasAllKeys && ReadsResults) calls.Watermarks.Subscribe(calls.Host.Now);
             long startedAt = calls.Host.Now;
             _attempt = new TxnAttempt(calls, _write, encoded, hash, division, previous: _attempt)
             {
@@ -117,7 +123,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
             coordinator.OnRevisionSeen(answer.Revision);
             if (answer.Error is null)
             {
-                WriteResults results = new(calls, coordinator.Kept, _write, encoded);
+                WriteResults results = new(calls, coordinator.Kept, _write, encoded) { Committed = _id };
                 return await (division.HomeHasAllKeys ? results.OfOneShardAsync(answer) : results.OfAllShardsAsync(answer));
             }
 

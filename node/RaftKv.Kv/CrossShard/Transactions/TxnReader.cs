@@ -21,6 +21,9 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     /// <summary>The answer without values, if the transaction has been applied. It is then too late to refuse it for its size.</summary>
     public KvResponse? Applied { get; init; }
 
+    /// <summary>The attempt that has committed. The read need not wait for that attempt's parts.</summary>
+    public TxnId Committed { get; init; }
+
     /// <summary>
     /// Whether one shard has applied the whole transaction. That shard may count its own revisions, so the reads are linearizable and do
     /// not involve the sequencer.
@@ -41,6 +44,9 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
         ImmutableArray<KvRequest> Project(ImmutableArray<KvRequest> branch) =>
             [.. branch.Select(operation => IsOwned(operation.Key) ? operation : operation with { Value = default })];
     }
+
+    /// <summary>Tells whether the operation's response depends on the stored keys.</summary>
+    public static bool HasResult(RequestOp operation) => operation.RequestPut is not { PrevKv: false };
 
     /// <summary>
     /// Fails the plan with a "compacted" error if the transaction reads at a revision that predates the sequencer. A cluster may have
@@ -100,7 +106,7 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     /// <param name="path">Whether the comparisons held, for the transaction and each nested one that runs, in execution order.</param>
     public async Pending<KvResponse> ReadResultsAsync(TxnRequest txn, List<bool> path, ulong readRevision)
     {
-        RequestOp[] reads = [.. EtcdTxn.OperationsOn(txn, path).Where(static operation => operation.RequestPut is not { PrevKv: false })];
+        RequestOp[] reads = [.. EtcdTxn.OperationsOn(txn, path).Where(HasResult)];
         if (reads.Length > 0 && !IsOfOneShard) await calls.NewestRevisionAsync(readRevision);
         bool isWhole = false;
         KvResponse[] answers = await EvaluateAsync(reads.Select(EtcdParts.KeysOf), WholeOrPart, path, readRevision);
@@ -186,7 +192,7 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
             return answers;
         }
 
-        KvRequest EvaluateIn(ShardDescription shard) => new TxnPart(default, shard.Epoch.Version, partOf(shard.Range).Encode())
+        KvRequest EvaluateIn(ShardDescription shard) => new TxnPart(Committed, shard.Epoch.Version, partOf(shard.Range).Encode())
         {
             Path = path,
             KeptRevision = Applied is null ? 0 : readRevision,

@@ -9,6 +9,9 @@ namespace RaftKv.Kv;
 /// </summary>
 internal sealed class WriteResults(PlanCalls calls, KeptRevisions kept, ParsedWrite write, byte[] encoded)
 {
+    /// <inheritdoc cref="TxnReader.Committed"/>
+    public TxnId Committed { get; init; }
+
     /// <summary>Completes the answer of a write that one shard has run.</summary>
     public async Pending<KvResponse> OfOneShardAsync(KvResponse applied)
     {
@@ -41,7 +44,7 @@ internal sealed class WriteResults(PlanCalls calls, KeptRevisions kept, ParsedWr
     {
         calls.HasCommitted = true;
         applied = applied with { Deferred = null };
-        TxnReader reader = new(calls, encoded) { Applied = applied, IsOfOneShard = isOfOneShard };
+        TxnReader reader = new(calls, encoded) { Applied = applied, IsOfOneShard = isOfOneShard, Committed = Committed };
         KvResponse read = await (write.Txn is { } txn ? ReadValues(txn) : ReadResults(EtcdParts.ToRead(write.Etcd!, at.Path)));
         if (read.Merge is null) return AnswerOf(applied, read);
         return applied with { Items = read.Items, Merge = () => AnswerOf(applied, read.Merged()) };

@@ -3,6 +3,9 @@ namespace RaftKv.Kv;
 /// <summary>Sends messages to the sequencer from the STEP thread. A message may be lost, delayed or duplicated.</summary>
 public interface ISequencerLink
 {
+    /// <summary>Whether the sequencer keeps sending updates for a while after <see cref="AwaitUpdate"/>. Release 1.3 sends one.</summary>
+    bool KeepsSending => false;
+
     /// <param name="isRepeated">
     /// Whether the request has gone unanswered before. It is then sent to every member of the controller, because the leader may have
     /// changed.
@@ -10,9 +13,9 @@ public interface ISequencerLink
     void Ask(RevisionRequest request, bool isRepeated);
 
     /// <summary>
-    /// Asks the sequencer to send its watermarks once, as soon as it has assigned a revision newer than the one in
-    /// <paramref name="known"/>. The sequencer does not first confirm that it is still the leader, so the update may be stale and must not
-    /// be used for a linearizable read.
+    /// Asks the sequencer to send its watermarks as soon as it has assigned a revision newer than the one in <paramref name="known"/>. The
+    /// sequencer does not first confirm that it is still the leader, so an update may be stale and must not be used for a linearizable
+    /// read.
     /// </summary>
     void AwaitUpdate(SequencerPosition known, bool isRepeated);
 }

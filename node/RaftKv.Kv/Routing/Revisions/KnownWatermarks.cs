@@ -45,13 +45,18 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
     {
         if (update.Position.Base < Position.Base) return [];
 
-        // An update contains only the watermarks that changed after the revision that this node last reported to the sequencer. If the node
-        // has restarted since that report, it has lost the earlier watermarks and must ignore the incomplete update.
+        // An update contains only the watermarks that changed after the revision that the sequencer believes this node to know. If the node
+        // has restarted or missed an update, it lacks earlier watermarks. It must ignore the incomplete update, and ask again.
         bool hasGap = update.After > (update.Position.Base == Position.Base ? Position.Newest : 0);
 #if MUTANTS
         hasGap &= !Mutants.On(Mutant.FrameOfEarlierLifeTaken);
 #endif
-        if (hasGap) return [];
+        if (hasGap)
+        {
+            _awaited = null;
+            return [];
+        }
+
         FollowMap();
         if (update.Position.Base > Position.Base)
         {
@@ -74,20 +79,22 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
     /// <summary>Holds the call until the cluster has reached the revision.</summary>
     public void Await(KvCall call, ulong revision) => _waiting.Add((call, revision));
 
-    public void OnTurn(long now)
+    /// <summary>Asks the sequencer for its next updates, unless a recent request still holds.</summary>
+    public void Subscribe(long now)
     {
-        if (_waiting.Count == 0 || _awaited?.Known == Position) return;
+        bool isOld = now - _awaited?.At >= repeatMicros;
+        bool isUnanswered = _awaited?.Known == Position;
+        if (!isOld && (isUnanswered || (_awaited?.Known.Base == Position.Base && Link!.KeepsSending))) return;
         _awaited = (Position, now);
-        Link!.AwaitUpdate(Position, isRepeated: false);
+        Link!.AwaitUpdate(Position, isRepeated: isUnanswered);
     }
 
-    public void OnTick(long now)
+    public void OnTurn(long now)
     {
-        _waiting.RemoveAll(static waiting => waiting.Call.IsCompleted);
-        if (_waiting.Count == 0 || !(now - _awaited?.At >= repeatMicros)) return;
-        _awaited = (Position, now);
-        Link!.AwaitUpdate(Position, isRepeated: true);
+        if (_waiting.Count > 0) Subscribe(now);
     }
+
+    public void OnTick() => _waiting.RemoveAll(static waiting => waiting.Call.IsCompleted);
 
     private void Raise(Watermark watermark)
     {

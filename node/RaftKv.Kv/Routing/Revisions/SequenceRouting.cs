@@ -84,7 +84,7 @@ public sealed class SequenceRouting : IRevisionGate
     internal void OnTick(long now)
     {
         Gate.OnTick(now);
-        Watermarks.OnTick(now);
+        Watermarks.OnTick();
     }
 
     internal void OnTurn(long now)

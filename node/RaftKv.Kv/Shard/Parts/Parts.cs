@@ -78,8 +78,15 @@ internal sealed class Parts
         if (IsEmpty) return null;
         if (read.Operation is KvOperation.ReadLease or KvOperation.ListAttached) return LeaseRequest.Decode(read).WantsKeys ? _all[0].Number : null;
         Footprint footprint = Footprint.Of(read);
+
+        // A transaction reads its results just below its own revision, where its part changes nothing.
+        TxnId? reader = read.Operation == KvOperation.Evaluate && TxnPart.Decode(read.Value) is { KeptRevision: > 0 } part ? part.Id : null;
         foreach (PreparedPart prepared in _all)
         {
+#if MUTANTS
+            if (Mutants.On(Mutant.ResultsSkipOtherTransactionsPart) && reader is not null) continue;
+#endif
+            if (prepared.Part.Id == reader) continue;
             foreach (UsedRange used in footprint.Uses)
                 if (prepared.Locks.Writes(used.Keys)) return prepared.Number;
         }
