@@ -12,7 +12,7 @@ namespace RaftKv.MultiRaft;
 /// </remarks>
 internal sealed class Freshness
 {
-    private (long At, LogIndex Commit)? _mark;
+    private (long At, LogIndex Commit, Term Term)? _mark;
     private long? _completeAt;
 
     /// <summary>The first commit index that a leader has named to this process. Up to there, the replica has to catch up.</summary>
@@ -26,13 +26,13 @@ internal sealed class Freshness
     {
         if (CatchUpTarget is null && message.Kind is MessageKind.Heartbeat or MessageKind.Append && message.Term == group.Term)
             CatchUpTarget = message.Kind == MessageKind.Heartbeat ? message.Hint : message.Commit;
-        if (group.MarkedAtMicros(message) is { } at) Mark(at, message.Hint, group.Applied);
+        if (group.MarkedAtMicros(message) is { } at) Mark(at, LogIndex.Max(message.Hint, message.Index), group);
     }
 
     /// <summary>A tick of one that is awake: a leader knows by itself.</summary>
     public void OnTick(RaftGroup group)
     {
-        if (group.ProvedAtMicros is { } at) Mark(at, group.Commit, group.Applied);
+        if (group.ProvedAtMicros is { } at) Mark(at, group.ReadFloor, group);
     }
 
     public void OnApplied(LogIndex applied)
@@ -42,9 +42,10 @@ internal sealed class Freshness
         _mark = null;
     }
 
-    private void Mark(long at, LogIndex commit, LogIndex applied)
+    private void Mark(long at, LogIndex commit, RaftGroup group)
     {
-        _mark ??= (at, commit);
-        OnApplied(applied);
+        // An earlier leader may have named an index that the log never reaches.
+        if (_mark?.Term != group.Term) _mark = (at, commit, group.Term);
+        OnApplied(group.Applied);
     }
 }

@@ -135,7 +135,7 @@ internal sealed class HostedReplica(RaftGroup group, IStateMachine machine, Comm
     public NodeId? NodeOf(ReplicaId replica) =>
         Group.Configuration.NodeOf(replica) ?? Group.AppliedConfiguration.NodeOf(replica) ?? (_heardFrom.TryGetValue(replica, out NodeId node) ? node : null);
 
-    /// <summary>Remembers who waits for the entry at (index, term), just appended by this leader.</summary>
+    /// <summary>Remembers who waits for the entry at (index, term), which the leader of that term has just appended.</summary>
     public void AddPending(PendingProposal proposal)
     {
         if (_pending.Count > 0 && _pending.Peek().Term != proposal.Term)

@@ -13,11 +13,12 @@ internal sealed class ForwardedReads(ulong firstNumber, long patienceMicros)
 {
     private readonly List<ulong> _waiting = [];
     private readonly List<ulong> _asked = [];
+    private readonly Queue<(ulong Context, LogIndex Index)> _answered = [];
     private ulong _number = firstNumber;
     private long _askedAt;
     private long _firstAskedAt;
 
-    public bool HasAny => _asked.Count > 0 || _waiting.Count > 0;
+    public bool HasAny => _asked.Count > 0 || _waiting.Count > 0 || _answered.Count > 0;
 
     public void Add(ulong context) => _waiting.Add(context);
 
@@ -50,18 +51,27 @@ internal sealed class ForwardedReads(ulong firstNumber, long patienceMicros)
     }
 
     /// <summary>The leader has confirmed that it led after it was asked under the number.</summary>
-    public void OnAnswer(ulong number, LogIndex index, Term term, List<ReadGrant> into)
+    public void OnAnswer(ulong number, LogIndex index)
     {
         if (number != _number) return;
-        foreach (ulong context in _asked) into.Add(new ReadGrant(context, index, term));
+        foreach (ulong context in _asked) _answered.Enqueue((context, index));
         _asked.Clear();
+    }
+
+    /// <summary>Grants the reads whose index is known to be committed. A read of any other index might wait forever.</summary>
+    public void Grant(LogIndex committed, Term term, List<ReadGrant> into)
+    {
+        for (; _answered.TryPeek(out var read) && read.Index <= committed; _answered.Dequeue())
+            into.Add(new ReadGrant(read.Context, read.Index, term));
     }
 
     /// <summary>Empties it: the replica that was asked leads no more, or this one follows another.</summary>
     public void TakeAll(List<ulong> into)
     {
+        into.AddRange(_answered.Select(static read => read.Context));
         into.AddRange(_asked);
         into.AddRange(_waiting);
+        _answered.Clear();
         _asked.Clear();
         _waiting.Clear();
     }

@@ -13,7 +13,7 @@ public sealed partial class RaftGroup
 
     /// <summary>
     /// For a leader: it led at this moment, for a majority has answered what it sent then. Everything that was committed by then is at or
-    /// below <see cref="Commit"/>. Null: not proved yet.
+    /// below <see cref="ReadFloor"/>. Null: not proved yet.
     /// </summary>
     public long? ProvedAtMicros => Role == Role.Leader && KnowsCommitted && _reads.ConfirmedSentAt is > long.MinValue and var at ? at : null;
 
@@ -21,7 +21,7 @@ public sealed partial class RaftGroup
 
     /// <summary>
     /// When this replica sent the mark that its leader sends back in this message, on this replica's clock. Everything that was committed
-    /// by then is at or below the message's Hint. Null: the message has no mark, or one from before a restart.
+    /// by then is at or below the message's Hint or Index. Null: the message has no mark, or one from before a restart.
     /// </summary>
     public long? MarkedAtMicros(in Message message)
     {

@@ -20,6 +20,7 @@ public static class RaftText
             MessageKind.HibernateResponse => $"{head} {(message.Rejected ? "rejected" : "asleep")}",
             MessageKind.HeartbeatResponse => $"{head} round {message.ReadRound}",
             MessageKind.ReadIndexResponse => $"{head} at {message.Index}",
+            MessageKind.CommitNotice when message.Index > LogIndex.Zero => $"{head} commit {message.Commit} synced {message.Index}",
             MessageKind.CommitNotice => $"{head} commit {message.Commit}",
             _ => head,
         };

@@ -1045,6 +1045,24 @@ public enum Mutant
 
     /// <summary>A contender takes the lock for granted although its queue has an older key.</summary>
     LockGivenBehindOlderKey,
+
+    /// <summary>A follower commits entries that the leader has synced, but its own disk has not.</summary>
+    FollowerCountsUnsyncedEntries,
+
+    /// <summary>A leader tells its followers that it has synced entries that it has only sent.</summary>
+    LeaderAnnouncesUnsyncedEntries,
+
+    /// <summary>A follower commits an older term's entry because it and the leader hold it (Raft paper, figure 8).</summary>
+    FollowerCommitsOlderTerm,
+
+    /// <summary>A leader's reads ignore the entries that a follower may have committed before it.</summary>
+    ReadIndexStaysAtCommit,
+
+    /// <summary>A follower takes a read index for committed, although the leader has only synced it.</summary>
+    ReadIndexProvesCommit,
+
+    /// <summary>A write is answered with the result of the entry that has replaced it.</summary>
+    AnswerForReplacedEntry,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

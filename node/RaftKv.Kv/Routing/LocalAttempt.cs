@@ -23,6 +23,9 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
     public override void OnAppended(Proposal proposal)
     {
         base.OnAppended(proposal);
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.HeldWriteCountsAsNotAppended)) return;
+#endif
         call.OnSent(proposal);
     }
 

@@ -41,6 +41,7 @@ public sealed class Router : IRouter
     private readonly LocalCalls _local;
     private readonly Forwarder _forwarder;
     private readonly ForwardedRequests _fromPeers;
+    private readonly EarlyAnswers _earlyAnswers;
     private readonly CapacityWaits _capacity;
     private readonly CallDeadlines _deadlines;
     private readonly ActiveCalls _active;
@@ -64,6 +65,7 @@ public sealed class Router : IRouter
         _local = new LocalCalls(this, worker, _runner, _leaders, _ownWrites);
         _forwarder = new Forwarder(options, Timeouts, worker, links, _leaders, _runner, Resume);
         _fromPeers = new ForwardedRequests(this, worker, links, _runner, _leaderless);
+        _earlyAnswers = new EarlyAnswers(this, _forwarder, (now, from, answer) => OnPeerAnswer(now, from, answer));
         _capacity = new CapacityWaits(options.NodeName, worker, Resume);
         _deadlines = new CallDeadlines(options.NodeName, Timeouts, Map, _leaders, _leaderless, _forwarder);
         _active = new ActiveCalls(options, onRemoved: _forwarder.Forget);
@@ -146,6 +148,7 @@ public sealed class Router : IRouter
         else if (kind == FrameKind.Inquiry) _fromPeers.OnInquiry(now, from, InquiryFrame.Read(ref reader));
         else if (kind == FrameKind.Answer) OnPeerAnswer(now, from, AnswerFrame.Read(ref reader));
         else if (kind == FrameKind.Delay) _forwarder.OnDelay(now, DelayFrame.Read(ref reader));
+        else if (kind == FrameKind.Positions) _earlyAnswers.OnPositions(now, from, PositionsFrame.Read(ref reader));
         else throw new MalformedException($"frame kind {(byte)kind}");
     }
 
@@ -204,6 +207,7 @@ public sealed class Router : IRouter
         // The writes that the runner releases join this turn's request to the sequencer.
         _runner.OnTurn(now);
         Sequence.OnTurn(now);
+        _fromPeers.OnTurn();
     }
 
     public bool TakesDeadlineCommand(GroupId group, ulong timeMillis)

@@ -70,7 +70,7 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     public LogIndex MinIndex { get; set; }
 
     /// <summary>The log position of the write, once it has been appended.</summary>
-    public Proposal Proposal { get; set; }
+    public Proposal Proposal { get; private set; }
 
     /// <summary>
     /// A reservation that counts this write's new leases against the node's lease limit until the write is applied, so that a burst of
@@ -99,7 +99,7 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     /// <summary>Ends a queued write that is no longer <see cref="IsCurrent"/>. Nobody waits for its answer.</summary>
     public void Discard() => PendingLeases?.Dispose();
 
-    /// <summary>Records the log position of a write that was appended to the Raft log after a wait.</summary>
+    /// <summary>Records the log position of a write that was appended to the Raft log.</summary>
     public virtual void OnAppended(Proposal proposal) => Proposal = proposal;
 
     public void OnApplied(GroupId group, LogIndex index, Term term, object? result)

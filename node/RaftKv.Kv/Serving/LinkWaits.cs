@@ -73,12 +73,7 @@ internal sealed class LinkWaits(string nodeName, GroupWorker worker)
         public void OnTurn(long now)
         {
             var (attempt, run) = TakeWork();
-            RunStatus status = run(now);
-#if MUTANTS
-            if (Mutants.On(Mutant.HeldWriteCountsAsNotAppended) && status == RunStatus.Begun) return;
-#endif
-            if (status == RunStatus.Begun) attempt.OnAppended(attempt.Proposal);
-            else if (status is RunStatus.NotHere or RunStatus.HandingOver) attempt.OnSuperseded();
+            if (run(now) is RunStatus.NotHere or RunStatus.HandingOver) attempt.OnSuperseded();
         }
     }
 }

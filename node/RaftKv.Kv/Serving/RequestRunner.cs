@@ -222,7 +222,7 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
         }
 
         (ProposeStatus status, LogIndex index, _) = _worker.Propose(now, group, level, request, attempt);
-        if (status == ProposeStatus.Appended) attempt.Proposal = new Proposal(group, _worker.Find(group)!.Replica, index);
+        if (status == ProposeStatus.Appended) attempt.OnAppended(new Proposal(group, _worker.Find(group)!.Replica, index));
         return status switch
         {
             ProposeStatus.Appended => RunStatus.Begun,

@@ -10,6 +10,9 @@ namespace RaftKv.Kv;
 /// <summary>Makes a shard's response to one encoded request: it serves a read, or describes how a write or transfer has ended.</summary>
 internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byte> request, GroupId group, Term term)
 {
+    /// <summary>The node that the response names. A follower that answers for its leader names the leader.</summary>
+    public string NodeName { get; init; } = context.NodeName;
+
     public static string Compacted(ulong revision, ulong oldest) =>
         $"revision {revision} is older than the history kept, which begins at {oldest}";
 
@@ -54,7 +57,7 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
         KvApplied[] items => Describe(index, items),
         KvTxnApplied txn => Describe(index, txn),
         EtcdApplied txn => Describe(index, txn),
-        Conflicted refused => refused.Conflict.ToResponse(context.NodeName, group) with { Epoch = refused.Epoch, Term = term },
+        Conflicted refused => refused.Conflict.ToResponse(NodeName, group) with { Epoch = refused.Epoch, Term = term },
         StepApplied step when Describe(index, step.Result) is var done =>
             done with { Decision = step.Decision, Value = step.Value.IsEmpty ? done.Value : step.Value },
         _ => throw new InvariantViolatedException($"{group}: the entry at {index} has the result {result}"),
@@ -62,7 +65,7 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
 
     public KvResponse Describe(TransferResult result)
     {
-        (string node, string shard) = (context.NodeName, $"shard {group.Value}");
+        (string node, string shard) = (NodeName, $"shard {group.Value}");
         string stayed = $"stayed with {node}";
         (ErrorCode? error, string detail) = result.Outcome switch
         {
@@ -100,7 +103,7 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
         {
             Error = read.IsInRange ? error : ErrorCode.WrongShard,
             Detail = detail,
-            Node = context.NodeName,
+            Node = NodeName,
             Group = group,
             Epoch = read.Epoch,
             Term = term,
@@ -158,7 +161,7 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
     private KvResponse At(KvStateMachine state) => At(state.Applied, state.Meta.Epoch, state.Now);
 
     private KvResponse At(LogIndex index, ShardEpoch epoch, ulong revision = 0) =>
-        new() { Node = context.NodeName, Group = group, Epoch = epoch, Term = term, Index = index, Revision = revision };
+        new() { Node = NodeName, Group = group, Epoch = epoch, Term = term, Index = index, Revision = revision };
 
     private KvResponse Describe(LogIndex index, KvTxnApplied txn)
     {
@@ -206,7 +209,7 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
     {
         KvResponse response = new()
         {
-            Node = context.NodeName,
+            Node = NodeName,
             Group = group,
             Epoch = applied.Epoch,
             Term = applied.IsReplay ? applied.FirstTerm : term,

@@ -53,6 +53,9 @@ public enum FrameKind : byte
 
     /// <summary>Names the forwarded requests that a full network delays. Since protocol 6.</summary>
     Delay = 16,
+
+    /// <summary>Says where a leader has appended forwarded writes. Since protocol 6.</summary>
+    Positions = 17,
 }
 
 /// <summary>What a connection between two nodes is for. The numbers are on the wire.</summary>

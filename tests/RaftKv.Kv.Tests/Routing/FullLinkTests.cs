@@ -169,9 +169,11 @@ public sealed class FullLinkTests
         Assert.True(Assert.Single(leader.TakeRaftMessages()).Entries.IsEmpty);
         leader.Put(s_large);
         leader.Receive(Ack(leader, replica: 2, index: 11));
-        Assert.Equal(11UL, Assert.Single(leader.TakeRaftMessages()).Index.Value);
+        Assert.Equal(11UL, Assert.Single(leader.TakeRaftMessages(), IsAppend).Index.Value);
         leader.Receive(Ack(leader, replica: 2, index: 12));
-        Assert.Equal(12UL, Assert.Single(leader.TakeRaftMessages()).Index.Value);
+        Assert.Equal(12UL, Assert.Single(leader.TakeRaftMessages(), IsAppend).Index.Value);
+
+        static bool IsAppend(Message message) => message.Kind == MessageKind.Append;
     }
 
     [Fact]

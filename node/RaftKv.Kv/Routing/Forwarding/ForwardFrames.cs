@@ -199,3 +199,40 @@ internal readonly record struct DelayFrame(ulong OriginBoot, List<ulong> Numbers
         return frame;
     }
 }
+
+/// <summary>Says where a leader has appended the write that was forwarded under this number.</summary>
+internal readonly record struct WritePosition(ulong Number, LogIndex Index, Term Term);
+
+/// <summary>Tells a node where its forwarded writes are in the log, so that it can answer them when it applies them.</summary>
+/// <param name="Leader">The sender's name, which the answers carry.</param>
+/// <remarks>
+/// <code>
+/// format u8 (1) | origin boot u64 | leader (text) | (number u64 | index u64 | term u64)…
+/// </code>
+/// </remarks>
+internal readonly record struct PositionsFrame(ulong OriginBoot, string Leader, List<WritePosition> Positions)
+{
+    /// <summary>Encodes this message as a complete peer frame.</summary>
+    public ByteWriter ToFrame()
+    {
+        ByteWriter frame = ForwardFrame.Begin(FrameKind.Positions, 32 + Leader.Length + (24 * Positions.Count), OriginBoot);
+        frame.Text(Leader);
+        foreach (var (number, index, term) in Positions)
+        {
+            frame.U64(number);
+            frame.U64(index.Value);
+            frame.U64(term.Value);
+        }
+
+        PeerFrame.Finish(frame);
+        return frame;
+    }
+
+    /// <inheritdoc cref="AnswerFrame.Read"/>
+    public static PositionsFrame Read(ref ByteReader reader)
+    {
+        PositionsFrame frame = new(reader.U64(), reader.Text(), []);
+        while (reader.Remaining > 0) frame.Positions.Add(new(reader.U64(), new LogIndex(reader.U64()), new Term(reader.U64())));
+        return frame;
+    }
+}

@@ -40,6 +40,9 @@ internal sealed class ForwardedAttempt(
 
     public bool IsWrite { get; init; }
 
+    /// <summary>Where the write's position is reported, or null if the origin should wait for this node's answer.</summary>
+    public WritePositions? Positions { get; init; }
+
     /// <summary>Counts the request and its unsent answer. It is null unless <see cref="OpenForwards"/> tracks the attempt.</summary>
     public required MemoryReservation? Memory { get; init; }
 
@@ -76,6 +79,14 @@ internal sealed class ForwardedAttempt(
     private PeerFlow? Flow => Context.Worker.Flows.To(origin);
 
     private bool OriginKnowsPeerFull => links.ProtocolOf(origin) >= Hello.AllowanceProtocol;
+
+    public override void OnAppended(Proposal proposal)
+    {
+        base.OnAppended(proposal);
+
+        // Only this node's own answer tells a coordinator to slow down.
+        if (!(ReportsCongestion && Context.Probe.IsCongested)) Positions?.Add(origin, originBoot, number, proposal);
+    }
 
     public override void OnSuperseded()
     {

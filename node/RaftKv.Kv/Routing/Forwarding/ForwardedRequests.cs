@@ -24,6 +24,7 @@ internal sealed class ForwardedRequests(
     private const long ReplyKeepMicros = 10_000_000;
 
     private readonly OpenForwards _open = new(worker);
+    private readonly WritePositions _positions = new(router.NodeName, worker, links);
     private readonly Dictionary<NodeId, (ulong BootId, ReplayWindow Window)> _origins = [];
     private long _nextDelayNotice;
 
@@ -34,6 +35,8 @@ internal sealed class ForwardedRequests(
     public bool HasOpen => !_open.IsEmpty;
 
     private string NodeName => router.NodeName;
+
+    public void OnTurn() => _positions.Flush();
 
     public void OnTick(long now)
     {
@@ -86,6 +89,7 @@ internal sealed class ForwardedRequests(
             MaxInlineAnswerBytes = MayDefer(request.Operation, from) ? router.MaxInlineAnswerBytes : null,
             IsRepeatable = isRepeatable,
             IsWrite = request.IsWrite,
+            Positions = request.Operation == KvOperation.Merge ? null : _positions,
             Memory = memory,
             AllowanceBytes = frame.AllowanceBytes ?? long.MaxValue,
         };

@@ -44,6 +44,10 @@ internal sealed class Forwarder(
     /// <summary>Returns the node whose answer the call awaits, or null if it awaits none.</summary>
     public NodeId? TargetOf(KvCall call) => call.ForwardNumber == 0 ? null : _inFlight[call.ForwardNumber].Node;
 
+    /// <summary>Returns the call whose current attempt was sent to this node under this number, or null.</summary>
+    public KvCall? CallOf(ulong number, NodeId target) =>
+        _inFlight.TryGetValue(number, out InFlight sent) && sent.Node == target ? sent.Call : null;
+
     public bool AwaitsLiveNode(long now, KvCall call) => TargetOf(call) is { } node && worker.IsAlive(now, node);
 
     /// <summary>Sends the current attempt to the node most likely to serve it. If none is reachable, the call waits for a leader.</summary>
