@@ -1,0 +1,18 @@
+namespace RaftKv.Raft.Tests.Model;
+
+/// <summary>The rules that a run follows: those of docs/internals/pair-quorums.md, or the same with one change.</summary>
+public enum Variant
+{
+    Protocol,
+
+    // These two are harmless. The pair rule needs a configuration that is committed or not joint, and it demands both.
+    UncommittedPair, CommittedJointPair,
+
+    // Planted errors in the proof of leadership.
+    UnprovedWrite, UnprovedRead, UnprovedFinish, EarlyWitnessForFinish, LocalWriteJoinsWitnessedRequest,
+    OwnWitness, LearnerWitness, LaterTermWitness, WitnessOfFive, JointWitness, ReadIndexForAnyAsker,
+
+    // Planted errors in the follower's commit.
+    LeaderCountsUnsynced, FollowerCountsUnsynced, OlderTermCommits, LearnerCommits, OneOfFiveCommits, JointCommits,
+    ReadIndexStaysAtCommit, ReadIndexProvesCommit, AnswersReplacedEntry, NoticeCommitsOtherTerm,
+}
