@@ -25,6 +25,9 @@ internal sealed class CallCosts
         Wait(3_000_000);
         foreach (GroupId group in _world.Groups) MoveLeaderToFirstVoter(group);
         Wait(2_000_000);
+
+        // A new sequencer's base is above all shards, so the first read of each shard would wait for an empty write.
+        new CountedCalls(_world, _world.Nodes[0], _random).Prepare(CallKind.Range)();
         if (isBusy) _world.Nodes.ForEach(WriteInBackground);
     }
 

@@ -1,0 +1,35 @@
+namespace RaftKv.Simulator.Tests;
+
+/// <summary>
+/// Pins the round trips and syncs that a call waits for, one after another. The command <c>costs</c> of the simulator prints them all. If a
+/// change lowers a count, lower its limit too.
+/// </summary>
+public sealed class CallCostTests
+{
+    /// <summary>The turns of the pumps take a little time too.</summary>
+    private const double Slack = 0.15;
+
+    private static readonly CallKind[] s_kinds = Enum.GetValues<CallKind>();
+
+    // The order is get, range, put, guarded put, put to its event, transaction, grant, renewal, lock, prefix delete.
+    [Theory]
+    [InlineData(8, false, "1 1 2 2 2 3 1 1 3 3", "1 1 1 1 1 2 1 1 2 2")]
+    [InlineData(1, false, "1 1 1 1 1 1 1 1 1 1", "1 1 1 1 1 1 1 1 1 1")]
+    [InlineData(8, true, "0 0 1 1 1 2 1 1 2 2", "0 0 1 1 1 2 1 1 2 2")]
+    public void An_idle_cluster_needs_exactly_these_round_trips_and_syncs(int shards, bool countsSyncs, string atLeader, string elsewhere)
+    {
+        CallCosts costs = new(nodes: 3, shards, countsSyncs, isBusy: false);
+        double[][] counts = [.. s_kinds.Select(costs.Count)];
+        Assert.Equal([atLeader, elsewhere, elsewhere], Enumerable.Range(0, 3).Select(node => string.Join(' ', counts.Select(at => Whole(at[node])))));
+    }
+
+    [Fact]
+    public void Beside_other_writers_the_mean_of_all_nodes_stays_below_these_round_trips()
+    {
+        double[] limits = [1.4, 1.6, 1.7, 1.7, 1.9, 3.0, 1.2, 1.2, 3.3, 3.6];
+        CallCosts costs = new(nodes: 3, shards: 8, delaysSyncs: false, isBusy: true);
+        Assert.All(s_kinds, kind => Assert.InRange(costs.Count(kind).Average(), 1, limits[(int)kind]));
+    }
+
+    private static double Whole(double count) => Math.Ceiling(Math.Max(0, count - Slack));
+}
