@@ -25,6 +25,9 @@ internal static class ConfigVerb
         new("balance", "replicas and leaders move to even out the nodes", "on or off",
             config => config.Balance ? "on" : "off", text => text switch { "on" or "true" => 1, "off" or "false" => 0, _ => null },
             (request, value) => request with { Balance = value != 0 }),
+        new("leaders", "gather: with the sequencer until load spreads them", "gather or spread",
+            config => config.Leaders ?? "spread", text => text switch { "gather" => 0, "spread" => 1, _ => null },
+            (request, value) => request with { Leaders = value == 0 ? "gather" : "spread" }),
         new("history", "old versions are kept for so long", $"a duration such as 10m or 7d, or {UntilCompact}",
             config => (config.HistoryMillis ?? Limits.Default.HistoryMillis) is not 0 and var millis ? Quantity.Millis.Format(millis) : UntilCompact,
             text => text == UntilCompact ? 0 : Quantity.Millis.TryParse(text) is not 0 and var millis ? millis : null,
@@ -51,8 +54,8 @@ internal static class ConfigVerb
         Argument<string[]> pairs = new("name=value")
         {
             Description = "Settings such as 'replicas=3', 'max-shard-size=1GiB', 'split-load=20000', 'down-after=5m', 'balance=on|off', "
-                + "'history=10m|until-compact', 'history-revisions=10000', 'history-size=1GiB', 'max-entry-size=256MiB' or "
-                + "'revisions=cluster|shard'.",
+                + "'leaders=gather|spread', 'history=10m|until-compact', 'history-revisions=10000', 'history-size=1GiB', "
+                + "'max-entry-size=256MiB' or 'revisions=cluster|shard'.",
             Arity = ArgumentArity.OneOrMore,
         };
         Option<bool> confirm =

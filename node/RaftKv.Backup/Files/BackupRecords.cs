@@ -18,7 +18,7 @@ namespace RaftKv.Backup;
 /// 6 users        1 the bytes of a node's file `access`, without the key of tokens
 /// 7 settings     1 replicas | 2 max shard bytes | 3 split load | 4 down after ms | 5 balance | 6 history ms (0: not set)
 ///                | 7 history revisions | 8 history bytes | 9 the setting `revisions` + 1 (0: not set) | 10 the scope in force
-///                | 11 lease reads | 12 lease election µs | 13 fence floor | 14 entry limit (0: the default)
+///                | 11 lease reads | 12 lease election µs | 13 fence floor | 14 entry limit (0: the default) | 15 leaders
 /// </code>
 /// </remarks>
 public static class BackupRecords
@@ -145,7 +145,7 @@ public static class BackupRecords
             set.Replicas, set.MaxShardBytes, set.SplitLoad, set.DownAfterMillis, set.Balance ? 1 : 0, set.History?.Millis ?? 0,
             set.History?.Revisions ?? 0, set.History?.Bytes ?? 0, (long?)set.Revisions + 1 ?? 0, (long)cluster.Revisions,
             cluster.LeaseReads ? 1 : 0, cluster.LeaseElectionMicros ?? 0, (long)cluster.FenceFloor,
-            set.EntryLimit.Bytes == EntryLimit.MaxBytes ? 0 : set.EntryLimit.Bytes,
+            set.EntryLimit.Bytes == EntryLimit.MaxBytes ? 0 : set.EntryLimit.Bytes, (long)set.Leaders,
         ];
         return Array.ConvertAll(numbers, static number => (ulong)number);
     }
@@ -161,6 +161,7 @@ public static class BackupRecords
             History = field[6] == 0 ? null : new HistoryRule((long)field[6], (long)field[7], (long)field[8]),
             Revisions = field[9] == 0 ? null : ScopeOf(field[9] - 1),
             EntryLimit = field[14] == 0 ? EntryLimit.Default : EntryLimit.Checked((long)field[14]),
+            Leaders = field[15] == 0 ? LeaderPolicy.Gather : LeaderPolicy.Spread,
         };
         return new SourceCluster(settings, AccessState.Empty)
         {

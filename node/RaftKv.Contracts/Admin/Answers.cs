@@ -89,6 +89,9 @@ public sealed record ClusterConfig(int Replicas, long MaxShardBytes, long SplitL
     /// <summary>The most data that one log entry may read and write. Releases up to 1.3 do not have this setting.</summary>
     public long? MaxEntryBytes { get; init; }
 
+    /// <summary>Where leaders are placed: <c>gather</c> or <c>spread</c>. Releases up to 1.3 do not have this setting.</summary>
+    public string? Leaders { get; init; }
+
     /// <summary><c>cluster</c> if all shards share one sequence of revisions, or else <c>shard</c>. Nodes before release 1.2 do not say.</summary>
     public string? Revisions { get; init; }
 }

@@ -37,6 +37,9 @@ public sealed record ConfigRequest(
     /// <summary>The most data that one log entry may read and write. Releases up to 1.3 do not have this setting.</summary>
     public long? MaxEntryBytes { get; init; }
 
+    /// <summary>Where leaders are placed: <c>gather</c> or <c>spread</c>. Releases up to 1.3 do not have this setting.</summary>
+    public string? Leaders { get; init; }
+
     /// <summary><c>cluster</c> or <c>shard</c>.</summary>
     public string? Revisions { get; init; }
 

@@ -205,6 +205,7 @@ public sealed partial class Decision
         Setting.DownAfterMillis or Setting.HistoryMillis => Phrases.Time(value),
         Setting.Balance => value == 0 ? "off" : "on",
         Setting.Revisions => RevisionScopes.WordOf((RevisionScope)value),
+        Setting.Leaders => LeaderPolicies.WordOf((LeaderPolicy)value),
         _ => $"{value}",
     };
 

@@ -21,6 +21,9 @@ public enum Setting : byte
     /// <summary>A <see cref="RevisionScope"/>.</summary>
     Revisions,
     EntryBytes,
+
+    /// <summary>A <see cref="LeaderPolicy"/>.</summary>
+    Leaders,
 }
 
 /// <param name="Replicas">How many voters each shard should have.</param>
@@ -37,6 +40,9 @@ public sealed record ClusterSettings(int Replicas)
 
     /// <summary>Whether replicas and leaders move only to even out the nodes. Repairs and drains do not depend on it.</summary>
     public bool Balance { get; init; } = true;
+
+    /// <summary>See <see cref="ClusterState.GathersLeaders"/> for the policy in force.</summary>
+    public LeaderPolicy Leaders { get; init; }
 
     /// <summary>Null until an operator sets it: then shards keep what their limits say.</summary>
     public HistoryRule? History { get; init; }
@@ -59,6 +65,7 @@ public sealed record ClusterSettings(int Replicas)
         Setting.HistoryBytes => ("history-size", Limits.Mebi, 1024L * Limits.Gibi, " bytes"),
         Setting.Revisions => ("revisions", 0, 1, ""),
         Setting.EntryBytes => ("max-entry-size", EntryLimit.MinBytes, EntryLimit.MaxBytes, " bytes"),
+        Setting.Leaders => ("leaders", 0, 1, ""),
         _ => throw new ArgumentOutOfRangeException(nameof(setting)),
     };
 
@@ -69,6 +76,7 @@ public sealed record ClusterSettings(int Replicas)
         if (Mutants.On(Mutant.EntryLimitSetBeforeUpgrade) && setting == Setting.EntryBytes) return ClusterState.BudgetVersion;
 #endif
         if (setting == Setting.EntryBytes) return ClusterState.EntryLimitVersion;
+        if (setting == Setting.Leaders) return ClusterState.GatherVersion;
         return setting >= Setting.HistoryMillis ? ClusterState.BudgetVersion : ClusterState.ControlledVersion;
     }
 
@@ -84,6 +92,7 @@ public sealed record ClusterSettings(int Replicas)
         Setting.HistoryBytes => this with { History = (History ?? HistoryRule.Default) with { Bytes = value } },
         Setting.Revisions => this with { Revisions = (RevisionScope)value },
         Setting.EntryBytes => this with { EntryLimit = EntryLimit with { Bytes = value } },
+        Setting.Leaders => this with { Leaders = (LeaderPolicy)value },
         _ => throw new ArgumentOutOfRangeException(nameof(setting)),
     };
 }

@@ -25,6 +25,9 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>From this cluster version on, the entry limit is a setting, and etcd's transactions may have more operations.</summary>
     public const byte EntryLimitVersion = ClusterTimeVersion;
 
+    /// <summary>From this cluster version on, the setting <c>leaders</c> applies, and nodes send a <see cref="LeadershipReport"/>.</summary>
+    public const byte GatherVersion = ClusterTimeVersion;
+
     public const byte NewestVersion = ClusterTimeVersion;
 
     /// <summary>Operations that have ended are forgotten when so many have ended after them.</summary>
@@ -86,6 +89,9 @@ public sealed record ClusterState(ClusterSettings Settings)
 
     /// <summary>The entry limit in force. A restored cluster has its setting before it has the version that can enforce it.</summary>
     public long EntryBytes => Version >= EntryLimitVersion ? Settings.EntryLimit.Bytes : Kv.EntryLimit.MaxBytes;
+
+    /// <summary>Whether <see cref="LeaderPolicy.Gather"/> is in force.</summary>
+    public bool GathersLeaders => Version >= GatherVersion && Settings.Leaders == LeaderPolicy.Gather;
 
     public bool IsSplitting => Open.Any(static open => open.Kind == OperationKind.Split);
 

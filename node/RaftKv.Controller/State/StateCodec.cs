@@ -10,7 +10,7 @@ namespace RaftKv.Controller;
 ///            format 2, only if it has one of these: the same | alarms (optional list) | the settings' <see cref="HistoryRule"/> (optional)
 ///            format 3, only if it has one of these: the same | the settings' revisions (optional u64) | since (optional u64)
 ///            format 4, only if it has one of these: the same | <see cref="Reopening"/> (optional) | list of <see cref="Comparison"/>
-///            format 5, only if that was ever changed: the same | the settings' <see cref="EntryLimit"/>
+///            format 5, only if one of these is not the default: the same | the settings' <see cref="EntryLimit"/> | leaders u8
 /// state:     the change that makes it of nothing, with its number as the basis | last operation id u64 | last shard id u64
 /// settings:  replicas u32 | max shard bytes u64 | split load u64 | down after ms u64 | balance u8
 /// node:      facts | state u8 | joined at u64 | flags u8 (1 has moved, 2 is lost)
@@ -57,7 +57,7 @@ public static class StateCodec
 
     public static void Write(ByteWriter writer, ClusterChange change)
     {
-        bool hasLimit = change.Settings is not null && change.Settings.EntryLimit != EntryLimit.Default;
+        bool hasLimit = change.Settings is { } set && (set.EntryLimit != EntryLimit.Default || set.Leaders != LeaderPolicy.Gather);
         bool hasRecovery = hasLimit || change.Reopening is not null || change.Comparisons.Count > 0;
         bool hasSequence = hasRecovery || change.Since is not null || change.Settings?.Revisions is not null;
         bool isExtended = hasSequence || change.Alarms is not null || change.Settings?.History is not null;
@@ -80,7 +80,9 @@ public static class StateCodec
         if (!hasRecovery) return;
         writer.Optional(change.Reopening, Reopening.Write);
         writer.List(change.Comparisons, Comparison.Write);
-        if (hasLimit) writer.Raw(change.Settings!.EntryLimit.Encode());
+        if (!hasLimit) return;
+        writer.Raw(change.Settings!.EntryLimit.Encode());
+        writer.U8((byte)change.Settings.Leaders);
     }
 
     public static ClusterChange ReadChange(ref ByteReader reader)
@@ -114,8 +116,11 @@ public static class StateCodec
         change.Comparisons.AddRange(reader.List(Comparison.Read));
         if (format == RecoveryFormat) return change;
 
-        EntryLimit limit = EntryLimit.Read(ref reader);
-        change.Settings = (change.Settings ?? throw new MalformedException("an entry limit without settings")) with { EntryLimit = limit };
+        change.Settings = (change.Settings ?? throw new MalformedException("an entry limit without settings")) with
+        {
+            EntryLimit = EntryLimit.Read(ref reader),
+            Leaders = reader.OneOf<LeaderPolicy>(),
+        };
         return change;
     }
 

@@ -92,10 +92,16 @@ internal static class AdminCommands
         if (config.MaxEntryBytes is { } entryBytes) settings.Add((Setting.EntryBytes, entryBytes));
         if (config.Revisions is { } word)
             settings.Add((Setting.Revisions, (long)(RevisionScopes.TryParse(word) ?? throw Bad($"revisions '{Shown(word)}' is neither cluster nor shard"))));
+        if (config.Leaders is { } leaders)
+        {
+            LeaderPolicy policy = LeaderPolicies.TryParse(leaders) ?? throw Bad($"leaders '{Shown(leaders)}' is neither gather nor spread");
+            settings.Add((Setting.Leaders, (long)policy));
+        }
+
         return settings.Count > 0
             ? new Command(CommandKind.Configure) { Settings = settings, IsConfirmed = config.Confirm }
             : throw Bad("the body names none of replicas, maxShardBytes, splitLoad, downAfterMillis, balance, historyMillis, historyRevisions, "
-                + "maxHistoryBytes, maxEntryBytes, revisions");
+                + "maxHistoryBytes, maxEntryBytes, revisions, leaders");
     }
 
     private static ulong Number(string text, string what) =>

@@ -105,7 +105,7 @@ internal sealed class Administration(
         // A controller of an older release drops a command that it does not know, and would seem to be down.
         ulong? oldestRevision = null;
         if (command.Kind is CommandKind.Finalize or CommandKind.Merge or CommandKind.MergeDown
-            || command.Settings.Any(one => one.Setting == Setting.EntryBytes))
+            || command.Settings.Any(one => one.Setting is Setting.EntryBytes or Setting.Leaders))
         {
             ClusterView before = await ViewAsync(caller);
             string[] outdated = await controller.OutdatedNodesAsync(command.Kind);

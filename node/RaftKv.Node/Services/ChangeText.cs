@@ -37,6 +37,7 @@ internal static class ChangeText
     {
         Setting.Balance => value == 0 ? "off" : "on",
         Setting.Revisions => RevisionScopes.WordOf((RevisionScope)value),
+        Setting.Leaders => LeaderPolicies.WordOf((LeaderPolicy)value),
         _ => $"{value}{ClusterSettings.Describe(setting).Unit}",
     };
 }

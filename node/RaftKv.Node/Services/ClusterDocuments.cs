@@ -57,6 +57,7 @@ internal static class ClusterDocuments
             HistoryRevisions = history.Revisions,
             MaxHistoryBytes = history.Bytes,
             MaxEntryBytes = settings.EntryLimit.Bytes,
+            Leaders = LeaderPolicies.WordOf(settings.Leaders),
             Revisions = RevisionScopes.WordOf(view.State.Revisions),
         };
     }

@@ -112,6 +112,7 @@ public sealed class ApiReferenceTests
             Setting.HistoryRevisions => (Amount(Limits.Default.HistoryRevisions, unit), range),
             Setting.HistoryBytes => (Amount(Limits.Default.MaxHistoryBytes, unit), range),
             Setting.EntryBytes => ($"{Amount(max, unit)}, or less on small nodes", range),
+            Setting.Leaders => (Code([LeaderPolicies.WordOf(defaults.Leaders)]), "`gather`, `spread`"),
             Setting.Revisions => (AtBootstrap, Code(Enum.GetValues<RevisionScope>().Select(RevisionScopes.WordOf))),
             _ => throw new ArgumentOutOfRangeException(nameof(setting)),
         };

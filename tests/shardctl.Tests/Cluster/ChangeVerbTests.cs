@@ -23,6 +23,7 @@ public sealed class ChangeVerbTests
     [InlineData("shard move 7 --from n1 --to n4 --dry-run", "POST shards/7/move {'from':'n1','to':'n4','dryRun':true}")]
     [InlineData("config set replicas=0 balance=off split-load=50", "PATCH config {'replicas':0,'splitLoad':50,'balance':false}")]
     [InlineData("config set max-shard-size=1.5g down-after=1h30m", "PATCH config {'maxShardBytes':1610612736,'downAfterMillis':5400000}")]
+    [InlineData("config set leaders=spread", "PATCH config {'leaders':'spread'}")]
     [InlineData("config set max-entry-size=64MiB", "PATCH config {'maxEntryBytes':67108864}")]
     [InlineData("config set max-shard-size=2MB --dry-run", "PATCH config {'maxShardBytes':2000000,'dryRun':true}")]
     public async Task A_command_line_becomes_one_call(string line, string call)
@@ -64,6 +65,7 @@ public sealed class ChangeVerbTests
     [InlineData("config set replicas=3 replicas=5", "replicas is given twice")]
     [InlineData("config set down-after=5", "down-after=5: must be a duration such as")]
     [InlineData("config set max-shard-size=999999999999999TiB", "must be a size such as")]
+    [InlineData("config set leaders=even", "must be gather or spread")]
     [InlineData("config set balance=", "must be on or off")]
     [InlineData("top keys --limit 0", "--limit 0: must be from 1 to 1000")]
     [InlineData("op show x", "operation x: must be a number")]

@@ -28,6 +28,9 @@ internal static class AdminFields
             "Whether all shards share one sequence of revisions. Read [revisions across shards](../operating/revisions.md) before you "
             + "change it."),
         new("maxEntryBytes", "The most data that [one log entry](../operating/shards.md#the-entry-limit) may read and write."),
+        new("leaders",
+            "Where the controller [places leaders](../operating/shards.md#leaders). `gather` keeps them with the sequencer until load "
+            + "needs them spread. `spread` always spreads them evenly."),
     ];
 
     public static readonly FieldTable[] Tables =
