@@ -35,6 +35,12 @@ public sealed partial class GroupWorker
     /// <inheritdoc cref="HealthModel.RoundTripMicros"/>
     public long RoundTripMicros => _health.RoundTripMicros;
 
+    /// <inheritdoc cref="HealthModel.IsCongested"/>
+    public bool IsCongested => _health.IsCongested;
+
+    /// <inheritdoc cref="HealthModel.ShortestRoundTripTo"/>
+    public long? ShortestRoundTripTo(NodeId peer) => _health.ShortestRoundTripTo(peer);
+
     /// <inheritdoc cref="HealthModel.IsImpaired"/>
     public bool IsImpaired(NodeId peer) => _health.IsImpaired(peer);
 

@@ -63,6 +63,9 @@ internal sealed class HealthModel
     /// </summary>
     public long RoundTripMicros { get; private set; }
 
+    /// <summary>Whether the last tick found STEP or APPLY 100 ms behind. Unlike the verdict, this does not depend on the peers.</summary>
+    public bool IsCongested { get; private set; }
+
     private long SilenceMicros => 2 * _unitMicros;
 
     /// <param name="mayBeSilent">See <see cref="LinkHealth.MayBeSilent"/>.</param>
@@ -93,6 +96,9 @@ internal sealed class HealthModel
     /// <summary>Whether the peer has said that it is degraded, or has reported before and cannot be reached now.</summary>
     public bool IsImpaired(NodeId peer) =>
         _links.GetValueOrDefault(peer) is { Report: { } report } link && (report.Verdict.IsDegraded || link.IsCut(_now));
+
+    /// <inheritdoc cref="LinkHealth.ShortestMicros"/>
+    public long? ShortestRoundTripTo(NodeId peer) => _links.GetValueOrDefault(peer)?.ShortestMicros;
 
     /// <summary>Whether the peer's heartbeats are overdue, even if none has ever arrived.</summary>
     public bool IsSilent(NodeId peer) => _links.GetValueOrDefault(peer)?.IsSilent(_now) == true;
@@ -140,6 +146,7 @@ internal sealed class HealthModel
     private void MeasureSelf(in LocalSigns signs, long elapsed)
     {
         _isLogIdle = signs.IsLogIdle;
+        IsCongested = Math.Max(signs.ApplyLagMicros, signs.LateMicros) >= _unitMicros / 5;
         _storeFullMicros = signs.IsStoreFull ? _storeFullMicros + elapsed : 0;
         _stalls.OnTick(_now, signs.LateMicros);
         long outages = _outages.RepeatedMicros(_now);

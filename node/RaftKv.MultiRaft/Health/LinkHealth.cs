@@ -26,6 +26,9 @@ internal sealed class LinkHealth(long watchedSince, long silenceMicros)
 
     public RecentSamples RoundTrips { get; } = new();
 
+    /// <summary>The shortest round trip of the last 30 to 60 minutes. This is null until one has been measured.</summary>
+    public long? ShortestMicros => Math.Min(_shortest, _shortestBefore) is var shortest and < long.MaxValue ? shortest : null;
+
     /// <summary>Release 1.0 sends heartbeats only to nodes that it shares a shard with, so its silence means nothing.</summary>
     public bool MayBeSilent { get; set; }
 
@@ -63,8 +66,7 @@ internal sealed class LinkHealth(long watchedSince, long silenceMicros)
         }
 
         _shortest = Math.Min(_shortest, roundTrip);
-        long baseline = Math.Min(_shortest, _shortestBefore);
-        Delays.Add(roundTrip - baseline);
+        Delays.Add(roundTrip - ShortestMicros!.Value);
         RoundTrips.Add(roundTrip);
     }
 }

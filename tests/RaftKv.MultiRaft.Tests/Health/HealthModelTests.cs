@@ -22,6 +22,27 @@ public sealed class HealthModelTests
     private IEnumerable<int> Nodes => Enumerable.Range(0, _models.Count);
 
     [Theory]
+    [InlineData(99_000, 99_000, false)]
+    [InlineData(100_000, 0, true)]
+    [InlineData(0, 100_000, true)]
+    public void A_queue_of_100_ms_is_congestion_even_if_all_nodes_share_it(long applyMicros, long stepMicros, bool isCongested)
+    {
+        Array.Fill(_signs, new LocalSigns(ApplyLagMicros: applyMicros, LateMicros: stepMicros));
+        After(seconds: 1);
+        Assert.Equal(isCongested, _models[0].IsCongested);
+    }
+
+    [Fact]
+    public void Load_does_not_lengthen_the_shortest_round_trip()
+    {
+        Assert.Null(_models[0].ShortestRoundTripTo(Some.Node(1)));
+        After(seconds: 1);
+        _roundTrips[(0, 1)] = _roundTrips[(1, 0)] = 50_000;
+        After(seconds: 10);
+        Assert.Equal(FastRoundTrip, _models[0].ShortestRoundTripTo(Some.Node(1)));
+    }
+
+    [Theory]
     [InlineData(HealthCause.SlowLog)]
     [InlineData(HealthCause.StoreStalled)]
     [InlineData(HealthCause.SlowApply)]
