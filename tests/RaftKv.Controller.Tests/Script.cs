@@ -60,6 +60,12 @@ internal sealed class Script
             case ["revive", var node]: Cluster.Nodes[Id(node)].SilentSince = null; break;
             case ["room", var node, var size]: Cluster.Nodes[Id(node)].RoomBytes = long.Parse(size) * Limits.Mebi; break;
             case ["damage", var shard, var node, var age]: Damage(Cluster.Shards[Group(shard)].Record, Id(node), long.Parse(age)); break;
+            case ["release", "1.4"]: Cluster.State = Cluster.State with { Version = ClusterState.GatherVersion }; break;
+            case ["sequence"]: Cluster.State = Cluster.State with { Since = 0 }; break;
+            case ["quorum-micros", var node, var micros]: Cluster.Nodes[Id(node)].QuorumMicros = long.Parse(micros); break;
+            case ["pressure", var node, var kind]: Cluster.Nodes[Id(node)].Pressure = Enum.Parse<Pressure>(kind); break;
+            case ["degrade", var node]: Cluster.Nodes[Id(node)].Health = new(MultiRaft.Health.HealthCause.SlowLog); break;
+            case ["rounds", var count]: return Rounds(int.Parse(count));
             case ["pass", var seconds]: Cluster.Pass(1000 * long.Parse(seconds)); break;
             case ["ask", .. var request]: Assert.Equal("", Ask(Parse(request)).Detail); break;
             case ["plan"]: return Describe(Cluster.State, new ModelRun(Cluster).Step(millis: 0)).DefaultIfEmpty("nothing");
@@ -100,6 +106,10 @@ internal sealed class Script
         {
             case "size": shard.Bytes = long.Parse(value) * Limits.Mebi; break;
             case "load": shard.Load = long.Parse(value); break;
+            case "writes": (shard.Load, shard.IsWritten) = (long.Parse(value), true); break;
+            case "transfer-to":
+                Cluster.HandOver(id, shard.Chosen = Id(value));
+                break;
             case "hot-key": shard.HotHash = Convert.ToUInt64(value, 16); break;
             case "lags-on": shard.Lag = new ReplicaLag(Id(value), 10_000); break;
             case "led-for": shard.LedSince = Cluster.NowMillis - (1000 * long.Parse(value)); break;
@@ -113,6 +123,20 @@ internal sealed class Script
 
     private void Damage(ShardRecord shard, NodeId node, long seconds) =>
         Cluster.Nodes[node].Damaged.Add(new DamagedReplica(shard.Id, shard.Members.ReplicaOn(node), 1000 * seconds));
+
+    /// <summary>Plans once a second, and lists the rounds that have planned something.</summary>
+    private List<string> Rounds(int count)
+    {
+        ModelRun run = new(Cluster);
+        List<string> lines = [];
+        for (int second = 0; second < count; second++)
+        {
+            string planned = string.Join(", ", Describe(Cluster.State, run.Step(millis: 1_000)));
+            if (planned.Length > 0) lines.Add($"{second} s: {planned}");
+        }
+
+        return lines.Count > 0 ? lines : ["nothing"];
+    }
 
     private IEnumerable<string> Settle()
     {

@@ -109,6 +109,13 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     /// <inheritdoc cref="ControlLinks.SendMoveLeader"/>
     public void MoveLeader(LeaderMove move, Term term) => _links.SendMoveLeader(move, term);
 
+    /// <summary>
+    /// Records that an operator has chosen a leader. This node and the leader both report the pin, so it survives a lost frame and a
+    /// restart of this node. On the STEP thread.
+    /// </summary>
+    public void PinLeader(NodeId leader, LeaderPin pin) =>
+        _links.Send(new[] { _options.Own.Id, leader }.Distinct(), ControlKind.PinLeader, writer => ReportCodec.Write(writer, pin));
+
     /// <summary>Whether every member that is alive has the state of this number, or a newer one. On the STEP thread.</summary>
     public bool HasSpread(long now, ulong number) => _state.Members.All(node =>
         node.Id == _options.Own.Id || !_worker.IsAlive(now, node.Id) || _stateNumbers.GetValueOrDefault(node.Id) >= number);
@@ -221,6 +228,9 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
                 break;
             case ControlKind.MoveLeader:
                 _driver.MoveLeader(now, reader.Group(), new Term(reader.U64()), reader.Node());
+                break;
+            case ControlKind.PinLeader:
+                _reporter.Leadership.OnPin(now, ReportCodec.ReadPin(ref reader));
                 break;
             case ControlKind.Adopted:
                 _leader?.OnAdopted(reader.Group(), reader.U64());

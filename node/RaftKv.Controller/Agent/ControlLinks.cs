@@ -69,6 +69,9 @@ internal enum ControlKind : byte
 
     /// <summary>shard u64 | epoch: the target of a merge has absorbed its source, and has this epoch now.</summary>
     Merged = 20,
+
+    /// <summary>shard u64 | term u64: an operator has chosen the leader of that term. This goes only to nodes of protocol 6.</summary>
+    PinLeader = 21,
 }
 
 /// <summary>Sends control frames, also to this node itself. On the STEP thread.</summary>
@@ -126,6 +129,7 @@ internal sealed class ControlLinks(NodeId own, GroupWorker worker, IPeerLinks li
     {
         < ControlKind.RevisionRequest => Hello.ControllerProtocol,
         < ControlKind.FullTables => Hello.BudgetProtocol,
-        _ => Hello.UniqueLeasesProtocol,
+        < ControlKind.PinLeader => Hello.UniqueLeasesProtocol,
+        _ => Hello.ClusterTimeProtocol,
     };
 }

@@ -16,7 +16,7 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
     /// <summary>See <see cref="ShardReport.WaitsFor"/>.</summary>
     public string WaitsFor(GroupId shard) => _runs.GetValueOrDefault(shard)?.WaitsFor ?? "";
 
-    /// <summary>The scheduler's hints are not worth a slow election. Only an operator or a drain moves the controller's leader.</summary>
+    /// <summary>The scheduler's hints are not worth a slow election. The controller's leader moves only for a lasting reason.</summary>
     public void MoveLeader(long now, GroupId shard, Term term, NodeId to)
     {
         bool isWorthwhile = shard.IsController || worker.TakesOverQuickly(to);

@@ -5,6 +5,7 @@ internal sealed class ReportBook(AgentOptions options)
 {
     private readonly Silences _silences = new(options.Pace);
     private readonly IdleShards _idle = new(options.Pace);
+    private readonly LeaderPressure _pressure = new();
     private readonly Dictionary<NodeId, NodeReport> _reports = [];
     private readonly SortedDictionary<GroupId, Since> _shards = [];
 
@@ -56,12 +57,14 @@ internal sealed class ReportBook(AgentOptions options)
         return new Census(state, options.Pace, options.WallClock.GetUtcNow().ToUnixTimeMilliseconds(), nodes, times)
         {
             IdleShards = _idle.At(now, state),
+            Spread = _pressure.Spread,
         };
     }
 
     public void NoteTimes(long now, ClusterView view)
     {
         _idle.Note(now, view);
+        _pressure.Note(now / 1000, view);
         foreach (ShardStatus shard in view.Shards.Values)
         {
             if (shard.Report is not { } report) continue;

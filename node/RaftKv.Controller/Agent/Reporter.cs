@@ -19,8 +19,11 @@ internal sealed class Reporter(
 
     public long RoomBytes { get; set; } = long.MaxValue;
 
+    public LeadershipReporter Leadership { get; } = new(options, worker);
+
     public void OnTick(long now, ClusterState state)
     {
+        Leadership.OnTick(now, state);
         _sizes.OnTick(now);
         if (now - _roundAt >= options.RoundMicros)
         {
@@ -68,6 +71,7 @@ internal sealed class Reporter(
         HasClosed = router.IsClosed && !router.HasCalls,
         IsPurging = worker.Groups.Any(group => worker.MachineOf(group.Group) is KvStateMachine { IsShrinking: true }),
         Health = state.Version >= ClusterState.UniqueLeasesVersion ? worker.Health : default,
+        Leadership = Leadership.Report(state),
         Led = [.. worker.Groups.Where(group => group.IsSettledLeader).Select(group => Describe(group, state))],
         Loads = _loads,
         Checks = checks.Checks,

@@ -34,7 +34,8 @@ internal sealed class Standstill(Pace pace)
     public void End() => _since = null;
 
     private static bool IsIdle(NodeReport report) =>
-        report is { Loads: [], Missed: [], Damaged: [], Deep: null, WithoutRoom: [], RoomBytes: > 0, Health.IsHealthy: true };
+        report is { Loads: [], Missed: [], Damaged: [], Deep: null, WithoutRoom: [], RoomBytes: > 0, Health.IsHealthy: true }
+        && report.Leadership is null or { Pressure: Pressure.None };
 
     private static bool IsSame(ShardReport one, ShardReport other) =>
         (one.Id, one.Term, one.Epoch, one.Bytes, one.LiveBytes) == (other.Id, other.Term, other.Epoch, other.Bytes, other.LiveBytes)

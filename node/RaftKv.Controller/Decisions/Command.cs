@@ -129,7 +129,8 @@ public sealed record Command(CommandKind Kind)
 /// <param name="Operation">What the command began or changed. With <see cref="ErrorCode.ShardBusy"/>, the operation that is in its way.</param>
 /// <remarks>
 /// On the wire: error code (text; empty for none) | detail (text) | operation (optional) | census (optional) | the census's waiting disks
-/// (list of node u64) | its idle shards (list of shard u64). Empty lists at the end are left out. Release 1.1 knows neither list.
+/// (list of node u64) | its idle shards (list of shard u64) | its spread (cause u8 | load u64). What is empty at the end is left out.
+/// Release 1.1 knows neither list, and release 1.3 knows no spread.
 /// </remarks>
 public sealed record CommandResult(ErrorCode? Error, string Detail = "", ClusterOperation? Operation = null)
 {
@@ -142,9 +143,13 @@ public sealed record CommandResult(ErrorCode? Error, string Detail = "", Cluster
         writer.Text(Detail);
         writer.Optional(Operation, StateCodec.Write);
         writer.Optional(Census, ReportCodec.Write);
-        if (Census is null or { WaitingDisks.Count: 0, IdleShards.Count: 0 }) return;
+        if (Census is null or { WaitingDisks.Count: 0, IdleShards.Count: 0, Spread: null }) return;
         writer.List(Census.WaitingDisks, static (to, node) => to.U64(node.Value));
-        if (Census.IdleShards.Count > 0) writer.List(Census.IdleShards, static (to, shard) => to.U64(shard.Value));
+        if (Census is { IdleShards.Count: 0, Spread: null }) return;
+        writer.List(Census.IdleShards, static (to, shard) => to.U64(shard.Value));
+        if (Census.Spread is not { } spread) return;
+        writer.U8((byte)spread.Cause);
+        writer.I64(spread.Load);
     }
 
     internal static CommandResult Read(ref ByteReader reader)
@@ -154,6 +159,7 @@ public sealed record CommandResult(ErrorCode? Error, string Detail = "", Cluster
         Census? census = reader.Optional(ReportCodec.ReadCensus);
         if (census is not null && reader.Remaining > 0) census = census with { WaitingDisks = reader.List(Fields.Node).ToHashSet() };
         if (census is not null && reader.Remaining > 0) census = census with { IdleShards = reader.List(Fields.Group).ToHashSet() };
+        if (census is not null && reader.Remaining > 0) census = census with { Spread = new(reader.OneOf<Pressure>(), reader.I64()) };
         return result with { Census = census };
     }
 }

@@ -18,9 +18,12 @@ public sealed record Census(ClusterState State, Pace Pace, long WallMillis, IRea
     /// <inheritdoc cref="ClusterView.IdleShards"/>
     public IReadOnlySet<GroupId> IdleShards { get; init; } = ImmutableHashSet<GroupId>.Empty;
 
+    /// <inheritdoc cref="ClusterView.Spread"/>
+    public LoadSpread? Spread { get; init; }
+
     public ClusterView ToView()
     {
-        ClusterView view = new(State, Pace, WallMillis, [], []) { WaitingDisks = WaitingDisks, IdleShards = IdleShards };
+        ClusterView view = new(State, Pace, WallMillis, [], []) { WaitingDisks = WaitingDisks, IdleShards = IdleShards, Spread = Spread };
         foreach (ShardRecord shard in State.Shards.Values) view.Shards.Add(shard.Id, new ShardStatus(shard, default, null));
         foreach (Heard heard in Nodes)
         {
@@ -34,6 +37,12 @@ public sealed record Census(ClusterState State, Pace Pace, long WallMillis, IRea
             if (!view.Shards.TryGetValue(times.Shard, out ShardStatus? shard)) continue;
             long led = shard.Report?.Term == times.Term ? times.LedMillis : 0;
             view.Shards[shard.Id] = shard with { LedMillis = led, HotMillis = times.HotMillis };
+        }
+
+        foreach (var (id, term) in view.Nodes.Values.Where(node => node.IsUp).SelectMany(node => node.Report!.Leadership?.Pins ?? []))
+        {
+            ShardStatus? shard = view.Shards.GetValueOrDefault(id);
+            if (shard?.Report?.Term == term) view.Shards[id] = shard with { IsPinned = true };
         }
 
         return view;

@@ -45,6 +45,9 @@ public sealed record ShardStatus(ShardRecord Record, NodeId Leader, ShardReport?
     /// <summary>For how long its load has been above <see cref="ClusterSettings.SplitLoad"/>.</summary>
     public long HotMillis { get; init; }
 
+    /// <summary>Whether an operator has chosen this leader within <see cref="Pace.PinMillis"/>.</summary>
+    public bool IsPinned { get; init; }
+
     public long Bytes => Report?.Bytes ?? 0;
 
     /// <summary>Requests a second.</summary>
@@ -67,6 +70,9 @@ public sealed record ClusterView(
 
     /// <summary>The shards that have been small and idle for a day.</summary>
     public IReadOnlySet<GroupId> IdleShards { get; init; } = ImmutableHashSet<GroupId>.Empty;
+
+    /// <inheritdoc cref="LeaderPressure.Spread"/>
+    public LoadSpread? Spread { get; init; }
 
     /// <summary>Whether a shard's member on that node can vote and store.</summary>
     public bool IsHealthy(ShardRecord shard, NodeId node) =>

@@ -21,6 +21,9 @@ public sealed record NodeReport(NodeFacts Facts, long RoomBytes)
     /// <summary>How it compares with its peers. Nodes report this from cluster version 4 on.</summary>
     public HealthVerdict Health { get; init; }
 
+    /// <summary>Null before <see cref="ClusterState.GatherVersion"/>.</summary>
+    public LeadershipReport? Leadership { get; init; }
+
     public IReadOnlyList<ShardReport> Led { get; init; } = [];
 
     /// <summary>Of every shard that has served requests there, as a leader or as a follower.</summary>

@@ -12,6 +12,9 @@ public readonly record struct Pace(long RoundMillis)
     /// <summary>A leader stays for so long before it is moved for balance, and a move that was undone is not tried again.</summary>
     public long SettleMillis => 30 * RoundMillis;
 
+    /// <summary>The scheduler leaves an operator's move, merge or transfer alone for this long: an hour at the default pace.</summary>
+    public long PinMillis => 120 * SettleMillis;
+
     /// <summary>A shard is split when its load has been too high for so long.</summary>
     public long HotMillis => 60 * RoundMillis;
 

@@ -25,8 +25,8 @@ internal sealed partial class Board
 
     public List<LeaderMove> LeaderMoves { get; } = [];
 
-    /// <summary>For how long the scheduler leaves an operator's move or merge alone: an hour at the default pace.</summary>
-    public long PinMillis => 120 * View.Pace.SettleMillis;
+    /// <inheritdoc cref="Pace.PinMillis"/>
+    public long PinMillis => View.Pace.PinMillis;
 
     public BoardNode Node(NodeId id) => _nodes[id];
 
@@ -62,6 +62,14 @@ internal sealed partial class Board
         to.HandOvers++;
         CountLeader(shard, from, -1);
         CountLeader(shard, to, 1);
+    }
+
+    /// <summary>Declines if either node has reached its limit of hand-overs for this round.</summary>
+    public bool TryHandOver(BoardShard shard, BoardNode to)
+    {
+        if (Math.Max(shard.Leader!.HandOvers, to.HandOvers) >= BoardNode.MaxHandOvers) return false;
+        HandOver(shard, to);
+        return true;
     }
 
     private static void Reserve(BoardShard shard, BoardNode? target)

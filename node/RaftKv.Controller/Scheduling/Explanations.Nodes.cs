@@ -41,6 +41,7 @@ public static partial class Explanations
         }
 
         if (node.TakesReplicas) lines.Add(board.Settings.Balance ? Balancing(board, node) : BalanceIsOff);
+        if (node.TakesReplicas && board.Settings.Balance) lines.AddRange(LeaderExplanations.OfCluster(board));
         return lines;
     }
 

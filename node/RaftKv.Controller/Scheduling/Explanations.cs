@@ -20,6 +20,8 @@ public static partial class Explanations
         lines.AddRange(Sequence(view, id));
         if (shard.IsController) lines.Add("It is the controller: it never splits, and does not count in the balance.");
         else if (shard.IsFree) lines.AddRange([Splitting(board, shard), .. Balancing(board, shard)]);
+        if (shard.IsController && view.State.Since is not null)
+            lines.AddRange(board.Settings.Balance ? LeaderExplanations.OfController(board) : [BalanceIsOff]);
         lines.AddRange(MergeExplanations.AdviceFor(view, id));
         return lines;
     }
@@ -101,9 +103,7 @@ public static partial class Explanations
         }
 
         if (lines.Count == 0) lines.Add("No move of it would even out the nodes by more than the margin.");
-        lines.Add($"Node {shard.Leader!.Name} has led it for {Time(shard.Status.LedMillis)}. " + (Leaders.IsSettled(board, shard)
-            ? "A leader stays until a hand-over evens out load or leaders by more than the margin."
-            : $"The balance leaves a leader alone for {Time(board.View.Pace.SettleMillis)}."));
+        lines.AddRange(LeaderExplanations.OfShard(board, shard));
         foreach (BoardNode voter in shard.Voters.Where(voter => voter != shard.Leader))
             if (Leaders.Obstacle(shard, voter) is { } why) lines.Add($"Node {voter.Name} is not given the leadership: {why}.");
         return lines;

@@ -23,11 +23,16 @@ internal static class Leaders
         }
     }
 
+    public static void PlanPriority(Board board, Predicate<BoardShard> mayMove)
+    {
+        int highest = board.Takers.Max(node => (int?)node.Priority) ?? 0;
+        Pass(board, from => from.Priority < highest, (shard, to) => to.Priority > shard.Leader!.Priority && mayMove(shard), ByCount);
+    }
+
     public static void PlanBalance(Board board)
     {
         if (board.Takers.Length == 0) return;
-        int highest = board.Takers.Max(node => (int)node.Priority);
-        Pass(board, from => from.Priority < highest, static (shard, to) => to.Priority > shard.Leader!.Priority, ByCount);
+        PlanPriority(board, static _ => true);
 
         // Only a node that is clearly above the lowest can gain. In a steady cluster this spares the look at every shard.
         double notable = NotableLoad(board);
@@ -52,7 +57,8 @@ internal static class Leaders
         return shard.Status.Report!.Lags.Any(lag => lag.Node == voter.Id && lag.Entries > allowed) ? "its replica lags" : null;
     }
 
-    private static string? Unfitness(BoardShard shard, BoardNode voter)
+    /// <summary>Why the voter should not lead, whatever the other voters are like; null if it is fit.</summary>
+    public static string? Unfitness(BoardShard shard, BoardNode voter)
     {
         if (!shard.IsHealthyOn(voter)) return "its replica is not healthy";
         if (voter.IsLeaving) return $"it is {Phrases.Leaving(voter.Status)}";

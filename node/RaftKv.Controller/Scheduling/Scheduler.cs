@@ -25,7 +25,7 @@ public static class Scheduler
         Splits.Plan(board);
         if (!view.State.Settings.Balance) return board;
         ReplicaBalance.Plan(board);
-        Leaders.PlanBalance(board);
+        Gathering.Plan(board);
         return board;
     }
 }

@@ -25,7 +25,7 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>From this cluster version on, the entry limit is a setting, and etcd's transactions may have more operations.</summary>
     public const byte EntryLimitVersion = ClusterTimeVersion;
 
-    /// <summary>From this cluster version on, the setting <c>leaders</c> applies, and nodes send a <see cref="LeadershipReport"/>.</summary>
+    /// <summary>From this cluster version on, <c>leaders</c> applies, and nodes send a <see cref="LeadershipReport"/>.</summary>
     public const byte GatherVersion = ClusterTimeVersion;
 
     public const byte NewestVersion = ClusterTimeVersion;

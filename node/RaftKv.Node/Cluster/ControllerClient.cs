@@ -42,6 +42,10 @@ internal sealed class ControllerClient(ClusterAgent agent, GroupWorker worker)
     /// <inheritdoc cref="ClusterAgent.MoveLeader"/>
     public void MoveLeader(LeaderMove move, Term term) => worker.PostCompletion((Action<long>)(_ => agent.MoveLeader(move, term)));
 
+    /// <inheritdoc cref="ClusterAgent.PinLeader"/>
+    public void PinLeader(GroupId shard, NodeId leader, Term term) =>
+        worker.PostCompletion((Action<long>)(_ => agent.PinLeader(leader, new LeaderPin(shard, term))));
+
     /// <summary>Ends by the timeout. Every failure is a result with an error; <see cref="State"/> shows the effect of a success.</summary>
     public Task<CommandResult> AskAsync(Command command, int timeoutMillis)
     {

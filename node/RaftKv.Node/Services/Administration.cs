@@ -158,6 +158,7 @@ internal sealed class Administration(
         KvRequest transfer = KvRequest.TransferTo(NodeOf(to));
         KvResponse answer = await dispatcher.CallAsync(transfer.Encode(), transfer.Operation, shard.Range.Start, caller.Deadline);
         if (answer.Error is not null) return (answer, null);
+        controller.PinLeader(new GroupId(shard.Id), answer.LeaderHint, answer.Term);
         string leader = controller.State.NameOf(answer.LeaderHint);
         return (answer, new TransferJson(shard.Id, leader, answer.Term.Value, await RecordAsync(new GroupId(shard.Id), leader, caller.Deadline)));
     }
@@ -186,7 +187,7 @@ internal sealed class Administration(
     private async Task<(string Leader, ulong Term)> MoveControllerLeaderAsync(Caller caller, string? to)
     {
         TransferJson before = await JudgeTransferAsync(caller, GroupId.Controller, to);
-        if (before.Leader == to) return (before.Leader, before.Term);
+        if (before.Leader == to) return Pinned(before.Leader, new Term(before.Term));
         controller.MoveLeader(new LeaderMove(GroupId.Controller, NodeOf(before.Leader), NodeOf(to)), new Term(before.Term));
         long until = caller.Deadline - ((caller.Deadline - BootClock.NowMicros) / 10);
         while (BootClock.NowMicros + (LookAgainMillis * 1000) < until)
@@ -195,18 +196,29 @@ internal sealed class Administration(
             (NodeId? node, Term term) = await controller.LeadershipAsync((int)Math.Max(1, (until - BootClock.NowMicros) / 1000));
             if (node is null || term.Value <= before.Term) continue;
             string leader = controller.State.NameOf(node.Value);
-            if (to is null ? leader != before.Leader : leader == to) return (leader, term.Value);
+            if (to is null ? leader != before.Leader : leader == to) return Pinned(leader, term);
             break;
         }
 
         throw new ApiException(ErrorCode.TransferUnknown, $"{before.Leader} was asked to hand over, and the target was not seen to lead");
+
+        (string, ulong) Pinned(string leader, Term term)
+        {
+            controller.PinLeader(GroupId.Controller, NodeOf(leader), term);
+            return (leader, term.Value);
+        }
     }
 
     private async Task<bool> TrySubmitTransfersAsync(Caller caller, NodeId to)
     {
         ClusterState state = controller.State;
         if (state.Members.All(node => node.Id != to)) return false;
-        foreach (ShardDescription shard in map.Current.Shards) await dispatcher.AskAsync(caller, KvRequest.TransferTo(to), shard.Range.Start);
+        foreach (ShardDescription shard in map.Current.Shards)
+        {
+            KvResponse answer = await dispatcher.AskAsync(caller, KvRequest.TransferTo(to), shard.Range.Start);
+            controller.PinLeader(new GroupId(shard.Id), to, answer.Term);
+        }
+
         bool canBeSequencer = state.Since is not null && state.Shards[GroupId.Controller].VotesOn(to);
         if (!canBeSequencer) return true;
         try

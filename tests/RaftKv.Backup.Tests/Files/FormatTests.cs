@@ -65,15 +65,19 @@ public sealed partial class FormatTests
     }
 
     [Fact]
-    public void The_entry_limit_travels_through_a_backup_into_the_restored_cluster()
+    public void The_entry_limit_and_the_setting_leaders_travel_through_a_backup_into_the_restored_cluster()
     {
         MultiRaft.Wire.ByteWriter records = new();
-        SourceCluster limited = Settings with { Settings = Settings.Settings with { EntryLimit = new(Kv.EntryLimit.MinBytes, 70) } };
+        SourceCluster limited = Settings with
+        {
+            Settings = Settings.Settings with { EntryLimit = new(Kv.EntryLimit.MinBytes, 70), Leaders = LeaderPolicy.Spread },
+        };
         BackupRecords.Write(records, new BackupNote.Settings(limited));
         var read = (BackupNote.Settings)BackupRecords.NotesOf(records.WrittenMemory).Single();
         ListedSource source = new() { Settings = read.Cluster.Settings };
         ClusterState restored = new NewCluster(1, ["n1"], 1, 1, 1).StateFor(source);
         Assert.Equal(new Kv.EntryLimit(Kv.EntryLimit.MinBytes, restored.Number), restored.Settings.EntryLimit);
+        Assert.Equal(LeaderPolicy.Spread, restored.Settings.Leaders);
     }
 
     [Fact]

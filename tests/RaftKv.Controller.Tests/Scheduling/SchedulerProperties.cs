@@ -82,6 +82,46 @@ public sealed class SchedulerProperties
         }
     });
 
+    [Theory]
+    [InlineData(LeaderPolicy.Gather)]
+    [InlineData(LeaderPolicy.Spread)]
+    public void With_a_sequencer_any_cluster_comes_to_rest_and_noise_does_not_keep_it_moving(LeaderPolicy policy) => ForSeeds(seed =>
+    {
+        ModelCluster cluster = WithSequencer(Draw(seed, areNodesEqual: false), policy);
+        Assert.True(new ModelRun(cluster, noiseOneIn: 1).TrySettle(MaxSteps));
+        Assert.Equal(0, Holdings.Misplaced(cluster));
+        ModelRun run = new(cluster, noiseOneIn: 1);
+        string[] changes = [.. Enumerable.Range(0, 150).SelectMany(_ => Script.Describe(cluster.State, run.Step()))];
+        Assert.True(changes.CountBy(change => change).All(same => same.Value <= 2), string.Join('\n', changes));
+        ClusterView view = cluster.View();
+        Assert.All(
+            view.Shards.Keys.SelectMany(shard => Explanations.OfShard(view, shard)),
+            line => Assert.EndsWith(".", line, StringComparison.Ordinal));
+    });
+
+    [Fact]
+    public void The_setting_spread_plans_what_release_1_3_planned() => ForSeeds(seed =>
+    {
+        ModelCluster cluster = WithSequencer(Draw(seed, areNodesEqual: false), LeaderPolicy.Spread);
+        for (int step = 0; step < 20; step++)
+        {
+            ClusterView view = cluster.View();
+            ClusterState old = view.State with { Version = ClusterState.UniqueLeasesVersion };
+            Plan before = Scheduler.Plan(view with { State = old }, old.Number);
+            Assert.Equal(before.Leaders, new ModelRun(cluster).Step().Leaders);
+        }
+    });
+
+    [Fact]
+    public void Writes_at_the_threshold_spread_the_leaders_once_and_never_gather_them_again() => ForSeeds(seed =>
+    {
+        Script script = new("nodes a b c; shards abc abc*8; release 1.4; sequence; shard 1,2,3,4,5,6,7,8 writes 10000");
+        for (ulong i = 0; i < seed % 1_000; i++) script.Cluster.Random.Next();
+        ModelRun run = new(script.Cluster, noiseOneIn: 1);
+        for (int second = 0; second < 4_000; second++) run.Step(millis: 1_000);
+        Assert.InRange(run.HandOvers, 5, 6);
+    });
+
     [Fact]
     public void A_shard_whose_report_has_another_epoch_is_left_alone()
     {
@@ -93,6 +133,14 @@ public sealed class SchedulerProperties
 
     /// <summary>20 cases; <c>CsCheck_Iter=5000</c> makes it 1,000. A smaller seed is no simpler case, so nothing is shrunk.</summary>
     private static void ForSeeds(Action<ulong> assert) => Gen.ULong.Sample(assert, iter: Check.Iter / 5, threads: 1);
+
+    private static ModelCluster WithSequencer(ModelCluster cluster, LeaderPolicy policy)
+    {
+        ClusterState state = cluster.State;
+        cluster.State = state with { Version = ClusterState.GatherVersion, Since = 0, Settings = state.Settings with { Leaders = policy } };
+        foreach (ModelNode node in cluster.Nodes.Values) node.QuorumMicros = cluster.Random.Below(10_000);
+        return cluster;
+    }
 
     private static ModelCluster Draw(ulong seed, bool areNodesEqual)
     {

@@ -16,6 +16,12 @@ public sealed class StandstillTests
     public void A_cluster_with_load_is_planned_each_round() =>
         Assert.Equal(100, Rounds(_ => Idle with { Loads = Samples.Report.Loads }).Count);
 
+    [Theory]
+    [InlineData(Pressure.None, 34)]
+    [InlineData(Pressure.FullLinks, 100)]
+    public void A_cluster_under_pressure_is_planned_each_round_even_without_requests(Pressure pressure, int rounds) =>
+        Assert.Equal(rounds, Rounds(_ => Idle with { Leadership = new(1, pressure, []) }).Count);
+
     [Fact]
     public void A_new_leader_brings_the_rounds_back_until_it_has_settled() => Assert.Equal(
         [.. Enumerable.Range(0, 32), .. Enumerable.Range(50, 32)],

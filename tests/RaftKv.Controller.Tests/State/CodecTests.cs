@@ -63,6 +63,26 @@ public sealed class CodecTests
     }
 
     [Fact]
+    public void The_setting_leaders_is_read_back()
+    {
+        ClusterState state = Samples.State with { Settings = Samples.State.Settings with { Leaders = LeaderPolicy.Spread } };
+        ByteReader reader = new(Samples.Bytes(state, StateCodec.Write));
+        Assert.Equal(state.Settings, StateCodec.ReadState(ref reader).Settings);
+    }
+
+    [Fact]
+    public void What_places_leaders_reaches_the_node_that_explains_it()
+    {
+        LeaderPin pin = new(new(1), new(2));
+        NodeReport report = Samples.Report with { Leadership = new(3, Pressure.FullLinks, [pin]) };
+        Census census = Samples.Result.Census! with { Nodes = [new(Samples.Facts.Id, 0, report)], Spread = new(Pressure.Writes, 4) };
+        ByteReader reader = new(Samples.Bytes(Samples.Result with { Census = census }, (writer, result) => result.Write(writer)));
+        Census read = CommandResult.Read(ref reader).Census!;
+        var (micros, pressure, pins) = read.Nodes[0].Report!.Leadership!;
+        Assert.Equal((census.Spread, 3, Pressure.FullLinks, pin), (read.Spread, micros!.Value, pressure, Assert.Single(pins)));
+    }
+
+    [Fact]
     public void Bytes_that_end_early_are_malformed() => Assert.All(Formats, format =>
     {
         for (int length = 0; length < format.Bytes.Length; length++)

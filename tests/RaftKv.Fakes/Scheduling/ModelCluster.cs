@@ -10,6 +10,8 @@ public sealed class ModelCluster(int replicas, ulong seed)
     /// <summary>Two snapshots at once make 100 MB/s.</summary>
     private const long CopiedBytesPerMilli = 50_000;
 
+    private LeaderPressure _pressure = new();
+
     public ClusterState State { get; set; } = new(new ClusterSettings(replicas)) { Version = ClusterState.ControlledVersion };
 
     public long NowMillis { get; set; } = 86_400_000;
@@ -66,7 +68,7 @@ public sealed class ModelCluster(int replicas, ulong seed)
         NodeId[] missed = [.. from node in Nodes.Values
                               where NowMillis - node.SilentSince >= downAfter && !node.IsHeardByPeers
                               select node.Facts.Id];
-        ClusterView view = new(State, Pace.Default, NowMillis, [], new(Shards.Count));
+        ClusterView view = new(State, Pace.Default, NowMillis, [], new(Shards.Count)) { Spread = _pressure.Spread };
         foreach (NodeRecord record in State.Members)
         {
             ModelNode node = Nodes[record.Id];
@@ -79,6 +81,7 @@ public sealed class ModelCluster(int replicas, ulong seed)
                 HasClosed = true,
                 Health = node.Health,
                 IsPurging = node.IsPurging,
+                Leadership = new(node.QuorumMicros, node.Pressure, []),
             };
             view.Nodes.Add(record.Id, new NodeStatus(record, health, silent ?? 0, report));
         }
@@ -100,7 +103,15 @@ public sealed class ModelCluster(int replicas, ulong seed)
         ClusterChange change = new(State.Number);
         foreach (ClusterOperation planned in plan.Operations) change.Begin(State, planned, NowMillis);
         if (!change.IsEmpty) Commit(change);
-        foreach (LeaderMove move in plan.Leaders) (Shards[move.Shard].Leader, Shards[move.Shard].LedSince) = (move.To, NowMillis);
+        _pressure.Note(NowMillis, view);
+        foreach (LeaderMove move in plan.Leaders) HandOver(move.Shard, move.To);
+    }
+
+    /// <summary>A new leader of the controller does not remember the pressure.</summary>
+    public void HandOver(GroupId shard, NodeId to)
+    {
+        (Shards[shard].Leader, Shards[shard].LedSince) = (to, NowMillis);
+        if (shard.IsController) _pressure = new();
     }
 
     public void Pass(long millis)

@@ -17,6 +17,10 @@ public sealed class ModelNode(NodeFacts facts)
 
     public MultiRaft.Health.HealthVerdict Health { get; set; }
 
+    public long? QuorumMicros { get; set; }
+
+    public Pressure Pressure { get; set; }
+
     public long RoomBytes { get; set; } = long.MaxValue;
 
     public List<DamagedReplica> Damaged { get; } = [];

@@ -9,7 +9,7 @@ namespace RaftKv.Fakes.Scheduling;
 public sealed class ModelShard(ShardRecord record)
 {
     private ShardStatus? _status;
-    private (NodeId, ShardEpoch, long, long, long, long, ulong?, ReplicaLag?) _statusOf;
+    private (NodeId, ShardEpoch, long, long, long, long, ulong?, ReplicaLag?, bool, bool) _statusOf;
     private long? _hotSince;
 
     public ShardRecord Record { get; set; } = record;
@@ -23,6 +23,12 @@ public sealed class ModelShard(ShardRecord record)
 
     /// <summary>Requests a second, spread evenly over the range unless there is a <see cref="HotHash"/>.</summary>
     public long Load { get; set; }
+
+    /// <summary>Whether <see cref="Load"/> consists of writes instead of reads.</summary>
+    public bool IsWritten { get; set; }
+
+    /// <summary>The leader that an operator has chosen. Default: none.</summary>
+    public NodeId Chosen { get; set; }
 
     public ulong? HotHash { get; set; }
 
@@ -38,7 +44,8 @@ public sealed class ModelShard(ShardRecord record)
         _hotSince = load < settings.SplitLoad ? null : _hotSince ?? now;
         long hot = now - (_hotSince ?? now);
         long led = Math.Min(now - LedSince, Pace.Default.SettleMillis);
-        var inputs = (Leader, Record.Epoch, Bytes + Noise.Bytes, load, led, hot, HotHash, Lag);
+        if (Chosen != Leader) Chosen = default;
+        var inputs = (Leader, Record.Epoch, Bytes + Noise.Bytes, load, led, hot, HotHash, Lag, IsWritten, Chosen == Leader);
         if (_status is not null && inputs == _statusOf) return _status;
 
         _statusOf = inputs;
@@ -51,7 +58,8 @@ public sealed class ModelShard(ShardRecord record)
             Lags = Lag is null ? [] : [Lag],
         };
         KeyLoad[] keys = _hotSince is null ? [] : Sample(load);
-        return _status = new(Record, Leader, report) { LedMillis = led, HotMillis = hot, Loads = [new(Record.Id, load, 0, keys)] };
+        ShardLoad served = new(Record.Id, IsWritten ? 0 : load, IsWritten ? load : 0, keys);
+        return _status = new(Record, Leader, report) { LedMillis = led, HotMillis = hot, Loads = [served], IsPinned = Chosen == Leader };
     }
 
     public ModelShard Split(ClusterOperation split, long now)

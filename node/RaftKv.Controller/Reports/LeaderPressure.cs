@@ -1,0 +1,82 @@
+namespace RaftKv.Controller;
+
+/// <summary>Says that load has spread the leaders.</summary>
+/// <param name="Load">The cluster's requests a second, averaged over the rounds of pressure that spread them.</param>
+public sealed record LoadSpread(Pressure Cause, long Load);
+
+/// <summary>Decides when load spreads the leaders, and when they may gather again. docs/internals/scheduler.md has the rules.</summary>
+/// <remarks>
+/// Spreading relieves the pressure, so its absence does not show that one node could lead all shards again. The load must have fallen too.
+/// Owned by one <see cref="ReportBook"/>, so a new leader of the controller starts without this memory.
+/// </remarks>
+public sealed class LeaderPressure
+{
+    public const int WritesFactor = 4;
+
+    /// <summary>The time with pressure, less the time without.</summary>
+    private long _evidenceMillis;
+    private (long Sum, int Rounds) _loads;
+    private bool _wasPressed;
+    private long _notedAt;
+    private long _pressedAt;
+    private long _busyAt;
+
+    /// <summary>Null unless load keeps the leaders spread.</summary>
+    public LoadSpread? Spread { get; private set; }
+
+    public static long SpreadAfterMillis(Pace pace) => 10 * pace.RoundMillis;
+
+    /// <summary>Leaders gather again after this time below half of <see cref="LoadSpread.Load"/>.</summary>
+    public static long QuietMillis(Pace pace) => 300 * pace.RoundMillis;
+
+    /// <summary>Leaders gather again after this time without pressure, whatever the load is.</summary>
+    public static long RetryMillis(Pace pace) => 3_600 * pace.RoundMillis;
+
+    /// <summary>Returns the pressure that the latest reports show.</summary>
+    public static Pressure Of(ClusterView view)
+    {
+        NodeStatus? sequencer = view.Nodes.GetValueOrDefault(view.Shards[GroupId.Controller].Leader);
+        if (sequencer?.Report?.Leadership is { Pressure: not Pressure.None and var reported }) return reported;
+        long limit = view.State.Settings.SplitLoad;
+        if (view.Shards.Values.Sum(static shard => shard.Loads.Sum(static load => load.Writes)) > WritesFactor * limit)
+            return Pressure.Writes;
+        return view.Shards.Values.Any(shard => shard.Load > limit) ? Pressure.HotShard : Pressure.None;
+    }
+
+    /// <summary>Call this in each round of the scheduler. Rounds may be far apart in a <see cref="Standstill"/>.</summary>
+    public void Note(long nowMillis, ClusterView view)
+    {
+        if (!view.State.GathersLeaders || view.State.Since is null)
+        {
+            Forget();
+            return;
+        }
+
+        Pressure pressure = Of(view);
+        long load = view.Shards.Values.Sum(static shard => shard.Load);
+        if (Spread is null) Gauge(nowMillis - _notedAt, view.Pace, pressure, load);
+        (_notedAt, _wasPressed) = (nowMillis, pressure != Pressure.None);
+        if (Spread is null) return;
+
+        if (_wasPressed) _pressedAt = nowMillis;
+        if (_wasPressed || 2 * load >= Spread.Load) _busyAt = nowMillis;
+        if (nowMillis - _busyAt >= QuietMillis(view.Pace) || nowMillis - _pressedAt >= RetryMillis(view.Pace)) Forget();
+    }
+
+    /// <summary>A calm round takes back only its own length, so pressure that comes and goes still adds up.</summary>
+    private void Gauge(long elapsedMillis, Pace pace, Pressure pressure, long load)
+    {
+        if (pressure == Pressure.None)
+        {
+            _evidenceMillis -= elapsedMillis;
+            if (_evidenceMillis <= 0) Forget();
+            return;
+        }
+
+        _evidenceMillis += _wasPressed ? elapsedMillis : pace.RoundMillis;
+        _loads = (_loads.Sum + load, _loads.Rounds + 1);
+        if (_evidenceMillis >= SpreadAfterMillis(pace)) Spread = new LoadSpread(pressure, _loads.Sum / _loads.Rounds);
+    }
+
+    private void Forget() => (Spread, _evidenceMillis, _loads, _wasPressed) = (null, 0, default, false);
+}

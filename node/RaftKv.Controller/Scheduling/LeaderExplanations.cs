@@ -1,0 +1,105 @@
+using static RaftKv.Controller.Phrases;
+
+namespace RaftKv.Controller;
+
+/// <summary>Puts the findings of <see cref="Gathering"/> and <see cref="Seat"/> in sentences. The setting balance must be on.</summary>
+internal static class LeaderExplanations
+{
+    /// <summary>Says where the leaders go. It says nothing for a cluster without a sequencer.</summary>
+    public static IEnumerable<string> OfCluster(Board board)
+    {
+        ClusterView view = board.View;
+        if (view.State.Since is null) return [];
+        BoardShard controller = board.Shard(GroupId.Controller);
+        BoardNode? sequencer = controller.Leader;
+        string notGathered = $"Leaders do not gather on the sequencer's node {sequencer?.Name}";
+        return Gathering.LayoutOf(board) switch
+        {
+            Layout.Gathered =>
+                [$"Leaders stay with the sequencer on {sequencer!.Name} until load needs them spread. That saves round trips."],
+            Layout.NoSequencer => ["Leaders stay where they are until the sequencer's node has reported."],
+            Layout.BetterSeat => [$"{notGathered}, because the sequencer will move to {Seat.BetterVoter(controller)!.Name}."],
+            Layout.UnfitSequencer => [$"{notGathered}, because {Leaders.Unfitness(controller, sequencer!)}."],
+            Layout.MissingReplicas => [$"{notGathered}, because that node is not a voter of every shard."],
+            Layout.UnderPressure =>
+            [
+                $"{notGathered} now, because of {Words(LeaderPressure.Of(view))}. "
+                    + $"They are spread if that lasts for {Time(LeaderPressure.SpreadAfterMillis(view.Pace))}.",
+            ],
+            Layout.SpreadByLoad =>
+            [
+                $"Leaders were spread at {view.Spread!.Load} requests/s, because of {Words(view.Spread.Cause)}. "
+                    + $"They gather again after {Time(LeaderPressure.QuietMillis(view.Pace))} below half of that load, "
+                    + $"or after {Time(LeaderPressure.RetryMillis(view.Pace))} without pressure.",
+            ],
+            _ when view.State.Settings.Leaders == LeaderPolicy.Spread =>
+                ["Leaders are spread evenly, because the setting leaders is spread."],
+            _ => ["Leaders are spread evenly until the upgrade is final."],
+        };
+    }
+
+    public static IEnumerable<string> OfController(Board board)
+    {
+        BoardShard controller = board.Shard(GroupId.Controller);
+        Layout layout = Gathering.LayoutOf(board);
+        if (layout is not (Layout.Balanced or Layout.OneShard or Layout.NoSequencer))
+            yield return $"{Tenure(controller)} {OfSeat(board, controller)}";
+        foreach (string line in OfCluster(board)) yield return line;
+        if (layout == Layout.Gathered && board.Shards.Count(shard => Gathering.IsAway(shard, controller.Leader!)) is > 0 and var away)
+            yield return $"The leadership of {Count(away, "shard")} is still to move to {controller.Leader!.Name}.";
+    }
+
+    /// <summary>The shard must own keys, and have a leader.</summary>
+    public static IEnumerable<string> OfShard(Board board, BoardShard shard)
+    {
+        string outlook = Gathering.LayoutOf(board) switch
+        {
+            Layout.OneShard => OfSeat(board, shard),
+            Layout.Gathered => OfGathered(board, shard),
+            Layout.NoSequencer or Layout.UnderPressure => "",
+            _ when Leaders.IsSettled(board, shard) => "A leader stays until a hand-over evens out load or leaders by more than the margin.",
+            _ => $"The balance leaves a leader alone for {Time(board.View.Pace.SettleMillis)}.",
+        };
+        return [$"{Tenure(shard)} {outlook}".TrimEnd(), .. OfCluster(board)];
+    }
+
+    private static string Tenure(BoardShard shard) => $"Node {shard.Leader!.Name} has led it for {Time(shard.Status.LedMillis)}.";
+
+    private static string Pinned(Board board) => $"An operator chose this leader, so it stays for up to {Time(board.PinMillis)}.";
+
+    private static string OfGathered(Board board, BoardShard shard)
+    {
+        BoardNode sequencer = board.Shard(GroupId.Controller).Leader!;
+        if (shard.Status.IsPinned) return Pinned(board);
+        if (!Gathering.IsAway(shard, sequencer)) return "";
+        return $"The leadership is still to move to {sequencer.Name}. A leader first stays for {Time(Gathering.WaitMillis(board))}.";
+    }
+
+    private static string OfSeat(Board board, BoardShard shard)
+    {
+        BoardNode leader = shard.Leader!;
+        if (shard.Status.IsPinned) return Pinned(board);
+        if (Seat.BetterVoter(shard) is not { } better)
+        {
+            return Seat.QuorumMicros(leader) is null
+                ? "No other voter is known to be a better leader."
+                : $"It reaches a quorum in {RoundTrip(leader)}, and no voter that may lead is clearly nearer.";
+        }
+
+        string reason = Leaders.Obstacle(shard, leader) is { } obstacle
+            ? $"Node {leader.Name} should not lead: {obstacle}."
+            : $"It reaches a quorum in {RoundTrip(leader)}, and {better.Name} does in {RoundTrip(better)}.";
+        return $"{reason} The leadership is still to move to {better.Name}. A leader first stays for {Time(board.View.Pace.SettleMillis)}.";
+    }
+
+    private static string RoundTrip(BoardNode node) => $"{Seat.QuorumMicros(node) / 1000.0:0.##} ms";
+
+    /// <summary>Follows "because of".</summary>
+    private static string Words(Pressure pressure) => pressure switch
+    {
+        Pressure.FullLinks => "full links from the sequencer's node",
+        Pressure.Writes => $"writes above {LeaderPressure.WritesFactor} times split-load",
+        Pressure.HotShard => "a shard above split-load",
+        _ => "congestion on the sequencer's node",
+    };
+}

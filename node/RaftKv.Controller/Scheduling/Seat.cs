@@ -1,0 +1,33 @@
+namespace RaftKv.Controller;
+
+/// <summary>Places the one leadership that every write depends on: the sequencer's, or that of a cluster's only shard.</summary>
+internal static class Seat
+{
+    private const long MinGainMicros = 1_000;
+
+    /// <summary>Returns null if several shards count their own revisions, because no leader matters more than the others then.</summary>
+    public static GroupId? ShardOf(ClusterState state) =>
+        state.Since is not null ? GroupId.Controller : state.HasOneShard ? state.Shards.Keys.Last() : null;
+
+    public static long? QuorumMicros(BoardNode node) => node.Status.Report?.Leadership?.QuorumMicros;
+
+    /// <summary>Returns the voter that should lead instead, or null. The shard must have a leader.</summary>
+    public static BoardNode? BetterVoter(BoardShard shard)
+    {
+        if (shard.Status.IsPinned) return null;
+        BoardNode leader = shard.Leader!;
+        BoardNode? nearest = shard.Voters.Where(voter => voter != leader && Leaders.MayLead(shard, voter))
+            .MinBy(static voter => QuorumMicros(voter) ?? long.MaxValue);
+        return nearest is not null && (!Leaders.MayLead(shard, leader) || IsClearlyNearer(nearest, leader)) ? nearest : null;
+    }
+
+    /// <summary>Returns whether it has planned a hand-over.</summary>
+    public static bool TryMove(Board board, BoardShard shard)
+    {
+        if (!shard.IsFree || !Leaders.IsSettled(board, shard) || BetterVoter(shard) is not { } to) return false;
+        return board.TryHandOver(shard, to);
+    }
+
+    private static bool IsClearlyNearer(BoardNode node, BoardNode leader) =>
+        QuorumMicros(leader) is { } present && present - QuorumMicros(node) >= Math.Max(MinGainMicros, present / 3);
+}
