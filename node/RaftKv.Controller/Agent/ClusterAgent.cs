@@ -61,6 +61,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         _commands = new CommandClient(options, _links);
         Access = new AccessAgent(options, worker, _links, router, () => _state);
         router.Tables.LeaseLimitOf = user => Access.Copy.State.UserOf(user)?.Limits.Leases ?? 0;
+        router.OnTransferred = (shard, done) => PinLeader(done.Leader, new LeaderPin(shard, done.Term));
         _vitals = Vitals.AtStart(state);
         Follow(state);
     }

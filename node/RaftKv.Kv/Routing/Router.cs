@@ -97,6 +97,9 @@ public sealed class Router : IRouter
     /// </summary>
     public bool IsReopening { get; set; }
 
+    /// <summary>STEP calls this when this node has carried out a transfer that a client asked for.</summary>
+    public Action<GroupId, TransferResult>? OnTransferred { get => Serving.OnTransferred; set => Serving.OnTransferred = value; }
+
     /// <summary>The version of the permissions that this node checks its clients against.</summary>
     public ulong AuthRevision { get; set; }
 

@@ -111,7 +111,11 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
         Complete(ReportsCongestion && Context.Probe.IsCongested ? response with { IsCongested = true } : response);
     }
 
-    public void OnEnded(GroupId group, TransferResult result) => Complete(AnswersOf(group, result.Term).Describe(result));
+    public void OnEnded(GroupId group, TransferResult result)
+    {
+        if (result.Outcome == TransferOutcome.Done) Context.OnTransferred?.Invoke(group, result);
+        Complete(AnswersOf(group, result.Term).Describe(result));
+    }
 
     public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease)
     {

@@ -1,5 +1,7 @@
 using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
@@ -32,6 +34,9 @@ internal sealed class ServingContext(
 
     /// <summary>The number of further reads that get a <see cref="ValueGauge"/>. Only APPLY uses it.</summary>
     public int GaugedReads { get; set; }
+
+    /// <inheritdoc cref="Router.OnTransferred"/>
+    public Action<GroupId, TransferResult>? OnTransferred { get; set; }
 
     /// <summary>Queues an action for the STEP thread. Any thread may call this.</summary>
     public void Post(Action<long> action) => Worker.PostCompletion(action);

@@ -158,7 +158,6 @@ internal sealed class Administration(
         KvRequest transfer = KvRequest.TransferTo(NodeOf(to));
         KvResponse answer = await dispatcher.CallAsync(transfer.Encode(), transfer.Operation, shard.Range.Start, caller.Deadline);
         if (answer.Error is not null) return (answer, null);
-        controller.PinLeader(new GroupId(shard.Id), answer.LeaderHint, answer.Term);
         string leader = controller.State.NameOf(answer.LeaderHint);
         return (answer, new TransferJson(shard.Id, leader, answer.Term.Value, await RecordAsync(new GroupId(shard.Id), leader, caller.Deadline)));
     }
@@ -213,12 +212,7 @@ internal sealed class Administration(
     {
         ClusterState state = controller.State;
         if (state.Members.All(node => node.Id != to)) return false;
-        foreach (ShardDescription shard in map.Current.Shards)
-        {
-            KvResponse answer = await dispatcher.AskAsync(caller, KvRequest.TransferTo(to), shard.Range.Start);
-            controller.PinLeader(new GroupId(shard.Id), to, answer.Term);
-        }
-
+        foreach (ShardDescription shard in map.Current.Shards) await dispatcher.AskAsync(caller, KvRequest.TransferTo(to), shard.Range.Start);
         bool canBeSequencer = state.Since is not null && state.Shards[GroupId.Controller].VotesOn(to);
         if (!canBeSequencer) return true;
         try
