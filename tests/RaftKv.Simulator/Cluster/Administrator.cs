@@ -68,6 +68,8 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
 
     private Command? Draw()
     {
+        if (world.Options.SpreadsLeaders && State.Version >= ClusterState.GatherVersion && (State.GathersLeaders || random.Chance(50_000)))
+            return new Command(CommandKind.Configure) { Settings = [(Setting.Leaders, (long)OtherPolicy)] };
         ShardRecord shard = Any([.. State.Shards.Values])!;
         if (world.Options.HasSequence && State.Since is null && random.Chance(300_000)) return Adopt() ?? (WouldPartUntagged ? null : Split(shard));
         if (world.Options.MergesOften && random.Chance(700_000) && !WouldPartUntagged)
@@ -94,6 +96,8 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
             _ => Undrain(),
         };
     }
+
+    private LeaderPolicy OtherPolicy => State.GathersLeaders ? LeaderPolicy.Spread : LeaderPolicy.Gather;
 
     private Command? Adopt() => world.Options.HasSequence && State.Revisions == RevisionScope.Shard
         ? new Command(CommandKind.Configure) { Settings = [(Setting.Revisions, (long)RevisionScope.Cluster)], IsConfirmed = true }

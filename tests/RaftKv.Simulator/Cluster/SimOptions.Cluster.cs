@@ -11,6 +11,9 @@ internal sealed partial record SimOptions
     /// <summary>The cluster's first settings; null in a world without a controller.</summary>
     public ClusterSettings? Settings { get; private init; }
 
+    /// <summary>Whether the administrator sets <c>leaders=spread</c> for most of the run. Other worlds keep the default.</summary>
+    public bool SpreadsLeaders => new SplitMix(Seed).Fork(971).Below(3) == 0;
+
     /// <summary>So many of the nodes are no founders, and join later.</summary>
     public int Spares { get; private init; }
 
