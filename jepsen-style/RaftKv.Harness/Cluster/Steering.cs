@@ -26,6 +26,16 @@ internal sealed class Steering(IEnumerable<HarnessNode> nodes, TimeSpan grace, C
         return await client.SetConfigAsync(new ConfigRequest(Balance: false)) is { Value: not null } or { Error.Status: NotFound };
     }
 
+    /// <summary>Whether the scheduler is about to move a leader to the sequencer's node, or the sequencer itself.</summary>
+    public static async Task<bool> IsGatheringAsync(HarnessNode node, CancellationToken stop)
+    {
+        using RaftKvClient client = ClientOf(node);
+        AdminResult<ShardInfo> controller = await client.GetShardAsync(0, stop);
+        return controller.Value is { } shard
+            ? shard.Why?.Any(line => line.Contains("is still to move to", StringComparison.Ordinal)) == true
+            : controller is not { Error.Status: NotFound };
+    }
+
     /// <summary>Throws <see cref="TimeoutException"/> when the grace is over, as all waits here do.</summary>
     public async Task WaitAsync(string what, Func<Task<bool>> holds)
     {

@@ -92,7 +92,7 @@ internal sealed class FailoverRun(FailoverSettings settings, StepProgress progre
     {
         if (_clusters.TryGetValue(planned.System, out FailoverCluster? running)) return running;
         progress.Step($"starting {planned.System}");
-        ClusterShape shape = new(Members: 3, settings.Shards, LeaderFault.NeedsImages(planned.Fault), Balances: false);
+        ClusterShape shape = new(Members: 3, settings.Shards, LeaderFault.NeedsImages(planned.Fault));
         LoadProtocol protocol = settings.IsHttp1 ? LoadProtocol.RaftKvHttp1 : LoadProtocol.RaftKvHttp2;
         int seed = Seeds.Of(settings.Seed, planned.Number);
         return _clusters[planned.System] = await settings.Comparison.StartAsync(planned.System, directory, shape, protocol, seed, stop);

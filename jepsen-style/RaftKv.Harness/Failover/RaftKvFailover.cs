@@ -9,7 +9,7 @@ using RaftKv.Harness.Plans;
 
 namespace RaftKv.Harness.Failover;
 
-/// <summary>RaftKv with its default settings. Balancing can be turned off, so that the node that is hit is still the leader.</summary>
+/// <summary>RaftKv with its default settings. It counts as settled when its leaders have gathered, unless balancing is off.</summary>
 internal sealed class RaftKvFailover : FailoverCluster
 {
     public const string Name = "raftkv";
@@ -85,7 +85,7 @@ internal sealed class RaftKvFailover : FailoverCluster
         {
             if (!(await Task.WhenAll(Nodes.Select(node => _asker.IsReadyAsync(node.Client, stop)))).All(isReady => isReady)) return null;
             _isConfigured = _isConfigured || await Steering.TryStopBalancingAsync(Nodes[0]);
-            if (!_isConfigured) return null;
+            if (!_isConfigured || await Steering.IsGatheringAsync(Nodes[0], stop)) return null;
             NodeStatus[] members = await Task.WhenAll(Nodes.Select(node => _asker.StatusAsync(node.Client, stop)));
             ILookup<ulong, GroupStatus> groups = members.SelectMany(member => member.Groups).ToLookup(group => group.Shard);
             if (!_shards.All(shard => IsInStep([.. groups[shard]]))) return null;

@@ -14,6 +14,8 @@ public sealed class ClusterTests
             foreach (NodeUnderTest node in cluster.Nodes) Assert.Equal($"value-{i}", await Client.GetAsync(node.Url, key));
         }
 
+        await cluster.SettledAsync();
+
         // All eight shards were written and have the same leader in everybody's eyes.
         string[] maps = await Task.WhenAll(cluster.Nodes.Select(node => Client.Http.GetStringAsync(new Uri(node.Url, "/v1/shards"))));
         Assert.Single(maps.Distinct());

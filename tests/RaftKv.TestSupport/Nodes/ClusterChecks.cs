@@ -10,6 +10,9 @@ public static class ClusterChecks
     /// <summary>No test can clear these alarms, which end a minute after a burst of wrong passwords or of refusals.</summary>
     private const string FailedLogins = "failed-logins", AuditLost = "audit-lost";
 
+    /// <summary>These words of <c>why</c> announce a hand-over to the sequencer's node, or of the sequencer itself.</summary>
+    internal const string PendingHandOver = "is still to move to";
+
     /// <summary>Finds what keeps <see cref="TestCluster.SettledAsync"/> waiting.</summary>
     public static async Task<string?> FindUnsettledAsync(IReadOnlyList<NodeUnderTest> nodes)
     {
@@ -18,6 +21,10 @@ public static class ClusterChecks
         if (await FindOperationAsync(asked) is { } operation) return operation;
         foreach (JsonElement member in (await JsonAsync(asked, "/v1/admin/nodes")).GetProperty("nodes").EnumerateArray())
             if (Text(member, "health") != "up") return $"the controller has no recent report from {Text(member, "name")}";
+
+        JsonElement controller = await JsonAsync(asked, "/v1/admin/shards/0");
+        IEnumerable<string> why = controller.GetProperty("why").EnumerateArray().Select(one => $"{one}");
+        if (why.FirstOrDefault(line => line.Contains(PendingHandOver, StringComparison.Ordinal)) is { } pending) return pending;
 
         foreach (JsonElement shard in (await JsonAsync(asked, "/v1/admin/shards")).GetProperty("shards").EnumerateArray())
         {

@@ -50,13 +50,18 @@ public sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>
-    /// Waits until every member has reported to the controller, no operation is running, and every replica knows its age and agrees with
-    /// the controller about its leader. Readiness promises none of this. All members must be running.
+    /// Waits until every member has reported to the controller, no operation is running, the leaders have gathered, and every replica
+    /// knows its age and agrees with the controller about its leader. Readiness promises none of this. All members must be running.
     /// </summary>
     public async Task SettledAsync()
     {
-        if (await ClusterChecks.WaitForNoneAsync(() => ClusterChecks.FindUnsettledAsync(_supervised.Nodes)) is { } problem)
-            Wait.Fail("the cluster has settled", problem);
+        string? problem = await WaitAsync();
+
+        // A new leader may stay for as long as one wait lasts before it is gathered.
+        if (problem?.Contains(ClusterChecks.PendingHandOver, StringComparison.Ordinal) == true) problem = await WaitAsync();
+        if (problem is not null) Wait.Fail("the cluster has settled", problem);
+
+        Task<string?> WaitAsync() => ClusterChecks.WaitForNoneAsync(() => ClusterChecks.FindUnsettledAsync(_supervised.Nodes));
     }
 
     /// <summary>Supervises and disposes a further node with this cluster, and returns it. <see cref="Nodes"/> does not change.</summary>
