@@ -81,6 +81,10 @@ internal static class BenchCatalog
             HasPeer: true, H2LoadSuite.RunAsync, H2LoadRun.Program.WhyMissing),
         new(DotNextSuite.Name, $"Puts compared with {Peer.DotNextDurable}, regardless of --peer.",
             HasPeer: false, DotNextSuite.RunAsync, DotNextCluster.WhyMissing),
+        new(LatencySuite.Name,
+            "How long one caller waits for nine kinds of gRPC calls at each node, beside a few writers, with --round-trip-ms between "
+            + $"--nodes nodes. If the variable {BaselineSuite.Variable} names another raftkv-node executable, that is measured too.",
+            HasPeer: true, LatencySuite.RunAsync, BaselineSuite.WhyWrong, IsUsual: false),
         new(ScaleOutSuite.Name,
             "Puts on nine nodes, compared with three. Each node gets two shards, --clients clients (default 64) and --node-percent "
             + "percent of a core. Needs root.",

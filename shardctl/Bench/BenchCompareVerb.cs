@@ -4,6 +4,7 @@ using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 using RaftKv.Shardctl.Bench.Servers;
 using RaftKv.Shardctl.Bench.Suites;
+using RaftKv.Shardctl.Playground;
 
 namespace RaftKv.Shardctl.Bench;
 
@@ -13,6 +14,8 @@ namespace RaftKv.Shardctl.Bench;
 /// </summary>
 internal static class BenchCompareVerb
 {
+    private const int MaxRoundTripMillis = 1000;
+
     private static readonly Argument<string[]> s_benches = new("bench")
     {
         Arity = ArgumentArity.ZeroOrMore,
@@ -59,6 +62,17 @@ internal static class BenchCompareVerb
         DefaultValueFactory = _ => 1,
     };
 
+    private static readonly Option<int> s_roundTrip = new("--round-trip-ms")
+    {
+        CustomParser = GlobalOptions.WholeNumber,
+        Description = $"Round-trip time of up to {MaxRoundTripMillis} ms that a proxy adds between the servers of RaftKv and of etcd. "
+            + $"[default: {LatencySuite.DefaultRoundTripMillis} in 'latency', otherwise 0]",
+        HelpName = "N",
+    };
+
+    private static readonly Option<int> s_nodes =
+        BenchVerb.Whole("--nodes", "Number of servers of each system in 'latency'.", BenchCluster.Members);
+    private static readonly Option<int> s_shards = BenchVerb.Whole("--shards", "Number of RaftKv's shards in 'latency'.", 8);
     private static readonly Option<bool> s_noKeyed = new("--no-keyed") { Description = "Skip the runs with idempotency keys in 'puts'." };
     private static readonly Option<double> s_firstWarmUp =
         BenchVerb.Seconds(
@@ -94,7 +108,7 @@ internal static class BenchCompareVerb
             s_benches, s_peer, s_etcd, s_directory, s_rounds, s_seconds, s_warmUp, s_firstWarmUp, s_clients, s_connections, s_noKeyed,
             s_charts, s_loadedKeys, s_kills, s_idleSeconds, s_allocationSeconds,
             s_prefixKeys, s_memoryKeys, s_watchers, s_idleWatchers, s_leases, s_scale, s_nodePercent, s_largeMebibytes,
-            s_seed, GlobalOptions.Output,
+            s_roundTrip, s_nodes, s_shards, s_seed, GlobalOptions.Output,
         };
         command.SetAction((result, _) => BenchVerb.RunUntilStoppedAsync(
             stop => RunAsync(result.Screen, result, stop), "stopped; what was started has been ended, and its data deleted"));
@@ -113,6 +127,8 @@ internal static class BenchCompareVerb
         try
         {
             CompareSettings settings = SettingsOf(result, directory.FullName);
+            if (settings.RoundTrip > TimeSpan.Zero && (Peer.IsDotNext(peer) || suites.Any(suite => suite.Name == DotNextSuite.Name)))
+                throw new CommandException(ExitCode.Usage, "--round-trip-ms does not work with DotNext as a peer or benchmark");
             if (suites.Any(suite => suite.HasPeer)) settings = settings with { Peer = await Peer.FindAsync(peer, etcd, cancellation) };
             string? charts = BenchVerb.OutputDirectory(result, s_charts);
             EnvironmentOutput environment = EnvironmentOf(settings, etcd);
@@ -178,7 +194,11 @@ internal static class BenchCompareVerb
                 ? scale
                 : throw new CommandException(
                     ExitCode.Usage, $"--scale {result.GetValue(s_scale)}: must be above 0 and at most {CompareSettings.MaxScale}"),
-            Within(s_nodePercent, ScaleOutSuite.MinPercent, 100), Within(s_largeMebibytes, LargeSuite.MinMebibytes, LargeSuite.MaxMebibytes));
+            Within(s_nodePercent, ScaleOutSuite.MinPercent, 100), Within(s_largeMebibytes, LargeSuite.MinMebibytes, LargeSuite.MaxMebibytes),
+            result.GetResult(s_roundTrip) is { Implicit: false }
+                ? TimeSpan.FromMilliseconds(Within(s_roundTrip, 0, MaxRoundTripMillis))
+                : null,
+            Within(s_nodes, BenchCluster.Members, PlaygroundSettings.MaxNodes), Within(s_shards, 1, PlaygroundSettings.MaxShards));
 
         int AtLeastOne(Option<int> option) => result.GetValue(option) is > 0 and var number ? number : throw new CommandException(ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be at least 1");
         int Keys(Option<int> option) => Within(option, 1, LoadPlan.MaxKeys);
@@ -193,8 +213,13 @@ internal static class BenchCompareVerb
         return new EnvironmentOutput(
             settings.NodeProgram, hasEtcd ? etcd : null, hasEtcd ? settings.Peer!.Version : null, Environment.ProcessorCount, Environment.OSVersion.Version.ToString(),
             BlockDevice.Under(settings.Directory).Filesystem, LoadAverage(), settings.Rounds, settings.Duration.TotalSeconds, settings.WarmUp.TotalSeconds, settings.Seed,
-            settings.Peer is { } peer ? $"{peer.Version}, {peer.Settings}" : null, settings.FirstWarmUp.TotalSeconds);
+            settings.Peer is { } peer ? $"{peer.Version}, {peer.Settings}" : null, settings.FirstWarmUp.TotalSeconds,
+            Processor(), settings.RoundTrip?.TotalMilliseconds);
     }
+
+    /// <summary>Null on platforms whose kernel gives no model name, such as arm64.</summary>
+    private static string? Processor() => File.ReadLines("/proc/cpuinfo")
+        .FirstOrDefault(line => line.StartsWith("model name", StringComparison.Ordinal))?.Split(':', 2)[1].Trim();
 
     private static double LoadAverage() => double.Parse(File.ReadAllText("/proc/loadavg").Split(' ')[0], CultureInfo.InvariantCulture);
 }

@@ -15,7 +15,8 @@ internal sealed record CompareOutput(EnvironmentOutput Environment, ImmutableArr
 internal sealed record EnvironmentOutput(
     string RaftKvProgram, string? EtcdProgram, string? EtcdVersion, int Cores, string Kernel, string Filesystem,
     [Description("of the minute before the run")] double LoadAverage, int Rounds, [Description("of each measurement")] double Seconds,
-    double WarmUpSeconds, int Seed, [Description("a description")] string? Peer = null, double FirstWarmUpSeconds = 0);
+    double WarmUpSeconds, int Seed, [Description("a description")] string? Peer = null, double FirstWarmUpSeconds = 0,
+    string? Processor = null, [Description("if `--round-trip-ms` is given")] double? RoundTripMillis = null);
 
 [Description("One benchmark. Its lists are null unless they apply to it.")]
 internal sealed record BenchOutput(
@@ -24,7 +25,14 @@ internal sealed record BenchOutput(
     ImmutableArray<AllocationOutput>? Allocations = null, ImmutableArray<PrefixOutput>? Prefix = null,
     ImmutableArray<MemoryOutput>? Memory = null, ImmutableArray<WatchersOutput>? Watchers = null,
     ImmutableArray<IdleWatchersOutput>? IdleWatchers = null, ImmutableArray<LeasesOutput>? Leases = null,
-    ImmutableArray<CostOutput>? Costs = null, ImmutableArray<FigureOutput>? Figures = null);
+    ImmutableArray<CostOutput>? Costs = null, ImmutableArray<FigureOutput>? Figures = null,
+    ImmutableArray<CallLatencyOutput>? Latencies = null);
+
+[Description("How long one caller waits for one kind of call.")]
+internal sealed record CallLatencyOutput(
+    string Call, string System, [Description("the mean of the nodes' medians")] SpreadOutput? Millis, SpreadOutput? RoundTrips,
+    [Description("of the time, to etcd's")] SpreadOutput? Ratio, [Description("to the baseline's")] SpreadOutput? BaselineRatio,
+    [Description("the median at each node")] ImmutableArray<double?> NodeMillis, [Description("in all rounds")] long Failures);
 
 [Description("One figure of one cluster.")]
 internal sealed record FigureOutput(

@@ -18,15 +18,21 @@ namespace RaftKv.Shardctl.Bench;
 /// <param name="Scale">Multiplies the sizes of the benches that have no option of their own for it.</param>
 /// <param name="NodePercent">The share of a core that each node has when nodes stand for machines.</param>
 /// <param name="LargeMebibytes">The live values of the large store.</param>
+/// <param name="RoundTrip">The delay on the links between servers, there and back. Null leaves it to each bench.</param>
+/// <param name="Nodes">How many servers each system has in the bench of latency.</param>
+/// <param name="Shards">How many shards RaftKv has in the bench of latency.</param>
 internal sealed record CompareSettings(
     int Rounds, TimeSpan Duration, TimeSpan WarmUp, int Kills, TimeSpan IdleTime, TimeSpan AllocationTime, int PrefixKeys, int MemoryKeys,
     int Watchers, int IdleWatchers, int Leases, int Seed, string Directory, string NodeProgram, Peer? Peer,
-    TimeSpan FirstWarmUp, int LoadedKeys, LoadChoice Choice, double Scale, int NodePercent, int LargeMebibytes)
+    TimeSpan FirstWarmUp, int LoadedKeys, LoadChoice Choice, double Scale, int NodePercent, int LargeMebibytes,
+    TimeSpan? RoundTrip, int Nodes, int Shards)
 {
     public const string RaftKv = "raftkv";
 
     /// <summary>Beyond this, the values of the bench of ranges would not fit RaftKv's default history.</summary>
     public const int MaxScale = 10;
+
+    private TimeSpan Delay => RoundTrip ?? TimeSpan.Zero;
 
     public int Scaled(int size) => (int)Math.Ceiling(size * Scale);
 
@@ -36,22 +42,23 @@ internal sealed record CompareSettings(
 
     /// <param name="name">The cluster's name in the tables; unique.</param>
     public RaftKvCluster NewRaftKv(int shards, string name = RaftKv, int members = BenchCluster.Members, params string[] options) =>
-        new(name, NodeProgram, Path.Combine(Directory, name.Replace(' ', '-')), shards, members, root: null, options);
+        new(name, NodeProgram, Path.Combine(Directory, name.Replace(' ', '-')), shards, members, root: null, Delay, options);
 
-    public BenchCluster? NewPeer() => Peer?.NewCluster(Path.Combine(Directory, Peer.Name));
+    public BenchCluster? NewPeer() => Peer?.NewCluster(Path.Combine(Directory, Peer.Name), Delay);
 
     /// <summary>For benches of etcd's API, which the other peers do not speak: no peer unless it is etcd.</summary>
     public CompareSettings ForEtcdApi() => Peer?.Name == Peer.Etcd ? this : this with { Peer = null };
 
     /// <summary>Null unless the peer is etcd.</summary>
-    public BenchCluster? NewEtcd(int members = BenchCluster.Members) =>
-        ForEtcdApi().Peer is { } etcd ? new EtcdCluster(etcd.Name, etcd.Settings, Path.Combine(Directory, etcd.Name), members) : null;
+    public BenchCluster? NewEtcd(int members = BenchCluster.Members) => ForEtcdApi().Peer is { } etcd
+        ? new EtcdCluster(etcd.Name, etcd.Settings, Path.Combine(Directory, etcd.Name), members, roundTrip: Delay)
+        : null;
 
     /// <summary>With TLS on both ports.</summary>
     public RaftKvCluster NewSecureRaftKv(int shards)
     {
         string directory = Path.Combine(Directory, RaftKv);
-        return new(RaftKv, NodeProgram, directory, shards, root: BenchCluster.Certify(directory));
+        return new(RaftKv, NodeProgram, directory, shards, root: BenchCluster.Certify(directory), roundTrip: Delay);
     }
 
     /// <summary>With TLS on both ports. Null unless the peer is etcd.</summary>
@@ -61,6 +68,6 @@ internal sealed record CompareSettings(
         if (Version.TryParse(etcd.Version.Split(' ')[^1], out Version? version) && version < new Version(3, 5))
             throw new CommandException(ExitCode.Usage, $"--etcd {etcd.Settings} is etcd {version}: the benches with TLS need 3.5 or later");
         string directory = Path.Combine(Directory, etcd.Name);
-        return new EtcdCluster(etcd.Name, etcd.Settings, directory, root: BenchCluster.Certify(directory));
+        return new EtcdCluster(etcd.Name, etcd.Settings, directory, root: BenchCluster.Certify(directory), roundTrip: Delay);
     }
 }

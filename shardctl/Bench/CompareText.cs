@@ -7,14 +7,18 @@ namespace RaftKv.Shardctl.Bench;
 internal static class CompareText
 {
     private static readonly string[] s_cores = ["servers' cores", "load's", "others'"];
+    private static readonly string[] s_latencies =
+        ["call", "system", "ms", "round trips", "to etcd", "to baseline", "ms at each node", "failed"];
     private static readonly string[] s_watchers =
         ["load", "system", "delivered", "out of order", "failed puts", "p50 ms", "p99 ms", "p99 ratio", "leader's MiB"];
 
     public static void Show(Screen screen, EnvironmentOutput environment)
     {
+        string processor = environment.Processor is { } name ? $" of {name}" : "";
+        string delay = environment.RoundTripMillis is > 0 and var millis ? $", {millis} ms round trip between servers" : "";
         screen.Line(string.Create(
             CultureInfo.InvariantCulture,
-            $"raftkv {environment.RaftKvProgram}; {(environment.Peer is null ? "" : $"{environment.Peer}; ")}three servers of each and the load on {environment.Cores} cores, {environment.Filesystem}, Linux {environment.Kernel}, load average before {environment.LoadAverage:0.00}"));
+            $"raftkv {environment.RaftKvProgram}; {(environment.Peer is null ? "" : $"{environment.Peer}; ")}all servers and the load on {environment.Cores} cores{processor}{delay}, {environment.Filesystem}, Linux {environment.Kernel}, load average before {environment.LoadAverage:0.00}"));
         screen.Line(string.Create(
             CultureInfo.InvariantCulture,
             $"{environment.Rounds} rounds of {environment.Seconds} s after {environment.WarmUpSeconds} s of warm-up; medians, and in brackets the lowest and the highest round; only ratios within a run mean anything"));
@@ -36,7 +40,8 @@ internal static class CompareText
         if (bench.IdleWatchers is { } idlers) screen.Table(["system", "resident MiB", "anonymous", "growth"], [.. idlers.Select(Row)]);
         if (bench.Leases is { } leases) screen.Table(["system", "renewals/s", .. s_cores, "failed"], [.. leases.Select(Row)]);
         if (bench.Costs is { } costs) screen.Table(["load", "raftkv's CPU ms", "etcd's", "ratio"], [.. costs.Select(Row)]);
-        if (bench is { Loads: not null, Figures: not null }) screen.Line();
+        if (bench.Latencies is { } latencies) screen.Table(s_latencies, [.. latencies.Select(Row)]);
+        if (bench is { Figures: not null } and ({ Loads: not null } or { Latencies: not null })) screen.Line();
         if (bench.Figures is { } figures) screen.Table(["figure", "system", "value", "ratio"], [.. figures.Select(Row)]);
         screen.Line();
         foreach (FindingOutput finding in bench.Findings) Show(screen, finding);
@@ -110,6 +115,12 @@ internal static class CompareText
     ];
 
     private static Cell[] Row(CostOutput one) => [one.Load, Millis(one.RaftKvMicros), Millis(one.EtcdMicros), Text(one.Ratio)];
+
+    private static Cell[] Row(CallLatencyOutput one) =>
+    [
+        one.Call, new(one.System, "bold"), Text(one.Millis), Text(one.RoundTrips), Text(one.Ratio), Text(one.BaselineRatio),
+        string.Join(' ', one.NodeMillis.Select(Figures.Text)), Failed(one.Failures),
+    ];
 
     private static Cell[] Row(FigureOutput one) => [one.Figure, new(one.System, "bold"), Text(one.Value), Text(one.Ratio)];
 

@@ -28,5 +28,8 @@ internal sealed class NodeProgram(string path, PlaygroundSettings settings, IRea
     ];
 
     private string[] Initial() =>
-        ["--initial-cluster", string.Join(',', nodes.Select(node => $"{node.Name}={node.Peer}")), "--initial-shards", $"{settings.Shards}", "--replicas", $"{settings.Replicas}"];
+    [
+        "--initial-cluster", string.Join(',', nodes.Select(node => $"{node.Name}={node.AdvertisedPeer}")),
+        "--initial-shards", $"{settings.Shards}", "--replicas", $"{settings.Replicas}",
+    ];
 }

@@ -20,6 +20,12 @@ internal sealed record PlaygroundNode(string Name, int ClientPort, string Direct
 
     public string Peer => string.Create(CultureInfo.InvariantCulture, $"{Host}:{PeerPort}");
 
+    /// <summary>The port of a proxy that forwards to the peer port, or null.</summary>
+    public int? ProxyPort { get; init; }
+
+    /// <summary>The address that the other nodes dial.</summary>
+    public string AdvertisedPeer => string.Create(CultureInfo.InvariantCulture, $"{Host}:{ProxyPort ?? PeerPort}");
+
     public string LogFile => Path.Combine(Directory, "node.log");
 
     /// <summary>The node holds an flock on it while it runs.</summary>

@@ -53,7 +53,8 @@ internal sealed class BackupTools(CompareSettings settings, StepProgress progres
     /// <summary>Fills the directories of a cluster that has not started yet.</summary>
     public async Task<ToolRun> RestoreAsync(RaftKvCluster cluster, string file)
     {
-        string plan = Path.Combine(settings.Directory, "restore.json"), nodes = string.Join(',', cluster.Nodes.Select(node => $"{node.Name}={node.Peer}"));
+        string plan = Path.Combine(settings.Directory, "restore.json");
+        string nodes = string.Join(',', cluster.Nodes.Select(node => $"{node.Name}={node.AdvertisedPeer}"));
         ToolRun all = await Shardctl.MeasureAsync(["restore", "plan", file, "--initial-cluster", nodes, "--replicas", $"{cluster.Nodes.Count}"], cancellation);
         await File.WriteAllTextAsync(plan, all.Output, cancellation);
         foreach (PlaygroundNode node in cluster.Nodes)

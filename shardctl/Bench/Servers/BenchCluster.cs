@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Net.Security;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
@@ -5,6 +6,9 @@ using RaftKv.Client;
 using RaftKv.Shardctl.Playground;
 
 namespace RaftKv.Shardctl.Bench.Servers;
+
+/// <summary>The node that leads a shard. The leader of shard 0 is the sequencer.</summary>
+internal readonly record struct ShardLeader(ulong Shard, string Node);
 
 /// <summary>
 /// Servers with loopback ports and a directory of their own. Disposing it ends the servers and deletes the directory.
@@ -20,7 +24,16 @@ internal abstract class BenchCluster(string name, string directory, ClientTls? r
 
     /// <summary>When two looks this far apart find the same leader, leadership has settled.</summary>
     private static readonly TimeSpan SettleTime = TimeSpan.FromMilliseconds(1200);
+
+    /// <summary>The placement of leaders counts as stable when none has changed for this long.</summary>
+    private static readonly TimeSpan StableTime = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan StablePatience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan StableLookInterval = TimeSpan.FromMilliseconds(500);
     private bool _isPaused;
+    private DelayProxy? _proxy;
+
+    /// <summary>The leaders that were last found stable. They are forgotten after a start or a pause.</summary>
+    private ShardLeader[] _stableLeaders = [];
 
     /// <summary>The last settled leader. It is forgotten after a start or a pause, because an election may follow.</summary>
     private BenchServer? _leader;
@@ -50,6 +63,9 @@ internal abstract class BenchCluster(string name, string directory, ClientTls? r
 
     /// <summary>The certificate of the servers' CA. Null when they speak plain text.</summary>
     public string? AuthorityFile => root is null ? null : PlaygroundCertificates.In(directory).AuthorityPath;
+
+    /// <summary>Whether a scheduler moves leaders after a start, so that a measurement must wait for it.</summary>
+    protected virtual bool PlacesLeaders => false;
 
     protected HttpClient Http { get; } = new(HttpProbe.NewHandler(root, SslApplicationProtocol.Http11)) { Timeout = AskTimeout };
 
@@ -84,13 +100,40 @@ internal abstract class BenchCluster(string name, string directory, ClientTls? r
     }
 
     /// <summary>Waits until leadership has settled, and returns the leader. If there are several groups, it is the first group's.</summary>
-    public async Task<BenchServer> LeaderAsync(CancellationToken cancellation) =>
-        _leader = await SettledAsync("leader", _leader, LookForLeaderAsync, cancellation);
+    public async Task<BenchServer> LeaderAsync(CancellationToken cancellation)
+    {
+        if (PlacesLeaders && _leader is null) await AwaitStableLeadersAsync(cancellation);
+        return _leader = await SettledAsync("leader", _leader, LookForLeaderAsync, cancellation);
+    }
+
+    /// <summary>
+    /// Waits until no leader has changed for <see cref="StableTime"/>, wherever the system has put them, and returns them. If they keep
+    /// changing, it returns the latest after <see cref="StablePatience"/>.
+    /// </summary>
+    public async Task<ShardLeader[]> AwaitStableLeadersAsync(CancellationToken cancellation)
+    {
+        Stopwatch waited = Stopwatch.StartNew(), unchanged = Stopwatch.StartNew();
+        ShardLeader[] leaders = await LookForLeadersAsync(cancellation);
+        if (leaders.Length > 0 && leaders.SequenceEqual(_stableLeaders)) return leaders;
+        while (unchanged.Elapsed < StableTime && waited.Elapsed < StablePatience)
+        {
+            await Task.Delay(StableLookInterval, cancellation);
+            ShardLeader[] now = await LookForLeadersAsync(cancellation);
+            if (now.Length == 0 || !now.SequenceEqual(leaders)) unchanged.Restart();
+            leaders = now;
+        }
+
+        return _stableLeaders = leaders;
+    }
+
+    /// <summary>The current leaders, in the order of their shards. Empty when they are unknown.</summary>
+    public virtual async Task<ShardLeader[]> LookForLeadersAsync(CancellationToken cancellation) =>
+        await LookForLeaderAsync(cancellation) is { } leader ? [new ShardLeader(1, leader.Name)] : [];
 
     /// <summary>Waits until every server says that it is ready, and the cluster takes writes.</summary>
     public async Task WaitReadyAsync(CancellationToken cancellation)
     {
-        _leader = null;
+        (_leader, _stableLeaders) = (null, []);
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         limit.CancelAfter(StartPatience);
         try
@@ -117,6 +160,15 @@ internal abstract class BenchCluster(string name, string directory, ClientTls? r
         foreach (BenchServer server in Servers) await server.DisposeAsync();
         if (Directory.Exists(directory)) Directory.Delete(directory, recursive: true);
         Http.Dispose();
+        _proxy?.Dispose();
+    }
+
+    /// <summary>Returns the nodes with a proxy that adds the round trip to their links. Zero adds no proxy.</summary>
+    protected PlaygroundNode[] Delayed(PlaygroundNode[] nodes, TimeSpan roundTrip)
+    {
+        if (roundTrip == TimeSpan.Zero || nodes.Length == 1) return nodes;
+        _proxy = new DelayProxy(nodes.Select(node => node.PeerPort), roundTrip);
+        return [.. nodes.Zip(_proxy.Ports, (node, port) => node with { ProxyPort = port })];
     }
 
     /// <summary>Waits until two looks in a row find the same server in a role.</summary>

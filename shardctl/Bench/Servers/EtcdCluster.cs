@@ -11,12 +11,14 @@ internal sealed class EtcdCluster : BenchCluster
 {
     /// <param name="program">etcd.</param>
     /// <param name="directory">Is created here.</param>
-    public EtcdCluster(string name, string program, string directory, int members = Members, ClientTls? root = null)
+    public EtcdCluster(
+        string name, string program, string directory, int members = Members, ClientTls? root = null, TimeSpan roundTrip = default)
         : base(name, directory, root)
     {
         int port = PlaygroundNode.ReservePorts(members);
         PlaygroundNode[] nodes = PlaygroundNode.All(new PlaygroundSettings(members, 1, members, port, Secure: root is not null), directory);
-        (string Name, string Address)[] cluster = [.. nodes.Select(node => (node.Name, node.Peer))];
+        nodes = Delayed(nodes, roundTrip);
+        (string Name, string Address)[] cluster = [.. nodes.Select(node => (node.Name, node.AdvertisedPeer))];
         Nodes = nodes;
         Servers = [.. nodes.Select(node => new BenchServer(node.Name, node.Client, node.LogFile, () => Start(program, node, cluster)))];
         Meter = new EtcdMeter(Http, () => [.. Servers.Select(server => new EtcdMember(server.Name, HttpOf(server.Endpoint), server.ProcessId))]);

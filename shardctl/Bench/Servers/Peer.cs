@@ -3,8 +3,8 @@ namespace RaftKv.Shardctl.Bench.Servers;
 /// <summary>What RaftKv is compared with.</summary>
 /// <param name="Name">As <c>--peer</c> and the tables have it.</param>
 /// <param name="Settings">Which program it is, or with which settings it runs: what one must know to read the figures.</param>
-/// <param name="NewCluster">Makes a cluster of three servers that keep their data in a directory.</param>
-internal sealed record Peer(string Name, string Version, string Settings, Func<string, BenchCluster> NewCluster)
+/// <param name="NewCluster">Makes a cluster of three servers that keep their data in a directory. Only etcd takes the round trip.</param>
+internal sealed record Peer(string Name, string Version, string Settings, Func<string, TimeSpan, BenchCluster> NewCluster)
 {
     public const string Etcd = "etcd";
     private const string DotNext = "dotnext";
@@ -13,6 +13,8 @@ internal sealed record Peer(string Name, string Version, string Settings, Func<s
 
     /// <summary>What <c>--peer</c> may be.</summary>
     public static readonly string[] Names = [Etcd, DotNext, DotNextDurable, None];
+
+    public static bool IsDotNext(string name) => name is DotNext or DotNextDurable;
 
     /// <summary>Whether goals are set for RaftKv's figures beside this peer's.</summary>
     public bool HasGoals => Name == Etcd;
@@ -30,13 +32,16 @@ internal sealed record Peer(string Name, string Version, string Settings, Func<s
         switch (name)
         {
             case Etcd:
-                return new Peer(name, await EtcdCluster.VersionAsync(etcd, cancellation), etcd, directory => new EtcdCluster(name, etcd, directory));
+                return new Peer(
+                    name, await EtcdCluster.VersionAsync(etcd, cancellation), etcd,
+                    (directory, roundTrip) => new EtcdCluster(name, etcd, directory, roundTrip: roundTrip));
             case DotNext or DotNextDurable:
                 bool isDurable = name == DotNextDurable;
                 string program = DotNextCluster.FindProgram();
                 string promise = isDurable ? "a put is acknowledged when a majority has synced it" : "a put is acknowledged when the leader's disk alone has synced it";
                 return new Peer(
-                    name, await DotNextCluster.VersionAsync(program, cancellation), $"its log in chunks of 16 MiB and private memory: {promise}", directory => new DotNextCluster(name, program, directory, isDurable));
+                    name, await DotNextCluster.VersionAsync(program, cancellation), $"its log in chunks of 16 MiB and private memory: {promise}",
+                    (directory, _) => new DotNextCluster(name, program, directory, isDurable));
             default:
                 return null;
         }

@@ -18,13 +18,15 @@ internal sealed class RaftKvCluster : BenchCluster
     /// <param name="program">raftkv-node.</param>
     /// <param name="directory">The nodes create it.</param>
     /// <param name="options">More options of every node.</param>
-    public RaftKvCluster(string name, string program, string directory, int shards, int members = Members, ClientTls? root = null, params string[] options)
+    public RaftKvCluster(
+        string name, string program, string directory, int shards, int members = Members, ClientTls? root = null,
+        TimeSpan roundTrip = default, params string[] options)
         : base(name, directory, root)
     {
         _client = new NodeClient(AskTimeout, root);
         int port = PlaygroundNode.ReservePorts(members);
         _settings = new PlaygroundSettings(members, shards, Math.Min(members, Members), port, Secure: root is not null);
-        PlaygroundNode[] nodes = PlaygroundNode.All(_settings, directory);
+        PlaygroundNode[] nodes = Delayed(PlaygroundNode.All(_settings, directory), roundTrip);
         NodeProgram starter = new(program, _settings, nodes);
         Nodes = nodes;
         Servers = [.. nodes.Select(node => new BenchServer(node.Name, node.Client, node.LogFile, () => starter.Start(node, options)))];
@@ -42,16 +44,39 @@ internal sealed class RaftKvCluster : BenchCluster
     /// <summary>The ports and directories of the servers.</summary>
     public IReadOnlyList<PlaygroundNode> Nodes { get; }
 
+    protected override bool PlacesLeaders => Map.Shards.Length > 1;
+
     /// <summary>The shards that a server says it leads.</summary>
     public async Task<IReadOnlyList<ulong>> ShardsLedByAsync(BenchServer server, CancellationToken cancellation) =>
         [.. (await _client.StatusAsync(server.Endpoint, cancellation)).Groups.Where(group => group.IsLeader).Select(group => group.Shard)];
 
     /// <summary>The leader of shard 0, once all servers name the same.</summary>
-    public Task<BenchServer> SequencerAsync(CancellationToken cancellation) => SettledAsync("sequencer", null, async limit =>
+    public async Task<BenchServer> SequencerAsync(CancellationToken cancellation)
     {
-        NodeStatus[] all = await Task.WhenAll(Servers.Select(server => _client.StatusAsync(server.Endpoint, limit)));
-        return Servers.FirstOrDefault(server => all.All(status => status.Sequence?.Sequencer == server.Name));
-    }, cancellation);
+        await AwaitStableLeadersAsync(cancellation);
+        return await SettledAsync("sequencer", null, async limit =>
+        {
+            NodeStatus[] all = await StatusesAsync(limit);
+            return Servers.FirstOrDefault(server => all.All(status => status.Sequence?.Sequencer == server.Name));
+        }, cancellation);
+    }
+
+    public override async Task<ShardLeader[]> LookForLeadersAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            NodeStatus[] all = await StatusesAsync(cancellation);
+            IEnumerable<ShardLeader> sequencers =
+                from status in all where status.Sequence?.Sequencer == status.Node select new ShardLeader(0, status.Node);
+            IEnumerable<ShardLeader> leaders =
+                from status in all from replica in status.Groups where replica.IsLeader select new ShardLeader(replica.Shard, status.Node);
+            return [.. sequencers.Union(leaders).OrderBy(leader => leader.Shard)];
+        }
+        catch (NodeUnreachableException)
+        {
+            return [];
+        }
+    }
 
     /// <summary>The sum of a counter over all servers. Null when one does not tell it.</summary>
     public async Task<double?> CounterAsync(string metric, CancellationToken cancellation)
@@ -102,4 +127,7 @@ internal sealed class RaftKvCluster : BenchCluster
             return null;
         }
     }
+
+    private Task<NodeStatus[]> StatusesAsync(CancellationToken cancellation) =>
+        Task.WhenAll(Servers.Select(server => _client.StatusAsync(server.Endpoint, cancellation)));
 }

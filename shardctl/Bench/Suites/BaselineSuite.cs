@@ -16,6 +16,13 @@ internal static class BaselineSuite
 
     public static string? WhyMissing() => File.Exists(Program) ? null : $"set {Variable} to the raftkv-node executable to compare with";
 
+    /// <summary>The settings with the baseline's executable. Null if the variable is not set.</summary>
+    public static CompareSettings? SettingsOf(CompareSettings settings) =>
+        string.IsNullOrEmpty(Program) ? null : settings with { NodeProgram = Path.GetFullPath(Program) };
+
+    /// <summary>For a bench that also runs without a baseline: null unless the variable names a missing file.</summary>
+    public static string? WhyWrong() => string.IsNullOrEmpty(Program) ? null : WhyMissing();
+
     public static async Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
         int keys = settings.Scaled(600_000);
@@ -25,7 +32,7 @@ internal static class BaselineSuite
 
         async Task<CaseOutput[]> MeasureAsync(string memory, params string[] options)
         {
-            CompareSettings ofBaseline = settings with { NodeProgram = Path.GetFullPath(Program!) };
+            CompareSettings ofBaseline = SettingsOf(settings)!;
             await using RaftKvCluster baseline = ofBaseline.NewRaftKv(Shards, $"{Name} {memory}", options: options);
             await using RaftKvCluster own = settings.NewRaftKv(Shards, $"{CompareSettings.RaftKv} {memory}", options: options);
             BenchRounds rounds = new(settings, progress, cancellation);

@@ -1,0 +1,118 @@
+using RaftKv.Bench.Calls;
+using RaftKv.Shardctl.Bench.Servers;
+
+namespace RaftKv.Shardctl.Bench.Suites;
+
+/// <summary>
+/// How long one caller waits for each kind of call when the network sets the pace. No cluster is paused meanwhile: an idle one costs
+/// little, and the elections after a pause would change where its leaders are.
+/// </summary>
+internal static class LatencySuite
+{
+    public const string Name = "latency";
+    public const int DefaultRoundTripMillis = 2;
+
+    public static async Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
+    {
+        TimeSpan roundTrip = settings.RoundTrip ?? TimeSpan.FromMilliseconds(DefaultRoundTripMillis);
+        settings = settings with { RoundTrip = roundTrip };
+        await using BenchCluster? etcd = settings.NewEtcd(settings.Nodes);
+        await using RaftKvCluster? baseline =
+            BaselineSuite.SettingsOf(settings)?.NewRaftKv(settings.Shards, BaselineSuite.Name, settings.Nodes);
+        await using RaftKvCluster own = settings.NewRaftKv(settings.Shards, members: settings.Nodes);
+        Contender[] all =
+        [
+            .. new[] { etcd, baseline, own }.OfType<BenchCluster>().Select(cluster => new Contender(
+                cluster, new LatencyLoad([.. cluster.Servers.Select(server => server.Endpoint)], own.Map, roundTrip, cancellation))),
+        ];
+        try
+        {
+            progress.Step("starting");
+            foreach (Contender one in all) await one.Cluster.StartAsync(cancellation);
+            progress.Step("warming up");
+            await Task.WhenAll(all.Select(one => one.WarmUpAsync(settings.FirstWarmUp, cancellation)));
+            foreach ((int round, Contender one) in settings.Turns(all))
+            {
+                progress.Step($"round {round} of {settings.Rounds}: {one.Cluster.Name}");
+                await one.MeasureAsync(settings.Duration, progress, cancellation);
+            }
+        }
+        finally
+        {
+            foreach (Contender one in all) await one.Load.DisposeAsync();
+        }
+
+        string shards = settings.Shards == 1 ? "one shard" : $"{settings.Shards} shards";
+        string title = $"one caller over gRPC beside {LatencyLoad.WritesPerSecond(roundTrip):0.#} puts/s, {settings.Nodes} nodes, "
+            + $"{shards}, {roundTrip.TotalMilliseconds} ms round trip; mean of the nodes' medians";
+        BenchOutput output = Report(title, roundTrip, [.. all.Select(one => (one.Cluster.Name, one.Rounds))]);
+        IEnumerable<FigureOutput> placement = all.Where(one => one.Cluster != etcd).Select(one =>
+            new FigureOutput("most shards that one node leads", one.Cluster.Name, SpreadOutput.Of(one.MostShardsLed)));
+        return output with { Figures = [.. placement] };
+    }
+
+    /// <param name="systems">RaftKv comes last.</param>
+    internal static BenchOutput Report(string title, TimeSpan roundTrip, (string Name, List<LatencyRound> Rounds)[] systems)
+    {
+        CallLatencyOutput[] rows = [.. from call in WaitingCaller.Calls from system in systems select RowOf(call, system.Name, system.Rounds)];
+        IEnumerable<FindingOutput> ratios =
+            from row in rows
+            where row.System == CompareSettings.RaftKv
+            from other in systems[..^1]
+            let ratio = other.Name == Peer.Etcd ? row.Ratio : row.BaselineRatio
+            select Findings.AtMost($"{row.Call}: time to {other.Name}'s", ratio?.Median, 1);
+        IEnumerable<FindingOutput> failures = systems.Select(system => Findings.None(
+            $"failed calls of {system.Name}, with the writers' puts",
+            system.Rounds.Sum(round => round.FailedWrites + WaitingCaller.Calls.Sum(round.FailuresOf))));
+        return new BenchOutput(Name, title, [.. ratios, .. failures], Latencies: [.. rows]);
+
+        CallLatencyOutput RowOf(string call, string system, List<LatencyRound> rounds)
+        {
+            int[] servers = [.. rounds[0].Calls.Select(one => one.Server).Distinct().Order()];
+            return new CallLatencyOutput(
+                call, system, SpreadOutput.Of(rounds, Mean),
+                roundTrip > TimeSpan.Zero ? SpreadOutput.Of(rounds, round => Mean(round) / roundTrip.TotalMilliseconds) : null,
+                RatioTo(Peer.Etcd), system == CompareSettings.RaftKv ? RatioTo(BaselineSuite.Name) : null,
+                [.. servers.Select(server => SpreadOutput.Of(rounds, round => round.MedianMillis(call, server))?.Median)],
+                rounds.Sum(round => round.FailuresOf(call)));
+
+            // The mean is unknown if one server's median is.
+            double? Mean(LatencyRound round) =>
+                servers.Aggregate((double?)0, (sum, server) => sum + round.MedianMillis(call, server)) / servers.Length;
+
+            SpreadOutput? RatioTo(string other) =>
+                other == system ? null : SpreadOutput.OfRatios(rounds, Array.Find(systems, one => one.Name == other).Rounds ?? [], Mean);
+        }
+    }
+
+    /// <summary>One cluster with its load and its results so far.</summary>
+    private sealed record Contender(BenchCluster Cluster, LatencyLoad Load)
+    {
+        /// <summary>A round is repeated if a leader changed during it. The last attempt counts in any case.</summary>
+        private const int MaxAttempts = 3;
+
+        public List<LatencyRound> Rounds { get; } = [];
+
+        public List<double?> MostShardsLed { get; } = [];
+
+        public Task WarmUpAsync(TimeSpan duration, CancellationToken cancellation) => Task.WhenAll(
+            Cluster.AwaitStableLeadersAsync(cancellation), duration > TimeSpan.Zero ? Load.RunAsync(duration) : Task.CompletedTask);
+
+        public async Task MeasureAsync(TimeSpan duration, StepProgress progress, CancellationToken cancellation)
+        {
+            for (int attempt = 1; ; attempt++)
+            {
+                ShardLeader[] leaders = await Cluster.AwaitStableLeadersAsync(cancellation);
+                LatencyRound round = await Load.RunAsync(duration);
+                if (attempt == MaxAttempts || (await Cluster.LookForLeadersAsync(cancellation)).SequenceEqual(leaders))
+                {
+                    Rounds.Add(round);
+                    MostShardsLed.Add(leaders.Where(one => one.Shard != 0).CountBy(one => one.Node).Max(node => (double?)node.Value));
+                    return;
+                }
+
+                progress.Step($"leadership of {Cluster.Name} moved meanwhile: once more");
+            }
+        }
+    }
+}
