@@ -35,10 +35,22 @@ public sealed class BenchmarkDocumentTests
     [Fact]
     public void The_readme_shows_the_ratios_of_a_secure_cluster()
     {
-        string[][] cells = CellsOf(Results["eight shards with TLS and a user"]!);
-        int ratio = Array.IndexOf(cells[0], "ratio");
-        DocumentTables.Check("README.md", "throughput",
-            Table([["Workload", "Throughput as a multiple of etcd's"], .. cells.Skip(1).Select(row => (string[])[row[0], row[ratio]])]));
+        JsonNode throughput = Results["eight shards with TLS and a user"]!;
+        List<ReadmeColumn> columns = [new("Throughput as a multiple of etcd's", throughput, "ratio")];
+        string[] note = [];
+        if (Results["latency between nodes"] is { } latency)
+        {
+            string heading = $"Latency at {TextOf(latency["roundTripMillis"])} ms between nodes, ms";
+            columns.AddRange(new ReadmeColumn(heading, latency, "RaftKv, ms"), new ReadmeColumn("etcd's latency, ms", latency, "etcd, ms"));
+            (string first, string second) = (TextOf(throughput["processor"]), TextOf(latency["processor"]));
+            note = ["", $"The processor was {first}{(first == second ? "" : $" for throughput, and {second} for latency")}."];
+        }
+
+        // Every call of either result gets a row, so the README cannot leave out the calls that lose.
+        IEnumerable<string> calls = columns.SelectMany(column => CellsOf(column.Result).Skip(1)).Select(row => row[0]).Distinct();
+        string[][] rows = [.. calls.Select(call => (string[])[call, .. columns.Select(column => column.CellOf(call))])];
+        string[] headings = ["Workload", .. columns.Select(column => column.Heading)];
+        DocumentTables.Check("README.md", "throughput", [.. Table([headings, .. rows]), .. note]);
     }
 
     private static string[][] CellsOf(JsonNode result) => [TextsOf(result["columns"]), .. result["rows"]!.AsArray().Select(TextsOf)];
@@ -68,4 +80,15 @@ public sealed class BenchmarkDocumentTests
 
     /// <summary>Keeps as many decimal places as the data has, so that 0.50 stays 0.50.</summary>
     private static string Number(decimal value) => value.ToString($"N{value.Scale}", CultureInfo.InvariantCulture);
+
+    /// <summary>A column of the README's table, which shows the column <paramref name="Source"/> of a result.</summary>
+    private sealed record ReadmeColumn(string Heading, JsonNode Result, string Source)
+    {
+        public string CellOf(string call)
+        {
+            string[][] cells = CellsOf(Result);
+            Assert.Contains(Source, cells[0]);
+            return Array.Find(cells, row => row[0] == call)?[Array.IndexOf(cells[0], Source)] ?? "–";
+        }
+    }
 }
