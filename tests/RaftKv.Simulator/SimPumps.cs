@@ -186,6 +186,8 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
         _tickScheduledFor = due;
         node.After(node.Clock.DelayUntil(due), () =>
         {
+            // A timer that another has replaced must end here, or each would schedule successors for the rest of the run.
+            if (_tickScheduledFor != due) return;
             _tickScheduledFor = 0; // If the clock has slowed down, this event is early, and the same tick must be scheduled again.
             Run(Pump.Step);
         });
