@@ -7,7 +7,9 @@ namespace RaftKv.Raft;
 public static class Pipelining
 {
     private const int ExchangesPerRoundTrip = 8;
-    private const long MinSpacingMicros = 250;
+
+    /// <summary>Shorter waits come from busy processors rather than the network, and smaller batches would make them busier.</summary>
+    private const long MinSpacingMicros = 1_000;
     private const long MaxSpacingMicros = 50_000;
 
     /// <summary>An exchange takes at most two round trips. If the oldest is not answered after three, more would not help.</summary>

@@ -72,7 +72,7 @@ public sealed class WitnessTests
 
     [Theory]
     [InlineData(0, 0, 0, 0, null)]
-    [InlineData(0, 0, 0, 100, 250L)]
+    [InlineData(0, 0, 0, 2_000, 1_000L)]
     [InlineData(2_000, 0, 1_000, 40_000, 6_000L)]
     [InlineData(9_000, 0, 1_000, 40_000, 9_000L)]
     [InlineData(120_000, 0, 1_000, 40_000, null)]

@@ -89,7 +89,7 @@ internal sealed class ForwardedRequests(
             MaxInlineAnswerBytes = MayDefer(request.Operation, from) ? router.MaxInlineAnswerBytes : null,
             IsRepeatable = isRepeatable,
             IsWrite = request.IsWrite,
-            Positions = request.Operation == KvOperation.Merge ? null : _positions,
+            Positions = IsAnsweredOnlyByLeader(request.Operation) ? null : _positions,
             Memory = memory,
             AllowanceBytes = frame.AllowanceBytes ?? long.MaxValue,
         };
@@ -133,6 +133,9 @@ internal sealed class ForwardedRequests(
         if (ForwardFrame.TryReadSender(body) is not var (originBoot, number)) return null;
         return new AnswerFrame(originBoot, number, Fail(ErrorCode.Overloaded, RequestRunner.InboxFull)).ToFrame().ToArray();
     }
+
+    /// <summary>The leader checks what follows these writes against its own state, for example a grant against the limit on leases.</summary>
+    private static bool IsAnsweredOnlyByLeader(KvOperation operation) => operation is KvOperation.Merge or KvOperation.Revoke;
 
     private bool TryReserve(long now, MemoryReservation memory, in KvRequest request, long bytes)
     {

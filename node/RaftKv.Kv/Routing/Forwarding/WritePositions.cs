@@ -17,6 +17,8 @@ internal sealed class WritePositions(string nodeName, GroupWorker worker, IPeerL
     /// <summary>Adds a write that has just been appended, if its origin's replica will commit it sooner than this leader.</summary>
     public void Add(NodeId origin, ulong originBoot, ulong number, Proposal proposal)
     {
+        // Callers that did not wait for a congested leader would let its backlog grow.
+        if (worker.IsCongested) return;
         RaftGroup leader = worker.Find(proposal.Group)!;
         ReplicaId follower = leader.Configuration.ReplicaOn(origin);
         if (!leader.SharesCommitWith(follower) || !leader.IsInStep(follower) || links.ProtocolOf(origin) < Hello.PairProtocol) return;

@@ -40,7 +40,9 @@ internal sealed class LeadershipProofs(GroupWorker worker)
         changesNoKey |= Mutants.On(Mutant.ReadNeedsNoProof) && write is null;
 #endif
         if (changesNoKey) return RevisionRequest.AnyTerm;
-        if (worker.Find(GroupId.Controller) is not { Role: Role.Leader, CountsPairs: true } sequencer) return Term.Zero;
+
+        // A leader that cannot commit starts no round. Its calls wait in the gate, which refuses them in time.
+        if (worker.Find(GroupId.Controller) is not { IsSettledLeader: true, CountsPairs: true } sequencer) return Term.Zero;
         return write is not null && sequencer.IsConfirmedBy(write.Witness) ? sequencer.Term : null;
     }
 
