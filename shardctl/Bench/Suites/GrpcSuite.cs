@@ -12,8 +12,6 @@ internal static class GrpcSuite
     public const string OnShards = "grpc-shards";
     public const string SecureOnShards = "secure-shards";
     private const int Shards = 8;
-    private const double OwnGoalOnShards = 2.5;
-    private const double SharedGoalOnShards = 3.5;
 
     /// <summary>RaftKv's throughput is to be this many times etcd's.</summary>
     private const double ThroughputGoal = 2;
@@ -37,8 +35,13 @@ internal static class GrpcSuite
             .SelectMany(one => new[] { one.OverGrpc("puts"), one.OverGrpc("gets", readShare: 1) });
     }
 
-    internal static FindingOutput JudgeOnShards(CaseOutput one) =>
-        Findings.Throughput(one, one.Rounds[0].Connections == one.Rounds[0].Clients ? OwnGoalOnShards : SharedGoalOnShards);
+    /// <summary>RaftKv gains most from large batches, which need many clients, and connections that they share.</summary>
+    internal static FindingOutput JudgeOnShards(CaseOutput one) => Findings.Throughput(one, one.Rounds[0] switch
+    {
+        { Clients: < 16 } => 1.2,
+        { Clients: < 64 } => 2,
+        var round => round.Connections == round.Clients ? 2.5 : 3.5,
+    });
 
     internal static IEnumerable<BenchCase> CasesOf(BenchCluster cluster, IEnumerable<LoadShape> shapes, double readShare) =>
         from one in Loads.Of(cluster, shapes)

@@ -157,12 +157,14 @@ public sealed class CompareTests
         Assert.Equal([isReached, true], GrpcSuite.Judge([Summarise([1_000], [puts])]).Select(finding => finding.IsReached == true));
 
     [Theory]
-    [InlineData(64, true)]
-    [InlineData(9, false)]
-    public void On_many_shards_shared_connections_have_the_higher_goal(int connections, bool isReached)
+    [InlineData(16, 9, true)]
+    [InlineData(64, 64, true)]
+    [InlineData(64, 9, false)]
+    public void On_many_shards_many_clients_on_shared_connections_have_the_highest_goal(int clients, int connections, bool isReached)
     {
         CaseOutput one = Summarise([1_000], [3_000]);
-        Assert.Equal(isReached, GrpcSuite.JudgeOnShards(one with { Rounds = [one.Rounds[0] with { Connections = connections }] }).IsReached);
+        one = one with { Rounds = [one.Rounds[0] with { Clients = clients, Connections = connections }] };
+        Assert.Equal(isReached, GrpcSuite.JudgeOnShards(one).IsReached);
     }
 
     [Fact]
