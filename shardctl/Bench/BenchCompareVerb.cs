@@ -194,7 +194,8 @@ internal static class BenchCompareVerb
                 ? scale
                 : throw new CommandException(
                     ExitCode.Usage, $"--scale {result.GetValue(s_scale)}: must be above 0 and at most {CompareSettings.MaxScale}"),
-            Within(s_nodePercent, ScaleOutSuite.MinPercent, 100), Within(s_largeMebibytes, LargeSuite.MinMebibytes, LargeSuite.MaxMebibytes),
+            Within(s_nodePercent, ScaleOutSuite.MinPercent, 100),
+            Within(s_largeMebibytes, LargeSuite.MinMebibytes, LargeSuite.MaxMebibytes),
             result.GetResult(s_roundTrip) is { Implicit: false }
                 ? TimeSpan.FromMilliseconds(Within(s_roundTrip, 0, MaxRoundTripMillis))
                 : null,

@@ -20,7 +20,8 @@ public sealed class CallCostTests
     {
         CallCosts costs = new(nodes: 3, shards, countsSyncs, isBusy: false);
         double[][] counts = [.. s_kinds.Select(costs.Count)];
-        Assert.Equal([atLeader, elsewhere, elsewhere], Enumerable.Range(0, 3).Select(node => string.Join(' ', counts.Select(at => Whole(at[node])))));
+        IEnumerable<string> byNode = Enumerable.Range(0, 3).Select(node => string.Join(' ', counts.Select(at => Whole(at[node]))));
+        Assert.Equal([atLeader, elsewhere, elsewhere], byNode);
     }
 
     [Fact]

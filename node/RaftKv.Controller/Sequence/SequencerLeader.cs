@@ -24,7 +24,7 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
     /// <summary>A node numbers its requests in turn, and rarely has more than this many in flight.</summary>
     private const int RememberedRequests = 32;
 
-    /// <summary>The ids of each node's last requests, and their answers once there are any. A resent request gets the same answer.</summary>
+    /// <summary>The ids of each node's last requests, with their answers if there are any. A resent request gets the same answer.</summary>
     private readonly Dictionary<NodeId, (ulong? Id, RevisionAnswer? Answer)[]> _last = [];
     private readonly List<(NodeId Node, SequencerPosition Known, long Until)> _awaiting = [];
     private readonly Queue<(NodeId From, RevisionRequest Request)> _confirmed = [];

@@ -34,7 +34,7 @@ public sealed class LockQueue(ReadOnlyMemory<byte> name)
         };
     }
 
-    /// <summary>Like <see cref="Enter"/>, but a new contender also reads the oldest key. A free lock then needs no <see cref="Look"/>.</summary>
+    /// <summary>Like <see cref="Enter"/>, but a new contender also reads the oldest key. A free lock then needs no other call.</summary>
     public TxnRequest EnterAndLook(long lease, ByteString value)
     {
         TxnRequest enter = Enter(lease, value);

@@ -146,7 +146,7 @@ internal sealed class Timeouts(long retryMicros, long leaderlessMicros, Func<lon
     public static long EndOfLinkWait(long begunAt, long deadlineMicros, long backlogMicros) =>
         Math.Min(EndOfWait(begunAt, deadlineMicros), deadlineMicros - Math.Min(4 * backlogMicros, (deadlineMicros - begunAt) / 2));
 
-    /// <summary>Returns when another request may follow the unanswered ones to the sequencer, or null if it must wait for an answer.</summary>
+    /// <summary>Returns when the sequencer may get another request, or null if that must wait for an answer.</summary>
     public long? NextRequestAt(long now, long oldestSentAt, long newestSentAt) =>
         Raft.Pipelining.NextAt(now, oldestSentAt, newestSentAt, roundTripMicros());
 

@@ -54,7 +54,8 @@ internal static class LatencySuite
     /// <param name="systems">RaftKv comes last.</param>
     internal static BenchOutput Report(string title, TimeSpan roundTrip, (string Name, List<LatencyRound> Rounds)[] systems)
     {
-        CallLatencyOutput[] rows = [.. from call in WaitingCaller.Calls from system in systems select RowOf(call, system.Name, system.Rounds)];
+        CallLatencyOutput[] rows =
+            [.. from call in WaitingCaller.Calls from system in systems select RowOf(call, system.Name, system.Rounds)];
         IEnumerable<FindingOutput> ratios =
             from row in rows
             where row.System == CompareSettings.RaftKv

@@ -10,7 +10,7 @@ public sealed class LockQueueTests
     [InlineData("lock/5", null)]
     public void A_new_contender_holds_the_lock_at_once_only_if_its_key_is_the_oldest(string oldest, long? waiters)
     {
-        TxnResponse entered = new() { Responses = { new ResponseOp { ResponsePut = new() }, Found(oldest, count: 2), Found("lock/7", count: 1) } };
+        TxnResponse entered = new() { Responses = { new ResponseOp(), Found(oldest, count: 2), Found("lock/7", count: 1) } };
         Assert.Equal(waiters, LockQueue.WaitersIfGranted(entered));
     }
 

@@ -14,7 +14,8 @@ public sealed class ReadRoundTests
             node.Tick();
         }
 
-        node.Receive(node.From(2, MessageKind.HeartbeatResponse, 6) with { ReadRound = node.TakeRaftMessages().Max(sent => sent.ReadRound) });
+        ulong round = node.TakeRaftMessages().Max(sent => sent.ReadRound);
+        node.Receive(node.From(2, MessageKind.HeartbeatResponse, 6) with { ReadRound = round });
         node.Get();
         node.Get();
         node.Links.Take();

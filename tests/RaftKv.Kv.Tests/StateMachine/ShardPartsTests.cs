@@ -237,7 +237,8 @@ public sealed class ShardPartsTests : IDisposable
     public void Only_a_transactions_read_of_its_results_passes_its_undecided_part(ulong reader, ulong keptRevision, ulong? waitsFor)
     {
         Parts parts = new(_shard, Leases);
-        TxnPart part = new(new TxnId(50, 1, 1, 0), 1, new KvRequest(KvOperation.Txn, default, new KvTxn([], [PutOf("a")], []).Encode()).Encode());
+        KvRequest txn = new(KvOperation.Txn, default, new KvTxn([], [PutOf("a")], []).Encode());
+        TxnPart part = new(new TxnId(50, 1, 1, 0), 1, txn.Encode());
         parts.Add(new PreparedPart(30, part, parts.LocksOf(ParsedWrite.Of(part))), part.As(KvOperation.Prepare).Value.Span);
         TxnPart read = part with { Id = new TxnId(50, 1, reader, 0), KeptRevision = keptRevision };
         Assert.Equal(waitsFor, parts.FirstInTheWayOf(read.As(KvOperation.Evaluate)));

@@ -10,7 +10,8 @@ public sealed class WireGoldenTests
 {
     private const string File = "peer-frames-v1.txt";
 
-    private static IEnumerable<Message> MessagesOfVersion1 => Samples.OneOfEachKind().Where(message => message.Kind < MessageKind.CommitNotice);
+    private static IEnumerable<Message> MessagesOfVersion1 =>
+        Samples.OneOfEachKind().Where(message => message.Kind < MessageKind.CommitNotice);
 
     [Fact]
     public void What_is_written_is_what_version_1_wrote() => GoldenHex.AssertEqual(File, Cases());
@@ -61,7 +62,8 @@ public sealed class WireGoldenTests
         Samples.Hello.Write(writer);
         yield return ("frame Hello", writer.ToArray());
 
-        yield return ("frame RaftMessages", Frame(FrameKind.RaftMessages, Some.Body([.. MessagesOfVersion1.Select(message => (0x0A0BUL, message))])));
+        byte[] messages = Some.Body([.. MessagesOfVersion1.Select(message => (0x0A0BUL, message))]);
+        yield return ("frame RaftMessages", Frame(FrameKind.RaftMessages, messages));
         // What stands in these bodies belongs to RaftKv.Kv, which has golden bytes of its own.
         yield return ("frame Forward", Frame(FrameKind.Forward, "forward"u8));
         yield return ("frame Answer", Frame(FrameKind.Answer, []));

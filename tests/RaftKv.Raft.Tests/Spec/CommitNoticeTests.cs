@@ -21,7 +21,7 @@ public sealed class CommitNoticeTests
         leader.Propose("x");
         leader.ProposeSilently("y");
         Message[] sent = leader.Answer(Some.Ack(2, 1, 6, 12));
-        Assert.Equal([(MessageKind.Append, 12UL), (MessageKind.Append, 12UL)], sent.Select(message => (message.Kind, message.Commit.Value)));
+        Assert.Equal([(MessageKind.Append, 12UL), (MessageKind.Append, 12UL)], sent.Select(one => (one.Kind, one.Commit.Value)));
     }
 
     [Theory]

@@ -29,7 +29,9 @@ internal sealed class LockClient(World world, CoordinationOracle oracle, SplitMi
 
     private void Enter()
     {
-        TxnRequest enter = random.Below(2) == 0 ? Queue.Enter(_lease.Id, ByteString.Empty) : Queue.EnterAndLook(_lease.Id, ByteString.Empty);
+        TxnRequest enter = random.Chance(500_000)
+            ? Queue.Enter(_lease.Id, ByteString.Empty)
+            : Queue.EnterAndLook(_lease.Id, ByteString.Empty);
         Run(enter, (entered, _) =>
         {
             KeyValue own = LockQueue.KeyIn(entered)!;

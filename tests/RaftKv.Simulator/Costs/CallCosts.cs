@@ -41,7 +41,8 @@ internal sealed class CallCosts
             foreach (CallKind kind in Enum.GetValues<CallKind>())
             {
                 double[] counts = costs.Count(kind);
-                output.WriteLine($"  {kind,-16}{string.Concat(counts.Select(static count => $"{count,6:F1}"))}   mean {counts.Average():F2}");
+                string byNode = string.Concat(counts.Select(static count => $"{count,6:F1}"));
+                output.WriteLine($"  {kind,-16}{byNode}   mean {counts.Average():F2}");
             }
         }
 
@@ -67,7 +68,8 @@ internal sealed class CallCosts
     {
         SimNode leader = _world.LeaderOf(group)!;
         SimNode first = _world.Nodes.First(node => node.Group(group) is not null);
-        leader.Host!.Worker.PostCompletion((Action<long>)(now => leader.Host.Worker.TryTransfer(now, group, first.Id, new SimNode.Nobody())));
+        MultiRaft.GroupWorker worker = leader.Host!.Worker;
+        worker.PostCompletion((Action<long>)(now => worker.TryTransfer(now, group, first.Id, new SimNode.Nobody())));
         _world.RunUntil(() => _world.LeaderOf(group) == first, _world.Now + 5_000_000);
         Invariant.Holds(_world.LeaderOf(group) == first, $"{first.Name} has not taken over {group}");
     }

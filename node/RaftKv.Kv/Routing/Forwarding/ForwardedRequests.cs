@@ -134,7 +134,7 @@ internal sealed class ForwardedRequests(
         return new AnswerFrame(originBoot, number, Fail(ErrorCode.Overloaded, RequestRunner.InboxFull)).ToFrame().ToArray();
     }
 
-    /// <summary>The leader checks what follows these writes against its own state, for example a grant against the limit on leases.</summary>
+    /// <summary>The leader checks what follows these writes against its own state, such as a grant against the limit on leases.</summary>
     private static bool IsAnsweredOnlyByLeader(KvOperation operation) => operation is KvOperation.Merge or KvOperation.Revoke;
 
     private bool TryReserve(long now, MemoryReservation memory, in KvRequest request, long bytes)
