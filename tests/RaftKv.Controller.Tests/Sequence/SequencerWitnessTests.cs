@@ -1,5 +1,4 @@
 using RaftKv.Kv;
-using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
