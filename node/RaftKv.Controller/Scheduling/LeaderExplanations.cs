@@ -16,7 +16,7 @@ internal static class LeaderExplanations
         return Gathering.LayoutOf(board) switch
         {
             Layout.Gathered =>
-                [$"Leaders stay with the sequencer on {sequencer!.Name} until load needs them spread. That saves round trips."],
+                [$"Where they can, leaders join the sequencer on {sequencer!.Name} to save round trips. Heavy load spreads them."],
             Layout.NoSequencer => ["Leaders stay where they are until the sequencer's node has reported."],
             Layout.BetterSeat => [$"{notGathered}, because the sequencer will move to {Seat.BetterVoter(controller)!.Name}."],
             Layout.UnfitSequencer => [$"{notGathered}, because {Leaders.Unfitness(controller, sequencer!)}."],
@@ -33,8 +33,8 @@ internal static class LeaderExplanations
                     + $"or after {Time(LeaderPressure.RetryMillis(view.Pace))} without pressure.",
             ],
             _ when view.State.Settings.Leaders == LeaderPolicy.Spread =>
-                ["Leaders are spread evenly, because the setting leaders is spread."],
-            _ => ["Leaders are spread evenly until the upgrade is final."],
+                ["Leaders are balanced over the nodes, because of the setting leaders=spread."],
+            _ => ["Leaders are balanced over the nodes until the upgrade is final."],
         };
     }
 
