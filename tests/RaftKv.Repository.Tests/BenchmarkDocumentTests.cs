@@ -20,7 +20,7 @@ public sealed class BenchmarkDocumentTests
     [Fact]
     public void The_page_names_the_machine_and_the_command_of_each_result() => DocumentTables.Check(Page, "commands",
     [
-        $"The figures are of RaftKv {_data["raftkv"]} and etcd {_data["etcd"]}.",
+        $"Unless a result says otherwise, its figures are of RaftKv {_data["raftkv"]} and etcd {_data["etcd"]}.",
         $"{_data["machine"]}",
         "",
         "A command in the table that begins with `BENCH=` lists only what differs from this one:",
