@@ -20,6 +20,9 @@ internal sealed class FollowerRoute(PeerFlows flows, PeerFlow flow, HostedReplic
     private bool _isDraining;
     private Place? _place;
     private long _reservedBytes;
+
+    /// <summary>The part of the reserved bytes with which new writes were admitted.</summary>
+    private long _writeBytes;
     private long _reservedAt;
     private bool _isWatched;
     private bool _isSendingRead;
@@ -69,7 +72,9 @@ internal sealed class FollowerRoute(PeerFlows flows, PeerFlow flow, HostedReplic
     public void OnLogRead(LogReadAnswer answer)
     {
         if (answer.Entries.Length > 0) _entryBytes = answer.Entries.Sum(static entry => (long)entry.SizeBytes) / answer.Entries.Length;
-        Release(_reservedBytes);
+
+        // A read may find only small entries. If it freed a write's share of the window, more writes would be admitted than are sent.
+        Release(_reservedBytes - _writeBytes);
         _isSendingRead = true;
         replica.Group.OnLogRead(flows.Now, answer.Request, answer.Entries);
         _isSendingRead = false;
@@ -78,14 +83,11 @@ internal sealed class FollowerRoute(PeerFlows flows, PeerFlow flow, HostedReplic
     /// <summary>Tells whether a new entry of this size could travel with the heartbeats, whatever the state of the window.</summary>
     public bool FitsWithMessages(int bytes) => _place is null && !IsInTransit && flow.FitsWithMessages(_reservedBytes + bytes);
 
-    /// <summary>Keeps a part of the window for an append that is about to be made.</summary>
-    public void Reserve(long bytes)
+    /// <summary>Keeps a part of the window for a write that is about to be appended.</summary>
+    public void ReserveForWrite(int bytes)
     {
-        if (_reservedBytes == 0) _reservedAt = flows.Now;
-        _reservedBytes += bytes;
-        flow.ReservedBytes += bytes;
-        if (!_isWatched) flows.WatchReservation(this);
-        _isWatched = true;
+        Reserve(bytes);
+        _writeBytes += bytes;
     }
 
     /// <summary>Returns false while a recent reservation is unused. An older one lapses, because its write may have been refused.</summary>
@@ -111,10 +113,20 @@ internal sealed class FollowerRoute(PeerFlows flows, PeerFlow flow, HostedReplic
         touch(replica);
     }
 
+    private void Reserve(long bytes)
+    {
+        if (_reservedBytes == 0) _reservedAt = flows.Now;
+        _reservedBytes += bytes;
+        flow.ReservedBytes += bytes;
+        if (!_isWatched) flows.WatchReservation(this);
+        _isWatched = true;
+    }
+
     private void Release(long bytes)
     {
         bytes = Math.Min(bytes, _reservedBytes);
         _reservedBytes -= bytes;
+        _writeBytes = Math.Min(_writeBytes, _reservedBytes);
         flow.ReservedBytes -= bytes;
     }
 

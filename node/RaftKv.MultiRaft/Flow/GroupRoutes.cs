@@ -42,7 +42,7 @@ public sealed class GroupRoutes
     {
         foreach (Member voter in _replica.Group.Configuration.Incoming.Voters)
             if (IsInStep(voter) && To(voter.Replica) is { } route && (route.FitsWithMessages(bytes) || route.Flow.HasSpace))
-                route.Reserve(bytes);
+                route.ReserveForWrite(bytes);
     }
 
     internal bool IsInStep(Member follower) => _replica.Group.IsInStep(follower.Replica) && !_nodes.IsGone(follower.Node);
