@@ -43,6 +43,19 @@ public sealed class PeerFlowTests
         Assert.Equal(64 * 1024, route.ReserveRead(entries: 1_000, hasInFlight: false, isCatchUp: false));
     }
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(80_000)]
+    public void A_read_of_the_log_releases_its_own_share_of_the_window_but_not_that_of_a_write(int writeBytes)
+    {
+        FollowerRoute route = RouteOf(Leading());
+        route.ReserveForWrite(writeBytes);
+        route.ReserveRead(entries: 1_000, hasInFlight: false, isCatchUp: false);
+        Assert.InRange(route.Flow.ReservedBytes, writeBytes + 1, long.MaxValue);
+        route.OnLogRead(new LogReadAnswer(default, []));
+        Assert.Equal(writeBytes, route.Flow.ReservedBytes);
+    }
+
     [Fact]
     public void A_flow_lasts_until_its_peer_is_removed()
     {
