@@ -71,7 +71,7 @@ internal static class Gathering
 
     /// <summary>
     /// Returns how long a leader stays before it is gathered. The wait is short only while the sequencer is new, because a hand-over that
-    /// fails holds up writes, and must not be repeated at that rate for ever.
+    /// fails holds up writes, and must not be repeated at that rate forever.
     /// </summary>
     public static long WaitMillis(Board board) =>
         Leaders.IsSettled(board, board.Shard(GroupId.Controller)) ? board.View.Pace.SettleMillis : Leaders.HandOverMillis(board.View.Pace);
