@@ -257,20 +257,14 @@ internal sealed class PeerListener(
 
     private void Deliver(PeerLink link, ref ReadOnlySequence<byte> buffer, PeerConnection connection)
     {
-        int frames = 0;
-        long before = buffer.Length;
+        TransportMetrics.Traffic? received = null;
         PeerChannel? channel = link.HasFlowControl ? null : link.Channel;
-        try
+        while (connection.AbortReason is null && FrameStream.TryRead(ref buffer, channel, out FrameKind kind, out byte[] body))
         {
-            while (connection.AbortReason is null && FrameStream.TryRead(ref buffer, channel, out FrameKind kind, out byte[] body))
-            {
-                receiver.OnFrame(link.Peer.Node, kind, body);
-                frames++;
-            }
-        }
-        finally
-        {
-            if (frames > 0) metrics.Received(link.Peer.Name, link.Channel, frames, before - buffer.Length);
+            // The frame is counted first, so that the metrics never lag behind its effects.
+            received ??= metrics.ReceivedFrom(link.Peer.Name, link.Channel);
+            received.Add(frames: 1, PeerFrame.HeaderBytes + body.Length);
+            receiver.OnFrame(link.Peer.Node, kind, body);
         }
     }
 }

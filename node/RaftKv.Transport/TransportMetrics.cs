@@ -71,8 +71,7 @@ internal sealed class TransportMetrics : IDisposable
 
     public void Sent(string peer, PeerChannel channel, int frames, long bytes) => _sent.GetOrAdd((peer, channel), static _ => new()).Add(frames, bytes);
 
-    public void Received(string peer, PeerChannel channel, int frames, long bytes) =>
-        _received.GetOrAdd((peer, channel), static _ => new()).Add(frames, bytes);
+    public Traffic ReceivedFrom(string peer, PeerChannel channel) => _received.GetOrAdd((peer, channel), static _ => new());
 
     public void Dropped(string peer, PeerChannel channel, string reason, int frames = 1)
     {
@@ -100,15 +99,16 @@ internal sealed class TransportMetrics : IDisposable
             metric.Name, () => links.Select(link => new Measurement<long>(count(link.Value), new("peer", link.Key.Peer), Tag(link.Key.Channel))),
             metric.Unit, metric.Description);
 
-    private sealed class Traffic
+    internal sealed class Traffic
     {
         public long Frames;
         public long Bytes;
 
         public void Add(int frames, long bytes)
         {
-            Interlocked.Add(ref Frames, frames);
+            // A reader that has seen the frames also sees their bytes.
             Interlocked.Add(ref Bytes, bytes);
+            Interlocked.Add(ref Frames, frames);
         }
     }
 }

@@ -25,6 +25,19 @@ public sealed class BulkChannelTests
     }
 
     [Fact]
+    public async Task A_frame_is_counted_before_the_receiver_gets_it()
+    {
+        (TestNode first, TestNode second) = await TestNode.PairAsync();
+        await using var _ = first;
+        await using var __ = second;
+        (long Frames, long Bytes) counted = default;
+        second.Inbox.Before = _ => counted = (second.Metrics.Sum("frames.received"), second.Metrics.Sum("bytes.received"));
+        first.Links.SendBulk(second.Hello.Node, Piece);
+        await second.Inbox.Frames.UntilCountAsync(1);
+        Assert.Equal((1, Piece.Length), counted);
+    }
+
+    [Fact]
     public async Task Both_channels_deliver_to_one_receiver_and_neither_supersedes_the_other()
     {
         (TestNode first, TestNode second) = await TestNode.PairAsync();
