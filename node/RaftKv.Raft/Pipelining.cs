@@ -13,7 +13,7 @@ public static class Pipelining
     private const long MaxSpacingMicros = 50_000;
 
     /// <summary>An exchange takes at most two round trips. If the oldest is not answered after three, more would not help.</summary>
-    private const int MaxRoundTrips = 3;
+    public const int MaxRoundTrips = 3;
 
     /// <summary>Returns when another exchange may begin beside the unanswered ones, or null if it must wait for an answer.</summary>
     public static long? NextAt(long now, long oldestSentAt, long newestSentAt, long roundTripMicros)

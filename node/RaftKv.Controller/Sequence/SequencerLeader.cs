@@ -18,9 +18,6 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
     /// </summary>
     private const ulong MinReserve = 100_000;
 
-    /// <summary>A node that has asked for an update gets all updates for this long, so that its next reads find them there.</summary>
-    private const long SubscriptionMicros = 1_000_000;
-
     /// <summary>A node numbers its requests in turn, and rarely has more than this many in flight.</summary>
     private const int RememberedRequests = 32;
 
@@ -59,7 +56,7 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
     public void OnAwaitUpdate(long now, NodeId from, SequencerPosition known)
     {
         _awaiting.RemoveAll(awaiting => awaiting.Node == from);
-        _awaiting.Add((from, known, links.Speaks(from, Hello.PairProtocol) ? now + SubscriptionMicros : now));
+        _awaiting.Add((from, known, links.Speaks(from, Hello.PairProtocol) ? now + WatermarkUpdate.SubscriptionMicros : now));
     }
 
     /// <summary>

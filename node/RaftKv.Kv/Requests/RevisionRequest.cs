@@ -37,6 +37,9 @@ public readonly record struct Watermark(HashRange Hashes, ulong Revision);
 /// <param name="After">Watermarks up to this revision are omitted, because the receiving node has reported that it has them.</param>
 public sealed record WatermarkUpdate(SequencerPosition Position, ulong? Since, IReadOnlyList<Watermark> Watermarks, ulong After = 0)
 {
+    /// <summary>A node that has asked for an update gets all updates for this long, so that its next reads find them there.</summary>
+    public const long SubscriptionMicros = 1_000_000;
+
     public void Write(ByteWriter writer)
     {
         Position.Write(writer);

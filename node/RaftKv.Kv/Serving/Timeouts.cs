@@ -70,13 +70,13 @@ internal sealed class Timeouts(long retryMicros, long leaderlessMicros, Func<lon
     public long SequencerResendMicros => retryMicros / 10;
 
     /// <summary>The network may add this much to a request to the sequencer: two round trips, and one more as a margin.</summary>
-    public long SequencerNetworkMicros => 3 * roundTripMicros();
+    public long SequencerNetworkMicros => Raft.Pipelining.MaxRoundTrips * roundTripMicros();
 
     /// <summary>
     /// A node asks again for the next watermarks after this long, because its request or the update may be lost. It must do so before the
-    /// sequencer ends its subscription, after a second.
+    /// sequencer ends its subscription.
     /// </summary>
-    public long WatermarkResendMicros => Math.Min(retryMicros / 2, 500_000);
+    public long WatermarkResendMicros => Math.Min(retryMicros / 2, WatermarkUpdate.SubscriptionMicros / 2);
 
     /// <summary>A node that lacks some shards trusts its watermarks this long, because it does not see their writes.</summary>
     public long WatermarkCacheMicros => retryMicros / 5;

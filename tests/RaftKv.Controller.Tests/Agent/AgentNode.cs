@@ -62,6 +62,9 @@ internal sealed class AgentNode
 
     public EntryGuard Guard { get; }
 
+    /// <summary>Whether n2 acknowledges entries. Otherwise n1 can lead shard 0, but commits nothing there.</summary>
+    public bool AcknowledgesEntries { get; set; } = true;
+
     public long Now { get; private set; } = 1_000_000;
 
     /// <summary>Runs the pumps until none has work. The clock stands still.</summary>
@@ -89,9 +92,9 @@ internal sealed class AgentNode
         Settle();
     }
 
-    public PutCall Put()
+    public PutCall Put(bool endsWithoutLeader = false)
     {
-        PutCall call = new(Now + 60_000_000);
+        PutCall call = new(Now + 60_000_000) { EndsWithoutLeader = endsWithoutLeader };
         Assert.True(Host.Worker.TryPost(call, call.Request.Length));
         Settle();
         return call;
@@ -117,7 +120,7 @@ internal sealed class AgentNode
             {
                 MessageKind.PreVote => MessageKind.PreVoteResponse,
                 MessageKind.Vote => MessageKind.VoteResponse,
-                MessageKind.Append => MessageKind.AppendResponse,
+                MessageKind.Append when AcknowledgesEntries => MessageKind.AppendResponse,
                 MessageKind.Heartbeat => MessageKind.HeartbeatResponse,
                 _ => null,
             };
@@ -138,8 +141,10 @@ internal sealed class AgentNode
     internal sealed class PutCall(long deadlineMicros)
         : KvCall(new KvRequest(KvOperation.Put, "k"u8.ToArray()).Encode(), KvOperation.Put, KeyHash.Of("k"u8), deadlineMicros)
     {
-        public bool IsApplied { get; private set; }
+        public KvResponse? Response { get; private set; }
 
-        protected override void OnCompleted(KvResponse response) => IsApplied = response.Error is null;
+        public bool IsApplied => Response is { Error: null };
+
+        protected override void OnCompleted(KvResponse response) => Response = response;
     }
 }

@@ -66,4 +66,11 @@ public sealed class TimeoutsTests
     [InlineData(900_000, 1_800_000, 3_600_000)]
     public void A_busy_shard_gets_more_time(long busyMicros, long attemptMicros, long backgroundMicros) =>
         Assert.Equal((attemptMicros, backgroundMicros), (s_usual.BusyAttemptMicros(busyMicros), s_usual.BackgroundMicros(busyMicros)));
+
+    [Fact]
+    public void A_node_with_long_timeouts_still_asks_for_watermarks_before_its_subscription_ends()
+    {
+        Timeouts patient = new(retryMicros: 10_000_000, leaderlessMicros: 20_000_000, static () => 0);
+        Assert.InRange(patient.WatermarkResendMicros, 1, WatermarkUpdate.SubscriptionMicros - 1);
+    }
 }
