@@ -55,6 +55,10 @@ internal sealed class Run(Row[] rows, int count)
         for (int end = count; start < end;)
         {
             int middle = (start + end) >>> 1;
+
+            // Each step misses the processor's cache, so both rows that may come next are loaded meanwhile.
+            rows[(start + middle) >>> 1].Prefetch(bytes: 0);
+            rows[Math.Min((middle + 1 + end) >>> 1, end - 1)].Prefetch(bytes: 0);
             if (rows[middle].Key.SequenceCompareTo(key) < 0) start = middle + 1;
             else end = middle;
         }
