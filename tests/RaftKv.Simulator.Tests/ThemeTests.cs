@@ -6,7 +6,7 @@ public sealed class ThemeTests
     public static TheoryData<string> Themes =>
     [
         nameof(SimTheme.Backups), nameof(SimTheme.PlantedDifferences), nameof(SimTheme.OldDisks), nameof(SimTheme.Disasters),
-        nameof(SimTheme.BusyOperations),
+        nameof(SimTheme.BusyOperations), nameof(SimTheme.Installers),
     ];
 
     [Theory]

@@ -198,6 +198,7 @@ internal sealed partial record SimOptions
         if (theme == SimTheme.Merges) return DrawMerges(seed, durationMicros);
         if (theme == SimTheme.BusyOperations) return DrawBusyOperations(seed);
         if (theme == SimTheme.ThinLinks) return DrawThinLinks(seed);
+        if (theme == SimTheme.Installers) return DrawInstallers(seed, durationMicros);
         if (theme == SimTheme.Crowds) return DrawCrowd(seed);
         if (theme == SimTheme.GrayFailures) return DrawGrayFailure(seed, durationMicros);
         if (theme == SimTheme.Backups) return WithBackups(seed, durationMicros);

@@ -102,6 +102,9 @@ internal enum SimTheme
 
     /// <summary>Only asked for: the links have little bandwidth, which <see cref="ThinLinkOracle"/> uses up.</summary>
     ThinLinks,
+
+    /// <summary>Only asked for: <see cref="MemberOracle"/> adds, promotes and removes members, as etcd's installers do.</summary>
+    Installers,
 }
 
 /// <summary>What the nemesis does to the world.</summary>

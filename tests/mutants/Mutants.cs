@@ -296,6 +296,24 @@ public enum Mutant
     /// <summary>An empty disk is admitted while groups still count on the old one.</summary>
     NewDiskAdmittedAtOnce,
 
+    /// <summary>A new node is listed as a voter before it has any data.</summary>
+    JoinerListedAsVoter,
+
+    /// <summary>A member that was added as a learner gets its replicas without a promotion.</summary>
+    LearnerVotesUnpromoted,
+
+    /// <summary>A member is reported as removed while a quorum still needs it.</summary>
+    RemovedMemberUnlistedAtOnce,
+
+    /// <summary>Two members that are being removed are each released because the other one still votes.</summary>
+    LeavingVoterCountsForRelease,
+
+    /// <summary>A member is added while nodes of release 1.3 cannot read that state.</summary>
+    MemberAddedBeforeUpgrade,
+
+    /// <summary>A client with a revoked certificate can list the members.</summary>
+    MemberListIgnoresCertificates,
+
     /// <summary>A node is removed before its replicas have moved.</summary>
     NodeRemovedWithReplicas,
 

@@ -5,7 +5,7 @@ namespace RaftKv.Contracts.Admin;
 // What /v1/admin answers. Clients demand every parameter of a constructor, so a member that is added later must be a property.
 
 /// <summary>A node as the controller sees it. Counts leave out shard 0.</summary>
-/// <param name="State">active, draining or removing.</param>
+/// <param name="State">active, draining, removing or learner.</param>
 /// <param name="Health">up; suspect: silent for a few seconds; down: silent for the setting down-after.</param>
 /// <param name="RoomBytes">What its disk can take before it reaches its floor. Null if the node has not said.</param>
 /// <param name="IsController">It has a voter of shard 0.</param>

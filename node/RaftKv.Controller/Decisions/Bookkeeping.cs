@@ -10,7 +10,9 @@ public static class Bookkeeping
         {
             if (!node.IsUp || node.Report!.Facts == node.Record.Facts) continue;
             bool hasMoved = node.Record.Facts.DiskId != 0 && node.Report.Facts.PeerAddress != node.Record.Facts.PeerAddress;
-            change.Nodes.Add(node.Record with { Facts = node.Report.Facts, HasMoved = node.Record.HasMoved || hasMoved });
+            MemberEntry? entry = node.Record.Entry;
+            if (hasMoved && entry?.IsAt(node.Report.Facts.PeerAddress) == false) entry = entry with { PeerUrls = "" };
+            change.Nodes.Add(node.Record with { Facts = node.Report.Facts, HasMoved = node.Record.HasMoved || hasMoved, Entry = entry });
         }
 
         foreach (ShardStatus shard in view.Shards.Values)
@@ -80,13 +82,16 @@ public static class Bookkeeping
     private static ClusterOperation FollowDrain(ClusterView view, ClusterOperation drain, ClusterChange change)
     {
         ClusterState state = view.State;
-        bool isInUse = state.Shards.Values.Any(shard => shard.IsOn(drain.From)) || state.Open.Any(move => move.To == drain.From);
+        NodeRecord node = state.Nodes[drain.From];
+        bool isInUse = state.Uses(drain.From);
+        if (isInUse && node is { State: NodeState.Removing, IsReleased: false } && MemberList.MayRelease(view, drain))
+            change.Nodes.Add(node with { IsReleased = true });
         isInUse |= drain.Kind == OperationKind.Remove && view.Nodes[drain.From] is { IsUp: true, Report.HasClosed: false };
 #if MUTANTS
         isInUse &= !Mutants.On(Mutant.NodeRemovedWithReplicas);
 #endif
         if (isInUse) return drain;
-        if (drain.Kind == OperationKind.Remove) change.Nodes.Add(state.Nodes[drain.From] with { State = NodeState.Removed });
+        if (drain.Kind == OperationKind.Remove) change.Nodes.Add(node with { State = NodeState.Removed });
         return drain with { State = OperationState.Done };
     }
 }

@@ -37,11 +37,17 @@ public enum CommandKind : byte
 
     /// <summary>Merges shards until <see cref="Command.ShardCount"/> are left.</summary>
     MergeDown,
+
+    /// <summary>This kind and the next three have a <see cref="Command.Member"/>, and need a controller of release 1.4.</summary>
+    AddMember,
+    UpdateMember,
+    PromoteMember,
+    RemoveMember,
 }
 
 /// <summary>What an operator or a new node asks of the controller. Each kind reads only the members that name it.</summary>
 /// <remarks>
-/// On the wire: the kind, u8, and all members in their order; the alarm and the shard count only in the kinds that have one.
+/// On the wire: the kind, u8, and all members in their order; the alarm, the shard count and the member only in the kinds that have one.
 /// </remarks>
 public sealed record Command(CommandKind Kind)
 {
@@ -63,6 +69,7 @@ public sealed record Command(CommandKind Kind)
     /// <summary>
     /// The operator has agreed to a lasting consequence: splitting the only shard, making several shards share one sequence, or lowering
     /// the setting <c>replicas</c> to the number of nodes that remain after a removal. Release 1.2 never lowers that setting.
+    /// In a join or a promotion, this raises <c>replicas</c> to the number of nodes.
     /// </summary>
     public bool IsConfirmed { get; init; }
 
@@ -80,6 +87,10 @@ public sealed record Command(CommandKind Kind)
 
     /// <summary>MergeDown.</summary>
     public int ShardCount { get; init; }
+
+    public MemberEntry? Member { get; init; }
+
+    private bool HasMember => Kind is >= CommandKind.AddMember and <= CommandKind.RemoveMember;
 
     private bool HasAlarm => Kind is CommandKind.RaiseAlarm or CommandKind.DisarmAlarm;
 
@@ -100,6 +111,7 @@ public sealed record Command(CommandKind Kind)
             to.I64(pair.Value);
         });
         writer.Optional(Joiner, StateCodec.Write);
+        if (HasMember) MemberEntry.Write(writer, Member!);
         if (HasAlarm) Alarm.Write(writer, Alarm!);
         if (Kind == CommandKind.MergeDown) writer.U32((uint)ShardCount);
     }
@@ -108,6 +120,7 @@ public sealed record Command(CommandKind Kind)
     {
         Command command = ReadCommon(ref reader);
         if (command.Kind == CommandKind.MergeDown) return command with { ShardCount = (int)reader.U32() };
+        if (command.HasMember) return command with { Member = MemberEntry.Read(ref reader) };
         return command.HasAlarm ? command with { Alarm = Alarm.Read(ref reader) } : command;
     }
 

@@ -12,14 +12,18 @@ public sealed partial class Decision
     /// A new disk under a known name is admitted only when the old one is removed, so that no group counts on what the old one promised.
     /// Until then the answer is the operation that removes it, and the node asks again.
     /// </summary>
-    private CommandResult Join(NodeFacts joiner)
+    private CommandResult Join(NodeFacts joiner, bool replicatesEverywhere)
     {
         NodeRecord? known = State.Nodes.GetValueOrDefault(joiner.Id);
         if (known is not null && known.Name != joiner.Name) return Refused($"'{joiner.Name}' and '{known.Name}' have the same node id");
         if (known?.Facts.DiskId == joiner.DiskId)
             return known.State == NodeState.Removed ? Refused($"node {known.Name} was removed: {MultiRaft.Advice.Rejoin}") : Accepted(null);
         if (State.Members.FirstOrDefault(node => node.Id != joiner.Id && node.Facts.PeerAddress == joiner.PeerAddress) is { } other)
-            return Refused($"{joiner.PeerAddress} is the peer address of node {other.Name}");
+        {
+            return other.State == NodeState.Removing
+                ? Accepted(Emptying(_view.Nodes[other.Id]))
+                : Refused($"{joiner.PeerAddress} is the peer address of node {other.Name}");
+        }
 
         bool isTaken = known is { State: not NodeState.Removed };
 #if MUTANTS
@@ -35,13 +39,21 @@ public sealed partial class Decision
             return new CommandResult(null, $"the old disk of {old.Name} is given up after down-after, or by: shardctl node remove {old.Name}");
         }
 
-        Change.Nodes.Add(new NodeRecord(joiner, JoinedAt: State.Number + 1));
+        MemberEntry? added = State.Unstarted.FirstOrDefault(entry => entry.IsAt(joiner.PeerAddress));
+        NodeState state = added is { IsLearner: true } ? NodeState.Learner : NodeState.Active;
+#if MUTANTS
+        if (Mutants.On(Mutant.LearnerVotesUnpromoted)) state = NodeState.Active;
+#endif
+        if (added is not null) Change.Unstarted = [.. State.Unstarted.Where(entry => entry != added)];
+        if (replicatesEverywhere && state == NodeState.Active) Change.Settings = MemberChanges.SettingsForOneMore(State);
+        Change.Nodes.Add(new NodeRecord(joiner, state, JoinedAt: State.Number + 1) { Entry = added });
         return Begin(Recorded(OperationKind.Join) with { To = joiner.Id });
     }
 
     private CommandResult Drain(NodeStatus node)
     {
         if (Emptying(node) is { } open) return Accepted(open);
+        if (node.Record.State == NodeState.Learner) return RefusedAsLearner(node.Record);
         SetState(node, NodeState.Draining);
         return Begin(new ClusterOperation(OperationKind.Drain, OperationReason.Operator) { From = node.Id });
     }
@@ -50,8 +62,12 @@ public sealed partial class Decision
         Refused($"a recovery has given up the disk of node {node.Name}: keep its directory, which may have writes that the cluster lacks, "
             + "and start the node with a new directory and --join");
 
+    private static CommandResult RefusedAsLearner(NodeRecord node) =>
+        Refused($"node {node.Name} is a learner, and holds no replicas until you run: etcdctl member promote {node.MemberId:x}");
+
     private CommandResult Undrain(NodeStatus node)
     {
+        if (node.Record.State == NodeState.Learner) return RefusedAsLearner(node.Record);
         if (node.Record.IsLost) return RefusedAsLost(node.Record);
         SetState(node, NodeState.Active, "the node takes replicas again");
         return Begin(Recorded(OperationKind.Undrain) with { To = node.Id });
@@ -82,7 +98,7 @@ public sealed partial class Decision
     /// <param name="note">Why the node's open drain or removal ends, if it has one.</param>
     private void SetState(NodeStatus node, NodeState state, string note = "")
     {
-        Change.Nodes.Add(node.Record with { State = state });
+        Change.Nodes.Add(node.Record with { State = state, IsReleased = false });
         if (Emptying(node) is { } open)
             Change.Operations.Add(open with { State = OperationState.Undone, Note = note, EndedMillis = _view.WallMillis });
     }

@@ -39,7 +39,7 @@ public sealed partial class Decision
 
         return command.Kind switch
         {
-            CommandKind.Join when command.Joiner is { DiskId: not 0 } joiner => Join(joiner),
+            CommandKind.Join when command.Joiner is { DiskId: not 0 } joiner => Join(joiner, command.IsConfirmed),
             CommandKind.Drain => OnNode(command.Node, Drain),
             CommandKind.Undrain => OnNode(command.Node, Undrain),
             CommandKind.Remove => OnNode(command.Node, node => Remove(node, ReasonToRemove(node), command.IsConfirmed)),
@@ -56,6 +56,10 @@ public sealed partial class Decision
             CommandKind.Cancel => Cancel(command.OperationId),
             CommandKind.NoteTransfer =>
                 OnNode(command.To, to => Begin(Recorded(OperationKind.Transfer) with { Shard = command.Shard, To = to.Id })),
+            CommandKind.RemoveMember when MemberList.Find(State, command.Member!.Id) is { } started =>
+                Decide(command with { Kind = CommandKind.Remove, Node = started.Name }, outdated),
+            _ when command.Member is not null =>
+                new MemberChanges(_view, Change, note => Begin(Recorded(OperationKind.Configure) with { Note = note })).Decide(command),
             _ => new CommandResult(ErrorCode.BadArgument, $"a {command.Kind} without its arguments"),
         };
     }
@@ -178,7 +182,7 @@ public sealed partial class Decision
             notes.Add($"{name}={TextOf(setting, value)}");
         }
 
-        int active = State.Members.Count(node => node.State == NodeState.Active);
+        int active = State.ActiveNodes;
         if (settings.Replicas > Math.Max(active, State.Settings.Replicas))
             return Refused($"replicas is {settings.Replicas}, and only {active} nodes take replicas");
         if (settings.Revisions is { } scope && scope != State.Settings.Revisions && RefusalOf(scope, isConfirmed) is { } refusal) return refusal;

@@ -161,7 +161,7 @@ public sealed class Assessment
         {
             if (_reports.FirstOrDefault(report => report.Own.Id == node.Id) is { } survivor)
             {
-                change.Nodes.Add(node with { Facts = survivor.Own, State = NodeState.Active });
+                change.Nodes.Add(node with { Facts = survivor.Own, State = NodeState.Active, IsReleased = false });
                 continue;
             }
 

@@ -23,7 +23,12 @@ internal static class Phrases
     public static string Health(NodeStatus node) => node.IsUp ? "up" : node.Health == NodeHealth.Down ? "down" : "suspect";
 
     /// <summary>Follows "is". For a node that is not active.</summary>
-    public static string Leaving(NodeStatus node) => node.Record.State == NodeState.Draining ? "draining" : "being removed";
+    public static string Leaving(NodeStatus node) => node.Record.State switch
+    {
+        NodeState.Draining => "draining",
+        NodeState.Learner => "a learner",
+        _ => "being removed",
+    };
 
     /// <summary>Follows "to" or "will".</summary>
     public static string Action(ClusterState state, ClusterOperation operation)

@@ -20,6 +20,9 @@ public sealed class ClusterChange(ulong basis)
     /// <summary>Null leaves <see cref="ClusterState.Reopening"/> as it is.</summary>
     public Reopening? Reopening { get; set; }
 
+    /// <summary>Null leaves <see cref="ClusterState.Unstarted"/> as it is.</summary>
+    public IReadOnlyList<MemberEntry>? Unstarted { get; set; }
+
     public List<Comparison> Comparisons { get; init; } = [];
 
     public List<NodeRecord> Nodes { get; init; } = [];
@@ -28,7 +31,7 @@ public sealed class ClusterChange(ulong basis)
 
     public List<ClusterOperation> Operations { get; init; } = [];
 
-    public bool IsEmpty => Version == 0 && Settings is null && Alarms is null && Since is null && Reopening is null
+    public bool IsEmpty => Version == 0 && Settings is null && Alarms is null && Since is null && Reopening is null && Unstarted is null
         && Comparisons.Count + Nodes.Count + Shards.Count + Operations.Count == 0;
 
     /// <summary>Adds a planned operation and gives it its ids.</summary>

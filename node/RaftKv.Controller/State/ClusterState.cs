@@ -28,6 +28,9 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>From this cluster version on, <c>leaders</c> applies, and nodes send a <see cref="LeadershipReport"/>.</summary>
     public const byte GatherVersion = ClusterTimeVersion;
 
+    /// <summary>From this cluster version on, the state may have a <see cref="MemberEntry"/>, a learner or a released node.</summary>
+    public const byte MembersVersion = ClusterTimeVersion;
+
     public const byte NewestVersion = ClusterTimeVersion;
 
     /// <summary>Operations that have ended are forgotten when so many have ended after them.</summary>
@@ -50,6 +53,9 @@ public sealed record ClusterState(ClusterSettings Settings)
 
     /// <summary>Removed nodes too.</summary>
     public ImmutableSortedDictionary<NodeId, NodeRecord> Nodes { get; init; } = ImmutableSortedDictionary<NodeId, NodeRecord>.Empty;
+
+    /// <summary>The members that were added through etcd's API, and whose nodes have not joined yet.</summary>
+    public IReadOnlyList<MemberEntry> Unstarted { get; init; } = [];
 
     /// <summary>Shard 0 too.</summary>
     public ImmutableSortedDictionary<GroupId, ShardRecord> Shards { get; init; } = ImmutableSortedDictionary<GroupId, ShardRecord>.Empty;
@@ -99,6 +105,8 @@ public sealed record ClusterState(ClusterSettings Settings)
 
     public IEnumerable<NodeRecord> Members => Nodes.Values.Where(node => node.State != NodeState.Removed);
 
+    public int ActiveNodes => Nodes.Values.Count(static node => node.State == NodeState.Active);
+
     /// <summary>Such a cluster serves all of etcd's calls, so it never splits by itself.</summary>
     public bool HasOneShard => Shards.Count == 2;
 
@@ -132,16 +140,21 @@ public sealed record ClusterState(ClusterSettings Settings)
     public int WantedVoters(GroupId shard)
     {
         if (!shard.IsController) return Settings.Replicas;
-        int active = Members.Count(node => node.State == NodeState.Active);
+        int active = ActiveNodes;
 
-        // Every write needs the sequencer, so it must not be the weakest group.
-        int least = Since is null ? 1 : Math.Min(Settings.Replicas, active);
+        // Every write needs the sequencer, so it must not be the weakest group. Where every node holds every shard, operators expect
+        // the cluster to survive the loss of any minority, as etcd does.
+        bool isEverywhere = Version >= MembersVersion && Settings.Replicas >= active;
+        int least = Since is null && !isEverywhere ? 1 : Math.Min(Settings.Replicas, active);
         if (active >= 3) return Math.Max(least, ControllersFor(active));
 
         // A drain that cannot finish must not leave the controller weaker than the data.
         int stuck = Members.Count(node => node.State != NodeState.Active && Shards.Values.Any(on => !on.Id.IsController && on.IsOn(node.Id)));
         return Math.Max(least, ControllersFor(Math.Min(3, active + stuck)));
     }
+
+    /// <summary>Tells whether a shard has a replica on the node, or may be about to get one there.</summary>
+    public bool Uses(NodeId node) => Shards.Values.Any(shard => shard.IsOn(node)) || Open.Any(move => move.To == node);
 
     public Comparison ComparisonOf(GroupId shard) => Comparisons.GetValueOrDefault(shard) ?? new Comparison(shard);
 
@@ -186,6 +199,7 @@ public sealed record ClusterState(ClusterSettings Settings)
             Version = Math.Max(Version, change.Version),
             LastOperationId = changed.Append(LastOperationId).Max(),
             LastShardId = ids.Select(id => id.Value).Append(LastShardId).Max(),
+            Unstarted = change.Unstarted ?? Unstarted,
             Alarms = change.Alarms ?? Alarms,
             Comparisons = Comparisons.SetItems(change.Comparisons.Select(one => KeyValuePair.Create(one.Shard, one))).RemoveRange(merged),
             Since = change.Since ?? Since,

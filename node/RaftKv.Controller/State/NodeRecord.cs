@@ -13,6 +13,9 @@ public enum NodeState : byte
 
     /// <summary>Its disk is refused for ever. Another disk may join under its name.</summary>
     Removed,
+
+    /// <summary>It was added as a learner through etcd's API, and gets no replicas until it is promoted.</summary>
+    Learner,
 }
 
 /// <summary>What a node says of itself.</summary>
@@ -47,6 +50,15 @@ public sealed record NodeRecord(NodeFacts Facts, NodeState State = NodeState.Act
 
     /// <summary>Its disk is refused for ever.</summary>
     public bool IsGone => IsLost || State == NodeState.Removed;
+
+    /// <summary>Null unless the node was added or updated through etcd's API.</summary>
+    public MemberEntry? Entry { get; init; }
+
+    /// <summary>It is being removed, and may be wiped at any moment, although shards may still count it as a member.</summary>
+    public bool IsReleased { get; init; }
+
+    /// <summary>The node's ID in etcd's API.</summary>
+    public ulong MemberId => Entry?.Id ?? Id.Value;
 
     public NodeId Id => Facts.Id;
 

@@ -11,9 +11,10 @@ namespace RaftKv.Controller;
 ///            format 3, only if it has one of these: the same | the settings' revisions (optional u64) | since (optional u64)
 ///            format 4, only if it has one of these: the same | <see cref="Reopening"/> (optional) | list of <see cref="Comparison"/>
 ///            format 5, only if one of these is not the default: the same | the settings' <see cref="EntryLimit"/> | leaders u8
+///            format + 64: the unstarted members (list of <see cref="MemberEntry"/>) follow the operations
 /// state:     the change that makes it of nothing, with its number as the basis | last operation id u64 | last shard id u64
 /// settings:  replicas u32 | max shard bytes u64 | split load u64 | down after ms u64 | balance u8
-/// node:      facts | state u8 | joined at u64 | flags u8 (1 has moved, 2 is lost)
+/// node:      facts | state u8 | joined at u64 | flags u8 (1 has moved, 2 is lost, 4 is released, 8 its member entry follows)
 /// facts:     name (text) | disk id u64 | peer address (text) | client url (text) | zone (text) | capacity u64 | election priority u8
 /// shard:     id u64 | start u64 | end u64 | epoch 2 × u64 | configuration | keyspace u32 | node left last u64
 /// operation: kind u8 | reason u8 | id u64 | state u8 | shard u64 | epoch 2 × u64 | from u64 | to u64 | at u64 | child u64 | note (text)
@@ -30,6 +31,9 @@ public static class StateCodec
     private const byte RecoveryFormat = 4;
     private const byte EntryLimitFormat = 5;
 
+    /// <summary>Entries that begin with 128 or more are of other kinds: see <see cref="ControllerMachine"/>.</summary>
+    private const byte UnstartedFlag = 64;
+
     public static void Write(ByteWriter writer, ClusterState state)
     {
         Write(writer, new ClusterChange(state.Number)
@@ -40,6 +44,7 @@ public static class StateCodec
             Reopening = state.Reopening,
             Comparisons = [.. state.Comparisons.Values],
             Alarms = state.Alarms.Count > 0 ? state.Alarms : null,
+            Unstarted = state.Unstarted.Count > 0 ? state.Unstarted : null,
             Nodes = [.. state.Nodes.Values],
             Shards = [.. state.Shards.Values],
             Operations = [.. state.Operations],
@@ -61,16 +66,18 @@ public static class StateCodec
         bool hasRecovery = hasLimit || change.Reopening is not null || change.Comparisons.Count > 0;
         bool hasSequence = hasRecovery || change.Since is not null || change.Settings?.Revisions is not null;
         bool isExtended = hasSequence || change.Alarms is not null || change.Settings?.History is not null;
-        writer.U8(hasLimit ? EntryLimitFormat
+        byte format = hasLimit ? EntryLimitFormat
             : hasRecovery ? RecoveryFormat
             : hasSequence ? SequenceFormat
-            : isExtended ? ExtendedFormat : Format);
+            : isExtended ? ExtendedFormat : Format;
+        writer.U8(change.Unstarted is null ? format : (byte)(format | UnstartedFlag));
         writer.U64(change.Basis);
         writer.U8(change.Version);
         writer.Optional(change.Settings, Write);
         writer.List(change.Nodes, Write);
         writer.List(change.Shards, Write);
         writer.List(change.Operations, Write);
+        if (change.Unstarted is { } unstarted) writer.List(unstarted, MemberEntry.Write);
         if (!isExtended) return;
         writer.Optional(change.Alarms, static (to, alarms) => to.List(alarms, Alarm.Write));
         writer.Optional(change.Settings?.History, static (to, rule) => rule.Write(to));
@@ -87,9 +94,10 @@ public static class StateCodec
 
     public static ClusterChange ReadChange(ref ByteReader reader)
     {
-        byte format = reader.U8();
+        byte first = reader.U8();
+        int format = first & ~UnstartedFlag;
         if (format is < Format or > EntryLimitFormat)
-            throw new MalformedException($"cluster state of format {format}, this build knows {Format} to {EntryLimitFormat}");
+            throw new MalformedException($"cluster state of format {first}, this build knows {Format} to {EntryLimitFormat}");
         ClusterChange change = new(reader.U64())
         {
             Version = reader.U8(),
@@ -97,6 +105,7 @@ public static class StateCodec
             Nodes = reader.List(ReadNode),
             Shards = reader.List(ReadShard),
             Operations = reader.List(ReadOperation),
+            Unstarted = first == format ? null : reader.List(MemberEntry.Read),
         };
         if (format == Format) return change;
         change.Alarms = reader.Optional<IReadOnlyList<Alarm>>(static (ref from) => from.List(Alarm.Read));
@@ -216,13 +225,19 @@ public static class StateCodec
         Write(writer, node.Facts);
         writer.U8((byte)node.State);
         writer.U64(node.JoinedAt);
-        writer.U8((byte)((node.HasMoved ? 1 : 0) | (node.IsLost ? 2 : 0)));
+        writer.U8((byte)((node.HasMoved ? 1 : 0) | (node.IsLost ? 2 : 0) | (node.IsReleased ? 4 : 0) | (node.Entry is null ? 0 : 8)));
+        if (node.Entry is { } entry) MemberEntry.Write(writer, entry);
     }
 
     private static NodeRecord ReadNode(ref ByteReader reader)
     {
         var (facts, state, joinedAt, flags) = (ReadFacts(ref reader), reader.OneOf<NodeState>(), reader.U64(), reader.U8());
-        return new NodeRecord(facts, state, joinedAt, (flags & 1) != 0) { IsLost = (flags & 2) != 0 };
+        return new NodeRecord(facts, state, joinedAt, (flags & 1) != 0)
+        {
+            IsLost = (flags & 2) != 0,
+            IsReleased = (flags & 4) != 0,
+            Entry = (flags & 8) == 0 ? null : MemberEntry.Read(ref reader),
+        };
     }
 
     private static void Write(ByteWriter writer, ShardRecord shard)

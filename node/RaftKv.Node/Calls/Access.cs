@@ -71,6 +71,16 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
         return grants?.LeaseUserFor(keys) ?? 0;
     }
 
+    /// <summary>Allows a call that needs no user even while authentication is on. The rules for certificates still apply.</summary>
+    public void CheckWithoutUser(in Caller caller)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.MemberListIgnoresCertificates)) return;
+#endif
+        if (!State.Settings.IsEnabled) Check(caller, AccessAction.Describe);
+        else if (RefusalOf(caller.Identity.Origin, State) is { } refusal) throw Refuse(caller.Identity, refusal);
+    }
+
     /// <summary>Allows one request of a backup, and counts it as a read.</summary>
     /// <param name="isAlwaysAudited">If false, the request is audited only for a user who is marked for audit.</param>
     public void CheckBackup(in Caller caller, string what, bool isAlwaysAudited)
@@ -238,13 +248,20 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
     private Usage? UsageOf(UserRecord user) => user.Limits is { Reads: 0, Writes: 0, Bytes: 0 } ? null
         : _usages.AddOrUpdate(user.Id, _ => new Usage(user.Name, user.Limits), (_, old) => old.Limits == user.Limits ? old : new Usage(user.Name, user.Limits));
 
+    /// <summary>Returns why a connection may make no call, whatever its user is.</summary>
+    private static ApiException? RefusalOf(Origin? origin, AccessState state) => origin switch
+    {
+        { IsRefusedAsPlain: true } => new(ErrorCode.BadArgument, Origin.PlainClientRefusal),
+        { Certificate.Refusal: { } refusal } => Unknown(AccessRefusal.Other, refusal),
+        { Certificate: { } shown } when state.Settings.RevokedKeys.Contains(shown.KeyId) => Unknown(AccessRefusal.Other, shown.Revocation),
+        { LacksRequiredCertificate: true } => Unknown(AccessRefusal.Other, origin.NoCertificateRefusal),
+        _ => null,
+    };
+
     private Grants? Authenticate(Identity identity, AccessState state)
     {
         var (origin, certificate) = (identity.Origin, identity.Origin?.Certificate);
-        if (origin is { IsRefusedAsPlain: true }) throw new ApiException(ErrorCode.BadArgument, Origin.PlainClientRefusal);
-        if (certificate?.Refusal is { } refusal) throw Unknown(AccessRefusal.Other, refusal);
-        if (certificate is not null && state.Settings.RevokedKeys.Contains(certificate.KeyId)) throw Unknown(AccessRefusal.Other, certificate.Revocation);
-        if (origin is { LacksRequiredCertificate: true }) throw Unknown(AccessRefusal.Other, origin.NoCertificateRefusal);
+        if (RefusalOf(origin, state) is { } refusal) throw refusal;
         if (state.Settings.IsEnabled && identity.Credential is { } credential)
             return credential.GrantsIn(state) ?? throw Unknown(AccessRefusal.BadToken, credential.WhyNoUserIn(state));
         if (!state.Settings.IsEnabled && (origin is null || allowsAnonymous)) return null;

@@ -29,7 +29,7 @@ internal sealed class AddressBook(IReadOnlyList<ClusterMember> hints)
 
     /// <summary>
     /// The hint comes first, because it may be the only way from here: a proxy, or a mapped port. The address that the peer gives itself
-    /// counts only if there is no hint, or if the hint may be out of date.
+    /// counts only if there is no hint, or if the hint may be out of date. Addresses from etcd's <c>MemberUpdate</c> always count.
     /// </summary>
     public ClusterMember[] CandidatesOf(NodeRecord node)
     {
@@ -37,8 +37,9 @@ internal sealed class AddressBook(IReadOnlyList<ClusterMember> hints)
         string recorded = node.Facts.PeerAddress;
         string heard = _heard.GetValueOrDefault(node.Id, recorded);
         bool hasMoved = node.HasMoved || (recorded.Length > 0 && heard != recorded);
-        if (hinted.Length > 0 && !hasMoved && node.JoinedAt == 0) return hinted;
-        return [.. hinted.Union(Parse(node.Name, recorded)).Union(Parse(node.Name, heard))];
+        IEnumerable<ClusterMember> updated = (node.Entry?.Addresses ?? []).SelectMany(address => Parse(node.Name, address));
+        if (hinted.Length > 0 && !hasMoved && node.JoinedAt == 0) return [.. hinted.Union(updated)];
+        return [.. hinted.Union(Parse(node.Name, recorded)).Union(Parse(node.Name, heard)).Union(updated)];
     }
 
     public ClusterMember[] HintsOf(string name) => [.. hints.Where(hint => hint.Name == name)];

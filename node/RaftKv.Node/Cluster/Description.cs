@@ -9,8 +9,8 @@ namespace RaftKv.Node.Cluster;
 /// <summary>
 /// What a node without a link asks on a peer port: "describe your cluster", or with a joiner "admit me, and describe it".
 /// </summary>
-/// <remarks><code>1 (describe) u8, or: 2 (join) u8 | cluster id u64 | facts (see StateCodec)</code></remarks>
-internal sealed record Question(NodeFacts? Joiner = null, ulong ClusterId = 0)
+/// <remarks><code>1 (describe) u8, or: 2 (join) u8 | cluster id u64 | facts (see StateCodec) | 1 u8, with --replicas all</code></remarks>
+internal sealed record Question(NodeFacts? Joiner = null, ulong ClusterId = 0, bool ReplicatesEverywhere = false)
 {
     private const byte Describe = 1;
     private const byte Join = 2;
@@ -26,7 +26,7 @@ internal sealed record Question(NodeFacts? Joiner = null, ulong ClusterId = 0)
         if (!AddressBook.Parse(joiner.Name, joiner.PeerAddress).Any()) throw new MalformedException("a peer address that is not HOST:PORT");
         if ((joiner.PeerAddress + joiner.ClientUrl + joiner.Zone).Any(char.IsControl))
             throw new MalformedException("a text that is not printable");
-        return new Question(joiner, cluster);
+        return new Question(joiner, cluster, reader.Remaining > 0 && reader.U8() == 1);
     }
 
     /// <summary>Throws as <see cref="PeerExchange.AskAsync"/> does.</summary>
@@ -38,6 +38,7 @@ internal sealed record Question(NodeFacts? Joiner = null, ulong ClusterId = 0)
         {
             writer.U64(ClusterId);
             StateCodec.Write(writer, Joiner);
+            if (ReplicatesEverywhere) writer.U8(1);
         }
 
         return Description.Decode(await PeerExchange.AskAsync(member.Host, member.Port, writer.ToArray(), options, cancel));

@@ -74,7 +74,7 @@ internal sealed class Joiner(NodeOptions options, StartWait wait)
         long? conflictSince = null;
         while (true)
         {
-            Description answer = await AskAsync(wasMember ? new Question() : new Question(own, clusterId));
+            Description answer = await AskAsync(wasMember ? new Question() : new Question(own, clusterId, options.ReplicatesEverywhere));
             if (answer.ClusterId != clusterId)
             {
                 string stranger = $"belongs to cluster {answer.ClusterId:x16}, and {options.DataDirectory} to cluster {clusterId:x16}";

@@ -30,9 +30,10 @@ internal sealed class StateExchange(BootedNode node, ControllerClient controller
         ulong cluster = node.Identity.ClusterId;
         if (question.Joiner is not { } joiner || question.ClusterId != cluster) return new Description(cluster, node.Map, controller.State);
         int timeoutMillis = (int)options.ExchangeTimeout.TotalMilliseconds / 3;
-        CommandResult result = await controller.AskAsync(new Command(CommandKind.Join) { Joiner = joiner }, timeoutMillis);
+        Command join = new(CommandKind.Join) { Joiner = joiner, IsConfirmed = question.ReplicatesEverywhere };
+        CommandResult result = await controller.AskAsync(join, timeoutMillis);
         string obstacle = result.Operation is { Kind: OperationKind.Remove } removal
-            ? $"operation {removal.Id} first removes the old disk of {joiner.Name} from its shards"
+            ? $"operation {removal.Id} first removes the old disk of {controller.State.NameOf(removal.From)} from its shards"
             : result.Detail;
         // The removal of a dead disk is refused while one of its shards has no majority. That may pass.
         bool isConflict = result.Error == ErrorCode.ChangeRefused

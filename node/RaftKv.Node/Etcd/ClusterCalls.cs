@@ -3,59 +3,83 @@ using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Controller;
 using RaftKv.Node.Calls;
+using RaftKv.Node.Cluster;
 using RaftKv.Node.Services;
 
 namespace RaftKv.Node.Etcd;
 
-/// <summary>etcd's Cluster service: the members are the nodes.</summary>
-internal sealed class ClusterCalls(EtcdHeaders headers, NodeView view, Administration administration, Access access)
+/// <summary>etcd's Cluster service. Its members are the nodes, and those that were added and have not started.</summary>
+internal sealed class ClusterCalls(EtcdHeaders headers, NodeView view, Members members, Access access)
 {
-    public async Task<MemberListResponse> ListAsync(MemberListRequest request, EtcdCall call)
-    {
-        if (request.Linearizable) await administration.RefreshAsync(call.Untimed).WaitAsync(call.Gone);
-        MemberListResponse list = new() { Header = headers.Of() };
-        foreach (NodeJson node in view.Nodes(call.Caller).Nodes)
-        {
-            Member member = new() { ID = NodeIdentity.IdOf(node.Name), Name = node.Name, PeerURLs = { $"{view.PeerScheme}://{node.PeerAddress}" } };
-            if ((node.IsSelf ? view.ClientUrl : node.ClientUrl) is { Length: > 0 } url) member.ClientURLs.Add(url);
-            list.Members.Add(member);
-        }
+    private const int MaxUrls = 8;
+    private const int MaxUrlChars = 300;
 
-        return list;
-    }
+    public async Task<MemberListResponse> ListAsync(MemberListRequest request, EtcdCall call) =>
+        new() { Members = { await MembersAfterAsync(members.ListAsync(call.Untimed, request.Linearizable), call) }, Header = headers.Of() };
 
-    /// <summary>Begins the removal. The node stays a member until its replicas have moved away.</summary>
-    public async Task<MemberRemoveResponse> RemoveAsync(MemberRemoveRequest request, EtcdCall call)
+    public async Task<MemberAddResponse> AddAsync(MemberAddRequest request, EtcdCall call)
     {
         access.Demand(call.Caller, AccessAction.Operate);
-        NodeJson node = view.Nodes(call.Caller).Nodes.FirstOrDefault(known => NodeIdentity.IdOf(known.Name) == request.ID)
-            ?? throw new RpcException(EtcdError.MemberNotFound);
+        MemberEntry added = new(NodeBoot.RandomId(), JoinUrls(request.PeerURLs), request.IsLearner);
+        Member[] all = await MembersAfterAsync(members.ChangeAsync(call.Caller, CommandKind.AddMember, added), call);
+        return new() { Header = headers.Of(), Member = MemberOf(added), Members = { all } };
+    }
+
+    public async Task<MemberUpdateResponse> UpdateAsync(MemberUpdateRequest request, EtcdCall call)
+    {
+        access.Demand(call.Caller, AccessAction.Operate);
+        MemberEntry updated = new(request.ID, JoinUrls(request.PeerURLs));
+        Member[] all = await MembersAfterAsync(members.ChangeAsync(call.Caller, CommandKind.UpdateMember, updated), call);
+        return new() { Header = headers.Of(), Members = { all } };
+    }
+
+    public async Task<MemberPromoteResponse> PromoteAsync(MemberPromoteRequest request, EtcdCall call) =>
+        new() { Members = { await MembersAfterAsync(members.PromoteAsync(call.Caller, request.ID), call) }, Header = headers.Of() };
+
+    public async Task<MemberRemoveResponse> RemoveAsync(MemberRemoveRequest request, EtcdCall call) =>
+        new() { Members = { await MembersAfterAsync(members.RemoveAsync(call.Caller, request.ID), call) }, Header = headers.Of() };
+
+    /// <summary>Returns the URLs as <see cref="MemberEntry.PeerUrls"/>, trimmed and sorted as in etcd, or throws etcd's error.</summary>
+    internal static string JoinUrls(IReadOnlyCollection<string> urls) =>
+        urls.Count is > 0 and <= MaxUrls && urls.All(static url => url.Length <= MaxUrlChars && IsPeerUrl(url.Trim()))
+            ? string.Join(',', urls.Select(static url => url.Trim()).Order(StringComparer.Ordinal))
+            : throw new RpcException(EtcdError.BadMemberUrls);
+
+    private static bool IsPeerUrl(string url) =>
+        url.Split("://") is ["http" or "https", var address]
+        && address.All(static c => char.IsAsciiLetterOrDigit(c) || c is '.' or '-' or '_' or ':' or '[' or ']')
+        && AddressBook.Parse("member", address).Any();
+
+    private static Member MemberOf(MemberEntry entry) => new() { ID = entry.Id, PeerURLs = { entry.Urls }, IsLearner = entry.IsLearner };
+
+    private static Status? StatusOf(ApiException problem) => problem.Message switch
+    {
+        MemberChanges.UrlTaken => EtcdError.PeerUrlExists,
+        MemberChanges.NotLearner => EtcdError.NotLearner,
+        MemberChanges.NotInSync => EtcdError.LearnerNotInSync,
+        _ => problem.Error == ErrorCode.NoSuchNode ? EtcdError.MemberNotFound : null,
+    };
+
+    private async Task<Member[]> MembersAfterAsync(Task<ClusterState> work, EtcdCall call)
+    {
         try
         {
-            await administration.ChangeAsync(call.Caller, new(CommandKind.Remove) { Node = node.Name }, isDryRun: false).WaitAsync(call.Gone);
+            ClusterState state = await work.WaitAsync(call.Gone);
+            IEnumerable<NodeRecord> nodes = MemberList.Of(state).OrderBy(static node => node.Name, StringComparer.Ordinal);
+            return [.. nodes.Select(node => MemberOf(state, node)), .. state.Unstarted.Select(MemberOf)];
         }
-        catch (ApiException problem) when (problem.Error == ErrorCode.NoSuchNode)
+        catch (ApiException problem) when (StatusOf(problem) is { } status)
         {
-            throw new RpcException(EtcdError.MemberNotFound);
+            throw new RpcException(status);
         }
-
-        MemberListResponse list = await ListAsync(new MemberListRequest(), call);
-        return new MemberRemoveResponse { Header = list.Header, Members = { list.Members.Where(member => member.ID != request.ID) } };
     }
 
-    public Task<MemberAddResponse> AddAsync(MemberAddRequest request, EtcdCall call) =>
-        throw Refusal(call, "a node adds itself: start it with --join and the peer address of any member, "
-            + "or as raftkv-node etcd with --initial-cluster-state existing");
-
-    public Task<MemberUpdateResponse> UpdateAsync(MemberUpdateRequest request, EtcdCall call) =>
-        throw Refusal(call, "a node tells its address itself: restart it with another --advertise-peer");
-
-    public Task<MemberPromoteResponse> PromoteAsync(MemberPromoteRequest request, EtcdCall call) =>
-        throw Refusal(call, "the replicas of a node that was started with --join become voters by themselves");
-
-    private RpcException Refusal(EtcdCall call, string why)
+    private Member MemberOf(ClusterState state, NodeRecord record)
     {
-        access.Demand(call.Caller, AccessAction.Operate);
-        return new(new Status(StatusCode.FailedPrecondition, why));
+        NodeJson node = view.NodeOf(record);
+        Member member = new() { ID = record.MemberId, Name = node.Name, IsLearner = MemberList.IsLearner(state, record) };
+        member.PeerURLs.Add(record.Entry?.Urls is [_, ..] urls ? urls : [$"{view.PeerScheme}://{node.PeerAddress}"]);
+        if ((node.IsSelf ? view.ClientUrl : node.ClientUrl) is { Length: > 0 } url) member.ClientURLs.Add(url);
+        return member;
     }
 }

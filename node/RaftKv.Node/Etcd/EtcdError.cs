@@ -25,6 +25,11 @@ internal static class EtcdError
     public static readonly Status TimedOut = new(StatusCode.Unavailable, Prefix + "request timed out");
     public static readonly Status TooLarge = new(StatusCode.InvalidArgument, Prefix + "request is too large");
     public static readonly Status MemberNotFound = new(StatusCode.NotFound, Prefix + "member not found");
+    public static readonly Status BadMemberUrls = new(StatusCode.InvalidArgument, Prefix + "given member URLs are invalid");
+    public static readonly Status PeerUrlExists = new(StatusCode.FailedPrecondition, Prefix + "Peer URLs already exists");
+    public static readonly Status NotLearner = new(StatusCode.FailedPrecondition, Prefix + "can only promote a learner member");
+    public static readonly Status LearnerNotInSync = new(NotLearner.StatusCode, NotLearner.Detail + " which is in sync with leader");
+    public static readonly Status NotForLearner = new(StatusCode.FailedPrecondition, Prefix + "rpc not supported for learner");
     public static readonly Status BadTransferee = new(StatusCode.FailedPrecondition, Prefix + "bad leader transferee");
     public static readonly Status NoPermissionGiven = new(StatusCode.InvalidArgument, Prefix + "permission not given");
     public static readonly Status TtlTooLarge = new(StatusCode.OutOfRange, Prefix + "too large lease TTL");

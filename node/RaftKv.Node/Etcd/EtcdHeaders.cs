@@ -1,12 +1,11 @@
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
-using RaftKv.MultiRaft.Ports;
 using RaftKv.Node.Cluster;
 
 namespace RaftKv.Node.Etcd;
 
 /// <summary>Makes the headers of the answers of etcd's API.</summary>
-internal sealed class EtcdHeaders(DiskIdentity identity, LiveMap map, ClusterTerm term)
+internal sealed class EtcdHeaders(ulong clusterId, ulong memberId, LiveMap map, ClusterTerm term)
 {
     private ulong _highestSent;
 
@@ -15,7 +14,7 @@ internal sealed class EtcdHeaders(DiskIdentity identity, LiveMap map, ClusterTer
 
     /// <summary>Calls that do not touch keys have no revision.</summary>
     public ResponseHeader Of(ulong revision = 0) =>
-        new() { ClusterId = identity.ClusterId, MemberId = identity.Node.Value, Revision = (long)revision, RaftTerm = term.Value };
+        new() { ClusterId = clusterId, MemberId = memberId, Revision = (long)revision, RaftTerm = term.Value };
 
     public ResponseHeader Of(KvResponse answer) => Of(Remember(answer.ShardRevision ?? answer.Revision));
 

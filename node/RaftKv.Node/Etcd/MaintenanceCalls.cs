@@ -4,7 +4,6 @@ using RaftKv.Contracts.Etcd;
 using RaftKv.Controller;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Services;
-using RaftKv.Raft;
 
 namespace RaftKv.Node.Etcd;
 
@@ -39,7 +38,8 @@ internal sealed class MaintenanceCalls(EtcdHeaders headers, NodeView view, Maint
             StorageVersion = EtcdVersion,
             DbSize = Math.Max(MinDbBytes, status.Groups.Sum(one => one.Store?.FileBytes + one.Store?.MemoryBytes ?? 0)),
             DbSizeInUse = Math.Max(MinDbBytes, status.Groups.Sum(one => one.Store?.LiveBytes + one.Store?.MemoryBytes ?? 0)),
-            Leader = leader is null ? 0 : NodeIdentity.IdOf(leader),
+            Leader = leader is null ? 0 : view.MemberIdOf(leader),
+            IsLearner = view.IsLearner,
             RaftIndex = index ?? group?.Commit ?? 0,
             RaftTerm = header.RaftTerm,
             RaftAppliedIndex = index ?? group?.Applied ?? 0,
@@ -50,6 +50,8 @@ internal sealed class MaintenanceCalls(EtcdHeaders headers, NodeView view, Maint
 
     public async Task<AlarmResponse> AlarmAsync(AlarmRequest request, EtcdCall call)
     {
+        // Installers wait for `etcdctl endpoint health`, which reads a key and lists the alarms. A learner forwards the read.
+        if (request.Action == AlarmRequest.Types.AlarmAction.Get && view.IsNewLearner) throw new RpcException(EtcdError.NotForLearner);
         IEnumerable<AlarmMember> listed = request.Action == AlarmRequest.Types.AlarmAction.Get
             ? view.AlarmsIn(await view.StatusAsync(call.Untimed).WaitAsync(call.Gone)).Select(MemberOf)
                 .Where(raised => request.Alarm == AlarmType.None || request.Alarm == raised.Alarm)
@@ -80,7 +82,7 @@ internal sealed class MaintenanceCalls(EtcdHeaders headers, NodeView view, Maint
     }
 
     public async Task<MoveLeaderResponse> MoveLeaderAsync(MoveLeaderRequest request, EtcdCall call) =>
-        await administration.TryTransferAllAsync(call.Caller, new NodeId(request.TargetID))
+        await administration.TryTransferAllAsync(call.Caller, request.TargetID)
             ? new MoveLeaderResponse { Header = headers.Of() }
             : throw new RpcException(EtcdError.BadTransferee);
 

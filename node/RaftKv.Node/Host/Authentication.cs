@@ -13,7 +13,7 @@ using RaftKv.Node.Web;
 namespace RaftKv.Node.Host;
 
 /// <summary>Finds who makes a request, and refuses a stranger before a body is read or a stream begins.</summary>
-internal sealed class Authentication(Access access, Logins logins)
+internal sealed class Authentication(Access access, Logins logins, bool memberListNeedsNoUser)
 {
     /// <summary>Returns false if unauthenticated clients have too many HTTP/2 streams, and this one was reset as never begun.</summary>
     public static bool TryAdmitStream(HttpContext http, LoopConnection connection, Call call)
@@ -41,7 +41,7 @@ internal sealed class Authentication(Access access, Logins logins)
         {
             // Without a required certificate no credential is verified, so such a client cannot even find out whether a password is right.
             bool isShutOut = connection.Origin is { LacksRequiredCertificate: true };
-            if (!IsOpen(path, call) && (isShutOut || !PrecedesLogin(path, call)))
+            if (!IsOpen(path, call) && (isShutOut || !(PrecedesLogin(path, call) || ListsMembersWithoutUser(http, path))))
             {
                 if (!access.IsCurrent && !IsReadByRoot(http, connection)) await access.AwaitCurrentAsync(http.RequestAborted);
                 if (!isShutOut && HeaderOf(http.Request.Headers) is { } header)
@@ -111,6 +111,10 @@ internal sealed class Authentication(Access access, Logins logins)
         Call.EtcdJson => path is "/v3/auth/authenticate" or "/v3/auth/status" or "/v3beta/auth/authenticate" or "/v3beta/auth/status",
         _ => false,
     };
+
+    private bool ListsMembersWithoutUser(HttpContext http, string path) =>
+        memberListNeedsNoUser && path is "/etcdserverpb.Cluster/MemberList" or "/v3/cluster/member/list" or "/v3beta/cluster/member/list"
+        && access.IsCurrent && access.State.Settings.IsEnabled && HeaderOf(http.Request.Headers) is null;
 
     /// <summary>As in etcd, the header token counts first. An empty header is none.</summary>
     private static string? HeaderOf(IHeaderDictionary headers) =>

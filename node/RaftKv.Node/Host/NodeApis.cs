@@ -28,7 +28,8 @@ internal sealed class NodeApis
         (Limits limits, string name, Router router) = (services.Limits, start.Identity.Name, control.Router);
         Date = new DateHeader(clock.ForKeys);
         KvAnswers answers = new(name, router.Map);
-        EtcdHeaders headers = new(start.Identity, router.Map, new ClusterTerm(control.Controller, peers.Hello, peers.Links));
+        ClusterTerm term = new(control.Controller, peers.Hello, peers.Links);
+        EtcdHeaders headers = new(start.Identity.ClusterId, services.View.MemberIdOf(name), router.Map, term);
         KvCalls etcdKv = new(services.Keys, services.Transactions, services.Lists, services.Leases, headers, limits);
         EtcdMethods methods = CreateEtcdMethods(start, headers, etcdKv, StartLeaderMonitor(start.Options));
         Grpc = new GrpcApi(methods, new HealthCalls(services.View, limits, stopping), Security.Access);
@@ -62,7 +63,7 @@ internal sealed class NodeApis
         TimeSpan snapshotPatience = TimeSpan.FromMicroseconds(start.Options.ScaledMicros(SnapshotCall.PatienceMillis));
         return new EtcdMethods(
             limits, kv,
-            new(headers, _services.View, _services.Administration, access),
+            new(headers, _services.View, _services.Members, access),
             new(headers, _services.View, _services.Maintenance, _services.Administration, access),
             new(headers, Security.Users, Security.Logins),
             WatchCall.Of(headers, _services.Watches, start.Options.StopNotifiesAllWatchers),
@@ -96,7 +97,8 @@ internal sealed class NodeApis
             node: new(_services.View, _services.Monitoring.Overviews, _services.Diagnostics, Security.Access, bodies, limits),
             probes: new(_services.View, limits),
             Grpc, new JsonGateway(methods, bodies), new CrossOrigin(start.Options.AllowedOrigins),
-            new Authentication(Security.Access, Security.Logins), new(metrics, start.Loggers.CreateLogger<RequestTelemetry>()),
+            new Authentication(Security.Access, Security.Logins, _services.Members.ListNeedsNoUser),
+            new(metrics, start.Loggers.CreateLogger<RequestTelemetry>()),
             identity.Name, start.Loggers.CreateLogger<HttpApi>());
     }
 }

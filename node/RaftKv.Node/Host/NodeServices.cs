@@ -26,7 +26,7 @@ internal sealed class NodeServices
         string clientUrl = OwnFacts.ShownUrlOf(options, start.Ports.Client, node.Own.PeerAddress);
         View = new(
             start.Identity, start.BootId, controller, peers.Addresses, peers.Membership, clientUrl, node.Own, host, router, peers.Links,
-            node.LogDisk, node.Log, space, access, Limits, new SecurityView(start.Ports.Tls, start.Alarms));
+            node.LogDisk, node.Log, space, access, Limits, new SecurityView(start.Ports.Tls, start.Alarms), options.ReplicatesEverywhere);
 
         // Applications use these services.
         Keys = new(dispatcher, access, router.Map);
@@ -43,6 +43,7 @@ internal sealed class NodeServices
         Backups = new(
             start.Identity.ClusterId, dispatcher, access, controller, router.Map, Monitoring.Backup, Monitoring.Destinations, clock);
         Administration = new(controller, dispatcher, access, router.Map, options.ReplicatesEverywhere);
+        Members = new(controller, access, options);
         Maintenance = new(dispatcher, access, Shards, View, start.Rocks, stopping);
         Diagnostics = new(View, host.Worker, access, options, start.Levels, exporters.Scrape, loggers.CreateLogger<Diagnostics>());
         LastReady lastReady = new(start.Directory.Path);
@@ -77,6 +78,8 @@ internal sealed class NodeServices
     public Backups Backups { get; }
 
     public Administration Administration { get; }
+
+    public Members Members { get; }
 
     public Maintenance Maintenance { get; }
 

@@ -27,14 +27,6 @@ internal sealed class Administration(
         return controller.State;
     }
 
-    /// <summary>Afterwards this node knows all members that had joined before. Until the controller has begun, they are the founders.</summary>
-    public async Task RefreshAsync(Caller caller)
-    {
-        access.Check(caller, AccessAction.Describe);
-        if (controller.State.Version >= ClusterState.ControlledVersion && await controller.RefreshAsync(caller.TimeoutMillis) is { } look)
-            Accepted(look);
-    }
-
     public async Task<ClusterView> LookAsync(Caller caller, AccessAction action = AccessAction.Monitor)
     {
         access.Check(caller, action);
@@ -83,9 +75,9 @@ internal sealed class Administration(
     public Task<TransferJson> PlanTransferAsync(Caller caller, GroupId id, string? to) =>
         OperateAsync(caller, ChangeText.OfTransfer(id.Value, to, isDryRun: true), () => JudgeTransferAsync(caller, id, to));
 
-    /// <summary>Hands all shards to one node, and the sequencer too if that node can take it. False: it is no member.</summary>
-    public Task<bool> TryTransferAllAsync(Caller caller, NodeId to) => OperateAsync(
-        caller, $"transfer the leadership of all shards to member {to.Value:x}", () => TrySubmitTransfersAsync(caller, to),
+    /// <summary>Hands all shards to one node, and the sequencer too if that node can take it. False: it is no voter.</summary>
+    public Task<bool> TryTransferAllAsync(Caller caller, ulong memberId) => OperateAsync(
+        caller, $"transfer the leadership of all shards to member {memberId:x}", () => TrySubmitTransfersAsync(caller, memberId),
         errorOf: static isMember => isMember ? null : ErrorCode.NoSuchNode);
 
     private Task<T> OperateAsync<T>(Caller caller, string what, Func<Task<T>> change, Func<T, ErrorCode?>? errorOf = null) =>
@@ -208,10 +200,10 @@ internal sealed class Administration(
         }
     }
 
-    private async Task<bool> TrySubmitTransfersAsync(Caller caller, NodeId to)
+    private async Task<bool> TrySubmitTransfersAsync(Caller caller, ulong memberId)
     {
         ClusterState state = controller.State;
-        if (state.Members.All(node => node.Id != to)) return false;
+        if (MemberList.Find(state, memberId) is not { Id: var to } node || MemberList.IsLearner(state, node)) return false;
         foreach (ShardDescription shard in map.Current.Shards) await dispatcher.AskAsync(caller, KvRequest.TransferTo(to), shard.Range.Start);
         bool canBeSequencer = state.Since is not null && state.Shards[GroupId.Controller].VotesOn(to);
         if (!canBeSequencer) return true;
@@ -228,7 +220,7 @@ internal sealed class Administration(
         return true;
     }
 
-    private static CommandResult Accepted(CommandResult result) =>
+    internal static CommandResult Accepted(CommandResult result) =>
         result.Error is { } error ? throw new ApiException(error, result.Detail) { Operation = result.Operation?.Id } : result;
 
     /// <summary>

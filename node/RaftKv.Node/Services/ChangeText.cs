@@ -22,6 +22,11 @@ internal static class ChangeText
         CommandKind.DisarmAlarm => $"disarm {Of(command.Alarm!)}",
         CommandKind.Check => $"check shard {command.Shard.Value}",
         CommandKind.Trust => $"trust the replica of shard {command.Shard.Value} on {command.Node}",
+        CommandKind.AddMember =>
+            $"add {(command.Member!.IsLearner ? "learner" : "member")} {command.Member.Id:x} at {command.Member.PeerUrls}",
+        CommandKind.UpdateMember => $"move member {command.Member!.Id:x} to {command.Member.PeerUrls}",
+        CommandKind.PromoteMember => $"promote member {command.Member!.Id:x}",
+        CommandKind.RemoveMember => $"remove member {command.Member!.Id:x}",
         _ => AdminJson.WordOf(command.Kind),
     };
 

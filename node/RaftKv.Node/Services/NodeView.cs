@@ -22,7 +22,7 @@ internal sealed class NodeView(
     DiskIdentity identity, ulong bootId, ControllerClient controller, AddressBook addresses, PeerMembership membership,
     string clientUrl, NodeFacts self,
     MultiRaftHost host, Router router, TcpPeerLinks links, DiskCounters logDisk, IRaftLog log, DiskSpaceWatch space, Access access,
-    Limits limits, SecurityView security)
+    Limits limits, SecurityView security, bool replicatesEverywhere)
 {
     private const int MaxStuckShown = 10;
     private const int LeaderLookupMillis = 1_000;
@@ -96,6 +96,9 @@ internal sealed class NodeView(
     public async Task<IReadOnlyList<string>> WhyNotReadyAsync(int timeoutMillis)
     {
         if (access.WhyTooOld is { } tooOld) return [tooOld];
+
+        // An installer that has asked for a learner waits until it is healthy, and only then promotes it.
+        if (IsNewLearner && !WasAddedAsLearner) return ["this node is catching up, and does not vote in every shard yet"];
         try
         {
             await access.AwaitCurrentAsync(CancellationToken.None);
@@ -161,10 +164,20 @@ internal sealed class NodeView(
 
     /// <summary>Those that clients have raised, and one more while this node's disk is at its floor. It needs no leader.</summary>
     public IEnumerable<Alarm> AlarmsIn(StatusJson status) =>
-        controller.State.Alarms.Union(status.Disk.TakesPuts ? [] : [new Alarm(AlarmKind.NoSpace, NodeIdentity.IdOf(status.Node))]);
+        controller.State.Alarms.Union(status.Disk.TakesPuts ? [] : [new Alarm(AlarmKind.NoSpace, MemberIdOf(status.Node))]);
 
     /// <summary>How many members are known to run another release than this node.</summary>
     public int PeersOfOtherRelease => controller.State.Members.Count(node => NodeOf(node).Release is { } release && release != Release.Own);
+
+    /// <summary>Whether etcd's API lists this node as a learner.</summary>
+    public bool IsLearner => controller.State is var state && OwnRecordIn(state) is { } own && MemberList.IsLearner(state, own);
+
+    /// <summary>Whether this node is a learner because it is new, and not because one of its replicas is being rebuilt.</summary>
+    public bool IsNewLearner => (WasAddedAsLearner || (replicatesEverywhere && !HasBeenReady)) && IsLearner;
+
+    private bool WasAddedAsLearner => OwnRecordIn(controller.State) is { Entry.IsLearner: true };
+
+    public ulong MemberIdOf(string name) => controller.State.NodeNamed(name)?.MemberId ?? NodeIdentity.IdOf(name);
 
     public string PeerScheme => security.PeerScheme;
 
@@ -190,6 +203,8 @@ internal sealed class NodeView(
             throw new ApiException(ErrorCode.Deadline, $"the node did not answer within {timeoutMillis} ms");
         }
     }
+
+    private NodeRecord? OwnRecordIn(ClusterState state) => state.Nodes.GetValueOrDefault(identity.Node);
 
     private ApplyStallJson? StallAt(long now) =>
         host.Worker.ApplyStall is { } stall ? new(stall.Group.Value, stall.Index.Value, (now - stall.SinceMicros) / 1000) : null;
@@ -253,7 +268,7 @@ internal sealed class NodeView(
 
     private static string RoleText(bool isVoter) => isVoter ? "voter" : "learner";
 
-    private NodeJson NodeOf(NodeRecord node)
+    public NodeJson NodeOf(NodeRecord node)
     {
         if (node.Id == identity.Node)
         {

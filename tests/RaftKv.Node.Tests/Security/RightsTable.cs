@@ -181,7 +181,7 @@ internal static class RightsTable
         new(Need.Operator, "PUT /debug/log-level", "{'level':'error'}") { Harmless = "{'level':'information'}" },
         new(Need.Operator, "MemberAdd", "{}") { Status = 400 },
         new(Need.Operator, "MemberUpdate", "{}") { Status = 400 },
-        new(Need.Operator, "MemberPromote", "{}") { Status = 400 },
+        new(Need.Operator, "MemberPromote", "{}") { Status = 404 },
         new(Need.Operator, "MemberRemove", $"{{'ID':'{NodeIdentity.IdOf("n1")}'}}") { Harmless = "{'ID':1}", Status = 404 },
         new(Need.Operator, "Alarm", "{'action':'ACTIVATE','alarm':'NOSPACE'}") { Harmless = "{'action':'DEACTIVATE','alarm':'NOSPACE'}" },
         new(Need.Operator, "Defragment", "{}"),

@@ -1,8 +1,10 @@
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
+using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using System.Text.Json;
+using RaftKv.Contracts.Tls;
 using RaftKv.Node.Tests.Security;
 using RaftKv.Node.Tests.Support;
 
@@ -79,6 +81,34 @@ public sealed class EtcdModeTests : IAsyncDisposable
             tls.EnabledSslProtocols = protocols;
             using RawHttp connection = new(new RawSocket(secure, tls));
             return (await connection.SendAsync("GET", "/v1/status")).Status;
+        }
+    }
+
+    [Fact, Trait("Stage", "long")]
+    public async Task Listing_the_members_needs_a_valid_certificate_but_no_user()
+    {
+        int secure = FreePorts.Next();
+        _ssl.Make("stolen", "ca", "/CN=stolen", "extendedKeyUsage=clientAuth");
+        N1.Start(arguments:
+        [
+            "etcd", .. FlagsOf(N1, "member"), $"--listen-client-urls=https://127.0.0.1:{secure},{N1.Url}", "--client-cert-auth",
+            $"--cert-file={_ssl["member.crt"]}", $"--key-file={_ssl["member.key"]}", $"--trusted-ca-file={_ssl["ca.crt"]}",
+        ]);
+        await N1.WaitReadyAsync();
+        using X509Certificate2 stolen = X509CertificateLoader.LoadCertificateFromFile(_ssl["stolen.crt"]);
+        await N1.DoAsync($"PUT /v1/admin/auth/revoked/{ShownCertificate.KeyIdOf(stolen)}");
+        await N1.DoAsync("POST /v1/admin/users", """{"name":"root","password":"secret"}""");
+        await N1.DoAsync("POST /v1/admin/users/root/grant", """{"role":"root"}""");
+        await N1.DoAsync("PATCH /v1/admin/auth", """{"enabled":true}""");
+
+        Assert.Equal(200, (await RawHttp.OnceAsync(N1.ClientPort, "POST", "/v3/cluster/member/list", "{}"u8.ToArray())).Status);
+        Assert.Equal((200, 403), (await StatusAsync("list", "member"), await StatusAsync("remove", "member")));
+        Assert.Equal((401, 401), (await StatusAsync("list", certificate: null), await StatusAsync("list", "stolen")));
+
+        async Task<int> StatusAsync(string call, string? certificate)
+        {
+            using RawHttp connection = new(new RawSocket(secure, TlsOf(certificate)));
+            return (await connection.SendAsync("POST", $"/v3/cluster/member/{call}", "{}"u8.ToArray())).Status;
         }
     }
 

@@ -48,7 +48,8 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
     {
         world.After(random.Below(1_000_000), () => JoinWhenOutside(node));
         if (!node.IsOutside || world.Disaster is { HasStruck: true, IsOver: false }) return;
-        Ask(new Command(CommandKind.Join) { Joiner = node.Facts }, result =>
+        if (world.Members?.MayStart(node) == false) return;
+        Ask(new Command(CommandKind.Join) { Joiner = node.Facts, IsConfirmed = world.Options.ReplicatesEverywhere }, result =>
         {
             if (world.Disaster is { HasStruck: true, IsOver: false }) return;
             if (!node.IsOutside || result.Census?.State is not { } state) return;
@@ -84,6 +85,7 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
                 To = Any([.. State.Members.Where(node => !shard.IsOn(node.Id))])?.Name ?? "nobody",
             },
             < 10 when State.Shards.Count <= MaxShards && !WouldPartUntagged => Split(shard),
+            _ when world.Options.ChangesMembers => null,
             < 14 => new Command(CommandKind.Cancel) { OperationId = Any(State.Open)?.Id ?? State.LastOperationId + 1 },
             < 15 => Empty(),
             < 16 => new Command(CommandKind.Configure) { Settings = [(Setting.Replicas, world.Options.Replicas + random.Below(2))] },
@@ -124,8 +126,8 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
         return new Command(random.Chance(500_000) ? CommandKind.Drain : CommandKind.Remove) { Node = Any([.. State.Members])!.Name };
     }
 
-    private Command? Undrain() =>
-        Any([.. State.Members.Where(node => node.State != NodeState.Active && world.NodeOf(node.Id) != world.Dead)]) is { } emptied
+    private Command? Undrain() => !world.Options.ChangesMembers
+        && Any([.. State.Members.Where(node => node.State != NodeState.Active && world.NodeOf(node.Id) != world.Dead)]) is { } emptied
             ? new Command(CommandKind.Undrain) { Node = emptied.Name }
             : null;
 

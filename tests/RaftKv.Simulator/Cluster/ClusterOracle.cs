@@ -156,6 +156,7 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
         if (state.Version > Newest.Version) world.Upgrader?.OnVersionRaised(Newest.Version);
         EntryLimitOperator.Check(Newest, state);
         foreach (ClusterOperation operation in state.Operations) Check(state, operation);
+        world.Members?.Check(Newest, state);
         Newest = state;
         CheckSharedHistory();
     }

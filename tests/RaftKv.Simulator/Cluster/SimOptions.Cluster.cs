@@ -196,6 +196,38 @@ internal sealed partial record SimOptions
         FlushChance = 0,
     };
 
+    /// <summary>See <see cref="MemberOracle"/>.</summary>
+    public bool ChangesMembers { get; private init; }
+
+    /// <summary>Whether the nodes run with <c>--replicas all</c>.</summary>
+    public bool ReplicatesEverywhere => ChangesMembers && Seed % 3 != 0;
+
+    /// <summary>Disks are lost only by removals, because a cluster of one or two members can spare none.</summary>
+    private static SimOptions DrawInstallers(ulong seed, long durationMicros)
+    {
+        SimOptions world = Draw(seed, durationMicros, seed % 2 == 0 ? SimTheme.CrossShard : SimTheme.Controller);
+        return world with
+        {
+            ChangesMembers = true,
+            Nodes = 5,
+            Spares = 2,
+            Replicas = 3,
+            Settings = world.Settings! with { Replicas = 3 },
+            RoundMillis = 250,
+            FaultWeights = world.WeightsWithoutDiskLoss(),
+            IsUpgraded = false,
+            HasRelease11 = false,
+            HasRecentRelease = false,
+            LeavesOneDead = false,
+        };
+    }
+
+    private int[] WeightsWithoutDiskLoss()
+    {
+        Fault[] losses = [Fault.WipeDisk, Fault.RotStore, Fault.RotLog, Fault.FillDisk, Fault.FillDiskOfLeader];
+        return [.. FaultWeights.Select((weight, fault) => losses.Contains((Fault)fault) ? 0 : weight)];
+    }
+
     private static SimOptions DrawMerges(ulong seed, long durationMicros)
     {
         SplitMix random = new SplitMix(seed).Fork(64);
@@ -231,8 +263,7 @@ internal sealed partial record SimOptions
         SimTheme[] themes = [SimTheme.CrossShard, SimTheme.Coordinators, SimTheme.Coordinators, SimTheme.FirstSplit, SimTheme.Adoption, SimTheme.Coordination];
         if (followsQuietMerge) themes = [SimTheme.CrossShard];
         SimOptions world = Draw(seed, 4_000_000 + random.Below(8_000_000), themes[random.Below(themes.Length)]);
-        int[] weights = [.. world.FaultWeights];
-        foreach (Fault fault in (Fault[])[Fault.WipeDisk, Fault.RotStore, Fault.RotLog, Fault.FillDisk, Fault.FillDiskOfLeader]) weights[(int)fault] = 0;
+        int[] weights = world.WeightsWithoutDiskLoss();
 
         // Only with five replicas can several survive without a majority.
         if (random.Chance(400_000)) world = world with { Nodes = 5, Spares = 0, Replicas = 5, Settings = world.Settings! with { Replicas = 5 } };

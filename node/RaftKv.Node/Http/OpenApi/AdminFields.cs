@@ -129,7 +129,7 @@ internal static class AdminFields
         ]),
         new(typeof(NodeInfo), "Field of a node",
         [
-            new("state", "The node's administrative state: `active`, `draining` or `removing`."),
+            new("state", "The node's administrative state: `active`, `draining`, `removing` or `learner`."),
             new("health",
                 "Normally `up`. A node becomes `suspect` after 3.5 s without a report, and `down` after the time in the `down-after` "
                 + "setting."),

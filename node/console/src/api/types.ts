@@ -90,7 +90,7 @@ interface Served {
 /** A node as the controller knows it. */
 export interface AdminNode extends Served {
     name: string;
-    state: "active" | "draining" | "removing";
+    state: "active" | "draining" | "removing" | "learner";
     health: "up" | "suspect" | "down";
     zone: string | null;
     peerAddress: string;

@@ -40,6 +40,7 @@ export function nodeStateOf(member: Member | undefined, node: AdminNode | undefi
     if (node?.health === "down") return { text: "Down", tone: "problem" };
     if (node?.health === "suspect" || member?.answers === false) return { text: "Does not answer", tone: "problem" };
     if (node?.state === "removing") return { text: "Being removed", tone: "changing" };
+    if (node?.state === "learner") return { text: "Learner", tone: "plain" };
     if (node?.state !== "draining") return { text: "Up", tone: "good" };
     return node.replicas === 0 && !node.isController ? { text: "Drained", tone: "plain" } : { text: "Draining", tone: "changing" };
 }

@@ -1,0 +1,95 @@
+namespace RaftKv.Controller;
+
+/// <summary>Decides etcd's calls on members. None of them changes a Raft group: the scheduler does that, as for any other node.</summary>
+/// <param name="record">Records a change under this description, and returns the answer.</param>
+public sealed class MemberChanges(ClusterView view, ClusterChange change, Func<string, CommandResult> record)
+{
+    public const int MaxUnstarted = 16;
+
+    // The API tells these refusals apart by their text, and answers each with etcd's error.
+    public const string UrlTaken = "another member has this peer URL";
+    public const string NotLearner = "the member is not a learner";
+    public const string NotInSync = "the learner is not running, or has not caught up";
+
+    private ClusterState State => view.State;
+
+    /// <summary>Returns the settings under which one more active node gets a replica of every shard, or null if it does already.</summary>
+    internal static ClusterSettings? SettingsForOneMore(ClusterState state)
+    {
+        int replicas = (int)Math.Min(state.ActiveNodes + 1, ClusterSettings.Describe(Setting.Replicas).Max);
+        return replicas > state.Settings.Replicas ? state.Settings with { Replicas = replicas } : null;
+    }
+
+    internal CommandResult Decide(Command command)
+    {
+        bool isUpgraded = State.Version >= ClusterState.MembersVersion;
+#if MUTANTS
+        isUpgraded |= Mutants.On(Mutant.MemberAddedBeforeUpgrade);
+#endif
+        if (!isUpgraded) return new(ErrorCode.UpgradeUnfinished, "members can be added and changed once the upgrade to 1.4 is final");
+        MemberEntry asked = command.Member!;
+        MemberEntry? unstarted = State.Unstarted.FirstOrDefault(entry => entry.Id == asked.Id);
+        NodeRecord? node = MemberList.Find(State, asked.Id);
+        if (command.Kind != CommandKind.AddMember && unstarted is null && node is null)
+            return new(ErrorCode.NoSuchNode, $"there is no member {asked.Id:x}");
+        if (asked.Addresses.Any(address => IsTaken(address, except: asked.Id))) return Refused(UrlTaken);
+        return command.Kind switch
+        {
+            CommandKind.AddMember => unstarted is null && node is null ? Add(asked) : Refused($"member {asked.Id:x} exists"),
+            CommandKind.UpdateMember => Update(asked, node),
+            CommandKind.PromoteMember when node is not null => Promote(node, command.IsConfirmed),
+            CommandKind.PromoteMember => Refused(unstarted!.IsLearner ? NotInSync : NotLearner),
+            _ => Remove(unstarted!),
+        };
+    }
+
+    private static CommandResult Refused(string why) => new(ErrorCode.ChangeRefused, why);
+
+    private bool IsTaken(string address, ulong except) =>
+        State.Unstarted.Any(entry => entry.Id != except && entry.IsAt(address))
+        || MemberList.Of(State).Any(node => node.MemberId != except
+            && (node.Facts.PeerAddress.Equals(address, StringComparison.OrdinalIgnoreCase) || node.Entry?.IsAt(address) == true));
+
+    private CommandResult Add(MemberEntry entry)
+    {
+        if (State.Unstarted.Count >= MaxUnstarted)
+            return Refused($"{State.Unstarted.Count} added members have not started, and the limit is {MaxUnstarted}: remove one");
+        change.Unstarted = [.. State.Unstarted, entry];
+        return record($"new-{(entry.IsLearner ? "learner" : "member")}={entry.Id:x} at {entry.PeerUrls}");
+    }
+
+    private CommandResult Update(MemberEntry asked, NodeRecord? node)
+    {
+        if (node is null) change.Unstarted = [.. State.Unstarted.Select(entry => entry.Id == asked.Id ? Updated(entry) : entry)];
+        else change.Nodes.Add(node with { Entry = Updated(node.Entry ?? asked) });
+        return record($"peer-urls={asked.PeerUrls} for member {asked.Id:x}");
+
+        MemberEntry Updated(MemberEntry entry) => entry with { PeerUrls = asked.PeerUrls };
+    }
+
+    private CommandResult Remove(MemberEntry unstarted)
+    {
+        change.Unstarted = [.. State.Unstarted.Where(entry => entry != unstarted)];
+        return record($"state=removed for unstarted member {unstarted.Id:x}");
+    }
+
+    /// <summary>
+    /// The first command lets the learner take replicas, and one after it has them completes the promotion. Installers repeat the call
+    /// until it succeeds, so a promotion that completed by itself would leave them with <see cref="NotLearner"/> forever.
+    /// </summary>
+    private CommandResult Promote(NodeRecord node, bool replicatesEverywhere)
+    {
+        if (node.State == NodeState.Learner)
+        {
+            if (!view.Nodes[node.Id].IsUp) return Refused(NotInSync);
+            change.Nodes.Add(node with { State = NodeState.Active });
+            if (replicatesEverywhere) change.Settings = SettingsForOneMore(State);
+            return record($"state=active for learner {node.Name}");
+        }
+
+        if (MemberList.IsLearner(State, node)) return new CommandResult(null);
+        if (node is not { State: NodeState.Active, Entry.IsLearner: true }) return Refused(NotLearner);
+        change.Nodes.Add(node with { Entry = node.Entry with { IsLearner = false } });
+        return record($"role=voter for {node.Name}");
+    }
+}

@@ -1,0 +1,63 @@
+namespace RaftKv.Controller;
+
+/// <summary>
+/// Says how nodes appear as etcd's members. Installers act on that at once: they count on a voter, and they wipe a member that is no
+/// longer listed. docs/internals/controller.md has the rules.
+/// </summary>
+public static class MemberList
+{
+    /// <summary>A removal gets this many rounds to take the node out of every group, before the node may be released as a voter.</summary>
+    private const int ReleaseRounds = 2;
+
+    public static IEnumerable<NodeRecord> Of(ClusterState state) => state.Members.Where(node => !IsDispensable(state, node));
+
+    public static NodeRecord? Find(ClusterState state, ulong memberId) => Of(state).FirstOrDefault(node => node.MemberId == memberId);
+
+    public static bool IsLearner(ClusterState state, NodeRecord node) =>
+        node.State == NodeState.Learner || FirstMissingVote(state, node) is not null;
+
+    /// <summary>
+    /// Returns a group in which the node does not vote yet, if every node is meant to vote in every group. An initial member does not wait
+    /// for shard 0, because that group begins with an odd number of voters.
+    /// </summary>
+    public static GroupId? FirstMissingVote(ClusterState state, NodeRecord node)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.JoinerListedAsVoter)) return null;
+#endif
+        if (node.State != NodeState.Active || state.Settings.Replicas < state.ActiveNodes) return null;
+        bool needsController = node.JoinedAt > 0 && state.WantedVoters(GroupId.Controller) >= state.ActiveNodes;
+        return state.Shards.Values.FirstOrDefault(shard => (needsController || !shard.Id.IsController) && !shard.VotesOn(node.Id))?.Id;
+    }
+
+    /// <summary>
+    /// Tells whether each group of a node that is being removed has a healthy quorum among the voters that stay. Such a quorum also has
+    /// every committed entry. Only reports from after the start of the removal count, because a node may have died just before it.
+    /// </summary>
+    internal static bool MayRelease(ClusterView view, ClusterOperation removal)
+    {
+        long waitMillis = ReleaseRounds * view.Pace.RoundMillis;
+        if (view.State.Version < ClusterState.MembersVersion || Math.Abs(view.WallMillis - removal.StartedMillis) < waitMillis) return false;
+        if (view.State.Open.Any(move => move.To == removal.From)) return false;
+        return view.State.Shards.Values.Where(shard => shard.IsOn(removal.From))
+            .All(shard => shard.Voters.Count(voter => Stays(shard, view.Nodes[voter.Node])) >= shard.Members.Incoming.Majority);
+
+        bool Stays(ShardRecord shard, NodeStatus voter)
+        {
+#if MUTANTS
+            if (Mutants.On(Mutant.LeavingVoterCountsForRelease) && voter.Id != removal.From && voter.IsUp) return true;
+#endif
+            return voter.TakesReplicas && voter.SilentMillis < waitMillis && view.IsHealthy(shard, voter.Id)
+                && !view.State.IsDisputed(shard.Id) && !view.State.IsSetAside(shard, voter.Id)
+                && view.State.OpenOn(shard.Id)?.From != voter.Id;
+        }
+    }
+
+    private static bool IsDispensable(ClusterState state, NodeRecord node)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.RemovedMemberUnlistedAtOnce) && node.State == NodeState.Removing) return true;
+#endif
+        return node.State == NodeState.Removing && (node.IsReleased || !state.Uses(node.Id));
+    }
+}

@@ -1,0 +1,112 @@
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Cluster;
+using RaftKv.Node.Native;
+using RaftKv.Node.Options;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>Lists and changes the members as etcd's installers expect. Every method throws <see cref="ApiException"/>.</summary>
+internal sealed class Members(ControllerClient controller, Access access, NodeOptions options)
+{
+    private const int PollMillis = 20;
+
+    /// <summary>A change waits this long at most for the other nodes to learn of it, because the next call may go to one of them.</summary>
+    private const int SpreadMillis = 300;
+
+    /// <summary>etcdctl 3.5 sends no password when it lists the members for <c>--cluster</c>.</summary>
+    public bool ListNeedsNoUser => options.EtcdNotes is not null;
+
+    private ClusterState State => controller.State;
+
+    public async Task<ClusterState> ListAsync(Caller caller, bool isLinearizable)
+    {
+        if (ListNeedsNoUser && caller.Identity.Credential is null) access.CheckWithoutUser(caller);
+        else access.Check(caller, AccessAction.Describe);
+        if (isLinearizable) await RefreshAsync(caller);
+        return State;
+    }
+
+    /// <summary>Adds a member, or updates its URLs.</summary>
+    public Task<ClusterState> ChangeAsync(Caller caller, CommandKind kind, MemberEntry member) =>
+        OperateAsync(caller, CommandOf(kind, member), command => SubmitAsync(caller, command));
+
+    /// <summary>
+    /// Returns once the learner votes. If that takes too long, the copying goes on and the caller must ask again. The answer is always
+    /// sent well before the caller's deadline, because a promotion can succeed only once.
+    /// </summary>
+    public Task<ClusterState> PromoteAsync(Caller caller, ulong id) =>
+        OperateAsync(caller, CommandOf(CommandKind.PromoteMember, new(id)), async command =>
+        {
+            Caller hurried = caller with { Expiry = BootClock.DeadlineIn(caller.RemainingMillis * 3 / 4) };
+            await RefreshAsync(hurried);
+            if (!AwaitsConfirmation()) await SubmitAsync(hurried, command);
+            await TryAwaitAsync(hurried, () => MemberList.Find(State, id) is null || Voter() is not null);
+            if (Voter() is null) throw new ApiException(ErrorCode.ChangeRefused, MemberChanges.NotInSync);
+            if (AwaitsConfirmation()) await controller.AskAsync(command, caller.RemainingMillis / 2);
+
+            NodeRecord? Voter() =>
+                State is var state && MemberList.Find(state, id) is { State: NodeState.Active } node && !MemberList.IsLearner(state, node)
+                    ? node
+                    : null;
+
+            bool AwaitsConfirmation() => Voter() is { Entry.IsLearner: true };
+        });
+
+    /// <summary>Returns once the cluster can lose the member. If that takes too long, the removal goes on.</summary>
+    public Task<ClusterState> RemoveAsync(Caller caller, ulong id)
+    {
+        // A controller of an earlier release knows a node only by its name.
+        Command removal = CommandOf(CommandKind.RemoveMember, new(id));
+        return OperateAsync(caller, ByName() ?? removal, async _ =>
+        {
+            await RefreshAsync(caller);
+            if (ByName() is null && State.Unstarted.All(entry => entry.Id != id))
+                throw new ApiException(ErrorCode.NoSuchNode, $"there is no member {id:x}");
+            await SubmitAsync(caller, State.Version < ClusterState.MembersVersion ? ByName() ?? removal : removal);
+            if (!await TryAwaitAsync(caller, () => MemberList.Find(State, id) is null))
+                throw new ApiException(ErrorCode.OutcomeUnknown, $"the removal has begun, and the cluster still needs member {id:x}");
+        });
+
+        Command? ByName() =>
+            MemberList.Find(State, id) is { } node ? removal with { Kind = CommandKind.Remove, Node = node.Name, Member = null } : null;
+    }
+
+    private static async Task<bool> TryAwaitAsync(Caller caller, Func<bool> condition)
+    {
+        for (long end = caller.Deadline; !condition(); await Task.Delay(PollMillis, caller.Gone))
+            if (BootClock.NowMicros >= end) return false;
+        return true;
+    }
+
+    private Command CommandOf(CommandKind kind, MemberEntry member) =>
+        new(kind) { Member = member, IsConfirmed = options.ReplicatesEverywhere };
+
+    private Task<ClusterState> OperateAsync(Caller caller, Command command, Func<Command, Task> change) =>
+        access.ChangeAsync(caller, AccessAction.Operate, ChangeText.Of(command), async () =>
+        {
+            await change(command);
+            await controller.SpreadAsync(Math.Min(SpreadMillis, caller.RemainingMillis / 4));
+            return State;
+        });
+
+    private async Task SubmitAsync(Caller caller, Command command)
+    {
+        // A controller of an earlier release drops a command that it does not know, and would seem to be down.
+        if (command.Member is not null && State.Version < ClusterState.MembersVersion)
+        {
+            CommandResult look = Administration.Accepted(await controller.AskAsync(new(CommandKind.Look), caller.RemainingMillis));
+            Administration.Accepted(new Decision(look.Census!.ToView(), command).Result);
+        }
+
+        Administration.Accepted(await controller.AskAsync(command, caller.RemainingMillis));
+    }
+
+    /// <summary>Until the controller has begun, the members are the initial ones.</summary>
+    private async Task RefreshAsync(Caller caller)
+    {
+        if (State.Version >= ClusterState.ControlledVersion && await controller.RefreshAsync(caller.RemainingMillis) is { } look)
+            Administration.Accepted(look);
+    }
+}

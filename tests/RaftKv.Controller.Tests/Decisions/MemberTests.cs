@@ -1,0 +1,154 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Controller.Tests;
+
+public sealed class MemberTests
+{
+    private const string Url = "https://z:2380";
+    private static readonly NodeFacts s_joiner = new("z", DiskId: 9, "z:2380");
+    private Script _script = new("nodes a; shards a a*2; release 1.4; ask set Replicas 1");
+
+    private ClusterState State => _script.Cluster.State;
+
+    private string Listed => string.Concat(MemberList.Of(State).Select(static node => node.Name).Order(StringComparer.Ordinal));
+
+    private bool IsLearner => MemberList.IsLearner(State, State.Nodes[s_joiner.Id]);
+
+    [Fact]
+    public void An_added_member_changes_no_group_until_it_starts_and_then_keeps_its_id()
+    {
+        Assert.Null(Ask(CommandKind.AddMember, new(7, Url)).Error);
+        Assert.Equal(["nothing"], _script.Run("plan"));
+        Assert.Equal([new MemberEntry(7, Url)], Reloaded().Unstarted);
+        Start();
+        Assert.Empty(State.Unstarted);
+        Assert.Equal("z", MemberList.Find(Reloaded(), 7)?.Name);
+        Assert.Equal("a", MemberList.Find(State, NodeIdentity.IdOf("a"))?.Name);
+    }
+
+    [Fact]
+    public void A_node_that_joins_by_itself_is_a_learner_until_it_votes_in_every_group()
+    {
+        Start();
+        Assert.True(IsLearner);
+        _script.Run("settle");
+        Assert.False(IsLearner);
+        Assert.All(State.Shards.Values, shard => Assert.True(shard.VotesOn(s_joiner.Id)));
+    }
+
+    [Fact]
+    public void A_learner_gets_replicas_only_when_it_is_promoted()
+    {
+        Ask(CommandKind.AddMember, new(7, Url, IsLearner: true));
+        Assert.Equal(MemberChanges.NotInSync, Promote().Detail);
+        Start();
+        Assert.Equal(["nothing"], _script.Run("plan"));
+        Assert.Contains("etcdctl member promote 7", _script.Ask(Script.Parse(["undrain", "z"])).Detail, StringComparison.Ordinal);
+        _script.Run("silence z");
+        Assert.Equal(MemberChanges.NotInSync, Promote().Detail);
+        _script.Run("revive z");
+        Assert.Null(Promote().Error);
+        Assert.Null(Promote().Error);
+        Assert.True(IsLearner);
+
+        // The copying may end between two calls of an installer, and the next call must still succeed.
+        _script.Run("settle");
+        Assert.False(IsLearner);
+        Assert.Null(Promote().Error);
+        Assert.Equal(MemberChanges.NotLearner, Promote().Detail);
+
+        CommandResult Promote() => Ask(CommandKind.PromoteMember, new(7));
+    }
+
+    [Fact]
+    public void A_peer_url_belongs_to_one_member()
+    {
+        Ask(CommandKind.AddMember, new(7, "https://typo:2380"));
+        Assert.Null(Ask(CommandKind.UpdateMember, new(7, Url)).Error);
+        Assert.Equal(MemberChanges.UrlTaken, Ask(CommandKind.AddMember, new(8, "http://y:1,http://Z:2380")).Detail);
+        Start();
+        Assert.Equal(MemberChanges.UrlTaken, Ask(CommandKind.UpdateMember, new(NodeIdentity.IdOf("a"), Url)).Detail);
+        Assert.Same(ErrorCode.NoSuchNode, Ask(CommandKind.UpdateMember, new(8, "http://y:1")).Error);
+    }
+
+    [Fact]
+    public void The_number_of_unstarted_members_is_bounded()
+    {
+        for (ulong id = 1; id <= MemberChanges.MaxUnstarted; id++) Assert.Null(Ask(CommandKind.AddMember, new(id, $"http://y:{id}")).Error);
+        Assert.Contains("the limit is 16", Ask(CommandKind.AddMember, new(99, Url)).Detail, StringComparison.Ordinal);
+        Ask(CommandKind.RemoveMember, new(1));
+        Assert.Null(Ask(CommandKind.AddMember, new(99, Url)).Error);
+    }
+
+    [Fact]
+    public void A_member_of_two_is_listed_until_it_has_left_every_group()
+    {
+        _script = new("nodes a b; shards ab ab*2; release 1.4; ask set Replicas 2");
+        Remove("a");
+        KeepBooksLater();
+        Assert.Equal("ab", Listed);
+        _script.Run("settle");
+        Assert.Equal("b", Listed);
+    }
+
+    [Theory]
+    [InlineData("pass 0", "bcde")]
+    [InlineData("ask remove b", "abcde")]
+    [InlineData("silence b", "abcde")]
+    [InlineData("damage 1 b 1", "abcde")]
+    public void A_member_is_released_only_if_a_healthy_quorum_stays(string trouble, string listed)
+    {
+        _script = new($"nodes a b c d e; shards abcde abc; release 1.4; ask remove a; {trouble}");
+        _script.Cluster.Commit(Bookkeeping.Of(_script.Cluster.View()));
+        Assert.Equal("abcde", Listed);
+        KeepBooksLater();
+        Assert.Equal(listed, Listed);
+    }
+
+    [Fact]
+    public void A_released_member_leaves_a_group_before_one_that_is_removed_after_it()
+    {
+        _script = new("nodes a b c; shards abc abc; release 1.4");
+        Remove("a");
+        KeepBooksLater();
+        Assert.True(Reloaded().NodeNamed("a")!.IsReleased);
+        Remove("b");
+        _script.Run("plan");
+        Assert.Equal(Script.Id("a"), State.OpenOn(new(1))?.From);
+    }
+
+    [Fact]
+    public void Nothing_that_release_1_3_cannot_read_is_recorded_before_the_upgrade()
+    {
+        _script = new("nodes a b c d; shards abc abc; ask remove a");
+        _script.Cluster.State = State with { Version = ClusterState.UniqueLeasesVersion };
+        Assert.Same(ErrorCode.UpgradeUnfinished, Ask(CommandKind.AddMember, new(7, Url)).Error);
+        KeepBooksLater();
+        Assert.Equal("abcd", Listed);
+    }
+
+    private CommandResult Ask(CommandKind kind, MemberEntry member) => _script.Ask(new(kind) { Member = member, IsConfirmed = true });
+
+    private void Remove(string name) => Assert.Equal("", Ask(CommandKind.RemoveMember, new(NodeIdentity.IdOf(name))).Detail);
+
+    private void Start()
+    {
+        Assert.Null(_script.Ask(new(CommandKind.Join) { Joiner = s_joiner, IsConfirmed = true }).Error);
+        _script.Cluster.Nodes.Add(s_joiner.Id, new ModelNode(s_joiner));
+    }
+
+    private void KeepBooksLater()
+    {
+        _script.Run("pass 2");
+        _script.Cluster.Commit(Bookkeeping.Of(_script.Cluster.View()));
+    }
+
+    private ClusterState Reloaded()
+    {
+        ByteWriter bytes = new();
+        StateCodec.Write(bytes, State);
+        ByteReader reader = new(bytes.ToArray());
+        return StateCodec.ReadState(ref reader);
+    }
+}
