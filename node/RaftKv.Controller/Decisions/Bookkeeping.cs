@@ -8,6 +8,8 @@ public static class Bookkeeping
         ClusterChange change = new(view.State.Number);
         foreach (NodeStatus node in view.Nodes.Values)
         {
+            if (node.Record.IsCatchingUp && MemberList.HasCaughtUp(view.State, node.Id))
+                change.Nodes.Add(node.Record with { IsCatchingUp = false });
             if (!node.IsUp || node.Report!.Facts == node.Record.Facts) continue;
             bool hasMoved = node.Record.Facts.DiskId != 0 && node.Report.Facts.PeerAddress != node.Record.Facts.PeerAddress;
             MemberEntry? entry = node.Record.Entry;

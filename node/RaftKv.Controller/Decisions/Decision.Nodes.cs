@@ -40,13 +40,14 @@ public sealed partial class Decision
         }
 
         MemberEntry? added = State.Unstarted.FirstOrDefault(entry => entry.IsAt(joiner.PeerAddress));
-        NodeState state = added is { IsLearner: true } ? NodeState.Learner : NodeState.Active;
+        bool isLearner = added is { IsLearner: true };
 #if MUTANTS
-        if (Mutants.On(Mutant.LearnerVotesUnpromoted)) state = NodeState.Active;
+        isLearner &= !Mutants.On(Mutant.LearnerVotesUnpromoted);
 #endif
         if (added is not null) Change.Unstarted = [.. State.Unstarted.Where(entry => entry != added)];
-        if (replicatesEverywhere && state == NodeState.Active) Change.Settings = MemberChanges.SettingsForOneMore(State);
-        Change.Nodes.Add(new NodeRecord(joiner, state, JoinedAt: State.Number + 1) { Entry = added });
+        NodeRecord admitted = new(joiner, NodeState.Learner, JoinedAt: State.Number + 1) { Entry = added };
+        if (isLearner) Change.Nodes.Add(admitted);
+        else MemberChanges.Activate(State, Change, admitted, replicatesEverywhere);
         return Begin(Recorded(OperationKind.Join) with { To = joiner.Id });
     }
 

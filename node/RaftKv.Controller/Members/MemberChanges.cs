@@ -13,11 +13,13 @@ public sealed class MemberChanges(ClusterView view, ClusterChange change, Func<s
 
     private ClusterState State => view.State;
 
-    /// <summary>Returns the settings under which one more active node gets a replica of every shard, or null if it does already.</summary>
-    internal static ClusterSettings? SettingsForOneMore(ClusterState state)
+    /// <summary>Lets a node that has joined or been promoted take replicas, and under <c>--replicas all</c> one of every shard.</summary>
+    internal static void Activate(ClusterState state, ClusterChange change, NodeRecord node, bool replicatesEverywhere)
     {
         int replicas = (int)Math.Min(state.ActiveNodes + 1, ClusterSettings.Describe(Setting.Replicas).Max);
-        return replicas > state.Settings.Replicas ? state.Settings with { Replicas = replicas } : null;
+        if (replicatesEverywhere && replicas > state.Settings.Replicas) change.Settings = state.Settings with { Replicas = replicas };
+        bool catchesUp = replicatesEverywhere && state.Version >= ClusterState.MembersVersion;
+        change.Nodes.Add(node with { State = NodeState.Active, IsCatchingUp = catchesUp });
     }
 
     internal CommandResult Decide(Command command)
@@ -82,12 +84,11 @@ public sealed class MemberChanges(ClusterView view, ClusterChange change, Func<s
         if (node.State == NodeState.Learner)
         {
             if (!view.Nodes[node.Id].IsUp) return Refused(NotInSync);
-            change.Nodes.Add(node with { State = NodeState.Active });
-            if (replicatesEverywhere) change.Settings = SettingsForOneMore(State);
+            Activate(State, change, node, replicatesEverywhere);
             return record($"state=active for learner {node.Name}");
         }
 
-        if (MemberList.IsLearner(State, node)) return new CommandResult(null);
+        if (node.IsCatchingUp) return new CommandResult(null);
         if (node is not { State: NodeState.Active, Entry.IsLearner: true }) return Refused(NotLearner);
         change.Nodes.Add(node with { Entry = node.Entry with { IsLearner = false } });
         return record($"role=voter for {node.Name}");

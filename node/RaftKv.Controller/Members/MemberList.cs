@@ -13,21 +13,13 @@ public static class MemberList
 
     public static NodeRecord? Find(ClusterState state, ulong memberId) => Of(state).FirstOrDefault(node => node.MemberId == memberId);
 
-    public static bool IsLearner(ClusterState state, NodeRecord node) =>
-        node.State == NodeState.Learner || FirstMissingVote(state, node) is not null;
-
-    /// <summary>
-    /// Returns a group in which the node does not vote yet, if every node is meant to vote in every group. An initial member does not wait
-    /// for shard 0, because that group begins with an odd number of voters.
-    /// </summary>
-    public static GroupId? FirstMissingVote(ClusterState state, NodeRecord node)
+    /// <summary>Tells whether the node votes in every group, or never will because there are more nodes than replicas.</summary>
+    internal static bool HasCaughtUp(ClusterState state, NodeId node)
     {
 #if MUTANTS
-        if (Mutants.On(Mutant.JoinerListedAsVoter)) return null;
+        if (Mutants.On(Mutant.JoinerListedAsVoter)) return true;
 #endif
-        if (node.State != NodeState.Active || state.Settings.Replicas < state.ActiveNodes) return null;
-        bool needsController = node.JoinedAt > 0 && state.WantedVoters(GroupId.Controller) >= state.ActiveNodes;
-        return state.Shards.Values.FirstOrDefault(shard => (needsController || !shard.Id.IsController) && !shard.VotesOn(node.Id))?.Id;
+        return state.Settings.Replicas < state.ActiveNodes || state.Shards.Values.All(shard => shard.VotesOn(node));
     }
 
     /// <summary>

@@ -93,7 +93,13 @@ internal sealed class Placement(Board board, bool ignoresTurns = false)
     {
         int missing = Wanted(shard) - shard.Voters.Length;
         if (missing == 1 && board.AwaitsNewDisk(shard.Record.LastLeft)) return new Need(OperationReason.TooFewReplicas, null, Lack: Lack.NewDisk);
-        return missing > 0 ? _targets.Find(shard, null, OperationReason.TooFewReplicas) : null;
+        if (missing <= 0) return null;
+        Need need = _targets.Find(shard, null, OperationReason.TooFewReplicas);
+
+        // Two voters need each other. The controller must not depend on a new node while that is still copying the data.
+        bool isEarly = shard is { IsController: true, Voters.Length: 1 } && need.To is { Status.Record.IsCatchingUp: true } to
+            && Array.Exists(board.Shards, other => !other.IsController && !other.Record.VotesOn(to.Id));
+        return isEarly ? new Need(need.Reason, null, Lack: Lack.Turn) : need;
     }
 
     private Need? Drain(BoardShard shard) =>

@@ -57,6 +57,12 @@ public sealed record NodeRecord(NodeFacts Facts, NodeState State = NodeState.Act
     /// <summary>It is being removed, and may be wiped at any moment, although shards may still count it as a member.</summary>
     public bool IsReleased { get; init; }
 
+    /// <summary>It has joined or been promoted under <c>--replicas all</c>, and has not voted in every group yet.</summary>
+    public bool IsCatchingUp { get; init; }
+
+    /// <summary>Whether etcd's API lists the node as a learner.</summary>
+    public bool IsLearner => State == NodeState.Learner || IsCatchingUp;
+
     /// <summary>The node's ID in etcd's API.</summary>
     public ulong MemberId => Entry?.Id ?? Id.Value;
 

@@ -14,7 +14,8 @@ namespace RaftKv.Controller;
 ///            format + 64: the unstarted members (list of <see cref="MemberEntry"/>) follow the operations
 /// state:     the change that makes it of nothing, with its number as the basis | last operation id u64 | last shard id u64
 /// settings:  replicas u32 | max shard bytes u64 | split load u64 | down after ms u64 | balance u8
-/// node:      facts | state u8 | joined at u64 | flags u8 (1 has moved, 2 is lost, 4 is released, 8 its member entry follows)
+/// node:      facts | state u8 | joined at u64 | flags u8 | <see cref="MemberEntry"/>, if it has one
+///            flags: 1 has moved, 2 is lost, 4 is released, 8 has a member entry, 16 is catching up
 /// facts:     name (text) | disk id u64 | peer address (text) | client url (text) | zone (text) | capacity u64 | election priority u8
 /// shard:     id u64 | start u64 | end u64 | epoch 2 × u64 | configuration | keyspace u32 | node left last u64
 /// operation: kind u8 | reason u8 | id u64 | state u8 | shard u64 | epoch 2 × u64 | from u64 | to u64 | at u64 | child u64 | note (text)
@@ -225,7 +226,8 @@ public static class StateCodec
         Write(writer, node.Facts);
         writer.U8((byte)node.State);
         writer.U64(node.JoinedAt);
-        writer.U8((byte)((node.HasMoved ? 1 : 0) | (node.IsLost ? 2 : 0) | (node.IsReleased ? 4 : 0) | (node.Entry is null ? 0 : 8)));
+        int memberFlags = (node.IsReleased ? 4 : 0) | (node.Entry is null ? 0 : 8) | (node.IsCatchingUp ? 16 : 0);
+        writer.U8((byte)((node.HasMoved ? 1 : 0) | (node.IsLost ? 2 : 0) | memberFlags));
         if (node.Entry is { } entry) MemberEntry.Write(writer, entry);
     }
 
@@ -236,6 +238,7 @@ public static class StateCodec
         {
             IsLost = (flags & 2) != 0,
             IsReleased = (flags & 4) != 0,
+            IsCatchingUp = (flags & 16) != 0,
             Entry = (flags & 8) == 0 ? null : MemberEntry.Read(ref reader),
         };
     }

@@ -66,7 +66,7 @@ internal sealed class ClusterCalls(EtcdHeaders headers, NodeView view, Members m
         {
             ClusterState state = await work.WaitAsync(call.Gone);
             IEnumerable<NodeRecord> nodes = MemberList.Of(state).OrderBy(static node => node.Name, StringComparer.Ordinal);
-            return [.. nodes.Select(node => MemberOf(state, node)), .. state.Unstarted.Select(MemberOf)];
+            return [.. nodes.Select(MemberOf), .. state.Unstarted.Select(MemberOf)];
         }
         catch (ApiException problem) when (StatusOf(problem) is { } status)
         {
@@ -74,10 +74,10 @@ internal sealed class ClusterCalls(EtcdHeaders headers, NodeView view, Members m
         }
     }
 
-    private Member MemberOf(ClusterState state, NodeRecord record)
+    private Member MemberOf(NodeRecord record)
     {
         NodeJson node = view.NodeOf(record);
-        Member member = new() { ID = record.MemberId, Name = node.Name, IsLearner = MemberList.IsLearner(state, record) };
+        Member member = new() { ID = record.MemberId, Name = node.Name, IsLearner = record.IsLearner };
         member.PeerURLs.Add(record.Entry?.Urls is [_, ..] urls ? urls : [$"{view.PeerScheme}://{node.PeerAddress}"]);
         if ((node.IsSelf ? view.ClientUrl : node.ClientUrl) is { Length: > 0 } url) member.ClientURLs.Add(url);
         return member;

@@ -51,7 +51,7 @@ internal sealed class MaintenanceCalls(EtcdHeaders headers, NodeView view, Maint
     public async Task<AlarmResponse> AlarmAsync(AlarmRequest request, EtcdCall call)
     {
         // Installers wait for `etcdctl endpoint health`, which reads a key and lists the alarms. A learner forwards the read.
-        if (request.Action == AlarmRequest.Types.AlarmAction.Get && view.IsNewLearner) throw new RpcException(EtcdError.NotForLearner);
+        if (request.Action == AlarmRequest.Types.AlarmAction.Get && view.IsLearner) throw new RpcException(EtcdError.NotForLearner);
         IEnumerable<AlarmMember> listed = request.Action == AlarmRequest.Types.AlarmAction.Get
             ? view.AlarmsIn(await view.StatusAsync(call.Untimed).WaitAsync(call.Gone)).Select(MemberOf)
                 .Where(raised => request.Alarm == AlarmType.None || request.Alarm == raised.Alarm)

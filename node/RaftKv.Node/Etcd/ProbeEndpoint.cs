@@ -33,7 +33,7 @@ internal sealed class ProbeEndpoint(NodeView view, Limits limits)
         int timeoutMillis = TimeoutMillisOf(http);
         List<(string Name, IReadOnlyList<string> Reasons)> checks = [("shutdown", isStopping ? [Stopping] : [])];
         if (!isStopping && !Excludes(http, ReadCheck)) checks.Add((ReadCheck, await view.WhyNotReadyAsync(timeoutMillis)));
-        if (view.IsNewLearner && !Excludes(http, VoterCheck)) checks.Add((VoterCheck, ["this node is a learner"]));
+        if (view.IsLearner && !Excludes(http, VoterCheck)) checks.Add((VoterCheck, ["this node is a learner"]));
         string[] reasons = [.. checks.SelectMany(check => check.Reasons)];
         if (reasons.Length > 0) http.Response.StatusCode = StatusCodes.Status503ServiceUnavailable;
         IEnumerable<string> lines = [reasons.Length == 0 ? "ready" : "not ready", .. reasons];

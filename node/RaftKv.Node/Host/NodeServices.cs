@@ -26,7 +26,7 @@ internal sealed class NodeServices
         string clientUrl = OwnFacts.ShownUrlOf(options, start.Ports.Client, node.Own.PeerAddress);
         View = new(
             start.Identity, start.BootId, controller, peers.Addresses, peers.Membership, clientUrl, node.Own, host, router, peers.Links,
-            node.LogDisk, node.Log, space, access, Limits, new SecurityView(start.Ports.Tls, start.Alarms), options.ReplicatesEverywhere);
+            node.LogDisk, node.Log, space, access, Limits, new SecurityView(start.Ports.Tls, start.Alarms));
 
         // Applications use these services.
         Keys = new(dispatcher, access, router.Map);

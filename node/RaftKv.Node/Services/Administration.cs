@@ -203,7 +203,7 @@ internal sealed class Administration(
     private async Task<bool> TrySubmitTransfersAsync(Caller caller, ulong memberId)
     {
         ClusterState state = controller.State;
-        if (MemberList.Find(state, memberId) is not { Id: var to } node || MemberList.IsLearner(state, node)) return false;
+        if (MemberList.Find(state, memberId) is not { Id: var to, IsLearner: false }) return false;
         foreach (ShardDescription shard in map.Current.Shards) await dispatcher.AskAsync(caller, KvRequest.TransferTo(to), shard.Range.Start);
         bool canBeSequencer = state.Since is not null && state.Shards[GroupId.Controller].VotesOn(to);
         if (!canBeSequencer) return true;

@@ -46,10 +46,7 @@ internal sealed class Members(ControllerClient controller, Access access, NodeOp
             if (Voter() is null) throw new ApiException(ErrorCode.ChangeRefused, MemberChanges.NotInSync);
             if (AwaitsConfirmation()) await controller.AskAsync(command, caller.RemainingMillis / 2);
 
-            NodeRecord? Voter() =>
-                State is var state && MemberList.Find(state, id) is { State: NodeState.Active } node && !MemberList.IsLearner(state, node)
-                    ? node
-                    : null;
+            NodeRecord? Voter() => MemberList.Find(State, id) is { State: NodeState.Active, IsLearner: false } node ? node : null;
 
             bool AwaitsConfirmation() => Voter() is { Entry.IsLearner: true };
         });

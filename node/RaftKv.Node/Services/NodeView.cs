@@ -22,7 +22,7 @@ internal sealed class NodeView(
     DiskIdentity identity, ulong bootId, ControllerClient controller, AddressBook addresses, PeerMembership membership,
     string clientUrl, NodeFacts self,
     MultiRaftHost host, Router router, TcpPeerLinks links, DiskCounters logDisk, IRaftLog log, DiskSpaceWatch space, Access access,
-    Limits limits, SecurityView security, bool replicatesEverywhere)
+    Limits limits, SecurityView security)
 {
     private const int MaxStuckShown = 10;
     private const int LeaderLookupMillis = 1_000;
@@ -98,7 +98,8 @@ internal sealed class NodeView(
         if (access.WhyTooOld is { } tooOld) return [tooOld];
 
         // An installer that has asked for a learner waits until it is healthy, and only then promotes it.
-        if (IsNewLearner && !WasAddedAsLearner) return ["this node is catching up, and does not vote in every shard yet"];
+        if (OwnRecord is { IsCatchingUp: true, Entry: not { IsLearner: true } })
+            return ["this node is catching up, and does not vote in every shard yet"];
         try
         {
             await access.AwaitCurrentAsync(CancellationToken.None);
@@ -170,12 +171,9 @@ internal sealed class NodeView(
     public int PeersOfOtherRelease => controller.State.Members.Count(node => NodeOf(node).Release is { } release && release != Release.Own);
 
     /// <summary>Whether etcd's API lists this node as a learner.</summary>
-    public bool IsLearner => controller.State is var state && OwnRecordIn(state) is { } own && MemberList.IsLearner(state, own);
+    public bool IsLearner => OwnRecord is { IsLearner: true };
 
-    /// <summary>Whether this node is a learner because it is new, and not because one of its replicas is being rebuilt.</summary>
-    public bool IsNewLearner => (WasAddedAsLearner || (replicatesEverywhere && !HasBeenReady)) && IsLearner;
-
-    private bool WasAddedAsLearner => OwnRecordIn(controller.State) is { Entry.IsLearner: true };
+    private NodeRecord? OwnRecord => controller.State.Nodes.GetValueOrDefault(identity.Node);
 
     public ulong MemberIdOf(string name) => controller.State.NodeNamed(name)?.MemberId ?? NodeIdentity.IdOf(name);
 
@@ -203,8 +201,6 @@ internal sealed class NodeView(
             throw new ApiException(ErrorCode.Deadline, $"the node did not answer within {timeoutMillis} ms");
         }
     }
-
-    private NodeRecord? OwnRecordIn(ClusterState state) => state.Nodes.GetValueOrDefault(identity.Node);
 
     private ApplyStallJson? StallAt(long now) =>
         host.Worker.ApplyStall is { } stall ? new(stall.Group.Value, stall.Index.Value, (now - stall.SinceMicros) / 1000) : null;

@@ -13,7 +13,7 @@ public sealed class MemberTests
 
     private string Listed => string.Concat(MemberList.Of(State).Select(static node => node.Name).Order(StringComparer.Ordinal));
 
-    private bool IsLearner => MemberList.IsLearner(State, State.Nodes[s_joiner.Id]);
+    private bool IsLearner => Reloaded().Nodes[s_joiner.Id].IsLearner;
 
     [Fact]
     public void An_added_member_changes_no_group_until_it_starts_and_then_keeps_its_id()
@@ -31,8 +31,12 @@ public sealed class MemberTests
     public void A_node_that_joins_by_itself_is_a_learner_until_it_votes_in_every_group()
     {
         Start();
+        _script.Run("plan");
+        Assert.Null(State.OpenOn(default));
+        KeepBooksLater();
         Assert.True(IsLearner);
         _script.Run("settle");
+        KeepBooksLater();
         Assert.False(IsLearner);
         Assert.All(State.Shards.Values, shard => Assert.True(shard.VotesOn(s_joiner.Id)));
     }
@@ -54,11 +58,20 @@ public sealed class MemberTests
 
         // The copying may end between two calls of an installer, and the next call must still succeed.
         _script.Run("settle");
+        KeepBooksLater();
         Assert.False(IsLearner);
         Assert.Null(Promote().Error);
         Assert.Equal(MemberChanges.NotLearner, Promote().Detail);
 
         CommandResult Promote() => Ask(CommandKind.PromoteMember, new(7));
+    }
+
+    [Fact]
+    public void Members_that_take_over_replicas_stay_voters()
+    {
+        _script = new("nodes a b c d; shards abc abd acd bcd; release 1.4; ask drain d");
+        KeepBooksLater();
+        Assert.DoesNotContain(MemberList.Of(State), static node => node.IsLearner);
     }
 
     [Fact]
@@ -126,6 +139,8 @@ public sealed class MemberTests
         Assert.Same(ErrorCode.UpgradeUnfinished, Ask(CommandKind.AddMember, new(7, Url)).Error);
         KeepBooksLater();
         Assert.Equal("abcd", Listed);
+        Start();
+        Assert.False(IsLearner);
     }
 
     private CommandResult Ask(CommandKind kind, MemberEntry member) => _script.Ask(new(kind) { Member = member, IsConfirmed = true });

@@ -27,7 +27,8 @@ internal sealed class MemberOracle(World world, SplitMix random)
     });
 
     /// <summary>Most nodes start after they were added, and some without that.</summary>
-    public bool MayStart(SimNode node) => world.IsQuiet || random.Chance(EntryOf(State, node.Facts) is null ? 20_000 : 400_000);
+    public bool MayStart(SimNode node) => State.Version >= ClusterState.MembersVersion
+        && (world.IsQuiet || random.Chance(EntryOf(State, node.Facts) is null ? 20_000 : 400_000));
 
     public void Check(ClusterState before, ClusterState after)
     {
@@ -38,7 +39,7 @@ internal sealed class MemberOracle(World world, SplitMix random)
             Invariant.Holds(EntryOf(after, node.Facts) is null, $"{node.Name} is listed twice");
             bool isUnpromoted = node.Entry is { IsLearner: true } && !_promoted.Contains(node.MemberId);
             Invariant.Holds(!isUnpromoted || !after.Uses(node.Id), $"{node.Name} gets replicas without a promotion");
-            if (node.State != NodeState.Active || MemberList.IsLearner(after, node) || !_votingDisks.Add(node.Facts.DiskId)) continue;
+            if (node.State != NodeState.Active || node.IsLearner || !_votingDisks.Add(node.Facts.DiskId)) continue;
             bool votes = after.Shards.Values.All(shard => shard.VotesOn(node.Id));
             Invariant.Holds(votes || !world.Options.ReplicatesEverywhere, $"{node.Name} is listed as a voter too early");
         }

@@ -23,12 +23,14 @@ const verbs = {
     },
 };
 
+const verbsByState = { active: ["drain", "remove"], draining: ["undrain", "remove"], learner: ["remove"], removing: [] } as const;
+
 export function NodePage({ name, overview }: { name: string; overview: Overview | undefined }) {
     const load = useLoad(name, (signal) => readNode(name, signal), 2000);
     const [verb, setVerb] = useState<keyof typeof verbs | null>(null);
     const member = overview?.nodes.find((node) => node.name === name);
     const state = load.data?.state;
-    const offered = state === "active" ? (["drain", "remove"] as const) : state === "draining" ? (["undrain", "remove"] as const) : [];
+    const offered = state ? verbsByState[state] : [];
     return (
         <>
             <Heading title={name} above={<a href={to.nodes}>Nodes</a>}>
