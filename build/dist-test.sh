@@ -77,7 +77,17 @@ without_libssl() {
   LD_LIBRARY_PATH=$place/libraries "$@" 2>&1 || true
 }
 
+# Installers copy a single file named etcd.
+copied_alone() {
+  local folder=$place/copied
+  mkdir "$folder" && cp "$root/bin/raftkv-node" "$folder/etcd" &&
+    expect "raftkv-node: $folder/librocksdb.so is missing: copy " echo "$("$folder/etcd" --data-dir "$place/none" 2>&1)" &&
+    cp "$root/lib/librocksdb.so" "$folder" &&
+    expect '{' "$folder/etcd" --data-dir "$place/none" --print-config
+}
+
 archive() {
+  ls "$root"/docs/{README,operating/from-etcd}.md "$root"/deploy/monitoring/{alerts.yml,cluster.json,node.json} && copied_alone || return 1
   expect "$version" "$root/bin/raftkv-node" --version &&
     expect "$version" "$root/bin/shardctl" --version &&
     expect "$version" "$root/bin/jepsen-style" --version &&

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Makes what people install, in dist/:
 #
-#   raftkv-VERSION-linux-x64.tar.gz, -linux-arm64.tar.gz   raftkv-node, shardctl and jepsen-style as native programs
+#   raftkv-VERSION-linux-x64.tar.gz, -linux-arm64.tar.gz   raftkv-node, shardctl and jepsen-style as native programs, and the manual
 #   raftkv-VERSION-linux-x64-symbols.tar.gz, …             their symbols, for perf and gdb; unpack them over the programs
 #   RaftKv.Client.VERSION.nupkg, …                         a package for each project in node/Clients
 #   RaftKv.Testing.VERSION.nupkg                           the one of them that contains native nodes
@@ -53,6 +53,7 @@ archive() {
   mv "$root/lib/RaftKv.Node" "$root/lib/raftkv-node"
   for program in raftkv-node shardctl jepsen-style; do ln -s "../lib/$program" "$root/bin/$program"; done
   cp LICENSE deploy/raftkv-{node,backup}.service "$root"
+  cp --recursive --parents CHANGELOG.md docs deploy/monitoring/{alerts.yml,*.json} "$root" # Messages and alerts cite these paths.
   cp deploy/archive-readme.txt "$root/README.txt"
   notices "$platform" >"$root/third-party-notices.txt"
   chmod --recursive u=rwX,go=rX "$root"

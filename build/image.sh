@@ -4,6 +4,7 @@
 #   build/image.sh [linux-x64|linux-arm64]...     this machine's platform, or those named
 #
 # The tags are raftkv:VERSION-amd64 and raftkv:VERSION-arm64. The image for this machine's processor is also raftkv:VERSION.
+# The variant for kubeadm is localhost/raftkv/etcd:3.6.0-raftkv.VERSION, with the same suffixes. kubeadm reads etcd's version from the tag.
 #
 #   ENGINE=podman|docker   what builds and keeps the image. The default is podman if it is installed
 #   ARCHIVES=DIR           takes the archives from there. Without it, build/dist.sh makes them first
@@ -64,20 +65,34 @@ assemble_system() {
   pack "$work/context/system.tar" "$root" --append --owner=$user --group=$user --no-recursion "${directories_of_the_user[@]/#/./}"
 }
 
-# The archive without the harness and the files for systemd.
+# The archive without the harness, the manual and the files for systemd and Prometheus.
 assemble_programs() {
   local root=$work/programs/opt/raftkv
   mkdir -p "$root"
   tar --extract --gzip --no-same-owner --file "$archive" --directory "$root" --strip-components 1
-  rm "$root"/{bin,lib}/jepsen-style "$root"/*.service "$root/README.txt"
+  rm -rf "${root:?}"/{{bin,lib}/jepsen-style,*.service,README.txt,CHANGELOG.md,docs,deploy}
   pack "$work/context/raftkv.tar" "$work/programs" --create --owner=0 --group=0 .
+}
+
+assemble_etcd_link() {
+  mkdir -p "$work/etcd/usr/local/bin"
+  ln -s /opt/raftkv/bin/raftkv-node "$work/etcd/usr/local/bin/etcd"
+  pack "$work/context/etcd.tar" "$work/etcd" --create --owner=0 --group=0 .
+}
+
+# build TARGET TAG
+build() {
+  local options=(--target "$1" --tag "$2-$architecture" --build-arg VERSION="$version" --build-arg REVISION="$revision")
+  [ "$platform" != "$this_platform" ] || options+=(--tag "$2")
+  [[ $engine != *podman ]] || options+=(--format docker) # OCI's format has no health check.
+  "$engine" build --quiet --platform "linux/$architecture" "${options[@]}" "$work/context"
 }
 
 pack() { tar --file "$1" --directory "$2" --numeric-owner --sort=name "${@:3}"; }
 
 image() {
   local platform=$1 architecture=${architectures[$1]} archive=${ARCHIVES:-dist}/raftkv-$version-$1.tar.gz work=$PWD/artifacts/image/$1
-  local options=(--tag "raftkv:$version-$architecture") revision
+  local revision
   [ -n "${ARCHIVES:-}" ] || build/dist.sh "$platform"
   [ -f "$archive" ] || fail "there is no $archive"
   echo "making raftkv:$version-$architecture with $engine"
@@ -86,11 +101,11 @@ image() {
   fetch_debian
   assemble_system
   assemble_programs
+  assemble_etcd_link
   revision=$(grep -aoP -m 1 "\Q$version\E\+\K[0-9a-f]{40}" "$work/programs/opt/raftkv/lib/raftkv-node") || revision=unknown
-  [ "$platform" != "$this_platform" ] || options+=(--tag "raftkv:$version")
-  [[ $engine != *podman ]] || options+=(--format docker) # OCI's format has no health check.
   cp deploy/image/Containerfile "$work/context/Dockerfile"
-  "$engine" build --quiet --platform "linux/$architecture" --build-arg VERSION="$version" --build-arg REVISION="$revision" "${options[@]}" "$work/context"
+  build raftkv "raftkv:$version"
+  build etcd "localhost/raftkv/etcd:3.6.0-raftkv.$version"
   echo "raftkv:$version-$architecture has $(($(cat "$work"/context/*.tar | wc -c) / 1000000)) MB unpacked"
   rm -rf "$work"
 }

@@ -36,6 +36,8 @@ files() {
   ARCHIVES=dist build/image.sh linux-x64 linux-arm64
   for architecture in amd64 arm64; do
     "$ENGINE" save "raftkv:$version-$architecture" | gzip >"$folder/raftkv-$version-image-$architecture.tar.gz"
+    "$ENGINE" save "localhost/raftkv/etcd:3.6.0-raftkv.$version-$architecture" |
+      gzip >"$folder/raftkv-$version-etcd-image-$architecture.tar.gz"
   done
   (cd $folder && sha256sum -- * >../SHA256SUMS && mv ../SHA256SUMS .)
   ls -l $folder

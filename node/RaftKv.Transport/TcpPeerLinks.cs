@@ -65,6 +65,12 @@ public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
     /// </summary>
     internal System.Diagnostics.Metrics.Meter Meter => _metrics.Meter;
 
+    /// <summary>The bytes sent so far, by the peer's name.</summary>
+    public IEnumerable<KeyValuePair<string, long>> BytesSent => _metrics.BytesByPeer(isSent: true);
+
+    /// <summary>The bytes received so far, by the peer's name.</summary>
+    public IEnumerable<KeyValuePair<string, long>> BytesReceived => _metrics.BytesByPeer(isSent: false);
+
     /// <summary>Begins to dial the peers. It may be called once.</summary>
     public void Start()
     {

@@ -73,6 +73,9 @@ internal sealed class TransportMetrics : IDisposable
 
     public Traffic ReceivedFrom(string peer, PeerChannel channel) => _received.GetOrAdd((peer, channel), static _ => new());
 
+    public IEnumerable<KeyValuePair<string, long>> BytesByPeer(bool isSent) =>
+        (isSent ? _sent : _received).AggregateBy(static link => link.Key.Peer, 0L, static (sum, link) => sum + link.Value.Bytes);
+
     public void Dropped(string peer, PeerChannel channel, string reason, int frames = 1)
     {
         if (frames > 0) _framesDropped.Add(frames, new("peer", peer), Tag(channel), new("reason", reason));

@@ -56,6 +56,7 @@ internal sealed class Session(Screen screen, ParseResult line) : IDisposable
         // Release 1.2 takes the word merge in /v1/admin/shards/merge for a shard's id, and answers that it cannot be posted to.
         if (verb == "shard merge" && (error.Code == ErrorCode.NoSuchRoute.Code || error.Status == 405))
             return new(ExitCode.Unhealthy, $"{verb}: {error.Endpoint} runs a release without merges; upgrade all nodes first");
+        if (verb == "upgrade finalize") feature = "--hold-upgrade";
         return error.Code == ErrorCode.NoSuchRoute.Code
             ? new(ExitCode.Unhealthy, $"{verb}: {error.Endpoint} runs a release without {feature}; upgrade all nodes first")
             : Outcomes.Failure(outcome, error, verb, Endpoints);

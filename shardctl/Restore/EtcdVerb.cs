@@ -13,7 +13,7 @@ namespace RaftKv.Shardctl.Restore;
 internal static class EtcdVerb
 {
     /// <summary>The member that our alarm names: "RaftKv" in ASCII. So a thaw leaves an alarm of real damage alone.</summary>
-    private const ulong Marker = 0x52_61_66_74_4B_76;
+    public const ulong Marker = 0x52_61_66_74_4B_76;
 
     private static readonly Option<string> s_from =
         new("--from") { Description = "The client address of an etcd member.", HelpName = "HOST:PORT", Required = true };
@@ -24,8 +24,10 @@ internal static class EtcdVerb
         EtcdctlOption(
             "user", "NAME", "Log in as this user. Prompts for the password unless ETCDCTL_PASSWORD or --password-file provides it.");
 
-    public static Command Create() => new("etcd", "Block and unblock writes on an etcd cluster during a migration to RaftKv.")
+    public static Command Create() => new("etcd", "Check an etcd cluster, and block its writes, for a migration to RaftKv.")
     {
+        EtcdCheck.Create(
+            [s_from, s_authority, s_certificate, s_key, s_user, Login.PasswordFile, GlobalOptions.Seconds, GlobalOptions.Output], OpenAsync),
         Verb("freeze", "Make etcd reject all writes, and print its last revision.", isFreeze: true),
         Verb("thaw", "Allow writes again after a freeze.", isFreeze: false),
     };
@@ -39,10 +41,8 @@ internal static class EtcdVerb
 
     private static async Task<int> RunAsync(ParseResult line, bool isFreeze)
     {
-        GlobalOptions.Refuse(line, "etcd", GlobalOptions.Endpoints, ClusterAccess.TlsDirectory, Login.UserName, Login.TokenFile);
         bool isJson = GlobalOptions.IsJson(line);
-        using EtcdConnection etcd = Connect(line);
-        if (Given(line, s_user)?.Split(':', 2) is [var user, .. var password]) await etcd.LogInAsync(user, password.FirstOrDefault() ?? PasswordOf(line, user));
+        using EtcdConnection etcd = await OpenAsync(line);
 
         // Some releases let anybody raise an alarm. Whoever cannot learn the revision afterwards must not get that far.
         await RevisionAsync(etcd);
@@ -78,6 +78,15 @@ internal static class EtcdVerb
     /// <summary>By a linearizable read, so it is the revision of the whole cluster.</summary>
     private static async Task<long> RevisionAsync(EtcdConnection etcd) =>
         (await etcd.CallAsync("KV/Range", new RangeRequest { Key = ByteString.CopyFrom(0), CountOnly = true }, RangeResponse.Parser)).Header?.Revision ?? 0;
+
+    private static async Task<EtcdConnection> OpenAsync(ParseResult line)
+    {
+        GlobalOptions.Refuse(line, "etcd", GlobalOptions.Endpoints, ClusterAccess.TlsDirectory, Login.UserName, Login.TokenFile);
+        EtcdConnection etcd = Connect(line);
+        if (Given(line, s_user)?.Split(':', 2) is [var user, .. var password])
+            await etcd.LogInAsync(user, password.FirstOrDefault() ?? PasswordOf(line, user));
+        return etcd;
+    }
 
     private static EtcdConnection Connect(ParseResult line)
     {

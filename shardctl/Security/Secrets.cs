@@ -38,13 +38,14 @@ internal static class Secrets
     public static string Confirmed(Screen screen, string typed) =>
         screen.AskSecret!("The same again") == typed ? typed : throw Usage("the two passwords differ; nothing was changed");
 
-    /// <summary>One line, without a byte order mark and the line ends after it. Spaces count.</summary>
+    /// <summary>Reads one line, without a byte order mark and the blank lines around it. Spaces within the line count.</summary>
     private static string Read(Stream stream, string source)
     {
         using StreamReader reader = new(stream, Encoding.UTF8, detectEncodingFromByteOrderMarks: true, leaveOpen: true);
         char[] buffer = new char[MaxChars + 1];
         int length = reader.ReadBlock(buffer);
         string text = new string(buffer, 0, length).TrimEnd('\r', '\n');
+        if (Array.FindAll(text.Split('\r', '\n'), static line => !string.IsNullOrWhiteSpace(line)) is [var only]) text = only;
         string? fault = length > MaxChars ? $"has more than {MaxChars} characters"
             : text.Length == 0 ? "is empty"
             : text.AsSpan().ContainsAny('\uFFFD', '\0') ? "is not UTF-8 text"

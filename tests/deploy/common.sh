@@ -2,7 +2,7 @@
 #
 #   $place     an empty directory, deleted at the end
 #   $version   of RaftKv
-#   $image     the name of the image in podman's store on this machine
+#   $image     the name of the image in podman's store on this machine; $etcd_image is its variant for kubeadm
 # shellcheck shell=bash disable=SC2034 # The parts use the variables.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -10,6 +10,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 part=$(basename "$0" .sh)
 version=$(sed -n 's:.*<Version>\(.*\)</Version>.*:\1:p' Directory.Build.props)
 image=${RAFTKV_IMAGE:-raftkv:$version}
+etcd_image=localhost/raftkv/etcd:3.6.0-raftkv.$version
 place=$(mktemp -d)
 chmod go+rx "$place"
 last_steps=()

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Starts a node with the manifest and the certificates that kubeadm writes for etcd, and Kubernetes' API server on it with its own manifest.
-# The node is that of the image, or the program that RAFTKV_NODE names.
+# The node is a container of the image that the manifest names, or the program that RAFTKV_NODE names.
 # shellcheck source=tests/deploy/common.sh
 . "$(dirname "$0")/common.sh"
 need kubeadm="conda-forge's kubernetes-server" kube-apiserver="conda-forge's kubernetes-server" curl="Debian's curl"
 isolate
+image=$etcd_image
 [ -n "${RAFTKV_NODE:-}" ] || use_own_podman
 
 readonly address=192.0.2.1 manifests=/etc/kubernetes/manifests pki=/etc/kubernetes/pki
@@ -26,7 +27,7 @@ nodeRegistration: { name: master, criSocket: "unix://$place/none.sock" }
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
 kubernetesVersion: $(kubeadm version --output=short)
-etcd: { local: { dataDir: $place/data } }
+etcd: { local: { dataDir: $place/data, imageRepository: ${image%/etcd:*}, imageTag: ${image##*:} } }
 END
   for phase in 'certs all' 'etcd local' 'control-plane apiserver'; do
     # shellcheck disable=SC2086 # A phase has two words.
@@ -41,6 +42,13 @@ start() {
   "${@:2}" "${flags[@]}" >"$place/$1.log" 2>&1 &
   at_exit kill -KILL $!
   disown
+}
+
+# Runs the manifest's command in the manifest's image, as a kubelet would.
+run_etcd_container() {
+  exec podman run --pull never --network host --volume "$place/data:$place/data" --volume "$pki/etcd:$pki/etcd" \
+    --entrypoint "$(sed -n '/- command:/ { n; s/^ *- //p }' "$manifests/etcd.yaml")" \
+    "$(sed -n 's/^ *image: //p' "$manifests/etcd.yaml")" "$@"
 }
 
 probes_pass() {
@@ -69,7 +77,7 @@ api_server_stores() {
 }
 
 check_or_stop "kubeadm writes its certificates and manifests" writes_manifests
-start etcd "${RAFTKV_NODE:-$(podman image mount "$image")/opt/raftkv/bin/raftkv-node}" etcd
+if [ -n "${RAFTKV_NODE:-}" ]; then start etcd "$RAFTKV_NODE" etcd; else start etcd run_etcd_container; fi
 check_or_stop "the node starts with etcd's flags, and passes the probes of etcd's pod" probes_pass
 check "clients need a certificate of etcd's CA" certificates_are_required
 start kube-apiserver kube-apiserver

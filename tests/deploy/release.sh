@@ -26,9 +26,10 @@ collects_the_files() {
   touch {RaftKv.{Client,Extensions,Caching,DataProtection,DistributedLock,Testing},shardctl}."$version".nupkg
   ENGINE="echo" "$release" files
   cd release
-  expect '^14$' grep --count ': OK$' <<<"$(sha256sum --check SHA256SUMS)"
-  expect '^15$' wc --lines <<<"$(ls)"
+  expect '^16$' grep --count ': OK$' <<<"$(sha256sum --check SHA256SUMS)"
+  expect '^17$' wc --lines <<<"$(ls)"
   expect "^save raftkv:$version-arm64$" zcat "raftkv-$version-image-arm64.tar.gz"
+  expect "^save $etcd_image-arm64$" zcat "raftkv-$version-etcd-image-arm64.tar.gz"
   expect "^appVersion: $version$" helm show chart "raftkv-$version.tgz"
 }
 

@@ -758,6 +758,15 @@ public enum Mutant
     /// <summary>An allow list of empty names counts as no list.</summary>
     EmptyAllowListAdmitsAll,
 
+    /// <summary>A metrics port with TLS serves a client whose certificate no trusted CA has signed.</summary>
+    MetricsPortAdmitsAnyCertificate,
+
+    /// <summary>A snapshot without a quorum is attempted although the cluster has several shards.</summary>
+    StaleSnapshotSpansShards,
+
+    /// <summary>A possibly stale snapshot keeps the alerts about backups quiet.</summary>
+    StaleSnapshotCountsAsBackup,
+
     /// <summary>A sliding token never expires.</summary>
     IdleTokenLivesOn,
 

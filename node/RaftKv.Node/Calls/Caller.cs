@@ -25,6 +25,9 @@ internal readonly record struct Caller(
     /// <inheritdoc cref="KvCall.NeedsClusterRevision"/>
     public bool NeedsClusterRevision { get; init; }
 
+    /// <inheritdoc cref="KvCall.ReadsReplicaAsIs"/>
+    public bool ReadsReplicaAsIs { get; init; }
+
     /// <summary>The memory that an answer takes until it is sent, copies included, as a multiple of its values.</summary>
     public byte AnswerCopies { get; init; } = 1;
 

@@ -13,7 +13,7 @@ internal sealed class PendingCall : DispatchedCall, IValueTaskSource<KvResponse>
         : base(request, operation, hash, caller.Deadline)
     {
         (Memory, EndsWithoutLeader, NeedsClusterRevision) = (caller.Memory, caller.EndsWithoutLeader, caller.NeedsClusterRevision);
-        (Standing, AnswerCopies) = (caller.Identity.Standing, caller.AnswerCopies);
+        (Standing, AnswerCopies, ReadsReplicaAsIs) = (caller.Identity.Standing, caller.AnswerCopies, caller.ReadsReplicaAsIs);
         if (caller.AbandonsWhenGone || !(IsWrite || IsTransfer))
             _abandonment = caller.Gone.UnsafeRegister(static call => ((PendingCall)call!).Abandon(), this);
     }

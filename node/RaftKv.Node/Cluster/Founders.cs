@@ -27,7 +27,7 @@ internal static class Founders
             throw new StartRefusedException($"{directory.Path}/peers does not name this node: start once with --initial-cluster");
         if (map.IsRestored) return isLost ? options.InitialCluster! : known;
         ulong meant = IdOf(isLost ? options.InitialCluster! : known);
-        if (options.ClusterToken.Length > 0 && meant != identity.ClusterId)
+        if (TokenToCheck(options).Length > 0 && meant != identity.ClusterId)
             throw new StartRefusedException($"{belongs}; --initial-cluster and --cluster-token name cluster {meant:x16}");
         if (!isLost) return known;
         throw new StartRefusedException(
@@ -67,9 +67,12 @@ internal static class Founders
     /// <summary>The check of the token on a disk that has joined.</summary>
     public static void CheckToken(NodeOptions options, DataDirectory directory, DiskIdentity identity, ShardMap initial, ClusterState state)
     {
-        if (IsOtherToken(options.ClusterToken, identity.ClusterId, initial, state))
+        if (IsOtherToken(TokenToCheck(options), identity.ClusterId, initial, state))
             throw new StartRefusedException($"{Belongs(directory, identity)}, which was not founded with this --cluster-token");
     }
+
+    /// <summary>etcd ignores its token at a restart, so installers feel free to change it.</summary>
+    private static string TokenToCheck(NodeOptions options) => options.EtcdNotes is null ? options.ClusterToken : "";
 
     private static string Belongs(DataDirectory directory, DiskIdentity identity) =>
         $"{directory.Path} belongs to cluster {identity.ClusterId:x16}";

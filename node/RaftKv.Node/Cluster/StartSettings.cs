@@ -11,7 +11,7 @@ internal sealed partial class StartSettings(NodeOptions options, ControllerClien
 
     public async Task ApplyAsync(CancellationToken stop)
     {
-        if (options is { HistoryMillis: null, HistoryRevisions: null, ReplicatesEverywhere: false }) return;
+        if (options is { HistoryMillis: null, InitialHistoryMillis: null, HistoryRevisions: null, ReplicatesEverywhere: false }) return;
         bool isHistorySet = false;
         TimeSpan pause = TimeSpan.FromMilliseconds(options.Pace.RoundMillis / 2);
         for (; !stop.IsCancellationRequested; await Task.Delay(pause, CancellationToken.None))
@@ -33,7 +33,9 @@ internal sealed partial class StartSettings(NodeOptions options, ControllerClien
     {
         HistoryRule rule = state.Settings.History ?? HistoryRule.Default;
         long millis = rule.Millis == HistoryRule.UntilCompact ? 0 : rule.Millis;
-        if (options.HistoryMillis is { } wanted && wanted != millis) yield return (Setting.HistoryMillis, wanted);
+        long? asked = options.HistoryMillis ?? (state.Settings.History is null ? options.InitialHistoryMillis : null);
+        if (asked is { } wanted && wanted != millis) yield return (Setting.HistoryMillis, wanted);
+        if (asked is null && options.InitialHistoryMillis == 0 && millis != 0) KeepsCompacting(millis / 1000);
         if (options.HistoryRevisions is { } revisions && revisions != rule.Revisions) yield return (Setting.HistoryRevisions, revisions);
     }
 
@@ -46,4 +48,8 @@ internal sealed partial class StartSettings(NodeOptions options, ControllerClien
 
     [LoggerMessage(1, LogLevel.Information, "This node's options have changed the cluster's settings: {Settings}")]
     private partial void Applied(string settings);
+
+    [LoggerMessage(2, LogLevel.Information,
+        "The cluster keeps its setting history={Seconds}s; to turn automatic compaction off, set history=until-compact")]
+    private partial void KeepsCompacting(long seconds);
 }

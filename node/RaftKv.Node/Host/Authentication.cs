@@ -31,6 +31,8 @@ internal sealed class Authentication(Access access, Logins logins, bool memberLi
         {
             if (call is not (Call.Metrics or Call.Live or Call.Ready or Call.Health or Call.Version))
                 throw new ApiException(ErrorCode.NoSuchRoute, "this port serves only /metrics, /livez, /readyz, /health and /version");
+            if (call == Call.Metrics && http.Features.GetRequiredFeature<LoopConnection>().Origin?.RefusalOfScraper() is { } why)
+                throw new ApiException(ErrorCode.Unauthenticated, why);
             http.Features.Set(Identity.Node);
             return true;
         }

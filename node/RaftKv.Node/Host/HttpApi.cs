@@ -79,7 +79,7 @@ internal sealed partial class HttpApi(
 
         // Lists and events quote values too. The answers on one key are left as the direct path has them.
         if (call is not (Call.Put or Call.Get or Call.Delete or Call.EtcdKv)) http.Response.Headers.XContentTypeOptions = ApiResponse.NoSniff;
-        RequestTelemetry.Request request = RequestTelemetry.Begin(http, target, route, call);
+        RequestTelemetry.Request request = telemetry.Begin(http, target, route, call);
 
         // The body of such a call may never end, and gRPC has a reader of its own for it.
         bool isStream = GrpcApi.IsGrpc(http) || call is Call.Grpc or Call.EtcdKv

@@ -8,6 +8,7 @@ using RaftKv.Node.Direct;
 using RaftKv.Node.Etcd;
 using RaftKv.Node.Http;
 using RaftKv.Node.Options;
+using RaftKv.Node.Services;
 using RaftKv.Node.Telemetry;
 using RaftKv.Node.Web;
 
@@ -61,6 +62,8 @@ internal sealed class NodeApis
     {
         (Limits limits, Access access) = (_services.Limits, Security.Access);
         TimeSpan snapshotPatience = TimeSpan.FromMicroseconds(start.Options.ScaledMicros(SnapshotCall.PatienceMillis));
+        EtcdSnapshots snapshots =
+            new(_services.Backups, access, _services.Shards, start.Directory.Path, limits, start.Loggers.CreateLogger<EtcdSnapshots>());
         return new EtcdMethods(
             limits, kv,
             new(headers, _services.View, _services.Members, access),
@@ -69,7 +72,7 @@ internal sealed class NodeApis
             WatchCall.Of(headers, _services.Watches, start.Options.StopNotifiesAllWatchers),
             new(headers, _services.Leases, _services.Renewals),
             new(headers, _services.Locks, kv),
-            new(headers, new(_services.Backups, access, _services.Shards, start.Directory.Path, limits), access, snapshotPatience),
+            new(headers, snapshots, access, snapshotPatience),
             leader);
     }
 

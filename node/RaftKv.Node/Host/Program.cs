@@ -46,7 +46,7 @@ internal static class Program
         {
             if (arguments is [OptionSources.CheckReady, .. var others]) return await ReadyCheck.RunAsync(others);
             NodeOptions? options = EtcdCommand.ArgumentsIn(arguments) is { } ofEtcd
-                ? EtcdCommand.Parse(ofEtcd, IgnoredVariables.OfProcess(), MaintenanceCalls.EtcdVersion, Console.Out)
+                ? EtcdCommand.Parse(ofEtcd, IgnoredVariables.OfProcess(), MaintenanceCalls.EtcdVersion, Console.Out, StartCheck.Run)
                 : OptionParser.Parse(arguments, Environment.GetEnvironmentVariable);
             return options is null ? Stopped : await RunAsync(ProcessMemory.Fit(options).With(DiskPlan.Of(options.DataDirectory)));
         }
@@ -116,6 +116,7 @@ internal static class Program
             throw new OptionException($"--data-dir {options.DataDirectory} holds no node yet: the first start needs --initial-cluster or --join");
         DescriptorPlan files = DescriptorPlan.Make(options);
         LogSwitch levels = new(options.LogLevel);
+        LogAppender.CopyLogTo(options.LogFiles);
         using ILoggerFactory loggers = ConsoleLog.Create(levels, options.LogFormat);
         IgnoredVariables.Log(loggers.CreateLogger<NodeOptions>(), options.EtcdNotes);
         using NodeTls tls = await CertificateWait.OpenAsync(options, loggers.CreateLogger<TlsPort>(), stop);
@@ -143,7 +144,7 @@ internal static class Program
     /// .NET takes random numbers and TLS from the system's OpenSSL. Where there is none it would abort the process at the first use, without
     /// a word on what to do.
     /// </summary>
-    private static void RequireOpenSsl()
+    internal static void RequireOpenSsl()
     {
         // On Linux this is how .NET tells whether it has found OpenSSL.
         if (!AesGcm.IsSupported) throw new OptionException("libssl is missing: install the system's package openssl");

@@ -33,8 +33,11 @@ internal sealed partial class RequestTelemetry(NodeMetrics metrics, ILogger<Requ
 
     /// <summary>A request has begun. Its span, if there is one, is the current one until <see cref="End"/>.</summary>
     /// <param name="route">Null when no call has this path.</param>
-    public static Request Begin(HttpContext http, in RequestTarget target, Route? route, Call call) =>
-        new(call, Stopwatch.GetTimestamp(), Source.HasListeners() && !call.IsProbe() ? StartSpan(http, target, route, call) : null);
+    public Request Begin(HttpContext http, in RequestTarget target, Route? route, Call call)
+    {
+        if (call is Call.EtcdKv or Call.Grpc) metrics.Grpc.Started(http.Request.Path.Value ?? "");
+        return new(call, Stopwatch.GetTimestamp(), Source.HasListeners() && !call.IsProbe() ? StartSpan(http, target, route, call) : null);
+    }
 
     /// <param name="isClientGone">The client closed the connection before the answer was written.</param>
     public void End(in Request request, HttpContext http, bool isClientGone)

@@ -37,8 +37,9 @@ internal static class WebHost
             kestrel.RequestHeaderEncodingSelector = IgnoredAuthority.EncodingOf;
             foreach (ClientPort port in ports.Clients)
             {
-                kestrel.Listen(EndPointOf(port, isHttp2: false), http => Serve(http, port, HttpProtocols.Http1, gate));
-                kestrel.Listen(EndPointOf(port, isHttp2: true), http => Serve(http, port, HttpProtocols.Http2, gate));
+                ConnectionTraffic? traffic = port.IsForMonitoring ? null : clients.Http2Traffic;
+                kestrel.Listen(EndPointOf(port, isHttp2: false), http => Serve(http, port, HttpProtocols.Http1, gate, traffic: null));
+                kestrel.Listen(EndPointOf(port, isHttp2: true), http => Serve(http, port, HttpProtocols.Http2, gate, traffic));
             }
 
             kestrel.Listen(ports.Peer, listen => listen.UseConnectionHandler<PeerConnectionHandler>());
@@ -68,7 +69,8 @@ internal static class WebHost
     private static SharedPortEndPoint EndPointOf(ClientPort port, bool isHttp2) =>
         new(port.Address, isHttp2) { IsForMonitoring = port.IsForMonitoring };
 
-    private static void Serve(ListenOptions listen, ClientPort port, HttpProtocols protocol, ConnectionGate gate)
+    private static void Serve(
+        ListenOptions listen, ClientPort port, HttpProtocols protocol, ConnectionGate gate, ConnectionTraffic? traffic)
     {
         listen.Protocols = protocol;
         listen.Use(next => async connection =>
@@ -79,6 +81,8 @@ internal static class WebHost
                 !connection.Features.GetRequiredFeature<ConnectionSlot>().IsExcess;
             if (protocol == HttpProtocols.Http1) connection.Transport = new HalfClosedInput(connection.Transport);
             else InputBuffers.EnterConnection();
+            ConnectionShares shares = connection.Features.GetRequiredFeature<ConnectionShares>();
+            traffic?.OnOpened(shares);
             try
             {
                 // HTTP/1.1 must wait for an answer to say so: a close could cross a request, whose outcome would be unknown.
@@ -89,6 +93,7 @@ internal static class WebHost
             {
                 await connection.DisposeAsync(); // The gate counts sockets, and this one may outlive Kestrel's work.
                 gate.Leave(connection);
+                traffic?.OnClosed(shares);
             }
         });
     }

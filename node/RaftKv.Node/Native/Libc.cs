@@ -36,6 +36,12 @@ internal static partial class Libc
     [LibraryImport("libc", EntryPoint = "flock", SetLastError = true)]
     public static partial int Lock(SafeFileHandle file, int operation);
 
+    /// <summary>R_OK and W_OK.</summary>
+    public const int MayRead = 4, MayWrite = 2;
+
+    [LibraryImport("libc", EntryPoint = "access", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    public static partial int CheckAccess(string path, int mode);
+
     /// <summary>RLIMIT_NOFILE, the same on x64 and arm64.</summary>
     public const int OpenFiles = 7;
 

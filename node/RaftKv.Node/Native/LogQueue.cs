@@ -34,6 +34,9 @@ internal sealed class LogQueue
     /// <summary>Returns the line that is written in place of this many dropped lines.</summary>
     public Func<long, string> DescribeGap { get; set; } = static count => $"{count} log lines were dropped";
 
+    /// <summary>Gets each line on the queue's thread, before the line is written.</summary>
+    public Action<byte[]>? Copy { get; set; }
+
     public long Dropped => Interlocked.Read(ref _dropped);
 
     /// <summary>Counts a line that was dropped before it reached this queue.</summary>
@@ -70,14 +73,20 @@ internal sealed class LogQueue
 
     private static byte[] Encode(string line) => Encoding.UTF8.GetBytes(line + "\n");
 
+    private bool TryWrite(byte[] line)
+    {
+        Copy?.Invoke(line);
+        return _tryWrite(line);
+    }
+
     private void Run()
     {
         long reported = 0;
         while (true)
         {
             (byte[] line, long number, long dropped) = Take();
-            if (dropped > reported && _tryWrite(Encode(DescribeGap(dropped - reported)))) reported = dropped;
-            if (!_tryWrite(line)) Interlocked.Increment(ref _dropped);
+            if (dropped > reported && TryWrite(Encode(DescribeGap(dropped - reported)))) reported = dropped;
+            if (!TryWrite(line)) Interlocked.Increment(ref _dropped);
             lock (_gate)
             {
                 _finished = number;

@@ -45,6 +45,9 @@ internal sealed record NodeOptions
 
     public IReadOnlyList<IPEndPoint> ListenMetrics { get; init; } = [];
 
+    /// <summary>Addresses for metrics that use <see cref="ClientTls"/>.</summary>
+    public IReadOnlyList<IPEndPoint> ListenMetricsTls { get; init; } = [];
+
     public required IPEndPoint ListenPeer { get; init; }
 
     /// <summary>The URL under which clients reach this node. Null: the address it listens on.</summary>
@@ -122,6 +125,9 @@ internal sealed record NodeOptions
     /// <summary>The cluster's setting <c>history</c>, where 0 keeps versions until a client compacts.</summary>
     public long? HistoryMillis { get; init; }
 
+    /// <summary>Stands in for <see cref="HistoryMillis"/> while the cluster has no history settings.</summary>
+    public long? InitialHistoryMillis { get; init; }
+
     public long? HistoryRevisions { get; init; }
 
     public RevisionScope Revisions { get; init; } = RevisionScope.Cluster;
@@ -182,6 +188,9 @@ internal sealed record NodeOptions
     public LogLevel LogLevel { get; init; } = LogLevel.Information;
 
     public LogFormat LogFormat { get; init; }
+
+    /// <summary>The absolute paths of the files that get a copy of the log.</summary>
+    public IReadOnlyList<string> LogFiles { get; init; } = [];
 
     /// <summary>The collector that gets metrics and spans by OTLP over HTTP, without the path of either. Null: none.</summary>
     public Uri? OtlpEndpoint { get; init; }

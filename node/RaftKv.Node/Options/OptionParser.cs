@@ -68,6 +68,7 @@ internal static class OptionParser
             ListenClients = read.EndPoints(OptionTable.ListenClient) ?? defaults.ListenClients,
             ListenPlain = CheckPlain(read, OptionTable.ListenPlain),
             ListenMetrics = CheckPlain(read, OptionTable.ListenMetrics),
+            ListenMetricsTls = read.EndPoints(OptionTable.ListenMetricsTls) ?? [],
             ListenPeer = read.EndPoint(OptionTable.ListenPeer) ?? defaults.ListenPeer,
             ClientTls = CheckSchemes(read, TlsOptions.OfClients(read), OptionTable.ListenClient),
             PeerTls = CheckSchemes(
@@ -96,7 +97,8 @@ internal static class OptionParser
             InitialShards = (int)(read.Number(OptionTable.InitialShards) ?? defaults.InitialShards),
             Revisions = CheckRevisions(read),
             ReplicatesEverywhere = read.Text(OptionTable.Replicas) == "all",
-            HistoryMillis = CheckHistory(read),
+            HistoryMillis = CheckHistory(read, OptionTable.History),
+            InitialHistoryMillis = CheckHistory(read, OptionTable.InitialHistory),
             HistoryRevisions = read.Number(OptionTable.HistoryRevisions),
             LeaseReads = read.IsTrue(OptionTable.LeaseReads),
             DirectPath = read.Text(OptionTable.DirectPath) is null || read.IsTrue(OptionTable.DirectPath),
@@ -116,6 +118,7 @@ internal static class OptionParser
             MemoryBytes = read.Number(OptionTable.MemoryBytes),
             LogLevel = read.Level(OptionTable.LogLevel) ?? defaults.LogLevel,
             LogFormat = CheckLogFormat(read),
+            LogFiles = read.List(OptionTable.LogFiles).Select(Path.GetFullPath).ToArray(),
             OtlpEndpoint = CheckCollector(read),
         };
         options = options with { AdvertiseClient = CheckUrl(read, options.ClientScheme) };
@@ -158,6 +161,8 @@ internal static class OptionParser
     {
         if (options is { OidcTokenFile: not null, OidcAuthorityFile: null })
             throw read.Wrong(OptionTable.OidcTokenFile, $"it needs {OptionTable.OidcAuthorityFile.Flag} too");
+        if (options is { ListenMetricsTls.Count: > 0, ClientTls: null })
+            throw read.Wrong(OptionTable.ListenMetricsTls, $"it needs {OptionTable.TlsDirectory.Flag} or --cert-file");
         if (!options.RequiresClientCertificate) return;
         if (options.ClientTls?.Authorities is null)
             throw read.Wrong(OptionTable.ClientCertAuth, $"it needs {OptionTable.TlsDirectory.Flag} or {OptionTable.AuthorityFile.Flag}");
@@ -179,10 +184,10 @@ internal static class OptionParser
             ? throw read.Wrong(name, "it never speaks https://")
             : read.EndPoints(name) ?? [];
 
-    private static long? CheckHistory(OptionReader read)
+    private static long? CheckHistory(OptionReader read, OptionName name)
     {
         var (_, min, max, _) = ClusterSettings.Describe(Setting.HistoryMillis);
-        return read.Text(OptionTable.History) == "until-compact" ? 0 : read.Millis(OptionTable.History, min, max);
+        return read.Text(name) == "until-compact" ? 0 : read.Millis(name, min, max);
     }
 
     /// <summary>Whoever writes https:// must not get plain text.</summary>

@@ -27,6 +27,8 @@ internal sealed record OptionName(string Name, string ValueName, string? Default
     public static OptionName Number(string name, string unit, long byDefault, long min, long max, string purpose) =>
         new(name, unit, Text(byDefault), max == long.MaxValue ? $"{Text(min)} or more" : $"{Text(min)} to {Text(max)}", purpose) { Bounds = (min, max) };
 
+    public bool IsNumber => Bounds != default;
+
     /// <summary>Its number may have a unit, as in 2MiB.</summary>
     public bool IsSize => ValueName == "BYTES";
 
@@ -53,6 +55,9 @@ internal static class OptionTable
     public static readonly OptionName ListenMetrics = new(
         "listen-metrics", "IP:PORT,…", "none", null,
         "Addresses that serve only /metrics, /livez, /readyz, /health and /version, without TLS or authentication.");
+    public static readonly OptionName ListenMetricsTls = new(
+        "listen-metrics-tls", "IP:PORT,…", "none", null,
+        "Like --listen-metrics, but with the client port's TLS. If that trusts a CA, /metrics requires a client certificate, but no user.");
     public static readonly OptionName ListenPeer = new(
         "listen-peer", "IP:PORT", "127.0.0.1:2380", null, "The address to listen on for other nodes.");
     public static readonly OptionName AdvertiseClient = new(
@@ -178,6 +183,9 @@ internal static class OptionTable
     public static readonly OptionName History = new(
         "history", "DURATION", "the cluster's setting", "1s to 3650d, or until-compact",
         "How long old versions stay readable. The node gives the cluster this setting at each start, so use one value on all nodes.");
+    public static readonly OptionName InitialHistory = new(
+        "initial-history", "DURATION", "none", "the same as for --history",
+        "Like --history, but used only if none of the cluster's history settings has ever been set.");
     public static readonly OptionName HistoryRevisions = OptionName.Number(
         "history-revisions", "N", 0, 0, 1_000_000_000,
         "Like --history, for the number of revisions that stay readable regardless of age.") with
@@ -263,22 +271,24 @@ internal static class OptionTable
         "The minimum severity to log. PUT /debug/log-level changes it at run time.");
     public static readonly OptionName LogFormat = new(
         "log-format", "FORMAT", "text", "text or json", "The format of the log, which goes to standard output with one line per event.");
+    public static readonly OptionName LogFiles = new(
+        "log-file", "FILE,…", "none", null, "Files that get a copy of the log. To rotate one, rename it; the node needs no signal.");
     public static readonly OptionName OtlpEndpoint = new(
         "otlp-endpoint", "URL", "none", null,
         "An OpenTelemetry collector to send metrics and traces to, using OTLP over HTTP. Example: http://127.0.0.1:4318.");
 
     public static readonly IReadOnlyList<OptionName> All =
     [
-        Name, DataDirectory, ListenClient, ListenPlain, ListenMetrics, ListenPeer, AdvertiseClient, AdvertisePeer,
+        Name, DataDirectory, ListenClient, ListenPlain, ListenMetrics, ListenMetricsTls, ListenPeer, AdvertiseClient, AdvertisePeer,
         InitialCluster, WaitForFounders, Join, MayFound, ClusterId, Rejoin, HoldUpgrade, StopDelay, StopNotifiesAllWatchers, Zone,
         TlsDirectory, ClientTlsDirectory, CertificateFile, KeyFile, AuthorityFile, ClientCertAuth, CertLogin,
         PeerCertificateFile, PeerKeyFile, PeerAuthorityFile, PeerIdentity, PeerCommonNames, PeerHostNames,
         TlsMinVersion, TlsMaxVersion, CipherSuites, AllowInsecure, AllowOrigin,
         OidcAuthorityFile, OidcTokenFile, AuditLog, TokenLife, SlidingTokens,
-        InitialShards, Replicas, History, HistoryRevisions, Revisions, LeaseReads, ClusterToken,
+        InitialShards, Replicas, History, InitialHistory, HistoryRevisions, Revisions, LeaseReads, ClusterToken,
         TickMillis, HeartbeatMillis, ElectionTimeoutMillis, ElectionPriority, DiskStallTimeoutMillis, TimeScalePercent, MaxInflightBytes, SegmentBytes, SnapshotEntries, SnapshotBytes, CatchUpEntries,
         MaxValueBytes, MaxRequestBytes, MaxTxnOps, MaxConnections, MemoryBytes, DirectPath,
-        MinFreeDiskBytes, MinFreeDiskPercent, LogLevel, LogFormat, OtlpEndpoint,
+        MinFreeDiskBytes, MinFreeDiskPercent, LogLevel, LogFormat, LogFiles, OtlpEndpoint,
     ];
 
     /// <summary>The one option that cannot stand in the file, because it names the file.</summary>

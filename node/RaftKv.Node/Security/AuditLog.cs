@@ -44,7 +44,7 @@ internal sealed class AuditLog : IAsyncDisposable
     public AuditLog(string path)
     {
         _path = path;
-        if (TryAppend([]) is { } failure) throw new OptionException($"{OptionTable.AuditLog.Flag}: {failure}");
+        if (LogAppender.TryAppend(_path, []) is { } failure) throw new OptionException($"{OptionTable.AuditLog.Flag}: {failure}");
         _writing = Task.Run(WriteAsync);
     }
 
@@ -129,25 +129,8 @@ internal sealed class AuditLog : IAsyncDisposable
                 });
             }
 
-            if ((_failure = TryAppend(lines.GetBuffer().AsSpan(0, (int)lines.Length))) is null) _toldLost = lost;
+            if ((_failure = LogAppender.TryAppend(_path, lines.GetBuffer().AsSpan(0, (int)lines.Length))) is null) _toldLost = lost;
             else Lose(count);
-        }
-    }
-
-    /// <summary>Returns why not. It opens the file each time, so a rotation needs no signal.</summary>
-    private string? TryAppend(ReadOnlySpan<byte> lines)
-    {
-        FileStreamOptions options = new() { Mode = FileMode.Append, Access = FileAccess.Write, Share = FileShare.ReadWrite, BufferSize = 0 };
-        if (!OperatingSystem.IsWindows()) options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        try
-        {
-            using FileStream file = new(_path, options);
-            file.Write(lines);
-            return null;
-        }
-        catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
-        {
-            return failure.Message;
         }
     }
 }

@@ -17,8 +17,14 @@ internal sealed class Backups(
     /// <summary>A page exists as it was read, as records, and encoded.</summary>
     private const byte PageCopies = 3;
 
+    public int ShardCount => map.Current.Shards.Length;
+
     /// <summary>Returns the source of a backup that this node takes for a caller. Each read gets the caller's timeout.</summary>
+    /// <remarks>With <see cref="Caller.ReadsReplicaAsIs"/>, the source needs no quorum, and reads only this node's replica.</remarks>
     public IBackupSource SourceFor(Caller caller) => new RetryingBackupSource(new Source(this, caller), TimeSpan.FromMilliseconds(100));
+
+    /// <summary>Counts a backup that has no destination, so it cannot hide that a named one is behind.</summary>
+    public void OnSaved(TimeSpan age) => last.OnReported((ulong)age.TotalMilliseconds);
 
     /// <summary>Throws <see cref="ApiException"/> if the caller may not take backups.</summary>
     public void Admit(in Caller caller) => access.Demand(caller, AccessAction.BackUp);
@@ -66,8 +72,7 @@ internal sealed class Backups(
         Caller reader = caller with { AnswerCopies = PageCopies };
         BackupPage page = await AnswerMemory.BuildAsync(caller, async memory =>
         {
-            BackupAnswers answers = new(clusterId, map, state, access.State, (request, hash) =>
-                memory.ReadAsync(paid => dispatcher.BeginPart(reader, request.Encode(), request.Operation, hash, paid)).AsTask())
+            BackupAnswers answers = new(clusterId, map, state, access.State, (request, hash) => ReadAsync(reader, memory, request, hash))
             {
                 Time = time.GetUtcNow(),
             };
@@ -77,6 +82,17 @@ internal sealed class Backups(
         });
         if (asked.Topic == BackupTopic.Saved) return page with { Number = Record(asked) ? 1UL : 0 };
         return asked.Topic == BackupTopic.Size ? page with { Number = await SizeAsync(caller) } : page;
+    }
+
+    private async Task<KvResponse> ReadAsync(Caller reader, AnswerMemory memory, KvRequest request, ulong hash)
+    {
+        if (reader.ReadsReplicaAsIs) request = request with { Consistency = KvConsistency.Stale };
+        KvResponse answer = await memory.ReadAsync(paid => dispatcher.BeginPart(reader, request.Encode(), request.Operation, hash, paid));
+
+        // Pages of several replicas would not add up to one revision.
+        if (reader.ReadsReplicaAsIs && answer.Error is null && (answer.Node != dispatcher.NodeName || ShardCount > 1))
+            throw new ApiException(ErrorCode.NoLeader, "there is no quorum, and no replica of this node holds all keys");
+        return answer;
     }
 
     /// <summary>Returns whether the report has named its destination.</summary>

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using RaftKv.Backup;
 using RaftKv.Backup.Etcd;
 using RaftKv.Contracts;
@@ -8,7 +9,8 @@ namespace RaftKv.Node.Services;
 
 /// <summary>Makes snapshots in etcd's format, one at a time: it takes a base, and writes it to a spool file. Any thread.</summary>
 /// <param name="directory">Where the spool lies.</param>
-internal sealed class EtcdSnapshots(Backups backups, Access access, ShardResolver shards, string directory, Limits limits)
+internal sealed partial class EtcdSnapshots(
+    Backups backups, Access access, ShardResolver shards, string directory, Limits limits, ILogger<EtcdSnapshots> logger)
 {
     /// <summary>The largest database that etcd recommends.</summary>
     public const long MaxBytes = 8 * Limits.Gibi;
@@ -31,6 +33,18 @@ internal sealed class EtcdSnapshots(Backups backups, Access access, ShardResolve
             ? new(ErrorCode.OutOfSpace, $"the snapshot needs {Copies * bytes} bytes of this node's disk, which can spare {Math.Max(0, spaceBytes)}; {Advice}")
             : null;
 
+    /// <summary>
+    /// Tells whether the local replica may stand in after a linearizable attempt has failed. The replicas of several shards stop at
+    /// different revisions, so together they could hold half of a transaction.
+    /// </summary>
+    public static bool MayBeStale(ErrorCode failure, int shardCount)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.StaleSnapshotSpansShards)) shardCount = 1;
+#endif
+        return shardCount == 1 && (failure == ErrorCode.NoLeader || failure == ErrorCode.Deadline);
+    }
+
     /// <summary>Throws <see cref="ApiException"/>. When it ends, the disk space and the turn are free again.</summary>
     /// <param name="send">Gets the file at its beginning, and the snapshot's revision.</param>
     public async Task RunAsync(Caller caller, Func<Stream, ulong, Task> send)
@@ -40,14 +54,47 @@ internal sealed class EtcdSnapshots(Backups backups, Access access, ShardResolve
         TaskCompletionSource turn = await TakeTurnAsync();
         try
         {
-            using Spool spool = new(directory, SpareBytes);
-            var (file, revision) = await MakeAsync(caller, spool);
-            await send(file, revision);
+            if (!await TrySendCurrentAsync(caller, send)) await SendStaleAsync(caller, send);
+        }
+        catch (BackupRefusedException refused)
+        {
+            throw new ApiException(refused.Error, refused.Message);
         }
         finally
         {
             turn.SetResult();
         }
+    }
+
+    /// <summary>Returns false if nothing was sent, and the local replica may stand in.</summary>
+    private async Task<bool> TrySendCurrentAsync(Caller caller, Func<Stream, ulong, Task> send)
+    {
+        long began = Stopwatch.GetTimestamp();
+        using Spool spool = new(directory, SpareBytes);
+        try
+        {
+            // The reads wait for a leader, because an ordinary election must not make a snapshot stale.
+            var (file, revision) = await MakeAsync(caller with { EndsWithoutLeader = false }, spool);
+            await send(file, revision);
+        }
+        catch (BackupRefusedException refused) when (MayBeStale(refused.Error, backups.ShardCount))
+        {
+            return false;
+        }
+
+        backups.OnSaved(Stopwatch.GetElapsedTime(began));
+        return true;
+    }
+
+    private async Task SendStaleAsync(Caller caller, Func<Stream, ulong, Task> send)
+    {
+        using Spool spool = new(directory, SpareBytes);
+        var (file, revision) = await MakeAsync(caller with { ReadsReplicaAsIs = true, NeedsClusterRevision = false }, spool);
+        PossiblyStale(revision);
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.StaleSnapshotCountsAsBackup)) backups.OnSaved(TimeSpan.Zero);
+#endif
+        await send(file, revision);
     }
 
     private async Task<TaskCompletionSource> TakeTurnAsync()
@@ -73,9 +120,9 @@ internal sealed class EtcdSnapshots(Backups backups, Access access, ShardResolve
                 Expect((long)(await source.AskAsync(new BackupQuestion(BackupTopic.Size, 0))).Number, spool);
                 return await AttemptAsync(source, spool, caller.Gone);
             }
-            catch (BackupRefusedException refused)
+            catch (BackupRefusedException refused) when (refused.IsHistoryLost && attempt < BaseTaking.MaxAttempts)
             {
-                if (!refused.IsHistoryLost || attempt == BaseTaking.MaxAttempts) throw new ApiException(refused.Error, refused.Message);
+                // A compaction has overtaken this attempt.
             }
             catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
             {
@@ -116,4 +163,8 @@ internal sealed class EtcdSnapshots(Backups backups, Access access, ShardResolve
         DriveInfo disk = new(directory);
         return disk.AvailableFreeSpace - limits.FreeDiskFloorBytes(disk.TotalSize);
     }
+
+    [LoggerMessage(1, LogLevel.Warning,
+        "The snapshot at revision {Revision} is possibly stale, and does not count as a backup: no quorum has confirmed this replica")]
+    private partial void PossiblyStale(ulong revision);
 }

@@ -102,7 +102,8 @@ internal sealed class Users(
         if (silent.Count == 0) (open, silent) = await peerPorts.AskAsync(Math.Max(1, caller.RemainingMillis / 2));
         string? obstacle = open.Length > 0
             ? $"whoever reaches the peer port of {string.Join(", ", open)} would bypass every right; "
-                + "start the nodes with --tls-dir, or confirm with --allow-insecure plain-peers"
+                + "start the nodes with --tls-dir, or confirm with --allow-insecure plain-peers "
+                + "(with etcd's flags: https peer URLs, or RAFTKV_ALLOW_INSECURE=plain-peers)"
             : silent.Count > 0 ? $"every node must be up, and nothing is heard from {string.Join(", ", silent)}; start or remove them" : null;
         return await ChangeAsync(caller, "enable authentication", rules =>
             rules.Enable(Tokens.NewKey(), tls.AllowsPlainPeers) is var change && (change is null || obstacle is null) ? change : throw Refused(obstacle!));

@@ -37,7 +37,8 @@ internal sealed class BoundPorts : IDisposable
     {
         try
         {
-            await AddAsync(OptionTable.ListenMetrics, options.ListenMetrics, tls: null);
+            await AddAsync(OptionTable.ListenMetrics, options.ListenMetrics, tls: null, isForMonitoring: true);
+            await AddAsync(OptionTable.ListenMetricsTls, options.ListenMetricsTls, wait.Tls.Client, isForMonitoring: true);
             await AddAsync(OptionTable.ListenClient, options.ListenClients, wait.Tls.Client);
             await AddAsync(OptionTable.ListenPlain, options.ListenPlain, tls: null);
             return new BoundPorts(await ListenAsync(OptionTable.ListenPeer, options.ListenPeer, wait), wait);
@@ -49,10 +50,10 @@ internal sealed class BoundPorts : IDisposable
             throw;
         }
 
-        async Task AddAsync(OptionName name, IEnumerable<IPEndPoint> addresses, TlsPort? tls)
+        async Task AddAsync(OptionName name, IEnumerable<IPEndPoint> addresses, TlsPort? tls, bool isForMonitoring = false)
         {
             foreach (IPEndPoint address in addresses)
-                wait.Ports.Add(new ClientPort(await ListenAsync(name, address, wait), tls, name == OptionTable.ListenMetrics));
+                wait.Ports.Add(new ClientPort(await ListenAsync(name, address, wait), tls, isForMonitoring));
         }
     }
 

@@ -28,6 +28,8 @@ internal sealed class ClientBudgets(ResourcePlan resources, RequestPool pool, bo
     /// <summary>In the weights of <see cref="AnonymousStreams"/>. It leaves most of <see cref="Streams"/> to the users.</summary>
     public StreamBudget Anonymous { get; } = new(resources.Memory.AnonymousStreams);
 
+    public ConnectionTraffic Http2Traffic { get; } = new();
+
     public ConnectionShares NewShares()
     {
         StreamShare streams = new(Streams);

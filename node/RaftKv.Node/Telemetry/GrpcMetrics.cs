@@ -41,6 +41,9 @@ internal sealed class GrpcMetrics
     public long FailedWrites => _byPath.Values.Where(method => method.Writes).Sum(method =>
         method.Count(StatusCode.Unavailable) + method.Count(StatusCode.ResourceExhausted) + method.Count(StatusCode.DeadlineExceeded));
 
+    /// <summary>Counts a stream when it opens. A unary call counts as started once it is handled, which costs nothing extra.</summary>
+    public void Started(string path) => _byPath.GetValueOrDefault(path)?.Start();
+
     /// <summary>A path that is no method of etcd's is not counted, so clients cannot make new series.</summary>
     public void Handled(string path, StatusCode code, TimeSpan elapsed) => _byPath.GetValueOrDefault(path)?.Add(code, elapsed);
 
@@ -55,6 +58,8 @@ internal sealed class GrpcMetrics
         if (called.Length == 0) return;
         string handled = PrometheusText.WriteHead(text, MetricTable.GrpcHandled);
         foreach (Method method in called) method.WriteCounts(text, handled);
+        string started = PrometheusText.WriteHead(text, MetricTable.GrpcStarted);
+        foreach (Method method in called) text.Append(CultureInfo.InvariantCulture, $"{started}{{{method.Labels}}} {method.Started}\n");
         string handling = PrometheusText.WriteHead(text, MetricTable.GrpcHandling);
         foreach (Method method in called) method.WriteTimes(text, handling);
     }
@@ -63,13 +68,17 @@ internal sealed class GrpcMetrics
     {
         private readonly long[] _byCode = new long[Codes];
         private readonly long[] _byTime = new long[s_bounds.Length];
+        private readonly bool _isStream = method.IsClientStreaming || method.IsServerStreaming;
         private long _ticks;
+        private long _streams;
 
         public string Labels => $"grpc_method=\"{method.Name}\",grpc_service=\"{method.Service.FullName}\",grpc_type=\"{Type}\"";
 
         public bool Writes => method.Name is "Put" or "DeleteRange" or "Txn" or "Compact" or "LeaseGrant" or "LeaseRevoke";
 
-        public bool WasCalled => _byCode.AsSpan().ContainsAnyExcept(0);
+        public long Started => _isStream ? Volatile.Read(ref _streams) : _byCode.Sum();
+
+        public bool WasCalled => Started > 0 || _byCode.AsSpan().ContainsAnyExcept(0);
 
         private string Type => (method.IsClientStreaming, method.IsServerStreaming) switch
         {
@@ -80,6 +89,11 @@ internal sealed class GrpcMetrics
         };
 
         public long Count(StatusCode code) => Volatile.Read(ref _byCode[(int)code]);
+
+        public void Start()
+        {
+            if (_isStream) Interlocked.Increment(ref _streams);
+        }
 
         public void Add(StatusCode code, TimeSpan elapsed)
         {

@@ -328,6 +328,17 @@ internal static class MetricTable
     public static readonly MetricName EtcdSendFailures = Counter(
         "etcd.network.peer_sent_failures", "{frame}", "Heartbeats that could not be sent, by member id",
         "Steady growth means that the member is unreachable.", Member);
+    public static readonly MetricName EtcdPeerSent = Counter(
+        "etcd.network.peer_sent", "By", "Bytes sent to peers, by member id", AsEtcd, Member);
+    public static readonly MetricName EtcdPeerReceived = Counter(
+        "etcd.network.peer_received", "By", "Bytes received from peers, by member id", AsEtcd, "From");
+    public static readonly MetricName EtcdClientSent = Counter(
+        "etcd.network.client_grpc_sent", "By", "Bytes sent to gRPC and other HTTP/2 clients, including framing", AsEtcd);
+    public static readonly MetricName EtcdClientReceived = Counter(
+        "etcd.network.client_grpc_received", "By", "Bytes received from gRPC and other HTTP/2 clients, including framing", AsEtcd);
+    public static readonly MetricName GrpcStarted = Counter(
+        "grpc.server.started", "{request}", "Opened gRPC streams and completed unary calls of the etcd API; available only in /metrics",
+        AsEtcd, "grpc_method", "grpc_service", "grpc_type");
     public static readonly MetricName GrpcHandled = Counter(
         "grpc.server.handled", "{request}", "Completed gRPC calls to the etcd API; available only in /metrics", AsEtcd, "grpc_code",
         "grpc_method", "grpc_service", "grpc_type");
@@ -430,7 +441,8 @@ internal static class MetricTable
             "etcd-compatible metrics",
             [
                 EtcdHasLeader, EtcdIsLeader, EtcdLeaderChanges, EtcdProposalsFailed, EtcdQuota, EtcdSize, EtcdSizeInUse, EtcdSync, EtcdCommit,
-                EtcdRoundTrip, EtcdSendFailures, GrpcHandled, GrpcHandling,
+                EtcdRoundTrip, EtcdSendFailures, EtcdPeerSent, EtcdPeerReceived, EtcdClientSent, EtcdClientReceived,
+                GrpcStarted, GrpcHandled, GrpcHandling,
             ]),
         new("The process", [ProcessCpu, ProcessResident, ProcessVirtual, ProcessOpenFiles, ProcessMaxFiles, ProcessStart]),
         new("The .NET runtime", s_runtime),

@@ -1,4 +1,5 @@
 using System.Diagnostics.Metrics;
+using RaftKv.Contracts;
 using RaftKv.Contracts.Health;
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
@@ -167,6 +168,18 @@ internal sealed class NodeMetrics : IDisposable
         Gauge(MetricTable.UntakenBytes, () => clients.Pool.UsageOf(MemoryUse.Answers).Bytes);
         Gauge(MetricTable.OpenStreams, () => clients.Streams.Used);
         Counter(MetricTable.SlowClients, () => clients.Answers.Ended + clients.Uploads.Ended);
+        Counter(MetricTable.EtcdClientSent, clients.Http2Traffic.SentBytes);
+        Counter(MetricTable.EtcdClientReceived, clients.Http2Traffic.ReceivedBytes);
+    }
+
+    public void Watch(TcpPeerLinks links)
+    {
+        Observe(MetricTable.EtcdPeerSent, "To", () => links.BytesSent);
+        Observe(MetricTable.EtcdPeerReceived, "From", () => links.BytesReceived);
+
+        void Observe(MetricName metric, string tag, Func<IEnumerable<KeyValuePair<string, long>>> bytes) => _meter.CreateObservableCounter(
+            metric.Name, () => bytes().Select(peer => new Measurement<long>(peer.Value, MemberTag(new(NodeIdentity.IdOf(peer.Key)), tag))),
+            metric.Unit, metric.Description);
     }
 
     public void Watch(NodeTls tls, SecurityAlarms alarms)
@@ -262,7 +275,7 @@ internal sealed class NodeMetrics : IDisposable
     }
 
     /// <summary>A member's id as etcdctl shows it.</summary>
-    private static KeyValuePair<string, object?> MemberTag(NodeId node) => Tag("To", $"{node.Value:x}");
+    private static KeyValuePair<string, object?> MemberTag(NodeId node, string name = "To") => Tag(name, $"{node.Value:x}");
 
     private static Measurement<long>[] GroupsOf(GroupCounts counts) =>
     [

@@ -40,6 +40,12 @@ public static class RocksDbLibrary
     {
         string? named = Environment.GetEnvironmentVariable(OverrideVariable);
         string file = string.IsNullOrEmpty(named) ? FileOfTheBuild() : named;
+        if (file != named && !File.Exists(file))
+        {
+            throw new RocksDbUnavailableException(
+                $"{file} is missing: copy lib/{FileName} from RaftKv's archive to that path, or set {OverrideVariable} to where it is");
+        }
+
         nint library = Load(file, isNamed: file == named);
         CheckExports(file, library);
         NativeLibrary.SetDllImportResolver(typeof(RocksNative).Assembly, (import, _, _) => import == ImportName ? library : 0);

@@ -28,6 +28,17 @@ public sealed class OwnWriteTests
     }
 
     [Fact]
+    public void A_read_of_the_replica_as_it_is_needs_nobody_even_without_the_entry()
+    {
+        RouterNode node = FollowerAfterWrite(heldTerm: null);
+        KvRequest get = new(KvOperation.Get, node.KeyIn(1), Consistency: KvConsistency.Stale);
+        TestCall read = new(get, node.Now + 5_000_000) { ReadsReplicaAsIs = true };
+        Assert.True(node.Host.Worker.TryPost(read, read.Request.Length));
+        node.Settle();
+        Assert.Equal(("n1", 10UL), (read.Ended.Node, read.Ended.Index.Value));
+    }
+
+    [Fact]
     public void After_an_answer_from_before_the_write_the_node_that_answered_the_write_is_asked()
     {
         RouterNode node = FollowerAfterWrite(heldTerm: null);

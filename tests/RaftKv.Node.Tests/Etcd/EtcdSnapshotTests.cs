@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Text.Json.Nodes;
 using Google.Protobuf;
 using Grpc.Core;
+using RaftKv.Backup;
 using RaftKv.Backup.Etcd;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
@@ -111,6 +112,55 @@ public sealed class EtcdSnapshotTests
         Assert.Equal(Keys + 1, new EtcdSnapshot(new MemoryStream(overJson)).Versions);
 
         bool HasSpool() => Directory.GetFiles($"/proc/{node.ProcessId}/fd").Any(file => new FileInfo(file).LinkTarget?.Contains("/spool", StringComparison.Ordinal) == true);
+    }
+
+    [Fact]
+    public void Only_a_single_shard_without_a_quorum_gives_a_stale_snapshot()
+    {
+        Assert.True(EtcdSnapshots.MayBeStale(ErrorCode.NoLeader, shardCount: 1));
+        Assert.False(EtcdSnapshots.MayBeStale(ErrorCode.NoLeader, shardCount: 2));
+        Assert.False(EtcdSnapshots.MayBeStale(ErrorCode.Overloaded, shardCount: 1));
+    }
+
+    [Theory, Trait("Stage", "long")]
+    [InlineData(true, false)]
+    [InlineData(false, false)]
+    [InlineData(false, true)]
+    public async Task A_survivor_gives_a_snapshot_that_is_logged_as_stale_and_is_no_backup(bool hasLed, bool restarts)
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(3);
+        await cluster.SettledAsync();
+        NodeUnderTest leader = await cluster.LeaderAsync(), survivor = hasLed ? leader : cluster.Others(leader).First();
+        using EtcdClient writer = new(survivor.Url), etcd = new(survivor.Url);
+        long lease = await writer.GrantAsync(), last = 0;
+        for (int i = 0; i < 6; i++) last = await writer.PutAsync($"k{i}", Limits.Mebi, lease);
+        await cluster.WaitLevelAsync();
+        await Task.WhenAll(cluster.Others(survivor).Select(node => node.KillAsync()));
+        if (restarts)
+        {
+            await survivor.TerminateAsync();
+            survivor.Start();
+            await Wait.UntilAsync("it answers", async () => (await survivor.AskAsync("GET /v1/status")).Status == 200);
+        }
+
+        EtcdSnapshot saved = await SaveAsync(etcd);
+        Assert.Equal((6, (ulong)last, lease), (saved.Versions, saved.Revision, Assert.Single(saved.Leases).Id));
+        await survivor.SaysAsync($"The snapshot at revision {last} is possibly stale");
+        Assert.DoesNotContain("raftkv_backup_age_seconds", (await MetricsText.OfAsync(survivor)).Series);
+    }
+
+    [Fact, Trait("Stage", "long")]
+    public async Task A_snapshot_counts_as_a_backup_but_leaves_a_named_destination_behind()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1);
+        NodeUnderTest node = cluster.Nodes[0];
+        using EtcdClient etcd = new(node.Url);
+        BackupQuestion old = new(BackupTopic.Saved, 0) { AgeMillis = 7_200_000, Cursor = new DestinationReport("s3", 120_000, 0).Encode() };
+        Assert.Equal(200, (await RawHttp.OnceAsync(node.ClientPort, "POST", "/v1/admin/backup", old.Encode())).Status);
+        await SaveAsync(etcd);
+        MetricsText metrics = await MetricsText.OfAsync(node);
+        Assert.InRange(metrics["raftkv_backup_age_seconds"], 0, 3_600);
+        Assert.Equal(1, metrics["raftkv_backup_destination_behind{raftkv_destination=\"s3\"}"]);
     }
 
     private static async Task<EtcdSnapshot> SaveAsync(EtcdClient etcd)

@@ -42,7 +42,7 @@ public sealed class EtcdFlagTests : IDisposable
         NodeOptions options = Parse("");
         Assert.Equal(("default", Path.GetFullPath("default.etcd")), (options.Name, options.DataDirectory));
         Assert.Equal("default=localhost:2380", $"{Assert.Single(options.InitialCluster!)}");
-        Assert.Equal((1, 0L), (options.InitialShards, options.HistoryMillis));
+        Assert.True(options is { InitialShards: 1, InitialHistoryMillis: 0, HistoryMillis: null });
         Assert.Empty(options.EtcdNotes!);
     }
 
@@ -59,6 +59,18 @@ public sealed class EtcdFlagTests : IDisposable
     [InlineData("--auto-compaction-retention 1h30m", "history", "1h30m")]
     [InlineData("--auto-compaction-retention 1000 --auto-compaction-mode revision", "history-revisions", "1000")]
     [InlineData("--auto-compaction-retention 1000 --auto-compaction-mode revision", "history", "5m")]
+    [InlineData("--auto-compaction-retention 0h0m0s", "history", "until-compact")]
+    [InlineData("--auto-compaction-retention 0h10m0s", "history", "0h10m0s")]
+    [InlineData("--max-request-bytes 1.048576e+07", "max-request-bytes", "10485760")]
+    [InlineData("--snapshot-count 10_000", "snapshot-entries", "10000")]
+    [InlineData("--name 1e3", "name", "1e3")]
+    [InlineData("--log-outputs /dev/stdout,stderr", "log-file", null)]
+    [InlineData("--log-outputs stderr,etcd.log", "log-file", "etcd.log")]
+    [InlineData("--data-dir d/ --wal-dir d/wal", "data-dir", "d/")]
+    [InlineData(Tls + " --auto-tls", "cert-file", "c")]
+    [InlineData(PeerTls + " --peer-auto-tls", "peer-cert-file", "c")]
+    [InlineData(Tls + " --listen-metrics-urls https://10.0.0.1:1,http://127.0.0.1:2", "listen-metrics-tls", "10.0.0.1:1")]
+    [InlineData(Tls + " --listen-metrics-urls https://10.0.0.1:1,http://127.0.0.1:2", "listen-metrics", "127.0.0.1:2")]
     [InlineData("--auth-token-ttl 3", "token-ttl", "3")]
     [InlineData("--auth-token-ttl 3", "sliding-tokens", "true")]
     [InlineData("RAFTKV_TOKEN_TTL=3", "sliding-tokens", null)]
@@ -96,14 +108,21 @@ public sealed class EtcdFlagTests : IDisposable
     [InlineData("--feature-gates Nothing=true", "--feature-gates: 'Nothing=true' is not a gate")]
     [InlineData("--listen-client-urls unix://a:1", "there are no Unix sockets")]
     [InlineData("--listen-client-urls https://10.0.0.1:1", "--listen-client-urls: https needs --cert-file")]
-    [InlineData("--listen-metrics-urls https://10.0.0.1:1", "it must be http")]
+    [InlineData("--listen-metrics-urls https://10.0.0.1:1", "https needs an https URL in --listen-client-urls")]
+    [InlineData("RAFTKV_LISTEN_METRICS_TLS=10.0.0.1:1", "it needs --tls-dir or --cert-file")]
     [InlineData("--initial-cluster default=https://h:1", "https://h:1 is https, but --listen-peer-urls is not")]
     [InlineData("--initial-cluster-state existing", "names no other member to join")]
     [InlineData("--auto-compaction-retention soon", "--auto-compaction-retention: 'soon' is not a duration from 1s to 3650d")]
     [InlineData(
         "--initial-advertise-peer-urls http://10.0.0.1:1 --initial-cluster default=http://10.0.0.2:1", "is not where the others reach")]
     [InlineData("--cors *", "--cors: list the origins instead of '*'")]
-    [InlineData("--log-outputs etcd.log", "redirect its standard output")]
+    [InlineData("--max-request-bytes 1.5", "--max-request-bytes: '1.5' is not a number")]
+    [InlineData("--data-dir d --wal-dir d2", "--wal-dir: 'd2' is not a directory of its own inside --data-dir")]
+    [InlineData("--data-dir d --wal-dir d/../wal", "inside --data-dir")]
+    [InlineData("--data-dir d --wal-dir d/log", "inside --data-dir")]
+    [InlineData("--data-dir= RAFTKV_DATA_DIR= --wal-dir d", "inside --data-dir")]
+    [InlineData(Tls + " --peer-auto-tls", "--peer-auto-tls is not supported")]
+    [InlineData("--auth-token jwt,priv-key=k,sign-method=RS256", "--auth-token is not supported")]
     [InlineData("--cert-file c --key-file k", "--cert-file: it would have no effect")]
     [InlineData(Tls + " --client-cert-auth", "https needs --trusted-ca-file")]
     [InlineData(Tls + " --cipher-suites RC4", "--cipher-suites: 'RC4' is not the IANA name")]
@@ -163,7 +182,8 @@ public sealed class EtcdFlagTests : IDisposable
     }
 
     [Theory]
-    [InlineData("name: a\n\tdata-dir: b", "", "no YAML in line")]
+    [InlineData("name: a\n\tdata-dir: b", "", "no YAML in line 2")]
+    [InlineData("name: a\nclient-transport-security:\n\tcert-file: b", "", "no YAML in line 3")]
     [InlineData("name: a\nname: b", "", "no YAML in line 2")]
     [InlineData("name: \"\\UFFFFFFFF\"", "", "no YAML")]
     [InlineData("data-dir: \"a\\0b\"", "", "it has a NUL character")]

@@ -42,7 +42,7 @@ public sealed class EtcdModeTests : IAsyncDisposable
     [Fact]
     public async Task A_link_named_etcd_serves_TLS_plain_text_and_probes_on_their_own_ports_and_tells_systemd()
     {
-        (int secure, int metrics) = (FreePorts.Next(), FreePorts.Next());
+        (int secure, int metrics, int secureMetrics) = (FreePorts.Next(), FreePorts.Next(), FreePorts.Next());
         using Socket systemd = new(AddressFamily.Unix, SocketType.Dgram, ProtocolType.Unspecified);
         systemd.Bind(new UnixDomainSocketEndPoint(_ssl["notify"]));
         File.CreateSymbolicLink(_ssl["etcd"], NodeUnderTest.Program);
@@ -51,13 +51,18 @@ public sealed class EtcdModeTests : IAsyncDisposable
             arguments:
             [
                 .. FlagsOf(N1, "member"), $"--listen-client-urls=https://127.0.0.1:{secure},{N1.Url}", "--tls-min-version=TLS1.3",
-                $"--listen-metrics-urls=http://127.0.0.1:{metrics}", $"--cert-file={_ssl["member.crt"]}",
-                $"--key-file={_ssl["member.key"]}", $"--trusted-ca-file={_ssl["ca.crt"]}",
+                $"--listen-metrics-urls=http://127.0.0.1:{metrics},https://127.0.0.1:{secureMetrics}", $"--cert-file={_ssl["member.crt"]}",
+                $"--key-file={_ssl["member.key"]}", $"--trusted-ca-file={_ssl["ca.crt"]}", $"--log-outputs={_ssl["etcd.log"]}",
             ],
             program: _ssl["etcd"]);
         byte[] notice = new byte[64];
         Assert.Equal("READY=1", Encoding.ASCII.GetString(notice, 0, await systemd.ReceiveAsync(notice).WaitAsync(Wait.Limit)));
         await N1.SaysAsync("ETCD_QUOTA_BACKEND_BYTES is ignored");
+        Assert.Contains("ETCD_QUOTA_BACKEND_BYTES is ignored", await File.ReadAllTextAsync(_ssl["etcd.log"]), StringComparison.Ordinal);
+        File.Move(_ssl["etcd.log"], _ssl["etcd.log.1"]);
+        await RawHttp.OnceAsync(N1.ClientPort, "PUT", "/debug/log-level", """{"level":"information"}"""u8.ToArray());
+        await N1.SaysAsync("The log level changes");
+        Assert.Contains("The log level changes", await File.ReadAllTextAsync(_ssl["etcd.log"]), StringComparison.Ordinal);
         await SettingIsAsync("historyMillis", 7_200_000);
         Assert.Equal(1, (await N1.DoAsync("GET /v1/shards")).Json.GetProperty("shards").GetArrayLength());
         Assert.Equal((401, 200), (await StatusAsync(certificate: null), await StatusAsync("root")));
@@ -74,6 +79,18 @@ public sealed class EtcdModeTests : IAsyncDisposable
             Assert.Equal(200, (await RawHttp.OnceAsync(metrics, "GET", path)).Status);
         foreach (string path in (string[])["/v1/kv/a", "/v1/status", "/debug/options", "/ui/"])
             Assert.Contains("this port serves only", (await RawHttp.OnceAsync(metrics, "GET", path)).Text, StringComparison.Ordinal);
+
+        // Over https, a scraper needs a certificate of the trusted CA, but no user.
+        _ssl.Make("stranger", issuer: null, "/CN=root");
+        Assert.Equal((200, 401, 401), (await ScrapeAsync("member"), await ScrapeAsync(certificate: null), await ScrapeAsync("stranger")));
+        Assert.Equal((200, 404), (await ScrapeAsync(certificate: null, "/readyz"), await ScrapeAsync("root", "/v1/status")));
+        Assert.Equal(400, (await RawHttp.OnceAsync(secureMetrics, "GET", "/metrics")).Status);
+
+        async Task<int> ScrapeAsync(string? certificate, string path = "/metrics")
+        {
+            using RawHttp connection = new(new RawSocket(secureMetrics, TlsOf(certificate)));
+            return (await connection.SendAsync("GET", path)).Status;
+        }
 
         async Task<int> StatusAsync(string? certificate, SslProtocols protocols = SslProtocols.None)
         {

@@ -28,6 +28,40 @@ public sealed class EtcdMetricsTests(SingleNode single)
     }
 
     [Fact]
+    public async Task An_open_stream_counts_as_started_and_traffic_counts_in_its_direction()
+    {
+        const string Watch = "grpc_method=\"Watch\",grpc_service=\"etcdserverpb.Watch\",grpc_type=\"bidi_stream\"";
+        MetricsText before = await MetricsText.OfAsync(single.Node), after = before;
+        using EtcdClient client = new(single.Node.Url);
+        using var watch = client.Duplex<WatchRequest, WatchResponse>("Watch", "Watch");
+        await watch.RequestStream.WriteAsync(new() { CreateRequest = new() { Key = EtcdClient.Bytes("unwritten") } });
+        Assert.True(await watch.ResponseStream.MoveNext());
+        await client.PutAsync(new string('k', 4_000));
+        await Wait.UntilAsync("the put is counted", async () =>
+        {
+            after = await MetricsText.OfAsync(single.Node);
+            return Growth($"grpc_server_started_total{{{Put}}}") >= 1;
+        });
+        Assert.Equal(1, Growth($"grpc_server_started_total{{{Watch}}}"));
+        Assert.True(Growth("etcd_network_client_grpc_received_bytes_total") > 4_000);
+        Assert.True(Growth("etcd_network_client_grpc_sent_bytes_total") > 0);
+
+        double Growth(string series) => after[series] - before[series];
+    }
+
+    [Fact]
+    public void Traffic_still_counts_after_its_connection_has_closed()
+    {
+        Node.Sockets.ClientBudgets clients = new(ResourcePlan.Unlimited, new(128 * Contracts.Limits.Mebi));
+        var (traffic, connection) = (clients.Http2Traffic, clients.NewShares());
+        traffic.OnOpened(connection);
+        connection.Answers.OnMoved(3);
+        connection.Uploads.OnMoved(5);
+        traffic.OnClosed(connection);
+        Assert.Equal((3, 5), (traffic.SentBytes(), traffic.ReceivedBytes()));
+    }
+
+    [Fact]
     public async Task Sizes_and_the_process_agree_with_what_the_system_says()
     {
         await single.SendAsync("PUT", "/v1/kv/synced", [1]);

@@ -75,5 +75,10 @@ public sealed class ThreeNodesTests
         foreach (string peer in peers)
             foreach (string counter in (string[])["frames_sent", "bytes_sent", "frames_received", "bytes_received"])
                 Assert.True(metrics[$"raftkv_transport_{counter}_total{{channel=\"messages\",peer=\"{peer}\"}}"] > 0, $"{counter} of {peer}");
+        foreach (ulong id in peers.Select(Contracts.NodeIdentity.IdOf))
+        {
+            Assert.True(metrics[$"etcd_network_peer_sent_bytes_total{{To=\"{id:x}\"}}"] > 0);
+            Assert.True(metrics[$"etcd_network_peer_received_bytes_total{{From=\"{id:x}\"}}"] > 0);
+        }
     }
 }

@@ -93,6 +93,7 @@ public sealed class ChangeVerbTests
     {
         await using FakeNode old = new(FakeReply.Problem(404, "no-such-route", "not-applied")), odd = new(new FakeReply(200, "{}"));
         Shardctl.Complained(await RunAsync("node list", old), ExitCode.Unhealthy, "runs a release without the controller");
+        Shardctl.Complained(await RunAsync("upgrade finalize", old), ExitCode.Unhealthy, "runs a release without --hold-upgrade");
         Shardctl.Complained(await RunAsync("node list", odd), ExitCode.CannotConnect, "something else than RaftKv would");
     }
 

@@ -6,6 +6,18 @@ public sealed class AccessLineTests
     private static readonly FakeReply s_changed = new(200, """{"revision":3,"unconfirmed":["n2","n3"]}""");
 
     [Theory]
+    [InlineData("secret\n  \n", "secret")]
+    [InlineData("\t\r\n a b \r\n \r\n", " a b ")]
+    [InlineData("  \n", "  ")]
+    public void Blank_lines_around_a_secret_do_not_count(string text, string secret)
+    {
+        string file = Path.GetTempFileName();
+        File.WriteAllText(file, text);
+        Assert.Equal(secret, RaftKv.Shardctl.Security.Secrets.InFile(file));
+        File.Delete(file);
+    }
+
+    [Theory]
     [InlineData("user add bob", "", "pipe it in with --password-stdin, or give --no-password")]
     [InlineData("user add bob --password-stdin", "\r\n", "standard input is empty")]
     [InlineData("user add bob --password-stdin", "planted\nplanted\n", "has more than one line")]

@@ -81,6 +81,9 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>Whether any replica may serve the call from whatever state it has.</summary>
     public bool IsStaleRead => Consistency == KvConsistency.Stale && !HasReadRevision;
 
+    /// <summary>A stale read does not wait for the writes that this node has acknowledged. Without a quorum, they may never come.</summary>
+    public bool ReadsReplicaAsIs { get; init; }
+
     /// <summary>
     /// Whether the call has been given a read revision. Any replica that has caught up may serve such a read, so the answer does not
     /// necessarily come from the shard's leader.
@@ -197,7 +200,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// Whether this stale read must see the writes that this node has acknowledged. Watches are exempt because they track revisions
     /// themselves. Lists are exempt because they must work even when all other nodes are down and the local replica cannot catch up.
     /// </summary>
-    internal bool SeesOwnWrites => IsStaleRead && Operation is not (KvOperation.Changes or KvOperation.List);
+    internal bool SeesOwnWrites => IsStaleRead && !ReadsReplicaAsIs && Operation is not (KvOperation.Changes or KvOperation.List);
 
     /// <summary>
     /// Whether the call polls a replica for a watch's next events. The replica holds such a request until a key changes, so a long wait is

@@ -16,7 +16,8 @@ internal static class EtcdCommand
           raftkv-node etcd [etcd's flags]
           raftkv-node etcd [etcd's flags] --print-config
 
-        --print-config prints the same settings as a file for raftkv-node --config, and what was ignored. It starts nothing.
+        --print-config prints the same settings as a file for raftkv-node --config, and what was ignored. It also checks this
+        host, and exits with 2 if a file, a certificate, a limit or the free disk space would stop the start. It starts nothing.
         RAFTKV_* variables set the options for which etcd has no flag; raftkv-node --help lists them.
 
         These flags take effect:
@@ -28,8 +29,10 @@ internal static class EtcdCommand
 
     /// <summary>Returns null if the arguments ask only for some output. Throws <see cref="OptionException"/>.</summary>
     /// <param name="etcdVersion">The version that the API reports.</param>
+    /// <param name="checkHost">Runs after --print-config has printed the options.</param>
     public static NodeOptions? Parse(
-        string[] arguments, IReadOnlyDictionary<string, string> variables, string etcdVersion, TextWriter output)
+        string[] arguments, IReadOnlyDictionary<string, string> variables, string etcdVersion, TextWriter output,
+        Action<NodeOptions>? checkHost = null)
     {
         EtcdSettings etcd = new(arguments, variables);
         if (etcd.WantsHelp) WriteHelp(output);
@@ -40,6 +43,7 @@ internal static class EtcdCommand
         NodeOptions options = OptionParser.Check(translation.Options) with { EtcdNotes = translation.Notes };
         if (!etcd.WantsConfig) return options;
         WriteConfig(output, translation);
+        checkHost?.Invoke(options);
         return null;
     }
 

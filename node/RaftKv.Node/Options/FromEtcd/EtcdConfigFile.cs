@@ -24,9 +24,10 @@ internal static class EtcdConfigFile
     public static IEnumerable<(string Flag, string Value, string Source)> Read(string path)
     {
         YamlStream documents = [];
+        string text = OptionSources.ReadText("--config-file", path);
         try
         {
-            documents.Load(new MergingParser(new Parser(new StringReader(OptionSources.ReadText("--config-file", path)))));
+            documents.Load(new MergingParser(new Parser(new StringReader(text))));
         }
         catch (KeyNotFoundException)
         {
@@ -34,6 +35,9 @@ internal static class EtcdConfigFile
         }
         catch (Exception wrong) when (wrong is YamlException or ArgumentException or InvalidOperationException)
         {
+            // The parser blames a tab on the line where the enclosing value or mapping began.
+            if (Array.FindIndex(text.Split('\n'), IsIndentedWithTab) is >= 0 and var index)
+                throw new OptionException($"--config-file {path}: no YAML in line {index + 1}: it is indented with a tab; use spaces");
             string place = wrong is YamlException { Start: var start } ? $" in line {start.Line}, column {start.Column}" : "";
             throw new OptionException($"--config-file {path}: no YAML{place}: {ShownCertificate.Printable(wrong.Message).TrimEnd('.')}");
         }
@@ -84,6 +88,8 @@ internal static class EtcdConfigFile
         _ when IsTlsKey(key[^1]) => throw new OptionException($"{source}: it belongs under {ClientSection} or {PeerSection}"),
         _ => string.Join('.', key),
     };
+
+    private static bool IsIndentedWithTab(string line) => line.TrimStart(' ') is ['\t', ..] && line.TrimStart() is [not '#', ..];
 
     private static bool IsTlsKey(string name) =>
         s_tlsKeys.Any(key => name == key || name == $"peer-{key}" || name == $"peer-cert-{key}");

@@ -21,6 +21,8 @@ internal sealed class EtcdTranslation
     private static readonly string[] s_peerTls =
         [.. s_clientTls.Select(static flag => $"peer-{flag}"), "peer-cert-allowed-cn", "peer-cert-allowed-hostname"];
 
+    private static readonly string[] s_standardOutputs = ["default", "stderr", "stdout", "/dev/stderr", "/dev/stdout", "systemd/journal"];
+
     private readonly EtcdSettings _etcd;
 
     /// <param name="own">The options from our own variables. They count where etcd's settings say nothing.</param>
@@ -32,13 +34,17 @@ internal sealed class EtcdTranslation
         SetDefault(DataDirectory, $"{Options[Name.Name].Text}.etcd");
         SetDefault(InitialShards, "1");
         SetDefault(Replicas, "all");
+        CheckAutoTls("auto-tls", "cert-file");
+        CheckAutoTls("peer-auto-tls", "peer-cert-file");
+        CheckWalDirectory();
         TranslateClients();
         TranslatePeers();
         TranslateMembers();
         TranslateCompaction();
         TranslateLog();
         TranslateTokens();
-        if (int.TryParse(etcd.Find("heartbeat-interval")?.Text, CultureInfo.InvariantCulture, out int millis) && millis is > 0 and < 50)
+        string heartbeat = DigitsOf(Find("heartbeat-interval", "").Text);
+        if (int.TryParse(heartbeat, CultureInfo.InvariantCulture, out int millis) && millis is > 0 and < 50)
             SetDefault(TickMillis, $"{millis}");
     }
 
@@ -46,6 +52,14 @@ internal sealed class EtcdTranslation
 
     /// <summary>One line for each setting that has no effect.</summary>
     public List<string> Notes { get; }
+
+    /// <summary>Rewrites whole numbers such as 10_000, or 1.048576e+07 as Helm renders it. Any other text stays as it is.</summary>
+    private static string DigitsOf(string text) =>
+        decimal.TryParse(text.Replace("_", "", StringComparison.Ordinal), NumberStyles.Float, CultureInfo.InvariantCulture, out var number)
+        && decimal.IsInteger(number) ? number.ToString("0", CultureInfo.InvariantCulture) : text;
+
+    /// <summary>Recognizes 0, 0s, 0h0m0s and the like.</summary>
+    private static bool IsZero(string duration) => duration.StartsWith('0') && duration.All("0.hmsun".Contains);
 
     private static OptionException Wrong(GivenOption given, string why) => new($"{given.Source}: {why}");
 
@@ -66,7 +80,8 @@ internal sealed class EtcdTranslation
     private static string AddressesOf(IEnumerable<Url> urls) => string.Join(',', urls
         .SelectMany(static url => url.Host == "[::]" ? [$"0.0.0.0:{url.Port}", url.Address] : (string[])[url.Address]).Distinct());
 
-    private void Set(OptionName option, string text, GivenOption origin) => Options[option.Name] = origin with { Text = text };
+    private void Set(OptionName option, string text, GivenOption origin) =>
+        Options[option.Name] = origin with { Text = option.IsNumber ? DigitsOf(text) : text };
 
     private void SetDefault(OptionName option, string text) => Options.TryAdd(option.Name, new GivenOption(text, EtcdsDefault));
 
@@ -77,7 +92,7 @@ internal sealed class EtcdTranslation
         if (given.Text == flag.Harmless) return;
         if (flag.Name == "cors" && given.Text == "*")
             throw Wrong(given, "list the origins instead of '*', or remove the flag to allow none");
-        if (flag.Treatment == Treatment.Copied) Options[flag.Counterpart!.Name] = given;
+        if (flag.Treatment == Treatment.Copied) Set(flag.Counterpart!, given.Text, given);
         if (flag.Treatment == Treatment.Refused) throw new OptionException($"{given.Source} is not supported: {flag.Text}");
         if (flag.Treatment == Treatment.Ignored) Notes.Add($"{given.Source} is ignored: {flag.Text}");
         if (flag.Treatment == Treatment.BuiltIn) Notes.Add($"{given.Source} changes nothing: {flag.Text}");
@@ -107,6 +122,40 @@ internal sealed class EtcdTranslation
         if (Array.Find(flags, _etcd.IsEmptyFlag) is { } flag) throw new OptionException($"--{flag}: {OptionReader.NoNames}");
     }
 
+    /// <summary>etcd generates a certificate only if it is given none.</summary>
+    private void CheckAutoTls(string flag, string certificateFlag)
+    {
+        if (_etcd.Find(flag) is not { Text: "true" } given) return;
+        if (_etcd.Find(certificateFlag) is not { } certificate)
+            throw new OptionException($"{given.Source} is not supported: create certificates with shardctl cert, or with your own CA");
+        Notes.Add($"{given.Source} changes nothing: {certificate.Source} takes precedence, as in etcd");
+    }
+
+    /// <summary>A directory elsewhere usually stands for another disk, which the node would not use.</summary>
+    private void CheckWalDirectory()
+    {
+        if (_etcd.Find("wal-dir") is not { } given) return;
+        NodeLayout layout = new(Path.GetFullPath(Options[DataDirectory.Name].Text));
+        string top = Path.GetRelativePath(layout.Path, given.Text).Split('/')[0];
+        if (top is "." or ".." || ((string[])[layout.Log, layout.Shards]).Contains(Path.Combine(layout.Path, top)))
+        {
+            throw Wrong(given, $"{Quoted(given.Text)} is not a directory of its own inside --data-dir, where the node keeps its log; "
+                + "put --data-dir on the fast disk, move a stopped etcd's WAL to member/wal there, and remove the flag");
+        }
+
+        Notes.Add($"{given.Source} changes nothing: the node keeps its log in {layout.Log}");
+    }
+
+    private void TranslateMetrics(bool hasClientTls)
+    {
+        if (_etcd.Find("listen-metrics-urls") is not { } metrics) return;
+        foreach (IGrouping<bool, Url> urls in UrlsOf(metrics).GroupBy(static url => url.IsTls))
+        {
+            if (urls.Key && !hasClientTls) throw Wrong(metrics, "https needs an https URL in --listen-client-urls too");
+            Set(urls.Key ? ListenMetricsTls : ListenMetrics, AddressesOf(urls), metrics);
+        }
+    }
+
     private void TranslateClients()
     {
         GivenOption listen = Find("listen-client-urls", "http://localhost:2379");
@@ -114,17 +163,12 @@ internal sealed class EtcdTranslation
         if (urls.GroupBy(static url => url.Address).FirstOrDefault(static same => same.Count() > 1) is { } shared)
             throw Wrong(listen, $"{Quoted(shared.Key)} is both http and https; give each its own port");
         bool isTls = urls.Any(static url => url.IsTls);
+        TranslateMetrics(isTls);
         CheckTls(listen, isTls, s_clientTls, needsAuthorities: false);
         if (isTls) RefuseEmptyLists("client-cert-allowed-hostname");
         Set(ListenClient, AddressesOf(urls.Where(url => url.IsTls == isTls)), listen);
         if (urls.Any(url => url.IsTls != isTls)) Set(ListenPlain, AddressesOf(urls.Where(static url => !url.IsTls)), listen);
         if (_etcd.Find("advertise-client-urls") is { } told) Set(AdvertiseClient, $"{OneOf(UrlsOf(told), told)}", told);
-        if (_etcd.Find("listen-metrics-urls") is { } metrics)
-        {
-            if (UrlsOf(metrics).Any(static url => url.IsTls)) throw Wrong(metrics, "it must be http; for https, scrape a client URL");
-            Set(ListenMetrics, AddressesOf(UrlsOf(metrics)), metrics);
-        }
-
         if (_etcd.Find("trusted-ca-file") is { } authorities)
         {
             Set(AuthorityFile, authorities.Text, authorities);
@@ -190,9 +234,11 @@ internal sealed class EtcdTranslation
     {
         GivenOption mode = Find("auto-compaction-mode", "periodic");
         if (mode.Text is not ("periodic" or "revision")) throw Wrong(mode, $"{Quoted(mode.Text)} is neither periodic nor revision");
-        if (_etcd.Find("auto-compaction-retention") is not { } retention || retention.Text is "0" or "0s" or "0m" or "0h")
+        GivenOption retention = Find("auto-compaction-retention", "0");
+        if (IsZero(retention.Text))
         {
-            SetDefault(History, "until-compact");
+            // An absent flag must not undo 'shardctl config set history' at the next start.
+            SetDefault(retention.Source == EtcdsDefault ? InitialHistory : History, "until-compact");
             return;
         }
 
@@ -213,8 +259,8 @@ internal sealed class EtcdTranslation
         if (_etcd.Find("log-level") is { } level)
             Set(OptionTable.LogLevel, level.Text is "panic" or "fatal" ? "critical" : level.Text, level);
         if (_etcd.Find("log-format") is { } format) Set(OptionTable.LogFormat, format.Text == "console" ? "text" : format.Text, format);
-        if (_etcd.Find("log-outputs") is { } outputs && ItemsOf(outputs).Except(["default", "stderr", "stdout", "systemd/journal"]).Any())
-            throw Wrong(outputs, "the node writes no log file; redirect its standard output instead");
+        if (_etcd.Find("log-outputs") is { } outputs && ItemsOf(outputs).Except(s_standardOutputs).ToArray() is [_, ..] files)
+            Set(LogFiles, string.Join(',', files), outputs);
     }
 
     private sealed record Url(bool IsTls, string Address)

@@ -42,7 +42,7 @@ export function UnderWay({ title, operations }: { title: string; operations: Ope
         <Card title={title}>
             {operations.length === 0 ? (
                 <Empty title="Nothing is under way.">
-                    The cluster splits and moves shards by itself when they grow, or when nodes come and go.
+                    Shards move when nodes come and go. A cluster with several shards also splits them as they grow.
                 </Empty>
             ) : (
                 <Table

@@ -1,0 +1,116 @@
+using System.Net;
+using System.Runtime.InteropServices;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Tls;
+using RaftKv.Node.Native;
+using RaftKv.Node.Options;
+using RaftKv.Node.Security;
+using RaftKv.Storage.Native;
+
+namespace RaftKv.Node.Host;
+
+/// <summary>The checks of --print-config. They create no file and bind no port, so they can run beside etcd.</summary>
+internal static class StartCheck
+{
+    /// <summary>Prints all findings to standard error. Throws <see cref="OptionException"/> if there is a problem among them.</summary>
+    public static void Run(NodeOptions options)
+    {
+        string[] problems = [.. ProblemsOf(options).OfType<string>().Distinct()];
+        foreach (string line in WarningsOf(options).Select(text => $"warning: {text}").Concat(problems.Select(text => $"problem: {text}")))
+            Console.Error.WriteLine(string.Concat(line.Select(static one => char.IsControl(one) ? '?' : one)));
+        if (problems.Length > 0)
+            throw new OptionException($"fix the {(problems.Length == 1 ? "problem" : $"{problems.Length} problems")} above first");
+    }
+
+    /// <summary>These matter only with authentication, and etcd's flags do not tell whether that is on.</summary>
+    internal static IEnumerable<string> WarningsOf(NodeOptions options)
+    {
+        if (options.PeerTls is null && IsExposed(options.ListenPeer) && !options.Allowed.HasFlag(Insecure.PlainPeers))
+        {
+            yield return $"the peer port {options.ListenPeer} has no TLS, so whoever reaches it bypasses all permissions; "
+                + "authentication needs https peer URLs, or RAFTKV_ALLOW_INSECURE=plain-peers";
+        }
+
+        if (options.ListenClients.Any(IsExposed) && options is { ListenMetrics.Count: 0, ListenMetricsTls.Count: 0 })
+        {
+            yield return "if authentication is on, /metrics on the client port needs the role raftkv:monitor; "
+                + "grant it to the scraper's user, or set --listen-metrics-urls";
+        }
+
+        static bool IsExposed(IPEndPoint port) => !IPAddress.IsLoopback(port.Address);
+    }
+
+    internal static string? SpaceProblemOf(string directory, long freeBytes, long floorBytes, long databaseBytes)
+    {
+        // An import has the data on the disk twice while it sorts, and the second copy may use the space below the floor.
+        long importBytes = databaseBytes == 0 ? 0 : databaseBytes + Math.Max(0, databaseBytes - floorBytes) + (16 * Limits.Mebi);
+        if (freeBytes > floorBytes + importBytes) return null;
+        string import = importBytes > 0 ? $", and needs up to {Mebibytes(importBytes)} MiB more to import etcd's data" : "";
+        return $"{directory} has {freeBytes / Limits.Mebi} MiB free, but the node refuses puts below {Mebibytes(floorBytes)} MiB"
+            + $"{import}; free some space, or lower {OptionTable.MinFreeDiskBytes.Variable} and {OptionTable.MinFreeDiskPercent.Variable}";
+
+        static long Mebibytes(long bytes) => (long)Math.Ceiling((double)bytes / Limits.Mebi);
+    }
+
+    /// <summary>Each check that passes gives null.</summary>
+    private static IEnumerable<string?> ProblemsOf(NodeOptions options)
+    {
+        yield return FailureOf(static () => RocksDbLibrary.Probe());
+        yield return FailureOf(() => ProcessMemory.Fit(options));
+        yield return FailureOf(() => DescriptorPlan.Make(options));
+        yield return FailureOf(() => CheckDataDirectory(options));
+        foreach (string log in options.LogFiles.Append(options.AuditLog).OfType<string>()) yield return FailureOf(() => CheckLog(log));
+
+        string? lackOfOpenSsl = FailureOf(Program.RequireOpenSsl);
+        yield return lackOfOpenSsl ?? FailureOf(() => ReadCertificates(options.ClientTls, node: null));
+        yield return lackOfOpenSsl ?? FailureOf(() => ReadCertificates(options.PeerTls, options.Name));
+
+        void ReadCertificates(TlsFiles? files, string? node)
+        {
+            if (files is null) return;
+            PortCertificates.Read(files with { AllowsWeakSignatures = options.Allowed.HasFlag(Insecure.WeakSignatures) }, node);
+        }
+    }
+
+    private static void CheckDataDirectory(NodeOptions options)
+    {
+        string existing = options.DataDirectory;
+        while (!Path.Exists(existing)) existing = Path.GetDirectoryName(existing)!;
+        if (!Directory.Exists(existing)) throw new OptionException($"--data-dir: {existing} is not a directory");
+        Demand("--data-dir", existing, Libc.MayWrite);
+
+        FileInfo database = new(Path.Combine(options.DataDirectory, "member", "snap", "db"));
+        if (database.Exists) Demand("--data-dir", database.FullName, Libc.MayRead);
+        DriveInfo disk = new(existing);
+        long floor = options.With(new DiskPlan(disk.TotalSize)).Limits.FreeDiskFloorBytes(disk.TotalSize);
+        if (SpaceProblemOf(options.DataDirectory, disk.AvailableFreeSpace, floor, database.Exists ? database.Length : 0) is { } problem)
+            throw new OptionException(problem);
+    }
+
+    private static void CheckLog(string path)
+    {
+        if (Directory.Exists(path)) throw new OptionException($"the log file {path} is a directory");
+        Demand($"the log file {path}", File.Exists(path) ? path : Path.GetDirectoryName(path) + "/", Libc.MayWrite);
+    }
+
+    private static void Demand(string subject, string path, int access)
+    {
+        if (Libc.CheckAccess(path, access) == 0) return;
+        string reason = Marshal.GetLastPInvokeErrorMessage();
+        throw new OptionException($"{subject}: this user cannot {(access == Libc.MayRead ? "read" : "write to")} {path}: {reason}");
+    }
+
+    private static string? FailureOf(Action check)
+    {
+        try
+        {
+            check();
+            return null;
+        }
+        catch (Exception failure) when (
+            failure is OptionException or CertificateException or RocksDbUnavailableException or IOException or UnauthorizedAccessException)
+        {
+            return failure.Message;
+        }
+    }
+}

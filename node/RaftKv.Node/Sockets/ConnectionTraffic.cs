@@ -1,0 +1,35 @@
+namespace RaftKv.Node.Sockets;
+
+/// <summary>Adds up the bytes that connections have moved. Each counts its own anyway, so requests pay nothing. Thread-safe.</summary>
+internal sealed class ConnectionTraffic
+{
+    private readonly Lock _lock = new();
+    private readonly HashSet<ConnectionShares> _open = new(ReferenceEqualityComparer.Instance);
+    private long _sentByClosed;
+    private long _receivedByClosed;
+
+    public long SentBytes()
+    {
+        lock (_lock) return _sentByClosed + _open.Sum(static connection => connection.Answers.Moved);
+    }
+
+    public long ReceivedBytes()
+    {
+        lock (_lock) return _receivedByClosed + _open.Sum(static connection => connection.Uploads.Moved);
+    }
+
+    public void OnOpened(ConnectionShares connection)
+    {
+        lock (_lock) _open.Add(connection);
+    }
+
+    public void OnClosed(ConnectionShares connection)
+    {
+        lock (_lock)
+        {
+            _open.Remove(connection);
+            _sentByClosed += connection.Answers.Moved;
+            _receivedByClosed += connection.Uploads.Moved;
+        }
+    }
+}
