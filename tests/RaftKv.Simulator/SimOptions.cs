@@ -121,10 +121,10 @@ internal sealed partial record SimOptions
 
     public int ClockRateSpreadPerMille { get; private init; }
 
-    /// <summary>Whether wall clocks are set wrong. That needs a majority of nodes that compare their clocks.</summary>
+    /// <summary>Whether wall clocks are set wrong. That needs three members at all times, most of which compare their clocks.</summary>
     public bool HasWrongClocks =>
         Replicas >= 3 && !(IsUpgraded || HasRelease11 || HasRecentRelease || HasDisaster || HasThinLinks || IsCounting)
-        && new SplitMix(Seed).Fork(890).Below(3) > 0;
+        && !ChangesMembers && new SplitMix(Seed).Fork(890).Below(3) > 0;
 
     /// <summary>Whether calls must wait for memory. Worlds that judge speed, or whose answers are huge, have enough of it.</summary>
     public bool HasTinyPool => new SplitMix(Seed).Fork(901).Below(5) < 2

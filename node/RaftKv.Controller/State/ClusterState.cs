@@ -169,6 +169,9 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>The node's name, or its id if this state does not know it.</summary>
     public string NameOf(NodeId node) => Nodes.GetValueOrDefault(node)?.Name ?? node.ToString();
 
+    /// <inheritdoc cref="NodeRecord.MemberId"/>
+    public ulong MemberIdOf(NodeId node) => Nodes.GetValueOrDefault(node)?.MemberId ?? node.Value;
+
     public ClusterOperation? OpenOn(GroupId shard) => Open.FirstOrDefault(operation => operation.Occupies(shard));
 
     /// <summary>Describes an open merge.</summary>

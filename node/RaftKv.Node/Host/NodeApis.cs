@@ -100,7 +100,7 @@ internal sealed class NodeApis
             node: new(_services.View, _services.Monitoring.Overviews, _services.Diagnostics, Security.Access, bodies, limits),
             probes: new(_services.View, limits),
             Grpc, new JsonGateway(methods, bodies), new CrossOrigin(start.Options.AllowedOrigins),
-            new Authentication(Security.Access, Security.Logins, _services.Members.ListNeedsNoUser),
+            new Authentication(Security.Access, Security.Logins, start.Options.HasAnonymousMemberList),
             new(metrics, start.Loggers.CreateLogger<RequestTelemetry>()),
             identity.Name, start.Loggers.CreateLogger<HttpApi>());
     }

@@ -196,7 +196,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _metrics.Watch(_control.Controller, () => view.PeersOfOtherRelease);
         _metrics.Watch(() => watches.Count, () => watches.HistoryReads, () => watches.UnsentBytes);
         _metrics.Watch(clients);
-        _metrics.Watch(_peers.Links);
+        _metrics.Watch(_peers.Links, node => _control.Controller.State.MemberIdOf(node));
         _metrics.Watch(_clock, _control.Controller);
         _metrics.Watch(_peers.Membership);
         _metrics.WatchLeases(() => router.Tables.LeaseRows, _services.Limits.MaxLeasesPerNode);

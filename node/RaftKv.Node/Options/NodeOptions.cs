@@ -82,6 +82,8 @@ internal sealed record NodeOptions
     /// <summary>Whether <see cref="TokenSeconds"/> counts from a token's last use instead of from the login.</summary>
     public bool HasSlidingTokens { get; init; }
 
+    public bool HasAnonymousMemberList { get; init; }
+
     /// <summary>Of the URL that this node advertises.</summary>
     public string ClientScheme => ClientTls is null || Allowed.HasFlag(Insecure.PlainClients) ? "http" : "https";
 

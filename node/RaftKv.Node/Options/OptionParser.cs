@@ -82,6 +82,7 @@ internal static class OptionParser
             AllowedOrigins = CheckOrigins(read),
             AuditLog = read.Path(OptionTable.AuditLog),
             TokenSeconds = (int)(read.Number(OptionTable.TokenLife) ?? defaults.TokenSeconds),
+            HasAnonymousMemberList = read.IsTrue(OptionTable.AnonymousMemberList),
             HasSlidingTokens = read.IsTrue(OptionTable.SlidingTokens),
             AdvertisePeer = CheckAdvertisePeer(read, name),
             InitialCluster = CheckCluster(read),

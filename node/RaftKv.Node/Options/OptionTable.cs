@@ -121,6 +121,10 @@ internal static class OptionTable
         "The audit log file. The node writes one JSON line for each login, denied request, permission change and cluster change.");
     public static readonly OptionName TokenLife = OptionName.Number(
         "token-ttl", "SECONDS", 3_600, 1, 30 * 86_400, "The lifetime in seconds of the tokens that this node issues.");
+    public static readonly OptionName AnonymousMemberList = new(
+        "anonymous-member-list", "true|false", "false, or true with etcd's flags", null,
+        "Answer etcd's MemberList without a user, even while authentication is on. Older releases of etcdctl need that for --cluster.");
+
     public static readonly OptionName SlidingTokens = new(
         "sliding-tokens", "true|false", "false", null,
         "Count --token-ttl from a token's last use on this node, as etcd does. An idle token then expires on every connection.");
@@ -284,7 +288,7 @@ internal static class OptionTable
         TlsDirectory, ClientTlsDirectory, CertificateFile, KeyFile, AuthorityFile, ClientCertAuth, CertLogin,
         PeerCertificateFile, PeerKeyFile, PeerAuthorityFile, PeerIdentity, PeerCommonNames, PeerHostNames,
         TlsMinVersion, TlsMaxVersion, CipherSuites, AllowInsecure, AllowOrigin,
-        OidcAuthorityFile, OidcTokenFile, AuditLog, TokenLife, SlidingTokens,
+        OidcAuthorityFile, OidcTokenFile, AuditLog, TokenLife, SlidingTokens, AnonymousMemberList,
         InitialShards, Replicas, History, InitialHistory, HistoryRevisions, Revisions, LeaseReads, ClusterToken,
         TickMillis, HeartbeatMillis, ElectionTimeoutMillis, ElectionPriority, DiskStallTimeoutMillis, TimeScalePercent, MaxInflightBytes, SegmentBytes, SnapshotEntries, SnapshotBytes, CatchUpEntries,
         MaxValueBytes, MaxRequestBytes, MaxTxnOps, MaxConnections, MemoryBytes, DirectPath,

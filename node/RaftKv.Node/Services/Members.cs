@@ -15,14 +15,11 @@ internal sealed class Members(ControllerClient controller, Access access, NodeOp
     /// <summary>A change waits this long at most for the other nodes to learn of it, because the next call may go to one of them.</summary>
     private const int SpreadMillis = 300;
 
-    /// <summary>etcdctl 3.5 sends no password when it lists the members for <c>--cluster</c>.</summary>
-    public bool ListNeedsNoUser => options.EtcdNotes is not null;
-
     private ClusterState State => controller.State;
 
     public async Task<ClusterState> ListAsync(Caller caller, bool isLinearizable)
     {
-        if (ListNeedsNoUser && caller.Identity.Credential is null) access.CheckWithoutUser(caller);
+        if (options.HasAnonymousMemberList && caller.Identity.Credential is null) access.CheckWithoutUser(caller);
         else access.Check(caller, AccessAction.Describe);
         if (isLinearizable) await RefreshAsync(caller);
         return State;

@@ -175,7 +175,7 @@ internal sealed class NodeView(
 
     private NodeRecord? OwnRecord => controller.State.Nodes.GetValueOrDefault(identity.Node);
 
-    public ulong MemberIdOf(string name) => controller.State.NodeNamed(name)?.MemberId ?? NodeIdentity.IdOf(name);
+    public ulong MemberIdOf(string name) => controller.State.MemberIdOf(new NodeId(NodeIdentity.IdOf(name)));
 
     public string PeerScheme => security.PeerScheme;
 

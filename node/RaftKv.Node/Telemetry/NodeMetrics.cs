@@ -45,6 +45,7 @@ internal sealed class NodeMetrics : IDisposable
     private readonly Counter<long> _heartbeatsNotSent;
     private long _direct;
     private long _shardLeaderChanges;
+    private Func<NodeId, ulong> _memberIdOf = static node => node.Value;
     private long _failedHttpWrites;
 
     public NodeMetrics()
@@ -172,8 +173,9 @@ internal sealed class NodeMetrics : IDisposable
         Counter(MetricTable.EtcdClientReceived, clients.Http2Traffic.ReceivedBytes);
     }
 
-    public void Watch(TcpPeerLinks links)
+    public void Watch(TcpPeerLinks links, Func<NodeId, ulong> memberIdOf)
     {
+        _memberIdOf = memberIdOf;
         Observe(MetricTable.EtcdPeerSent, "To", () => links.BytesSent);
         Observe(MetricTable.EtcdPeerReceived, "From", () => links.BytesReceived);
 
@@ -275,7 +277,7 @@ internal sealed class NodeMetrics : IDisposable
     }
 
     /// <summary>A member's id as etcdctl shows it.</summary>
-    private static KeyValuePair<string, object?> MemberTag(NodeId node, string name = "To") => Tag(name, $"{node.Value:x}");
+    private KeyValuePair<string, object?> MemberTag(NodeId node, string name = "To") => Tag(name, $"{_memberIdOf(node):x}");
 
     private static Measurement<long>[] GroupsOf(GroupCounts counts) =>
     [

@@ -34,6 +34,7 @@ internal sealed class EtcdTranslation
         SetDefault(DataDirectory, $"{Options[Name.Name].Text}.etcd");
         SetDefault(InitialShards, "1");
         SetDefault(Replicas, "all");
+        SetDefault(AnonymousMemberList, "true");
         CheckAutoTls("auto-tls", "cert-file");
         CheckAutoTls("peer-auto-tls", "peer-cert-file");
         CheckWalDirectory();
