@@ -23,6 +23,11 @@ namespace RaftKv.Contracts;
 /// DIR/erased/     the raft log of a removed node that joins again, until it is deleted
 /// DIR/shards/     &lt;id&gt;/&lt;generation&gt;/, a store each
 /// DIR/quarantine/ the last few stores that differed from the other replicas of their shards
+/// DIR/member      a plain file that keeps etcd from starting here; or etcd's own folder, which the node imports or refuses
+/// DIR/old-member  identifies the member/ that was here before release 1.4 first ran; empty if there was none
+/// DIR/imported    empty; says that the founders came from etcd's data, and not from --initial-cluster
+/// DIR/importing/  an import of etcd's data that has not ended: see ImportFolder
+/// DIR/before-import/ &lt;number&gt;/, for each import: etcd's member/, and the node's state that the import has replaced
 /// </code>
 /// </summary>
 public sealed class NodeLayout(string directory)
@@ -67,4 +72,23 @@ public sealed class NodeLayout(string directory)
 
     /// <summary>Whether a node has begun to live here: then it has a raft log. One with stores and without a log has lost it, and is no empty place.</summary>
     public bool IsInhabited => Directory.Exists(Log) || Directory.Exists(Shards);
+
+    internal string Member => System.IO.Path.Combine(directory, "member");
+
+    internal string OldMember => System.IO.Path.Combine(directory, "old-member");
+
+    internal string Imported => System.IO.Path.Combine(directory, "imported");
+
+    internal string Importing => System.IO.Path.Combine(directory, "importing");
+
+    internal string BeforeImport => System.IO.Path.Combine(directory, "before-import");
+
+    /// <summary>Whether the directory names no members, neither a node's nor etcd's, so that the options must name them.</summary>
+    internal bool IsEmpty => !IsInhabited && !Directory.Exists(Member) && !Directory.Exists(Importing);
+
+    /// <summary>Makes etcd fail here instead of serving an empty store. The caller syncs the directory.</summary>
+    internal void KeepEtcdOut()
+    {
+        if (!System.IO.Path.Exists(Member)) File.WriteAllBytes(Member, []);
+    }
 }

@@ -752,6 +752,21 @@ public enum Mutant
     /// <summary>A node creates files and directories that every local user can read.</summary>
     DataReadableByAll,
 
+    /// <summary>etcd's data is imported although it is neither frozen nor a fresh restore.</summary>
+    UnfrozenEtcdImported,
+
+    /// <summary>An import ignores changes that are only in etcd's WAL.</summary>
+    UnappliedThawIgnored,
+
+    /// <summary>A member imports etcd's data without comparing it with a majority.</summary>
+    MinorityImportsEtcd,
+
+    /// <summary>A member/ that an older release has ignored replaces the node's state.</summary>
+    OldMemberFolderImported,
+
+    /// <summary>The files of the frozen etcd replace the state of the node that succeeded it.</summary>
+    FrozenEtcdReplacesNode,
+
     /// <summary>A node discards the controller's confirmation of its permissions if that takes more than a round.</summary>
     ConfirmationOfRightsExpires,
 

@@ -121,7 +121,7 @@ internal static class OptionParser
         options = options with { AdvertiseClient = CheckUrl(read, options.ClientScheme) };
         CheckTimes(options);
         CheckSecurity(read, options);
-        bool isFounding = options.Join is null && !new NodeLayout(options.DataDirectory).IsInhabited;
+        bool isFounding = options.Join is null && new NodeLayout(options.DataDirectory).IsEmpty;
         IReadOnlyList<ClusterMember>? founders = isFounding ? options.InitialCluster : null;
         if (founders?.All(member => member.Name != name) == true)
             throw read.Wrong(

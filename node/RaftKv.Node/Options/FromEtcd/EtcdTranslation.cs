@@ -161,7 +161,7 @@ internal sealed class EtcdTranslation
         GivenOption address = Options.GetValueOrDefault(AdvertisePeer.Name, Options[ListenPeer.Name]);
         GivenOption? told = _etcd.Find("initial-cluster") is { Text: not "default=http://localhost:2380" } given ? given : null;
         GivenOption list = told ?? address with { Text = $"{name}=http://{address.Text}" };
-        bool isEmpty = !new NodeLayout(Options[DataDirectory.Name].Text).IsInhabited;
+        bool isEmpty = new NodeLayout(Options[DataDirectory.Name].Text).IsEmpty;
         Dictionary<string, string> members = ItemsOf(list)
             .Select(item => item.Split('=', 2) is [_, _] pair ? pair : throw Wrong(list, $"{Quoted(item)} is not NAME=URL"))
             .GroupBy(static pair => pair[0], pair => UrlOf(pair[1], list))
