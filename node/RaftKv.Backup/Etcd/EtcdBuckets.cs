@@ -73,6 +73,14 @@ internal static class EtcdBuckets
         BinaryPrimitives.WriteUInt64BigEndian(place[9..], item);
     }
 
+    /// <summary>Returns the value of a row in the bucket <c>meta</c>, or null if there is no such row.</summary>
+    public static byte[]? ReadMeta(BoltReader file, ReadOnlySpan<byte> key)
+    {
+        foreach (BoltRow row in file.Rows(Meta))
+            if (row.Key.Span.SequenceEqual(key)) return row.Value.ToArray();
+        return null;
+    }
+
     /// <summary>A compaction that was only scheduled counts, because its rows may be gone in part.</summary>
     public static ulong ReadCompactRevision(BoltReader file) => file.Rows(Meta)
         .Where(static row => Array.Exists(s_compactMarks, mark => row.Key.Span.SequenceEqual(mark)))

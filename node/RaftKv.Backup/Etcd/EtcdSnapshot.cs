@@ -23,25 +23,24 @@ public sealed class EtcdSnapshot : IRestoreSource
     /// <param name="onRead">Gets the share of the reading that is done, from 0 to 1.</param>
     /// <param name="maxValueBytes">Larger values are <see cref="Oversized"/>. Null: a node's default.</param>
     public EtcdSnapshot(Stream file, bool mayLackHash = false, Action<double>? onRead = null, int? maxValueBytes = null)
+        : this(
+            new BoltReader(file, DatabaseBytesOf(file)), CheckHash(file, mayLackHash, share => onRead?.Invoke(share / 2)),
+            share => onRead?.Invoke((1 + share) / 2), maxValueBytes ?? Limits.Default.MaxValueBytes)
     {
-        bool hasHash = file.Length % SectorBytes == HashBytes;
-        long length = file.Length - (hasHash ? HashBytes : 0);
-        _file = new BoltReader(file, length);
-        if (!hasHash && !mayLackHash)
-            throw new EtcdSnapshotException("it has no hash at its end, so it is cut, or it is etcd's file member/snap/db; for that, give --no-hash");
-        byte[] digest = HashOf(file, length, share => onRead?.Invoke(share / 2));
-        if (hasHash && !digest.AsSpan().SequenceEqual(StoredHash(file, length)))
-            throw new EtcdSnapshotException($"damaged: the hash at offset {length} is not that of the bytes before it");
-        Digest = Convert.ToHexStringLower(digest);
+    }
+
+    internal EtcdSnapshot(BoltReader file, string digest, Action<double> onRead, int maxValueBytes)
+    {
+        (_file, Digest) = (file, digest);
         if (!_file.HasBucket("key"u8)) throw new EtcdSnapshotException("not a snapshot of etcd: it is a bbolt file without the bucket 'key'");
 
         ClusterSettings settings = new(DefaultReplicas) { History = HistoryRule.Default with { Millis = HistoryRule.UntilCompact } };
         Cluster = new SourceCluster(settings, EtcdUsers.Read(_file, _warnings)) { Revisions = RevisionScope.Cluster };
         Leases = [.. _file.Rows(EtcdBuckets.Leases).Select(EtcdBuckets.ReadLease)];
-        Oversized = Survey(maxValueBytes ?? Limits.Default.MaxValueBytes, share => onRead?.Invoke((1 + share) / 2));
+        Oversized = Survey(maxValueBytes, onRead);
     }
 
-    /// <summary>The SHA-256 of the database, in hex.</summary>
+    /// <summary>The SHA-256 of the database, in hex. It is empty for the database of an <see cref="EtcdData"/>.</summary>
     public string Digest { get; }
 
     /// <inheritdoc/>
@@ -55,6 +54,9 @@ public sealed class EtcdSnapshot : IRestoreSource
 
     /// <inheritdoc/>
     public ulong? CompactRevision { get; private set; }
+
+    /// <summary>The revision of the newest version. <see cref="Revision"/> is far higher after a revision bump.</summary>
+    public ulong LastWrite { get; private set; }
 
     /// <summary>Live and superseded versions, and deletes.</summary>
     public long Versions { get; private set; }
@@ -110,6 +112,24 @@ public sealed class EtcdSnapshot : IRestoreSource
         return hash.GetHashAndReset();
     }
 
+    private static long DatabaseBytesOf(Stream file) => file.Length - (file.Length % SectorBytes == HashBytes ? HashBytes : 0);
+
+    private static string CheckHash(Stream file, bool mayLackHash, Action<double> onRead)
+    {
+        long length = DatabaseBytesOf(file);
+        bool hasHash = length < file.Length;
+        if (!hasHash && !mayLackHash)
+        {
+            throw new EtcdSnapshotException(
+                "it has no hash at its end, so it is cut, or it is etcd's file member/snap/db; for that, give --no-hash");
+        }
+
+        byte[] digest = HashOf(file, length, onRead);
+        if (hasHash && !digest.AsSpan().SequenceEqual(StoredHash(file, length)))
+            throw new EtcdSnapshotException($"damaged: the hash at offset {length} is not that of the bytes before it");
+        return Convert.ToHexStringLower(digest);
+    }
+
     private static byte[] StoredHash(Stream file, long offset)
     {
         byte[] hash = new byte[HashBytes];
@@ -130,6 +150,7 @@ public sealed class EtcdSnapshot : IRestoreSource
             KeyRecord version = EtcdBuckets.ReadKey(row, out ulong valueBytes);
             Revision = Math.Max(Revision, version.Revision);
             if (version.Key.IsEmpty) continue;
+            LastWrite = version.Revision;
             oversized.OnVersion(version, valueBytes);
             Bytes += version.Key.Length + version.Value.Length;
             if (++Versions % RowsPerReport == 0) onRead((double)Bytes / _file.Bytes);

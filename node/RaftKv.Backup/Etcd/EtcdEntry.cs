@@ -1,0 +1,71 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Backup.Etcd;
+
+/// <summary>What applying an entry of etcd's Raft log can change.</summary>
+internal enum EtcdEffect
+{
+    /// <summary>The entry changes nothing that is imported: it is empty, a read, a login, or a request of the v2 API.</summary>
+    None,
+
+    /// <summary>The entry writes keys or leases, or compacts. A frozen etcd logs such entries, and then rejects them.</summary>
+    Write,
+    Freeze,
+
+    /// <summary>The entry is a thaw, or changes another alarm. Both can make etcd accept writes again.</summary>
+    Alarm,
+    Members,
+
+    /// <summary>The entry changes users or roles, or is of a kind that this release does not know.</summary>
+    Other,
+}
+
+/// <summary>An entry of etcd's Raft log, reduced to what an import must know.</summary>
+/// <param name="Added">The member, if the entry is one of those that found a cluster.</param>
+/// <remarks>
+/// <code>
+/// entry          1 type (0 request, 1 and 2 configuration) | 2 term | 3 index | 4 data
+/// configuration  2 type (0 adds a voter) | 4 the member in JSON
+/// request        1 id | 100 header | one further field, whose number tells the kind of request
+/// alarm          1 action (0 list, 1 raise, 2 clear) | 2 member | 3 type
+/// </code>
+/// </remarks>
+internal readonly record struct EtcdEntry(ulong Index, EtcdEffect Effect, EtcdMember? Added = null)
+{
+    private const ulong Id = 1, Header = 100, Version2 = 2, Range = 3, Put = 4, LeaseRevoke = 9, Alarm = 10, LeaseCheckpoint = 11;
+    private const ulong Login = 1012, AuthStatus = 1013, UserGet = 1102, UserList = 1106, RoleList = 1107, RoleGet = 1202;
+    private const ulong ClusterVersion = 1300, MemberAttributes = 1301, Downgrade = 1302;
+
+    public static EtcdEntry Read(EtcdMessage entry)
+    {
+        (ulong type, ulong term, ulong index, EtcdMessage data) = (entry.Number(1), entry.Number(2), entry.Number(3), entry.Block(4));
+        if (type == 0) return new(index, EffectOf(data));
+        bool isFounding = type == 1 && term == 1 && data.Number(2) == 0;
+        return new(index, EtcdEffect.Members, isFounding ? EtcdMember.Parse(data.Block(4).Bytes) : null);
+    }
+
+    private static EtcdEffect EffectOf(EtcdMessage request)
+    {
+        for (ProtoReader fields = request.Fields; fields.MoveNext();)
+        {
+            if (fields.Field is Id or Header) continue;
+            return fields.Field switch
+            {
+                Version2 or Range or LeaseCheckpoint or ClusterVersion or MemberAttributes or Downgrade => EtcdEffect.None,
+                Login or AuthStatus or UserGet or UserList or RoleList or RoleGet => EtcdEffect.None,
+                >= Put and <= LeaseRevoke => EtcdEffect.Write,
+                Alarm => EffectOfAlarm(request.Block(Alarm)),
+                _ => EtcdEffect.Other,
+            };
+        }
+
+        return EtcdEffect.None;
+    }
+
+    private static EtcdEffect EffectOfAlarm(EtcdMessage alarm) => alarm.Number(1) switch
+    {
+        0 => EtcdEffect.None,
+        1 when EtcdFreeze.Is(alarm, memberField: 2) => EtcdEffect.Freeze,
+        _ => EtcdEffect.Alarm,
+    };
+}

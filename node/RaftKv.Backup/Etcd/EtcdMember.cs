@@ -1,0 +1,31 @@
+using System.Text.Json;
+using System.Text.Json.Serialization;
+
+namespace RaftKv.Backup.Etcd;
+
+/// <summary>A member as etcd stores it, in JSON.</summary>
+/// <param name="Name">The name is empty until the member has started.</param>
+public sealed record EtcdMember(ulong Id, IReadOnlyList<string> PeerUrls, string Name = "", bool IsLearner = false)
+{
+    internal static EtcdMember Parse(ReadOnlyMemory<byte> json) =>
+        JsonSerializer.Deserialize(json.Span, EtcdJson.Default.EtcdMember) ?? throw new JsonException("a member is null");
+
+    /// <summary>Reads the bucket <c>members</c>. Throws <see cref="JsonException"/> and <see cref="EtcdSnapshotException"/>.</summary>
+    /// <remarks>A restore by etcd 3.4 leaves the old members in the bucket. From 3.5 on, Raft's configuration tells them apart.</remarks>
+    internal static EtcdMember[] ReadAll(BoltReader file)
+    {
+        EtcdMember[] stored = [.. file.Rows("members").Select(static row => Parse(row.Value))];
+        if (EtcdBuckets.ReadMeta(file, "confState"u8) is not { } json) return stored;
+        EtcdConfiguration? raft = JsonSerializer.Deserialize(json, EtcdJson.Default.EtcdConfiguration);
+        ulong[] ids = [.. raft?.Voters ?? [], .. raft?.Learners ?? []];
+        return Array.ConvertAll(ids, id => Array.Find(stored, member => member.Id == id) ?? new EtcdMember(id, []));
+    }
+}
+
+internal sealed record EtcdConfiguration(ulong[]? Voters = null, ulong[]? Learners = null);
+
+[JsonSourceGenerationOptions(
+    PropertyNameCaseInsensitive = true, RespectNullableAnnotations = true, RespectRequiredConstructorParameters = true)]
+[JsonSerializable(typeof(EtcdMember))]
+[JsonSerializable(typeof(EtcdConfiguration))]
+internal sealed partial class EtcdJson : JsonSerializerContext;
