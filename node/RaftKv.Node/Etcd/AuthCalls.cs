@@ -8,7 +8,7 @@ using RaftKv.Node.Services;
 namespace RaftKv.Node.Etcd;
 
 /// <summary>etcd's Auth service.</summary>
-internal sealed class AuthCalls(EtcdHeaders headers, Users users, Logins logins)
+internal sealed class AuthCalls(EtcdHeaders headers, Users users, Logins logins, LeaderMonitor leader)
 {
     public Task<AuthStatusResponse> StatusAsync(AuthStatusRequest request, EtcdCall call)
     {
@@ -16,8 +16,12 @@ internal sealed class AuthCalls(EtcdHeaders headers, Users users, Logins logins)
         return Task.FromResult(new AuthStatusResponse { Header = headers.Of(), Enabled = isEnabled, AuthRevision = revision });
     }
 
-    public async Task<AuthenticateResponse> AuthenticateAsync(AuthenticateRequest request, EtcdCall call) =>
-        new() { Token = await logins.LoginAsync(call.Caller, request.Name, request.Password), Header = headers.Of() };
+    public async Task<AuthenticateResponse> AuthenticateAsync(AuthenticateRequest request, EtcdCall call)
+    {
+        using CancellationTokenSource end = call.UntilGoneOrStopping();
+        string token = await leader.HoldAtStartAsync(() => logins.LoginAsync(call.Caller, request.Name, request.Password), end.Token);
+        return new() { Token = token, Header = headers.Of() };
+    }
 
     public async Task<AuthEnableResponse> EnableAsync(AuthEnableRequest request, EtcdCall call) => new() { Header = await AfterAsync(users.EnableAsync(call.Short)) };
 

@@ -87,7 +87,7 @@ internal sealed class EtcdMethods(
     public EtcdCall CallOf(ServerCallContext context, EtcdMethod method) =>
         Admit(EtcdCall.Of(context.GetHttpContext(), context.Deadline, limits, context.CancellationToken), method);
 
-    public EtcdCall Admit(EtcdCall call, EtcdMethod method) => leader.Admit(call, method.StaysOpen);
+    public EtcdCall Admit(EtcdCall call, EtcdMethod method) => leader.Admit(call, method.StaysOpen || method.Name == "Authenticate");
 
     /// <summary>The methods of the JSON gateway by their paths.</summary>
     public FrozenDictionary<string, EtcdMethod> ByJsonPath() => All.Where(method => method.JsonPath is not null).ToFrozenDictionary(method => method.JsonPath!, StringComparer.Ordinal);

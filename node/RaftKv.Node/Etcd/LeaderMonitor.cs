@@ -1,4 +1,6 @@
+using Grpc.Core;
 using RaftKv.Contracts;
+using RaftKv.Node.Calls;
 using RaftKv.Node.Native;
 
 namespace RaftKv.Node.Etcd;
@@ -23,8 +25,8 @@ internal sealed class LeaderMonitor(Func<bool> hasNoLeader, Func<bool> hasBeenRe
 
     /// <summary>Returns the call with its <see cref="EtcdCall.LeaderLost"/>, or throws etcd's "no leader".</summary>
     /// <param name="staysOpen">
-    /// The call is a watch or a keep-alive. etcd's clients give these up for good upon "no leader". A starting etcd never says that,
-    /// because it accepts no call before it is ready.
+    /// The call is a watch, a keep-alive, or the login that precedes one. etcd's clients give these up for good upon "no leader". A
+    /// starting etcd never says that, because it accepts no call before it is ready.
     /// </param>
     public EtcdCall Admit(EtcdCall call, bool staysOpen)
     {
@@ -33,6 +35,24 @@ internal sealed class LeaderMonitor(Func<bool> hasNoLeader, Func<bool> hasBeenRe
         if (staysOpen && !hasBeenReady())
             return call with { StartupDeadline = BootClock.DeadlineIn(StartupWaitMillis), HasBeenReady = hasBeenReady };
         return hasNoLeader() ? throw EtcdError.From(ErrorCode.NoLeader, "") : call;
+    }
+
+    /// <summary>Retries a login while a starting node lacks its users or its key for tokens, which both need a leader.</summary>
+    public async Task<T> HoldAtStartAsync<T>(Func<Task<T>> login, CancellationToken gone)
+    {
+        for (long deadline = BootClock.DeadlineIn(StartupWaitMillis); !hasBeenReady(); await Task.Delay(CheckMillis / 10, gone))
+        {
+            try
+            {
+                return await login();
+            }
+            catch (ApiException refusal) when (refusal.Error == ErrorCode.NoLeader)
+            {
+                if (BootClock.NowMicros >= deadline) throw new RpcException(EtcdError.Starting);
+            }
+        }
+
+        return await login();
     }
 
     /// <param name="probe">Checks whether the node is ready. Without it, only a client's probe would end the startup.</param>

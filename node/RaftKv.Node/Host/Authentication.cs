@@ -13,7 +13,7 @@ using RaftKv.Node.Web;
 namespace RaftKv.Node.Host;
 
 /// <summary>Finds who makes a request, and refuses a stranger before a body is read or a stream begins.</summary>
-internal sealed class Authentication(Access access, Logins logins)
+internal sealed class Authentication(Access access, Logins logins, NodeView view)
 {
     /// <summary>Returns false if unauthenticated clients have too many HTTP/2 streams, and this one was reset as never begun.</summary>
     public static bool TryAdmitStream(HttpContext http, LoopConnection connection, Call call)
@@ -68,7 +68,9 @@ internal sealed class Authentication(Access access, Logins logins)
         }
         catch (ApiException refusal) when (call == Call.EtcdJson || GrpcApi.IsGrpc(http))
         {
-            Status status = EtcdError.From(refusal).Status;
+            // etcd's clients never reopen these streams after "no leader". See LeaderMonitor.
+            bool isEarlyStream = !view.HasBeenReady && path is "/etcdserverpb.Watch/Watch" or "/etcdserverpb.Lease/LeaseKeepAlive";
+            Status status = isEarlyStream && refusal.Error == ErrorCode.NoLeader ? EtcdError.Starting : EtcdError.From(refusal).Status;
             await (call == Call.EtcdJson ? JsonGateway.AnswerAsync(http, status) : GrpcApi.AnswerAsync(http, status));
             return false;
         }

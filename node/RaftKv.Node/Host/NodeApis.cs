@@ -64,7 +64,7 @@ internal sealed class NodeApis
             limits, kv,
             new(headers, _services.View, _services.Administration, access),
             new(headers, _services.View, _services.Maintenance, _services.Administration, access),
-            new(headers, Security.Users, Security.Logins),
+            new(headers, Security.Users, Security.Logins, leader),
             WatchCall.Of(headers, _services.Watches, start.Options.StopNotifiesAllWatchers),
             new(headers, _services.Leases, _services.Renewals),
             new(headers, _services.Locks, kv),
@@ -96,7 +96,8 @@ internal sealed class NodeApis
             node: new(_services.View, _services.Monitoring.Overviews, _services.Diagnostics, Security.Access, bodies, limits),
             probes: new(_services.View, limits),
             Grpc, new JsonGateway(methods, bodies), new CrossOrigin(start.Options.AllowedOrigins),
-            new Authentication(Security.Access, Security.Logins), new(metrics, start.Loggers.CreateLogger<RequestTelemetry>()),
+            new Authentication(Security.Access, Security.Logins, _services.View),
+            new(metrics, start.Loggers.CreateLogger<RequestTelemetry>()),
             identity.Name, start.Loggers.CreateLogger<HttpApi>());
     }
 }

@@ -2,6 +2,7 @@ using Grpc.Core;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Node.Calls;
 using RaftKv.Node.Etcd;
 using RaftKv.Node.Native;
 
@@ -49,6 +50,17 @@ public sealed class LeaderMonitorTests
 
         Status StatusAfter(int seconds) => Assert.Throws<RpcException>(
             () => (call with { StartupDeadline = BootClock.NowMicros - (seconds * 1_000_000L) }).ThrowUnlessPatient(ErrorCode.NoLeader)).Status;
+    }
+
+    [Fact]
+    public async Task A_login_that_needs_a_leader_waits_only_at_a_starting_node()
+    {
+        int attempts = 0;
+        LeaderMonitor monitor = new(hasNoLeader: () => true, hasBeenReady: () => attempts > 0);
+        Assert.Equal("token", await monitor.HoldAtStartAsync(LoginAsync, CancellationToken.None));
+        await Assert.ThrowsAsync<ApiException>(() => monitor.HoldAtStartAsync(LoginAsync, CancellationToken.None));
+
+        Task<string> LoginAsync() => ++attempts == 2 ? Task.FromResult("token") : throw new ApiException(ErrorCode.NoLeader, "no key");
     }
 
     [Fact, Trait("Stage", "long")]
