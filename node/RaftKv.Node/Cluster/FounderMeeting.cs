@@ -15,15 +15,13 @@ internal static class FounderMeeting
     /// </summary>
     public static async Task<IReadOnlyDictionary<string, ulong>?> AwaitAsync(NodeOptions options, BoundPorts ports, FounderState own, Joiner? joiner)
     {
-        TransportOptions transport = ports.Tls.Transport;
         ClusterMember[] others = [.. options.InitialCluster!.Where(member => member.Name != options.Name)];
         Founding founding = new(options.Name, own, isFounder: others.Length < options.InitialCluster!.Count);
-        await using InterimServer server = new(
-            ports.SocketOf(ports.Peer), ports.Tls.Peer, transport.HelloTimeout, (stream, asker, cancel) => PeerExchange.AnswerAsync(stream, asker, Answer, cancel));
+        await using InterimServer server = Serve(ports, () => own);
         while (true)
         {
             ClusterMember[] members = options.MayFound ? await JoinAddresses.ResolveAsync(options, Dialer.Shared, ports.Wait.Stop) : [];
-            FounderReply[] replies = await Task.WhenAll(others.Concat(members).Select(AskAsync));
+            FounderReply[] replies = await AskAsync(ports, others.Concat(members));
             switch (founding.OnRound(replies[..others.Length], options.MayFound ? replies[others.Length..] : null))
             {
                 case FoundingStep.Found found: return found.Disks;
@@ -38,20 +36,27 @@ internal static class FounderMeeting
                     break;
             }
         }
+    }
 
-        byte[]? Answer(byte[] question) => FounderState.Question.SequenceEqual(question) ? own.Encode() : null;
+    /// <summary>Answers the other founders on the peer port, until the result is disposed of.</summary>
+    public static InterimServer Serve(BoundPorts ports, Func<FounderState> own) => new(
+        ports.SocketOf(ports.Peer), ports.Tls.Peer, ports.Tls.Transport.HelloTimeout,
+        (stream, asker, cancel) => PeerExchange.AnswerAsync(
+            stream, asker, question => FounderState.Question.SequenceEqual(question) ? own().Encode() : null, cancel));
 
-        async Task<FounderReply> AskAsync(ClusterMember member)
+    public static Task<FounderReply[]> AskAsync(BoundPorts ports, IEnumerable<ClusterMember> members) =>
+        Task.WhenAll(members.Select(member => AskAsync(member, ports.Tls.Transport, ports.Wait.Stop)));
+
+    private static async Task<FounderReply> AskAsync(ClusterMember member, TransportOptions transport, CancellationToken stop)
+    {
+        try
         {
-            try
-            {
-                byte[] answer = await PeerExchange.AskAsync(member.Host, member.Port, [.. FounderState.Question], transport, ports.Wait.Stop);
-                return new FounderReply(member, FounderState.Decode(answer));
-            }
-            catch (Exception failure) when (failure is IOException or MalformedException)
-            {
-                return new FounderReply(member, null, failure.Message);
-            }
+            byte[] answer = await PeerExchange.AskAsync(member.Host, member.Port, [.. FounderState.Question], transport, stop);
+            return new FounderReply(member, FounderState.Decode(answer));
+        }
+        catch (Exception failure) when (failure is IOException or MalformedException)
+        {
+            return new FounderReply(member, null, failure.Message);
         }
     }
 }

@@ -184,6 +184,10 @@ internal static class NodeBoot
         ShardMap map = ShardMap.FromFile(identity.InitialMap.Span);
         if (LeaseComplaint(options, map) is { } complaint) throw new StartRefusedException($"{directory.Path} {complaint}");
 
+        // etcd ignores --initial-cluster once it has data, so the flags that an imported member has kept may be years out of date.
+        if (directory.IsImported && options.EtcdNotes is not null && directory.ReadPeers().Count > 0)
+            options = options with { InitialCluster = null };
+
         ClusterState? state = directory.ReadState(identity.DiskId);
         bool isJoined = directory.IsJoined || state?.Nodes.GetValueOrDefault(identity.Node) is { JoinedAt: > 0 };
         IReadOnlyList<ClusterMember> founders = isJoined ? [] : Founders.Read(options, directory, identity, map);

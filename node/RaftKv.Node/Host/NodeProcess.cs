@@ -105,6 +105,9 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     /// <summary>Completes when this node learns that it was removed from its cluster.</summary>
     public Task Removed => _peers.Membership.Removed;
 
+    /// <inheritdoc cref="NodeView.FirstReady"/>
+    public Task FirstReady => _services.View.FirstReady;
+
     /// <inheritdoc cref="Recoveries.Ordered"/>
     public Task Ordered => _services.Recoveries.Ordered;
 
@@ -133,7 +136,6 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         await process._web.StartAsync();
         _ = process._control.Security.Users.MakeMissingKeyAsync(process._stopping.Token);
         _ = process._services.Settings.ApplyAsync(process._stopping.Token);
-        _ = SystemdNotice.SendWhenReadyAsync(process._services.View, process._logger, process._stopping.Token);
         return process;
     }
 

@@ -109,14 +109,16 @@ internal static class Program
         // Everything that can refuse the start without leaving a trace comes first.
         RocksDbLibrary.Probe();
         RequireOpenSsl();
+        ImportFolder.Recover(options.DataDirectory);
         DataDirectory.RefuseIfRestoring(options.DataDirectory);
-        DataDirectory.RefuseIfOfEtcd(options.DataDirectory);
-        bool isNew = !DataDirectory.IsInhabited(options.DataDirectory);
+        LogSwitch levels = new(options.LogLevel);
+        using ILoggerFactory loggers = ConsoleLog.Create(levels, options.LogFormat);
+        using MemberFolder? ofEtcd =
+            MemberFolder.Open(options.DataDirectory, hasEtcdFlags: options.EtcdNotes is not null, loggers.CreateLogger<MemberFolder>());
+        bool isNew = ofEtcd is null && !DataDirectory.IsInhabited(options.DataDirectory);
         if (isNew && options.InitialCluster is null && options.Join is null)
             throw new OptionException($"--data-dir {options.DataDirectory} holds no node yet: the first start needs --initial-cluster or --join");
         DescriptorPlan files = DescriptorPlan.Make(options);
-        LogSwitch levels = new(options.LogLevel);
-        using ILoggerFactory loggers = ConsoleLog.Create(levels, options.LogFormat);
         IgnoredVariables.Log(loggers.CreateLogger<NodeOptions>(), options.EtcdNotes);
         using NodeTls tls = await CertificateWait.OpenAsync(options, loggers.CreateLogger<TlsPort>(), stop);
         await using SecurityAlarms alarms = new(TimeSpan.FromMicroseconds(options.ScaledMicros(LookMillis)), loggers.CreateLogger<SecurityAlarms>());
@@ -130,7 +132,11 @@ internal static class Program
 
         using DataDirectory directory = DataDirectory.Open(options.DataDirectory);
         directory.WarnIfOpen(loggers.CreateLogger<DataDirectory>());
+        using SystemdNotice systemd = new(extendsTimeout: ofEtcd is not null, loggers.CreateLogger<SystemdNotice>());
+        if (ofEtcd is not null) await new EtcdImport(options, ports, directory, loggers.CreateLogger<EtcdImport>()).RunAsync(ofEtcd);
+        ofEtcd?.Dispose(); // An open file would keep its disk space after the operator has deleted it.
         NodeProcess node = await NodeProcess.StartAsync(options, files, ports, directory, joiner, auditLog, alarms, loggers, levels);
+        _ = systemd.SendWhenReadyAsync(node.FirstReady, stop);
         await Task.WhenAny(node.Removed, node.Ordered, Task.Delay(Timeout.Infinite, stop));
         if (stop.IsCancellationRequested && options.StopDelay > TimeSpan.Zero) await node.SendClientsAwayAsync(options.StopDelay);
         if (!stop.IsCancellationRequested && node.Removed.IsCompleted) onRemoved();

@@ -15,8 +15,18 @@ internal sealed class InterimServer : IAsyncDisposable
 
     /// <param name="limit">How long one connection may last.</param>
     /// <param name="serve">Gets no origin if the port has no TLS.</param>
-    public InterimServer(Socket listener, TlsPort? tls, TimeSpan limit, Func<Stream, Origin?, CancellationToken, Task> serve) =>
-        _served = Task.WhenAll(Enumerable.Range(0, MaxConnections).Select(_ => AcceptAsync(listener, tls, limit, serve)));
+    /// <param name="delay">How long connections are left in the backlog at first.</param>
+    public InterimServer(
+        Socket listener, TlsPort? tls, TimeSpan limit, Func<Stream, Origin?, CancellationToken, Task> serve, TimeSpan delay = default)
+    {
+        _served = RunAsync();
+
+        async Task RunAsync()
+        {
+            await Task.Delay(delay, _end.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.WhenAll(Enumerable.Range(0, MaxConnections).Select(_ => AcceptAsync(listener, tls, limit, serve)));
+        }
+    }
 
     public async ValueTask DisposeAsync()
     {

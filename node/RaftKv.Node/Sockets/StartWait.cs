@@ -6,8 +6,8 @@ using RaftKv.Node.Security;
 namespace RaftKv.Node.Sockets;
 
 /// <summary>
-/// The pauses of a start that waits: for its address, for the founders, or to join. It logs the reason. From the first pause on it also
-/// answers HTTP/1.1 on the client ports, so that a liveness probe does not kill the node.
+/// The pauses of a start that waits: for its address, for the founders, for an import, or to join. It logs the reason. From then on it
+/// also answers HTTP/1.1 on the client ports, so that a liveness probe does not kill the node.
 /// </summary>
 /// <param name="problemOf">Makes the problem document with this detail that clients get meanwhile.</param>
 internal sealed partial class StartWait(NodeOptions options, NodeTls tls, Func<string, byte[]> problemOf, ILogger<StartWait> logger, CancellationToken stop)
@@ -15,7 +15,7 @@ internal sealed partial class StartWait(NodeOptions options, NodeTls tls, Func<s
     private const long RepeatLogMicros = 30_000_000;
 
     /// <summary>Enough for a method and the path of a probe.</summary>
-    private const int RequestBytes = 64;
+    private const int RequestBytes = 128;
 
     private static readonly TimeSpan ConnectionLimit = TimeSpan.FromSeconds(3);
 
@@ -35,16 +35,26 @@ internal sealed partial class StartWait(NodeOptions options, NodeTls tls, Func<s
     /// <param name="purpose">Follows the word "waiting".</param>
     public async Task PauseAsync(string purpose, string reason)
     {
+        Report(purpose, reason);
+        await Task.Delay(TimeSpan.FromMilliseconds(options.Pace.RoundMillis / 2), stop);
+    }
+
+    /// <summary>Logs the reason and answers probes with it, without pausing. Call this from one thread at a time.</summary>
+    /// <param name="tlsDelay">How long the client ports with TLS leave connections in their backlog, if this is the first report.</param>
+    public void Report(string purpose, string reason, TimeSpan tlsDelay = default)
+    {
         _reason = $"waiting {purpose}: {reason}";
         foreach (ClientPort port in Ports[_probes.Count..])
-            _probes.Add(new InterimServer(port.Socket, port.Tls, ConnectionLimit, AnswerAsync));
+        {
+            TimeSpan delay = port is { Tls: not null, IsForMonitoring: false } ? tlsDelay : TimeSpan.Zero;
+            _probes.Add(new InterimServer(port.Socket, port.Tls, ConnectionLimit, AnswerAsync, delay));
+        }
+
         if (!_loggedAt.TryGetValue(reason, out long last) || BootClock.NowMicros - last >= RepeatLogMicros)
         {
             _loggedAt[reason] = BootClock.NowMicros;
             Waits(purpose, reason);
         }
-
-        await Task.Delay(TimeSpan.FromMilliseconds(options.Pace.RoundMillis / 2), stop);
     }
 
     /// <summary>Call this before the client ports are served or closed.</summary>
@@ -61,12 +71,17 @@ internal sealed partial class StartWait(NodeOptions options, NodeTls tls, Func<s
         while (length < buffer.Length && !buffer.AsSpan(0, length).Contains((byte)'\n'))
             length += await stream.ReadAtLeastAsync(buffer.AsMemory(length), 1, cancellationToken: cancel);
         // A client of HTTP/2 sees its connection end, and tries another node.
-        if (Encoding.ASCII.GetString(buffer, 0, length).Split(' ', '?') is not [not "PRI" and var method, var path, ..]) return;
+        string[] words = Encoding.ASCII.GetString(buffer, 0, length).Split(' ', '?', '&');
+        if (words is not [not "PRI" and var method, var path, ..]) return;
 
         var (status, type, body) = path switch
         {
             _ when origin is { IsRefusedAsPlain: true } => ("400 Bad Request", "text/plain", Encoding.UTF8.GetBytes(Origin.PlainClientRefusal + "\n")),
             "/livez" => ("200 OK", "text/plain", "ok\n"u8.ToArray()),
+
+            // This is the liveness probe of manifests that are older than etcd's /livez.
+            "/health" when words.Contains("serializable=true") =>
+                ("200 OK", "application/json", """{"health":"true","reason":""}"""u8.ToArray()),
             "/readyz" => ("503 Service Unavailable", "text/plain", Encoding.UTF8.GetBytes($"not ready\n{_reason}\n")),
             _ => ("503 Service Unavailable", "application/problem+json", problemOf($"node {options.Name} is {_reason}")),
         };

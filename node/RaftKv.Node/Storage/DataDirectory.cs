@@ -42,7 +42,22 @@ internal sealed partial class DataDirectory : IDisposable
     /// <summary>Whether there is a copy of the rights, whole or damaged.</summary>
     public bool HasAccess => File.Exists(_layout.Access);
 
+    /// <summary>Whether this disk was built from etcd's data directory.</summary>
+    public bool IsImported => File.Exists(_layout.Imported);
+
+    /// <summary>The names of all files and folders that hold a node's state. Anything else may be the operator's.</summary>
+    public IEnumerable<string> StateNames => DiskFiles
+        .Concat([Log, Shards, Recovering, _layout.Quarantine, _layout.Erased, _layout.Founding, PeerDisks.FileName, LastReady.FileName])
+        .Select(static path => System.IO.Path.GetFileName(path));
+
     private string AddressFile => System.IO.Path.Combine(Path, "address");
+
+    /// <summary>The files that a new disk must not inherit from an earlier one.</summary>
+    private string[] DiskFiles =>
+    [
+        _layout.Joined, _layout.Cluster, _layout.Access, _layout.Peers, _layout.ListenedAt, _layout.Denied, _layout.Recovery,
+        _layout.BackedUp, _layout.BackupDestinations, _layout.Imported, AddressFile,
+    ];
 
     /// <summary>Whether a node has begun to live in <paramref name="path"/>.</summary>
     public static bool IsInhabited(string path) => new NodeLayout(path).IsInhabited;
@@ -52,18 +67,6 @@ internal sealed partial class DataDirectory : IDisposable
     {
         if (File.Exists(new NodeLayout(path).Restoring))
             throw new StartRefusedException($"{path} is being restored, or its restore was cut off: 'shardctl restore apply' must end first");
-    }
-
-    /// <summary>
-    /// Throws <see cref="OptionException"/> if the directory holds etcd's data and no node: a new node would serve an empty store in etcd's
-    /// place. Release 1.2 did start there, and such a node keeps its directory, even after it has erased its data to join again.
-    /// </summary>
-    public static void RefuseIfOfEtcd(string path)
-    {
-        if (!Directory.Exists(System.IO.Path.Combine(path, "member")) || IsInhabited(path) || File.Exists(new NodeLayout(path).Joined))
-            return;
-        throw new OptionException($"--data-dir {path} holds etcd's data (member/), which a node cannot open: "
-            + "migrate it as docs/operating/from-etcd.md describes, or choose another directory");
     }
 
     /// <summary>Makes the directory if need be and locks it. Throws <see cref="OptionException"/> without rights, also to make it durable, or if another process has it.</summary>
@@ -97,10 +100,23 @@ internal sealed partial class DataDirectory : IDisposable
     public void MoveIn()
     {
         DeleteFolder(_layout.Erased);
+        ClaimFromEtcd();
         Directory.CreateDirectory(Log);
         File.WriteAllText(_layout.Pid, Environment.ProcessId.ToString(CultureInfo.InvariantCulture) + "\n");
         PosixDisk.SyncDirectory(Path);
     }
+
+    /// <summary>Keeps etcd out, and records which member/ was here at the first call. The caller syncs the directory.</summary>
+    public void ClaimFromEtcd()
+    {
+        _layout.KeepEtcdOut();
+        if (File.Exists(_layout.OldMember)) return;
+        if (Directory.Exists(_layout.Member)) Replace(_layout.OldMember, Encoding.UTF8.GetBytes(MemberFolder.IdentityOf(_layout)));
+        else File.WriteAllBytes(_layout.OldMember, []);
+    }
+
+    /// <summary>Durably sets <see cref="IsImported"/>.</summary>
+    public void WriteImported() => Replace(_layout.Imported, []);
 
     public IReadOnlyList<string> ReadPeers() => File.Exists(_layout.Peers) ? File.ReadAllLines(_layout.Peers) : [];
 
@@ -111,12 +127,7 @@ internal sealed partial class DataDirectory : IDisposable
     /// <summary>Call this before the disk gets its identity. It durably clears what an earlier disk has left here.</summary>
     public void BeginDisk(bool isJoined)
     {
-        string[] left = Array.FindAll(
-            [
-                _layout.Joined, _layout.Cluster, _layout.Access, _layout.Peers, _layout.ListenedAt, _layout.Denied, _layout.Recovery,
-                _layout.BackedUp, _layout.BackupDestinations, AddressFile,
-            ],
-            file => File.Exists(file) && !(isJoined && file == _layout.Joined));
+        string[] left = Array.FindAll(DiskFiles, file => File.Exists(file) && !(isJoined && file == _layout.Joined));
         Array.ForEach(left, File.Delete);
         if (isJoined) Replace(_layout.Joined, []);
         else if (left.Length > 0) PosixDisk.SyncDirectory(Path);

@@ -61,8 +61,10 @@ public sealed class RefusedStartTests
     {
         await using TestCluster cluster = await StoppedAfterWritesAsync();
         NodeUnderTest node = cluster.Nodes[0];
+        foreach (string newer in (string[])["member", "old-member"]) File.Delete(Path.Combine(node.Directory, newer));
         Directory.CreateDirectory(Path.Combine(node.Directory, "member", "snap"));
         node.Start();
+        await node.SaysAsync("is never imported");
         await Wait.UntilAsync("it serves", async () => await Client.PutAsync(node.Url, "k", "1") == Outcome.Applied, () => node.Output);
     }
 

@@ -1,0 +1,118 @@
+using RaftKv.Backup;
+using RaftKv.Backup.Etcd;
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Node.Options;
+using RaftKv.Node.Sockets;
+using RaftKv.Node.Storage;
+using RaftKv.RaftLog;
+using RaftKv.RaftLog.Posix;
+using RaftKv.Storage;
+
+namespace RaftKv.Node.Cluster;
+
+/// <summary>Turns etcd's member/ into this node's state, before the node boots. See docs/internals/import.md.</summary>
+internal sealed partial class EtcdImport(NodeOptions options, BoundPorts ports, DataDirectory directory, ILogger<EtcdImport> logger)
+{
+    /// <summary>
+    /// A Kubernetes API server has over a hundred connections, which would repeat their handshakes and back off during a short import.
+    /// This delay is half of gRPC's timeout for connecting, and half of the least time in which a default liveness probe gives up.
+    /// </summary>
+    private static readonly TimeSpan s_tlsDelay = TimeSpan.FromSeconds(10);
+
+    private readonly NodeLayout _layout = new(directory.Path);
+    private readonly ImportFolder _folder = new(directory);
+    private readonly DriveInfo _disk = new(directory.Path);
+
+    /// <summary>Throws <see cref="OptionException"/>, what the disk throws, and <see cref="OperationCanceledException"/>.</summary>
+    public async Task RunAsync(MemberFolder member)
+    {
+        _folder.Begin();
+        try
+        {
+            await PrepareAsync(member.Data);
+            if (!member.IsInPlace) throw new EtcdSnapshotException("it was moved or replaced during the import; start the node again");
+            _folder.Commit();
+        }
+        catch (Exception wrong) when (wrong is EtcdSnapshotException or MalformedException)
+        {
+            throw MemberFolder.Refusal(_layout, wrong.Message);
+        }
+        finally
+        {
+            await ports.Wait.EndAsync();
+            _folder.End();
+        }
+
+        Imported(_layout.BeforeImport);
+    }
+
+    private async Task PrepareAsync(EtcdData data)
+    {
+        ClusterMember[] founders = ImportRules.FoundersOf(data, options);
+        Importing(data.IsFrozen ? "a frozen etcd" : "a restored snapshot", _layout.Member, founders);
+        using Spool spool = new(_folder.New, () => _disk.AvailableFreeSpace);
+        var (source, fingerprint) = await WorkAsync("reading", onDone => data.Read(options.Limits.MaxValueBytes, spool.NewFile, onDone));
+        ImportRules.CheckSizes(source, options.Limits);
+        ImportRules.CheckSpace(source.Bytes, _disk.AvailableFreeSpace, options.Limits.FreeDiskFloorBytes(_disk.TotalSize));
+        if (!data.IsFrozen) ImportRules.CheckClock(source.LastWrite, TimeProvider.System.GetUtcNow());
+        foreach (string warning in source.Warnings) LeftOut(warning);
+
+        // Every member gets a replica of every shard, so no shard has a quorum before a majority has finished its import.
+        NewCluster cluster = new(Id: 0, [.. founders.Select(one => one.Name)], options.InitialShards, founders.Length, source.Revision)
+        {
+            Continues = data.IsFrozen,
+        };
+        fingerprint ^= cluster.MapFor(source.Cluster).Digest();
+        ImportAgreement agreement = new(options.Name, fingerprint, data.IsFrozen, NodeBoot.RandomId());
+        await using InterimServer server = FounderMeeting.Serve(ports, () => agreement.Own);
+        while (agreement.OnRound(await FounderMeeting.AskAsync(ports, founders.Where(one => one.Name != options.Name))) is { } obstacle)
+            await ports.Wait.PauseAsync($"for a majority with equal data at revision {source.Revision}", obstacle);
+        await WorkAsync("writing", onDone => Build(cluster with { Id = agreement.Own.ClusterId }, founders, source, spool, onDone));
+    }
+
+    private RestoredNode Build(NewCluster cluster, ClusterMember[] founders, EtcdSnapshot source, Spool spool, Action<double> onDone)
+    {
+        using DataDirectory built = DataDirectory.Open(_folder.New);
+        Directory.CreateDirectory(built.Log);
+        Directory.CreateDirectory(built.Shards);
+        MemoryPlan memory = options.Resources.Memory;
+        using RocksEnvironment rocks = new(memory.BlockCacheBytes, Math.Min(memory.MemtableBytes, options.Disk.MaxMemtableBytes));
+        RaftLogOptions sizes = options.Disk.Log(options.SegmentBytes, options.IsGiven(OptionTable.SegmentBytes));
+        using SegmentedRaftLog log = SegmentedRaftLog.Open(PosixDisk.OpenDirectory(built.Log), sizes, NodeBoot.RandomId(), out _);
+        RocksShardStores stores = new(built.Shards, rocks, options.Disk.Stores, Limits.Default);
+        double written = 0;
+        RestoredNode node = RestoredNode.Build(
+            cluster, source, options.Name, NodeBoot.RandomId(), log, stores, spool.NewFile,
+            bytes => onDone((written += bytes) / source.Bytes));
+        built.WritePeers(founders);
+        built.WriteState(node.State, node.Identity.DiskId);
+        built.WriteAccess(node.Access);
+        built.WriteImported();
+        return node;
+    }
+
+    /// <summary>Runs a stage on its own thread, so that the thread pool stays free for probes. Each fifth of it is reported.</summary>
+    private Task<T> WorkAsync<T>(string stage, Func<Action<double>, T> work)
+    {
+        int reported = -1;
+        OnDone(0);
+        return Task.Factory.StartNew(() => work(OnDone), ports.Wait.Stop, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+
+        void OnDone(double share)
+        {
+            ports.Wait.Stop.ThrowIfCancellationRequested();
+            int percent = (int)(Math.Min(1, share) * 5) * 20;
+            if (percent > reported) ports.Wait.Report("for the import", $"{stage} is {reported = percent}% done", s_tlsDelay);
+        }
+    }
+
+    [LoggerMessage(1, LogLevel.Information, "Importing {Kind} from {Folder}; its members are {Members}")]
+    private partial void Importing(string kind, string folder, ClusterMember[] members);
+
+    [LoggerMessage(2, LogLevel.Warning, "In the import, {Warning}")]
+    private partial void LeftOut(string warning);
+
+    [LoggerMessage(3, LogLevel.Information, "Imported etcd's data. etcd's files and any earlier state of this node are now in {Folder}")]
+    private partial void Imported(string folder);
+}

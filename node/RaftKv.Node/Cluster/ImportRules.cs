@@ -1,0 +1,58 @@
+using System.Text;
+using RaftKv.Backup.Etcd;
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.Node.Options;
+
+namespace RaftKv.Node.Cluster;
+
+/// <summary>Checks etcd's data against this node's options, disk and clock. Pure. Throws <see cref="EtcdSnapshotException"/>.</summary>
+internal static class ImportRules
+{
+    private const long SpareBytes = 16L * Limits.Mebi;
+
+    /// <summary>Returns the founders of the new cluster, which are etcd's members.</summary>
+    public static ClusterMember[] FoundersOf(EtcdData data, NodeOptions options)
+    {
+        // A restore without --name calls its only member "default", and etcd renames that member when it starts.
+        if (data.Members is [var only]) return [AddressOf(only with { Name = options.Name }, options)];
+        return data.Own.Name == options.Name
+            ? [.. data.Members.Select(member => AddressOf(member, options))]
+            : throw new EtcdSnapshotException($"it belongs to member {data.Own.Name}, but --name is {options.Name}");
+    }
+
+    public static void CheckSizes(EtcdSnapshot source, Limits limits)
+    {
+        if (source.Oversized is not [var first, ..]) return;
+        string excess = first.KeyBytes > limits.MaxKeyBytes
+            ? $"has {first.KeyBytes} bytes, the limit is {limits.MaxKeyBytes}; delete it in etcd"
+            : $"has a value of {first.ValueBytes} bytes, the limit is {limits.MaxValueBytes}; raise RAFTKV_MAX_VALUE_BYTES on all members";
+        throw new EtcdSnapshotException(
+            $"the key {AccessRules.Shown(Encoding.UTF8.GetString(first.Start))} {excess}. "
+            + "'shardctl restore plan member/snap/db --no-hash' lists all such keys");
+    }
+
+    /// <summary>The data is on the disk twice while it is sorted. Afterwards the node needs its minimum free space.</summary>
+    public static void CheckSpace(long dataBytes, long freeBytes, long floorBytes)
+    {
+        long needed = dataBytes + Math.Max(dataBytes, floorBytes) + SpareBytes;
+        if (freeBytes < needed)
+            throw new EtcdSnapshotException($"the disk has {freeBytes / Limits.Mebi} MiB free, and {needed / Limits.Mebi} MiB are needed");
+    }
+
+    /// <summary>A restored cluster takes its first revision from the clock, to get past the revisions that the snapshot lacks.</summary>
+    public static void CheckClock(ulong lastWrite, DateTimeOffset now)
+    {
+        ulong first = Reopening.RevisionAt(now.ToUnixTimeMilliseconds());
+        if (first > lastWrite) return;
+        throw new EtcdSnapshotException(
+            $"this machine's clock, {now:u}, gives the first revision {first}, which is not above the snapshot's, {lastWrite}; "
+            + "set the clock, or use 'shardctl restore plan --first-revision'");
+    }
+
+    /// <summary>A node has one peer address. If etcd's member has several, --initial-cluster may only choose among them.</summary>
+    private static ClusterMember AddressOf(EtcdMember member, NodeOptions options) => member.PeerUrls
+        .SelectMany(url => url?.Split("://") is ["http" or "https", var address] ? AddressBook.Parse(member.Name, address) : [])
+        .OrderByDescending(peer => options.InitialCluster?.Contains(peer)).FirstOrDefault()
+        ?? throw new EtcdSnapshotException($"member {member.Name} has no http or https peer URL; set one with 'etcdctl member update'");
+}
