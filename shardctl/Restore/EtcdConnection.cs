@@ -12,7 +12,7 @@ using RaftKv.Contracts.Etcd;
 
 namespace RaftKv.Shardctl.Restore;
 
-/// <summary>Makes calls with one answer to one member of etcd. Every failure is a <see cref="CommandException"/>.</summary>
+/// <summary>Makes calls to one member of etcd. Every failure is a <see cref="CommandException"/>.</summary>
 /// <remarks>
 /// It speaks gRPC by itself: a message is <c>compressed u8 (0) | length u32 BE | bytes</c>, and the status is a trailer. etcd's JSON gateway
 /// would be simpler, but it can be switched off, and it refuses users who come by certificate.
@@ -31,6 +31,9 @@ internal sealed class EtcdConnection(ClientEndpoint endpoint, ClientTls tls, Tim
     { Timeout = timeout, MaxResponseContentBufferSize = Limits.Mebi };
 
     private string? _token;
+
+    /// <summary>Whether the last answer came from a RaftKv node.</summary>
+    public bool IsRaftKv { get; private set; }
 
     /// <summary>As etcdctl, it goes on without a token if authentication is off.</summary>
     public async Task LogInAsync(string user, string password)
@@ -52,6 +55,7 @@ internal sealed class EtcdConnection(ClientEndpoint endpoint, ClientTls tls, Tim
         {
             using HttpRequestMessage call = RequestOf(method, request);
             using HttpResponseMessage response = await _http.SendAsync(call);
+            IsRaftKv = response.Headers.Contains("RaftKv-Node");
             byte[] body = await response.Content.ReadAsByteArrayAsync();
             if (!int.TryParse(HeaderOf(response, "grpc-status"), CultureInfo.InvariantCulture, out int status) || (status == Ok && body.Length < PrefixBytes))
                 throw new CommandException(ExitCode.CannotConnect, $"{endpoint} is no etcd: it answers {(int)response.StatusCode} without gRPC");
@@ -72,6 +76,42 @@ internal sealed class EtcdConnection(ClientEndpoint endpoint, ClientTls tls, Tim
         {
             throw new CommandException(
                 ExitCode.Unhealthy, string.Create(CultureInfo.InvariantCulture, $"etcd at {endpoint} has not answered within {timeout.TotalSeconds} s"));
+        }
+    }
+
+    /// <summary>The timeout applies to each message.</summary>
+    public async IAsyncEnumerable<T> StreamAsync<T>(string method, IMessage request, MessageParser<T> parser)
+        where T : class, IMessage<T>
+    {
+        using HttpRequestMessage call = RequestOf(method, request);
+        using HttpResponseMessage response = await StepAsync(_http.SendAsync(call, HttpCompletionOption.ResponseHeadersRead));
+        Stream body = await response.Content.ReadAsStreamAsync();
+        while (await StepAsync(ReadAsync()) is { } message) yield return message;
+        if (!int.TryParse(HeaderOf(response, "grpc-status"), CultureInfo.InvariantCulture, out int status) || status != Ok)
+            throw Refusal(status, HeaderOf(response, "grpc-message") ?? "a stream without a status");
+
+        async Task<T?> ReadAsync()
+        {
+            byte[] prefix = new byte[PrefixBytes];
+            if (await body.ReadAtLeastAsync(prefix, PrefixBytes, throwOnEndOfStream: false) < PrefixBytes) return null;
+            uint length = BinaryPrimitives.ReadUInt32BigEndian(prefix.AsSpan(1));
+            byte[] bytes = length <= Limits.Mebi ? new byte[length] : throw new IOException($"a message has {length} bytes");
+            await body.ReadExactlyAsync(bytes);
+            return parser.ParseFrom(bytes);
+        }
+
+        async Task<TResult> StepAsync<TResult>(Task<TResult> step)
+        {
+            try
+            {
+                return await step.WaitAsync(timeout);
+            }
+            catch (Exception failure) when (
+                failure is HttpRequestException or IOException or TimeoutException or OperationCanceledException)
+            {
+                throw new CommandException(
+                    ExitCode.Unhealthy, $"etcd at {endpoint} has not finished {method}: {failure.Message.TrimEnd('.')}");
+            }
         }
     }
 
