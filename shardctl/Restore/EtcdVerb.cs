@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Google.Protobuf;
+using RaftKv.Backup.Etcd;
 using RaftKv.Client;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Contracts.Tls;
@@ -12,9 +13,6 @@ namespace RaftKv.Shardctl.Restore;
 /// <remarks>The options and variables are etcdctl's. Those of shardctl do not count, so that RaftKv's passwords never go to etcd.</remarks>
 internal static class EtcdVerb
 {
-    /// <summary>The member that our alarm names: "RaftKv" in ASCII. So a thaw leaves an alarm of real damage alone.</summary>
-    private const ulong Marker = 0x52_61_66_74_4B_76;
-
     private static readonly Option<string> s_from =
         new("--from") { Description = "The client address of an etcd member.", HelpName = "HOST:PORT", Required = true };
     private static readonly Option<string> s_authority = EtcdctlOption("cacert", "FILE", "Use TLS, and trust the CAs in this file.");
@@ -55,16 +53,33 @@ internal static class EtcdVerb
                 ExitCode.Precondition, isFreeze ? "somebody has disarmed the alarm again" : "etcd still refuses writes, for an alarm CORRUPT that is not from a freeze; see 'etcdctl alarm list'");
         }
 
+        if (isFreeze && !etcd.IsRaftKv) await FlushAsync(etcd, line.Screen);
         line.Screen.Line(
             isJson ? OutputJson.Write(output, RestoreJson.Readable.FreezeOutput)
-            : isFreeze ? $"etcd is frozen at revision {output.Revision}; save its snapshot now, and restore that with --continue-at {output.Revision}"
+            : isFreeze ? $"etcd is frozen at revision {output.Revision}; now swap its members for 'raftkv-node etcd', "
+                + $"or save a snapshot and restore it with --continue-at {output.Revision}"
             : $"etcd takes writes again, after revision {output.Revision}");
         return ExitCode.Ok;
     }
 
+    /// <summary>etcd writes its database in batches, but always before a snapshot. After that, a kill leaves the freeze in it.</summary>
+    private static async Task FlushAsync(EtcdConnection etcd, Screen screen)
+    {
+        try
+        {
+            await etcd.StreamAsync("Maintenance/Snapshot", new SnapshotRequest(), SnapshotResponse.Parser).AnyAsync();
+        }
+        catch (CommandException failure)
+        {
+            screen.Error.WriteLine(TerminalText.Escape(
+                $"warning: the freeze may not be in this member's database yet, so do not kill the member: {failure.Message}"));
+        }
+    }
+
     private static async Task SetAlarmAsync(EtcdConnection etcd, bool isRaised)
     {
-        AlarmRequest request = new() { Action = isRaised ? AlarmAction.Activate : AlarmAction.Deactivate, MemberID = Marker, Alarm = AlarmType.Corrupt };
+        AlarmAction action = isRaised ? AlarmAction.Activate : AlarmAction.Deactivate;
+        AlarmRequest request = new() { Action = action, MemberID = EtcdFreeze.MemberId, Alarm = AlarmType.Corrupt };
         try
         {
             await etcd.CallAsync("Maintenance/Alarm", request, AlarmResponse.Parser);

@@ -24,8 +24,9 @@ internal sealed class RestoreDirectory : IDisposable
 
     public NodeLayout Layout { get; }
 
-    /// <summary>All that a restore makes, but for the lock and the marker.</summary>
-    private string[] Contents => [Layout.Log, Layout.Shards, Layout.Peers, Layout.Cluster, Layout.Access];
+    /// <summary>All that a restore makes, but for the lock and the marker. A folder named member is etcd's.</summary>
+    private string[] Contents =>
+        [Layout.Log, Layout.Shards, Layout.Peers, Layout.Cluster, Layout.Access, .. new[] { Layout.Member }.Where(File.Exists)];
 
     /// <summary>Throws <see cref="CommandException"/> unless the directory is absent, empty, or left by a restore that was cut off.</summary>
     public static RestoreDirectory Open(string path)
@@ -77,6 +78,7 @@ internal sealed class RestoreDirectory : IDisposable
     /// <summary>Call this when all files are synced. From now on a node may start.</summary>
     public void Complete()
     {
+        Layout.KeepEtcdOut();
         PosixDisk.SyncDirectory(Layout.Path);
         File.Delete(Layout.Restoring);
         PosixDisk.SyncDirectory(Layout.Path);

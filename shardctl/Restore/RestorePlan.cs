@@ -111,8 +111,10 @@ internal sealed record FreezeOutput(bool Frozen, long Revision);
 
 /// <summary>restore apply.</summary>
 /// <param name="Start">The words of the command that starts the node.</param>
+/// <param name="StartAsEtcd">The words of the command that starts the node with etcd's flags.</param>
 internal sealed record RestoreOutput(
-    string ClusterId, string Name, string DataDir, ulong Revision, IReadOnlyList<ulong> Shards, double Seconds, IReadOnlyList<string> Start);
+    string ClusterId, string Name, string DataDir, ulong Revision, IReadOnlyList<ulong> Shards, double Seconds,
+    IReadOnlyList<string> Start, IReadOnlyList<string> StartAsEtcd);
 
 /// <summary>backup to-etcd.</summary>
 internal sealed record EtcdFileOutput(string File, ulong Revision, long Keys, long Bytes, double Seconds);

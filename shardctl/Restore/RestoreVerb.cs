@@ -126,7 +126,8 @@ internal static class RestoreVerb
 
         ulong[] shards = [.. NodeRestore.ShardsOf(plan.Map(), name).Select(static shard => shard.Id)];
         RestoreOutput output = new(
-            plan.ClusterId, name, directory.Layout.Path, plan.Revision, shards, Math.Round(clock.Elapsed.TotalSeconds, 3), StartOf(plan, node, directory.Layout.Path));
+            plan.ClusterId, name, directory.Layout.Path, plan.Revision, shards, Math.Round(clock.Elapsed.TotalSeconds, 3),
+            StartOf(plan, node, directory.Layout.Path), EtcdStartOf(plan, node, directory.Layout.Path));
         if (isJson)
         {
             screen.Line(OutputJson.Write(output, RestoreJson.Readable.RestoreOutput));
@@ -136,21 +137,39 @@ internal static class RestoreVerb
         screen.Line(string.Create(CultureInfo.InvariantCulture, $"node {name} has {shards.Length} of {plan.Shards} shards at revision {plan.Revision}, after {output.Seconds:0.0} s"), "green");
         screen.Line("Start it like this, with your own address for clients and your options for TLS:");
         screen.Line("  " + screen.Paint(string.Join(' ', output.Start.Select(ShellWord.Quote)), "cyan"));
+        screen.Line("Or start it with etcd's flags. If you have them already, change only --data-dir:");
+        screen.Line("  " + screen.Paint(string.Join(' ', output.StartAsEtcd.Select(ShellWord.Quote)), "cyan"));
         return ExitCode.Ok;
     }
 
     /// <summary>A node listens on an IP address only. With a host's name in the plan it listens on all.</summary>
-    private static string[] StartOf(RestorePlan plan, PlannedNode node, string directory)
+    private static (string Client, string Peer) ListenAddressesOf(RestorePlan plan, PlannedNode node)
     {
         _ = ClientEndpoint.TryParse(node.Peer, out ClientEndpoint? peer);
         ClientEndpoint listening = IPAddress.TryParse(peer!.Host, out _) ? peer : peer with { Host = peer.Host == "localhost" ? "127.0.0.1" : "0.0.0.0" };
         bool sharesHost = plan.Nodes.Count(other => other.Peer.StartsWith(node.Peer[..(node.Peer.LastIndexOf(':') + 1)], StringComparison.Ordinal)) > 1;
         int clientPort = (sharesHost || peer.Port == ClientPort) && peer.Port > 1 ? peer.Port - 1 : ClientPort;
+        return ((listening with { Port = clientPort }).Address, listening.Address);
+    }
+
+    private static string[] StartOf(RestorePlan plan, PlannedNode node, string directory)
+    {
+        var (client, peer) = ListenAddressesOf(plan, node);
         return
         [
-            "raftkv-node", "--name", node.Name, "--data-dir", directory,
-            "--listen-client", (listening with { Port = clientPort }).Address, "--listen-peer", listening.Address,
+            "raftkv-node", "--name", node.Name, "--data-dir", directory, "--listen-client", client, "--listen-peer", peer,
             .. plan.MaxValueBytes is { } bytes ? (string[])[MaxValueBytes.Name, $"{bytes}"] : [],
+        ];
+    }
+
+    private static string[] EtcdStartOf(RestorePlan plan, PlannedNode node, string directory)
+    {
+        var (client, peer) = ListenAddressesOf(plan, node);
+        return
+        [
+            .. plan.MaxValueBytes is { } bytes ? (string[])["env", $"RAFTKV_MAX_VALUE_BYTES={bytes}"] : [],
+            "raftkv-node", "etcd", "--name", node.Name, "--data-dir", directory,
+            "--listen-client-urls", $"http://{client}", "--listen-peer-urls", $"http://{peer}",
         ];
     }
 

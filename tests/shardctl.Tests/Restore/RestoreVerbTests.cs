@@ -138,6 +138,11 @@ public sealed class RestoreVerbTests : IAsyncDisposable
         Assert.Equal(
             $"raftkv-node --name n1 --data-dir {Target} --listen-client 127.0.0.1:2379 --listen-peer 127.0.0.1:2380",
             string.Join(' ', output["start"]!.AsArray()));
+        Assert.Equal(
+            $"raftkv-node etcd --name n1 --data-dir {Target} --listen-client-urls http://127.0.0.1:2379 "
+            + "--listen-peer-urls http://127.0.0.1:2380",
+            string.Join(' ', output["startAsEtcd"]!.AsArray()));
+        Assert.True(File.Exists(Path.Combine(Target, "member")), "etcd could start in the restored directory");
     }
 
     [Fact]
