@@ -119,7 +119,7 @@ public sealed class KubernetesTests : RealProgramTest
         KubeadmFiles tls = await KubeadmFiles.MakeAsync(Scenario);
         MovingStore store = new(Scenario, tls);
         await store.StartEtcdAsync();
-        using HttpClient api = await kubernetes.StartApiServerAsync([store.Url], tls, compactEvery: "0");
+        using HttpClient api = await kubernetes.StartApiServerAsync(store.Urls, tls, compactEvery: "0");
         JsonNode counter = await api.JsonAsync($"POST {ConfigMaps}", """{"metadata":{"name":"counter"},"data":{"n":"0"}}""");
         Task<List<int>> watched = WatchAsync(api, (string)counter["metadata"]!["resourceVersion"]!);
         await CountToAsync(api, LastCount / 2);

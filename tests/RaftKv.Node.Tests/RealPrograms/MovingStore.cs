@@ -1,81 +1,175 @@
+using System.Diagnostics;
 using System.Globalization;
-using System.Text.Json.Nodes;
+using System.Security.Cryptography;
+using Google.Protobuf;
+using Grpc.Core;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Etcd;
 
 namespace RaftKv.Node.Tests.RealPrograms;
 
-/// <summary>One address, behind which the data moves between etcd and RaftKv as docs/operating/from-etcd.md says.</summary>
+/// <summary>
+/// Three members with TLS, users and <c>MIB</c> (default 4) mebibytes of data, which move between etcd and RaftKv as
+/// docs/operating/from-etcd.md says.
+/// </summary>
 internal sealed class MovingStore(Scenario scenario, KubeadmFiles tls)
 {
-    private readonly string _client = $"127.0.0.1:{FreePorts.Next()}", _peer = $"127.0.0.1:{FreePorts.Next()}";
-    private Daemon? _server;
+    /// <summary>Values are about as large as a pod, and are random, so the store cannot compress them.</summary>
+    private const int ValueBytes = 4096, ValuesPerTxn = 128;
 
-    public string Url => $"https://{_client}";
+    private readonly Member[] _members = [new("n1"), new("n2"), new("n3")];
+    private Daemon[] _servers = [];
+
+    public string[] Urls => [.. _members.Select(member => member.Url)];
+
+    private static int Mebibytes => int.Parse(Environment.GetEnvironmentVariable("MIB") ?? "4", CultureInfo.InvariantCulture);
+
+    private static int Values => Mebibytes * (1024 * 1024 / ValueBytes);
 
     private static string Shardctl => ShardctlUnderTest.Program;
 
+    private static string Etcd => Prerequisites.Program("etcd", "etcd-server");
+
     private static string Etcdctl => Prerequisites.Program("etcdctl", "etcd-client");
 
-    public Task StartEtcdAsync(string name = "etcd") => ReplaceAsync(name,
-    [
-        Prerequisites.Program("etcd", "etcd-server"), .. MemberOptions(name), "--listen-peer-urls", $"http://{_peer}",
-        "--listen-client-urls", Url, "--advertise-client-urls", Url, "--client-cert-auth", .. tls.StoreOptions,
-    ]);
+    public async Task StartEtcdAsync()
+    {
+        await StartAsync("etcd", Etcd);
+        using EtcdClient client = Connect(Urls[0]);
+        foreach (int[] numbers in Enumerable.Range(0, Values).Chunk(ValuesPerTxn))
+            await client.CallAsync<TxnRequest, TxnResponse>("KV", "Txn", new() { Success = { numbers.Select(_ => RandomPut()) } });
+        string[] commands =
+        [
+            "user add root:secret", "user grant-role root root", $"user add {KubeadmFiles.User} --no-password",
+            $"user grant-role {KubeadmFiles.User} root", "auth enable",
+        ];
+        foreach (string command in commands) await CtlAsync(Urls[0], command.Split(' '));
+    }
 
+    /// <summary>Swaps the program under a writer and a watcher with a password, and prints for how long writes stopped.</summary>
     public async Task MoveToRaftKvAsync()
     {
-        long last = await FreezeAndSaveAsync("etcd.db");
-        scenario.Write("plan.json", await scenario.RunAsync(Shardctl, "restore", "plan", "etcd.db", "--continue-at", $"{last}", "--initial-cluster", $"n1={_peer}"));
-        await scenario.RunAsync(Shardctl, "restore", "apply", "plan.json", "--name", "n1", "--data-dir", "n1");
-        await ReplaceAsync("n1", [NodeUnderTest.Program, "--name", "n1", "--data-dir", "n1", "--listen-client", _client, "--listen-peer", _peer, .. tls.StoreOptions]);
+        Daemon watcher = scenario.Start("watcher",
+        [
+            Etcdctl, $"--endpoints={string.Join(',', Urls)}", .. tls.ToolOptions, "--user=root:secret", "--dial-timeout=30s",
+            "watch", "--prefix", "written/",
+        ]);
+        Stopwatch stopped = new();
+        Task<int> writer = WriteUntilFrozenAsync(stopped);
+        await scenario.UntilAsync("the watcher sees writes", () => Task.FromResult(watcher.LinesWith("written/").Length > 0));
+        foreach (string url in Urls) await scenario.RunAsync([Shardctl, "etcd", "freeze", "--from", url, .. tls.ToolOptions]);
+        int written = await writer;
+        await KillAsync();
+        await StartAsync("node", NodeUnderTest.Program, "etcd");
+        using EtcdClient client = Connect(Urls[0]);
+        await client.PutAsync("written/last");
+        TestContext.Current.TestOutputHelper?.WriteLine($"with {Mebibytes} MiB, writes stopped for {stopped.Elapsed.TotalSeconds:F1} s");
+
+        Assert.Equal((Values, written + 1), (await CountAsync(client, "data"), await CountAsync(client, "written")));
+        await scenario.UntilAsync("the watcher has resumed", () => Task.FromResult(watcher.LinesWith("written/last").Length > 0));
+        string[] seen = watcher.LinesWith("written/")[..^1];
+        Assert.Equal(Enumerable.Range(written - seen.Length, seen.Length).Select(number => $"written/{number}"), seen);
+        await watcher.KillAsync();
     }
 
     public async Task RestartAsync()
     {
-        await _server!.RestartAsync();
-        await ServesAsync();
+        foreach (Daemon server in _servers)
+        {
+            await server.RestartAsync();
+            await ServeAsync();
+        }
     }
 
     /// <summary>Without a freeze, as a nightly job does it.</summary>
-    public Task SaveAsync(string file) => scenario.RunAsync([Etcdctl, "--endpoints", Url, .. tls.ToolOptions, "snapshot", "save", file]);
+    public Task SaveAsync(string file) => CtlAsync(Urls[0], "snapshot", "save", file);
 
     public async Task MoveToEtcdAsync(string snapshot)
     {
         await scenario.RunAsync(Shardctl, "backup", "to-etcd", snapshot, "reopened.db", "--reopen");
-        await scenario.RunAsync([Etcdctl, "snapshot", "restore", "reopened.db", .. MemberOptions("back")]);
-        await StartEtcdAsync("back");
+        await KillAsync();
+        foreach (Member member in _members)
+        {
+            await scenario.RunAsync("mv", member.Name, $"{member.Name}.raftkv");
+            await scenario.RunAsync([Prerequisites.Find("etcdutl") ?? Etcdctl, "snapshot", "restore", "reopened.db", .. NamesOf(member)]);
+        }
+
+        await StartAsync("back", Etcd);
     }
 
     /// <summary>Of RaftKv.</summary>
     public async Task<int> WatchersAsync()
     {
         using HttpClient http = new(new SocketsHttpHandler { UseProxy = false, SslOptions = tls.ClientOptions() });
-        return (await http.GetStringAsync($"{Url}/metrics")).Split('\n').Where(line => line.StartsWith("raftkv_watchers", StringComparison.Ordinal))
+        return string.Concat(await Task.WhenAll(Urls.Select(url => http.GetStringAsync($"{url}/metrics")))).Split('\n')
+            .Where(line => line.StartsWith("raftkv_watchers", StringComparison.Ordinal))
             .Sum(line => int.Parse(line.Split(' ')[^1], CultureInfo.InvariantCulture));
     }
 
-    private string[] MemberOptions(string name) =>
-        ["--name", name, "--data-dir", name, "--initial-cluster", $"{name}=http://{_peer}", "--initial-advertise-peer-urls", $"http://{_peer}"];
-
-    private async Task<long> FreezeAndSaveAsync(string file)
+    private static RequestOp RandomPut()
     {
-        string frozen = await scenario.RunAsync([Shardctl, "etcd", "freeze", "--from", _client, "-o", "json", .. tls.ToolOptions]);
-        await SaveAsync(file);
-        return (long)JsonNode.Parse(frozen)!["revision"]!;
+        ByteString value = ByteString.CopyFrom(RandomNumberGenerator.GetBytes(ValueBytes));
+        return new() { RequestPut = new() { Key = EtcdClient.Bytes($"data/{Guid.NewGuid()}"), Value = value } };
     }
 
-    private async Task ReplaceAsync(string name, string[] command)
+    private static async Task<int> CountAsync(EtcdClient client, string folder)
     {
-        if (_server is not null) await _server.KillAsync();
-        _server = scenario.Start(name, command);
-        await ServesAsync();
+        RangeRequest range = new() { Key = EtcdClient.Bytes($"{folder}/"), RangeEnd = EtcdClient.Bytes($"{folder}0"), CountOnly = true };
+        return (int)(await client.CallAsync<RangeRequest, RangeResponse>("KV", "Range", range)).Count;
     }
 
-    private Task ServesAsync() => scenario.UntilAsync($"{_server!.Name} serves", async () =>
+    /// <summary>Returns the number of acknowledged writes. Each one restarts the stopwatch.</summary>
+    private async Task<int> WriteUntilFrozenAsync(Stopwatch sinceLastWrite)
     {
-        using EtcdClient client = new(new Uri(Url), tls.ClientOptions());
-        await client.CallAsync<RangeRequest, RangeResponse>("KV", "Range", new() { Key = EtcdClient.Bytes("any") });
-        return true;
-    });
+        using EtcdClient client = Connect(Urls[1]);
+        for (int written = 0; ; written++)
+        {
+            try
+            {
+                await client.PutAsync($"written/{written}");
+                sinceLastWrite.Restart();
+            }
+            catch (RpcException frozen) when (frozen.StatusCode == StatusCode.DataLoss)
+            {
+                return written;
+            }
+        }
+    }
+
+    private EtcdClient Connect(string url) => new(new Uri(url), tls.ClientOptions());
+
+    private Task<string> CtlAsync(string urls, params string[] words) =>
+        scenario.RunAsync([Etcdctl, $"--endpoints={urls}", .. tls.ToolOptions, .. words]);
+
+    private string[] NamesOf(Member member) =>
+    [
+        "--name", member.Name, "--data-dir", member.Name, "--initial-advertise-peer-urls", member.PeerUrl,
+        "--initial-cluster", string.Join(',', _members.Select(one => $"{one.Name}={one.PeerUrl}")),
+    ];
+
+    private Task KillAsync() => Task.WhenAll(_servers.Select(server => server.KillAsync()));
+
+    private Task StartAsync(string kind, params string[] program)
+    {
+        _servers = Array.ConvertAll(_members, member => scenario.Start($"{kind}-{member.Name}",
+        [
+            .. program, .. NamesOf(member), "--listen-peer-urls", member.PeerUrl, "--listen-client-urls", member.Url,
+            "--advertise-client-urls", member.Url, "--client-cert-auth", "--peer-client-cert-auth", "--quota-backend-bytes=8589934592",
+            .. tls.StoreOptions, .. tls.StoreOptions.Select(word => word[0] == '-' ? $"--peer{word[1..]}" : word),
+        ]));
+        return ServeAsync();
+    }
+
+    private Task ServeAsync() => Task.WhenAll(_members.Select(member => scenario.UntilAsync($"{member.Name} serves", async () =>
+    {
+        using EtcdClient client = Connect(member.Url);
+        return await CountAsync(client, "nothing") == 0;
+    })));
+
+    private sealed record Member(string Name)
+    {
+        public string Url { get; } = $"https://127.0.0.1:{FreePorts.Next()}";
+
+        public string PeerUrl { get; } = $"https://127.0.0.1:{FreePorts.Next()}";
+    }
 }

@@ -111,20 +111,47 @@ public sealed partial class FromEtcdTests : IAsyncDisposable
     [Fact]
     public async Task The_manual_can_be_typed_as_it_stands()
     {
-        var (etcd, process) = await _shop.StartEtcdAsync("old");
-        await _shop.EtcdctlAsync(etcd, "put", "kept", "since etcd");
+        Prerequisites.Program("etcd", "etcd-server");
+        CertificateFolder folder = new(_shop.PathOf("certs"));
+        folder.AddAuthority();
+        folder.IssueNode(["e"], []);
+        folder.IssueUser("operator");
         string commands = string.Concat(Block().Matches(DocumentExamples.Read("docs/operating/from-etcd.md")).Select(block => block.Groups[1].Value))
-            .Replace("127.0.0.1:2379", etcd, StringComparison.Ordinal).Replace("127.0.0.1:2380", $"127.0.0.1:{FreePorts.Next()}", StringComparison.Ordinal);
+            .Replace("=/etc/", "=etc/", StringComparison.Ordinal).Replace("=/var/", "=var/", StringComparison.Ordinal);
+
+        // Each host is a folder, and functions stand in for ssh and systemd.
         string script = $$"""
-            trap 'kill $(jobs -p)' EXIT
-            systemctl() { kill {{process.Id}}; while kill -0 {{process.Id}} 2> /dev/null; do sleep 0.1; done; }
+            trap 'kill -9 $(cat etcd?/pid)' EXIT
+            declare -A clients=([etcd1]=etcd1:2379 [etcd2]=etcd2:2379 [etcd3]=etcd3:2379)
+            declare -A peers=([etcd1]=etcd1:2380 [etcd2]=etcd2:2380 [etcd3]=etcd3:2380)
+            command -v etcdutl || etcdutl() { etcdctl "$@"; }
+            ssh() { (host=$1; shift; mkdir -p $host; cd $host; eval "$@"); }
+            systemctl() {
+                case $1 in stop | kill) kill -s ${3:-TERM} $(cat pid); flock running true; return ;; daemon-reload) return ;; esac
+                [ -e etc/systemd/system/etcd.service.d/raftkv.conf ] && program='raftkv-node etcd' || program=etcd
+                flock -F running $program --name $host --data-dir var/lib/etcd/default \
+                    --{listen,advertise}-client-urls=https://${clients[$host]} \
+                    --{listen,initial-advertise}-peer-urls=https://${peers[$host]} \
+                    --initial-cluster etcd1=https://etcd1:2380,etcd2=https://etcd2:2380,etcd3=https://etcd3:2380 \
+                    --{,peer-}{cert-file=../certs/e/tls.crt,key-file=../certs/e/tls.key,trusted-ca-file=../ca.crt,client-cert-auth} \
+                    >> log 2>&1 &
+                echo $! > pid
+            }
+            cp certs/operator/ca.crt .; cp certs/operator/tls.crt client.crt; cp certs/operator/tls.key client.key
+            for host in etcd1 etcd2 etcd3; do ssh $host systemctl start; done
+            for words in 'put kept since-etcd' 'user add root:secret' 'user grant-role root root' 'auth enable'; do
+                etcdctl --endpoints https://etcd1:2379 --cacert ca.crt --cert client.crt --key client.key --command-timeout 30s $words
+            done
+            export ETCDCTL_PASSWORD=secret
             {{commands}}
-            etcdctl --endpoints {{etcd}} get kept
+            etcdctl --endpoints $ALL get kept
             """;
+        foreach (string address in Enumerable.Range(1, 3).SelectMany(host => (string[])[$"etcd{host}:2379", $"etcd{host}:2380"]))
+            script = script.Replace(address, $"127.0.0.1:{FreePorts.Next()}", StringComparison.Ordinal);
 
         Shardctl.Ended ended = await Workshop.EndOfAsync(_shop.Start("bash", "-eo", "pipefail", "-c", script));
         Assert.True(ended.ExitCode == 0, $"{ended}");
-        Assert.EndsWith("moved\nyes\nkept\nsince etcd\n", ended.Out, StringComparison.Ordinal);
+        Assert.EndsWith("moved\nyes\nkept\nsince-etcd\n", ended.Out, StringComparison.Ordinal);
     }
 
     /// <summary>Returns the id of its lease. It makes 11 events after its compaction.</summary>
