@@ -54,7 +54,7 @@ internal static class SwapFindings
 
     public static SwapFinding OfAlarm(AlarmMember alarm) => alarm switch
     {
-        { MemberID: EtcdVerb.Marker } => Warning("frozen", "etcd is frozen already; 'shardctl etcd thaw' allows writes again"),
+        { MemberID: EtcdFreeze.MemberId } => Warning("frozen", "etcd is frozen already; 'shardctl etcd thaw' allows writes again"),
         { Alarm: AlarmType.Corrupt } =>
             Problem("alarm", $"member {alarm.MemberID:x} has the alarm CORRUPT; replace it, and disarm the alarm"),
         _ => Warning("alarm", $"member {alarm.MemberID:x} has the alarm NOSPACE, which does not carry over: RaftKv has no quota"),

@@ -23,7 +23,7 @@ public sealed class EtcdCheckTests
     public void Corruption_is_a_problem_but_a_freeze_is_not()
     {
         Assert.Equal("problem", SwapFindings.OfAlarm(new() { Alarm = AlarmType.Corrupt, MemberID = 7 }).Severity);
-        Assert.Equal("warning", SwapFindings.OfAlarm(new() { Alarm = AlarmType.Corrupt, MemberID = EtcdVerb.Marker }).Severity);
+        Assert.Equal("warning", SwapFindings.OfAlarm(new() { Alarm = AlarmType.Corrupt, MemberID = EtcdFreeze.MemberId }).Severity);
     }
 
     [Fact]
