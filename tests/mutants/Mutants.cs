@@ -314,6 +314,9 @@ public enum Mutant
     /// <summary>A client with a revoked certificate can list the members.</summary>
     MemberListIgnoresCertificates,
 
+    /// <summary>etcd's users are imported although anybody can bypass them through the peer port.</summary>
+    UsersImportedOverPlainPeers,
+
     /// <summary>A node is removed before its replicas have moved.</summary>
     NodeRemovedWithReplicas,
 

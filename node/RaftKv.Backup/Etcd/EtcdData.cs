@@ -17,17 +17,20 @@ public sealed class EtcdData
 
     /// <summary>Checks all but keys, leases and users. Throws <see cref="EtcdSnapshotException"/> unless the data is final.</summary>
     /// <param name="database">The file <c>member/snap/db</c>. It must stay open while this object is used.</param>
-    public EtcdData(Stream database, IEnumerable<string> walFileNames, Func<string, Stream> openWalFile)
+    /// <param name="fileNames">The names of the WAL's segments, and of the files <c>member/snap/*.snap</c>.</param>
+    public EtcdData(Stream database, IReadOnlyList<string> fileNames, Func<string, Stream> open)
     {
         _file = new BoltReader(database, database.Length);
         byte[]? index = EtcdBuckets.ReadMeta(_file, "consistent_index"u8);
         ulong applied = index is { Length: sizeof(ulong) } ? BinaryPrimitives.ReadUInt64BigEndian(index) : 0;
         try
         {
-            EtcdWal wal = new(walFileNames, openWalFile, from: applied);
+            EtcdWal wal = new(fileNames, open, from: applied);
             IsFrozen = !IsFreshRestore(wal, applied);
             if (IsFrozen) CheckFreeze(wal, applied);
-            IEnumerable<EtcdMember> members = IsFrozen ? EtcdMember.ReadAll(_file) : wal.Entries.Select(static entry => entry.Added!);
+            EtcdMember[] members = IsFrozen ? EtcdMember.ReadAll(_file) : [.. wal.Entries.Select(static entry => entry.Added!)];
+            bool isOfEtcd35 = EtcdBuckets.ReadMeta(_file, "term"u8) is not null && EtcdBuckets.ReadMeta(_file, "storageVersion"u8) is null;
+            if (IsFrozen && isOfEtcd35) EtcdV2Members.Refresh(members, fileNames, open, applied);
             (ClusterId, Members) = (wal.ClusterId, [.. members.OrderBy(static member => member.Name, StringComparer.Ordinal)]);
             Own = Members.FirstOrDefault(member => member.Id == wal.MemberId)
                 ?? throw new EtcdSnapshotException($"member {wal.MemberId:x} was removed from its cluster; move member/ away");

@@ -1,3 +1,4 @@
+using System.Globalization;
 using RaftKv.Contracts;
 
 namespace RaftKv.Backup.Etcd;
@@ -25,12 +26,13 @@ internal enum EtcdEffect
 /// <remarks>
 /// <code>
 /// entry          1 type (0 request, 1 and 2 configuration) | 2 term | 3 index | 4 data
-/// configuration  2 type (0 adds a voter) | 4 the member in JSON
+/// configuration  2 type (0 adds a voter, 2 updates a member) | 3 member | 4 the member in JSON
 /// request        1 id | 100 header | one further field, whose number tells the kind of request
+/// v2 request     1 id | 2 method | 3 path | 4 value
 /// alarm          1 action (0 list, 1 raise, 2 clear) | 2 member | 3 type
 /// </code>
 /// </remarks>
-internal readonly record struct EtcdEntry(ulong Index, EtcdEffect Effect, EtcdMember? Added = null)
+internal readonly record struct EtcdEntry(ulong Index, EtcdEffect Effect, EtcdMember? Added = null, EtcdMemberUpdate? Update = null)
 {
     private const ulong Id = 1, Header = 100, Version2 = 2, Range = 3, Put = 4, LeaseRevoke = 9, Alarm = 10, LeaseCheckpoint = 11;
     private const ulong Login = 1012, AuthStatus = 1013, UserGet = 1102, UserList = 1106, RoleList = 1107, RoleGet = 1202;
@@ -39,10 +41,19 @@ internal readonly record struct EtcdEntry(ulong Index, EtcdEffect Effect, EtcdMe
     public static EtcdEntry Read(EtcdMessage entry)
     {
         (ulong type, ulong term, ulong index, EtcdMessage data) = (entry.Number(1), entry.Number(2), entry.Number(3), entry.Block(4));
-        if (type == 0) return new(index, EffectOf(data));
+        if (type == 0) return new(index, EffectOf(data), Update: PublishedIn(data));
+        if (type == 1 && data.Number(2) == 2)
+            return new(index, EtcdEffect.Members, Update: EtcdMemberUpdate.Parse(data.Number(3), data.Text(4)) with { Name = null });
         bool isFounding = type == 1 && term == 1 && data.Number(2) == 0;
         return new(index, EtcdEffect.Members, isFounding ? EtcdMember.Parse(data.Block(4).Bytes) : null);
     }
+
+    /// <summary>A member of etcd 3.5 publishes its name at each start.</summary>
+    private static EtcdMemberUpdate? PublishedIn(EtcdMessage request) =>
+        request.Block(2).Bytes.Span.SequenceEqual("PUT"u8) && request.Text(3).Split('/') is ["", "0", "members", var digits, "attributes"]
+        && ulong.TryParse(digits, NumberStyles.AllowHexSpecifier, null, out ulong id)
+            ? EtcdMemberUpdate.Parse(id, request.Text(4))
+            : null;
 
     private static EtcdEffect EffectOf(EtcdMessage request)
     {

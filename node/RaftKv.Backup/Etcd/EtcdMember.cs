@@ -17,9 +17,18 @@ public sealed record EtcdMember(ulong Id, IReadOnlyList<string> PeerUrls, string
         EtcdMember[] stored = [.. file.Rows("members").Select(static row => Parse(row.Value))];
         if (EtcdBuckets.ReadMeta(file, "confState"u8) is not { } json) return stored;
         EtcdConfiguration? raft = JsonSerializer.Deserialize(json, EtcdJson.Default.EtcdConfiguration);
-        ulong[] ids = [.. raft?.Voters ?? [], .. raft?.Learners ?? []];
-        return Array.ConvertAll(ids, id => Array.Find(stored, member => member.Id == id) ?? new EtcdMember(id, []));
+        return [.. Find(raft?.Voters, isLearner: false), .. Find(raft?.Learners, isLearner: true)];
+
+        IEnumerable<EtcdMember> Find(ulong[]? ids, bool isLearner) =>
+            (ids ?? []).Select(id => (Array.Find(stored, member => member.Id == id) ?? new(id, [])) with { IsLearner = isLearner });
     }
+}
+
+/// <summary>A member's new name or new peer URLs.</summary>
+internal sealed record EtcdMemberUpdate(ulong Id = 0, string? Name = null, IReadOnlyList<string>? PeerUrls = null)
+{
+    public static EtcdMemberUpdate Parse(ulong id, string json) =>
+        (JsonSerializer.Deserialize(json, EtcdJson.Default.EtcdMemberUpdate) ?? new()) with { Id = id };
 }
 
 internal sealed record EtcdConfiguration(ulong[]? Voters = null, ulong[]? Learners = null);
@@ -27,5 +36,6 @@ internal sealed record EtcdConfiguration(ulong[]? Voters = null, ulong[]? Learne
 [JsonSourceGenerationOptions(
     PropertyNameCaseInsensitive = true, RespectNullableAnnotations = true, RespectRequiredConstructorParameters = true)]
 [JsonSerializable(typeof(EtcdMember))]
+[JsonSerializable(typeof(EtcdMemberUpdate))]
 [JsonSerializable(typeof(EtcdConfiguration))]
 internal sealed partial class EtcdJson : JsonSerializerContext;

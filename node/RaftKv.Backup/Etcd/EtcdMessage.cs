@@ -1,3 +1,4 @@
+using System.Text;
 using RaftKv.Contracts;
 
 namespace RaftKv.Backup.Etcd;
@@ -11,6 +12,8 @@ internal readonly record struct EtcdMessage(ReadOnlyMemory<byte> Bytes, long Off
     public ulong Number(ulong field) => Find(field).Value;
 
     public EtcdMessage Block(ulong field) => new(Bytes[Find(field).Range], Offset);
+
+    public string Text(ulong field) => Encoding.UTF8.GetString(Block(field).Bytes.Span);
 
     private ProtoReader Find(ulong field)
     {

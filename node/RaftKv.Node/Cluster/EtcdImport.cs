@@ -53,6 +53,7 @@ internal sealed partial class EtcdImport(NodeOptions options, BoundPorts ports, 
         Importing(data.IsFrozen ? "a frozen etcd" : "a restored snapshot", _layout.Member, founders);
         using Spool spool = new(_folder.New, () => _disk.AvailableFreeSpace);
         var (source, fingerprint) = await WorkAsync("reading", onDone => data.Read(options.Limits.MaxValueBytes, spool.NewFile, onDone));
+        ImportRules.CheckPeerPort(source.Cluster.Access, ports.Tls.IsPeerPortOpen);
         ImportRules.CheckSizes(source, options.Limits);
         ImportRules.CheckSpace(source.Bytes, _disk.AvailableFreeSpace, options.Limits.FreeDiskFloorBytes(_disk.TotalSize));
         if (!data.IsFrozen) ImportRules.CheckClock(source.LastWrite, TimeProvider.System.GetUtcNow());

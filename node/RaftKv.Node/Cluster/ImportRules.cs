@@ -21,6 +21,17 @@ internal static class ImportRules
             : throw new EtcdSnapshotException($"it belongs to member {data.Own.Name}, but --name is {options.Name}");
     }
 
+    public static void CheckPeerPort(AccessState access, bool isOpen)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.UsersImportedOverPlainPeers)) return;
+#endif
+        if (!access.Settings.IsEnabled || !isOpen) return;
+        throw new EtcdSnapshotException(
+            "authentication is on, but the peer port has no TLS, so whoever reaches it bypasses all permissions; "
+            + "use https peer URLs, or set RAFTKV_ALLOW_INSECURE=plain-peers");
+    }
+
     public static void CheckSizes(EtcdSnapshot source, Limits limits)
     {
         if (source.Oversized is not [var first, ..]) return;
@@ -33,9 +44,11 @@ internal static class ImportRules
     }
 
     /// <summary>The data is on the disk twice while it is sorted. Afterwards the node needs its minimum free space.</summary>
+    public static long NeededBytes(long dataBytes, long floorBytes) => dataBytes + Math.Max(dataBytes, floorBytes) + SpareBytes;
+
     public static void CheckSpace(long dataBytes, long freeBytes, long floorBytes)
     {
-        long needed = dataBytes + Math.Max(dataBytes, floorBytes) + SpareBytes;
+        long needed = NeededBytes(dataBytes, floorBytes);
         if (freeBytes < needed)
             throw new EtcdSnapshotException($"the disk has {freeBytes / Limits.Mebi} MiB free, and {needed / Limits.Mebi} MiB are needed");
     }

@@ -2,6 +2,7 @@ using System.Net;
 using System.Runtime.InteropServices;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Tls;
+using RaftKv.Node.Cluster;
 using RaftKv.Node.Native;
 using RaftKv.Node.Options;
 using RaftKv.Node.Security;
@@ -42,8 +43,7 @@ internal static class StartCheck
 
     internal static string? SpaceProblemOf(string directory, long freeBytes, long floorBytes, long databaseBytes)
     {
-        // An import has the data on the disk twice while it sorts, and the second copy may use the space below the floor.
-        long importBytes = databaseBytes == 0 ? 0 : databaseBytes + Math.Max(0, databaseBytes - floorBytes) + (16 * Limits.Mebi);
+        long importBytes = databaseBytes == 0 ? 0 : ImportRules.NeededBytes(databaseBytes, floorBytes) - floorBytes;
         if (freeBytes > floorBytes + importBytes) return null;
         string import = importBytes > 0 ? $", and needs up to {Mebibytes(importBytes)} MiB more to import etcd's data" : "";
         return $"{directory} has {freeBytes / Limits.Mebi} MiB free, but the node refuses puts below {Mebibytes(floorBytes)} MiB"
@@ -79,8 +79,14 @@ internal static class StartCheck
         if (!Directory.Exists(existing)) throw new OptionException($"--data-dir: {existing} is not a directory");
         Demand("--data-dir", existing, Libc.MayWrite);
 
-        FileInfo database = new(Path.Combine(options.DataDirectory, "member", "snap", "db"));
-        if (database.Exists) Demand("--data-dir", database.FullName, Libc.MayRead);
+        string member = new NodeLayout(options.DataDirectory).Member;
+        if (Directory.Exists(member))
+        {
+            Demand("--data-dir", member, Libc.MayWrite);
+            foreach (string file in Directory.GetFiles(member, "*", SearchOption.AllDirectories)) Demand("--data-dir", file, Libc.MayRead);
+        }
+
+        FileInfo database = new(Path.Combine(member, "snap", "db"));
         DriveInfo disk = new(existing);
         long floor = options.With(new DiskPlan(disk.TotalSize)).Limits.FreeDiskFloorBytes(disk.TotalSize);
         if (SpaceProblemOf(options.DataDirectory, disk.AvailableFreeSpace, floor, database.Exists ? database.Length : 0) is { } problem)

@@ -106,13 +106,12 @@ internal sealed partial class DataDirectory : IDisposable
         PosixDisk.SyncDirectory(Path);
     }
 
-    /// <summary>Keeps etcd out, and records which member/ was here at the first call. The caller syncs the directory.</summary>
+    /// <summary>Keeps etcd out, and remembers the member/ of the first call until it is gone. The caller syncs the directory.</summary>
     public void ClaimFromEtcd()
     {
         _layout.KeepEtcdOut();
-        if (File.Exists(_layout.OldMember)) return;
-        if (Directory.Exists(_layout.Member)) Replace(_layout.OldMember, Encoding.UTF8.GetBytes(MemberFolder.IdentityOf(_layout)));
-        else File.WriteAllBytes(_layout.OldMember, []);
+        if (!Directory.Exists(_layout.Member)) File.WriteAllBytes(_layout.OldMember, []);
+        else if (!File.Exists(_layout.OldMember)) Replace(_layout.OldMember, Encoding.UTF8.GetBytes(MemberFolder.IdentityOf(_layout)));
     }
 
     /// <summary>Durably sets <see cref="IsImported"/>.</summary>

@@ -33,9 +33,8 @@ internal sealed partial class MemberFolder(FileStream database, EtcdData data) :
 
             // FileShare.None takes the same flock that a running etcd holds.
             database = new FileStream(DatabaseOf(layout), FileMode.Open, FileAccess.Read, FileShare.None, bufferSize: 0);
-            DirectoryInfo wal = WalOf(layout);
-            EtcdData data = new(
-                database, wal.GetFiles(Segments).Select(static file => file.Name), name => File.OpenRead(Path.Combine(wal.FullName, name)));
+            var files = WalOf(layout).GetFiles(Segments).Concat(SnapshotsOf(layout)).ToDictionary(static file => file.Name);
+            EtcdData data = new(database, [.. files.Keys], name => files[name].OpenRead());
 #if MUTANTS
             if (Raft.Mutants.On(Raft.Mutant.FrozenEtcdReplacesNode)) hasNode = false;
 #endif
@@ -54,7 +53,10 @@ internal sealed partial class MemberFolder(FileStream database, EtcdData data) :
         + (layout.IsInhabited ? "Only a fresh restore replaces this node's own state; to keep that state, move member/ away. " : "")
         + "See docs/operating/from-etcd.md");
 
-    /// <summary>Identifies the folder by the start of its database. Times and inodes would change when a volume is copied.</summary>
+    /// <summary>
+    /// Returns lines of which each identifies the folder. The start of its database survives a copy of the volume, and the times of its
+    /// snapshot files survive a defragmentation or a short run of etcd.
+    /// </summary>
     public static string IdentityOf(NodeLayout layout)
     {
         try
@@ -62,7 +64,8 @@ internal sealed partial class MemberFolder(FileStream database, EtcdData data) :
             using FileStream file = File.OpenRead(DatabaseOf(layout));
             byte[] start = new byte[Math.Min(file.Length, Limits.Mebi)];
             file.ReadExactly(start);
-            return $"{file.Length} {XxHash64.Hash(start):x16}";
+            IEnumerable<string> times = SnapshotsOf(layout).Select(static one => $"{one.Name} {one.LastWriteTimeUtc:O}");
+            return string.Join('\n', times.Prepend($"{file.Length} {XxHash64.Hash(start):x16}"));
         }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
         {
@@ -74,6 +77,8 @@ internal sealed partial class MemberFolder(FileStream database, EtcdData data) :
 
     private static string DatabaseOf(NodeLayout layout) => Path.Combine(layout.Member, "snap", "db");
 
+    private static FileInfo[] SnapshotsOf(NodeLayout layout) => new DirectoryInfo(Path.Combine(layout.Member, "snap")).GetFiles("*.snap");
+
     /// <summary>Releases up to 1.3 ignored the folder, so the node may have taken writes long after such a folder arrived.</summary>
     private static bool IsOld(NodeLayout layout)
     {
@@ -82,7 +87,7 @@ internal sealed partial class MemberFolder(FileStream database, EtcdData data) :
 #endif
         if (!File.Exists(layout.OldMember)) return true;
         string recorded = File.ReadAllText(layout.OldMember);
-        return recorded == Unreadable || recorded == IdentityOf(layout);
+        return recorded == Unreadable || recorded.Split('\n').Intersect(IdentityOf(layout).Split('\n')).Any();
     }
 
     /// <summary>etcd's --wal-dir may name another folder of the data directory.</summary>

@@ -37,11 +37,12 @@ internal sealed class EtcdSite(int members) : IAsyncDisposable
 
     public string PathOf(string name) => Path.Combine(_cluster.DirectoryPath, name);
 
-    public void StartEtcd(NodeUnderTest member) => member.Start(arguments: [.. FlagsOf(member), "--bcrypt-cost=4"], program: _etcd);
+    public void StartEtcd(NodeUnderTest member, params string[] flags) =>
+        member.Start(arguments: [.. FlagsOf(member), "--bcrypt-cost=4", .. flags], program: _etcd);
 
     public async Task StartEtcdAsync()
     {
-        Array.ForEach(Members, StartEtcd);
+        foreach (NodeUnderTest member in Members) StartEtcd(member);
         foreach (NodeUnderTest member in Members)
             await Wait.UntilAsync("etcd serves", async () => (await Client.Http.GetAsync($"{member.Url}version")).IsSuccessStatusCode);
     }
@@ -96,7 +97,7 @@ internal sealed class EtcdSite(int members) : IAsyncDisposable
 
     public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
-    private static string PeerUrlOf(NodeUnderTest member) => $"http://127.0.0.1:{member.PeerPort}";
+    public static string PeerUrlOf(NodeUnderTest member) => $"http://127.0.0.1:{member.PeerPort}";
 
     private string[] NamesOf(NodeUnderTest member) =>
     [

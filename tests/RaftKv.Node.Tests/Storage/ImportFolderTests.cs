@@ -54,9 +54,25 @@ public sealed class ImportFolderTests : IDisposable
 
         Write(_root, "new", Database);
         Assert.Contains("move member/ away", Assert.Throws<OptionException>(Open).Message, StringComparison.Ordinal);
-
-        MemberFolder? Open() => MemberFolder.Open(_root, hasEtcdFlags: true, NullLogger.Instance);
     }
+
+    [Fact]
+    public void An_old_member_folder_stays_old_when_etcd_writes_to_it_and_is_forgotten_once_it_is_gone()
+    {
+        Write(_root, "old", [.. s_old, "member/snap/1-3.snap"]);
+        using DataDirectory directory = DataDirectory.Open(_root);
+        directory.MoveIn();
+        Write(_root, "defragmented", Database);
+        Assert.Null(Open());
+
+        Directory.Delete($"{_root}/member", recursive: true);
+        directory.MoveIn();
+        File.Delete($"{_root}/member");
+        Write(_root, "old", Database);
+        Assert.Throws<OptionException>(Open);
+    }
+
+    private MemberFolder? Open() => MemberFolder.Open(_root, hasEtcdFlags: true, NullLogger.Instance);
 
     private static string Text(IEnumerable<string> lines) => string.Join('\n', lines.Order(StringComparer.Ordinal));
 
