@@ -69,31 +69,12 @@ public sealed class ByteWriter(int capacity = 256)
     [MethodImpl(MethodImplOptions.NoInlining)]
     internal static void Grow(ref byte[] bytes, long needed) => Resize(ref bytes, GrownLength(bytes.Length, needed));
 
-    /// <summary>Whether this thread will try again if its current allocation fails.</summary>
-    [field: ThreadStatic]
-    public static bool RetriesAllocation { get; private set; }
-
     /// <summary>Resizes an array that may be large for a limited heap.</summary>
-    public static void Resize(ref byte[] bytes, int length)
+    public static void Resize(ref byte[] bytes, int length) => bytes = LargeAllocation.Run((bytes, length), static wanted =>
     {
-        RetriesAllocation = true;
-        try
-        {
-            Array.Resize(ref bytes, length);
-        }
-        catch (OutOfMemoryException)
-        {
-            // Under a limit, .NET counts the empty regions that it keeps for later, and refuses a large array in a half-empty heap.
-            // Only this kind of collection gives them back.
-            GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
-            RetriesAllocation = false;
-            Array.Resize(ref bytes, length);
-        }
-        finally
-        {
-            RetriesAllocation = false;
-        }
-    }
+        Array.Resize(ref wanted.bytes, wanted.length);
+        return wanted.bytes;
+    });
 
     public static int GrownLength(int length, long needed) => needed <= Array.MaxLength
         ? (int)Math.Clamp(2L * length, needed, Array.MaxLength)

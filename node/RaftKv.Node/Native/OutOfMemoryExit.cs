@@ -62,7 +62,7 @@ internal static unsafe class OutOfMemoryExit
     /// </summary>
     private static void OnThrown(Exception thrown)
     {
-        if (thrown is not OutOfMemoryException || ByteWriter.RetriesAllocation) return;
+        if (thrown is not OutOfMemoryException || LargeAllocation.WillRetry) return;
         if (GC.GetTotalMemory(forceFullCollection: false) >= s_heapBytes / 3 * 2) ExitIfCauseOf(thrown);
     }
 
