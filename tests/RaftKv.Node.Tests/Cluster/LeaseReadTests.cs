@@ -19,9 +19,14 @@ public sealed class LeaseReadTests
                 Assert.Equal((200, node.Name, leader.Name), (read.Status, read.Text, read.Headers["RaftKv-Node"]));
                 return read.Headers["RaftKv-Consistency"] == "lease";
             });
-            RawResponse plain = await RawHttp.OnceAsync(node.ClientPort, "GET", "/v1/kv/a");
-            Assert.Equal((node.Name, "linearizable"), (plain.Text, plain.Headers["RaftKv-Consistency"]));
-            Assert.Equal(node.Name, plain.Headers["RaftKv-Node"]);
+
+            // A follower forwards a read unless it knows that its state is less than half a second old.
+            await Wait.UntilAsync($"{node.Name} serves a plain read itself", async () =>
+            {
+                RawResponse plain = await RawHttp.OnceAsync(node.ClientPort, "GET", "/v1/kv/a");
+                Assert.Equal((node.Name, "linearizable"), (plain.Text, plain.Headers["RaftKv-Consistency"]));
+                return plain.Headers["RaftKv-Node"] == node.Name;
+            });
         }
     }
 

@@ -23,8 +23,9 @@ public sealed class KilledLeaderTests
     private static async Task RunAsync(int kills)
     {
         string etcdctl = Prerequisites.Program("etcdctl", "etcd-client");
-        // No election may begin while the test holds nodes still.
-        await using TestCluster cluster = await TestCluster.StartAsync(3, 1, "--election-timeout-ms", "3000");
+        // No election may begin while the test holds nodes still. With lease reads a follower waits for its leader's answer, and so
+        // has to report an unknown outcome. Otherwise it would commit these writes itself, and give the clients nothing to repeat.
+        await using TestCluster cluster = await TestCluster.StartAsync(3, 1, "--election-timeout-ms", "3000", "--lease-reads", "true");
         for (int kill = 1; kill <= kills; kill++)
         {
             NodeUnderTest leader = await cluster.LeaderAsync();

@@ -117,7 +117,9 @@ public sealed class EveryCallTests
         await running;
         string outcomes = string.Join(", ", crowd.Outcomes.Select(static outcome => $"{outcome.Value} {outcome.Key}"));
         TestContext.Current.TestOutputHelper!.WriteLine($"  {(stalls ? "stalled" : "prompt")}: {outcomes}; {rounds} rounds of small calls");
-        Assert.Empty(crowd.Outcomes.Keys.Intersect(["HTTP 500", "gRPC 13"]));
+
+        // etcd refuses a resignation without a leader key as UNKNOWN, which its gateway sends as 500.
+        if (row.Path != "/v3/election/resign") Assert.Empty(crowd.Outcomes.Keys.Intersect(["HTTP 500", "gRPC 13"]));
     }
 
     private static async Task<string> TermsAsync(NodeUnderTest node) =>
