@@ -42,7 +42,9 @@ internal sealed class EntryLimitDriver(AgentOptions options, GroupWorker worker,
         {
             if (worker.MachineOf(group.Group) is not KvStateMachine shard || shard.EntryLimit.Number >= limit.Number) continue;
             byte level = worker.FeatureLevelOf(shard.Group);
-            if (level >= FeatureLevel.WithEntryLimit) worker.Propose(now, shard.Group, level, limit.ToCommand(), Nobody.Instance);
+            if (level < FeatureLevel.WithEntryLimit) continue;
+            if (worker.Propose(now, shard.Group, level, limit.ToCommand(), Nobody.Instance).Status == ProposeStatus.Appended)
+                guard.OnProposed(shard.Group, group.Term, limit);
         }
     }
 

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
@@ -12,16 +13,23 @@ public sealed class EntryGuard(string nodeName)
     /// <summary>Deleting a leased key costs four times its length.</summary>
     private const int WorkPerStoredByte = 4;
 
+    private readonly Dictionary<GroupId, (Term Term, long Bytes)> _proposed = [];
+
     /// <summary>The limit that the cluster is about to give its shards for the sake of a small node.</summary>
     public long AwaitedBytes { get; set; } = EntryLimit.MaxBytes;
 
+    /// <summary>Notes that this node has appended a limit. Its later entries of that term can only be applied under that limit.</summary>
+    public void OnProposed(GroupId shard, Term term, EntryLimit limit) => _proposed[shard] = (term, limit.Bytes);
+
     /// <summary>Returns why a leader must not propose this write yet, or null if it may.</summary>
-    internal KvResponse? RefusalOf(KvStateMachine shard, ReadOnlyMemory<byte> write)
+    internal KvResponse? RefusalOf(KvStateMachine shard, MultiRaft.GroupWorker worker, ReadOnlyMemory<byte> write)
     {
         if (shard.EntryLimit.Bytes <= AwaitedBytes || WorkPerStoredByte * (long)shard.CommittedBytes <= AwaitedBytes) return null;
 #if MUTANTS
-        if (Raft.Mutants.On(Raft.Mutant.LargeEntryBeforeLimit)) return null;
+        if (Mutants.On(Mutant.LargeEntryBeforeLimit)) return null;
 #endif
+        if (_proposed.TryGetValue(shard.Group, out var last) && last.Term == worker.Find(shard.Group)?.Term && last.Bytes <= AwaitedBytes)
+            return null;
         if (!MayRewriteShard(KvRequest.Decode(write))) return null;
         string detail = $"maxEntryBytes is {shard.EntryLimit.Bytes} until all members of the shard have started, and a node can apply only "
             + $"{AwaitedBytes}; until then, delete keys one by one";

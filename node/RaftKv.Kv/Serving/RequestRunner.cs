@@ -211,7 +211,7 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
         KvStateMachine? shard = _worker.MachineOf(group) as KvStateMachine;
         if (shard is { MergeStage: MergeStage.Sealed } && !OperationInfo.PassesSeal(operation))
             return Refuse(attempt, new Conflict(ConflictKind.Sealed).ToResponse(NodeName, group));
-        if (shard is not null && tables.Entries.RefusalOf(shard, request) is { } early) return Refuse(attempt, early);
+        if (shard is not null && tables.Entries.RefusalOf(shard, _worker, request) is { } early) return Refuse(attempt, early);
         if (shard is { IsSequenced: true } && OperationInfo.Of(operation).NeedsRevision)
         {
             // A leader takes no proposals during a leadership transfer, so reserving a revision now would waste it.

@@ -115,6 +115,13 @@ public sealed class EntryLimitTests : IDisposable
         Assert.Null(ErrorOf(Etcd.Delete("k", "l")));
         Assert.Null(ErrorOf(Etcd.Put(LongKey(0))));
         Assert.Equal((ErrorCode.Overloaded, null), (ErrorOf(Etcd.Delete("k", "l")), ErrorOf(Etcd.Delete(LongKey(0), ""))));
+
+        // A limit that this leader has appended protects its later entries. One of another term may have been replaced.
+        Assert.Null(ErrorOf(Etcd.Put(LongKey(0))));
+        node.Router.Tables.Entries.OnProposed(node.Group.Group, node.Group.Term, new(4_000, 1));
+        Assert.Null(ErrorOf(Etcd.Delete("x", "y")));
+        node.Router.Tables.Entries.OnProposed(node.Group.Group, new(1), new(4_000, 1));
+        Assert.Equal(ErrorCode.Overloaded, ErrorOf(Etcd.Delete("x", "y")));
         node.Router.Tables.Entries.AwaitedBytes = EntryLimit.MaxBytes;
         Assert.Null(ErrorOf(Etcd.Delete("k", "l")));
 
