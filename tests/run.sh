@@ -438,7 +438,7 @@ tools_of() {
 
 # key_of STAGE: a hash of all that the stage's result depends on: its inputs, its tools and its variables. Without git no two are equal.
 key_of() {
-  local inputs variables='CI|SHARDS|STORE|TEST_EFFORT|MUTATIONS|RAFT_SEEDS|EXTRA_DRAWS|CATCHES|GIB|MEMORY_(MIB|ROWS)|GOLDEN_REWRITE'
+  local inputs variables='CI|SHARDS|STORE|TEST_EFFORT|MUTATIONS|RAFT_SEEDS|EXTRA_DRAWS|CATCHES|[GM]IB|MEMORY_(MIB|ROWS)|GOLDEN_REWRITE'
   variables+='|(CsCheck|ETCD_DIFF|RAFTKV|RELEASED)_\w+'
   [ "$1" != simulator ] || variables='LONG_SIM_SEEDS|EXPLORE'
   {

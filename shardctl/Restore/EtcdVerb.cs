@@ -24,15 +24,18 @@ internal static class EtcdVerb
 
     public static Command Create() => new("etcd", "Check an etcd cluster, and block its writes, for a migration to RaftKv.")
     {
-        EtcdCheck.Create(
-            [s_from, s_authority, s_certificate, s_key, s_user, Login.PasswordFile, GlobalOptions.Seconds, GlobalOptions.Output], OpenAsync),
+        EtcdCheck.Create(Options, OpenAsync),
         Verb("freeze", "Make etcd reject all writes, and print its last revision.", isFreeze: true),
         Verb("thaw", "Allow writes again after a freeze.", isFreeze: false),
     };
 
+    private static Option[] Options =>
+        [s_from, s_authority, s_certificate, s_key, s_user, Login.PasswordFile, GlobalOptions.Seconds, GlobalOptions.Output];
+
     private static Command Verb(string name, string description, bool isFreeze)
     {
-        Command command = new(name, description) { s_from, s_authority, s_certificate, s_key, s_user, Login.PasswordFile, GlobalOptions.Seconds, GlobalOptions.Output };
+        Command command = new(name, description);
+        Array.ForEach(Options, command.Add);
         command.SetAction((line, _) => RunAsync(line, isFreeze));
         return command;
     }

@@ -69,7 +69,7 @@ public sealed record Command(CommandKind Kind)
     /// <summary>
     /// The operator has agreed to a lasting consequence: splitting the only shard, making several shards share one sequence, or lowering
     /// the setting <c>replicas</c> to the number of nodes that remain after a removal. Release 1.2 never lowers that setting.
-    /// In a join or a promotion, this raises <c>replicas</c> to the number of nodes.
+    /// In a join, a promotion, or the undoing of a drain or removal, this raises <c>replicas</c> to the number of nodes.
     /// </summary>
     public bool IsConfirmed { get; init; }
 

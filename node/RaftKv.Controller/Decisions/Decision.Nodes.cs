@@ -66,12 +66,19 @@ public sealed partial class Decision
     private static CommandResult RefusedAsLearner(NodeRecord node) =>
         Refused($"node {node.Name} is a learner, and holds no replicas until you run: etcdctl member promote {node.MemberId:x}");
 
-    private CommandResult Undrain(NodeStatus node)
+    private CommandResult Undrain(NodeStatus node, bool replicatesEverywhere)
     {
         if (node.Record.State == NodeState.Learner) return RefusedAsLearner(node.Record);
         if (node.Record.IsLost) return RefusedAsLost(node.Record);
-        SetState(node, NodeState.Active, "the node takes replicas again");
+        Reactivate(node, replicatesEverywhere, "the node takes replicas again");
         return Begin(Recorded(OperationKind.Undrain) with { To = node.Id });
+    }
+
+    /// <summary>A removal has lowered <c>replicas</c>. Without raising it again, another node would lose its replicas instead.</summary>
+    private void Reactivate(NodeStatus node, bool replicatesEverywhere, string note)
+    {
+        if (replicatesEverywhere && node.Record.State != NodeState.Active) MemberChanges.RaiseReplicas(State, Change);
+        SetState(node, NodeState.Active, note);
     }
 
     private OperationReason ReasonToRemove(NodeStatus node) =>

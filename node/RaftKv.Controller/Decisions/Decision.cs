@@ -41,7 +41,7 @@ public sealed partial class Decision
         {
             CommandKind.Join when command.Joiner is { DiskId: not 0 } joiner => Join(joiner, command.IsConfirmed),
             CommandKind.Drain => OnNode(command.Node, Drain),
-            CommandKind.Undrain => OnNode(command.Node, Undrain),
+            CommandKind.Undrain => OnNode(command.Node, node => Undrain(node, command.IsConfirmed)),
             CommandKind.Remove => OnNode(command.Node, node => Remove(node, ReasonToRemove(node), command.IsConfirmed)),
             CommandKind.Move => OnNode(command.Node, from => OnNode(command.To, to => OnShard(command, shard => Move(shard, from, to)))),
             CommandKind.Split => OnShard(command, shard => Split(shard, command)),
@@ -53,7 +53,7 @@ public sealed partial class Decision
             CommandKind.Check => OnCompared(command.Shard, Check),
             CommandKind.Trust => OnNode(command.Node, node => OnCompared(command.Shard, shard => Trust(shard, node))),
             CommandKind.Finalize => FinalizeUpgrade(outdated),
-            CommandKind.Cancel => Cancel(command.OperationId),
+            CommandKind.Cancel => Cancel(command.OperationId, command.IsConfirmed),
             CommandKind.NoteTransfer =>
                 OnNode(command.To, to => Begin(Recorded(OperationKind.Transfer) with { Shard = command.Shard, To = to.Id })),
             CommandKind.RemoveMember when MemberList.Find(State, command.Member!.Id) is { } started =>
@@ -259,7 +259,7 @@ public sealed partial class Decision
 
     private string NamesOf(IEnumerable<Member> members) => string.Join(", ", members.Select(one => State.NameOf(one.Node)).Order(StringComparer.Ordinal));
 
-    private CommandResult Cancel(ulong id)
+    private CommandResult Cancel(ulong id, bool replicatesEverywhere)
     {
         if (State.Operations.FirstOrDefault(known => known.Id == id) is not { } operation)
             return new CommandResult(ErrorCode.NoSuchOperation, $"there is no operation {id}, or it ended long ago");
@@ -281,7 +281,7 @@ public sealed partial class Decision
         }
         else
         {
-            SetState(_view.Nodes[operation.From], NodeState.Active, Note);
+            Reactivate(_view.Nodes[operation.From], replicatesEverywhere, Note);
         }
 
         return Accepted(Change.Operations[^1]);

@@ -16,10 +16,16 @@ public sealed class MemberChanges(ClusterView view, ClusterChange change, Func<s
     /// <summary>Lets a node that has joined or been promoted take replicas, and under <c>--replicas all</c> one of every shard.</summary>
     internal static void Activate(ClusterState state, ClusterChange change, NodeRecord node, bool replicatesEverywhere)
     {
-        int replicas = (int)Math.Min(state.ActiveNodes + 1, ClusterSettings.Describe(Setting.Replicas).Max);
-        if (replicatesEverywhere && replicas > state.Settings.Replicas) change.Settings = state.Settings with { Replicas = replicas };
+        if (replicatesEverywhere) RaiseReplicas(state, change);
         bool catchesUp = replicatesEverywhere && state.Version >= ClusterState.MembersVersion;
         change.Nodes.Add(node with { State = NodeState.Active, IsCatchingUp = catchesUp });
+    }
+
+    /// <summary>Makes the setting <c>replicas</c> cover one more active node.</summary>
+    internal static void RaiseReplicas(ClusterState state, ClusterChange change)
+    {
+        int replicas = (int)Math.Min(state.ActiveNodes + 1, ClusterSettings.Describe(Setting.Replicas).Max);
+        if (replicas > state.Settings.Replicas) change.Settings = state.Settings with { Replicas = replicas };
     }
 
     internal CommandResult Decide(Command command)

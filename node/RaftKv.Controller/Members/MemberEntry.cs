@@ -3,7 +3,7 @@ using RaftKv.MultiRaft.Wire;
 namespace RaftKv.Controller;
 
 /// <summary>What an operator has said about a member through etcd's API. It exists before the member's node has a name.</summary>
-/// <param name="PeerUrls">The URLs as they were given, with commas between them. If this is empty, the node's own address is listed.</param>
+/// <param name="PeerUrls">The given URLs, separated by commas. If there are none, the node's own address is listed.</param>
 /// <param name="IsLearner">The member was added as a learner, and no caller has been told yet that its promotion is complete.</param>
 /// <remarks><code>id u64 | peer URLs (text) | is learner u8</code></remarks>
 public sealed record MemberEntry(ulong Id, string PeerUrls = "", bool IsLearner = false)

@@ -29,7 +29,8 @@ public static class MemberList
     internal static bool MayRelease(ClusterView view, ClusterOperation removal)
     {
         long waitMillis = ReleaseRounds * view.Pace.RoundMillis;
-        if (view.State.Version < ClusterState.MembersVersion || Math.Abs(view.WallMillis - removal.StartedMillis) < waitMillis) return false;
+        if (view.State.Version < ClusterState.MembersVersion) return false;
+        if (Math.Abs(view.WallMillis - removal.StartedMillis) < waitMillis) return false;
         if (view.State.Open.Any(move => move.To == removal.From)) return false;
         return view.State.Shards.Values.Where(shard => shard.IsOn(removal.From))
             .All(shard => shard.Voters.Count(voter => Stays(shard, view.Nodes[voter.Node])) >= shard.Members.Incoming.Majority);

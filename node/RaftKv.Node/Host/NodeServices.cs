@@ -43,7 +43,7 @@ internal sealed class NodeServices
         Backups = new(
             start.Identity.ClusterId, dispatcher, access, controller, router.Map, Monitoring.Backup, Monitoring.Destinations, clock);
         Administration = new(controller, dispatcher, access, router.Map, options.ReplicatesEverywhere);
-        Members = new(controller, access, options);
+        Members = new(controller, View, access, options);
         Maintenance = new(dispatcher, access, Shards, View, start.Rocks, stopping);
         Diagnostics = new(View, host.Worker, access, options, start.Levels, exporters.Scrape, loggers.CreateLogger<Diagnostics>());
         LastReady lastReady = new(start.Directory.Path);

@@ -8,7 +8,7 @@ using RaftKv.Node.Options;
 namespace RaftKv.Node.Services;
 
 /// <summary>Lists and changes the members as etcd's installers expect. Every method throws <see cref="ApiException"/>.</summary>
-internal sealed class Members(ControllerClient controller, Access access, NodeOptions options)
+internal sealed class Members(ControllerClient controller, NodeView view, Access access, NodeOptions options)
 {
     private const int PollMillis = 20;
 
@@ -58,6 +58,7 @@ internal sealed class Members(ControllerClient controller, Access access, NodeOp
             await RefreshAsync(caller);
             if (ByName() is null && State.Unstarted.All(entry => entry.Id != id))
                 throw new ApiException(ErrorCode.NoSuchNode, $"there is no member {id:x}");
+            if (options.ReplicatesEverywhere) await RefuseIfOthersAreDownAsync(caller, id);
             await SubmitAsync(caller, State.Version < ClusterState.MembersVersion ? ByName() ?? removal : removal);
             if (!await TryAwaitAsync(caller, () => MemberList.Find(State, id) is null))
                 throw new ApiException(ErrorCode.OutcomeUnknown, $"the removal has begun, and the cluster still needs member {id:x}");
@@ -72,6 +73,15 @@ internal sealed class Members(ControllerClient controller, Access access, NodeOp
         for (long end = caller.Deadline; !condition(); await Task.Delay(PollMillis, caller.Gone))
             if (BootClock.NowMicros >= end) return false;
         return true;
+    }
+
+    /// <summary>The controller refuses this too, but needs seconds to miss a node. A removal in between would stall.</summary>
+    private async Task RefuseIfOthersAreDownAsync(Caller caller, ulong id)
+    {
+        var heard = await view.HeardAsync(caller.RemainingMillis);
+        if (MemberList.Find(State, id) is not { State: NodeState.Active } target || !heard.Contains(target.Id)) return;
+        if (State.Members.FirstOrDefault(node => node.State == NodeState.Active && !heard.Contains(node.Id)) is { } down)
+            throw new ApiException(ErrorCode.ChangeRefused, $"member {down.Name} does not answer; start it or remove it first");
     }
 
     private Command CommandOf(CommandKind kind, MemberEntry member) =>

@@ -74,6 +74,17 @@ public sealed class MemberTests
         Assert.DoesNotContain(MemberList.Of(State), static node => node.IsLearner);
     }
 
+    [Theory]
+    [InlineData(CommandKind.Cancel)]
+    [InlineData(CommandKind.Undrain)]
+    public void A_removal_that_is_undone_drops_no_replica(CommandKind undo)
+    {
+        _script = new("nodes a b c; shards abc abc; release 1.4");
+        Remove("a");
+        Assert.Null(_script.Ask(new(undo) { Node = "a", OperationId = State.LastOperationId, IsConfirmed = true }).Error);
+        Assert.Equal(["nothing"], _script.Run("plan"));
+    }
+
     [Fact]
     public void A_peer_url_belongs_to_one_member()
     {

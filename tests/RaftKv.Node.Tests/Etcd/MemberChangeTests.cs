@@ -85,6 +85,10 @@ public sealed class MemberChangeTests
         await n1.KillAsync();
         await Wait.UntilAsync("the others have the key", async () => await ProbeAsync(cluster.Nodes[2], "/v1/kv/k") == 200);
         Assert.Equal(3, (await ListAsync(last)).Count(static member => !member.IsLearner));
+
+        MemberRemoveRequest running = new() { ID = (await ListAsync(last))[1].ID };
+        string? refusal = await ErrorOfAsync(last.CallAsync<MemberRemoveRequest, MemberRemoveResponse>("Cluster", "MemberRemove", running));
+        Assert.Equal("change-refused: member n1 does not answer; start it or remove it first", refusal);
     }
 
     private static string PeerUrlOf(NodeUnderTest node) => $"http://127.0.0.1:{node.PeerPort}";

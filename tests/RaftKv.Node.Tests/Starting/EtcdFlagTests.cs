@@ -56,6 +56,7 @@ public sealed class EtcdFlagTests : IDisposable
     [InlineData("--listen-peer-urls http://localhost:1,http://10.0.0.1:1", "listen-peer", "10.0.0.1:1")]
     [InlineData("--initial-cluster-token etcd-cluster", "cluster-token", null)]
     [InlineData("--name a --initial-cluster a=http://h:1,b=http://h:2,b=http://i:2 --initial-cluster-state existing", "join", "h:2")]
+    [InlineData("--name a --initial-cluster b=http://h:2,=http://h:3,a=http://h:1 --initial-cluster-state existing", "join", "h:2")]
     [InlineData("--auto-compaction-retention 1h30m", "history", "1h30m")]
     [InlineData("--auto-compaction-retention 1000 --auto-compaction-mode revision", "history-revisions", "1000")]
     [InlineData("--auto-compaction-retention 1000 --auto-compaction-mode revision", "history", "5m")]

@@ -77,24 +77,24 @@ public sealed class EtcdImportTests
     [Theory]
     [InlineData(1)]
     [InlineData(100_000)]
-    public async Task A_member_that_etcd_has_added_moved_and_promoted_is_imported_as_it_is_now(int snapshotCount)
+    public async Task A_member_that_etcd_has_added_promoted_and_moved_is_imported_as_it_is_now(int snapshotCount)
     {
         await using EtcdSite site = new(2);
         var (n1, n2) = (site.Members[0], site.Members[1]);
         site.StartEtcd(n1, $"--initial-cluster=n1={EtcdSite.PeerUrlOf(n1)}", $"--snapshot-count={snapshotCount}");
-        JsonNode added = await JsonAsync(site, n1, $"member add n2 --learner --peer-urls=http://127.0.0.1:{FreePorts.Next()}");
+        JsonNode added = await JsonAsync(site, n1, $"member add n2 --learner --peer-urls={EtcdSite.PeerUrlOf(n2)}");
         ulong id = (ulong)added["member"]!["ID"]!;
-        await site.CtlAsync(n1, $"member update {id:x} --peer-urls={EtcdSite.PeerUrlOf(n2)}");
         site.StartEtcd(n2, "--initial-cluster-state=existing");
         await SucceedsAsync(n2, "endpoint status");
         await SucceedsAsync(n1, $"member promote {id:x}");
+        await site.CtlAsync(n1, $"member update {id:x} --peer-urls=http://localhost:{n2.PeerPort}");
         await SucceedsAsync(n2, "put k v");
         await site.SetFrozenAsync(true);
         await EtcdSite.StopAsync(n1, n2);
 
         await site.StartNodesAsync(n1, n2);
         Assert.Equal("v", await Client.GetAsync(n2.Url, "k"));
-        foreach (NodeUnderTest node in site.Members) await node.SaysAsync($"n2=127.0.0.1:{n2.PeerPort}");
+        foreach (NodeUnderTest node in site.Members) await node.SaysAsync($"n2=localhost:{n2.PeerPort}");
 
         // etcd takes these calls only once the learner has started, has caught up, and has heard of its promotion.
         Task SucceedsAsync(NodeUnderTest member, string command) =>

@@ -209,6 +209,7 @@ internal sealed class EtcdTranslation
         bool isEmpty = new NodeLayout(Options[DataDirectory.Name].Text).IsEmpty;
         Dictionary<string, string> members = ItemsOf(list)
             .Select(item => item.Split('=', 2) is [_, _] pair ? pair : throw Wrong(list, $"{Quoted(item)} is not NAME=URL"))
+            .Where(static pair => pair[0].Length > 0) // etcdctl prints other unstarted members without a name.
             .GroupBy(static pair => pair[0], pair => UrlOf(pair[1], list))
             .ToDictionary(static member => member.Key, member =>
                 AddressOf(OneOf([.. member], list, new(member.First().IsTls, address.Text)), list));
