@@ -100,12 +100,15 @@ public sealed class RightsTableTests(GuardedNode node)
         }
 
         Assert.Equal(before, State());
+        string takenUrl = node.Root.Do("POST /v3/cluster/member/list", "{}").Json.GetProperty("members")[0].GetProperty("peerURLs")[0]
+            .GetString()!;
         foreach (var (row, way) in Calls().Where(call => call.Way != Way.JsonBeta))
         {
             string? name = s_users.GetValueOrDefault(row.Need)?[0];
             Session session = name is null ? stranger : users[name];
             TestLease lease = row.Need == Need.Owner ? session.Grant() : leases[row.Need == Need.ReadWrite ? "both" : "root"];
-            var (status, text) = Ask(session, row, way, row.Harmless ?? row.Body, lease);
+            string? harmless = row.Harmless?.Replace("PEER", takenUrl, StringComparison.Ordinal);
+            var (status, text) = Ask(session, row, way, harmless ?? row.Body, lease);
             bool isAsWanted = way != Way.Grpc || row.Lasts ? status == $"{row.Status}" : (status == "0") == (row.Status == 200) && status is not ("3" or "16");
             if (!isAsWanted || text.Contains("permission denied", StringComparison.Ordinal)) faults.Add($"{row.Line} {row.Body}, {way}, {name}: {status} {text}");
         }
