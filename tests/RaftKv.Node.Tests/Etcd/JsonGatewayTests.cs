@@ -42,6 +42,8 @@ public sealed class JsonGatewayTests
         ("auth/user/grant", """{"user":"alice","role":"app"}"""),
         ("auth/user/get", """{"name":"alice"}"""),
         ("auth/user/list", "{}"),
+        ("cluster/member/add", "{}"),
+        ("cluster/member/update", """{"ID":7,"peerURLs":["http://127.0.0.1:1"]}"""),
         ("maintenance/transfer-leadership", """{"targetID":"7"}"""),
     ];
 
@@ -75,7 +77,7 @@ public sealed class JsonGatewayTests
         foreach (string body in (string[])["{", "{} 7", """{"create_request":{"key":"!"}}"""])
             await ExpectRefusalAsync(ours, "watch", body, 400, "code=3");
         foreach (string body in s_malformed) await ExpectRefusalAsync(ours, "kv/range", body, 400, "code=3");
-        foreach (string change in (string[])["add", "update", "promote"]) await ExpectRefusalAsync(ours, $"cluster/member/{change}", "{}", 400, "code=9");
+        await ExpectRefusalAsync(ours, "cluster/member/promote", "{}", 404, "code=5");
         await ExpectRefusalAsync(ours, "cluster/member/remove", "{}", 404, "code=5");
     }
 
