@@ -74,9 +74,20 @@ internal sealed class ClusterBackup(
         BackupChain chain = catalog.ChainOf(newest);
         (_base, _unbrokenFrom, _position) = (newest.Index, newest.Last.Position, chain.End.Position);
         _bytesSinceBase = chain.Logs.Sum(static log => log.Index.ChangeBytes);
+        if (chain.Logs.Count == 0) _position = LogsEndBefore(catalog, newest) ?? _position;
         reporter.OnRestorable(chain.End);
         tell(new(AgentEventKind.Start, $"{title} in {place.Shown} resumes after {RestorePoint.Show(chain.End)}"));
     }
+
+    /// <summary>
+    /// Returns where the logs end if that is before the newest base. An agent may be killed after it has saved a base, and before it has
+    /// saved the log that leads up to it.
+    /// </summary>
+    private static ClusterPosition? LogsEndBefore(BackupCatalog catalog, BackupFile newest) =>
+        catalog.Bases is [.., var earlier, _] && catalog.ChainOf(earlier, newest) is { Logs.Count: > 0, End: { IsShared: true } end }
+        && newest.Last.IsShared && !end.Position.Covers(newest.Last.Position)
+            ? end.Position
+            : null;
 
     /// <summary>Writes logs until something fails. The next follower begins after the last log that is durable.</summary>
     private async Task FollowAsync(CancellationToken stop)
@@ -85,6 +96,10 @@ internal sealed class ClusterBackup(
         {
             ClusterFollower follower = new(logSource, new TakingOptions(static () => DateTimeOffset.UtcNow), cluster, _position);
             while (true) await WriteLogAsync(follower, stop);
+        }
+        catch (BackupRefusedException lost) when (lost.IsHistoryLost && IsRestorable && _position?.Covers(_unbrokenFrom!) == false)
+        {
+            _position = _unbrokenFrom; // The revisions before the newest base are gone, but the logs can still continue that base.
         }
         catch (BackupRefusedException lost) when (lost.IsHistoryLost)
         {

@@ -80,6 +80,29 @@ public sealed partial class BackupRunTests : IDisposable
         static ulong SavedRevision(string line) => JsonElement.Parse(line).GetProperty("saved").GetProperty("point").GetProperty("revision").GetUInt64();
     }
 
+    /// <summary>An agent leaves the same files if it is killed between a base and the log that spans that base.</summary>
+    [Fact]
+    public async Task An_agent_saves_the_revisions_between_the_last_log_and_a_later_base()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1);
+        _folder.Variables["SHARDCTL_ENDPOINTS"] = cluster.Nodes[0].Url.Authority;
+        using RaftKvClient client = ShardedNode.ClientOf(cluster.Nodes[0]);
+        const string Agent = "shardctl backup run saved --log-every 300ms -o json", Log = "\"event\":\"log\"";
+        Process first = _folder.Start(Agent);
+        await BackupFolder.SaysAsync(first, "\"event\":\"base\"");
+        await client.PutAsync("k", "logged");
+        await BackupFolder.SaysAsync(first, "1 changes");
+        first.Kill();
+        await first.WaitForExitAsync();
+        ulong between = (await client.PutAsync("k", "between")).Revision;
+        await client.PutAsync("k", "last");
+        await BackupFolder.SaysAsync(_folder.Start("shardctl backup save saved"), "saved 1 key");
+
+        await BackupFolder.SaysAsync(_folder.Start(Agent), Log);
+        using OpenedBackup backup = BackupFolder.Choose(_folder["saved"], "--to-revision", $"{between}");
+        Assert.Equal($"between@{between}", BackupFolder.KeysOf(backup.Source)["k"]);
+    }
+
     [Fact]
     public async Task S3_takes_a_base_in_parts_and_logs_and_retention_deletes_there()
     {
