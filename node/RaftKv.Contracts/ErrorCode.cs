@@ -91,6 +91,7 @@ public sealed class ErrorCode
         NotApplied("no-such-user", 404, GrpcStatus.NotFound, "No user has this name.");
     public static readonly ErrorCode NoSuchRole =
         NotApplied("no-such-role", 404, GrpcStatus.NotFound, "No role has this name.");
+    public static readonly ErrorCode NoSuchQuota = NotApplied("no-such-quota", 404, GrpcStatus.NotFound, "The prefix has no quota.");
     public static readonly ErrorCode LeaseNotFound = NotApplied("lease-not-found", 404, GrpcStatus.NotFound, "There is no such lease.");
     public static readonly ErrorCode NotHeld =
         Read("not-held", 404, GrpcStatus.NotFound, "Nobody holds the lock, or the election has no leader.");
@@ -185,6 +186,10 @@ public sealed class ErrorCode
         "out-of-space", 507, GrpcStatus.ResourceExhausted,
         "The leader's node has too little free disk space to accept puts, or the NOSPACE alarm is raised.", retryable: true);
 
+    // Not RESOURCE_EXHAUSTED: clients of etcd take that for a fault of the node, and retry or stop using the node for all keys.
+    public static readonly ErrorCode QuotaExceeded = NotApplied(
+        "quota-exceeded", 507, GrpcStatus.FailedPrecondition, "The put would add to a prefix that has reached its quota.");
+
     // 500: a fault of ours. What was appended before it is not known.
     public static readonly ErrorCode Internal = Unknown("internal", 500, GrpcStatus.Internal, retryable: false, "An unexpected fault; the node's log says more.");
 
@@ -194,7 +199,8 @@ public sealed class ErrorCode
         BadArgument, KeyEmpty, KeyTooLong, BadKeyEncoding, UnknownParameter, BadRevision, BadCondition, BadTtl,
         BadConsistency, BadCursor, BadDeadline, BadIdempotencyKey, IdempotencyKeyAhead,
         Unauthenticated, PermissionDenied, ForeignOrigin,
-        KeyNotFound, NoSuchRoute, NoSuchShard, NoSuchNode, NoSuchOperation, NoSuchUser, NoSuchRole, LeaseNotFound, NotHeld, MethodNotAllowed,
+        KeyNotFound, NoSuchRoute, NoSuchShard, NoSuchNode, NoSuchOperation, NoSuchUser, NoSuchRole, NoSuchQuota, LeaseNotFound, NotHeld,
+        MethodNotAllowed,
         SpansShards, ChangeRefused, ShardBusy, LeaseExists, LeaseElsewhere, LeaseFull, LockHeld, PlaceLost, Fenced, MarkedCorrupt,
         IdempotencyWindowPassed, RevisionCompacted, ClusterReplaced, PreconditionFailed,
         ValueTooLarge, BatchTooLarge,
@@ -203,7 +209,7 @@ public sealed class ErrorCode
         Overloaded, RateLimited, IdempotencyRecordsFull, TooManyLeases,
         NoLeader, WrongShard, RightsChanged, ShuttingDown, UpgradeUnfinished, TransferFailed,
         Deadline, OutcomeUnknown, TransferUnknown,
-        OutOfSpace,
+        OutOfSpace, QuotaExceeded,
         Internal,
     ];
 

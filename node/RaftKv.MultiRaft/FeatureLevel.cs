@@ -47,6 +47,9 @@ public static class FeatureLevel
 
     /// <summary>A leader may count itself and one follower as a quorum. This changes no entry.</summary>
     public const byte WithPairs = WithClusterTime;
+
+    /// <summary>Nodes that know this level can add up their keys by folder. No entry depends on that.</summary>
+    public const byte WithUsage = WithClusterTime;
     public const byte Newest = WithClusterTime;
 
     /// <summary>The newest level that a node of this protocol knows.</summary>

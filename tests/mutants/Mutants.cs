@@ -1108,6 +1108,51 @@ public enum Mutant
 
     /// <summary>A write is answered with the result of the entry that has replaced it.</summary>
     AnswerForReplacedEntry,
+
+    /// <summary>Only the innermost quota of a key counts it and limits it.</summary>
+    OuterQuotaIgnored,
+
+    /// <summary>A write changes the use of a quota although the scan has yet to count its key.</summary>
+    QuotaCountsKeyTwice,
+
+    /// <summary>A shard keeps its counts of quotas through a split or merge.</summary>
+    QuotaCountSurvivesSplit,
+
+    /// <summary>The report of a shard from before its split is added to those of its halves.</summary>
+    QuotaKeepsReportOfSplitShard,
+
+    /// <summary>The report of a deposed leader replaces a newer one.</summary>
+    QuotaTakesOutdatedReport,
+
+    /// <summary>A full quota takes puts again while a shard counts its keys.</summary>
+    QuotaReopensWhileCounting,
+
+    /// <summary>A full quota refuses an overwrite that does not grow.</summary>
+    QuotaRefusesEveryOverwrite,
+
+    /// <summary>A full quota of bytes lets an existing value grow.</summary>
+    QuotaLetsValuesGrow,
+
+    /// <summary>A full quota refuses the replay of a write that was applied.</summary>
+    QuotaRefusesReplay,
+
+    /// <summary>A participant's full quota refuses the replay of a cross-shard transaction that was applied.</summary>
+    QuotaRefusesCrossShardReplay,
+
+    /// <summary>A leader refuses a put for a quota without confirming that its replica is current.</summary>
+    QuotaRefusesFromStaleState,
+
+    /// <summary>A write that passes its quota check is proposed although its call has been answered as not applied.</summary>
+    QuotaCheckOutlivesItsCall,
+
+    /// <summary>A quota is set while a node of an earlier release may be a member.</summary>
+    QuotaSetBeforeUpgrade,
+
+    /// <summary>Any user may set and remove quotas.</summary>
+    AnybodySetsQuotas,
+
+    /// <summary>A user who may not read a prefix sees the use of its quota.</summary>
+    QuotaUseShownToAnybody,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

@@ -18,7 +18,8 @@ namespace RaftKv.Backup;
 /// 6 users        1 the bytes of a node's file `access`, without the key of tokens
 /// 7 settings     1 replicas | 2 max shard bytes | 3 split load | 4 down after ms | 5 balance | 6 history ms (0: not set)
 ///                | 7 history revisions | 8 history bytes | 9 the setting `revisions` + 1 (0: not set) | 10 the scope in force
-///                | 11 lease reads | 12 lease election µs | 13 fence floor | 14 entry limit (0: the default) | 15 leaders
+///                | 11 lease reads | 12 lease election µs | 13 fence floor | 14 entry limit (0: the default)
+///                | 15 unless both have their default: leaders u8 | list of <see cref="Quota"/>
 /// </code>
 /// </remarks>
 public static class BackupRecords
@@ -65,7 +66,7 @@ public static class BackupRecords
             BackupNote.Mark { Value: var mark } =>
                 (MarkField, [(ulong)mark.Time.ToUnixTimeMilliseconds(), mark.IsShared ? 1UL : 0, (ulong)mark.Shards], BytesOf(mark.Position)),
             BackupNote.Users users => (UsersField, [], AccessCodec.ToFile(users.State)),
-            BackupNote.Settings settings => (SettingsField, NumbersOf(settings.Cluster), []),
+            BackupNote.Settings settings => (SettingsField, NumbersOf(settings.Cluster), LastSettingsOf(settings.Cluster.Settings)),
             _ => throw new ArgumentOutOfRangeException(nameof(note)),
         };
         writer.BlockHead(record.Kind, record.Numbers.Sum(SizeOf) + SizeOfBlock(record.Block.Length));
@@ -109,7 +110,7 @@ public static class BackupRecords
             LeaseEndedField => new BackupNote.LeaseEnded(new LeaseName((long)numbers[1], numbers[2])),
             MarkField => new BackupNote.Mark(new TimeMark(TimeOf(numbers[1]), PositionOf(body[blocks[4]]), numbers[2] != 0, (int)numbers[3])),
             UsersField => new BackupNote.Users(AccessCodec.FromFile(body[blocks[1]].ToArray())),
-            SettingsField => new BackupNote.Settings(ClusterOf(numbers)),
+            SettingsField => new BackupNote.Settings(ClusterOf(numbers, body[blocks[15]])),
             _ => throw new MalformedException($"a record of kind {kind} among notes"),
         };
     }
@@ -145,13 +146,24 @@ public static class BackupRecords
             set.Replicas, set.MaxShardBytes, set.SplitLoad, set.DownAfterMillis, set.Balance ? 1 : 0, set.History?.Millis ?? 0,
             set.History?.Revisions ?? 0, set.History?.Bytes ?? 0, (long?)set.Revisions + 1 ?? 0, (long)cluster.Revisions,
             cluster.LeaseReads ? 1 : 0, cluster.LeaseElectionMicros ?? 0, (long)cluster.FenceFloor,
-            set.EntryLimit.Bytes == EntryLimit.MaxBytes ? 0 : set.EntryLimit.Bytes, (long)set.Leaders,
+            set.EntryLimit.Bytes == EntryLimit.MaxBytes ? 0 : set.EntryLimit.Bytes,
         ];
         return Array.ConvertAll(numbers, static number => (ulong)number);
     }
 
-    private static SourceCluster ClusterOf(ReadOnlySpan<ulong> field)
+    /// <summary>These settings share the last field, because earlier releases refuse a field number above 15.</summary>
+    private static byte[] LastSettingsOf(ClusterSettings settings)
     {
+        if (settings is { Leaders: LeaderPolicy.Gather, Quotas.Count: 0 }) return [];
+        ByteWriter writer = new();
+        writer.U8((byte)settings.Leaders);
+        settings.Quotas.Write(writer);
+        return writer.ToArray();
+    }
+
+    private static SourceCluster ClusterOf(ReadOnlySpan<ulong> field, ReadOnlyMemory<byte> lastSettings)
+    {
+        ByteReader last = new(lastSettings);
         ClusterSettings settings = new((int)field[1])
         {
             MaxShardBytes = (long)field[2],
@@ -161,7 +173,8 @@ public static class BackupRecords
             History = field[6] == 0 ? null : new HistoryRule((long)field[6], (long)field[7], (long)field[8]),
             Revisions = field[9] == 0 ? null : ScopeOf(field[9] - 1),
             EntryLimit = field[14] == 0 ? EntryLimit.Default : EntryLimit.Checked((long)field[14]),
-            Leaders = field[15] == 0 ? LeaderPolicy.Gather : LeaderPolicy.Spread,
+            Leaders = lastSettings.IsEmpty ? LeaderPolicy.Gather : last.OneOf<LeaderPolicy>(),
+            Quotas = lastSettings.IsEmpty ? QuotaSet.Empty : QuotaSet.Read(ref last),
         };
         return new SourceCluster(settings, AccessState.Empty)
         {

@@ -26,6 +26,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     private readonly AbsorbedReplicas _absorbed;
     private readonly ReopeningDriver _reopening;
     private readonly CheckAgent _checks;
+    private readonly QuotaAgent _quotas;
     private readonly Reporter _reporter;
     private readonly CommandClient _commands;
     private readonly SequenceAgent _sequence;
@@ -57,6 +58,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         _absorbed = new AbsorbedReplicas(options.Own.Id, worker);
         _reopening = new ReopeningDriver(options, worker, _links);
         _checks = new CheckAgent(options, worker);
+        _quotas = new QuotaAgent(options, worker, router, _links);
         _reporter = new Reporter(options, worker, router, _crossShard, _driver, _merges, _checks, _peers, _links);
         _commands = new CommandClient(options, _links);
         Access = new AccessAgent(options, worker, _links, router, () => _state);
@@ -83,6 +85,9 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     /// <inheritdoc cref="CrossShardCalls.Window"/>
     public (int Size, int Waiting) Window => _crossShard.Window;
 
+    /// <inheritdoc cref="QuotaAgent.Uses"/>
+    public IReadOnlyList<QuotaUse> Quotas => _quotas.Uses;
+
     /// <summary>This is null unless a node holds an upgrade. Any thread may read it.</summary>
     public Contracts.Health.UpgradeHold? Hold => _upgrade.HoldOf(State);
 
@@ -95,7 +100,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     /// <inheritdoc/>
     public byte MaxFeatureLevel => Math.Max(FeatureLevel.WithEtcd, FeatureLevel.Of(Admission.ProtocolOf(_state.Version)));
 
-    public bool HasCalls => _router.HasCalls || _commands.HasCalls || _crossShard.HasCalls || Access.HasCalls;
+    public bool HasCalls => _router.HasCalls || _commands.HasCalls || _crossShard.HasCalls || Access.HasCalls || _quotas.IsCounting;
 
     /// <summary>
     /// Brings a command to the controller's leader. On the STEP thread, where <paramref name="onDone"/> is called too: once, by the
@@ -179,6 +184,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         _entryLimit.OnTick(now, _state);
         _reopening.OnTick(now, _state);
         _checks.OnTick(now, _state);
+        _quotas.OnTick(now, _state);
         _reporter.OnTick(now, _state);
         _commands.OnTick(now, _state);
         Access.OnTick(now);
@@ -245,6 +251,9 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
             case ControlKind.FullTables:
                 _router.Tables.OnPeerFull(from, FullTables.Read(ref reader), untilMicros: now + (2 * _options.RoundMicros));
                 break;
+            case ControlKind.QuotaUse:
+                _quotas.OnReport(now, ShardUse.Read(ref reader));
+                break;
             case >= ControlKind.HasAccess and <= ControlKind.NewestAccess and var kind:
                 Access.OnControl(now, from, kind, ref reader);
                 break;
@@ -280,6 +289,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     private void Follow(ClusterState state)
     {
         _checks.OnState(state);
+        _quotas.OnState(state);
         foreach (NodeRecord node in state.Members.Where(node => node.Id != _options.Own.Id)) _worker.Watch(node.Id);
         bool isLeaving = state.Nodes.GetValueOrDefault(_options.Own.Id) is { State: NodeState.Removing or NodeState.Removed };
         _router.IsClosed = isLeaving && !state.Shards.Values.Any(shard => shard.IsOn(_options.Own.Id));

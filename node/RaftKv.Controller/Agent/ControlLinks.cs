@@ -72,6 +72,9 @@ internal enum ControlKind : byte
 
     /// <summary>shard u64 | term u64: an operator has chosen the leader of that term. This goes only to nodes of protocol 6.</summary>
     PinLeader = 21,
+
+    /// <summary>The body is a <see cref="ShardUse"/>. This goes only to nodes of protocol 6.</summary>
+    QuotaUse = 22,
 }
 
 /// <summary>Sends control frames, also to this node itself. On the STEP thread.</summary>

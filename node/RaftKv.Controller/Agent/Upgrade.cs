@@ -21,6 +21,7 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
         [
             "one Raft term in etcd's API", "idempotency records that follow the majority's clock", "max-entry-size", "--max-txn-ops",
             "calls with fewer round trips", "leaders that stay with the sequencer", "etcd's member add, promote and update",
+            "quotas and shardctl du",
         ]),
     ];
 

@@ -43,11 +43,15 @@ public enum CommandKind : byte
     UpdateMember,
     PromoteMember,
     RemoveMember,
+
+    /// <summary>This kind and the next one have a <see cref="Command.Quota"/>, and need a controller of release 1.4.</summary>
+    SetQuota,
+    RemoveQuota,
 }
 
 /// <summary>What an operator or a new node asks of the controller. Each kind reads only the members that name it.</summary>
 /// <remarks>
-/// On the wire: the kind, u8, and all members in their order; the alarm, the shard count and the member only in the kinds that have one.
+/// On the wire: the kind, u8, and all members in their order; the alarm, shard count, member and quota only in the kinds that have one.
 /// </remarks>
 public sealed record Command(CommandKind Kind)
 {
@@ -92,6 +96,10 @@ public sealed record Command(CommandKind Kind)
 
     private bool HasMember => Kind is >= CommandKind.AddMember and <= CommandKind.RemoveMember;
 
+    public Kv.Quota? Quota { get; init; }
+
+    private bool HasQuota => Kind is CommandKind.SetQuota or CommandKind.RemoveQuota;
+
     private bool HasAlarm => Kind is CommandKind.RaiseAlarm or CommandKind.DisarmAlarm;
 
     internal void Write(ByteWriter writer)
@@ -112,6 +120,7 @@ public sealed record Command(CommandKind Kind)
         });
         writer.Optional(Joiner, StateCodec.Write);
         if (HasMember) MemberEntry.Write(writer, Member!);
+        if (HasQuota) Kv.Quota.Write(writer, Quota!);
         if (HasAlarm) Alarm.Write(writer, Alarm!);
         if (Kind == CommandKind.MergeDown) writer.U32((uint)ShardCount);
     }
@@ -121,6 +130,7 @@ public sealed record Command(CommandKind Kind)
         Command command = ReadCommon(ref reader);
         if (command.Kind == CommandKind.MergeDown) return command with { ShardCount = (int)reader.U32() };
         if (command.HasMember) return command with { Member = MemberEntry.Read(ref reader) };
+        if (command.HasQuota) return command with { Quota = Kv.Quota.Read(ref reader) };
         return command.HasAlarm ? command with { Alarm = Alarm.Read(ref reader) } : command;
     }
 

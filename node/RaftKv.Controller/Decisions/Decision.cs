@@ -50,6 +50,7 @@ public sealed partial class Decision
             CommandKind.Configure => Configure(command.Settings, command.IsConfirmed),
             CommandKind.RaiseAlarm or CommandKind.DisarmAlarm when command.Alarm is { } alarm =>
                 SetAlarm(alarm, isRaised: command.Kind == CommandKind.RaiseAlarm),
+            CommandKind.SetQuota or CommandKind.RemoveQuota => QuotaChanges.RefusalOf(State, command) ?? ChangeQuota(command),
             CommandKind.Check => OnCompared(command.Shard, Check),
             CommandKind.Trust => OnNode(command.Node, node => OnCompared(command.Shard, shard => Trust(shard, node))),
             CommandKind.Finalize => FinalizeUpgrade(outdated),
@@ -223,6 +224,12 @@ public sealed partial class Decision
         Change.Alarms = isRaised ? [.. State.Alarms, alarm] : [.. State.Alarms.Where(other => other != alarm)];
         string note = $"alarm {alarm.Name} of member {alarm.Member:x} {(isRaised ? "raised" : "disarmed")}";
         return Begin(Recorded(OperationKind.Configure) with { Note = note });
+    }
+
+    private CommandResult ChangeQuota(Command command)
+    {
+        Change.Settings = QuotaChanges.Apply(State.Settings, command);
+        return Begin(Recorded(OperationKind.Configure) with { Note = QuotaChanges.TextOf(command) });
     }
 
     private CommandResult OnCompared(GroupId id, Func<ShardRecord, CommandResult> decide)

@@ -49,6 +49,8 @@ public sealed record ClusterSettings(int Replicas)
 
     public EntryLimit EntryLimit { get; init; } = EntryLimit.Default;
 
+    public QuotaSet Quotas { get; init; } = QuotaSet.Empty;
+
     /// <summary>Null until it is chosen: see <see cref="ClusterState.Revisions"/>.</summary>
     public RevisionScope? Revisions { get; init; }
 

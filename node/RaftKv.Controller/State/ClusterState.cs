@@ -31,6 +31,9 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>From this cluster version on, the state may have a <see cref="MemberEntry"/>, a learner or a released node.</summary>
     public const byte MembersVersion = ClusterTimeVersion;
 
+    /// <summary>From this cluster version on, quotas may be set, and every node can add up its keys by folder.</summary>
+    public const byte QuotasVersion = ClusterTimeVersion;
+
     public const byte NewestVersion = ClusterTimeVersion;
 
     /// <summary>Operations that have ended are forgotten when so many have ended after them.</summary>

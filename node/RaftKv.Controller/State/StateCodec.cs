@@ -11,6 +11,7 @@ namespace RaftKv.Controller;
 ///            format 3, only if it has one of these: the same | the settings' revisions (optional u64) | since (optional u64)
 ///            format 4, only if it has one of these: the same | <see cref="Reopening"/> (optional) | list of <see cref="Comparison"/>
 ///            format 5, only if one of these is not the default: the same | the settings' <see cref="EntryLimit"/> | leaders u8
+///                      | list of <see cref="Quota"/>
 ///            format + 64: the unstarted members (list of <see cref="MemberEntry"/>) follow the operations
 /// state:     the change that makes it of nothing, with its number as the basis | last operation id u64 | last shard id u64
 /// settings:  replicas u32 | max shard bytes u64 | split load u64 | down after ms u64 | balance u8
@@ -63,7 +64,8 @@ public static class StateCodec
 
     public static void Write(ByteWriter writer, ClusterChange change)
     {
-        bool hasLimit = change.Settings is { } set && (set.EntryLimit != EntryLimit.Default || set.Leaders != LeaderPolicy.Gather);
+        bool hasLimit = change.Settings is { } set
+            && (set.EntryLimit != EntryLimit.Default || set.Leaders != LeaderPolicy.Gather || set.Quotas.Count > 0);
         bool hasRecovery = hasLimit || change.Reopening is not null || change.Comparisons.Count > 0;
         bool hasSequence = hasRecovery || change.Since is not null || change.Settings?.Revisions is not null;
         bool isExtended = hasSequence || change.Alarms is not null || change.Settings?.History is not null;
@@ -91,6 +93,7 @@ public static class StateCodec
         if (!hasLimit) return;
         writer.Raw(change.Settings!.EntryLimit.Encode());
         writer.U8((byte)change.Settings.Leaders);
+        change.Settings.Quotas.Write(writer);
     }
 
     public static ClusterChange ReadChange(ref ByteReader reader)
@@ -130,6 +133,7 @@ public static class StateCodec
         {
             EntryLimit = EntryLimit.Read(ref reader),
             Leaders = reader.OneOf<LeaderPolicy>(),
+            Quotas = QuotaSet.Read(ref reader),
         };
         return change;
     }

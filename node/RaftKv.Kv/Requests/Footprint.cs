@@ -93,6 +93,7 @@ public readonly struct Footprint
         KvOperation.EtcdTxn or KvOperation.EtcdRead => Of(EtcdTxn.Decode(request.Value)),
         KvOperation.List or KvOperation.EtcdList when KvListRequest.Decode(request.Value) is var list =>
             Of(new EtcdRange(list.Start, list.End), KeyUse.Read),
+        KvOperation.Usage => Of(EtcdRange.OfPrefix(UsageRequest.Decode(request.Value).Rule.Prefix), KeyUse.Read),
         KvOperation.Changes when ChangesRequest.Decode(request.Value) is { Revision: > 0, AsksForLocks: false } changes =>
             new Footprint([.. (changes.Only?.Ranges ?? [changes.Keys]).Select(static keys => new UsedRange(keys, KeyUse.Read))]),
         KvOperation.Grant or KvOperation.Revoke or KvOperation.Renew or KvOperation.ReadLease or KvOperation.ListLeases =>

@@ -121,6 +121,9 @@ public enum KvOperation : byte
 
     /// <summary>Briefly puts off the sweep of a revision at which the answer of a write is being read. Its value is that u64.</summary>
     KeepRevision = 42,
+
+    /// <summary>Adds up some of the shard's keys by folder: see <see cref="UsageRequest"/>.</summary>
+    Usage = 43,
 }
 
 internal enum OperationKind
@@ -171,7 +174,7 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
         operation is KvOperation.Merge or KvOperation.Check or KvOperation.KeepRevision;
 
     /// <summary>Tells whether the operation is a read that may pass many keys.</summary>
-    public static bool Scans(KvOperation operation) => operation is KvOperation.List or KvOperation.EtcdList;
+    public static bool Scans(KvOperation operation) => operation is KvOperation.List or KvOperation.EtcdList or KvOperation.Usage;
 
     /// <summary>Tells whether the operation is a read that is usually small, but may return many keys or leases.</summary>
     public static bool ReadsSeveralKeys(KvOperation operation) => operation is KvOperation.Evaluate or KvOperation.EtcdRead
@@ -203,6 +206,7 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
         KvOperation.Finish => new(FinalWrite, WithBudget, r => TxnPart.DecodeWhole(r.Value)) { NeedsRevision = true },
         KvOperation.Resolve => new(RepeatableWrite, WithBudget, r => Resolution.Decode(r.Value)),
         KvOperation.KeepRevision => new(RepeatableWrite, WithDeferredAnswers, ExpectNumber),
+        KvOperation.Usage => new(Read, WithUsage, r => UsageRequest.Decode(r.Value)),
         KvOperation.Evaluate => new(Read, WithBudget, r => TxnPart.DecodeWhole(r.Value)),
         KvOperation.ListAttached => new(Read, WithBudget, r => LeaseRequest.Decode(r)),
         KvOperation.ReadAt => new(Read, WithBudget, r => ReadBarrier.Unwrap(r.Value)),

@@ -112,7 +112,10 @@ public sealed record KvResponse
     /// <summary>Whether the comparisons of a transaction held.</summary>
     public bool Succeeded { get; init; }
 
-    /// <summary>The result of each item of a batch or transaction, in request order. It is empty if the whole request failed.</summary>
+    /// <summary>
+    /// The result of each item of a batch or transaction, in request order. It is empty if the whole request failed, unless a quota has
+    /// refused a batch.
+    /// </summary>
     public ImmutableArray<KvResponse> Items { get; init; } = [];
 
     /// <summary>

@@ -54,7 +54,8 @@ public sealed class KvBatchPlan(
 
     public void OnAnswer(KvBatchPart part, KvResponse answer)
     {
-        if (answer.Error is not null) Array.ForEach(part.Positions, position => _results[position] = answer);
+        if (answer.Error == ErrorCode.QuotaExceeded && answer.Items.Length == part.Positions.Length) OnQuotaRefusal(part.Positions, answer);
+        else if (answer.Error is not null) Array.ForEach(part.Positions, position => _results[position] = answer);
         else if (part.Operation == KvOperation.GetMany) OnGets(part.Positions, answer);
         else OnWrites(part.Positions, answer);
         if (!answer.IsMisrouted) return;
@@ -103,6 +104,13 @@ public sealed class KvBatchPlan(
         bool isComplete = answer.Items.Length == positions.Length;
         for (int i = 0; i < positions.Length; i++)
             _results[positions[i]] = isComplete ? answer.Items[i] : KvResponse.Fail(ErrorCode.Internal, "the leader's node answered for another number of items", answer.Node, answer.Group);
+    }
+
+    /// <summary>The shard has applied none of the items, and has marked those that a quota refuses. The others are sent again.</summary>
+    private void OnQuotaRefusal(int[] positions, KvResponse answer)
+    {
+        foreach (var (position, item) in positions.Zip(answer.Items)) _results[position] = item.Error is null ? null : item;
+        Plan(Array.FindAll(positions, position => _results[position] is null));
     }
 
     private void OnGets(int[] positions, KvResponse answer)

@@ -111,6 +111,9 @@ public sealed class Router : IRouter
 
     public RaisedAlarms Alarms { get; set; }
 
+    /// <inheritdoc cref="QuotaGate.Reached"/>
+    public QuotaSet ReachedQuotas { get => _runner.Quotas.Reached; set => _runner.Quotas.Reached = value; }
+
     /// <inheritdoc cref="LeaderlessShards.AreAll"/>
     public bool HasNoLeader => _leaderless.AreAll;
 

@@ -22,7 +22,7 @@ internal enum RunStatus
     /// <summary>The local leader is transferring its leadership and takes no writes. The attempt will not be called back.</summary>
     HandingOver,
 
-    /// <summary>The write waits for a link, a lock, a merge or its revision. The attempt will be told when it is appended.</summary>
+    /// <summary>The write waits for a quota check, a link, a lock, a merge or its revision. The attempt will be told when it is appended.</summary>
     Waiting,
 }
 
@@ -42,6 +42,8 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
 
     /// <summary>The free space on this node's disk. A leader refuses puts when too little is left.</summary>
     public DiskSpace Space { get; set; } = DiskSpace.Plenty;
+
+    public QuotaGate Quotas { get; } = new(context);
 
     /// <summary>Whether any write waits for a link, a lock or a merge.</summary>
     public bool HoldsWrites => !_lockWaits.IsEmpty || _paced.HasWaiting || !_linkWaits.IsEmpty;
@@ -89,9 +91,9 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
             attempt.IsTxnStep = operation is KvOperation.Prepare or KvOperation.Finish or KvOperation.Resolve;
             attempt.ReportsCongestion = attempt.IsTxnStep || operation == KvOperation.Admit;
             if (attempt.ReportsCongestion) context.Probe.OnStep(now, group);
-            return _linkWaits.AppliesTo(operation, request.Length) && _worker.RoutesOf(group).WaitFor(request.Length) is { } wait
-                ? AwaitLinks(now, group, wait, request, attempt, knownLevel)
-                : TryWrite(now, group, request, attempt, knownLevel);
+            return Quotas.LimitedPartOf(request) is { } limited
+                ? AwaitQuotaCheck(now, group, limited, request, attempt, knownLevel)
+                : TryPassLinks(now, group, request, attempt, knownLevel);
         }
 
         if (info.Kind == OperationKind.LeaderRead) attempt.TimeMillis = _worker.TimeMillisOf(now, group);
@@ -116,6 +118,19 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
         request = KvRequest.WithoutNotes(request);
         return context.KeyClock.RefusalOf(request) is { } refusal ? refusal with { Group = group } : null;
     }
+
+    private RunStatus AwaitQuotaCheck(
+        long now, GroupId group, LimitedWrite limited, ReadOnlyMemory<byte> request, Attempt attempt, byte knownLevel)
+    {
+        Quotas.Hold(now, group, limited, attempt, at =>
+            _worker.Find(group) is { Role: Role.Leader } ? TryPassLinks(at, group, request, attempt, knownLevel) : RunStatus.NotHere);
+        return RunStatus.Waiting;
+    }
+
+    private RunStatus TryPassLinks(long now, GroupId group, ReadOnlyMemory<byte> request, Attempt attempt, byte knownLevel) =>
+        _linkWaits.AppliesTo(attempt.Operation, request.Length) && _worker.RoutesOf(group).WaitFor(request.Length) is { } wait
+            ? AwaitLinks(now, group, wait, request, attempt, knownLevel)
+            : TryWrite(now, group, request, attempt, knownLevel);
 
     private RunStatus AwaitLinks(long now, GroupId group, QuorumWait wait, ReadOnlyMemory<byte> request, Attempt attempt, byte knownLevel)
     {

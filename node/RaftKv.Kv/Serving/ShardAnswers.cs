@@ -38,6 +38,9 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
             KvOperation.EtcdRead => Describe(state.Applied, state.ReadEtcd(EtcdTxn.Decode(asked.Value))),
             KvOperation.List => ServeList(state, KvListRequest.Decode(asked.Value), etcdRows: null),
             KvOperation.EtcdList => ServeList(state, KvListRequest.Decode(asked.Value), context.EtcdRows),
+            KvOperation.Usage => state.ReadUsage(UsageRequest.Decode(asked.Value)) is { } page
+                ? At(state) with { Value = page.Encode() }
+                : AfterSplit(state),
             KvOperation.ReadLease or KvOperation.ListLeases or KvOperation.ListAttached =>
                 Describe(state.Applied, state.ReadLeases(asked, timeMillis)),
             KvOperation.Recall => state.RecallTxn(asked) is { } first ? Describe(state.Applied, first) : At(state.Applied, state.Meta.Epoch),

@@ -26,6 +26,9 @@ internal sealed class ControllerClient(ClusterAgent agent, GroupWorker worker)
     /// <inheritdoc cref="ClusterAgent.Window"/>
     public (int Size, int Waiting) Window => agent.Window;
 
+    /// <inheritdoc cref="ClusterAgent.Quotas"/>
+    public IReadOnlyList<QuotaUse> Quotas => agent.Quotas;
+
     /// <inheritdoc cref="ClusterAgent.Hold"/>
     public UpgradeHold? Hold => agent.Hold;
 

@@ -15,12 +15,13 @@ internal static class CallExtensions
 
     /// <summary>The call may wait beyond any deadline, and send nothing for a long time. gRPC is left out, because it needs HTTP/2.</summary>
     public static bool MayWaitForEver(this Call call, in RequestTarget target) =>
-        call == Call.Acquire || call.SendsEvents(target) || (call == Call.Shards && target.Has("wait"))
+        call is Call.Acquire or Call.Usage || call.SendsEvents(target) || (call == Call.Shards && target.Has("wait"))
         || (call == Call.EtcdJson && target.Path.AsSpan(target.Path.LastIndexOf('/')) is "/watch" or "/lock" or "/campaign" or "/observe");
 
     /// <summary>Whether the call's endpoint reads the query itself. All other calls have no query parameters.</summary>
     public static bool HasParameters(this Call call) =>
         call is Call.Put or Call.Get or Call.Delete or Call.List or Call.Shards or Call.TopKeys or Call.Operations
             or Call.Watch or Call.Lease or Call.RevokeByOwner or Call.Acquire or Call.Holder or Call.Proclaim or Call.Release
+            or Call.Usage or Call.SetQuota or Call.RemoveQuota
             or Call.Live or Call.Ready or Call.Health or Call.Version or Call.Console;
 }

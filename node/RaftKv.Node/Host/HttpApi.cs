@@ -4,6 +4,7 @@ using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using RaftKv.Contracts;
+using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Etcd;
@@ -24,7 +25,7 @@ namespace RaftKv.Node.Host;
 /// </remarks>
 internal sealed partial class HttpApi(
     KvEndpoint kv, BatchEndpoint batch, TxnEndpoint txn, ListEndpoint list, WatchEndpoint watch, LeaseEndpoint leases, LockEndpoint locks,
-    BackupEndpoint backup, RecoveryEndpoint recovery, DateHeader date,
+    BackupEndpoint backup, RecoveryEndpoint recovery, UsageEndpoint usage, DateHeader date,
     ShardsEndpoint shards, TransferEndpoint transfer, AdminEndpoint admin, UsersEndpoint users, NodeEndpoint node, ProbeEndpoint probes, GrpcApi grpc,
     JsonGateway etcdJson, CrossOrigin origins, Authentication authentication, RequestTelemetry telemetry, string nodeName, ILogger<HttpApi> logger)
 {
@@ -140,7 +141,7 @@ internal sealed partial class HttpApi(
     /// </summary>
     private static bool TryAdmitExcess(HttpContext http, ConnectionSlot slot, Call call)
     {
-        bool isAdmitted = call.IsProbe() || call is Call.Version or Call.Login or Call.Status or Call.Nodes or Call.Shards
+        bool isAdmitted = call.IsProbe() || call is Call.Version or Call.Login or Call.Status or Call.Nodes or Call.Shards or Call.Quotas
             || (call is >= Call.AdminNodes and <= Call.Cancel && HttpMethods.IsGet(http.Request.Method));
         CloseAfterAnswer(http);
         if (isAdmitted) slot.WasServed = true;
@@ -184,6 +185,10 @@ internal sealed partial class HttpApi(
             Call.Holder => new(locks.ReadAsync(http, target, route!.ParameterOf(target.Path))),
             Call.Proclaim => new(locks.ProclaimAsync(http, target, route!.ParameterOf(target.Path))),
             Call.Release => new(locks.ReleaseAsync(http, target, route!.ParameterOf(target.Path))),
+            Call.Usage => new(usage.MeasureAsync(http, target)),
+            Call.Quotas => new(usage.ListQuotasAsync(http)),
+            Call.SetQuota => new(usage.ChangeQuotaAsync(http, target, CommandKind.SetQuota)),
+            Call.RemoveQuota => new(usage.ChangeQuotaAsync(http, target, CommandKind.RemoveQuota)),
             Call.EtcdJson => new(etcdJson.HandleAsync(http, target.Path)),
             Call.EtcdKv or Call.Grpc => new(grpc.HandleAsync(http, target.Path)),
             Call.Shards => new(shards.HandleAsync(http, target)),

@@ -92,6 +92,7 @@ internal sealed class NodeApis
             locks: new(_services.Locks, bodies, limits, identity.Name, _stopping),
             backup: new(_services.Backups, bodies, limits),
             recovery: new(_services.Recoveries, bodies, limits),
+            usage: new(_services.Storage, bodies, limits),
             date: Date,
             shards: new(_services.View, limits),
             transfer: new(_services.Administration, bodies, answers, limits),

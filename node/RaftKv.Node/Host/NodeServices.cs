@@ -43,6 +43,7 @@ internal sealed class NodeServices
         Backups = new(
             start.Identity.ClusterId, dispatcher, access, controller, router.Map, Monitoring.Backup, Monitoring.Destinations, clock);
         Administration = new(controller, dispatcher, access, router.Map, options.ReplicatesEverywhere);
+        Storage = new(dispatcher, access, controller, router.Map);
         Members = new(controller, View, access, options);
         Maintenance = new(dispatcher, access, Shards, View, start.Rocks, stopping);
         Diagnostics = new(View, host.Worker, access, options, start.Levels, exporters.Scrape, loggers.CreateLogger<Diagnostics>());
@@ -78,6 +79,8 @@ internal sealed class NodeServices
     public Backups Backups { get; }
 
     public Administration Administration { get; }
+
+    public StorageUse Storage { get; }
 
     public Members Members { get; }
 

@@ -64,6 +64,7 @@ internal sealed record GrantJson([property: Required] long? Ttl, string? Tag);
 [JsonSerializable(typeof(UserRequest))]
 [JsonSerializable(typeof(RoleRequest))]
 [JsonSerializable(typeof(KeyAccess))]
+[JsonSerializable(typeof(QuotaRequest))]
 internal sealed partial class RequestJson : JsonSerializerContext
 {
     /// <summary>Editors on Windows put it before the text. The parser would take it for a part of the document.</summary>

@@ -30,6 +30,8 @@ internal sealed class Route
         new("/v1/leases/{id}/renew", ("POST", Call.Renew)),
         new("/v1/locks/{name}", ("GET", Call.Holder), ("POST", Call.Acquire), ("DELETE", Call.Release)) { HasKey = true },
         new("/v1/elections/{name}", ("GET", Call.Holder), ("POST", Call.Acquire), ("PUT", Call.Proclaim), ("DELETE", Call.Release)) { HasKey = true },
+        new("/v1/usage", ("GET", Call.Usage)),
+        new("/v1/quotas", ("GET", Call.Quotas), ("PUT", Call.SetQuota), ("DELETE", Call.RemoveQuota)),
         new("/v1/shards", ("GET", Call.Shards)),
         new("/v1/nodes", ("GET", Call.Nodes)),
         new("/v1/status", ("GET", Call.Status)),

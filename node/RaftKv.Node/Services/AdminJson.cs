@@ -19,6 +19,8 @@ namespace RaftKv.Node.Services;
 [JsonSerializable(typeof(AccessChanged))]
 [JsonSerializable(typeof(UserInfos))]
 [JsonSerializable(typeof(RoleInfos))]
+[JsonSerializable(typeof(UsageLine))]
+[JsonSerializable(typeof(QuotaInfos))]
 [JsonSourceGenerationOptions(GenerationMode = JsonSourceGenerationMode.Metadata)]
 internal sealed partial class AdminJson : JsonSerializerContext
 {

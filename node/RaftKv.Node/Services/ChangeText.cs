@@ -27,6 +27,7 @@ internal static class ChangeText
         CommandKind.UpdateMember => $"move member {command.Member!.Id:x} to {command.Member.PeerUrls}",
         CommandKind.PromoteMember => $"promote member {command.Member!.Id:x}",
         CommandKind.RemoveMember => $"remove member {command.Member!.Id:x}",
+        CommandKind.SetQuota or CommandKind.RemoveQuota => $"set {QuotaChanges.TextOf(command)}",
         _ => AdminJson.WordOf(command.Kind),
     };
 

@@ -120,6 +120,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
                 AbortedAfterMicros = _abortedAfterMicros,
             };
             KvResponse answer = await _attempt.RunAsync();
+            if (answer.Error == ErrorCode.QuotaExceeded && !division.HomeHasAllKeys) answer = await FirstAnswerAsync() ?? answer;
             coordinator.OnRevisionSeen(answer.Revision);
             if (answer.Error is null)
             {
@@ -147,6 +148,20 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
 
             _id = _id with { Retries = _id.Retries + 1 };
         }
+    }
+
+    /// <summary>
+    /// Returns the stored result of the transaction, or null if it has none. Only the home shard has the idempotency record, so a shard that
+    /// refuses its part for a quota cannot tell a replay from a new write.
+    /// </summary>
+    private async Pending<KvResponse?> FirstAnswerAsync()
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.QuotaRefusesCrossShardReplay)) return null;
+#endif
+        if (_write.Txn is null || _write.Request.IdempotencyKey.IsEmpty) return null;
+        KvResponse first = await calls.Send(KvRequest.RecallOf(encoded, _write.Txn.SmallestKey), hash);
+        return first.IsReplay || first.Error is not null ? first : null;
     }
 
     /// <summary>Waits until the two-phase commit may start, and returns an error for the client if it may not.</summary>

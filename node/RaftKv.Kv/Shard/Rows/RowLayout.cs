@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Runtime.InteropServices;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 
@@ -283,7 +284,10 @@ internal static class RowLayout
         ulong version = BinaryPrimitives.ReadUInt64LittleEndian(value[9..]);
         ulong end = BinaryPrimitives.ReadUInt64LittleEndian(value[17..]);
         bool isLeased = (value[0] & LeasedKind) != 0;
-        KeyVersion read = new(revision, value[0] == DeleteKind, created, version, isLeased ? 0 : end, isLeased ? (long)end : 0);
+        KeyVersion read = new(revision, value[0] == DeleteKind, created, version, isLeased ? 0 : end, isLeased ? (long)end : 0)
+        {
+            ValueBytes = ValueBytesOf(value),
+        };
         if (value[0] < RunKind) return read;
         return read with { Revision = BinaryPrimitives.ReadUInt64LittleEndian(value[^RevisionBytes..]), RunStart = revision };
     }
@@ -299,12 +303,16 @@ internal static class RowLayout
 /// <summary>One version of a key, without its value. A delete is a version too, so that revisions go on.</summary>
 /// <param name="DeadlineMillis">The shard time at which it expires; 0 is never.</param>
 /// <param name="Lease">The lease that it ends with; 0 is none. No version has a deadline as well.</param>
+[StructLayout(LayoutKind.Auto)]
 internal readonly record struct KeyVersion(ulong Revision, bool IsDelete, ulong Created, ulong Version, ulong DeadlineMillis, long Lease = 0)
 {
     public bool HasValue => Revision != 0 && !IsDelete;
 
     /// <summary>The first revision of the run that it is in; 0 if in none. See <see cref="ValuePlacement"/>.</summary>
     public ulong RunStart { get; init; }
+
+    /// <summary>The length of the value. A version gets it when it is written.</summary>
+    public int ValueBytes { get; init; }
 
     public bool IsInRun => RunStart != 0;
 

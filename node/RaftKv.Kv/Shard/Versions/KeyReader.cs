@@ -89,18 +89,18 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
 
         return Chunk(default(ReadOnlyMemory<byte>?));
 
-        bool Fits(in KeyVersion version) => etcdRows?.Length + scan.Key.Length + (asked.KeysOnly ? 0 : scan.ValueBytesOf(version)) <= asked.MaxBytes;
+        bool Fits(in KeyVersion version) => etcdRows?.Length + scan.Key.Length + (asked.KeysOnly ? 0 : version.ValueBytes) <= asked.MaxBytes;
 
         bool TryShow(in KeyVersion version)
         {
             if (asked.MeasureOnly)
             {
-                bytes += EtcdWire.SizeOfRow(scan.Key.Length, version, asked.KeysOnly ? 0 : scan.ValueBytesOf(version));
+                bytes += EtcdWire.SizeOfRow(scan.Key.Length, version, asked.KeysOnly ? 0 : version.ValueBytes);
                 return true;
             }
 
             if (etcdRows is null) return TryAdd(version);
-            if (!asked.KeysOnly && versions.Gauge is { } gauge && gauge.Skips(scan.ValueBytesOf(version)))
+            if (!asked.KeysOnly && versions.Gauge is { } gauge && gauge.Skips(version.ValueBytes))
                 return gauge.Bytes <= asked.MaxBytes;
             ReadOnlySpan<byte> value = asked.KeysOnly ? default : scan.ValueOf(version);
             ulong ttl = asked.WantsTtl ? version.TtlLeft(shard.Meta.ShardTimeMillis) : 0;
@@ -110,7 +110,7 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
 
         bool TryAdd(in KeyVersion version)
         {
-            int valueBytes = asked.KeysOnly ? 0 : scan.ValueBytesOf(version);
+            int valueBytes = asked.KeysOnly ? 0 : version.ValueBytes;
             bytes += scan.Key.Length + valueBytes;
             bool isTooLarge = bytes > asked.MaxBytes;
             if (isTooLarge && rows.Count > 0) return false;

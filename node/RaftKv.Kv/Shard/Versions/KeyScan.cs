@@ -104,11 +104,6 @@ internal sealed class KeyScan(IOrderedStore store, EmptyRanges empty, FolderFilt
     public ReadOnlySpan<byte> ValueOf(scoped in KeyVersion found) =>
         RowLayout.ValueOf(found.IsInRun ? runs.VersionAt(found.Revision, keeps: true) : _cursor!.Value);
 
-    /// <summary>The length of <see cref="ValueOf"/>. The row of a run knows that of its last version.</summary>
-    public int ValueBytesOf(scoped in KeyVersion found) => found.Revision == RowLayout.ReadVersion(_cursor!.Key, _cursor.Value).Revision
-        ? RowLayout.ValueBytesOf(_cursor.Value)
-        : ValueOf(found).Length;
-
     public void Dispose()
     {
         EndEmpty(_after.Written);

@@ -15,8 +15,11 @@ internal sealed class NewestVersions(long maxBytes, int maxGrowth = NewestVersio
 
     private const int MaxValueBytes = 2048;
 
+    private const int VersionBits = 20, LengthBits = 21, SpanBits = 64 - VersionBits - LengthBits;
+
     /// <summary>
-    /// Mostly short: revision, created, and in a half each the version and the revisions that its run spans. Else all fields, one by one.
+    /// Most versions take three numbers: revision, created, and one that packs the version, the value's length and the revisions that the
+    /// run spans. The others have all their fields, one by one.
     /// </summary>
     private readonly KeyCache _versions = new(maxBytes);
 
@@ -49,11 +52,16 @@ internal sealed class NewestVersions(long maxBytes, int maxGrowth = NewestVersio
         version = fields.Length switch
         {
             0 => default,
-            3 => new KeyVersion(fields[0], false, fields[1], (uint)fields[2], 0)
+            3 => new KeyVersion(fields[0], false, fields[1], fields[2] % (1 << VersionBits), 0)
             {
-                RunStart = fields[2] >> 32 is not 0 and var span ? fields[0] + 1 - span : 0,
+                ValueBytes = (int)((fields[2] >> VersionBits) % (1 << LengthBits)),
+                RunStart = fields[2] >> (VersionBits + LengthBits) is not 0 and var span ? fields[0] + 1 - span : 0,
             },
-            _ => new KeyVersion(fields[0], fields[3] != 0, fields[1], fields[2], fields[4], (long)fields[5]) { RunStart = fields[6] },
+            _ => new KeyVersion(fields[0], fields[3] % 2 != 0, fields[1], fields[2], fields[4], (long)fields[5])
+            {
+                ValueBytes = (int)(fields[3] / 2),
+                RunStart = fields[6],
+            },
         };
         return !fields.IsEmpty;
     }
@@ -61,10 +69,11 @@ internal sealed class NewestVersions(long maxBytes, int maxGrowth = NewestVersio
     public void Set(ReadOnlySpan<byte> key, in KeyVersion version)
     {
         var (revision, isDelete, created, number, deadline, lease) = version;
-        ulong span = version.IsInRun ? revision + 1 - version.RunStart : 0;
-        ReadOnlySpan<ulong> fields = !isDelete && deadline == 0 && lease == 0 && (number | span) <= uint.MaxValue
-            ? [revision, created, number | (span << 32)]
-            : [revision, created, number, isDelete ? 1UL : 0, deadline, (ulong)lease, version.RunStart];
+        ulong span = version.IsInRun ? revision + 1 - version.RunStart : 0, length = (ulong)version.ValueBytes;
+        bool fits = number < 1 << VersionBits && length < 1 << LengthBits && span < 1 << SpanBits;
+        ReadOnlySpan<ulong> fields = !isDelete && deadline == 0 && lease == 0 && fits
+            ? [revision, created, number | (length << VersionBits) | (span << (VersionBits + LengthBits))]
+            : [revision, created, number, (2 * length) + (isDelete ? 1UL : 0), deadline, (ulong)lease, version.RunStart];
         _versions.Set(key, MemoryMarshal.AsBytes(fields));
     }
 

@@ -17,6 +17,10 @@ public sealed record ValuePlacement(int LargeBytes, int HotBytes)
 
     public static ValuePlacement Default { get; } = new(LargeBytes: 2048, HotBytes: 128);
 
+    /// <summary>Returns how many versions the row of this version can stand for. Only the first run of a key may have fewer.</summary>
+    internal static long MostVersionsUpTo(in KeyVersion last) =>
+        last.IsInRun && last.RunStart != last.Revision ? (long)((last.Version - 1) % MaxRunLength) + 1 : 1;
+
     /// <summary>The <see cref="KeyVersion.RunStart"/> of a put that is the only write of its revision.</summary>
     internal ulong RunOf(in KeyVersion version, int valueBytes, in KeyVersion replaced, in ShardMeta meta)
     {

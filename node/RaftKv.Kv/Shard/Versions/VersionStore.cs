@@ -35,12 +35,15 @@ internal sealed class VersionStore : IDisposable
         (_shard, _rows, _cacheBytes, _shortcutKeys) = (shard, shard.Rows, cacheBytes, shortcutKeys);
         _held = new HeldVersions(_rows);
         _runs = new Runs(shard.Store, shard.Group, cacheBytes);
+        Quotas = new QuotaMeter(shard, this);
         DropCaches();
         shard.Writing += Rest;
         shard.Writing += _held.Clear;
     }
 
     public AgeIndexes AgeIndexes { get; private set; }
+
+    public QuotaMeter Quotas { get; }
 
     public KeyBlocks Blocks { get; private set; }
 
@@ -108,8 +111,9 @@ internal sealed class VersionStore : IDisposable
     }
 
     /// <param name="item">The write's position among those of its revision.</param>
-    public void Write(ReadOnlySpan<byte> key, in KeyVersion replaced, in KeyVersion version, ReadOnlySpan<byte> value, uint item)
+    public void Write(ReadOnlySpan<byte> key, in KeyVersion replaced, KeyVersion version, ReadOnlySpan<byte> value, uint item)
     {
+        version = version with { ValueBytes = value.Length };
         bool continuesRun = version.IsInRun && version.RunStart == replaced.RunStart;
         Change change = new(replaced.LiveRevision, version.IsDelete, replaced.RunStart, continuesRun);
         var (keyEnd, valueEnd) = version.IsInRun ? PutInRun(key, version, value, change) : PutAlone(key, version, value, change, item);
@@ -128,6 +132,7 @@ internal sealed class VersionStore : IDisposable
 
         if (replaced.HasValue != version.HasValue) Blocks.OnChanged(key, version.HasValue, version.Revision);
         AgeIndexes.OnWritten(key, version, value.Length);
+        Quotas.OnWritten(key, replaced, version);
 #if MUTANTS
         if (Mutants.On(Mutant.DeleteLeavesCachedVersion) && version.IsDelete) return;
 #endif

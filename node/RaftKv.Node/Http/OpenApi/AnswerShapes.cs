@@ -49,6 +49,8 @@ internal sealed record Holder(
 
 internal sealed record VacantEvent;
 
+internal sealed record UsageFailure(ProblemJson Error);
+
 [JsonSourceGenerationOptions(GenerationMode = JsonSourceGenerationMode.Metadata)]
 [JsonSerializable(typeof(ListPage))]
 [JsonSerializable(typeof(ListEnd))]
@@ -59,6 +61,7 @@ internal sealed record VacantEvent;
 [JsonSerializable(typeof(ChangeEvent))]
 [JsonSerializable(typeof(CanceledEvent))]
 [JsonSerializable(typeof(VacantEvent))]
+[JsonSerializable(typeof(UsageFailure))]
 [JsonSerializable(typeof(Holder))]
 [JsonSerializable(typeof(LeaseInfo))]
 [JsonSerializable(typeof(LeaseList))]

@@ -13,7 +13,10 @@ namespace RaftKv.Node.Http;
 internal static class ApiOperations
 {
     public static (string Topic, ApiOperation[] Operations)[] ByTopic() =>
-        [("keys", Keys()), ("watches", [Watch()]), ("leases", Leases()), ("locks", Locks()), ("cluster", Views()), ("admin", Admin()), ("users", Users())];
+    [
+        ("keys", Keys()), ("watches", [Watch()]), ("leases", Leases()), ("locks", Locks()), ("quotas", Quotas()),
+        ("cluster", Views()), ("admin", Admin()), ("users", Users()),
+    ];
 
     private static ApiOperation[] Keys() =>
     [
@@ -76,6 +79,33 @@ internal static class ApiOperations
         ],
         AnswerHeaders = [AnsweringCluster],
     };
+
+    private static ApiOperation[] Quotas()
+    {
+        ApiParameter prefix = Query("prefix", Text, $"The quota's prefix, of at most {Kv.Quota.MaxPrefixBytes} bytes. An empty one covers all keys.");
+        return
+        [
+            new("GET /v1/usage", "getUsage", "Adds up the keys under a prefix by folder. It needs the permission to read the prefix.")
+            {
+                Answers = [Json<UsageInfo>(), new(Negotiation.StreamType, typeof(UsageLine), typeof(UsageFailure))],
+                Parameters =
+                [
+                    Query("prefix", Text, "Selects the keys that start with these bytes. By default, all keys count."),
+                    Query("separator", Text, $"The 1 to {Kv.FolderRule.MaxSeparatorBytes} bytes that end a folder. The default is `/`."),
+                    Query("depth", Between(1, Kv.FolderRule.MaxDepth), "The levels of folders below the prefix. The default is 1."),
+                    Query("limit", Between(1, Kv.FolderTree.MaxLimit),
+                        $"The most folders to list, at all depths together. The default is {Kv.FolderTree.DefaultLimit}."),
+                    Query("sort", OneOf("bytes", "keys"), "Ranks folders by their live bytes plus history (the default), or by their keys."),
+                ],
+            },
+            Of<QuotaInfos>("GET /v1/quotas", "listQuotas", "Lists the quotas with their use, as this node knows them. It needs no quorum."),
+            new("PUT /v1/quotas", "setQuota", "Sets a quota, or replaces both of its limits. It needs the role `root`.", Json<OperationInfo>())
+            {
+                Request = Json<QuotaRequest>(), Parameters = [prefix with { IsRequired = true }],
+            },
+            Of<OperationInfo>("DELETE /v1/quotas", "removeQuota", "Removes a quota. It needs the role `root`.", prefix with { IsRequired = true }),
+        ];
+    }
 
     private static ApiOperation[] Leases() =>
     [

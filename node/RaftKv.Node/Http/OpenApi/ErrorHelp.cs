@@ -38,6 +38,7 @@ internal sealed record ErrorHelp(ErrorCode Error, string Fix, string Details = "
         new(ErrorCode.NoSuchOperation, "Check `shardctl op list`.", "The cluster retains only the last 200 finished operations."),
         new(ErrorCode.NoSuchUser, "Correct the name, or add the user."),
         new(ErrorCode.NoSuchRole, "Correct the name, or add the role."),
+        new(ErrorCode.NoSuchQuota, "`shardctl quota list` shows the prefixes."),
         new(ErrorCode.LeaseNotFound,
             "Grant a new lease, and write its keys again.",
             "It has expired, was revoked, or never existed. With [`revisions=shard`](../operating/per-shard-revisions.md), a split "
@@ -113,6 +114,9 @@ internal sealed record ErrorHelp(ErrorCode Error, string Fix, string Details = "
             + "space](../operating/disks.md#a-disk-that-fills-up), and writes resume. Clear an [alarm](etcd.md#alarms) with `etcdctl "
             + "alarm disarm`.",
             "Deletes still work."),
+        new(ErrorCode.QuotaExceeded,
+            "Delete keys under the prefix that `detail` names, or raise its [quota](../operating/quotas.md). Puts resume by themselves.",
+            "Deletes, and overwrites that do not grow, still work."),
         new(ErrorCode.Internal, "Read the node's log, and [report a bug](../operating/troubleshooting.md#report-a-bug)."),
     ];
 

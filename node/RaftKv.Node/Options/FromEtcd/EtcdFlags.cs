@@ -100,7 +100,7 @@ internal static class EtcdFlags
         .. Rows(Treatment.BuiltIn, "every election begins with a pre-vote", "pre-vote?=true"),
         .. Rows(Treatment.BuiltIn, "the JSON gateway runs inside the node, and needs no certificate", "client-cert-file client-key-file"),
 
-        .. Rows(Treatment.Ignored, "there is no quota; --min-free-disk-bytes protects the disk", "quota-backend-bytes=0"),
+        .. Rows(Treatment.Ignored, "--min-free-disk-bytes protects the disk, and shardctl quota set limits a prefix", "quota-backend-bytes=0"),
         .. Rows(Treatment.Ignored, "it tunes etcd's storage engine",
             "backend-batch-interval backend-batch-limit backend-bbolt-freelist-type bootstrap-defrag-threshold-megabytes memory-mlock?",
             "compaction-batch-limit compaction-sleep-interval max-snapshots=5 max-wals=5 stop-grpc-service-on-defrag?",

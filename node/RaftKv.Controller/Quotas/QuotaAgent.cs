@@ -1,0 +1,84 @@
+using RaftKv.Kv;
+using RaftKv.MultiRaft;
+
+namespace RaftKv.Controller;
+
+/// <summary>
+/// Sends the counts of the shards that this node leads to all nodes, adds up those that arrive, and tells the router which quotas have been
+/// reached. The controller's leader takes no part, so quotas open and close without it. Only the STEP thread may use this class.
+/// </summary>
+internal sealed class QuotaAgent(AgentOptions options, GroupWorker worker, Router router, ControlLinks links)
+{
+    /// <summary>An unchanged report is repeated in one of this many passes, in case it was lost. A pass takes half a round.</summary>
+    private const ulong PassesPerRepeat = 20;
+
+    private readonly QuotaCounting _counting = new(worker);
+    private readonly QuotaLedger _ledger = new(trustMicros: (long)PassesPerRepeat * options.RoundMicros);
+    private Dictionary<GroupId, (Term Term, long Changes)> _reported = [];
+    private (NodeId Node, ulong BootId)[] _listeners = [];
+    private QuotaSet _quotas = QuotaSet.Empty;
+    private volatile QuotaUse[] _uses = [];
+    private bool _hasNews;
+    private ulong _pass;
+    private long _passAt = long.MaxValue;
+
+    /// <summary>The use of each quota, in the order of their prefixes. Any thread may read it.</summary>
+    public IReadOnlyList<QuotaUse> Uses => _uses;
+
+    public bool IsCounting => _counting.IsBusy;
+
+    public void OnState(ClusterState state)
+    {
+        if (state.Settings.Quotas.Equals(_quotas)) return;
+        (_quotas, _passAt) = (state.Settings.Quotas, 0);
+        Publish();
+    }
+
+    public void OnReport(long now, ShardUse report)
+    {
+        _ledger.Add(now, report);
+        _hasNews = true;
+    }
+
+    public void OnTick(long now, ClusterState state)
+    {
+        if (now >= _passAt)
+        {
+            _counting.Plan(_quotas);
+            Report(now, state);
+
+            // After the last quota is gone, one more report empties the ledgers.
+            _passAt = _quotas.Count > 0 || _counting.IsBusy ? now + (options.RoundMicros / 2) : long.MaxValue;
+        }
+
+        _counting.OnTick(now);
+        if (_hasNews) Publish();
+    }
+
+    /// <summary>A node that has just started, joined or come back into reach needs all reports, and not only those that have changed.</summary>
+    private void Report(long now, ClusterState state)
+    {
+        (NodeId Node, ulong BootId)[] listeners =
+        [
+            .. state.Members.Select(static node => node.Id).Where(node => node == options.Own.Id || worker.IsAlive(now, node))
+                .Select(node => (node, node == options.Own.Id ? options.BootId : links.BootIdOf(node))),
+        ];
+        var earlier = listeners.Except(_listeners).Any() ? [] : _reported;
+        (_listeners, _reported, _pass) = (listeners, [], _pass + 1);
+        foreach (RaftGroup group in worker.Groups.Where(static group => group.IsSettledLeader).ToArray())
+        {
+            if (worker.MachineOf(group.Group) is not KvStateMachine shard) continue;
+            var current = _reported[group.Group] = (group.Term, shard.Quotas.Changes);
+            bool isDue = earlier.GetValueOrDefault(group.Group) != current || (_pass + group.Group.Value) % PassesPerRepeat == 0;
+            if (isDue && shard.Quotas.Report(shard.Members, group.Applied) is { } report)
+                links.Send(listeners.Select(static listener => listener.Node), ControlKind.QuotaUse, report.Write);
+        }
+    }
+
+    private void Publish()
+    {
+        (_uses, _hasNews) = (_ledger.Measure(_quotas), false);
+        Quota[] reached = [.. _uses.Select(static use => use.Quota.ReachedBy(use.Used)).OfType<Quota>()];
+        if (!reached.SequenceEqual(router.ReachedQuotas.All)) router.ReachedQuotas = new QuotaSet(reached);
+    }
+}

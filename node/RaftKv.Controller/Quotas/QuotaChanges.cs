@@ -1,0 +1,32 @@
+using RaftKv.Kv;
+
+namespace RaftKv.Controller;
+
+/// <summary>Decides the commands that set and remove quotas. It is pure.</summary>
+public static class QuotaChanges
+{
+    /// <summary>Describes a command for the list of operations and for the audit log.</summary>
+    public static string TextOf(Command command) =>
+        $"quota of {command.Quota!.Name} to {(command.Kind == CommandKind.SetQuota ? command.Quota.LimitsText : "none")}";
+
+    /// <summary>Returns why the cluster cannot take the command, or null if it can.</summary>
+    public static CommandResult? RefusalOf(ClusterState state, Command command)
+    {
+        bool isUpgraded = state.Version >= ClusterState.QuotasVersion;
+#if MUTANTS
+        isUpgraded |= Mutants.On(Mutant.QuotaSetBeforeUpgrade);
+#endif
+        if (!isUpgraded) return new(ErrorCode.UpgradeUnfinished, "quotas can be set once the upgrade to 1.4 is final");
+        (QuotaSet quotas, Quota asked) = (state.Settings.Quotas, command.Quota!);
+        if (quotas.Find(asked.Prefix) is not null) return null;
+        if (command.Kind == CommandKind.RemoveQuota) return new(ErrorCode.NoSuchQuota, $"the prefix {asked.Name} has no quota");
+        return quotas.Count < QuotaSet.MaxCount
+            ? null
+            : new(ErrorCode.ChangeRefused, $"there are {quotas.Count} quotas, and the limit is {QuotaSet.MaxCount}");
+    }
+
+    internal static ClusterSettings Apply(ClusterSettings settings, Command command) => settings with
+    {
+        Quotas = command.Kind == CommandKind.SetQuota ? settings.Quotas.With(command.Quota!) : settings.Quotas.Without(command.Quota!.Prefix),
+    };
+}

@@ -1,0 +1,99 @@
+using System.Runtime.InteropServices;
+using RaftKv.Kv;
+
+namespace RaftKv.Controller;
+
+public enum QuotaState
+{
+    Ok,
+
+    /// <summary>The use has reached 80 % of a limit.</summary>
+    Near,
+    Full,
+}
+
+/// <summary>What a node knows of a quota's use.</summary>
+/// <param name="IsCounted">Whether every shard has reported its full count.</param>
+public readonly record struct QuotaUse(Quota Quota, KeyTotals Used, bool IsCounted)
+{
+    private const double NearShare = 0.8;
+
+    public QuotaState State => Quota.ReachedBy(Used) is not null ? QuotaState.Full
+        : Used.Bytes >= NearShare * Quota.MaxBytes || Used.Keys >= NearShare * Quota.MaxKeys ? QuotaState.Near
+        : QuotaState.Ok;
+}
+
+/// <summary>Adds up the newest reports of all shards. It is pure, and each node has its own.</summary>
+/// <remarks>Invariant: the hashes of the kept reports do not overlap, so no key counts twice during a split or merge.</remarks>
+/// <param name="trustMicros">
+/// For this long after its arrival, a report outranks those that seem older. A recovery may restart a shard at a lower version or index.
+/// </param>
+public sealed class QuotaLedger(long trustMicros)
+{
+    private static readonly Int128 s_allHashes = WidthOf(HashRange.Full);
+
+    private readonly Dictionary<HashRange, (ShardUse Use, long ArrivedAt)> _reports = [];
+    private readonly Dictionary<ulong, Sum> _sums = [];
+
+    /// <summary>By quota: the last use that all shards had counted.</summary>
+    private Dictionary<ulong, KeyTotals> _lastCounted = [];
+
+    public void Add(long now, ShardUse report)
+    {
+        HashRange[] replaced = _reports.ContainsKey(report.Hashes) ? [report.Hashes] : [.. _reports.Keys.Where(report.Hashes.Overlaps)];
+#if MUTANTS
+        if (Mutants.On(Mutant.QuotaKeepsReportOfSplitShard)) replaced = Array.FindAll(replaced, hashes => hashes == report.Hashes);
+#endif
+        bool isOutdated = replaced.Select(hashes => _reports[hashes])
+            .Any(known => report.IsOlderThan(known.Use) && now - known.ArrivedAt < trustMicros);
+#if MUTANTS
+        isOutdated &= !Mutants.On(Mutant.QuotaTakesOutdatedReport);
+#endif
+        if (isOutdated) return;
+        foreach (HashRange hashes in replaced)
+        {
+            _reports.Remove(hashes, out var old);
+            Book(old.Use, sign: -1);
+        }
+
+        _reports[report.Hashes] = (report, now);
+        Book(report, sign: 1);
+    }
+
+    /// <summary>Returns the use of each quota, in their order. While a shard counts again, no use falls below its last full count.</summary>
+    public QuotaUse[] Measure(QuotaSet quotas)
+    {
+        QuotaUse[] uses = new QuotaUse[quotas.Count];
+        Dictionary<ulong, KeyTotals> counted = new(uses.Length);
+        for (int i = 0; i < uses.Length; i++)
+        {
+            ulong id = quotas.All[i].Id;
+            Sum sum = _sums.GetValueOrDefault(id);
+            bool isCounted = sum.CountedHashes == s_allHashes;
+            KeyTotals last = counted[id] = isCounted ? sum.Used : _lastCounted.GetValueOrDefault(id);
+#if MUTANTS
+            if (Mutants.On(Mutant.QuotaReopensWhileCounting)) last = default;
+#endif
+            uses[i] = new QuotaUse(quotas.All[i], new(Math.Max(sum.Used.Keys, last.Keys), Math.Max(sum.Used.Bytes, last.Bytes)), isCounted);
+        }
+
+        _lastCounted = counted;
+        return uses;
+    }
+
+    private static Int128 WidthOf(HashRange hashes) => (Int128)(hashes.Last - hashes.Start) + 1;
+
+    private void Book(ShardUse report, int sign)
+    {
+        Int128 width = sign * WidthOf(report.Hashes);
+        foreach (var (id, used, isCounted) in report.Shares)
+        {
+            ref Sum sum = ref CollectionsMarshal.GetValueRefOrAddDefault(_sums, id, out _);
+            sum = new Sum(sum.Used + new KeyTotals(sign * used.Keys, sign * used.Bytes), sum.CountedHashes + (isCounted ? width : 0));
+            if (sum == default) _sums.Remove(id);
+        }
+    }
+
+    /// <param name="CountedHashes">The number of hashes whose shards have reported their full count.</param>
+    private readonly record struct Sum(KeyTotals Used, Int128 CountedHashes);
+}

@@ -1,0 +1,77 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Refuses the puts that would add to a quota that has been reached, before the leader proposes them. Only APPLY knows whether a put
+/// grows its key or is a replay, so such a write waits for a read of the leader's own replica.
+/// </summary>
+/// <remarks>
+/// A write that passes costs no round trip. A refusal is checked again by a linearizable read, because a new or deposed leader may lack
+/// the key's newest version or the write's idempotency record. Only the STEP thread may use this class. It is on the hot path.
+/// </remarks>
+internal sealed class QuotaGate(ServingContext context)
+{
+    /// <summary>The quotas that have been reached, each with only the limits that it has reached.</summary>
+    public QuotaSet Reached { get; set; } = QuotaSet.Empty;
+
+    /// <summary>Returns null unless the write must go through <see cref="Hold"/>.</summary>
+    public LimitedWrite? LimitedPartOf(ReadOnlyMemory<byte> write) => Reached.Count == 0 ? null : LimitedWrite.Of(KvRequest.Decode(write), Reached);
+
+    /// <param name="run">Starts the write if it passes.</param>
+    public void Hold(long now, GroupId group, LimitedWrite write, Attempt attempt, Func<long, RunStatus> run) =>
+        context.Worker.ReadAsIs(now, group, new HeldWrite(context, write, attempt, run));
+
+    private sealed class HeldWrite(ServingContext context, LimitedWrite write, Attempt attempt, Func<long, RunStatus> run) : IReadOwner
+    {
+        private bool _isLinearizable;
+
+        public bool IsWanted => attempt.IsWanted;
+
+        public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease)
+        {
+            List<(int Slot, Quota Quota)> refusals = ((KvStateMachine)machine).QuotaRefusalsOf(write);
+            context.Post(now => OnChecked(now, group, refusals));
+        }
+
+        public void OnDropped() => attempt.OnSuperseded();
+
+        private void OnChecked(long now, GroupId group, List<(int Slot, Quota Quota)> refusals)
+        {
+            bool isWaiting = attempt is { IsCurrent: true, IsWanted: true };
+#if MUTANTS
+            isWaiting |= Mutants.On(Mutant.QuotaCheckOutlivesItsCall);
+            _isLinearizable |= Mutants.On(Mutant.QuotaRefusesFromStaleState);
+#endif
+            if (!isWaiting) return;
+            if (refusals.Count == 0)
+            {
+                if (run(now) is RunStatus.NotHere or RunStatus.HandingOver) attempt.OnSuperseded();
+            }
+            else if (_isLinearizable)
+            {
+                attempt.Refuse(RefusalOf(group, refusals));
+            }
+            else
+            {
+                _isLinearizable = true;
+                if (!context.Worker.TryRead(now, group, this)) attempt.OnSuperseded();
+            }
+        }
+
+        /// <summary>The refusal of a batch marks the items that caused it, so that <see cref="KvBatchPlan"/> can send the others again.</summary>
+        private KvResponse RefusalOf(GroupId group, List<(int Slot, Quota Quota)> refusals)
+        {
+            if (write.BatchItems == 0) return RefusalBy(refusals[0].Quota);
+            KvResponse[] items = [.. Enumerable.Repeat(new KvResponse(), write.BatchItems)];
+            foreach (var (slot, quota) in refusals) items[slot] = RefusalBy(quota);
+            return RefusalBy(refusals[0].Quota) with { Items = [.. items] };
+
+            // The error does not tell the use, because a writer may lack the permission to read the prefix.
+            KvResponse RefusalBy(Quota quota) => KvResponse.Fail(
+                ErrorCode.QuotaExceeded, $"the prefix {quota.Name} has reached its quota of {quota.LimitsText}", context.NodeName, group);
+        }
+    }
+}

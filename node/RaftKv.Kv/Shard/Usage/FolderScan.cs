@@ -1,0 +1,95 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>Serves a <see cref="UsageRequest"/> from the version rows, between batches. It copies no value. Owned by APPLY.</summary>
+internal sealed class FolderScan(ShardBatch shard)
+{
+    /// <summary>A page also ends after rows of this size, because the store reads the values that lie in them.</summary>
+    private const int MaxStoredBytes = 2 * Limits.Mebi;
+
+    /// <summary>The number of rows that all pages have passed.</summary>
+    public long Steps { get; private set; }
+
+    /// <param name="covered">The requested hashes that the shard owns.</param>
+    public UsagePage Read(UsageRequest asked, HashRange covered, ulong activity)
+    {
+        shard.WriteHeld();
+        ulong since = asked.Since ?? shard.Meta.Revision;
+        (ByteWriter scratch, ByteWriter key, ByteWriter keyRows) = (new(), new(), new());
+        byte[] end = EtcdRange.EndOfPrefix(asked.Rule.Prefix.Span);
+        using IOrderedCursor cursor = shard.Store.OpenCursor(end.Length == 0 ? [RowLayout.VersionTag + 1] : RowLayout.KeyPrefix(scratch, end));
+        (ReadOnlyMemory<byte> first, ulong revision) = asked.From;
+        cursor.Seek(revision == 0 ? RowLayout.KeyPrefix(scratch, first.Span) : RowLayout.VersionKey(scratch, first.Span, revision));
+
+        // A page that resumes among the old versions of a key must not take the first of them for the newest.
+        if (revision != 0) RowLayout.KeyPrefix(keyRows, first.Span);
+        key.Raw(first.Span);
+        PageRows rows = new(asked.Rule);
+        for (int steps = 0, bytes = 0; cursor.IsValid; steps++, Steps++, cursor.Next())
+        {
+            ReadOnlySpan<byte> rowKey = cursor.Key, row = cursor.Value;
+            bool isNewest = !RowLayout.PrefixOf(rowKey).SequenceEqual(keyRows.Written);
+            if (isNewest)
+            {
+                keyRows.Clear();
+                keyRows.Raw(RowLayout.PrefixOf(rowKey));
+                key.Clear();
+                RowLayout.WriteKeyOf(key, rowKey);
+            }
+
+            if (steps == KeyReader.MaxListSteps || bytes >= MaxStoredBytes || rows.MemoryBytes > asked.MaxBytes)
+                return new(covered, since, activity, rows.Finish(), new(key.ToArray(), isNewest ? 0 : RowLayout.RevisionOf(rowKey)));
+            bytes += rowKey.Length + row.Length;
+            if (covered.IsFull || covered.Contains(KeyHash.Of(key.Written)))
+                rows.Add(key.Written, TotalsOf(key.Written, RowLayout.ReadVersion(rowKey, row), isNewest, since));
+        }
+
+        return new(covered, since, activity, rows.Finish(), Next: null);
+    }
+
+    /// <summary>The row of a run stands for several versions, and has the length of only the last. So the history is an estimate.</summary>
+    private FolderTotals TotalsOf(ReadOnlySpan<byte> key, in KeyVersion version, bool isNewest, ulong since)
+    {
+        KeyTotals live = isNewest ? KeyTotals.Of(key, version) : default;
+        long versions = version.Revision > shard.Meta.SweptRevision ? ValuePlacement.MostVersionsUpTo(version) : 1;
+
+        // The sweep may have taken a deleted key away without a trace.
+        bool hasChanged = Math.Max(version.Revision, shard.Meta.SweptRevision) > since;
+        return new FolderTotals(live, (versions * (key.Length + version.ValueBytes)) - live.Bytes, hasChanged);
+    }
+
+    /// <summary>Joins consecutive keys of one folder into one row.</summary>
+    private sealed class PageRows(FolderRule rule)
+    {
+        private readonly List<UsageRow> _rows = [];
+        private byte[]? _firstKey;
+        private int _folderLength;
+        private FolderTotals _totals;
+
+        public int MemoryBytes { get; private set; }
+
+        public void Add(ReadOnlySpan<byte> key, FolderTotals totals)
+        {
+            ReadOnlySpan<byte> folder = rule.FolderOf(key);
+            if (_firstKey is null || !folder.SequenceEqual(_firstKey.AsSpan(0, _folderLength)))
+            {
+                Finish();
+                (_firstKey, _folderLength) = (key.ToArray(), folder.Length);
+            }
+
+            _totals += totals;
+        }
+
+        public List<UsageRow> Finish()
+        {
+            if (_firstKey is null) return _rows;
+            _rows.Add(new UsageRow(_firstKey, _totals));
+            MemoryBytes += _rows[^1].MemoryBytes;
+            (_firstKey, _totals) = (null, default);
+            return _rows;
+        }
+    }
+}

@@ -1,0 +1,45 @@
+namespace RaftKv.Kv;
+
+/// <summary>Finds the puts of a write that a quota must refuse. It only reads, and runs between batches. Owned by APPLY.</summary>
+internal sealed class QuotaCheck(ShardBatch shard, VersionStore versions, IdempotencyTable idempotency, Parts parts)
+{
+    /// <summary>Returns the <see cref="LimitedPut.Slot"/> of each refused put, with the quota that refuses it.</summary>
+    public List<(int Slot, Quota Quota)> RefusalsOf(LimitedWrite write)
+    {
+        List<(int, Quota)> refusals = [];
+
+        // A repeated Prepare must get the vote of the first one, whose locks the shard holds.
+        if (write.Prepares is { } id && parts.Find(id) is not null) return refusals;
+        foreach (LimitedPut put in write.Puts)
+            if (shard.Owns(put.Key.Span) && QuotaAgainst(put, write.Reached) is { } quota && !IsReplay(write.Request, put))
+                refusals.Add((put.Slot, quota));
+        versions.Rest();
+        return refusals;
+    }
+
+    private Quota? QuotaAgainst(in LimitedPut put, QuotaSet reached)
+    {
+        ReadOnlySpan<byte> key = put.Key.Span;
+        KeyVersion current = versions.Find(key);
+#if MUTANTS
+        if (Mutants.On(Mutant.QuotaRefusesEveryOverwrite)) current = default;
+        if (Mutants.On(Mutant.QuotaLetsValuesGrow) && current.HasValue) return null;
+#endif
+        for (int i = reached.InnermostOf(key); i >= 0; i = reached.EnclosingOf(i))
+        {
+            Quota quota = reached.All[i];
+            if (!current.HasValue || (quota.MaxBytes != Quota.Unlimited && put.ValueBytes > current.ValueBytes)) return quota;
+        }
+
+        return null;
+    }
+
+    /// <summary>Tells whether the write's idempotency key decides its answer, so that its entry would store nothing.</summary>
+    private bool IsReplay(in KvRequest request, in LimitedPut put)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.QuotaRefusesReplay)) return false;
+#endif
+        return idempotency.Recall(idempotency.NameOf(put.RecordKey, shard.Meta.FeatureLevel, request, put.Item, fingerprint: 0)) is not null;
+    }
+}

@@ -1,0 +1,125 @@
+using RaftKv.Contracts;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Counts a replica's live keys under the prefix of each quota. A scan counts each prefix once, and every write then corrects the count.
+/// The counts are in no row and no entry depends on them, so each replica counts by itself. APPLY owns the meter. It is on the hot path.
+/// </summary>
+/// <remarks>Invariant: a counter holds the totals of exactly those live keys that the shard owns and that its scan has passed.</remarks>
+public sealed class QuotaMeter
+{
+    private readonly ShardBatch _shard;
+    private readonly VersionStore _versions;
+    private volatile Counters _counters = new(QuotaSet.Empty, default, 0, []);
+    private long _changes;
+
+    internal QuotaMeter(ShardBatch shard, VersionStore versions) => (_shard, _versions) = (shard, versions);
+
+    /// <summary>This number rises whenever a count has changed. Any thread may read it.</summary>
+    public long Changes => Volatile.Read(ref _changes);
+
+    /// <summary>Tells whether <see cref="Count"/> has nothing left to do. Any thread may ask.</summary>
+    public bool HasCounted(QuotaSet quotas, AppliedMembers shard) =>
+        _counters is var counters && ReferenceEquals(counters.Quotas, quotas) && counters.IsComplete
+        && (quotas.Count == 0 || counters.AreOf(shard.Range, shard.Epoch));
+
+    /// <summary>Returns the counts, or null if they are from before a split or merge. Any thread may ask.</summary>
+    public ShardUse? Report(AppliedMembers shard, LogIndex applied) => _counters is var counters && counters.AreOf(shard.Range, shard.Epoch)
+        ? new(counters.Hashes, counters.Version, applied, Array.ConvertAll(counters.All, static counter => counter.ToShare()))
+        : null;
+
+    /// <summary>Adopts these quotas, and counts the next keys. Call this between batches.</summary>
+    public void Count(QuotaSet quotas)
+    {
+        Adopt(quotas);
+        _shard.WriteHeld();
+        long end = _versions.Scan.Steps + KeyReader.MaxListSteps;
+        Counters counters = _counters;
+        counters.IsComplete = Array.TrueForAll(counters.All, counter => TryFinish(counter, end));
+        Volatile.Write(ref _changes, _changes + 1);
+    }
+
+    internal void OnWritten(ReadOnlySpan<byte> key, in KeyVersion replaced, in KeyVersion version)
+    {
+        Counters counters = _counters;
+        for (int i = counters.Quotas.InnermostOf(key); i >= 0; i = counters.Quotas.EnclosingOf(i))
+        {
+            Counter counter = counters.All[i];
+            bool hasPassed = counter.Next is not { } next || key.SequenceCompareTo(next) < 0;
+#if MUTANTS
+            hasPassed |= Mutants.On(Mutant.QuotaCountsKeyTwice);
+#endif
+            KeyTotals growth = KeyTotals.Of(key, version) - KeyTotals.Of(key, replaced);
+            if (!hasPassed || growth == default) continue;
+            counter.Totals += growth;
+            Volatile.Write(ref _changes, _changes + 1);
+        }
+    }
+
+    /// <summary>Keeps the counters of the prefixes that remain. After a split or merge, all of them start over.</summary>
+    private void Adopt(QuotaSet quotas)
+    {
+        Counters old = _counters;
+        bool hasSameKeys = old.AreOf(_shard.Meta.Range, _shard.Meta.Epoch);
+        if (hasSameKeys && ReferenceEquals(old.Quotas, quotas)) return;
+#if MUTANTS
+        hasSameKeys |= Mutants.On(Mutant.QuotaCountSurvivesSplit);
+#endif
+        Dictionary<ulong, Counter> kept = hasSameKeys ? old.All.ToDictionary(static counter => counter.Id) : [];
+        Counter[] all = [.. quotas.All.Select(quota => kept.GetValueOrDefault(quota.Id) ?? new Counter(quota))];
+        _counters = new Counters(quotas, _shard.Meta.Range, _shard.Meta.Epoch.Version, all);
+    }
+
+    /// <summary>Returns false if the store's scans have reached this number of steps before the end of the prefix.</summary>
+    private bool TryFinish(Counter counter, long endSteps)
+    {
+        if (counter.Next is not { } next) return true;
+        if (_versions.Scan.Steps >= endSteps) return false;
+        using KeyScan scan = _versions.Scan.Open(next, counter.End, _shard.Meta.Revision);
+        while (scan.MoveNext())
+        {
+            KeyTotals found = _shard.Owns(scan.Key) ? KeyTotals.Of(scan.Key, scan.Newest) : default;
+            counter.Totals += found;
+
+            // The store reads large values along with their keys, so each KiB shortens the step.
+            if (scan.Steps < (endSteps -= found.Bytes / Limits.Kibi)) continue;
+            counter.Next = [.. scan.Key, 0];
+            return false;
+        }
+
+        counter.Next = null;
+        return true;
+    }
+
+    /// <param name="All">One counter for each of the quotas, in their order.</param>
+    private sealed record Counters(QuotaSet Quotas, HashRange Hashes, ulong Version, Counter[] All)
+    {
+        public volatile bool IsComplete = All.Length == 0;
+
+        public bool AreOf(HashRange hashes, ShardEpoch epoch) => Hashes == hashes && Version == epoch.Version;
+    }
+
+    private sealed class Counter(Quota quota)
+    {
+        /// <summary>The key at which the scan resumes, or null once it has ended.</summary>
+        public volatile byte[]? Next = quota.Prefix.ToByteArray();
+
+        public KeyTotals Totals;
+
+        public ulong Id { get; } = quota.Id;
+
+        public byte[] End { get; } = EtcdRange.EndOfPrefix(quota.Prefix.Span);
+
+        /// <summary>
+        /// Another thread may see a write that has changed only one of the two totals, or a delete of a key that a merge has just added.
+        /// The next report corrects that.
+        /// </summary>
+        public QuotaShare ToShare()
+        {
+            bool isCounted = Next is null;
+            return new QuotaShare(Id, new(Math.Max(0, Totals.Keys), Math.Max(0, Totals.Bytes)), isCounted);
+        }
+    }
+}

@@ -1,0 +1,80 @@
+using System.Text;
+using System.Text.Unicode;
+using RaftKv.Contracts.Admin;
+
+namespace RaftKv.Kv;
+
+/// <summary>Adds up keys by folder, and keeps only the largest folders. The keys must arrive in order.</summary>
+/// <remarks>No folder is larger than its parent, so the kept folders always form a tree, and all their figures are complete.</remarks>
+/// <param name="limit">The most folders to keep, at all depths together.</param>
+/// <param name="sortsByKeys">Whether a folder's size is its number of keys, instead of its live bytes and its history.</param>
+public sealed class FolderTree(FolderRule rule, int limit, bool sortsByKeys)
+{
+    public const int DefaultLimit = 30;
+    public const int MaxLimit = 1_000;
+
+    /// <summary>The folders of the last key, beginning with the prefix itself.</summary>
+    private readonly List<Folder> _open = [new(rule.Prefix.ToArray(), parent: null)];
+
+    /// <summary>The first folder is the next to be dropped. Among equally large ones, that is the deepest and then the last.</summary>
+    private readonly PriorityQueue<Folder, (long Size, int MinusDepth, long MinusNumber)> _largest = new();
+    private long _closed;
+
+    public FolderRule Rule => rule;
+
+    /// <param name="key">A key under the prefix, which must not be below an earlier one.</param>
+    public void Add(ReadOnlySpan<byte> key, FolderTotals totals)
+    {
+        while (!key.StartsWith(_open[^1].Prefix)) Close();
+        while (_open.Count <= rule.Depth && rule.SubfolderLength(key, _open[^1].Prefix.Length) is > 0 and var length)
+            _open.Add(new Folder(key[..length].ToArray(), _open[^1]));
+        _open[^1].Totals += totals;
+    }
+
+    /// <summary>Call this after the last key.</summary>
+    public UsageInfo Finish(bool isHistoryExact)
+    {
+        while (_open.Count > 1) Close();
+        ILookup<Folder?, Folder> children =
+            _largest.UnorderedItems.OrderByDescending(static one => one.Priority).ToLookup(static one => one.Element.Parent, static one => one.Element);
+        return new UsageInfo([.. Describe(_open[0])], isHistoryExact);
+
+        IEnumerable<FolderInfo> Describe(Folder folder) => children[folder].SelectMany(Describe).Prepend(folder.ToInfo([.. children[folder]]));
+    }
+
+    private void Close()
+    {
+        Folder folder = _open[^1];
+        _open.RemoveAt(_open.Count - 1);
+        _open[^1].Totals += folder.Totals;
+        _open[^1].Subfolders++;
+        var (live, historyBytes, _) = folder.Totals;
+        var rank = (sortsByKeys ? live.Keys : live.Bytes + historyBytes, -folder.Depth, -_closed++);
+        if (_largest.Count < limit) _largest.Enqueue(folder, rank);
+        else _largest.EnqueueDequeue(folder, rank);
+    }
+
+    private sealed class Folder(byte[] prefix, Folder? parent)
+    {
+        public byte[] Prefix => prefix;
+
+        public Folder? Parent => parent;
+
+        public int Depth { get; } = parent is null ? 0 : parent.Depth + 1;
+
+        public FolderTotals Totals { get; set; }
+
+        public long Subfolders { get; set; }
+
+        public FolderInfo ToInfo(Folder[] listed)
+        {
+            FolderTotals below = listed.Aggregate(default(FolderTotals), static (sum, child) => sum + child.Totals);
+            KeyTotals live = Totals.Live - below.Live;
+            FolderRest rest = new(Subfolders - listed.Length, live.Keys, live.Bytes, Totals.HistoryBytes - below.HistoryBytes);
+            bool isText = Utf8.IsValid(prefix);
+            return new FolderInfo(
+                isText ? Encoding.UTF8.GetString(prefix) : null, isText ? null : Convert.ToBase64String(prefix), Depth, Totals.Live.Keys,
+                Totals.Live.Bytes, Totals.HistoryBytes, IsExact: !Totals.HasChanged, Subfolders == 0 || rest == new FolderRest(0, 0, 0, 0) ? null : rest);
+        }
+    }
+}

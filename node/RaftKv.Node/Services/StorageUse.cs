@@ -1,0 +1,112 @@
+using System.Text.Unicode;
+using Google.Protobuf;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Admin;
+using RaftKv.Controller;
+using RaftKv.Kv;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Cluster;
+using RaftKv.Node.Native;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>Measures what fills the store, and lists and changes the quotas. Every method throws <see cref="ApiException"/>.</summary>
+internal sealed class StorageUse(RequestDispatcher dispatcher, Access access, ControllerClient controller, LiveMap map)
+{
+    public const int MaxScansPerUser = 2;
+    public const int MaxScans = 4;
+
+    /// <summary>For every so many other requests a second, a scan pauses once more for as long as it has worked.</summary>
+    private const double RequestsPerPause = 500;
+
+    /// <summary>On a busy cluster, a scan pauses for at most this many times as long as it works.</summary>
+    private const double MaxPauses = 7;
+
+    private readonly Turns<object> _scansOfUsers = new(MaxScansPerUser);
+    private readonly Turns<object> _scans = new(MaxScans);
+
+    /// <summary>Scans the keys of a tree's prefix. The caller's timeout applies to the wait for a turn, and then to each page.</summary>
+    /// <param name="onProgress">Gets the keys that have been counted so far, after each round of pages.</param>
+    public async Task<UsageInfo> MeasureAsync(Caller caller, FolderTree tree, Func<KeyTotals, ValueTask> onProgress)
+    {
+        const string Activity = "measuring the use of a prefix";
+        access.Check(caller, AccessAction.Use, ReadOf(tree.Rule.Prefix));
+        if (!await controller.HasVersionAsync(ClusterState.QuotasVersion, caller.RemainingMillis / 2))
+            throw new ApiException(ErrorCode.UpgradeUnfinished, "the use of a prefix can be measured once the upgrade to 1.4 is final");
+        ByteString user = ByteString.CopyFromUtf8(caller.Identity.Grants?.User.Name ?? "");
+        return await _scansOfUsers.RunInTimeAsync(caller, user, rank: 0, _ => _scans.RunInTimeAsync(
+            caller, ByteString.Empty, rank: 0, _ => ScanAsync(caller.WithoutExpiry with { Memory = null }, tree, onProgress), Activity), Activity);
+    }
+
+    /// <summary>Returns the quotas that concern the caller, as this node knows them. It needs no quorum.</summary>
+    public QuotaInfos ListQuotas(in Caller caller)
+    {
+        Grants? grants = access.Demand(caller, AccessAction.Describe);
+        return new([.. controller.Quotas.Where(use => IsShown(use.Quota, grants)).Select(use => InfoOf(use, grants))]);
+    }
+
+    /// <summary>Sets or removes a quota. When this returns, every node that is alive knows of the change.</summary>
+    public Task<OperationInfo> ChangeQuotaAsync(Caller caller, Command command)
+    {
+        AccessAction action = AccessAction.Administer;
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.AnybodySetsQuotas)) action = AccessAction.Describe;
+#endif
+        return access.ChangeAsync(caller, action, ChangeText.Of(command), async () =>
+        {
+            // A controller of an earlier release drops a command that it does not know, and would seem to be down.
+            if (!await controller.HasVersionAsync(ClusterState.QuotasVersion, caller.RemainingMillis / 2)
+                && QuotaChanges.RefusalOf(controller.State, command) is { } refusal) Administration.Accepted(refusal);
+            CommandResult result = Administration.Accepted(await controller.AskAsync(command, caller.RemainingMillis));
+            await controller.SpreadAsync(caller.RemainingMillis / 2);
+            return OperationDocuments.Recorded(result.Census!.State, result.Operation!);
+        });
+    }
+
+    private static Footprint ReadOf(ReadOnlyMemory<byte> prefix) => Footprint.Of(EtcdRange.OfPrefix(prefix), KeyUse.Read);
+
+    /// <summary>A tenant must not learn the prefixes of the others.</summary>
+    private static bool IsShown(Quota quota, Grants? grants) => grants is null or { MayMonitor: true } || MayRead(quota, grants)
+        || grants.LackFor(Footprint.Of(EtcdRange.OfPrefix(quota.Prefix.Memory), KeyUse.Put)) is null;
+
+    private static bool MayRead(Quota quota, Grants? grants)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.QuotaUseShownToAnybody)) return true;
+#endif
+        return grants?.LackFor(ReadOf(quota.Prefix.Memory)) is null;
+    }
+
+    private static QuotaInfo InfoOf(QuotaUse use, Grants? grants)
+    {
+        var (prefix, maxBytes, maxKeys) = use.Quota;
+        bool isText = Utf8.IsValid(prefix.Span);
+        KeyTotals? used = MayRead(use.Quota, grants) ? use.Used : null;
+        return new QuotaInfo(
+            isText ? prefix.ToStringUtf8() : null, isText ? null : prefix.ToBase64(), maxBytes == Quota.Unlimited ? null : maxBytes,
+            maxKeys == Quota.Unlimited ? null : maxKeys, AdminJson.WordOf(use.State), used?.Bytes, used?.Keys, IsCounting: !use.IsCounted);
+    }
+
+    private async Task<UsageInfo> ScanAsync(Caller caller, FolderTree tree, Func<KeyTotals, ValueTask> onProgress)
+    {
+        UsagePlan plan = new(tree, map.Current);
+        long previousEnd = BootClock.NowMicros;
+        for (UsageRequest[] round = plan.NextRound(); round.Length > 0; round = plan.NextRound())
+        {
+            // The user may lose the permission during a long scan.
+            access.Demand(caller, AccessAction.Use, ReadOf(tree.Rule.Prefix));
+            (long start, long keys, long requests) = (BootClock.NowMicros, plan.Counted.Keys, plan.OtherRequests);
+            KvResponse[] answers = await Task.WhenAll(round.Select(asked => dispatcher.AskAsync(caller, asked.ToRequest(), asked.Hashes.Start)));
+            foreach (var (asked, answer) in round.Zip(answers)) plan.OnAnswer(asked, answer);
+            caller.Identity.Usage?.OnServed(bytes: 0, plan.Counted.Keys - keys);
+
+            long end = BootClock.NowMicros;
+            double requestsPerSecond = (plan.OtherRequests - requests) * 1e6 / Math.Max(1, end - previousEnd);
+            previousEnd = end;
+            await onProgress(plan.Counted);
+            await Task.Delay(TimeSpan.FromMicroseconds((end - start) * Math.Min(MaxPauses, requestsPerSecond / RequestsPerPause)), caller.Gone);
+        }
+
+        return tree.Finish(isHistoryExact: false);
+    }
+}
