@@ -48,6 +48,7 @@ public enum CommandKind : byte
 /// <summary>What an operator or a new node asks of the controller. Each kind reads only the members that name it.</summary>
 /// <remarks>
 /// On the wire: the kind, u8, and all members in their order; the alarm, the shard count and the member only in the kinds that have one.
+/// <see cref="IsConfirmed"/> and <see cref="ReplicatesEverywhere"/> share one flag, and the kind tells which of them it is.
 /// </remarks>
 public sealed record Command(CommandKind Kind)
 {
@@ -66,12 +67,14 @@ public sealed record Command(CommandKind Kind)
     /// <summary>Split: where the sampled load is halved.</summary>
     public bool ByLoad { get; init; }
 
-    /// <summary>
-    /// The operator has agreed to a lasting consequence: splitting the only shard, making several shards share one sequence, or lowering
-    /// the setting <c>replicas</c> to the number of nodes that remain after a removal. Release 1.2 never lowers that setting.
-    /// In a join, a promotion, or the undoing of a drain or removal, this raises <c>replicas</c> to the number of nodes.
-    /// </summary>
+    /// <summary>The operator has agreed to a lasting consequence: splitting the only shard, or making shards share one sequence.</summary>
     public bool IsConfirmed { get; init; }
+
+    /// <summary>
+    /// The sender runs with <c>--replicas all</c>, so a command that changes the number of active nodes changes the setting
+    /// <c>replicas</c> with it. Release 1.3 does that only for a removal, and release 1.2 never does.
+    /// </summary>
+    public bool ReplicatesEverywhere { get; init; }
 
     /// <summary>Cancel.</summary>
     public ulong OperationId { get; init; }
@@ -92,6 +95,8 @@ public sealed record Command(CommandKind Kind)
 
     private bool HasMember => Kind is >= CommandKind.AddMember and <= CommandKind.RemoveMember;
 
+    private bool IsAboutNodes => HasMember || Kind is CommandKind.Join or CommandKind.Undrain or CommandKind.Remove or CommandKind.Cancel;
+
     private bool HasAlarm => Kind is CommandKind.RaiseAlarm or CommandKind.DisarmAlarm;
 
     internal void Write(ByteWriter writer)
@@ -103,7 +108,7 @@ public sealed record Command(CommandKind Kind)
         writer.Flag(At is not null);
         if (At is { } at) writer.U64(at);
         writer.Flag(ByLoad);
-        writer.Flag(IsConfirmed);
+        writer.Flag(IsAboutNodes ? ReplicatesEverywhere : IsConfirmed);
         writer.U64(OperationId);
         writer.List(Settings, static (to, pair) =>
         {
@@ -119,6 +124,7 @@ public sealed record Command(CommandKind Kind)
     internal static Command Read(ref ByteReader reader)
     {
         Command command = ReadCommon(ref reader);
+        if (command.IsAboutNodes) command = command with { ReplicatesEverywhere = command.IsConfirmed, IsConfirmed = false };
         if (command.Kind == CommandKind.MergeDown) return command with { ShardCount = (int)reader.U32() };
         if (command.HasMember) return command with { Member = MemberEntry.Read(ref reader) };
         return command.HasAlarm ? command with { Alarm = Alarm.Read(ref reader) } : command;

@@ -39,10 +39,10 @@ public sealed partial class Decision
 
         return command.Kind switch
         {
-            CommandKind.Join when command.Joiner is { DiskId: not 0 } joiner => Join(joiner, command.IsConfirmed),
+            CommandKind.Join when command.Joiner is { DiskId: not 0 } joiner => Join(joiner, command.ReplicatesEverywhere),
             CommandKind.Drain => OnNode(command.Node, Drain),
-            CommandKind.Undrain => OnNode(command.Node, node => Undrain(node, command.IsConfirmed)),
-            CommandKind.Remove => OnNode(command.Node, node => Remove(node, ReasonToRemove(node), command.IsConfirmed)),
+            CommandKind.Undrain => OnNode(command.Node, node => Undrain(node, command.ReplicatesEverywhere)),
+            CommandKind.Remove => OnNode(command.Node, node => Remove(node, ReasonToRemove(node), command.ReplicatesEverywhere)),
             CommandKind.Move => OnNode(command.Node, from => OnNode(command.To, to => OnShard(command, shard => Move(shard, from, to)))),
             CommandKind.Split => OnShard(command, shard => Split(shard, command)),
             CommandKind.Merge => OnShard(command, shard => RefusalOfMerging(outdated) ?? Merge(shard)),
@@ -53,7 +53,7 @@ public sealed partial class Decision
             CommandKind.Check => OnCompared(command.Shard, Check),
             CommandKind.Trust => OnNode(command.Node, node => OnCompared(command.Shard, shard => Trust(shard, node))),
             CommandKind.Finalize => FinalizeUpgrade(outdated),
-            CommandKind.Cancel => Cancel(command.OperationId, command.IsConfirmed),
+            CommandKind.Cancel => Cancel(command.OperationId, command.ReplicatesEverywhere),
             CommandKind.NoteTransfer =>
                 OnNode(command.To, to => Begin(Recorded(OperationKind.Transfer) with { Shard = command.Shard, To = to.Id })),
             CommandKind.RemoveMember when MemberList.Find(State, command.Member!.Id) is { } started =>

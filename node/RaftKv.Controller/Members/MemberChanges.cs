@@ -45,7 +45,7 @@ public sealed class MemberChanges(ClusterView view, ClusterChange change, Func<s
         {
             CommandKind.AddMember => unstarted is null && node is null ? Add(asked) : Refused($"member {asked.Id:x} exists"),
             CommandKind.UpdateMember => Update(asked, node),
-            CommandKind.PromoteMember when node is not null => Promote(node, command.IsConfirmed),
+            CommandKind.PromoteMember when node is not null => Promote(node, command.ReplicatesEverywhere),
             CommandKind.PromoteMember => Refused(unstarted!.IsLearner ? NotInSync : NotLearner),
             _ => Remove(unstarted!),
         };

@@ -30,7 +30,7 @@ internal sealed class StateExchange(BootedNode node, ControllerClient controller
         ulong cluster = node.Identity.ClusterId;
         if (question.Joiner is not { } joiner || question.ClusterId != cluster) return new Description(cluster, node.Map, controller.State);
         int timeoutMillis = (int)options.ExchangeTimeout.TotalMilliseconds / 3;
-        Command join = new(CommandKind.Join) { Joiner = joiner, IsConfirmed = question.ReplicatesEverywhere };
+        Command join = new(CommandKind.Join) { Joiner = joiner, ReplicatesEverywhere = question.ReplicatesEverywhere };
         CommandResult result = await controller.AskAsync(join, timeoutMillis);
         string obstacle = result.Operation is { Kind: OperationKind.Remove } removal
             ? $"operation {removal.Id} first removes the old disk of {controller.State.NameOf(removal.From)} from its shards"

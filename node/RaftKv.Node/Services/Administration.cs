@@ -92,7 +92,7 @@ internal sealed class Administration(
         if (command.Settings.Any(one => one.Setting >= Setting.HistoryMillis) && !await IsUpgradedAsync(leftMillis, needsAnswer: true))
             throw new ApiException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with the settings of history");
         if (command.Kind is CommandKind.Remove or CommandKind.Undrain or CommandKind.Cancel)
-            command = command with { IsConfirmed = replicatesEverywhere };
+            command = command with { ReplicatesEverywhere = replicatesEverywhere };
         if (command.Kind == CommandKind.Trust) await ExpectComparingAsync(leftMillis);
 
         // A controller of an older release drops a command that it does not know, and would seem to be down.

@@ -85,7 +85,7 @@ internal sealed class Members(ControllerClient controller, NodeView view, Access
     }
 
     private Command CommandOf(CommandKind kind, MemberEntry member) =>
-        new(kind) { Member = member, IsConfirmed = options.ReplicatesEverywhere };
+        new(kind) { Member = member, ReplicatesEverywhere = options.ReplicatesEverywhere };
 
     private Task<ClusterState> OperateAsync(Caller caller, Command command, Func<Command, Task> change) =>
         access.ChangeAsync(caller, AccessAction.Operate, ChangeText.Of(command), async () =>

@@ -81,7 +81,7 @@ public sealed class MemberTests
     {
         _script = new("nodes a b c; shards abc abc; release 1.4");
         Remove("a");
-        Assert.Null(_script.Ask(new(undo) { Node = "a", OperationId = State.LastOperationId, IsConfirmed = true }).Error);
+        Assert.Null(_script.Ask(new(undo) { Node = "a", OperationId = State.LastOperationId, ReplicatesEverywhere = true }).Error);
         Assert.Equal(["nothing"], _script.Run("plan"));
     }
 
@@ -154,13 +154,14 @@ public sealed class MemberTests
         Assert.False(IsLearner);
     }
 
-    private CommandResult Ask(CommandKind kind, MemberEntry member) => _script.Ask(new(kind) { Member = member, IsConfirmed = true });
+    private CommandResult Ask(CommandKind kind, MemberEntry member) =>
+        _script.Ask(new(kind) { Member = member, ReplicatesEverywhere = true });
 
     private void Remove(string name) => Assert.Equal("", Ask(CommandKind.RemoveMember, new(NodeIdentity.IdOf(name))).Detail);
 
     private void Start()
     {
-        Assert.Null(_script.Ask(new(CommandKind.Join) { Joiner = s_joiner, IsConfirmed = true }).Error);
+        Assert.Null(_script.Ask(new(CommandKind.Join) { Joiner = s_joiner, ReplicatesEverywhere = true }).Error);
         _script.Cluster.Nodes.Add(s_joiner.Id, new ModelNode(s_joiner));
     }
 

@@ -48,6 +48,20 @@ public sealed class CodecTests
         Assert.Equal(bytes, Formats[^1].Copy(bytes));
     }
 
+    [Theory]
+    [InlineData(CommandKind.Remove)]
+    [InlineData(CommandKind.Join)]
+    [InlineData(CommandKind.Undrain)]
+    [InlineData(CommandKind.Cancel)]
+    public void Replicas_all_travels_in_the_flag_in_which_release_1_3_reads_it(CommandKind kind)
+    {
+        Command sent = Samples.Command with { Kind = kind, IsConfirmed = false, ReplicatesEverywhere = true };
+        byte[] bytes = Samples.Bytes(sent, (writer, command) => command.Write(writer));
+        Assert.Equal(Samples.Bytes(Samples.Command, (writer, command) => command.Write(writer))[1..], bytes[1..]);
+        ByteReader reader = new(bytes);
+        Assert.True(Command.Read(ref reader) is { ReplicatesEverywhere: true, IsConfirmed: false });
+    }
+
     [Fact]
     public void The_sequence_and_stuck_transactions_are_read_back()
     {

@@ -49,7 +49,7 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
         world.After(random.Below(1_000_000), () => JoinWhenOutside(node));
         if (!node.IsOutside || world.Disaster is { HasStruck: true, IsOver: false }) return;
         if (world.Members?.MayStart(node) == false) return;
-        Ask(new Command(CommandKind.Join) { Joiner = node.Facts, IsConfirmed = world.Options.ReplicatesEverywhere }, result =>
+        Ask(new Command(CommandKind.Join) { Joiner = node.Facts, ReplicatesEverywhere = world.Options.ReplicatesEverywhere }, result =>
         {
             if (world.Disaster is { HasStruck: true, IsOver: false }) return;
             if (!node.IsOutside || result.Census?.State is not { } state) return;

@@ -19,7 +19,7 @@ internal sealed class MemberOracle(World world, SplitMix random)
         if (Draw(AnyNode()) is { } command)
         {
             AnyNode().Ask(
-                command with { IsConfirmed = world.Options.ReplicatesEverywhere },
+                command with { ReplicatesEverywhere = world.Options.ReplicatesEverywhere },
                 result => world.Trace(() => $"members: {command.Kind} {command.Member!.Id:x}: {result.Error?.Code} {result.Detail}"));
         }
 
