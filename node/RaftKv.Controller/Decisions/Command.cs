@@ -148,13 +148,15 @@ public sealed record Command(CommandKind Kind)
 /// <param name="Operation">What the command began or changed. With <see cref="ErrorCode.ShardBusy"/>, the operation that is in its way.</param>
 /// <remarks>
 /// On the wire: error code (text; empty for none) | detail (text) | operation (optional) | census (optional) | the census's waiting disks
-/// (list of node u64) | its idle shards (list of shard u64) | its spread (cause u8 | load u64). What is empty at the end is left out.
-/// Release 1.1 knows neither list, and release 1.3 knows no spread.
+/// (list of node u64) | its idle shards (list of shard u64) | its spread (cause u8 | load u64; both 0 for none) | member refusal u8.
+/// What is empty at the end is left out. Release 1.1 knows neither list, and release 1.3 knows nothing after them.
 /// </remarks>
 public sealed record CommandResult(ErrorCode? Error, string Detail = "", ClusterOperation? Operation = null)
 {
     /// <summary>What the controller knew when it answered, the command's effect included. Never null without an error.</summary>
     public Census? Census { get; init; }
+
+    public MemberRefusal MemberRefusal { get; init; }
 
     internal void Write(ByteWriter writer)
     {
@@ -162,13 +164,9 @@ public sealed record CommandResult(ErrorCode? Error, string Detail = "", Cluster
         writer.Text(Detail);
         writer.Optional(Operation, StateCodec.Write);
         writer.Optional(Census, ReportCodec.Write);
-        if (Census is null or { WaitingDisks.Count: 0, IdleShards.Count: 0, Spread: null }) return;
-        writer.List(Census.WaitingDisks, static (to, node) => to.U64(node.Value));
-        if (Census is { IdleShards.Count: 0, Spread: null }) return;
-        writer.List(Census.IdleShards, static (to, shard) => to.U64(shard.Value));
-        if (Census.Spread is not { } spread) return;
-        writer.U8((byte)spread.Cause);
-        writer.I64(spread.Load);
+        bool hasRefusal = MemberRefusal != MemberRefusal.None;
+        if (Census is not null) WriteAdditions(writer, Census, isAtEnd: !hasRefusal);
+        if (hasRefusal) writer.U8((byte)MemberRefusal);
     }
 
     internal static CommandResult Read(ref ByteReader reader)
@@ -178,7 +176,19 @@ public sealed record CommandResult(ErrorCode? Error, string Detail = "", Cluster
         Census? census = reader.Optional(ReportCodec.ReadCensus);
         if (census is not null && reader.Remaining > 0) census = census with { WaitingDisks = reader.List(Fields.Node).ToHashSet() };
         if (census is not null && reader.Remaining > 0) census = census with { IdleShards = reader.List(Fields.Group).ToHashSet() };
-        if (census is not null && reader.Remaining > 0) census = census with { Spread = new(reader.OneOf<Pressure>(), reader.I64()) };
-        return result with { Census = census };
+        LoadSpread? spread = census is not null && reader.Remaining > 0 ? new(reader.OneOf<Pressure>(), reader.I64()) : null;
+        if (spread is { Cause: not Pressure.None }) census = census! with { Spread = spread };
+        return result with { Census = census, MemberRefusal = reader.Remaining > 0 ? reader.OneOf<MemberRefusal>() : MemberRefusal.None };
+    }
+
+    private static void WriteAdditions(ByteWriter writer, Census census, bool isAtEnd)
+    {
+        if (isAtEnd && census is { WaitingDisks.Count: 0, IdleShards.Count: 0, Spread: null }) return;
+        writer.List(census.WaitingDisks, static (to, node) => to.U64(node.Value));
+        if (isAtEnd && census is { IdleShards.Count: 0, Spread: null }) return;
+        writer.List(census.IdleShards, static (to, shard) => to.U64(shard.Value));
+        if (isAtEnd && census.Spread is null) return;
+        writer.U8((byte)(census.Spread?.Cause ?? Pressure.None));
+        writer.I64(census.Spread?.Load ?? 0);
     }
 }

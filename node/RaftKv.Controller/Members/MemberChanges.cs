@@ -6,10 +6,9 @@ public sealed class MemberChanges(ClusterView view, ClusterChange change, Func<s
 {
     public const int MaxUnstarted = 16;
 
-    // The API tells these refusals apart by their text, and answers each with etcd's error.
-    public const string UrlTaken = "another member has this peer URL";
-    public const string NotLearner = "the member is not a learner";
-    public const string NotInSync = "the learner is not running, or has not caught up";
+    public static readonly CommandResult NotInSync = Refused("the learner is not running, or has not caught up", MemberRefusal.NotInSync);
+    private static readonly CommandResult s_notLearner = Refused("the member is not a learner", MemberRefusal.NotLearner);
+    private static readonly CommandResult s_urlTaken = Refused("another member has this peer URL", MemberRefusal.UrlTaken);
 
     private ClusterState State => view.State;
 
@@ -30,28 +29,30 @@ public sealed class MemberChanges(ClusterView view, ClusterChange change, Func<s
 
     internal CommandResult Decide(Command command)
     {
-        bool isUpgraded = State.Version >= ClusterState.MembersVersion;
-#if MUTANTS
-        isUpgraded |= Mutants.On(Mutant.MemberAddedBeforeUpgrade);
-#endif
-        if (!isUpgraded) return new(ErrorCode.UpgradeUnfinished, "members can be added and changed once the upgrade to 1.4 is final");
         MemberEntry asked = command.Member!;
         MemberEntry? unstarted = State.Unstarted.FirstOrDefault(entry => entry.Id == asked.Id);
         NodeRecord? node = MemberList.Find(State, asked.Id);
         if (command.Kind != CommandKind.AddMember && unstarted is null && node is null)
             return new(ErrorCode.NoSuchNode, $"there is no member {asked.Id:x}");
-        if (asked.Addresses.Any(address => IsTaken(address, except: asked.Id))) return Refused(UrlTaken);
+
+        bool isUpgraded = State.Version >= ClusterState.MembersVersion;
+#if MUTANTS
+        isUpgraded |= Mutants.On(Mutant.MemberAddedBeforeUpgrade);
+#endif
+        if (!isUpgraded) return new(ErrorCode.UpgradeUnfinished, "members can be added and changed once the upgrade to 1.4 is final");
+        if (asked.Addresses.Any(address => IsTaken(address, except: asked.Id))) return s_urlTaken;
         return command.Kind switch
         {
             CommandKind.AddMember => unstarted is null && node is null ? Add(asked) : Refused($"member {asked.Id:x} exists"),
             CommandKind.UpdateMember => Update(asked, node),
             CommandKind.PromoteMember when node is not null => Promote(node, command.ReplicatesEverywhere),
-            CommandKind.PromoteMember => Refused(unstarted!.IsLearner ? NotInSync : NotLearner),
+            CommandKind.PromoteMember => unstarted!.IsLearner ? NotInSync : s_notLearner,
             _ => Remove(unstarted!),
         };
     }
 
-    private static CommandResult Refused(string why) => new(ErrorCode.ChangeRefused, why);
+    private static CommandResult Refused(string why, MemberRefusal refusal = MemberRefusal.None) =>
+        new(ErrorCode.ChangeRefused, why) { MemberRefusal = refusal };
 
     private bool IsTaken(string address, ulong except) =>
         State.Unstarted.Any(entry => entry.Id != except && entry.IsAt(address))
@@ -83,19 +84,19 @@ public sealed class MemberChanges(ClusterView view, ClusterChange change, Func<s
 
     /// <summary>
     /// The first command lets the learner take replicas, and one after it has them completes the promotion. Installers repeat the call
-    /// until it succeeds, so a promotion that completed by itself would leave them with <see cref="NotLearner"/> forever.
+    /// until it succeeds, so a promotion that completed by itself would leave them with <see cref="MemberRefusal.NotLearner"/> forever.
     /// </summary>
     private CommandResult Promote(NodeRecord node, bool replicatesEverywhere)
     {
         if (node.State == NodeState.Learner)
         {
-            if (!view.Nodes[node.Id].IsUp) return Refused(NotInSync);
+            if (!view.Nodes[node.Id].IsUp) return NotInSync;
             Activate(State, change, node, replicatesEverywhere);
             return record($"state=active for learner {node.Name}");
         }
 
         if (node.IsCatchingUp) return new CommandResult(null);
-        if (node is not { State: NodeState.Active, Entry.IsLearner: true }) return Refused(NotLearner);
+        if (node is not { State: NodeState.Active, Entry.IsLearner: true }) return s_notLearner;
         change.Nodes.Add(node with { Entry = node.Entry with { IsLearner = false } });
         return record($"role=voter for {node.Name}");
     }

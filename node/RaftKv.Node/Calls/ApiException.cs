@@ -28,6 +28,13 @@ internal sealed class ApiException(ErrorCode error, string detail, long? limit =
     /// <summary>Chooses etcd's text.</summary>
     public AccessRefusal Refusal { get; init; }
 
+    /// <summary>Chooses etcd's error for a refused change of members.</summary>
+    public MemberRefusal MemberRefusal { get; init; }
+
+    /// <summary>Returns the exception for a result that has an error.</summary>
+    public static ApiException Of(CommandResult failed) =>
+        new(failed.Error!, failed.Detail) { Operation = failed.Operation?.Id, MemberRefusal = failed.MemberRefusal };
+
     public static ApiException Of(AccessRefusedException refused) => new(refused.Error, refused.Message) { Refusal = refused.Refusal };
 
     public static KvResponse ThrowIfFailed(KvResponse answer) =>

@@ -52,11 +52,11 @@ internal sealed class ClusterCalls(EtcdHeaders headers, NodeView view, Members m
 
     private static Member MemberOf(MemberEntry entry) => new() { ID = entry.Id, PeerURLs = { entry.Urls }, IsLearner = entry.IsLearner };
 
-    private static Status? StatusOf(ApiException problem) => problem.Message switch
+    private static Status? StatusOf(ApiException problem) => problem.MemberRefusal switch
     {
-        MemberChanges.UrlTaken => EtcdError.PeerUrlExists,
-        MemberChanges.NotLearner => EtcdError.NotLearner,
-        MemberChanges.NotInSync => EtcdError.LearnerNotInSync,
+        MemberRefusal.UrlTaken => EtcdError.PeerUrlExists,
+        MemberRefusal.NotLearner => EtcdError.NotLearner,
+        MemberRefusal.NotInSync => EtcdError.LearnerNotInSync,
         _ => problem.Error == ErrorCode.NoSuchNode ? EtcdError.MemberNotFound : null,
     };
 

@@ -221,8 +221,7 @@ internal sealed class Administration(
         return true;
     }
 
-    internal static CommandResult Accepted(CommandResult result) =>
-        result.Error is { } error ? throw new ApiException(error, result.Detail) { Operation = result.Operation?.Id } : result;
+    internal static CommandResult Accepted(CommandResult result) => result.Error is null ? result : throw ApiException.Of(result);
 
     /// <summary>
     /// A controller of release 1.1 drops a command that it does not know, and would seem to be down. A cluster that has just started may only

@@ -40,7 +40,7 @@ internal sealed class Members(ControllerClient controller, NodeView view, Access
             await RefreshAsync(hurried);
             if (!AwaitsConfirmation()) await SubmitAsync(hurried, command);
             await TryAwaitAsync(hurried, () => MemberList.Find(State, id) is null || Voter() is not null);
-            if (Voter() is null) throw new ApiException(ErrorCode.ChangeRefused, MemberChanges.NotInSync);
+            if (Voter() is null) throw ApiException.Of(MemberChanges.NotInSync);
             if (AwaitsConfirmation()) await controller.AskAsync(command, caller.RemainingMillis / 2);
 
             NodeRecord? Voter() => MemberList.Find(State, id) is { State: NodeState.Active, IsLearner: false } node ? node : null;
@@ -56,8 +56,6 @@ internal sealed class Members(ControllerClient controller, NodeView view, Access
         return OperateAsync(caller, ByName() ?? removal, async _ =>
         {
             await RefreshAsync(caller);
-            if (ByName() is null && State.Unstarted.All(entry => entry.Id != id))
-                throw new ApiException(ErrorCode.NoSuchNode, $"there is no member {id:x}");
             if (options.ReplicatesEverywhere) await RefuseIfOthersAreDownAsync(caller, id);
             await SubmitAsync(caller, State.Version < ClusterState.MembersVersion ? ByName() ?? removal : removal);
             if (!await TryAwaitAsync(caller, () => MemberList.Find(State, id) is null))

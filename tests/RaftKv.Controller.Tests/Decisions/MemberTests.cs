@@ -45,12 +45,12 @@ public sealed class MemberTests
     public void A_learner_gets_replicas_only_when_it_is_promoted()
     {
         Ask(CommandKind.AddMember, new(7, Url, IsLearner: true));
-        Assert.Equal(MemberChanges.NotInSync, Promote().Detail);
+        Assert.Equal(MemberRefusal.NotInSync, Promote().MemberRefusal);
         Start();
         Assert.Equal(["nothing"], _script.Run("plan"));
         Assert.Contains("etcdctl member promote 7", _script.Ask(Script.Parse(["undrain", "z"])).Detail, StringComparison.Ordinal);
         _script.Run("silence z");
-        Assert.Equal(MemberChanges.NotInSync, Promote().Detail);
+        Assert.Equal(MemberRefusal.NotInSync, Promote().MemberRefusal);
         _script.Run("revive z");
         Assert.Null(Promote().Error);
         Assert.Null(Promote().Error);
@@ -61,7 +61,7 @@ public sealed class MemberTests
         KeepBooksLater();
         Assert.False(IsLearner);
         Assert.Null(Promote().Error);
-        Assert.Equal(MemberChanges.NotLearner, Promote().Detail);
+        Assert.Equal(MemberRefusal.NotLearner, Promote().MemberRefusal);
 
         CommandResult Promote() => Ask(CommandKind.PromoteMember, new(7));
     }
@@ -90,9 +90,9 @@ public sealed class MemberTests
     {
         Ask(CommandKind.AddMember, new(7, "https://typo:2380"));
         Assert.Null(Ask(CommandKind.UpdateMember, new(7, Url)).Error);
-        Assert.Equal(MemberChanges.UrlTaken, Ask(CommandKind.AddMember, new(8, "http://y:1,http://Z:2380")).Detail);
+        Assert.Equal(MemberRefusal.UrlTaken, Ask(CommandKind.AddMember, new(8, "http://y:1,http://Z:2380")).MemberRefusal);
         Start();
-        Assert.Equal(MemberChanges.UrlTaken, Ask(CommandKind.UpdateMember, new(NodeIdentity.IdOf("a"), Url)).Detail);
+        Assert.Equal(MemberRefusal.UrlTaken, Ask(CommandKind.UpdateMember, new(NodeIdentity.IdOf("a"), Url)).MemberRefusal);
         Assert.Same(ErrorCode.NoSuchNode, Ask(CommandKind.UpdateMember, new(8, "http://y:1")).Error);
     }
 
@@ -148,6 +148,7 @@ public sealed class MemberTests
         _script = new("nodes a b c d; shards abc abc; ask remove a");
         _script.Cluster.State = State with { Version = ClusterState.UniqueLeasesVersion };
         Assert.Same(ErrorCode.UpgradeUnfinished, Ask(CommandKind.AddMember, new(7, Url)).Error);
+        Assert.Same(ErrorCode.NoSuchNode, Ask(CommandKind.RemoveMember, new(7)).Error);
         KeepBooksLater();
         Assert.Equal("abcd", Listed);
         Start();

@@ -63,6 +63,19 @@ public sealed class CodecTests
     }
 
     [Fact]
+    public void A_member_refusal_is_read_back_whatever_the_census_holds()
+    {
+        Census plain = Samples.Result.Census!;
+        foreach (Census? census in (Census?[])[null, plain, plain with { Spread = new(Pressure.Writes, 4) }])
+        {
+            CommandResult sent = MemberChanges.NotInSync with { Census = census };
+            ByteReader reader = new(Samples.Bytes(sent, (writer, result) => result.Write(writer)));
+            CommandResult read = CommandResult.Read(ref reader);
+            Assert.Equal((MemberRefusal.NotInSync, census?.Spread), (read.MemberRefusal, read.Census?.Spread));
+        }
+    }
+
+    [Fact]
     public void The_sequence_and_stuck_transactions_are_read_back()
     {
         ClusterState state = Samples.State with { Since = 0, Settings = Samples.State.Settings with { Revisions = RevisionScope.Cluster } };
