@@ -9,7 +9,7 @@ using RaftKv.Raft;
 namespace RaftKv.Node.Cluster;
 
 /// <summary>Brings a command to the controller, and its answer back. From any thread.</summary>
-internal sealed class ControllerClient(ClusterAgent agent, GroupWorker worker)
+internal sealed class ControllerClient(ClusterAgent agent, GroupWorker worker, StateSignal signal)
 {
     /// <summary>The newest state that this node has seen.</summary>
     public ClusterState State => agent.State;
@@ -66,6 +66,10 @@ internal sealed class ControllerClient(ClusterAgent agent, GroupWorker worker)
         bool isPosted = worker.TryPost((Action<long>)(now => read.Begin(now, worker)), bytes: 64);
         return isPosted && await read.IsServedAsync(timeoutMillis / 5) ? null : await AskAsync(new Command(CommandKind.Look), timeoutMillis);
     }
+
+    /// <inheritdoc cref="StateSignal.TryAwaitAsync"/>
+    public Task<bool> TryAwaitAsync(Func<bool> condition, long deadlineMicros, CancellationToken gone) =>
+        signal.TryAwaitAsync(condition, deadlineMicros, gone);
 
     /// <summary>Tells whether the cluster has this version. If not, it asks the controller, which may be about to raise it.</summary>
     public async Task<bool> HasVersionAsync(byte version, int timeoutMillis)

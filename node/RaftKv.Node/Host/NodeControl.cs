@@ -17,6 +17,7 @@ internal sealed class NodeControl
         (NodeOptions options, BootedNode node, DataDirectory directory) = (start.Options, start.Node, start.Directory);
         Router = router;
         bool isBeforeUsers = !directory.HasAccess && node.State.Version < ClusterState.BudgetVersion;
+        StateSignal signal = new();
         AgentOptions agentOptions = new(node.Own, start.BootId)
         {
             Pace = options.Pace,
@@ -25,12 +26,12 @@ internal sealed class NodeControl
             Initial = node.Initial,
             HoldsUpgrade = options.HoldsUpgrade,
             EntryBytes = options.Resources.EntryBytes,
-            OnState = onState,
+            OnState = onState + (_ => signal.OnState()),
             Access = isBeforeUsers ? AccessState.Empty : directory.ReadAccess(),
             OnAccess = state => Security!.OnState(state),
         };
         ClusterAgent agent = new(agentOptions, node.State, router, host.Worker, machines, peers.Links);
-        Controller = new ControllerClient(agent, host.Worker);
+        Controller = new ControllerClient(agent, host.Worker, signal);
         peers.Access = agent.Access;
 
         PeerPorts ports = new(start.Identity.Name, start.Ports.Tls, Controller, peers.Addresses);

@@ -10,8 +10,6 @@ namespace RaftKv.Node.Services;
 /// <summary>Lists and changes the members as etcd's installers expect. Every method throws <see cref="ApiException"/>.</summary>
 internal sealed class Members(ControllerClient controller, NodeView view, Access access, NodeOptions options)
 {
-    private const int PollMillis = 20;
-
     /// <summary>A change waits this long at most for the other nodes to learn of it, because the next call may go to one of them.</summary>
     private const int SpreadMillis = 300;
 
@@ -66,12 +64,8 @@ internal sealed class Members(ControllerClient controller, NodeView view, Access
             MemberList.Find(State, id) is { } node ? removal with { Kind = CommandKind.Remove, Node = node.Name, Member = null } : null;
     }
 
-    private static async Task<bool> TryAwaitAsync(Caller caller, Func<bool> condition)
-    {
-        for (long end = caller.Deadline; !condition(); await Task.Delay(PollMillis, caller.Gone))
-            if (BootClock.NowMicros >= end) return false;
-        return true;
-    }
+    private Task<bool> TryAwaitAsync(Caller caller, Func<bool> condition) =>
+        controller.TryAwaitAsync(condition, caller.Deadline, caller.Gone);
 
     /// <summary>The controller refuses this too, but needs seconds to miss a node. A removal in between would stall.</summary>
     private async Task RefuseIfOthersAreDownAsync(Caller caller, ulong id)
