@@ -9,12 +9,9 @@ public static class Bookkeeping
         foreach (NodeStatus node in view.Nodes.Values)
         {
             if (node.Record.IsCatchingUp && MemberList.HasCaughtUp(view.State, node.Id))
-                change.Nodes.Add(node.Record with { IsCatchingUp = false });
-            if (!node.IsUp || node.Report!.Facts == node.Record.Facts) continue;
-            bool hasMoved = node.Record.Facts.DiskId != 0 && node.Report.Facts.PeerAddress != node.Record.Facts.PeerAddress;
-            MemberEntry? entry = node.Record.Entry;
-            if (hasMoved && entry?.IsAt(node.Report.Facts.PeerAddress) == false) entry = entry with { PeerUrls = "" };
-            change.Nodes.Add(node.Record with { Facts = node.Report.Facts, HasMoved = node.Record.HasMoved || hasMoved, Entry = entry });
+                Edit(change, node.Record, static record => record with { IsCatchingUp = false });
+            if (node.IsUp && node.Report!.Facts != node.Record.Facts)
+                Edit(change, node.Record, record => WithFacts(record, node.Report.Facts));
         }
 
         foreach (ShardStatus shard in view.Shards.Values)
@@ -40,6 +37,22 @@ public static class Bookkeeping
         }
 
         return change;
+    }
+
+    /// <summary>Keeps one record of the node in the change, because a second one would replace the first and undo its edits.</summary>
+    private static void Edit(ClusterChange change, NodeRecord stored, Func<NodeRecord, NodeRecord> edit)
+    {
+        int index = change.Nodes.FindIndex(record => record.Id == stored.Id);
+        if (index < 0) change.Nodes.Add(edit(stored));
+        else change.Nodes[index] = edit(change.Nodes[index]);
+    }
+
+    private static NodeRecord WithFacts(NodeRecord record, NodeFacts facts)
+    {
+        bool hasMoved = record.Facts.DiskId != 0 && facts.PeerAddress != record.Facts.PeerAddress;
+        MemberEntry? entry = record.Entry;
+        if (hasMoved && entry?.IsAt(facts.PeerAddress) == false) entry = entry with { PeerUrls = "" };
+        return record with { Facts = facts, HasMoved = record.HasMoved || hasMoved, Entry = entry };
     }
 
     private static ClusterOperation FollowMove(ClusterView view, ClusterOperation move)
@@ -87,13 +100,13 @@ public static class Bookkeeping
         NodeRecord node = state.Nodes[drain.From];
         bool isInUse = state.Uses(drain.From);
         if (isInUse && node is { State: NodeState.Removing, IsReleased: false } && MemberList.MayRelease(view, drain))
-            change.Nodes.Add(node with { IsReleased = true });
+            Edit(change, node, static record => record with { IsReleased = true });
         isInUse |= drain.Kind == OperationKind.Remove && view.Nodes[drain.From] is { IsUp: true, Report.HasClosed: false };
 #if MUTANTS
         isInUse &= !Mutants.On(Mutant.NodeRemovedWithReplicas);
 #endif
         if (isInUse) return drain;
-        if (drain.Kind == OperationKind.Remove) change.Nodes.Add(node with { State = NodeState.Removed });
+        if (drain.Kind == OperationKind.Remove) Edit(change, node, static record => record with { State = NodeState.Removed });
         return drain with { State = OperationState.Done };
     }
 }

@@ -42,6 +42,25 @@ public sealed class MemberTests
     }
 
     [Fact]
+    public void New_facts_do_not_undo_the_end_of_catching_up()
+    {
+        Start();
+        _script.Run("settle");
+        _script.Cluster.Commit(new(State.Number) { Nodes = [State.Nodes[s_joiner.Id] with { IsCatchingUp = true }] });
+        Assert.False(RecordAfterMoving("z").IsCatchingUp);
+    }
+
+    [Theory]
+    [InlineData("abcde", NodeState.Removing)]
+    [InlineData("bcd", NodeState.Removed)]
+    public void A_step_of_a_removal_does_not_undo_new_facts(string voters, NodeState expected)
+    {
+        _script = new($"nodes a b c d e; shards {voters} bcd; release 1.4; ask remove a; pass 2");
+        NodeRecord node = RecordAfterMoving("a");
+        Assert.Equal((expected, expected == NodeState.Removing), (node.State, node.IsReleased));
+    }
+
+    [Fact]
     public void A_learner_gets_replicas_only_when_it_is_promoted()
     {
         Ask(CommandKind.AddMember, new(7, Url, IsLearner: true));
@@ -170,6 +189,16 @@ public sealed class MemberTests
     {
         _script.Run("pass 2");
         _script.Cluster.Commit(Bookkeeping.Of(_script.Cluster.View()));
+    }
+
+    /// <summary>Lets the node report a new address, and returns the one record of it that the bookkeeping then makes.</summary>
+    private NodeRecord RecordAfterMoving(string name)
+    {
+        NodeFacts moved = State.NodeNamed(name)!.Facts with { PeerAddress = "elsewhere:2380" };
+        _script.Cluster.Nodes[moved.Id] = new ModelNode(moved);
+        NodeRecord record = Assert.Single(Bookkeeping.Of(_script.Cluster.View()).Nodes);
+        Assert.Equal(moved, record.Facts);
+        return record;
     }
 
     private ClusterState Reloaded()
