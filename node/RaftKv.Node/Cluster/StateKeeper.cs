@@ -21,6 +21,11 @@ internal sealed partial class StateKeeper : IAsyncDisposable
     /// <summary>Saves what still waits.</summary>
     public ValueTask DisposeAsync() => _copies.DisposeAsync();
 
+    /// <summary>The note of a change of settings says what was set, and so is already in the operation's text.</summary>
+    internal static string ReasonOf(ClusterOperation operation) => operation is { Note.Length: > 0, Kind: not OperationKind.Configure }
+        ? operation.Note
+        : System.Text.Json.JsonNamingPolicy.KebabCaseLower.ConvertName(operation.Reason.ToString());
+
     private static string TextOf(ClusterOperation operation, ClusterState state)
     {
         var (shard, from, to) = (operation.Shard.Value, state.NameOf(operation.From), state.NameOf(operation.To));
@@ -49,9 +54,8 @@ internal sealed partial class StateKeeper : IAsyncDisposable
             bool hasEnded = !operation.IsOpen && before.Open.Any(open => open.Id == operation.Id);
             if (operation.Id <= before.LastOperationId && !hasEnded) continue;
             string step = operation.IsOpen ? "begins" : operation.State == OperationState.Done ? "is done" : "is undone";
-            string reason = System.Text.Json.JsonNamingPolicy.KebabCaseLower.ConvertName(operation.Reason.ToString());
-            string what = TextOf(operation, now);
-            Changed(operation.Id, step, what, operation.Note.Length > 0 ? operation.Note : reason);
+            (string what, string reason) = (TextOf(operation, now), ReasonOf(operation));
+            Changed(operation.Id, step, what, reason);
         }
     }
 

@@ -59,6 +59,12 @@ public sealed class ClusterStateTests
         Assert.False(StateExchange.Descends(With(30, new NodeRecord(new("n1", 7))), Initial, own));
     }
 
+    [Theory]
+    [InlineData(OperationKind.Configure, "replicas=5", "operator")]
+    [InlineData(OperationKind.Move, "node a is down", "node a is down")]
+    public void The_log_gives_a_note_as_the_reason_unless_the_line_already_has_it(OperationKind kind, string note, string reason) =>
+        Assert.Equal(reason, StateKeeper.ReasonOf(new(kind, OperationReason.Operator) { Note = note }));
+
     [Fact]
     public async Task A_save_that_fails_is_tried_again_without_a_newer_state()
     {
