@@ -83,7 +83,7 @@ copied_alone() {
   mkdir "$folder" && cp "$root/bin/raftkv-node" "$folder/etcd" &&
     expect "raftkv-node: $folder/librocksdb.so is missing: copy " echo "$("$folder/etcd" --data-dir "$place/none" 2>&1)" &&
     cp "$root/lib/librocksdb.so" "$folder" &&
-    expect '{' "$folder/etcd" --data-dir "$place/none" --print-config
+    expect 'Found nothing' "$folder/etcd" --data-dir "$place/none" --check-host
 }
 
 archive() {

@@ -124,7 +124,7 @@ internal static class EtcdCheck
             screen.Line(screen.Paint($"{finding.Severity}: ", IsProblem(finding) ? "red" : "yellow") + TerminalText.Escape(finding.Text));
         if (report.Ready) screen.Line("Nothing in etcd's data or members stops the swap.", "green");
         else screen.Line("Fix the problems above before you freeze etcd.", "red");
-        screen.Line("To check files, certificates and disk space, run on each member: raftkv-node etcd <etcd's flags> --print-config");
+        screen.Line("To check files, certificates and disk space, run on each member: raftkv-node etcd <etcd's flags> --check-host");
     }
 }
 

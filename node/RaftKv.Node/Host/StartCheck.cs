@@ -10,17 +10,16 @@ using RaftKv.Storage.Native;
 
 namespace RaftKv.Node.Host;
 
-/// <summary>The checks of --print-config. They create no file and bind no port, so they can run beside etcd.</summary>
+/// <summary>The checks of --check-host and --print-config. They create no file and bind no port, so they can run beside etcd.</summary>
 internal static class StartCheck
 {
-    /// <summary>Prints all findings to standard error. Throws <see cref="OptionException"/> if there is a problem among them.</summary>
-    public static void Run(NodeOptions options)
+    /// <summary>Prints all findings to standard error, and returns how many of them are problems.</summary>
+    public static int Run(NodeOptions options)
     {
         string[] problems = [.. ProblemsOf(options).OfType<string>().Distinct()];
         foreach (string line in WarningsOf(options).Select(text => $"warning: {text}").Concat(problems.Select(text => $"problem: {text}")))
             Console.Error.WriteLine(string.Concat(line.Select(static one => char.IsControl(one) ? '?' : one)));
-        if (problems.Length > 0)
-            throw new OptionException($"fix the {(problems.Length == 1 ? "problem" : $"{problems.Length} problems")} above first");
+        return problems.Length;
     }
 
     /// <summary>These matter only with authentication, and etcd's flags do not tell whether that is on.</summary>

@@ -5,7 +5,7 @@ using RaftKv.Node.Tests.Security;
 
 namespace RaftKv.Node.Tests.Starting;
 
-/// <summary>What --print-config finds on the host.</summary>
+/// <summary>What --check-host and --print-config find on the host.</summary>
 public sealed class StartCheckTests
 {
     [Theory]
@@ -18,6 +18,16 @@ public sealed class StartCheckTests
         Dictionary<string, string> variables = new() { ["RAFTKV_ALLOW_INSECURE"] = allowed };
         Assert.Matches(
             expected, string.Concat(StartCheck.WarningsOf(EtcdCommand.Parse(flags.Split(' '), variables, "", TextWriter.Null)!)));
+    }
+
+    [Fact]
+    public void A_problem_of_the_host_fails_the_check_but_not_the_translation()
+    {
+        int checks = 0;
+        Assert.Null(Parse("--print-config"));
+        Assert.Equal("fix the 2 problems above first", Assert.Throws<OptionException>(() => Parse("--check-host")).Message);
+
+        NodeOptions? Parse(string flag) => EtcdCommand.Parse([flag], new Dictionary<string, string>(), "", TextWriter.Null, _ => ++checks);
     }
 
     [Fact]
@@ -39,7 +49,7 @@ public sealed class StartCheckTests
             before: ["prlimit", "--nofile=400", "env", "RAFTKV_MIN_FREE_DISK_BYTES=1000000GiB", $"ROCKSDB_LIBRARY={ssl["none.so"]}"],
             arguments:
             [
-                "etcd", "--print-config", $"--data-dir={ssl["data"]}", $"--log-outputs={ssl["good.log"]},{ssl["none/bad.log"]}",
+                "etcd", "--check-host", $"--data-dir={ssl["data"]}", $"--log-outputs={ssl["good.log"]},{ssl["none/bad.log"]}",
                 $"--listen-client-urls=https://127.0.0.1:{node.ClientPort}", $"--cert-file={ssl["ed.crt"]}", $"--key-file={ssl["ed.key"]}",
                 $"--listen-peer-urls=https://127.0.0.1:{node.PeerPort}", $"--peer-cert-file={ssl["ed.crt"]}",
                 $"--peer-key-file={ssl["none.key"]}", $"--peer-trusted-ca-file={ssl["ed.crt"]}",

@@ -14,10 +14,12 @@ internal static class EtcdCommand
 
         Usage:
           raftkv-node etcd [etcd's flags]
+          raftkv-node etcd [etcd's flags] --check-host
           raftkv-node etcd [etcd's flags] --print-config
 
-        --print-config prints the same settings as a file for raftkv-node --config, and what was ignored. It also checks this
-        host, and exits with 2 if a file, a certificate, a limit or the free disk space would stop the start. It starts nothing.
+        --check-host exits with 2 if a file, a certificate, a limit or the free disk space would stop the start on this host.
+        --print-config prints the same settings as a file for raftkv-node --config, and what was ignored. It reports the host's
+        problems too, but does not fail for them. Neither starts a node.
         RAFTKV_* variables set the options for which etcd has no flag; raftkv-node --help lists them.
 
         These flags take effect:
@@ -29,10 +31,10 @@ internal static class EtcdCommand
 
     /// <summary>Returns null if the arguments ask only for some output. Throws <see cref="OptionException"/>.</summary>
     /// <param name="etcdVersion">The version that the API reports.</param>
-    /// <param name="checkHost">Runs after --print-config has printed the options.</param>
+    /// <param name="checkHost">Prints what it finds on this host, and returns the number of problems.</param>
     public static NodeOptions? Parse(
         string[] arguments, IReadOnlyDictionary<string, string> variables, string etcdVersion, TextWriter output,
-        Action<NodeOptions>? checkHost = null)
+        Func<NodeOptions, int>? checkHost = null)
     {
         EtcdSettings etcd = new(arguments, variables);
         if (etcd.WantsHelp) WriteHelp(output);
@@ -41,9 +43,14 @@ internal static class EtcdCommand
 
         EtcdTranslation translation = new(etcd, OptionSources.Gather([], variables.GetValueOrDefault)!);
         NodeOptions options = OptionParser.Check(translation.Options) with { EtcdNotes = translation.Notes };
-        if (!etcd.WantsConfig) return options;
-        WriteConfig(output, translation);
-        checkHost?.Invoke(options);
+        if (!etcd.WantsConfig && !etcd.WantsCheck) return options;
+        if (etcd.WantsConfig) WriteConfig(output, translation);
+
+        // A script may translate the flags for another host, so the problems of this one must not fail --print-config.
+        int problems = checkHost?.Invoke(options) ?? 0;
+        if (etcd.WantsCheck && problems > 0)
+            throw new OptionException($"fix the {(problems == 1 ? "problem" : $"{problems} problems")} above first");
+        if (!etcd.WantsConfig) output.WriteLine("Found nothing on this host that would stop the start.");
         return null;
     }
 

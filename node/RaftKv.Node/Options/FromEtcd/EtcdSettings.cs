@@ -6,6 +6,7 @@ namespace RaftKv.Node.Options;
 internal sealed class EtcdSettings
 {
     public const string PrintConfig = "--print-config";
+    public const string CheckHost = "--check-host";
     private const string Prefix = "ETCD_";
 
     private readonly Dictionary<EtcdFlag, GivenOption> _given = [];
@@ -22,6 +23,8 @@ internal sealed class EtcdSettings
     public bool WantsHelp { get; private set; }
 
     public bool WantsConfig { get; private set; }
+
+    public bool WantsCheck { get; private set; }
 
     public bool WantsVersion => IsOn("version");
 
@@ -52,6 +55,7 @@ internal sealed class EtcdSettings
                 throw new OptionException($"'{Shown(parts[0])}' is not a flag; a switch takes its value after '=', as in --pre-vote=true");
             if (name is "h" or "help") WantsHelp = true;
             else if (arguments[at] == PrintConfig) WantsConfig = true;
+            else if (arguments[at] == CheckHost) WantsCheck = true;
             else if (EtcdFlags.Find(name) is not { IsGate: false } flag) throw Unknown(name);
             else if (parts is [_, var value]) Set(flag, value, $"--{name}");
             else if (flag.IsSwitch) Set(flag, "true", $"--{name}");
