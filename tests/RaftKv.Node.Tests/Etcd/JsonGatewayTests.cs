@@ -79,6 +79,10 @@ public sealed class JsonGatewayTests
         foreach (string body in s_malformed) await ExpectRefusalAsync(ours, "kv/range", body, 400, "code=3");
         await ExpectRefusalAsync(ours, "cluster/member/promote", "{}", 404, "code=5");
         await ExpectRefusalAsync(ours, "cluster/member/remove", "{}", 404, "code=5");
+
+        // Patroni 3.0 reads only this field, which newer gateways leave out.
+        using HttpResponseMessage refused = await ours.PostAsync("/v3/kv/range", new StringContent("{}"));
+        Assert.Equal("etcdserver: key is not provided", (string?)JsonNode.Parse(await refused.Content.ReadAsStringAsync())!["error"]);
     }
 
     /// <summary>Patroni renews its lease with the token that it has, and does not log in again when that is refused.</summary>
@@ -125,12 +129,16 @@ public sealed class JsonGatewayTests
         Assert.True(told.Status == status && told.Answer.Contains(text, StringComparison.Ordinal), $"{path} {body}: {told}");
     }
 
-    /// <summary>Without ids, terms and the revision of an Auth call, and without the details of an error, which etcd 3.4 lacks.</summary>
+    /// <summary>
+    /// Leaves out ids, terms and the revision of an Auth call. Only the code and message of an error are kept, because its other fields
+    /// differ between builds of etcd.
+    /// </summary>
     private static async Task<(int Status, string Answer)> PostAsync(HttpClient http, string path, string body)
     {
         using HttpResponseMessage response = await http.PostAsync($"/v3/{path}", new StringContent(body));
         JsonObject answer = JsonNode.Parse(await response.Content.ReadAsStringAsync())!.AsObject();
         if (answer["header"] is { } header) answer["header"] = path.StartsWith("auth/", StringComparison.Ordinal) ? null : header["revision"]?.DeepClone();
-        return ((int)response.StatusCode, response.IsSuccessStatusCode ? answer.ToJsonString() : $"code={answer["code"]} {answer["message"]} {answer["error"]}");
+        string text = response.IsSuccessStatusCode ? answer.ToJsonString() : $"code={answer["code"]} {answer["message"]}";
+        return ((int)response.StatusCode, text);
     }
 }
