@@ -29,6 +29,8 @@ public static partial class Explanations
                 : $"It is degraded, because {degradation.Describe()}. Its leaders move to better nodes, and it gets no others.");
         }
 
+        if (node.Status.Record is { State: NodeState.Learner } learner)
+            lines.Add($"To promote it, run: etcdctl member promote {learner.MemberId:x}");
         if (NewDisk(board, node) is { } waiting) lines.Add(waiting);
         if (held.Length > data.Length) lines.Add("It also holds a replica of the controller, shard 0.");
         lines.AddRange(Activity(board, move => move.From == id || move.To == id, move => move.From == id || move.To == id));

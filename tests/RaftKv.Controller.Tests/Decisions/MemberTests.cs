@@ -68,6 +68,7 @@ public sealed class MemberTests
         Start();
         Assert.Equal(["nothing"], _script.Run("plan"));
         Assert.Contains("etcdctl member promote 7", _script.Ask(Script.Parse(["undrain", "z"])).Detail, StringComparison.Ordinal);
+        Assert.Contains("To promote it, run: etcdctl member promote 7", _script.Run("why node z"));
         _script.Run("silence z");
         Assert.Equal(MemberRefusal.NotInSync, Promote().MemberRefusal);
         _script.Run("revive z");
