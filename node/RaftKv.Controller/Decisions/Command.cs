@@ -52,6 +52,7 @@ public enum CommandKind : byte
 /// <summary>What an operator or a new node asks of the controller. Each kind reads only the members that name it.</summary>
 /// <remarks>
 /// On the wire: the kind, u8, and all members in their order; the alarm, shard count, member and quota only in the kinds that have one.
+/// <see cref="IsConfirmed"/> and <see cref="ReplicatesEverywhere"/> share one flag, and the kind tells which of them it is.
 /// </remarks>
 public sealed record Command(CommandKind Kind)
 {
@@ -70,12 +71,14 @@ public sealed record Command(CommandKind Kind)
     /// <summary>Split: where the sampled load is halved.</summary>
     public bool ByLoad { get; init; }
 
-    /// <summary>
-    /// The operator has agreed to a lasting consequence: splitting the only shard, making several shards share one sequence, or lowering
-    /// the setting <c>replicas</c> to the number of nodes that remain after a removal. Release 1.2 never lowers that setting.
-    /// In a join, a promotion, or the undoing of a drain or removal, this raises <c>replicas</c> to the number of nodes.
-    /// </summary>
+    /// <summary>The operator has agreed to a lasting consequence: splitting the only shard, or making shards share one sequence.</summary>
     public bool IsConfirmed { get; init; }
+
+    /// <summary>
+    /// The sender runs with <c>--replicas all</c>, so a command that changes the number of active nodes changes the setting
+    /// <c>replicas</c> with it. Release 1.3 does that only for a removal, and release 1.2 never does.
+    /// </summary>
+    public bool ReplicatesEverywhere { get; init; }
 
     /// <summary>Cancel.</summary>
     public ulong OperationId { get; init; }
@@ -94,9 +97,11 @@ public sealed record Command(CommandKind Kind)
 
     public MemberEntry? Member { get; init; }
 
+    public Kv.Quota? Quota { get; init; }
+
     private bool HasMember => Kind is >= CommandKind.AddMember and <= CommandKind.RemoveMember;
 
-    public Kv.Quota? Quota { get; init; }
+    private bool IsAboutNodes => HasMember || Kind is CommandKind.Join or CommandKind.Undrain or CommandKind.Remove or CommandKind.Cancel;
 
     private bool HasQuota => Kind is CommandKind.SetQuota or CommandKind.RemoveQuota;
 
@@ -111,7 +116,7 @@ public sealed record Command(CommandKind Kind)
         writer.Flag(At is not null);
         if (At is { } at) writer.U64(at);
         writer.Flag(ByLoad);
-        writer.Flag(IsConfirmed);
+        writer.Flag(IsAboutNodes ? ReplicatesEverywhere : IsConfirmed);
         writer.U64(OperationId);
         writer.List(Settings, static (to, pair) =>
         {
@@ -128,6 +133,7 @@ public sealed record Command(CommandKind Kind)
     internal static Command Read(ref ByteReader reader)
     {
         Command command = ReadCommon(ref reader);
+        if (command.IsAboutNodes) command = command with { ReplicatesEverywhere = command.IsConfirmed, IsConfirmed = false };
         if (command.Kind == CommandKind.MergeDown) return command with { ShardCount = (int)reader.U32() };
         if (command.HasMember) return command with { Member = MemberEntry.Read(ref reader) };
         if (command.HasQuota) return command with { Quota = Kv.Quota.Read(ref reader) };
@@ -152,13 +158,15 @@ public sealed record Command(CommandKind Kind)
 /// <param name="Operation">What the command began or changed. With <see cref="ErrorCode.ShardBusy"/>, the operation that is in its way.</param>
 /// <remarks>
 /// On the wire: error code (text; empty for none) | detail (text) | operation (optional) | census (optional) | the census's waiting disks
-/// (list of node u64) | its idle shards (list of shard u64) | its spread (cause u8 | load u64). What is empty at the end is left out.
-/// Release 1.1 knows neither list, and release 1.3 knows no spread.
+/// (list of node u64) | its idle shards (list of shard u64) | its spread (cause u8 | load u64; both 0 for none) | member refusal u8.
+/// What is empty at the end is left out. Release 1.1 knows neither list, and release 1.3 knows nothing after them.
 /// </remarks>
 public sealed record CommandResult(ErrorCode? Error, string Detail = "", ClusterOperation? Operation = null)
 {
     /// <summary>What the controller knew when it answered, the command's effect included. Never null without an error.</summary>
     public Census? Census { get; init; }
+
+    public MemberRefusal MemberRefusal { get; init; }
 
     internal void Write(ByteWriter writer)
     {
@@ -166,13 +174,9 @@ public sealed record CommandResult(ErrorCode? Error, string Detail = "", Cluster
         writer.Text(Detail);
         writer.Optional(Operation, StateCodec.Write);
         writer.Optional(Census, ReportCodec.Write);
-        if (Census is null or { WaitingDisks.Count: 0, IdleShards.Count: 0, Spread: null }) return;
-        writer.List(Census.WaitingDisks, static (to, node) => to.U64(node.Value));
-        if (Census is { IdleShards.Count: 0, Spread: null }) return;
-        writer.List(Census.IdleShards, static (to, shard) => to.U64(shard.Value));
-        if (Census.Spread is not { } spread) return;
-        writer.U8((byte)spread.Cause);
-        writer.I64(spread.Load);
+        bool hasRefusal = MemberRefusal != MemberRefusal.None;
+        if (Census is not null) WriteAdditions(writer, Census, isAtEnd: !hasRefusal);
+        if (hasRefusal) writer.U8((byte)MemberRefusal);
     }
 
     internal static CommandResult Read(ref ByteReader reader)
@@ -182,7 +186,19 @@ public sealed record CommandResult(ErrorCode? Error, string Detail = "", Cluster
         Census? census = reader.Optional(ReportCodec.ReadCensus);
         if (census is not null && reader.Remaining > 0) census = census with { WaitingDisks = reader.List(Fields.Node).ToHashSet() };
         if (census is not null && reader.Remaining > 0) census = census with { IdleShards = reader.List(Fields.Group).ToHashSet() };
-        if (census is not null && reader.Remaining > 0) census = census with { Spread = new(reader.OneOf<Pressure>(), reader.I64()) };
-        return result with { Census = census };
+        LoadSpread? spread = census is not null && reader.Remaining > 0 ? new(reader.OneOf<Pressure>(), reader.I64()) : null;
+        if (spread is { Cause: not Pressure.None }) census = census! with { Spread = spread };
+        return result with { Census = census, MemberRefusal = reader.Remaining > 0 ? reader.OneOf<MemberRefusal>() : MemberRefusal.None };
+    }
+
+    private static void WriteAdditions(ByteWriter writer, Census census, bool isAtEnd)
+    {
+        if (isAtEnd && census is { WaitingDisks.Count: 0, IdleShards.Count: 0, Spread: null }) return;
+        writer.List(census.WaitingDisks, static (to, node) => to.U64(node.Value));
+        if (isAtEnd && census is { IdleShards.Count: 0, Spread: null }) return;
+        writer.List(census.IdleShards, static (to, shard) => to.U64(shard.Value));
+        if (isAtEnd && census.Spread is null) return;
+        writer.U8((byte)(census.Spread?.Cause ?? Pressure.None));
+        writer.I64(census.Spread?.Load ?? 0);
     }
 }

@@ -10,8 +10,6 @@ namespace RaftKv.Node.Services;
 /// <summary>Lists and changes the members as etcd's installers expect. Every method throws <see cref="ApiException"/>.</summary>
 internal sealed class Members(ControllerClient controller, NodeView view, Access access, NodeOptions options)
 {
-    private const int PollMillis = 20;
-
     /// <summary>A change waits this long at most for the other nodes to learn of it, because the next call may go to one of them.</summary>
     private const int SpreadMillis = 300;
 
@@ -40,7 +38,7 @@ internal sealed class Members(ControllerClient controller, NodeView view, Access
             await RefreshAsync(hurried);
             if (!AwaitsConfirmation()) await SubmitAsync(hurried, command);
             await TryAwaitAsync(hurried, () => MemberList.Find(State, id) is null || Voter() is not null);
-            if (Voter() is null) throw new ApiException(ErrorCode.ChangeRefused, MemberChanges.NotInSync);
+            if (Voter() is null) throw ApiException.Of(MemberChanges.NotInSync);
             if (AwaitsConfirmation()) await controller.AskAsync(command, caller.RemainingMillis / 2);
 
             NodeRecord? Voter() => MemberList.Find(State, id) is { State: NodeState.Active, IsLearner: false } node ? node : null;
@@ -56,8 +54,6 @@ internal sealed class Members(ControllerClient controller, NodeView view, Access
         return OperateAsync(caller, ByName() ?? removal, async _ =>
         {
             await RefreshAsync(caller);
-            if (ByName() is null && State.Unstarted.All(entry => entry.Id != id))
-                throw new ApiException(ErrorCode.NoSuchNode, $"there is no member {id:x}");
             if (options.ReplicatesEverywhere) await RefuseIfOthersAreDownAsync(caller, id);
             await SubmitAsync(caller, State.Version < ClusterState.MembersVersion ? ByName() ?? removal : removal);
             if (!await TryAwaitAsync(caller, () => MemberList.Find(State, id) is null))
@@ -68,12 +64,8 @@ internal sealed class Members(ControllerClient controller, NodeView view, Access
             MemberList.Find(State, id) is { } node ? removal with { Kind = CommandKind.Remove, Node = node.Name, Member = null } : null;
     }
 
-    private static async Task<bool> TryAwaitAsync(Caller caller, Func<bool> condition)
-    {
-        for (long end = caller.Deadline; !condition(); await Task.Delay(PollMillis, caller.Gone))
-            if (BootClock.NowMicros >= end) return false;
-        return true;
-    }
+    private Task<bool> TryAwaitAsync(Caller caller, Func<bool> condition) =>
+        controller.TryAwaitAsync(condition, caller.Deadline, caller.Gone);
 
     /// <summary>The controller refuses this too, but needs seconds to miss a node. A removal in between would stall.</summary>
     private async Task RefuseIfOthersAreDownAsync(Caller caller, ulong id)
@@ -85,7 +77,7 @@ internal sealed class Members(ControllerClient controller, NodeView view, Access
     }
 
     private Command CommandOf(CommandKind kind, MemberEntry member) =>
-        new(kind) { Member = member, IsConfirmed = options.ReplicatesEverywhere };
+        new(kind) { Member = member, ReplicatesEverywhere = options.ReplicatesEverywhere };
 
     private Task<ClusterState> OperateAsync(Caller caller, Command command, Func<Command, Task> change) =>
         access.ChangeAsync(caller, AccessAction.Operate, ChangeText.Of(command), async () =>

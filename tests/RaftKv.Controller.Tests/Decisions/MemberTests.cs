@@ -42,15 +42,35 @@ public sealed class MemberTests
     }
 
     [Fact]
+    public void New_facts_do_not_undo_the_end_of_catching_up()
+    {
+        Start();
+        _script.Run("settle");
+        _script.Cluster.Commit(new(State.Number) { Nodes = [State.Nodes[s_joiner.Id] with { IsCatchingUp = true }] });
+        Assert.False(RecordAfterMoving("z").IsCatchingUp);
+    }
+
+    [Theory]
+    [InlineData("abcde", NodeState.Removing)]
+    [InlineData("bcd", NodeState.Removed)]
+    public void A_step_of_a_removal_does_not_undo_new_facts(string voters, NodeState expected)
+    {
+        _script = new($"nodes a b c d e; shards {voters} bcd; release 1.4; ask remove a; pass 2");
+        NodeRecord node = RecordAfterMoving("a");
+        Assert.Equal((expected, expected == NodeState.Removing), (node.State, node.IsReleased));
+    }
+
+    [Fact]
     public void A_learner_gets_replicas_only_when_it_is_promoted()
     {
         Ask(CommandKind.AddMember, new(7, Url, IsLearner: true));
-        Assert.Equal(MemberChanges.NotInSync, Promote().Detail);
+        Assert.Equal(MemberRefusal.NotInSync, Promote().MemberRefusal);
         Start();
         Assert.Equal(["nothing"], _script.Run("plan"));
         Assert.Contains("etcdctl member promote 7", _script.Ask(Script.Parse(["undrain", "z"])).Detail, StringComparison.Ordinal);
+        Assert.Contains("To promote it, run: etcdctl member promote 7", _script.Run("why node z"));
         _script.Run("silence z");
-        Assert.Equal(MemberChanges.NotInSync, Promote().Detail);
+        Assert.Equal(MemberRefusal.NotInSync, Promote().MemberRefusal);
         _script.Run("revive z");
         Assert.Null(Promote().Error);
         Assert.Null(Promote().Error);
@@ -61,7 +81,7 @@ public sealed class MemberTests
         KeepBooksLater();
         Assert.False(IsLearner);
         Assert.Null(Promote().Error);
-        Assert.Equal(MemberChanges.NotLearner, Promote().Detail);
+        Assert.Equal(MemberRefusal.NotLearner, Promote().MemberRefusal);
 
         CommandResult Promote() => Ask(CommandKind.PromoteMember, new(7));
     }
@@ -81,7 +101,7 @@ public sealed class MemberTests
     {
         _script = new("nodes a b c; shards abc abc; release 1.4");
         Remove("a");
-        Assert.Null(_script.Ask(new(undo) { Node = "a", OperationId = State.LastOperationId, IsConfirmed = true }).Error);
+        Assert.Null(_script.Ask(new(undo) { Node = "a", OperationId = State.LastOperationId, ReplicatesEverywhere = true }).Error);
         Assert.Equal(["nothing"], _script.Run("plan"));
     }
 
@@ -90,9 +110,9 @@ public sealed class MemberTests
     {
         Ask(CommandKind.AddMember, new(7, "https://typo:2380"));
         Assert.Null(Ask(CommandKind.UpdateMember, new(7, Url)).Error);
-        Assert.Equal(MemberChanges.UrlTaken, Ask(CommandKind.AddMember, new(8, "http://y:1,http://Z:2380")).Detail);
+        Assert.Equal(MemberRefusal.UrlTaken, Ask(CommandKind.AddMember, new(8, "http://y:1,http://Z:2380")).MemberRefusal);
         Start();
-        Assert.Equal(MemberChanges.UrlTaken, Ask(CommandKind.UpdateMember, new(NodeIdentity.IdOf("a"), Url)).Detail);
+        Assert.Equal(MemberRefusal.UrlTaken, Ask(CommandKind.UpdateMember, new(NodeIdentity.IdOf("a"), Url)).MemberRefusal);
         Assert.Same(ErrorCode.NoSuchNode, Ask(CommandKind.UpdateMember, new(8, "http://y:1")).Error);
     }
 
@@ -148,19 +168,21 @@ public sealed class MemberTests
         _script = new("nodes a b c d; shards abc abc; ask remove a");
         _script.Cluster.State = State with { Version = ClusterState.UniqueLeasesVersion };
         Assert.Same(ErrorCode.UpgradeUnfinished, Ask(CommandKind.AddMember, new(7, Url)).Error);
+        Assert.Same(ErrorCode.NoSuchNode, Ask(CommandKind.RemoveMember, new(7)).Error);
         KeepBooksLater();
         Assert.Equal("abcd", Listed);
         Start();
         Assert.False(IsLearner);
     }
 
-    private CommandResult Ask(CommandKind kind, MemberEntry member) => _script.Ask(new(kind) { Member = member, IsConfirmed = true });
+    private CommandResult Ask(CommandKind kind, MemberEntry member) =>
+        _script.Ask(new(kind) { Member = member, ReplicatesEverywhere = true });
 
     private void Remove(string name) => Assert.Equal("", Ask(CommandKind.RemoveMember, new(NodeIdentity.IdOf(name))).Detail);
 
     private void Start()
     {
-        Assert.Null(_script.Ask(new(CommandKind.Join) { Joiner = s_joiner, IsConfirmed = true }).Error);
+        Assert.Null(_script.Ask(new(CommandKind.Join) { Joiner = s_joiner, ReplicatesEverywhere = true }).Error);
         _script.Cluster.Nodes.Add(s_joiner.Id, new ModelNode(s_joiner));
     }
 
@@ -168,6 +190,16 @@ public sealed class MemberTests
     {
         _script.Run("pass 2");
         _script.Cluster.Commit(Bookkeeping.Of(_script.Cluster.View()));
+    }
+
+    /// <summary>Lets the node report a new address, and returns the one record of it that the bookkeeping then makes.</summary>
+    private NodeRecord RecordAfterMoving(string name)
+    {
+        NodeFacts moved = State.NodeNamed(name)!.Facts with { PeerAddress = "elsewhere:2380" };
+        _script.Cluster.Nodes[moved.Id] = new ModelNode(moved);
+        NodeRecord record = Assert.Single(Bookkeeping.Of(_script.Cluster.View()).Nodes);
+        Assert.Equal(moved, record.Facts);
+        return record;
     }
 
     private ClusterState Reloaded()
