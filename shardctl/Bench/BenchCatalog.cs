@@ -133,6 +133,15 @@ internal static class BenchCatalog
             "64 clients put to three nodes with 1,000,000 keys: without a backup, during repeated full backups, and during a continuous "
             + "backup, whose lag is measured too.",
             HasPeer: false, BackupLoadSuite.RunAsync, IsUsual: false),
+        new(DuSuite.Name,
+            "The time of du over 1,000,000 keys of 1 KiB on eight shards, compared with etcdctl get --prefix, and puts beside du. "
+            + "Needs etcd 3.5.",
+            HasPeer: true, DuSuite.RunAsync, IsUsual: false),
+        new(DuSuite.OfGrowth,
+            "The time and memory of du over 10,000,000 keys of 1 KiB, compared with 1,000,000. Needs 20 GiB of free disk space.",
+            HasPeer: false, DuSuite.RunGrowthAsync, IsUsual: false),
+        new(QuotasSuite.Name, "Puts under 1,000 quotas, compared with none, and the time in which a quota closes and reopens.",
+            HasPeer: false, QuotasSuite.RunAsync, IsUsual: false),
         new(RecoverySuite.Name, "The time to recover after three nodes with 1,000,000 keys lose their leader and a follower under load.",
             HasPeer: false, RecoverySuite.RunAsync, IsUsual: false),
         new(ChecksSuite.Name,

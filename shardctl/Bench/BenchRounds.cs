@@ -72,6 +72,26 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
     public Task<LoadResult> RunAsync(BenchCluster cluster, LoadPlan plan) =>
         LoadRun.RunAsync(plan, cluster.Meter, BlockDevice.Under(settings.Directory), progress.Detail, cancellation);
 
+    /// <summary>Runs a plan while a command runs again and again, so that the whole load runs beside it.</summary>
+    public async Task<LoadResult> RunBesideAsync(BenchCluster cluster, LoadPlan plan, Tool tool, string[] arguments)
+    {
+        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        Task<LoadResult> load = RunAsync(cluster, plan);
+        Task ending = load.ContinueWith(_ => end.Cancel(), TaskScheduler.Default);
+        try
+        {
+            while (true) await tool.RunAsync(arguments, end.Token);
+        }
+        catch (OperationCanceledException)
+        {
+            return await load;
+        }
+        finally
+        {
+            await ending;
+        }
+    }
+
     internal static CaseOutput Summarise(BenchCase one, IReadOnlyDictionary<BenchCase, List<LoadOutput>> rounds)
     {
         List<LoadOutput> own = rounds[one];

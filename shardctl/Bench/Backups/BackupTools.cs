@@ -55,11 +55,43 @@ internal sealed class BackupTools(CompareSettings settings, StepProgress progres
     {
         string plan = Path.Combine(settings.Directory, "restore.json");
         string nodes = string.Join(',', cluster.Nodes.Select(node => $"{node.Name}={node.AdvertisedPeer}"));
-        ToolRun all = await Shardctl.MeasureAsync(["restore", "plan", file, "--initial-cluster", nodes, "--replicas", $"{cluster.Nodes.Count}"], cancellation);
+        ToolRun all = await Shardctl.MeasureAsync(
+            ["restore", "plan", file, "--initial-cluster", nodes, "--replicas", $"{cluster.Nodes.Count}", "--shards", $"{cluster.Map.Shards.Length}"],
+            cancellation);
         await File.WriteAllTextAsync(plan, all.Output, cancellation);
         foreach (PlaygroundNode node in cluster.Nodes)
             all = all.Then(await Shardctl.MeasureAsync(["restore", "apply", plan, "--name", node.Name, "--data-dir", node.Directory], cancellation));
         return all;
+    }
+
+    /// <summary>Fills the directory of a single member that has not started yet.</summary>
+    public Task<ToolRun> RestoreAsync(EtcdCluster cluster, string snapshot)
+    {
+        PlaygroundNode node = cluster.Nodes[0];
+        string[] restore =
+        [
+            "snapshot", "restore", snapshot, "--name", node.Name, "--data-dir", EtcdCluster.DataDirectoryOf(node),
+            "--initial-cluster", $"{node.Name}=http://{node.Peer}", "--initial-advertise-peer-urls", $"http://{node.Peer}",
+        ];
+        return BesideEtcd("etcdutl").MeasureAsync(restore, cancellation);
+    }
+
+    /// <summary>Returns the path of an etcd snapshot with the keys of this backup.</summary>
+    public async Task<string> ConvertForEtcdAsync(string file)
+    {
+        progress.Step("converting it for etcd");
+        string snapshot = Path.Combine(settings.Directory, $"{Guid.NewGuid():N}.db");
+        await Shardctl.RunAsync(["backup", "to-etcd", file, snapshot], cancellation);
+        return snapshot;
+    }
+
+    /// <summary>Throws <see cref="CommandException"/> unless the peer is an etcd that can restore a snapshot. Returns the peer.</summary>
+    public Peer RequireEtcd(string bench)
+    {
+        if (settings.ForEtcdApi().Peer is not { } etcd) throw new CommandException(ExitCode.Usage, $"the bench {bench} needs --peer {Peer.Etcd}");
+        return BesideEtcd("etcdutl") is var etcdutl && !File.Exists(etcdutl.Name) && etcdutl.WhyMissing() is not null
+            ? throw new CommandException(ExitCode.Usage, $"the bench {bench} needs {etcdutl.Name}, which comes with etcd 3.5; name that etcd with --etcd")
+            : etcd;
     }
 
     public async Task<BackupRound> RaftKvRoundAsync(SampleData data, string file)
@@ -74,14 +106,8 @@ internal sealed class BackupTools(CompareSettings settings, StepProgress progres
     public async Task<BackupRound> EtcdRoundAsync(SampleData data, string file)
     {
         await using EtcdCluster cluster = (EtcdCluster)settings.NewEtcd(members: 1)!;
-        PlaygroundNode node = cluster.Nodes[0];
-        string[] restore =
-        [
-            "snapshot", "restore", file, "--name", node.Name, "--data-dir", EtcdCluster.DataDirectoryOf(node),
-            "--initial-cluster", $"{node.Name}=http://{node.Peer}", "--initial-advertise-peer-urls", $"http://{node.Peer}",
-        ];
-        ToolRun restored = await BesideEtcd("etcdutl").MeasureAsync(restore, cancellation);
-        return await RoundAsync(cluster.Servers[0], data, file, restored, BesideEtcd("etcdctl"), ["snapshot", "save", file, "--endpoints", node.Client.Address]);
+        string[] save = ["snapshot", "save", file, "--endpoints", cluster.Nodes[0].Client.Address];
+        return await RoundAsync(cluster.Servers[0], data, file, await RestoreAsync(cluster, file), BesideEtcd("etcdctl"), save);
     }
 
     /// <summary>A program in the folder of <c>--etcd</c>, or on the PATH if that has no folder.</summary>

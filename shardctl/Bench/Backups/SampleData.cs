@@ -26,6 +26,9 @@ internal sealed record SampleData(int Keys, int ValueBytes)
     /// <summary>The keys were written in their order, and not in a random one. etcd then builds its index sooner.</summary>
     public bool IsOrdered { get; init; }
 
+    /// <summary>The size at which the restored cluster splits a shard.</summary>
+    public long MaxShardBytes { get; init; } = Limits.Gibi;
+
     /// <summary>The data of the benches that name no other.</summary>
     public static SampleData Usual(CompareSettings settings) => new(settings.Scaled(1_000_000), 256);
 
@@ -45,7 +48,7 @@ internal sealed record SampleData(int Keys, int ValueBytes)
         using IBackupUpload upload = store.Create(() => $"{Keys}x{ValueBytes}.rkb");
         BackupWriter writer = new(upload, key: null);
         (Random random, byte[] key, byte[] value) = (new(seed), new byte[KeySpace.KeyBytes], new byte[ValueBytes + MaxObjectBytes]);
-        writer.OnNote(new BackupNote.Settings(new SourceCluster(new ClusterSettings(3), AccessState.Empty)));
+        writer.OnNote(new BackupNote.Settings(new SourceCluster(new ClusterSettings(3) { MaxShardBytes = MaxShardBytes }, AccessState.Empty)));
         writer.BeginRun(HashRange.Full);
         for (int number = 0; number < Keys; number++)
         {

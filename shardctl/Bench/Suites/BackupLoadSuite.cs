@@ -36,25 +36,8 @@ internal static class BackupLoadSuite
             [Findings.Throughput(cases[1], LeastThroughput), Findings.AtMost("the most that 'backup run' was behind, s", behind.Max(), MaxBehindSeconds)],
             cases, Figures: [new("behind just before a log is saved, s", cluster.Name, SpreadOutput.Of(behind[..^1], seconds => seconds))]);
 
-        // One base follows the other, so that the whole load runs beside one.
-        async Task<LoadResult> BesideBasesAsync(LoadPlan plan)
-        {
-            using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-            Task<LoadResult> load = rounds.RunAsync(cluster, plan);
-            Task ending = load.ContinueWith(_ => end.Cancel(), TaskScheduler.Default);
-            try
-            {
-                while (true) await BackupTools.Shardctl.RunAsync(["backup", "save", file, "--endpoints", plan.Endpoints[0].Address], end.Token);
-            }
-            catch (OperationCanceledException)
-            {
-                return await load;
-            }
-            finally
-            {
-                await ending;
-            }
-        }
+        Task<LoadResult> BesideBasesAsync(LoadPlan plan) =>
+            rounds.RunBesideAsync(cluster, plan, BackupTools.Shardctl, ["backup", "save", file, "--endpoints", plan.Endpoints[0].Address]);
     }
 
     /// <summary>

@@ -56,13 +56,9 @@ internal static class BackupSuite
     private static async Task<BenchOutput> RunBesideEtcdAsync(
         string name, SampleData data, CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
-        if (settings.ForEtcdApi().Peer is not { } etcd) throw new CommandException(ExitCode.Usage, $"the bench {name} needs --peer {Peer.Etcd}");
         BackupTools tools = new(settings, progress, cancellation);
-        if (tools.BesideEtcd("etcdutl") is var etcdutl && !File.Exists(etcdutl.Name) && etcdutl.WhyMissing() is not null)
-            throw new CommandException(ExitCode.Usage, $"the bench {name} needs {etcdutl.Name}, which comes with etcd 3.5; name that etcd with --etcd");
-        string file = tools.WriteBackup(data), snapshot = Path.Combine(settings.Directory, $"{name}.db");
-        progress.Step("converting it for etcd");
-        await BackupTools.Shardctl.RunAsync(["backup", "to-etcd", file, snapshot], cancellation);
+        Peer etcd = tools.RequireEtcd(name);
+        string file = tools.WriteBackup(data), snapshot = await tools.ConvertForEtcdAsync(file);
         return await CompareAsync(
             name, $"{data} in {(data.IsOrdered ? "ascending" : "random")} order, {Setting}, which 'backup to-etcd' converts for etcd",
             settings, progress,
