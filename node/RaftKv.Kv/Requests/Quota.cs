@@ -1,4 +1,4 @@
-using System.Text;
+using System.Globalization;
 using System.Text.Unicode;
 using Google.Protobuf;
 using RaftKv.Contracts;
@@ -29,17 +29,17 @@ public sealed record Quota(ByteString Prefix, long MaxBytes = Quota.Unlimited, l
     /// <summary>Identifies the quota in the shards' reports. A change of its limits keeps the ID.</summary>
     public ulong Id => XxHash64.Hash(Prefix.Span);
 
-    /// <summary>The prefix as errors and logs show it. It never contains a control character.</summary>
-    public string Name => Utf8.IsValid(Prefix.Span) && Encoding.UTF8.GetString(Prefix.Span) is var text && !text.Any(char.IsControl)
+    /// <summary>The prefix as errors and logs show it. It never contains a control character or a direction mark.</summary>
+    public string Name => Utf8.IsValid(Prefix.Span) && Prefix.ToStringUtf8() is var text && text.All(IsPrintable)
         ? $"'{text}'"
         : $"{Prefix.ToBase64()} (base64)";
 
     /// <summary>The limits in words, such as <c>1024 bytes and 10 keys</c>.</summary>
     public string LimitsText => (MaxBytes, MaxKeys) switch
     {
-        (_, Unlimited) => $"{MaxBytes} bytes",
-        (Unlimited, _) => $"{MaxKeys} keys",
-        _ => $"{MaxBytes} bytes and {MaxKeys} keys",
+        (_, Unlimited) => Count(MaxBytes, "byte"),
+        (Unlimited, _) => Count(MaxKeys, "key"),
+        _ => $"{Count(MaxBytes, "byte")} and {Count(MaxKeys, "key")}",
     };
 
     /// <summary>Returns the quota with only those limits that this use has reached, or null if it has reached none.</summary>
@@ -55,6 +55,10 @@ public sealed record Quota(ByteString Prefix, long MaxBytes = Quota.Unlimited, l
     }
 
     public static Quota Read(ref ByteReader reader) => new(ByteString.CopyFrom(reader.Block().Span), reader.I64(), reader.I64());
+
+    private static bool IsPrintable(char next) => char.GetUnicodeCategory(next) is not (UnicodeCategory.Control or UnicodeCategory.Format);
+
+    private static string Count(long number, string noun) => number == 1 ? $"1 {noun}" : $"{number} {noun}s";
 }
 
 /// <summary>Holds quotas in the order of their prefixes, and finds those that cover a key. It is immutable, and on the hot path.</summary>

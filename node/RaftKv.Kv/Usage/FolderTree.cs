@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Unicode;
+using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
 
 namespace RaftKv.Kv;
@@ -13,12 +14,16 @@ public sealed class FolderTree(FolderRule rule, int limit, bool sortsByKeys)
     public const int DefaultLimit = 30;
     public const int MaxLimit = 1_000;
 
+    /// <summary>Fewer folders are kept if their prefixes would take more than this together.</summary>
+    public const int MaxPrefixBytes = 256 * Limits.Kibi;
+
     /// <summary>The folders of the last key, beginning with the prefix itself.</summary>
     private readonly List<Folder> _open = [new(rule.Prefix.ToArray(), parent: null)];
 
     /// <summary>The first folder is the next to be dropped. Among equally large ones, that is the deepest and then the last.</summary>
     private readonly PriorityQueue<Folder, (long Size, int MinusDepth, long MinusNumber)> _largest = new();
     private long _closed;
+    private int _prefixBytes;
 
     public FolderRule Rule => rule;
 
@@ -49,9 +54,9 @@ public sealed class FolderTree(FolderRule rule, int limit, bool sortsByKeys)
         _open[^1].Totals += folder.Totals;
         _open[^1].Subfolders++;
         var (live, historyBytes, _) = folder.Totals;
-        var rank = (sortsByKeys ? live.Keys : live.Bytes + historyBytes, -folder.Depth, -_closed++);
-        if (_largest.Count < limit) _largest.Enqueue(folder, rank);
-        else _largest.EnqueueDequeue(folder, rank);
+        _largest.Enqueue(folder, (sortsByKeys ? live.Keys : live.Bytes + historyBytes, -folder.Depth, -_closed++));
+        _prefixBytes += folder.Prefix.Length;
+        while (_largest.Count > limit || _prefixBytes > MaxPrefixBytes) _prefixBytes -= _largest.Dequeue().Prefix.Length;
     }
 
     private sealed class Folder(byte[] prefix, Folder? parent)

@@ -1,3 +1,4 @@
+using System.Text.Json;
 using System.Text.Unicode;
 using Google.Protobuf;
 using RaftKv.Contracts;
@@ -35,7 +36,7 @@ internal sealed class StorageUse(RequestDispatcher dispatcher, Access access, Co
             throw new ApiException(ErrorCode.UpgradeUnfinished, "the use of a prefix can be measured once the upgrade to 1.4 is final");
         ByteString user = ByteString.CopyFromUtf8(caller.Identity.Grants?.User.Name ?? "");
         return await _scansOfUsers.RunInTimeAsync(caller, user, rank: 0, _ => _scans.RunInTimeAsync(
-            caller, ByteString.Empty, rank: 0, _ => ScanAsync(caller.WithoutExpiry with { Memory = null }, tree, onProgress), Activity), Activity);
+            caller, ByteString.Empty, rank: 0, _ => ScanAsync(caller.WithoutExpiry, tree, onProgress), Activity), Activity);
     }
 
     /// <summary>Returns the quotas that concern the caller, as this node knows them. It needs no quorum.</summary>
@@ -90,13 +91,14 @@ internal sealed class StorageUse(RequestDispatcher dispatcher, Access access, Co
     private async Task<UsageInfo> ScanAsync(Caller caller, FolderTree tree, Func<KeyTotals, ValueTask> onProgress)
     {
         UsagePlan plan = new(tree, map.Current);
+        Caller reader = caller with { Memory = null }; // The plan bounds its pages, and few plans run at once.
         long previousEnd = BootClock.NowMicros;
         for (UsageRequest[] round = plan.NextRound(); round.Length > 0; round = plan.NextRound())
         {
             // The user may lose the permission during a long scan.
             access.Demand(caller, AccessAction.Use, ReadOf(tree.Rule.Prefix));
             (long start, long keys, long requests) = (BootClock.NowMicros, plan.Counted.Keys, plan.OtherRequests);
-            KvResponse[] answers = await Task.WhenAll(round.Select(asked => dispatcher.AskAsync(caller, asked.ToRequest(), asked.Hashes.Start)));
+            KvResponse[] answers = await Task.WhenAll(round.Select(asked => dispatcher.AskAsync(reader, asked.ToRequest(), asked.Hashes.Start)));
             foreach (var (asked, answer) in round.Zip(answers)) plan.OnAnswer(asked, answer);
             caller.Identity.Usage?.OnServed(bytes: 0, plan.Counted.Keys - keys);
 
@@ -107,6 +109,13 @@ internal sealed class StorageUse(RequestDispatcher dispatcher, Access access, Co
             await Task.Delay(TimeSpan.FromMicroseconds((end - start) * Math.Min(MaxPauses, requestsPerSecond / RequestsPerPause)), caller.Gone);
         }
 
-        return tree.Finish(isHistoryExact: false);
+        // The answer waits for its memory during the scan's turn, so that a crowd of stalled clients cannot pile up answers.
+        UsageInfo usage = tree.Finish(isHistoryExact: false);
+        int bytes = JsonSerializer.SerializeToUtf8Bytes(usage, AdminJson.Readable.UsageInfo).Length;
+        return await AnswerMemory.BuildAsync(caller, memory =>
+        {
+            memory.Use(bytes);
+            return Task.FromResult(usage);
+        });
     }
 }

@@ -35,6 +35,27 @@ internal static class AdminFields
 
     public static readonly FieldTable[] Tables =
     [
+        new(typeof(UsageInfo), "Field of the usage",
+        [
+            new("folders", "The prefix itself, and then each listed folder before its own subfolders, the largest first."),
+            new("isHistoryExact", "If false, every `historyBytes` is an estimate."),
+        ]),
+        new(typeof(FolderInfo), "Field of the usage",
+        [
+            new("prefix, prefixBase64", "The folder. It is in `prefixBase64` if it is not valid UTF-8."),
+            new("keys, bytes, historyBytes", "The folder's totals, including those of its subfolders."),
+            new("isExact", "If false, keys of the folder may have changed during the scan."),
+            new("rest",
+                "The totals outside the listed subfolders, with the number of `folders` that are not listed. It is null if the folder has "
+                + "no subfolders, or if the listed ones hold everything."),
+        ]),
+        new(typeof(QuotaInfo), "Field of a quota",
+        [
+            new("maxBytes, maxKeys", "The limits. One that is null does not apply."),
+            new("state", "`ok`, `near` from 80 % of a limit on, or `full`."),
+            new("bytes, keys", "The use. Both are null unless you may read the prefix."),
+            new("isCounting", "Whether some shard has not reported its full count yet."),
+        ]),
         new(typeof(ChangeRequest), "Field of a change request",
         [
             new("dryRun",
