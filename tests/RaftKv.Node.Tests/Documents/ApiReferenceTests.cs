@@ -19,7 +19,7 @@ public sealed class ApiReferenceTests
     private const string AdminPage = "docs/reference/admin-api.md";
     private const string ErrorsPage = "docs/reference/errors-and-limits.md";
 
-    private static readonly string[] s_adminTopics = ["admin", "users", "cluster"];
+    private static readonly string[] s_adminTopics = ["admin", "users", "cluster", "quotas"];
 
     [Fact]
     public void The_tables_of_the_HTTP_API_are_current()

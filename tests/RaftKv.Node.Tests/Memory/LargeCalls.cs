@@ -6,6 +6,7 @@ using Grpc.Reflection.V1;
 using RaftKv.Backup;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
 using RaftKv.Node.Tests.Etcd;
 using static RaftKv.Node.Tests.Etcd.EtcdClient;
 
@@ -81,6 +82,7 @@ internal static class LargeCalls
     [
         LargeCall.Http("GET /v1/kv/hot", ValueBytes),
         LargeCall.Http("GET /v1/kv?prefix=spread/", PageBytes),
+        LargeCall.Http("GET /v1/usage?prefix=leased/&separator=nnnnnnnnnnnnnnnn&depth=32&limit=1000", FolderTree.MaxPrefixBytes / 2),
         LargeCall.Http("POST /v1/batch", PageBytes, Json(new { operations = Gets("spread/") })),
         LargeCall.Http("POST /v1/txn", PageBytes, Json(new { then = Gets("spread/") })),
         LargeCall.Http("POST /v1/admin/backup", LongKeyBytes, new BackupQuestion(BackupTopic.Keys, Cluster: 0).Encode()),
@@ -151,7 +153,7 @@ internal static class LargeCalls
         .. Words("""
             /v1/shards /v1/nodes /v1/status /v1/overview /v1/limits /v1/whoami /v1/admin/nodes /v1/admin/nodes/n1 /v1/admin/shards
             /v1/admin/shards/1 /v1/admin/top/keys?limit=1000 /v1/admin/config /v1/admin/operations /v1/admin/auth /v1/admin/users
-            /openapi/v1.json /ui/ /livez /readyz /health /version /metrics
+            /v1/quotas /openapi/v1.json /ui/ /livez /readyz /health /version /metrics
             /debug/groups /debug/groups/1 /debug/options /debug/files /debug/log /debug/log-level
             """).Select(static path => LargeCall.Http($"GET {path}")),
         .. Words("/ /ui /v1/admin/shards/1/check /v1/admin/operations/1 /v1/admin/users/nobody")
@@ -180,8 +182,10 @@ internal static class LargeCalls
             """).Select(static path => Padded($"POST /v1/admin/{path}")),
         .. Words("config auth users/nobody").Select(static path => Padded($"PATCH /v1/admin/{path}")),
         .. Words("/v1/leases /v1/login").Select(static path => Padded($"POST {path}")),
-        .. Words("/v1/admin/auth/oidc /v1/admin/auth/revoked/none /debug/log-level").Select(static path => Padded($"PUT {path}")),
+        .. Words("/v1/admin/auth/oidc /v1/admin/auth/revoked/none /debug/log-level /v1/quotas?prefix=none")
+            .Select(static path => Padded($"PUT {path}")),
         .. Words("admin/auth/oidc admin/auth/revoked/none admin/users/nobody admin/roles/none leases?owner=nobody leases/LEASE")
+            .Append("quotas?prefix=none")
             .Select(static path => LargeCall.Http($"DELETE /v1/{path}", answerBytes: null)),
     ];
 

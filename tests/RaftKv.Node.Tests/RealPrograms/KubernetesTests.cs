@@ -149,6 +149,53 @@ public sealed class KubernetesTests : RealProgramTest
         Assert.Null(await CachedAsync(api, "late"));
     }
 
+    [Fact(Explicit = true)]
+    public async Task A_flood_of_events_stops_at_its_quota_while_pods_and_node_leases_are_still_written()
+    {
+        const string Events = "/api/v1/namespaces/default/events", Leases = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
+        const string MergePatch = "application/merge-patch+json";
+        if (Store.IsEtcd) return; // etcd has no quotas.
+        ControlPlane kubernetes = new(Scenario);
+        var (store, tls) = await StartStoreAsync(onCompactKey: Permission.Types.Type.Read, shards: 8);
+        using HttpClient api = await kubernetes.StartApiServerAsync(store.Urls, tls, compactEvery: "0"), admin = store.AdminClient();
+        kubernetes.StartControllerManager();
+        await admin.JsonAsync("PUT /v1/quotas?prefix=/registry/events/", """{"maxBytes":2000000}""");
+        await api.JsonAsync($"POST {Events}", EventWith(""" "name":"held","finalizers":["example.com/hold"] """));
+        await api.JsonAsync($"DELETE {Events}/held");
+        await api.JsonAsync($"POST {Leases}", """{"metadata":{"name":"worker"},"spec":{"holderIdentity":"worker"}}""");
+
+        (HttpStatusCode Status, string Text) refusal;
+        int created = 0;
+        while ((refusal = await CreateEventAsync()).Status == HttpStatusCode.Created) Assert.InRange(++created, 1, 10_000);
+        Assert.Equal(HttpStatusCode.InternalServerError, refusal.Status);
+        Assert.Contains("the prefix '/registry/events/' has reached its quota of 2000000 bytes", refusal.Text, StringComparison.Ordinal);
+
+        // The flood goes on meanwhile, and so do the events of the Deployment's controllers.
+        Task working = WorkAsync();
+        while (!working.IsCompleted) await CreateEventAsync();
+        await working;
+        Assert.Equal(HttpStatusCode.InternalServerError, (await CreateEventAsync()).Status);
+        JsonArray folders = (await admin.JsonAsync("GET /v1/usage?prefix=/registry/&depth=2"))["folders"]!.AsArray();
+        Assert.Equal(["/registry/", "/registry/events/", "/registry/events/default/"], folders.Take(3).Select(one => (string?)one!["prefix"]));
+
+        await api.JsonAsync($"DELETE {Events}");
+        await Scenario.UntilAsync("events are accepted again", async () => (await CreateEventAsync()).Status == HttpStatusCode.Created);
+
+        async Task WorkAsync()
+        {
+            await api.JsonAsync($"POST {Deployments}", Deployment);
+            await HasPodsAsync(api, 3);
+            for (int i = 1; i <= 20; i++) await api.JsonAsync($"PATCH {Leases}/worker", $$"""{"spec":{"leaseTransitions":{{i}} } }""", MergePatch);
+            await api.JsonAsync($"PATCH {Events}/held", """{"metadata":{"finalizers":null}}""", MergePatch);
+            Assert.Equal(HttpStatusCode.NotFound, (await api.AskAsync($"GET {Events}/held")).Status);
+        }
+
+        Task<(HttpStatusCode Status, string Text)> CreateEventAsync() => api.AskAsync($"POST {Events}", EventWith(""" "generateName":"flood-" """));
+
+        static string EventWith(string metadata) =>
+            $$"""{"metadata":{ {{metadata}} },"involvedObject":{"namespace":"default"},"message":"{{new string('x', 4_000)}}"}""";
+    }
+
     /// <summary>A ConfigMap as the API server's cache has it, without a look at the store.</summary>
     private static async Task<JsonNode?> CachedAsync(HttpClient api, string name) =>
         (await api.JsonAsync($"GET {ConfigMaps}?fieldSelector=metadata.name%3D{name}&resourceVersion=0"))["items"]!.AsArray().SingleOrDefault();

@@ -75,6 +75,13 @@ internal sealed class Store
         foreach (IMessage change in changes) Assert.Equal("{ }", await client.CallAsync(change));
     }
 
+    /// <summary>Returns a client of RaftKv's HTTP API that acts as root.</summary>
+    public HttpClient AdminClient() => new(new SocketsHttpHandler { UseProxy = false, SslOptions = ClientTls() })
+    {
+        BaseAddress = new Uri(Urls[0]),
+        DefaultRequestHeaders = { Authorization = _token is null ? null : new AuthenticationHeaderValue("Bearer", _token) },
+    };
+
     public async Task<bool> IsCompactedAsync(long revision)
     {
         using EtcdClient client = LivingClient();
@@ -196,12 +203,6 @@ internal sealed class Store
     private EtcdClient LivingClient() => ClientOf(_members.First(member => !member.Process.WasKilled).Port);
 
     private EtcdClient ClientOf(int port) => new(new Uri(UrlOf(port, _tls)), ClientTls()) { Token = _token };
-
-    private HttpClient AdminClient() => new(new SocketsHttpHandler { UseProxy = false, SslOptions = ClientTls() })
-    {
-        BaseAddress = new Uri(Urls[0]),
-        DefaultRequestHeaders = { Authorization = _token is null ? null : new AuthenticationHeaderValue("Bearer", _token) },
-    };
 
     private SslClientAuthenticationOptions ClientTls() => _tls?.ClientOptions() ?? new();
 

@@ -60,6 +60,7 @@ public sealed class UserLimitTests(GuardedNode node)
         [
             ("GET /v1/kv?prefix=lists/", null),
             ("GET /v1/kv?prefix=lists/&countOnly", null),
+            ("GET /v1/usage?prefix=lists/", null),
             ("POST /v3/kv/range", "{'key':<lists/>,'range_end':<lists0>}"),
             ("POST /v3/kv/range", "{'key':<lists/>,'range_end':<lists0>,'count_only':true}"),
             ("POST /v3/kv/txn", "{'success':[{'request_range':{'key':<lists/>,'range_end':<lists0>}}]}"),

@@ -36,6 +36,24 @@ internal static class ApiCalls
     public static Task SeesWaitingAsync(this NodeUnderTest node, string name, int count) =>
         Wait.UntilAsync($"{count} wait for {name}", async () => (await node.DoAsync($"GET /v1/locks/{name}")).Number("waiting") == count);
 
+    public static async Task SetQuotaAsync(this NodeUnderTest node, string prefix, string limits)
+    {
+        await node.ControlledAsync();
+        await node.DoAsync($"PUT /v1/quotas?prefix={prefix}", limits);
+    }
+
+    /// <summary>Waits until all shards have counted the prefix, and the node shows this state and number of keys.</summary>
+    public static Task SeesQuotaAsync(this NodeUnderTest node, string prefix, string state, int keys)
+    {
+        string[] shown = [];
+        return Wait.UntilAsync($"{node.Name} sees {prefix} {state} with {keys} keys", async () =>
+        {
+            var quotas = (await node.DoAsync("GET /v1/quotas")).Json.GetProperty("quotas").EnumerateArray();
+            shown = [.. quotas.Select(one => string.Join(' ', ((string[])["prefix", "state", "keys", "isCounting"]).Select(name => one.GetProperty(name))))];
+            return shown.Contains($"{prefix} {state} {keys} False");
+        }, () => string.Join('\n', shown));
+    }
+
     public static string Member(this RawResponse answer, string name) => answer.Json.GetProperty(name).ToString();
 
     public static long Number(this RawResponse answer, string name) => answer.Json.GetProperty(name).GetInt64();
