@@ -190,3 +190,39 @@ export interface Holder extends KeyMembers {
     token: Revision;
     waiting: number;
 }
+
+export interface PrefixMembers {
+    prefix?: string | null;
+    prefixBase64?: string | null;
+}
+
+export interface KeyTotals {
+    keys: number;
+    bytes: number;
+}
+
+export interface FolderTotals extends KeyTotals {
+    historyBytes: number;
+}
+
+export interface Folder extends PrefixMembers, FolderTotals {
+    depth: number;
+    isExact: boolean;
+    rest?: (FolderTotals & { folders: number }) | null;
+}
+
+export interface Usage {
+    /** The prefix itself comes first. Each folder is followed by its subfolders, the largest first. */
+    folders: [Folder, ...Folder[]];
+    isHistoryExact: boolean;
+}
+
+export interface Quota extends PrefixMembers {
+    maxBytes?: number | null;
+    maxKeys?: number | null;
+    state: "ok" | "near" | "full";
+    /** This and `keys` are null unless the viewer may read the prefix. */
+    bytes?: number | null;
+    keys?: number | null;
+    isCounting: boolean;
+}

@@ -100,3 +100,5 @@ export const fromMembers = (text?: string | null, base64?: string | null): Bytes
     base64 ? Uint8Array.from(atob(base64), (character) => character.charCodeAt(0)) : utf8(text ?? "");
 
 export const keyOf = (item: { key?: string | null; keyBase64?: string | null }) => fromMembers(item.key, item.keyBase64);
+
+export const prefixOf = (item: { prefix?: string | null; prefixBase64?: string | null }) => fromMembers(item.prefix, item.prefixBase64);

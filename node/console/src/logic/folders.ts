@@ -52,8 +52,12 @@ export async function folderPage(prefix: Bytes, from: Position, list: (from: Pos
 }
 
 /** The folders that a key is in, outermost first. */
-export function parents(key: Bytes): Bytes[] {
+export function parents(key: Bytes, separator: Bytes = Uint8Array.of(slash)): Bytes[] {
     const all: Bytes[] = [];
-    for (let at = key.indexOf(slash); at >= 0; at = key.indexOf(slash, at + 1)) all.push(key.slice(0, at + 1));
+    for (let end = separator.length; end <= key.length; ) {
+        const endsFolder = equal(key.subarray(end - separator.length, end), separator);
+        if (endsFolder) all.push(key.slice(0, end));
+        end += endsFolder ? separator.length : 1;
+    }
     return all;
 }

@@ -1,7 +1,8 @@
 // Every view has an address after the #, so that it can be bookmarked, and opened at another node.
 
-import { type Bytes, toNotation } from "./bytes";
+import { type Bytes, fromNotation, toNotation } from "./bytes";
 import type { Revision } from "./json";
+import type { Scan } from "./usage";
 
 export interface Route {
     path: string[];
@@ -21,8 +22,24 @@ function decoded(segment: string): string {
     }
 }
 
-const query = (name: string, bytes?: Bytes) =>
-    bytes?.length ? `?${name}=${encodeURIComponent(toNotation(bytes)).replaceAll("%2F", "/")}` : "";
+const encoded = (bytes: Bytes) => encodeURIComponent(toNotation(bytes)).replaceAll("%2F", "/");
+
+const query = (name: string, bytes?: Bytes) => (bytes?.length ? `?${name}=${encoded(bytes)}` : "");
+
+function scanQuery({ prefix, separator, sort }: Partial<Scan>): string {
+    const parameters = [
+        prefix?.length && `prefix=${encoded(prefix)}`,
+        separator && encoded(separator) !== "/" && `separator=${encoded(separator)}`,
+        sort === "keys" && "sort=keys",
+    ].filter(Boolean);
+    return parameters.length > 0 ? `?${parameters.join("&")}` : "";
+}
+
+export const scanOf = (query: URLSearchParams): Scan => ({
+    prefix: fromNotation(query.get("prefix") ?? ""),
+    separator: fromNotation(query.get("separator") || "/"),
+    sort: query.get("sort") === "keys" ? "keys" : "bytes",
+});
 
 export const to = {
     overview: "#/",
@@ -37,6 +54,8 @@ export const to = {
     newKey: (prefix: Bytes) => `#/keys/new${query("prefix", prefix)}`,
     watch: (prefix?: Bytes) => `#/keys/watch${query("prefix", prefix)}`,
     watchKey: (key: Bytes) => `#/keys/watch${query("key", key)}`,
+    usage: (scan: Partial<Scan>) => `#/keys/usage${scanQuery(scan)}`,
+    quotas: "#/keys/quotas",
     hotKeys: "#/keys/hot",
     leases: "#/keys/leases",
     lease: (id: string) => `#/keys/leases/${encodeURIComponent(id)}`,

@@ -3,6 +3,7 @@
 import type { ComponentChildren } from "preact";
 import type { ApiError } from "../api/http";
 import { clock, sentence } from "../logic/format";
+import { to } from "../logic/links";
 import type { Load } from "../state/useLoad";
 import { Empty, Notice } from "./Page";
 
@@ -24,11 +25,15 @@ export function Loaded<T>(props: { of: Load<T>; children: (data: T) => Component
         );
     }
     if (!error) return <output class="loading">Loading…</output>;
+    return <Failure error={error} isRetried={error.mayPass} withRefusal={props.withRefusal} />;
+}
+
+export function Failure({ error, ...props }: { error: ApiError; isRetried?: boolean; withRefusal?: ComponentChildren }) {
     const isRefusal = error.code === "permission-denied";
     return (
         <div class="failure" role="alert">
             <Empty title={isRefusal ? "You may not see this." : error.message}>
-                {detailOf(error)} {error.mayPass && "The console keeps trying."}
+                {detailOf(error)} {props.isRetried && "The console keeps trying."}
             </Empty>
             {isRefusal && props.withRefusal}
         </div>
@@ -42,6 +47,14 @@ export function ChangeFailure({ error, check }: { error: ApiError | undefined; c
         return (
             <Notice tone="warning" title="The outcome is unknown.">
                 The change may have been made, or may be made yet. {check}
+            </Notice>
+        );
+    }
+    if (error.code === "quota-exceeded") {
+        return (
+            <Notice tone="problem" title="A quota is full.">
+                {detailOf(error)} Nothing has changed. Delete keys under that prefix, or have its quota raised.{" "}
+                <a href={to.quotas}>Show the quotas</a>
             </Notice>
         );
     }

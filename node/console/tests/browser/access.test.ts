@@ -1,9 +1,7 @@
 import assert from "node:assert/strict";
-import type { Page } from "playwright-core";
-import { columnOf, field, follow, look, press, sees, testsOn } from "./browser";
+import { columnOf, field, follow, look, password, press, sees, signIn, testsOn } from "./browser";
 import { Playground } from "./playground";
 
-const password = "correct horse";
 const cluster = new Playground(3, 2);
 const test = testsOn(cluster, async () => {
     await cluster.putMany(["app/a", "docs/a", "secret/a"]);
@@ -17,12 +15,6 @@ const test = testsOn(cluster, async () => {
     await cluster.shardctl("auth", "enable");
     cluster.authorization = { Authorization: `Basic ${btoa(`root:${password}`)}` };
 });
-
-async function signIn(page: Page, name: string, secret = password) {
-    await field(page, "User").fill(name);
-    await page.getByLabel("Password").fill(secret);
-    await page.keyboard.press("Enter");
-}
 
 test("a password signs in until the viewer signs out", async (page) => {
     await page.goto("#/shards");

@@ -89,3 +89,11 @@ export async function columnOf(page: Page, table: string, column: number) {
 }
 
 export const elementsOn = (page: Page) => page.locator("*").count();
+
+export const password = "correct horse";
+
+export async function signIn(page: Page, name: string, secret = password) {
+    await field(page, "User").fill(name);
+    await page.getByLabel("Password").fill(secret);
+    await page.keyboard.press("Enter");
+}

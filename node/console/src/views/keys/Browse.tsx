@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { listFolder } from "../../api/keys";
 import type { Right } from "../../api/types";
 import { readableKeys } from "../../api/users";
-import { type Bytes, fromMembers, fromNotation, keyOf, toNotation } from "../../logic/bytes";
+import { type Bytes, fromMembers, fromNotation, keyOf, prefixOf, toNotation } from "../../logic/bytes";
 import { type Position, parents, type Row, rowsPerPage } from "../../logic/folders";
 import { count, duration } from "../../logic/format";
 import { to } from "../../logic/links";
@@ -42,7 +42,7 @@ function Folder({ prefix }: { prefix: Bytes }) {
     return (
         <Card>
             {prefix.length > 0 && <Crumbs path={prefix} />}
-            <Loaded of={load} withRefusal={<Readable />}>
+            <Loaded of={load} withRefusal={<Readable linkOf={to.keys} />}>
                 {({ rows }) =>
                     rows.length > 0 ? (
                         <Table
@@ -87,7 +87,7 @@ function Folder({ prefix }: { prefix: Bytes }) {
 }
 
 /** A range is allowed as a whole or refused, so a viewer with few rights needs to be told where to begin. */
-function Readable() {
+export function Readable({ linkOf }: { linkOf: (prefix: Bytes) => string }) {
     const { viewer } = session.value;
     const { data: rights } = useLoad("rights", async (signal) => (viewer ? readableKeys(viewer, signal) : []));
     if (!rights?.length) return null;
@@ -95,18 +95,18 @@ function Readable() {
         <div class="readable">
             You may read
             {rights.slice(0, 50).map((right) => (
-                <RightLink key={JSON.stringify(right)} right={right} />
+                <RightLink key={JSON.stringify(right)} right={right} linkOf={linkOf} />
             ))}
         </div>
     );
 }
 
-function RightLink({ right }: { right: Right }) {
+function RightLink({ right, linkOf }: { right: Right; linkOf: (prefix: Bytes) => string }) {
     const isPrefix = (right.prefix ?? right.prefixBase64) !== undefined;
-    const path = isPrefix ? fromMembers(right.prefix, right.prefixBase64) : keyOf(right);
+    const path = isPrefix ? prefixOf(right) : keyOf(right);
     const end = fromMembers(right.end, right.endBase64);
     return (
-        <a class="button" href={isPrefix ? to.keys(path) : to.key(path)}>
+        <a class="button" href={isPrefix ? linkOf(path) : to.key(path)}>
             <ByteText bytes={path} />
             {(right.end ?? right.endBase64) !== undefined && <> up to {end.length > 0 ? <ByteText bytes={end} /> : "the last key"}</>}
         </a>

@@ -1,5 +1,5 @@
 import { fromNotation } from "../../logic/bytes";
-import { type Route, to } from "../../logic/links";
+import { type Route, scanOf, to } from "../../logic/links";
 import { Heading } from "../../parts/Page";
 import { Browse } from "./Browse";
 import { NewKey } from "./Editor";
@@ -7,6 +7,8 @@ import { HotKeys } from "./HotKeys";
 import { KeyPage } from "./KeyPage";
 import { LeasePage, Leases } from "./Leases";
 import { Lock } from "./Lock";
+import { Quotas } from "./Quotas";
+import { Usage } from "./Usage";
 import { Watch } from "./Watch";
 
 export function Keys({ route: { path, query } }: { route: Route }) {
@@ -20,6 +22,8 @@ export function Keys({ route: { path, query } }: { route: Route }) {
     const isOneKey = query.has("key");
     const tabs = [
         { id: undefined, name: "Browse", link: to.keys(prefix), view: <Browse prefix={prefix} /> },
+        { id: "usage", name: "Usage", link: to.usage({ prefix }), view: <Usage scan={scanOf(query)} /> },
+        { id: "quotas", name: "Quotas", link: to.quotas, view: <Quotas /> },
         { id: "watch", name: "Watch", link: to.watch(prefix), view: <Watch path={isOneKey ? bytes("key") : prefix} isOneKey={isOneKey} /> },
         { id: "hot", name: "Hot keys", link: to.hotKeys, view: <HotKeys /> },
         { id: "leases", name: "Leases", link: to.leases, view: <Leases /> },

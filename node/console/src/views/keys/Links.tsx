@@ -18,15 +18,15 @@ export const LeaseLink = ({ id }: { id: string }) => (
 const maxCrumbs = 8;
 
 /** Links to the folders around a key or prefix. */
-export function Crumbs({ path }: { path: Bytes }) {
-    const folders = parents(path);
+export function Crumbs({ path, separator, linkOf = to.keys }: { path: Bytes; separator?: Bytes; linkOf?: (prefix?: Bytes) => string }) {
+    const folders = parents(path, separator);
     const skipped = Math.max(0, folders.length - maxCrumbs);
     return (
         <nav class="crumbs" aria-label="Folders">
-            <a href={to.keys()}>All keys</a>
+            <a href={linkOf()}>All keys</a>
             {skipped > 0 && <span>…</span>}
             {folders.slice(skipped).map((folder, i) => (
-                <a key={folder.length} href={to.keys(folder)}>
+                <a key={folder.length} href={linkOf(folder)}>
                     <ByteText bytes={folder.slice(folders[skipped + i - 1]?.length ?? 0)} maxBytes={48} />
                 </a>
             ))}
