@@ -45,7 +45,7 @@ export function nodeStateOf(member: Member | undefined, node: AdminNode | undefi
     return node.replicas === 0 && !node.isController ? { text: "Drained", tone: "plain" } : { text: "Draining", tone: "changing" };
 }
 
-export function titleOf({ kind, node, shard, from, to, child, source, downTo }: Operation): string {
+export function titleOf({ kind, node, shard, from, to, child, source, downTo, note }: Operation): string {
     switch (kind) {
         case "move":
             if (from && to) return `Move shard ${shard} from ${from} to ${to}`;
@@ -67,7 +67,7 @@ export function titleOf({ kind, node, shard, from, to, child, source, downTo }: 
         case "join":
             return `Add ${node}`;
         case "configure":
-            return "Change settings";
+            return note ? `Set ${note}` : "Change settings";
         default:
             return kind;
     }

@@ -79,7 +79,7 @@ export function OperationPage({ id }: { id: string }) {
                     <>
                         <Card>
                             <Progress operation={operation} />
-                            {operation.note && <p>{operation.note}</p>}
+                            {operation.note && operation.kind !== "configure" && <p>{operation.note}</p>}
                             <Facts>
                                 <Fact name="Number">{operation.id}</Fact>
                                 <Fact name="Why">{reasonOf(operation)}</Fact>
