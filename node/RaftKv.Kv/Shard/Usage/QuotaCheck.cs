@@ -11,11 +11,18 @@ internal sealed class QuotaCheck(ShardBatch shard, VersionStore versions, Idempo
         // A repeated Prepare must get the vote of the first one, whose locks the shard holds.
         if (write.Prepares is { } id && parts.Find(id) is not null) return refusals;
         foreach (LimitedPut put in write.Puts)
-            if (shard.Owns(put.Key.Span) && QuotaAgainst(put, write.Reached) is { } quota && !IsReplay(write.Request, put))
+            if (CanJudge(put) && QuotaAgainst(put, write.Reached) is { } quota && !IsReplay(write.Request, put))
                 refusals.Add((put.Slot, quota));
         versions.Rest();
         return refusals;
     }
+
+    /// <summary>
+    /// After a split or merge, another shard may have the key's newest version or the write's idempotency record. The write is then sent
+    /// on to that shard, which checks it again.
+    /// </summary>
+    private bool CanJudge(in LimitedPut put) =>
+        !shard.Merge.IsSealed && shard.Owns(put.Key.Span) && (put.RecordKey.IsEmpty || shard.Owns(put.RecordKey.Span));
 
     private Quota? QuotaAgainst(in LimitedPut put, QuotaSet reached)
     {
