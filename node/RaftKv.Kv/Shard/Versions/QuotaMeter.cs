@@ -37,7 +37,7 @@ public sealed class QuotaMeter
         _shard.WriteHeld();
         long end = _versions.Scan.Steps + KeyReader.MaxListSteps;
         Counters counters = _counters;
-        counters.IsComplete = Array.TrueForAll(counters.All, counter => TryFinish(counter, end));
+        counters.IsComplete = Array.TrueForAll(counters.All, counter => TryFinish(counter, ref end));
         Volatile.Write(ref _changes, _changes + 1);
     }
 
@@ -73,7 +73,7 @@ public sealed class QuotaMeter
     }
 
     /// <summary>Returns false if the store's scans have reached this number of steps before the end of the prefix.</summary>
-    private bool TryFinish(Counter counter, long endSteps)
+    private bool TryFinish(Counter counter, ref long endSteps)
     {
         if (counter.Next is not { } next) return true;
         if (_versions.Scan.Steps >= endSteps) return false;
