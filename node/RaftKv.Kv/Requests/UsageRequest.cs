@@ -96,16 +96,23 @@ public readonly record struct UsageRow(ReadOnlyMemory<byte> FirstKey, FolderTota
 /// <remarks>
 /// <code>
 /// hash start u64 | hash end u64 | since u64 | activity u64 | list of row | has next u8 | cursor, if it has a next page
+/// | may lack deletes u8
 /// row: first key (block) | keys u64 | bytes u64 | history bytes u64 | has changed u8
 /// </code>
 /// </remarks>
 public sealed record UsagePage(HashRange Covered, ulong Since, ulong Activity, IReadOnlyList<UsageRow> Rows, UsageCursor? Next)
 {
+    /// <summary>Whether the shard has been compacted beyond <see cref="Since"/>, so a key may have gone without a trace.</summary>
+    public bool MayLackDeletes { get; init; }
+
     /// <summary>Throws <see cref="MalformedException"/>.</summary>
     public static UsagePage Decode(ReadOnlyMemory<byte> bytes)
     {
         ByteReader reader = new(bytes);
-        return new(reader.Hashes(), reader.U64(), reader.U64(), reader.List(ReadRow), reader.Flag() ? UsageCursor.Read(ref reader) : null);
+        return new(reader.Hashes(), reader.U64(), reader.U64(), reader.List(ReadRow), reader.Flag() ? UsageCursor.Read(ref reader) : null)
+        {
+            MayLackDeletes = reader.Flag(),
+        };
 
         static UsageRow ReadRow(ref ByteReader from) => new(from.Block(), new(new(from.I64(), from.I64()), from.I64(), from.Flag()));
     }
@@ -124,6 +131,7 @@ public sealed record UsagePage(HashRange Covered, ulong Since, ulong Activity, I
         });
         writer.Flag(Next is not null);
         Next?.Write(writer);
+        writer.Flag(MayLackDeletes);
         return writer.ToArray();
     }
 }

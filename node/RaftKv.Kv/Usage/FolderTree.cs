@@ -22,6 +22,9 @@ public sealed class FolderTree(FolderRule rule, int limit, bool sortsByKeys)
 
     public FolderRule Rule => rule;
 
+    /// <summary>Once this is set, no folder that ends later is exact, because keys may have gone unnoticed.</summary>
+    internal bool MayLackKeys { get; set; }
+
     /// <param name="key">A key under the prefix, which must not be below an earlier one.</param>
     public void Add(ReadOnlySpan<byte> key, FolderTotals totals)
     {
@@ -35,6 +38,7 @@ public sealed class FolderTree(FolderRule rule, int limit, bool sortsByKeys)
     public UsageInfo Finish(bool isHistoryExact)
     {
         while (_open.Count > 1) Close();
+        _open[0].Totals += new FolderTotals(default, 0, HasChanged: MayLackKeys);
         ILookup<Folder?, Folder> children =
             _largest.UnorderedItems.OrderByDescending(static one => one.Priority).ToLookup(static one => one.Element.Parent, static one => one.Element);
         return new UsageInfo([.. Describe(_open[0])], isHistoryExact);
@@ -45,6 +49,7 @@ public sealed class FolderTree(FolderRule rule, int limit, bool sortsByKeys)
     private void Close()
     {
         Folder folder = _open[^1];
+        folder.Totals += new FolderTotals(default, 0, HasChanged: MayLackKeys);
         _open.RemoveAt(_open.Count - 1);
         _open[^1].Totals += folder.Totals;
         _open[^1].Subfolders++;

@@ -57,6 +57,7 @@ public sealed class UsagePlan
         // After a split, the other half resumes at the same cursor.
         if (page.Covered != asked.Hashes) _scans.Add(new Scan(asked with { Hashes = new HashRange(page.Covered.End, asked.Hashes.End) }));
         if (scan.Last is var (node, activity) && node == answer.Node && page.Activity > activity) OtherRequests += (long)(page.Activity - activity);
+        _tree.MayLackKeys |= page.MayLackDeletes;
         scan.Last = (answer.Node, page.Activity);
         foreach (UsageRow row in page.Rows)
         {

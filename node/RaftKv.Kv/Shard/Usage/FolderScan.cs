@@ -41,13 +41,16 @@ internal sealed class FolderScan(ShardBatch shard)
             }
 
             if (steps == KeyReader.MaxListSteps || bytes >= MaxStoredBytes || rows.MemoryBytes > asked.MaxBytes)
-                return new(covered, since, activity, rows.Finish(), new(key.ToArray(), isNewest ? 0 : RowLayout.RevisionOf(rowKey)));
+                return PageUpTo(new(key.ToArray(), isNewest ? 0 : RowLayout.RevisionOf(rowKey)));
             bytes += rowKey.Length + row.Length;
             if (covered.IsFull || covered.Contains(KeyHash.Of(key.Written)))
                 rows.Add(key.Written, TotalsOf(key.Written, RowLayout.ReadVersion(rowKey, row), isNewest, since));
         }
 
-        return new(covered, since, activity, rows.Finish(), Next: null);
+        return PageUpTo(null);
+
+        UsagePage PageUpTo(UsageCursor? next) =>
+            new(covered, since, activity, rows.Finish(), next) { MayLackDeletes = shard.Meta.CompactRevision > asked.Since };
     }
 
     /// <summary>The row of a run stands for several versions, and has the length of only the last. So the history is an estimate.</summary>
@@ -55,10 +58,7 @@ internal sealed class FolderScan(ShardBatch shard)
     {
         KeyTotals live = isNewest ? KeyTotals.Of(key, version) : default;
         long versions = version.Revision > shard.Meta.SweptRevision ? ValuePlacement.MostVersionsUpTo(version) : 1;
-
-        // The sweep may have taken a deleted key away without a trace.
-        bool hasChanged = Math.Max(version.Revision, shard.Meta.SweptRevision) > since;
-        return new FolderTotals(live, (versions * (key.Length + version.ValueBytes)) - live.Bytes, hasChanged);
+        return new FolderTotals(live, (versions * (key.Length + version.ValueBytes)) - live.Bytes, HasChanged: version.Revision > since);
     }
 
     /// <summary>Joins consecutive keys of one folder into one row.</summary>
