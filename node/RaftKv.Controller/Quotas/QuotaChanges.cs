@@ -12,7 +12,8 @@ public static class QuotaChanges
     /// <summary>Returns why the cluster cannot take the command, or null if it can.</summary>
     public static CommandResult? RefusalOf(ClusterState state, Command command)
     {
-        bool isUpgraded = state.Version >= ClusterState.QuotasVersion;
+        // A restored cluster can have quotas while its upgrade is held. No earlier release can read its state anyway.
+        bool isUpgraded = state.Version >= ClusterState.QuotasVersion || state.Settings.Quotas.Count > 0;
 #if MUTANTS
         isUpgraded |= Mutants.On(Mutant.QuotaSetBeforeUpgrade);
 #endif

@@ -10,7 +10,7 @@ namespace RaftKv.Controller;
 /// </summary>
 internal sealed class QuotaCounting(GroupWorker worker) : IReadOwner
 {
-    /// <summary>A count passes about this many keys in each tick, which leaves most of APPLY's time to clients.</summary>
+    /// <summary>A count passes about this many keys or KiB in each tick, which leaves most of APPLY's time to clients.</summary>
     private const int KeysPerTick = 8_000;
 
     /// <summary>A step over a few keys costs as much as one over this many.</summary>
@@ -42,9 +42,7 @@ internal sealed class QuotaCounting(GroupWorker worker) : IReadOwner
 
     public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease)
     {
-        long before = machine.ScannedKeys;
-        ((KvStateMachine)machine).Quotas.Count(_quotas);
-        long keys = Math.Max(MinKeysPerStep, machine.ScannedKeys - before);
+        long keys = Math.Max(MinKeysPerStep, ((KvStateMachine)machine).Quotas.Count(_quotas));
         worker.PostCompletion((Action<long>)(now =>
         {
             (_isStepping, _keysLeft) = (false, _keysLeft - keys);

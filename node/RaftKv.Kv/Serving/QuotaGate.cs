@@ -32,13 +32,15 @@ internal sealed class QuotaGate(ServingContext context)
 
         public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease)
         {
-            List<(int Slot, Quota Quota)> refusals = ((KvStateMachine)machine).QuotaRefusalsOf(write);
-            context.Post(now => OnChecked(now, group, refusals));
+            KvStateMachine shard = (KvStateMachine)machine;
+            List<(int Slot, Quota Quota)> refusals = shard.QuotaRefusalsOf(write);
+            TxnId? writer = refusals.Count == 0 ? null : shard.PreparedWriterOf(write);
+            context.Post(now => OnChecked(now, group, refusals, writer));
         }
 
         public void OnDropped() => attempt.OnSuperseded();
 
-        private void OnChecked(long now, GroupId group, List<(int Slot, Quota Quota)> refusals)
+        private void OnChecked(long now, GroupId group, List<(int Slot, Quota Quota)> refusals, TxnId? writer)
         {
             bool isWaiting = attempt is { IsCurrent: true, IsWanted: true };
 #if MUTANTS
@@ -49,6 +51,10 @@ internal sealed class QuotaGate(ServingContext context)
             if (refusals.Count == 0)
             {
                 if (run(now) is RunStatus.NotHere or RunStatus.HandingOver) attempt.OnSuperseded();
+            }
+            else if (writer is { } holder)
+            {
+                attempt.Refuse(new Conflict(ConflictKind.Locked, holder).ToResponse(context.NodeName, group));
             }
             else if (_isLinearizable)
             {

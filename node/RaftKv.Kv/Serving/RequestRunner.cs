@@ -122,6 +122,8 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
     private RunStatus AwaitQuotaCheck(
         long now, GroupId group, LimitedWrite limited, ReadOnlyMemory<byte> request, Attempt attempt, byte knownLevel)
     {
+        // A held write that meets a transfer is retried at once. Its retry must wait, or it would circle until the transfer ends.
+        if (_worker.TransferTargetOf(group) is not null) return RunStatus.HandingOver;
         Quotas.Hold(now, group, limited, attempt, at =>
             _worker.Find(group) is { Role: Role.Leader } ? TryPassLinks(at, group, request, attempt, knownLevel) : RunStatus.NotHere);
         return RunStatus.Waiting;

@@ -17,6 +17,10 @@ internal sealed class QuotaCheck(ShardBatch shard, VersionStore versions, Idempo
         return refusals;
     }
 
+    /// <summary>Returns a prepared transaction that writes one of the keys. It may have committed, so the key's version is unknown.</summary>
+    public TxnId? WriterOf(LimitedWrite write) =>
+        parts.All.FirstOrDefault(prepared => write.Puts.Exists(put => prepared.Locks.Writes(new EtcdRange(put.Key, End: null))))?.Part.Id;
+
     /// <summary>
     /// After a split or merge, another shard may have the key's newest version or the write's idempotency record. The write is then sent
     /// on to that shard, which checks it again.

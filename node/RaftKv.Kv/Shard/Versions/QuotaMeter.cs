@@ -31,7 +31,8 @@ public sealed class QuotaMeter
         : null;
 
     /// <summary>Adopts these quotas, and counts the next keys. Call this between batches.</summary>
-    public void Count(QuotaSet quotas)
+    /// <returns>The work done, which is one unit for each row and for each KiB of keys and values.</returns>
+    public long Count(QuotaSet quotas)
     {
         Adopt(quotas);
         _shard.WriteHeld();
@@ -39,6 +40,7 @@ public sealed class QuotaMeter
         Counters counters = _counters;
         counters.IsComplete = Array.TrueForAll(counters.All, counter => TryFinish(counter, ref end));
         Volatile.Write(ref _changes, _changes + 1);
+        return KeyReader.MaxListSteps - (end - _versions.Scan.Steps);
     }
 
     internal void OnWritten(ReadOnlySpan<byte> key, in KeyVersion replaced, in KeyVersion version)
