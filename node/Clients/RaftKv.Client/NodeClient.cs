@@ -38,6 +38,10 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
     public Task<OperationInfos> OpenOperationsAsync(ClientEndpoint node, CancellationToken cancellation = default) =>
         AskAsync(node, "v1/admin/operations?state=open&source=node", AdminJson.Default.OperationInfos, cancellation);
 
+    /// <summary>Returns the quotas that the caller may see, as a node knows them (<c>GET /v1/quotas</c>).</summary>
+    public Task<QuotaInfos> QuotasAsync(ClientEndpoint node, CancellationToken cancellation = default) =>
+        AskAsync(node, "v1/quotas", AdminJson.Default.QuotaInfos, cancellation);
+
     /// <summary>
     /// The node's document, unchanged. <see cref="Parse"/> makes it a <see cref="GroupDebug"/>. The node must hold the shard.
     /// </summary>

@@ -1,6 +1,6 @@
 namespace RaftKv.Client;
 
-/// <summary>A request for server-sent events. Its attempt ends with the head of the answer, and leaves the body open.</summary>
+/// <summary>A request for a stream of events. Its attempt ends with the head of the answer, and leaves the body open.</summary>
 internal sealed class EventRequest : HttpRequestMessage
 {
     public EventRequest(string target, ulong? lastEventId)
