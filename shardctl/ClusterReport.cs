@@ -29,7 +29,9 @@ internal static class ClusterReport
     {
         IReadOnlyList<EndpointAnswer> answers = await AskAsync(client, endpoints, cancellation);
         ClientEndpoint node = answers.First(answer => answer.Status is not null).Endpoint;
+        Task<string[]> quotaWarnings = QuotaWarningsAsync(client, node, cancellation);
         StatusOutput status = await WithOperationsAsync(Compose(answers), client, node, cancellation);
+        status = status with { Warnings = status.Warnings.AddRange(await quotaWarnings) };
         if (status.Operations is null) return status;
 
         using RaftKvClient controller = ClusterAccess.Of(client).Connect([node], ControllerTimeout);
@@ -132,6 +134,19 @@ internal static class ClusterReport
         catch (NodeUnreachableException failure)
         {
             return status with { Denial = failure.IsDenied ? failure.Message : null };
+        }
+    }
+
+    /// <summary>A node before release 1.4 does not know the call, and its cluster has no quotas.</summary>
+    private static async Task<string[]> QuotaWarningsAsync(NodeClient client, ClientEndpoint node, CancellationToken cancellation)
+    {
+        try
+        {
+            return [.. Diagnosis.OfQuotas((await client.QuotasAsync(node, cancellation)).Quotas).Select(finding => finding.Line)];
+        }
+        catch (NodeUnreachableException)
+        {
+            return [];
         }
     }
 

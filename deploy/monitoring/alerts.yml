@@ -269,6 +269,24 @@ groups:
         annotations:
           summary: "no backup of {{ $labels.job }} has been reported"
           runbook: docs/operating/backup.md
+  - name: raftkv-quotas
+    rules:
+      - alert: QuotaNearlyFull
+        expr: max by (job) (raftkv_quotas{raftkv_state="near"}) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "a prefix in {{ $labels.job }} has reached 80 % of its quota"
+          runbook: docs/operating/quotas.md
+      # A prefix whose keys expire reopens again and again, so the rule looks back for a minute.
+      - alert: QuotaFull
+        expr: max by (job) (max_over_time(raftkv_quotas{raftkv_state="full"}[1m])) > 0
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "a prefix in {{ $labels.job }} has reached its quota"
+          description: "Puts that add to it are refused."
+          runbook: docs/operating/quotas.md
   - name: raftkv-security
     rules:
       - alert: SecurityAlarm

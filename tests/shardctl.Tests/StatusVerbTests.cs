@@ -258,7 +258,8 @@ public sealed class StatusVerbTests
             "/v1/status" => new(200, status),
             "/v1/nodes" => new(200, nodes),
             "/v1/shards" => new(200, shards),
-            _ => admin?.Invoke(request.Target) ?? FakeReply.Problem(404, "no-such-route", "not-applied"),
+            var target when admin is not null && target.StartsWith("/v1/admin/", StringComparison.Ordinal) => admin(target),
+            _ => FakeReply.Problem(404, "no-such-route", "not-applied"),
         });
     }
 

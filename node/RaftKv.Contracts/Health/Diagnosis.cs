@@ -1,3 +1,4 @@
+using System.Text;
 using RaftKv.Contracts.Admin;
 
 namespace RaftKv.Contracts.Health;
@@ -13,6 +14,7 @@ public sealed class Diagnosis(ClusterCondition cluster)
 
     private const long LargeOnlyShardBytes = 8L << 30;
     private const int MaxNamedShards = 10;
+    private const int MaxNamedQuotas = 5;
     private const long LongWaitMillis = 2_000;
 
     private readonly NodeCondition[] _answering = [.. cluster.Answers.OrderBy(node => node.Node, StringComparer.Ordinal)];
@@ -35,6 +37,30 @@ public sealed class Diagnosis(ClusterCondition cluster)
         return mismatch.IsDisputed
             ? new(FindingKind.Disputed, $"{differ}, so its moves and splits pause", $"choose the right one with 'shardctl shard trust {mismatch.Shard} NODE'")
             : new(FindingKind.Disputed, $"{differ}; set aside and being replaced: {string.Join(", ", mismatch.SetAside)}");
+    }
+
+    /// <summary>Returns at most one warning for the full quotas, and one for those that are nearly full.</summary>
+    /// <param name="quotas">The quotas that the caller may see. They differ by caller, unlike the cluster's condition.</param>
+    /// <remarks>The texts leave out the use, because <c>status --watch</c> prints again whenever a text changes.</remarks>
+    public static IEnumerable<Finding> OfQuotas(IReadOnlyList<QuotaInfo> quotas)
+    {
+        if (Subject("full") is { } full)
+            yield return new(FindingKind.QuotaFull, $"{full} full, so puts that add data there are refused", "see 'shardctl quota list'");
+        if (Subject("near") is { } near) yield return new(FindingKind.QuotaNear, $"{near} at least 80 % full", "see 'shardctl quota list'");
+
+        string? Subject(string state) => quotas.Where(quota => quota.State == state).ToArray() switch
+        {
+            [] => null,
+            [var only] => $"the quota of {NameOf(only)} is",
+            var several => $"the quotas of {Listed(Array.ConvertAll(several, NameOf), MaxNamedQuotas)} are",
+        };
+
+        static string NameOf(QuotaInfo quota) => quota.Prefix switch
+        {
+            "" => "all keys",
+            null => $"base64:{quota.PrefixBase64}",
+            var text => text.Any(char.IsControl) ? $"base64:{Convert.ToBase64String(Encoding.UTF8.GetBytes(text))}" : $"'{text}'",
+        };
     }
 
     private IEnumerable<Finding> Alarms() =>
@@ -236,6 +262,8 @@ public sealed class Diagnosis(ClusterCondition cluster)
 
     private static string BelowFloor(NodeCondition node) => $"the disk of {node.Node} is below its floor of {Amounts.Size(node.MissedFloorBytes!.Value)}";
 
-    private static string Named(ulong[] ids) => (ids.Length == 1 ? "shard " : "shards ") + string.Join(", ", ids.Take(MaxNamedShards))
-        + (ids.Length > MaxNamedShards ? $" and {ids.Length - MaxNamedShards} more" : "");
+    private static string Named(ulong[] ids) => (ids.Length == 1 ? "shard " : "shards ") + Listed(ids, MaxNamedShards);
+
+    private static string Listed<T>(T[] items, int most) =>
+        string.Join(", ", items.Take(most)) + (items.Length > most ? $" and {items.Length - most} more" : "");
 }

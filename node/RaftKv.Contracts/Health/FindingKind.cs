@@ -10,7 +10,7 @@ public sealed record Finding(FindingKind Kind, string Text, string? Advice = nul
 }
 
 /// <summary>A row of "What status finds" in docs/operating/monitoring.md.</summary>
-/// <param name="IsProblem">Something has failed or is missing. Otherwise it is a warning: every replica is there and every request is served.</param>
+/// <param name="IsProblem">Something has failed or is missing. Otherwise it is a warning: the cluster is whole, and serves.</param>
 /// <param name="Remedy">Whole sentences.</param>
 /// <param name="Page">Of the manual, from the root of the repository.</param>
 public sealed record FindingKind(string Name, bool IsProblem, string Remedy, string Page)
@@ -152,6 +152,14 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
         "backup-missing", "backup.md#after-a-restore",
         "No backup has been reported since a restore or recovery.",
         "Start the backup agent.");
+    public static readonly FindingKind QuotaFull = Warning(
+        "quota-full", "quotas.md",
+        "A prefix has reached its quota, so puts that add to it are refused. The cluster itself is healthy.",
+        "Find the cause with 'shardctl du PREFIX'. Then delete keys, or raise the quota.");
+    public static readonly FindingKind QuotaNear = Warning(
+        "quota-near", "quotas.md",
+        "A prefix has reached 80 % of its quota.",
+        QuotaFull.Remedy);
 
     /// <summary>It names users, addresses or weak spots.</summary>
     public bool IsForMonitors => this == Certificate || this == Security;

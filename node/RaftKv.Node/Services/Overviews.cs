@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.Contracts.Health;
+using RaftKv.Controller;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Cluster;
 using RaftKv.Node.Native;
@@ -30,7 +31,7 @@ internal sealed class Overviews(
     /// <remarks>Owned by the gathering that runs.</remarks>
     private Dictionary<string, TrafficRing> _rings = [];
 
-    private Task<(OverviewJson ForMonitors, OverviewJson ForUsers)>? _latest;
+    private Task<(OverviewJson Overview, IReadOnlyList<Finding> Findings)>? _latest;
     private long _staleAt;
 
     /// <summary>Set once, before the node serves.</summary>
@@ -40,7 +41,8 @@ internal sealed class Overviews(
     public async Task<OverviewJson> LookAsync(Caller caller)
     {
         access.Check(caller, AccessAction.Describe);
-        Task<(OverviewJson ForMonitors, OverviewJson ForUsers)> latest;
+        Grants? grants = caller.Identity.Grants;
+        Task<(OverviewJson Overview, IReadOnlyList<Finding> Findings)> latest;
         lock (_lock)
         {
             if (_latest is null || (_latest.IsCompleted && BootClock.NowMicros >= _staleAt))
@@ -48,7 +50,9 @@ internal sealed class Overviews(
             latest = _latest;
         }
 
-        return caller.Identity.Grants is { MayMonitor: false } ? (await latest).ForUsers : (await latest).ForMonitors;
+        var (overview, findings) = await latest;
+        IEnumerable<Finding> shown = findings.Where(one => !one.Kind.IsForMonitors || grants is not { MayMonitor: false });
+        return OverviewDocuments.With(overview, shown.Concat(Diagnosis.OfQuotas(StorageUse.ShownTo(grants, controller.Quotas))));
     }
 
     /// <summary>For another node. Null if STEP is too busy.</summary>
@@ -76,7 +80,7 @@ internal sealed class Overviews(
         };
     }
 
-    private async Task<(OverviewJson, OverviewJson)> GatherAsync()
+    private async Task<(OverviewJson, IReadOnlyList<Finding>)> GatherAsync()
     {
         long last = ((sampler.NowMillis - SettleMillis) / TrafficRing.StepMillis) - 1;
         NodeJson[] nodes = view.Nodes(s_self).Nodes;
@@ -101,8 +105,7 @@ internal sealed class Overviews(
         {
             Backups = own.Cluster.Backups ?? [],
         };
-        IReadOnlyList<Finding> findings = new Diagnosis(OverviewDocuments.ConditionOf(controller.State, own.Cluster, members, age)).Findings();
-        return (OverviewDocuments.With(overview, findings), OverviewDocuments.With(overview, findings.Where(one => !one.Kind.IsForMonitors)));
+        return (overview, new Diagnosis(OverviewDocuments.ConditionOf(controller.State, own.Cluster, members, age)).Findings());
     }
 
     private async Task<NodeSummary?> AskAsync(NodeJson node, long last, bool isHeard)

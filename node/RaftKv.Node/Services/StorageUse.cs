@@ -39,11 +39,11 @@ internal sealed class StorageUse(RequestDispatcher dispatcher, Access access, Co
     }
 
     /// <summary>Returns the quotas that concern the caller, as this node knows them. It needs no quorum.</summary>
-    public QuotaInfos ListQuotas(in Caller caller)
-    {
-        Grants? grants = access.Demand(caller, AccessAction.Describe);
-        return new([.. controller.Quotas.Where(use => IsShown(use.Quota, grants)).Select(use => InfoOf(use, grants))]);
-    }
+    public QuotaInfos ListQuotas(in Caller caller) => new(ShownTo(access.Demand(caller, AccessAction.Describe), controller.Quotas));
+
+    /// <summary>Leaves out the quotas and the figures that a user with these grants must not see.</summary>
+    public static QuotaInfo[] ShownTo(Grants? grants, IEnumerable<QuotaUse> uses) =>
+        [.. uses.Where(use => IsShown(use.Quota, grants)).Select(use => InfoOf(use, grants))];
 
     /// <summary>Sets or removes a quota. When this returns, every node that is alive knows of the change.</summary>
     public Task<OperationInfo> ChangeQuotaAsync(Caller caller, Command command)

@@ -8,6 +8,8 @@ internal sealed record MetricSection(string Title, IReadOnlyList<MetricName> Met
 /// <summary>Every metric of a node.</summary>
 internal static class MetricTable
 {
+    public const string State = "raftkv.state";
+
     private const string Call = "raftkv.call";
     private const string Status = "http.response.status_code";
     private const string Pump = "raftkv.pump";
@@ -290,6 +292,12 @@ internal static class MetricTable
         "raftkv.backup.destination.gaps", "{gap}", "Gaps that the agent of a backup destination has reported",
         "If this rises, changes were compacted before the agent read them. Keep more history, or find out why the agent was away.",
         Destination);
+    public static readonly MetricName Quotas = Gauge(
+        "raftkv.quotas", "{quota}", "Quotas by state: `ok`, `near` from 80 % of a limit, or `full`",
+        "Puts that add to a full quota are refused. `shardctl quota list` names the prefixes.", State);
+    public static readonly MetricName QuotaUtilization = Gauge(
+        "raftkv.quota.utilization", "", "Highest used share of any quota's limit, or 0 without quotas",
+        "At 1, a quota is full. Find the cause with `shardctl du`, and delete keys or raise the quota.");
     public static readonly MetricName ClusterAlarms = Gauge(
         "raftkv.cluster.alarms", "{alarm}", "Active alarms raised through the etcd API",
         "Puts are rejected while an alarm is active. Check `etcdctl alarm list`, and clear alarms with `etcdctl alarm disarm`.");
@@ -433,6 +441,7 @@ internal static class MetricTable
                 ClusterMismatched]),
         new("Clocks", [ClockOffset, FloorAhead]),
         new("Backups", [BackupAge, DestinationAge, DestinationBehind, DestinationGaps]),
+        new("Quotas", [Quotas, QuotaUtilization]),
         new("Memory", [MemoryPlanned, MemoryUsed, MemoryPeak, PoolUsed, PoolPeak, PoolWaiters, PoolWaits]),
         new("Queues", [QueueLength, QueueSize, ApplyStalled, FramesDropped, LogLinesDropped]),
         new("Snapshots", [SnapshotsSent, SnapshotsInstalled, SnapshotsFailed, SnapshotsWaiting]),

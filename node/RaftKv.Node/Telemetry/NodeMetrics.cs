@@ -135,6 +135,7 @@ internal sealed class NodeMetrics : IDisposable
         Gauge(MetricTable.TransactionWindow, () => controller.Window.Size);
         Gauge(MetricTable.WaitingTransactions, () => controller.Window.Waiting);
         new ClusterMetrics(controller).AddTo(_meter);
+        QuotaMetrics.AddTo(_meter, controller);
     }
 
     public void Watch(ClusterClock clock, ControllerClient controller)

@@ -1,4 +1,5 @@
 using RaftKv.Client;
+using RaftKv.Contracts.Admin;
 using RaftKv.Contracts.Health;
 
 namespace RaftKv.Shardctl.Tests.Cluster;
@@ -20,6 +21,24 @@ public sealed class DiagnosisTests
     [Fact]
     public void The_node_with_the_newest_state_says_how_many_voters_there_should_be() => Assert.Equal(
         "problem: shard 1 has 3 of 5 voters", Findings(On("n2", node => node with { Cluster = Known with { StateNumber = 6, Replicas = 5 } })));
+
+    [Fact]
+    public void Hundreds_of_quotas_make_two_warnings_without_control_characters()
+    {
+        QuotaInfo[] quotas =
+        [
+            Quota("", "near"), Quota("fine/", "ok"), Quota("\n", "full"), Quota(null, "full") with { PrefixBase64 = "/w==" },
+            .. Enumerable.Range(0, 300).Select(i => Quota($"{i}/", "full")),
+        ];
+        Assert.Equal(
+            [
+                "the quotas of base64:Cg==, base64:/w==, '0/', '1/', '2/' and 297 more are full, so puts that add data there are refused",
+                "the quota of all keys is at least 80 % full",
+            ],
+            Diagnosis.OfQuotas(quotas).Select(finding => finding.Text));
+
+        static QuotaInfo Quota(string? prefix, string state) => new(prefix, null, 100, null, state, 90, 1, IsCounting: false);
+    }
 
     [Fact]
     public void A_raised_alarm_is_a_problem() => Assert.Equal(

@@ -1,0 +1,29 @@
+using System.Diagnostics.Metrics;
+using RaftKv.Controller;
+using RaftKv.Node.Cluster;
+using RaftKv.Node.Services;
+using RaftKv.Transport;
+
+namespace RaftKv.Node.Telemetry;
+
+/// <summary>Sums up the quotas as gauges. No label names a prefix, because a monitor may lack the permission to read keys.</summary>
+internal static class QuotaMetrics
+{
+    public static void AddTo(Meter meter, ControllerClient controller)
+    {
+        (MetricName count, MetricName share) = (MetricTable.Quotas, MetricTable.QuotaUtilization);
+        meter.CreateObservableGauge(count.Name, () => CountsOf(controller.Quotas), count.Unit, count.Description);
+        meter.CreateObservableGauge(share.Name, () => controller.Quotas.Select(ShareOf).Append(0).Max(), share.Unit, share.Description);
+    }
+
+    private static IEnumerable<Measurement<long>> CountsOf(IReadOnlyList<QuotaUse> uses) =>
+        from state in Enum.GetValues<QuotaState>()
+        let label = new KeyValuePair<string, object?>(MetricTable.State, AdminJson.WordOf(state))
+        select new Measurement<long>(uses.Count(use => use.State == state), label);
+
+    private static double ShareOf(QuotaUse use) =>
+        Math.Max(ShareOf(use.Used.Bytes, use.Quota.MaxBytes), ShareOf(use.Used.Keys, use.Quota.MaxKeys));
+
+    /// <summary>A limit of 0 is always reached.</summary>
+    private static double ShareOf(long used, long limit) => limit switch { Kv.Quota.Unlimited => 0, 0 => 1, _ => (double)used / limit };
+}
