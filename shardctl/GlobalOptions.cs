@@ -34,7 +34,7 @@ internal static class GlobalOptions
     public static readonly Option<double> Seconds = new("--timeout")
     {
         Description = "Timeout for each request, including retries: 0.01 to 60 seconds. Units such as 500ms also work. "
-            + "'export', 'import', 'del --prefix' and 'list --count-only' have a longer default of 30.",
+            + "'export', 'import', 'du', 'del --prefix' and 'list --count-only' have a longer default of 30.",
         HelpName = "SECONDS",
         CustomParser = argument => Quantity.Millis.TryParse(argument.Tokens[0].Value) / 1000.0 ?? DecimalNumber(argument),
         DefaultValueFactory = _ => 5,

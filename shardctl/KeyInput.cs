@@ -10,18 +10,10 @@ namespace RaftKv.Shardctl;
 internal sealed class KeyInput
 {
     private const string Base64Prefix = "base64:";
+    private const string PrefixName = "prefix";
 
-    private readonly Argument<string?> _text = new("key")
-    {
-        Description = "The key. If it starts with '-', put it after '--'. For a binary key, use --key64.",
-        Arity = ArgumentArity.ZeroOrOne,
-    };
-
-    private readonly Option<string> _base64 = new("--key64")
-    {
-        Description = "The key in base64url without padding, or in the 'base64:' form that 'list' prints. Replaces the key argument.",
-        HelpName = "BASE64URL",
-    };
+    private readonly Argument<string?> _text;
+    private readonly Option<string> _base64;
 
     /// <summary>The argument behind the key, if the verb has one. With <c>--key64</c> it is the first argument.</summary>
     private readonly Argument<string?>? _next;
@@ -30,17 +22,32 @@ internal sealed class KeyInput
     /// The parser must take it as optional, because <c>--key64</c> leaves one argument out. <see cref="Read"/> requires it.
     /// </param>
     public KeyInput(Command command, Argument<string?>? next = null)
+        : this(command, next, "key", "The key. If it starts with '-', put it after '--'. For a binary key, use --key64.")
     {
+    }
+
+    private KeyInput(Command command, Argument<string?>? next, string name, string description)
+    {
+        _text = new(name) { Description = description, Arity = ArgumentArity.ZeroOrOne };
+        _base64 = new("--key64")
+        {
+            Description =
+                $"The {name} in base64url without padding, or in the 'base64:' form that 'list' prints. Replaces the {name} argument.",
+            HelpName = "BASE64URL",
+        };
         _next = next;
         command.Arguments.Add(_text);
         if (next is not null) command.Arguments.Add(next);
         command.Options.Add(_base64);
     }
 
+    /// <summary>Gives the command a prefix. Unlike a key, it may be empty.</summary>
+    public static KeyInput OfPrefix(Command command, string description) => new(command, next: null, PrefixName, description);
+
     public bool IsGiven(ParseResult result) => (result.GetValue(_text) ?? result.GetValue(_base64)) is not null;
 
     /// <summary>
-    /// The key, 1 byte or more, and what follows it; that is empty if there is no such argument. Throws <see cref="CommandException"/>.
+    /// Returns the key, and what follows it. That is empty if there is no such argument. Throws <see cref="CommandException"/>.
     /// </summary>
     /// <param name="replacement">An option that was given in place of what follows; null if none was.</param>
     public (byte[] Key, string Next) Read(ParseResult result, string? replacement = null)
@@ -50,12 +57,20 @@ internal sealed class KeyInput
         bool needsNext = _next is not null && replacement is null;
         int needed = (base64 is null ? 1 : 0) + (needsNext ? 1 : 0);
         if (given.Length > needed)
-            throw new CommandException(ExitCode.Usage, base64 is null ? $"{replacement} stands in place of the {_next!.Name}; '{given[^1]}' is one argument too many" : $"{_base64.Name} stands in place of the key; '{given[0]}' is one argument too many");
+        {
+            var (option, replaced, extra) = base64 is null ? (replacement, _next!, given[^1]) : (_base64.Name, _text, given[0]);
+            throw new CommandException(
+                ExitCode.Usage, $"{option} stands in place of the {replaced.Name}; '{extra}' is one argument too many");
+        }
+
         if (base64 is null && given.Length == 0) throw Missing(_text);
         if (given.Length < needed) throw Missing(_next!);
-        return (base64 is null ? BytesOf(given[0]) : Decode(base64), needsNext ? given[^1] : "");
+        byte[] key = base64 is null ? Encoding.UTF8.GetBytes(given[0]) : Decode(base64);
+        if (key.Length == 0 && _text.Name != PrefixName) throw new CommandException(ExitCode.Usage, "the key is empty");
+        return (key, needsNext ? given[^1] : "");
 
-        CommandException Missing(Argument argument) => new(ExitCode.Usage, $"Required argument '{argument.Name}' missing. See shardctl {result.CommandResult.Command.Name} --help.");
+        CommandException Missing(Argument argument) =>
+            new(ExitCode.Usage, $"Required argument '{argument.Name}' missing. See shardctl {Program.VerbOf(result)} --help.");
     }
 
     /// <summary>
@@ -66,17 +81,16 @@ internal sealed class KeyInput
             ? text
             : InBase64(bytes);
 
-    public static string InBase64(byte[] bytes) => Base64Prefix + Convert.ToBase64String(bytes);
+    /// <summary>Shows a prefix that a document has either as text or as base64.</summary>
+    public static string ShownPrefix(string? text, string? base64) =>
+        text switch { null => Base64Prefix + base64, "" => "(all keys)", _ => Shown(Encoding.UTF8.GetBytes(text)) };
 
-    private static byte[] BytesOf(string key) => key.Length > 0 ? Encoding.UTF8.GetBytes(key) : throw Empty();
+    public static string InBase64(byte[] bytes) => Base64Prefix + Convert.ToBase64String(bytes);
 
     private byte[] Decode(string given)
     {
         string text = (given.StartsWith(Base64Prefix, StringComparison.Ordinal) ? given[Base64Prefix.Length..] : given).Replace('+', '-').Replace('/', '_').TrimEnd('=');
         if (!Base64Url.IsValid(text)) throw new CommandException(ExitCode.Usage, $"{_base64.Name} {given}: must be base64url");
-        byte[] key = Base64Url.DecodeFromChars(text);
-        return key.Length > 0 ? key : throw Empty();
+        return Base64Url.DecodeFromChars(text);
     }
-
-    private static CommandException Empty() => new(ExitCode.Usage, "the key is empty");
 }

@@ -20,7 +20,8 @@ internal static class Outcomes
 
         if (error.Code == RequestError.CannotConnect)
             return new CommandException(ExitCode.CannotConnect, $"cannot connect to {(endpoints.Count == 1 ? "" : "any of ")}{string.Join(", ", endpoints)}: {error.Detail}");
-        return new CommandException(ExitCodeOf(error), $"{key}: {error.Detail} ({error.Code}, {error.Endpoint})");
+        string advice = error.Code == ErrorCode.QuotaExceeded.Code ? "; delete keys there, or raise it with 'shardctl quota set'" : "";
+        return new CommandException(ExitCodeOf(error), $"{key}: {error.Detail} ({error.Code}, {error.Endpoint}){advice}");
     }
 
     /// <summary>For a watch, a lease or a lock.</summary>
@@ -53,6 +54,8 @@ internal static class Outcomes
         409 when error.Code == ErrorCode.Fenced.Code => ExitCode.Precondition,
         409 when error.Code == ErrorCode.SpansShards.Code || error.Code == ErrorCode.LeaseElsewhere.Code => ExitCode.Usage,
         412 => ExitCode.Precondition,
+        // The cluster is healthy, and a retry does not help until keys are deleted or the quota is raised.
+        507 when error.Code == ErrorCode.QuotaExceeded.Code => ExitCode.Precondition,
         // No leader, shutting down, or the time was up before anything was appended.
         503 or 504 => ExitCode.Unhealthy,
         _ when error.Code == RequestError.NoAnswer => ExitCode.Unhealthy,

@@ -126,6 +126,7 @@ internal sealed record TransferOutput(ulong Shard, string Leader, ulong Term, ul
 [JsonSerializable(typeof(ChangeOutput))]
 [JsonSerializable(typeof(LeaseListOutput))]
 [JsonSerializable(typeof(RevokeOutput))]
+[JsonSerializable(typeof(Usage.DuOutput))]
 [JsonSerializable(typeof(StatusOutput))]
 [JsonSerializable(typeof(DebugGroupOutput))]
 [JsonSerializable(typeof(BundleOutput))]

@@ -12,6 +12,7 @@ using RaftKv.Shardctl.Offline;
 using RaftKv.Shardctl.Recovery;
 using RaftKv.Shardctl.Restore;
 using RaftKv.Shardctl.Security;
+using RaftKv.Shardctl.Usage;
 
 namespace RaftKv.Shardctl;
 
@@ -58,6 +59,9 @@ internal static class Program
         return exitCode;
     }
 
+    /// <summary>Returns the words of the command after the program's name, such as <c>quota set</c>.</summary>
+    public static string VerbOf(ParseResult result) => PathOf(result.CommandResult.Command)[(Root.Name.Length + 1)..];
+
     private static async Task<int> InvokeAsync(ParseResult result, Screen screen)
     {
         try
@@ -81,8 +85,7 @@ internal static class Program
         }
         catch (RaftKvException exception)
         {
-            string verb = PathOf(result.CommandResult.Command)[(Root.Name.Length + 1)..];
-            CommandException failure = Outcomes.Failure(exception, verb, GlobalOptions.EndpointsOf(result));
+            CommandException failure = Outcomes.Failure(exception, VerbOf(result), GlobalOptions.EndpointsOf(result));
             screen.Complain(failure.Message);
             return failure.ExitCode;
         }
@@ -110,6 +113,8 @@ internal static class Program
         root.Subcommands.Add(WatchVerb.Create());
         root.Subcommands.Add(LockVerb.Create());
         root.Subcommands.Add(LeaseVerb.Create());
+        root.Subcommands.Add(DuVerb.Create());
+        root.Subcommands.Add(QuotaVerb.Create());
         root.Subcommands.Add(NodeVerb.Create());
         root.Subcommands.Add(ShardVerb.Create());
         root.Subcommands.Add(WhyVerb.Create());

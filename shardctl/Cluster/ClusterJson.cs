@@ -14,6 +14,7 @@ internal sealed record TransferPlanOutput(ulong Shard, string From, string? To);
 [JsonSerializable(typeof(HotKeys))]
 [JsonSerializable(typeof(ClusterConfig))]
 [JsonSerializable(typeof(OperationInfos))]
+[JsonSerializable(typeof(QuotaInfos))]
 [JsonSerializable(typeof(TransferPlanOutput))]
 internal sealed partial class ClusterJson : JsonSerializerContext
 {

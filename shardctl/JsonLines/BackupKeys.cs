@@ -27,7 +27,7 @@ internal sealed class BackupKeys : IDisposable
     /// <summary>Chooses the point by the command line, and sorts the changes up to it. Throws <see cref="CommandException"/>.</summary>
     public static async Task<BackupKeys> OpenAsync(ParseResult line, string name, ListQuery asked)
     {
-        BackupKeys keys = new(await RestoreSources.ChooseAsync(line, name), asked);
+        BackupKeys keys = new(await RestoreSources.ChooseAsync(line, name, CancellationToken.None), asked);
         try
         {
             keys._source.ExpectStorable();

@@ -44,6 +44,9 @@ public sealed class Screen
 
     public bool IsTerminal => _terminal is not null;
 
+    /// <summary>The number of the terminal's columns. Read it only if <see cref="IsTerminal"/> is true.</summary>
+    public int Width => _terminal!.Profile.Width;
+
     /// <summary>Asks a question, and reads the answer without echo. Null if standard input is no terminal.</summary>
     public Func<string, string>? AskSecret { get; init; }
 

@@ -1,4 +1,6 @@
+using System.Globalization;
 using System.Text.RegularExpressions;
+using Spectre.Console;
 
 namespace RaftKv.CommandLine;
 
@@ -19,6 +21,19 @@ public static partial class TerminalText
 
     /// <summary>Leaves tabs, ends of lines, and the colours of <see cref="Screen.Paint(string, string)"/>.</summary>
     public static string EscapeLines(string text) => InPaintedLines().Replace(text, Escaped);
+
+    /// <summary>Returns the number of columns that plain text takes. A wide character takes two.</summary>
+    public static int WidthOf(string text) => text.GetCellWidth();
+
+    /// <summary>Cuts plain text between two characters and ends it with an ellipsis, if it takes more columns than these.</summary>
+    public static string Shorten(string text, int width)
+    {
+        if (WidthOf(text) <= width) return text;
+        if (width <= 0) return "";
+        int end = 0;
+        while (end + StringInfo.GetNextTextElementLength(text, end) is var next && WidthOf(text[..next]) < width) end = next;
+        return text[..end] + "…";
+    }
 
     private static string Escaped(Match match) => $"\\u{(int)match.Value[0]:X4}";
 

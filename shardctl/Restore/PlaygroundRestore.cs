@@ -35,7 +35,7 @@ internal static class PlaygroundRestore
             throw new CommandException(ExitCode.Usage, $"{shown} holds a playground already; leave out {s_source.Name} to resume it, or use another --data-dir");
 
         PlaygroundNode[] nodes = PlaygroundNode.All(settings, directory);
-        using OpenedSource source = await RestoreSources.ChooseAsync(line, name);
+        using OpenedSource source = await RestoreSources.ChooseAsync(line, name, CancellationToken.None);
         RestoreRequest wanted = new([.. nodes.Select(static node => new PlannedNode(node.Name, node.Peer))], request.Shards, request.Replicas)
         {
             MaxValueBytes = line.GetValue(RestoreVerb.MaxValueBytes),

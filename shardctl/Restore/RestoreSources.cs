@@ -71,7 +71,7 @@ internal static class RestoreSources
             Description = "A backup (a file, a directory or s3://BUCKET/PREFIX) or an etcd snapshot.",
         }.AsPath();
 
-    public static async Task<OpenedSource> ChooseAsync(ParseResult line, string name)
+    public static async Task<OpenedSource> ChooseAsync(ParseResult line, string name, CancellationToken stop)
     {
         if (BackupSources.IsBackup(name))
         {
@@ -80,7 +80,7 @@ internal static class RestoreSources
         }
 
         GlobalOptions.Refuse(line, "a restore from a snapshot of etcd", BackupSources.ChoosingOptions.Where(_ => File.Exists(name)));
-        return await OpenEtcdAsync(line, name, line.GetValue(s_noHash), CancellationToken.None);
+        return await OpenEtcdAsync(line, name, line.GetValue(s_noHash), stop);
     }
 
     /// <param name="name">Where the source is on this host; null: where it was.</param>

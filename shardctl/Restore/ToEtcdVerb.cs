@@ -38,7 +38,7 @@ internal static class ToEtcdVerb
         if (!Directory.Exists(folder)) throw new CommandException(ExitCode.Usage, $"{name}: there is no folder {folder}");
 
         Stopwatch clock = Stopwatch.StartNew();
-        using OpenedSource source = await RestoreSources.ChooseAsync(line, sourceName);
+        using OpenedSource source = await RestoreSources.ChooseAsync(line, sourceName, CancellationToken.None);
         source.ExpectStorable();
         if (source.CountsByShard) line.Screen.Error.WriteLine("warning: the shards counted their own revisions, so equal revisions of two keys are unrelated");
         RestoreDirectory.DemandFreeSpace(folder, Copies * source.Bytes);

@@ -112,10 +112,17 @@ public sealed partial class ReadmeTests
         else arguments[directory] = await StoppedAsync(cluster.Nodes.Single(node => node.Name == arguments[directory][DataDirectory.Length..]));
 
         if (arguments.Contains("stale")) await cluster.WaitLevelAsync();
+        if (arguments is ["quota", "list", ..]) await CountedAsync(cluster);
         Shardctl.Ended ended = await Shardctl.RunAsync(arguments);
         Assert.True(showsExitCode || ended.ExitCode == 0, $"{string.Join(' ', words)} ends with {ended.ExitCode}: {ended.Error}");
         return $"{WithUsualPorts(cluster, ended.Out)}{WithUsualPorts(cluster, ended.Error)}{(showsExitCode ? $"{ended.ExitCode}" : "")}";
     }
+
+    /// <summary>Waits until every node knows the use of every quota, and so enforces it.</summary>
+    private static Task CountedAsync(TestCluster cluster) => Task.WhenAll(cluster.Nodes.Select(node => Wait.UntilAsync(
+        $"{node.Name} has counted the quotas",
+        async () => (await TestSupport.Nodes.Client.GetJsonAsync(node.Url, "/v1/quotas")).GetProperty("quotas").EnumerateArray()
+            .All(quota => !quota.GetProperty("isCounting").GetBoolean()))));
 
     private static string WithUsualPorts(TestCluster cluster, string text)
     {

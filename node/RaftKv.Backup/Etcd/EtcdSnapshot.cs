@@ -74,12 +74,16 @@ public sealed class EtcdSnapshot : IRestoreSource
     public static bool IsOne(Stream file) => BoltReader.HasMeta(file);
 
     /// <summary>Every version that a store can hold, in the order of a watch. A record's memory is valid until the next one.</summary>
-    public IEnumerable<KeyRecord> Read()
+    public IEnumerable<KeyRecord> Read() =>
+        ReadAll().Where(static one => OversizedKeys.IsStorable(one.Version.Key.Length, one.ValueBytes)).Select(static one => one.Version);
+
+    /// <summary>Like <see cref="Read"/>, but includes the versions that no store can hold. Their values may be cut short.</summary>
+    public IEnumerable<(KeyRecord Version, ulong ValueBytes)> ReadAll()
     {
         foreach (BoltRow row in _file.Rows(EtcdBuckets.Keys))
         {
             KeyRecord version = EtcdBuckets.ReadKey(row, out ulong valueBytes);
-            if (!version.Key.IsEmpty && OversizedKeys.IsStorable(version.Key.Length, valueBytes)) yield return version;
+            if (!version.Key.IsEmpty) yield return (version, valueBytes);
         }
     }
 

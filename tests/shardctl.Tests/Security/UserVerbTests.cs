@@ -28,6 +28,31 @@ public sealed partial class UserVerbTests(GuardedNode node) : IClassFixture<Guar
     }
 
     [Fact]
+    public async Task A_user_learns_nothing_of_the_quotas_of_others_from_status_or_the_overview()
+    {
+        string[] prefixes = ["app/closed/", "tenant/"];
+        foreach (string prefix in prefixes) await node.RootAsync($"quota set {prefix} --keys 0");
+        ClientCredential login = ClientCredential.FromPassword("alice", Password);
+        using NodeClient alice = new(Wait.Limit, ClientTls.FromDirectory(node.Bare)) { Credential = login };
+        using NodeClient root = new(Wait.Limit, ClientTls.FromDirectory(node.Secure.Folder.PathOf("root")));
+        foreach (string seen in (string[])[await node.RootAsync("status"), await OverviewAsync(root)])
+            Assert.Contains("tenant/", seen, StringComparison.Ordinal);
+        string[] ofAlice = [(await AliceAsync("status")).Out, await OverviewAsync(alice), (await AliceAsync("quota list")).Out];
+        foreach (string seen in ofAlice)
+        {
+            Assert.Contains("app/closed/", seen, StringComparison.Ordinal);
+            Assert.DoesNotContain("tenant/", seen, StringComparison.Ordinal);
+        }
+
+        Shardctl.Complained(await AliceAsync("du tenant/"), ExitCode.Denied, "lacks the right to read");
+        Shardctl.Complained(await AliceAsync("quota remove app/closed/"), ExitCode.Denied, "lacks the role root");
+        foreach (string prefix in prefixes) await node.RootAsync($"quota remove {prefix}");
+
+        async Task<string> OverviewAsync(NodeClient client) =>
+            Encoding.UTF8.GetString(await client.ExchangeAsync(node.Secure.Endpoints[0], "v1/overview", body: null));
+    }
+
+    [Fact]
     public async Task A_password_comes_from_a_prompt_or_a_file_as_people_save_it_and_gives_only_the_rights_of_its_user()
     {
         Assert.Equal(0, (await AliceAsync("put app/a 1")).ExitCode);

@@ -1,0 +1,120 @@
+using System.CommandLine;
+using System.Text;
+using RaftKv.Client;
+using RaftKv.Contracts.Admin;
+using RaftKv.Kv;
+using RaftKv.Shardctl.JsonLines;
+using RaftKv.Shardctl.Restore;
+
+namespace RaftKv.Shardctl.Usage;
+
+/// <summary>What <c>du -o json</c> writes.</summary>
+/// <param name="HasHistory">This is false for a backup. Every figure of history is then 0.</param>
+internal sealed record DuOutput(IReadOnlyList<FolderInfo> Folders, bool HasHistory, bool IsHistoryExact);
+
+/// <summary><c>shardctl du</c> shows which folders fill a cluster, a backup or a snapshot of etcd.</summary>
+internal static class DuVerb
+{
+    private static readonly Option<int> s_depth = new("--depth")
+    {
+        Description = $"Levels of folders to show below the prefix, up to {FolderRule.MaxDepth}.",
+        HelpName = "LEVELS",
+        CustomParser = GlobalOptions.WholeNumber,
+        DefaultValueFactory = _ => 1,
+    };
+
+    private static readonly Option<string> s_separator = new("--separator")
+    {
+        Description = $"The text that ends a folder name, of up to {FolderRule.MaxSeparatorBytes} bytes.",
+        HelpName = "TEXT",
+        DefaultValueFactory = _ => "/",
+    };
+
+    private static readonly Option<int> s_limit = new("--limit")
+    {
+        Description = $"Number of folders to show, up to {FolderTree.MaxLimit}. The smaller ones are added up as the rest.",
+        HelpName = "FOLDERS",
+        CustomParser = GlobalOptions.WholeNumber,
+        DefaultValueFactory = _ => FolderTree.DefaultLimit,
+    };
+
+    private static readonly Option<string> s_sort = new("--sort")
+    {
+        Description = "Rank folders by their live data and history together, or by their number of keys.",
+        HelpName = "bytes|keys",
+        DefaultValueFactory = _ => "bytes",
+    };
+
+    private static readonly Option<string?> s_source = new Option<string?>("--from")
+    {
+        Description = "Measure a backup or an etcd snapshot instead of a cluster. This may sort keys in the temporary directory.",
+        HelpName = "SOURCE",
+    }.AsPath();
+
+    public static Command Create()
+    {
+        Command command = new("du", "Show keys and bytes by folder, largest first.") { s_depth, s_separator, s_limit, s_sort, s_source };
+        KeyInput prefix = KeyInput.OfPrefix(command, "Count only keys with this prefix. [default: all keys]");
+        foreach (Option option in RestoreSources.ChoosingOptions) command.Options.Add(option);
+        GlobalOptions.AddTo(command);
+        command.SetAction((line, _) => RunAsync(line, prefix.IsGiven(line) ? prefix.Read(line).Key : []));
+        return command;
+    }
+
+    private static async Task<int> RunAsync(ParseResult line, byte[] prefix)
+    {
+        (bool isJson, UsageQuery query, string? source) = (GlobalOptions.IsJson(line), QueryOf(line, prefix), line.GetValue(s_source));
+        if (source is null) GlobalOptions.Refuse(line, "du without --from", RestoreSources.ChoosingOptions);
+        else GlobalOptions.Refuse(line, "du --from", GlobalOptions.Endpoints);
+        using StopSignals signals = new();
+        Task<DuOutput> measuring = source is null
+            ? MeasureClusterAsync(line, query, signals.Stop)
+            : Task.Run(() => SourceUsage.MeasureAsync(line, source, prefix, query, signals.Stop));
+        try
+        {
+            await signals.WaitForAsync(measuring);
+        }
+        catch (OperationCanceledException) when (signals.Stop.IsCancellationRequested)
+        {
+            throw new CommandException(ExitCode.Error, "stopped");
+        }
+
+        if (isJson) line.Screen.Line(OutputJson.Write(await measuring, OutputJson.OfCluster.DuOutput));
+        else new FolderTable(line.Screen, await measuring, query.SortsByKeys).Draw();
+        return ExitCode.Ok;
+    }
+
+    private static async Task<DuOutput> MeasureClusterAsync(ParseResult line, UsageQuery query, CancellationToken stop)
+    {
+        using RaftKvClient client = KeyArgument.ConnectForLongWork(line, GlobalOptions.EndpointsOf(line));
+        UsageInfo usage = await line.Screen.WithSpinnerAsync("counting", say =>
+        {
+            KeyProgress progress = new(line.Screen, text => say($"counting: {text}"), TimeProvider.System);
+            return client.MeasureUsageAsync(query, now => progress.Add((int)(now.Keys - progress.Keys), now.Bytes - progress.Bytes), stop);
+        });
+        return new DuOutput(usage.Folders, HasHistory: true, usage.IsHistoryExact);
+    }
+
+    private static UsageQuery QueryOf(ParseResult line, byte[] prefix)
+    {
+        byte[] separator = Encoding.UTF8.GetBytes(line.GetValue(s_separator)!);
+        if (separator.Length is 0 or > FolderRule.MaxSeparatorBytes)
+            throw Wrong($"--separator has {separator.Length} bytes, and must have 1 to {FolderRule.MaxSeparatorBytes}");
+        string sort = line.GetValue(s_sort)!;
+        return new UsageQuery(prefix)
+        {
+            Separator = separator,
+            Depth = Within(s_depth, 0, FolderRule.MaxDepth),
+            Limit = Within(s_limit, 1, FolderTree.MaxLimit),
+            SortsByKeys = sort is "bytes" or "keys" ? sort == "keys" : throw Wrong($"--sort {sort}: must be bytes or keys"),
+        };
+
+        int Within(Option<int> option, int least, int most)
+        {
+            int value = line.GetValue(option);
+            return value >= least && value <= most ? value : throw Wrong($"{option.Name} {value}: must be from {least} to {most}");
+        }
+    }
+
+    private static CommandException Wrong(string why) => new(ExitCode.Usage, why);
+}
