@@ -58,6 +58,7 @@ public sealed class ErrorCodeTests
     [InlineData("no-such-operation", 404, 5, "not-applied", false)]
     [InlineData("no-such-user", 404, 5, "not-applied", false)]
     [InlineData("no-such-role", 404, 5, "not-applied", false)]
+    [InlineData("no-such-quota", 404, 5, "not-applied", false)]
     [InlineData("lease-not-found", 404, 5, "not-applied", false)]
     [InlineData("not-held", 404, 5, null, false)]
     [InlineData("method-not-allowed", 405, 12, "not-applied", false)]
@@ -93,6 +94,7 @@ public sealed class ErrorCodeTests
     [InlineData("outcome-unknown", 504, 14, "unknown", true)]
     [InlineData("transfer-unknown", 504, 14, "unknown", true)]
     [InlineData("out-of-space", 507, 8, "not-applied", true)]
+    [InlineData("quota-exceeded", 507, 9, "not-applied", false)]
     [InlineData("internal", 500, 13, "unknown", false)]
     public void A_code_keeps_its_meaning(string code, int http, int grpc, string? outcome, bool retryable)
     {

@@ -80,6 +80,17 @@ internal static class Samples
         return new Configuration(Half(text.Split('/')[0]), Half($"{text}/".Split('/')[1]));
     }
 
+    /// <summary>Decides a command and changes the state. Command, change and state each go through their bytes.</summary>
+    public static CommandResult DecideThroughBytes(ClusterView view, ref ClusterState state, Command command, ulong id)
+    {
+        ByteReader reader = new(Bytes(command, (writer, sent) => sent.Write(writer)));
+        Decision decision = new(view with { State = state }, Command.Read(ref reader), id);
+        reader = new(Bytes(decision.Change, StateCodec.Write));
+        reader = new(Bytes(state.With(StateCodec.ReadChange(ref reader), state.Number + 1), StateCodec.Write));
+        state = StateCodec.ReadState(ref reader);
+        return decision.Result;
+    }
+
     public static byte[] Bytes<T>(T value, Action<ByteWriter, T> write)
     {
         ByteWriter writer = new();

@@ -3,6 +3,7 @@ using System.Globalization;
 using System.IO.Compression;
 using System.Text;
 using System.Text.RegularExpressions;
+using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.Kv;
@@ -78,6 +79,25 @@ public sealed partial class FormatTests
         ClusterState restored = new NewCluster(1, ["n1"], 1, 1, 1).StateFor(source);
         Assert.Equal(new Kv.EntryLimit(Kv.EntryLimit.MinBytes, restored.Number), restored.Settings.EntryLimit);
         Assert.Equal(LeaderPolicy.Spread, restored.Settings.Leaders);
+    }
+
+    [Fact]
+    public void Quotas_travel_into_the_restored_cluster_in_a_field_that_earlier_releases_skip()
+    {
+        QuotaSet quotas = new([new(ByteString.Empty, MaxKeys: 0), new(ByteString.CopyFrom(0xFF), 1, 2)]);
+        MultiRaft.Wire.ByteWriter records = new();
+        BackupRecords.Write(records, new BackupNote.Settings(Settings with { Settings = Settings.Settings with { Quotas = quotas } }));
+        var read = (BackupNote.Settings)BackupRecords.NotesOf(records.WrittenMemory).Single();
+        Assert.Equal(Settings.Settings with { Quotas = quotas }, read.Cluster.Settings);
+        ListedSource source = new() { Settings = read.Cluster.Settings };
+        Assert.Equal(quotas, new NewCluster(1, ["n1"], 1, 1, 1).StateFor(source).Settings.Quotas);
+
+        using CodedInputStream record = new(records.ToArray());
+        record.ReadTag();
+        record.ReadLength();
+        int highest = 0;
+        for (; record.ReadTag() is > 0 and var tag; record.SkipLastField()) highest = Math.Max(highest, WireFormat.GetTagFieldNumber(tag));
+        Assert.Equal(15, highest);
     }
 
     [Fact]

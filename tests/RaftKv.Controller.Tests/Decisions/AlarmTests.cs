@@ -1,5 +1,4 @@
 using RaftKv.Contracts;
-using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Controller.Tests;
 
@@ -36,14 +35,6 @@ public sealed class AlarmTests
         Assert.Equal("128 alarms are raised, the limit is 128", Ask(CommandKind.RaiseAlarm, NoSpace).Detail);
     }
 
-    /// <summary>Command, change and state each go through their bytes.</summary>
-    private CommandResult Ask(CommandKind kind, Alarm alarm, ulong id = 0)
-    {
-        ByteReader reader = new(Samples.Bytes(new Command(kind) { Alarm = alarm }, (writer, command) => command.Write(writer)));
-        Decision decision = new(_view with { State = _state }, Command.Read(ref reader), id);
-        reader = new(Samples.Bytes(decision.Change, StateCodec.Write));
-        reader = new(Samples.Bytes(_state.With(StateCodec.ReadChange(ref reader), _state.Number + 1), StateCodec.Write));
-        _state = StateCodec.ReadState(ref reader);
-        return decision.Result;
-    }
+    private CommandResult Ask(CommandKind kind, Alarm alarm, ulong id = 0) =>
+        Samples.DecideThroughBytes(_view, ref _state, new Command(kind) { Alarm = alarm }, id);
 }

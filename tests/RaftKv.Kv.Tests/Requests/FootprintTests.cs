@@ -81,6 +81,8 @@ public sealed class FootprintTests
     public void Lists_and_changes_read_their_range()
     {
         Assert.Equal(["Read a..b"], Show(KvOperation.List, new KvListRequest(HashRange.Full, Bytes("a"), Bytes("b"), 0, 1, 1).Encode()));
+        FolderRule folders = new(Bytes("a"), Bytes("/"), Depth: 1);
+        Assert.Equal(["Read a..b"], Show(new UsageRequest(folders, HashRange.Full, new(Bytes("a1")), null, 1).ToRequest()));
         Assert.Equal(["Read .."], Show(KvOperation.EtcdList, new KvListRequest(HashRange.Full, default, default, 0, 1, 1).Encode()));
         EtcdRange keys = EtcdRange.OfPrefix(Bytes("a"));
         Assert.Equal(["Read a..b"], Show(new ChangesRequest(HashRange.Full, keys, 5, 1).ToRequest()));

@@ -81,7 +81,7 @@ public sealed class RowLayoutTests
         Property.ForAll(Rows, Gen.Bool, (row, isDelete) =>
         {
             ByteWriter writer = new();
-            KeyVersion version = new(3, isDelete, row.Revision, row.Revision / 2, row.Revision / 3);
+            KeyVersion version = new(3, isDelete, row.Revision, row.Revision / 2, row.Revision / 3) { ValueBytes = row.Key.Length };
             RowLayout.WriteVersionValue(writer, version, row.Key);
             KeyVersion read = RowLayout.ReadVersion(3, writer.Written);
             return read == version

@@ -33,6 +33,30 @@ public sealed class NewestVersionsTests
         else Assert.InRange(known, 1, 19_000);
     }
 
+    /// <summary>The version, the length of the value and the span of the run share one number, unless one of them is too large.</summary>
+    [Fact]
+    public void Every_field_comes_back_on_both_sides_of_the_edges_of_the_short_form()
+    {
+        const ulong Revision = 1UL << 40;
+        NewestVersions cache = new(1_000_000);
+        IEnumerable<KeyVersion> versions =
+            from number in (ulong[])[1, (1 << 20) - 1, 1 << 20, ulong.MaxValue]
+            from length in (int[])[0, 1, (1 << 21) - 1, 1 << 21, int.MaxValue]
+            from span in (ulong[])[0, 1, (1 << 23) - 1, 1 << 23, Revision]
+            from kind in Enumerable.Range(0, 4)
+            select new KeyVersion(Revision, kind == 1, 7, number, kind == 2 ? 8UL : 0, kind == 3 ? -9 : 0)
+            {
+                ValueBytes = length,
+                RunStart = span == 0 ? 0 : Revision + 1 - span,
+            };
+        foreach (KeyVersion version in versions)
+        {
+            cache.Set("key"u8, version);
+            Assert.True(cache.TryGet("key"u8, out KeyVersion found));
+            Assert.Equal(version, found);
+        }
+    }
+
     [Fact]
     public void What_is_used_stays_however_many_others_come_and_go()
     {

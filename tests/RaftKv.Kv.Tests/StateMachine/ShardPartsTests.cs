@@ -65,6 +65,7 @@ public sealed class ShardPartsTests : IDisposable
         versions.Write("a"u8, first, second, "two"u8, 0);
         Assert.Equal(Bytes("two"), versions.Read("a"u8, 0, out _));
         _shard.Write();
+        (first, second) = (first with { ValueBytes = 3 }, second with { ValueBytes = 3 });
         Assert.Equal((second, first, default(KeyVersion)), (versions.Find("a"u8), versions.Find("a"u8, 3), versions.Find("b"u8)));
         Assert.Equal(Bytes("one"), versions.PastValue("a"u8, 1));
     }
