@@ -22,7 +22,7 @@ readonly idle_stages=(searches simulator)
 readonly node_stages=(native clusters faults upgrade-test real-programs)
 readonly long_stages=("${idle_stages[@]}" "${node_stages[@]}" console io-searches mutants dist-test)
 # No seed draws these themes by itself.
-readonly extra_themes=(Backups PlantedDifferences OldDisks Disasters Crowds GrayFailures Merges BusyOperations ThinLinks Installers)
+readonly extra_themes=(Backups PlantedDifferences OldDisks Disasters Crowds GrayFailures Merges BusyOperations ThinLinks Installers Quotas)
 readonly long_trait=Stage=long
 readonly cores_are_taken=$results/cores-are-taken
 readonly progress_pattern=' \[(STARTING|FINISHED)\]( Time: .*)?$'

@@ -6,7 +6,7 @@ public sealed class ThemeTests
     public static TheoryData<string> Themes =>
     [
         nameof(SimTheme.Backups), nameof(SimTheme.PlantedDifferences), nameof(SimTheme.OldDisks), nameof(SimTheme.Disasters),
-        nameof(SimTheme.BusyOperations), nameof(SimTheme.Installers),
+        nameof(SimTheme.BusyOperations), nameof(SimTheme.Installers), nameof(SimTheme.Quotas),
     ];
 
     [Theory]
@@ -23,7 +23,8 @@ public sealed class ThemeTests
 
     private static void Check(string theme, ulong seed)
     {
-        (_, Exception? failure) = Runs.TryRun(seed, seconds: 12, null, Enum.Parse<SimTheme>(theme));
+        (SimResult? result, Exception? failure) = Runs.TryRun(seed, seconds: 12, null, Enum.Parse<SimTheme>(theme));
         Assert.True(failure is null, $"seed {seed} of {theme}, 12 seconds: {failure}");
+        if (theme == nameof(SimTheme.Quotas) && seed == 1) Assert.True(result!.QuotaRefusals > 0, "No quota has refused a write.");
     }
 }

@@ -250,6 +250,7 @@ internal sealed class ManyKeysClient(World world, SplitMix random)
         if (world.IsQuiet) return;
         Send(request, hash, mayRepeat: false, late =>
         {
+            if (first.Items.All(static item => item.Error is null)) QuotaOracle.ExpectNotRefused(late);
             if (late.Error is not null) return;
             for (int i = 0; i < first.Items.Length; i++)
                 Invariant.Holds(

@@ -171,8 +171,14 @@ internal sealed class SimClient(World world, SplitMix random, PlannedRequests? p
     private void RepeatLate(byte[] encoded, byte[] keyBytes, RegisterOutcome first)
     {
         if (world.IsQuiet) return;
-        SimCall.Send(world, world.AnyNode(random), encoded, keyBytes, DeadlineMicros, told =>
-            Invariant.Holds(told.Kind is OutcomeKind.Unknown or OutcomeKind.Failed || told == first, $"a late repetition of {Encoding.UTF8.GetString(keyBytes)} was told {told}, at first it was {first}"));
+        SimCall.Send(world, world.AnyNode(random), encoded, KeyHash.Of(keyBytes), DeadlineMicros, answer =>
+        {
+            QuotaOracle.ExpectNotRefused(answer);
+            RegisterOutcome told = SimCall.OutcomeOf(KvRequest.Decode(encoded).Operation, answer);
+            Invariant.Holds(
+                told.Kind is OutcomeKind.Unknown or OutcomeKind.Failed || told == first,
+                $"a late repetition of {Encoding.UTF8.GetString(keyBytes)} was told {told}, at first it was {first}");
+        });
     }
 
     /// <summary>A UUIDv7 (RFC 9562) of virtual time, as our client makes them.</summary>

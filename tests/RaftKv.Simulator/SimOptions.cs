@@ -199,6 +199,7 @@ internal sealed partial record SimOptions
         if (theme == SimTheme.BusyOperations) return DrawBusyOperations(seed);
         if (theme == SimTheme.ThinLinks) return DrawThinLinks(seed);
         if (theme == SimTheme.Installers) return DrawInstallers(seed, durationMicros);
+        if (theme == SimTheme.Quotas) return DrawQuotas(seed, durationMicros);
         if (theme == SimTheme.Crowds) return DrawCrowd(seed);
         if (theme == SimTheme.GrayFailures) return DrawGrayFailure(seed, durationMicros);
         if (theme == SimTheme.Backups) return WithBackups(seed, durationMicros);

@@ -105,6 +105,9 @@ internal enum SimTheme
 
     /// <summary>Only asked for: <see cref="MemberOracle"/> adds, promotes and removes members, as etcd's installers do.</summary>
     Installers,
+
+    /// <summary>Only asked for: <see cref="QuotaOracle"/> sets quotas on the keys of all clients, and measures their use.</summary>
+    Quotas,
 }
 
 /// <summary>What the nemesis does to the world.</summary>

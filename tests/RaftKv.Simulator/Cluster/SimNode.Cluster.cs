@@ -37,6 +37,9 @@ internal sealed partial class SimNode
 
     public (int Size, int Waiting)? Window => IsRunning ? _agent?.Window : null;
 
+    /// <summary>The use of each quota, as the running process knows it.</summary>
+    public IReadOnlyList<QuotaUse> Quotas => _agent!.Quotas;
+
     /// <summary>Null while no process runs.</summary>
     public SequenceRouting? Sequence { get => IsRunning ? field : null; private set; }
 

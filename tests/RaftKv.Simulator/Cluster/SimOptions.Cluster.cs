@@ -222,6 +222,17 @@ internal sealed partial record SimOptions
         };
     }
 
+    /// <summary>See <see cref="QuotaOracle"/>.</summary>
+    public bool HasQuotas { get; private init; }
+
+    private static SimOptions DrawQuotas(ulong seed, long durationMicros)
+    {
+        SimTheme[] themes = [SimTheme.CrossShard, SimTheme.Coordinators, SimTheme.Controller, SimTheme.FirstSplit, SimTheme.CalmSequence];
+        SimOptions world = Draw(seed, durationMicros, themes[seed % (ulong)themes.Length]);
+        if (world.HasSequence && seed % 3 != 0) world = world.WithMerges();
+        return world with { HasQuotas = true, KeyedPercent = Math.Max(30, world.KeyedPercent) };
+    }
+
     private int[] WeightsWithoutDiskLoss()
     {
         Fault[] losses = [Fault.WipeDisk, Fault.RotStore, Fault.RotLog, Fault.FillDisk, Fault.FillDiskOfLeader];
