@@ -53,6 +53,14 @@ public sealed class QuotaTests
     }
 
     [Fact]
+    public void A_restored_quota_can_be_removed_while_the_upgrade_is_held()
+    {
+        _state = _state with { Version = ClusterState.BudgetVersion, Settings = _state.Settings with { Quotas = new([s_quota]) } };
+        Assert.Null(Ask(CommandKind.RemoveQuota, s_quota).Error);
+        Assert.Empty(_state.Settings.Quotas.All);
+    }
+
+    [Fact]
     public void At_the_limit_of_their_number_a_quota_can_still_be_changed()
     {
         QuotaSet most =

@@ -24,7 +24,7 @@ public sealed class QuotaGateTests
     {
         RouterNode node = Full(RouterNode.Alone(), s_keys);
         KvResponse refused = node.Call(WriteOf(operation, "q/new")).Ended;
-        Assert.Equal((ErrorCode.QuotaExceeded, "the prefix 'q/' has reached its quota of 1 keys"), (refused.Error, refused.Detail));
+        Assert.Equal((ErrorCode.QuotaExceeded, "the prefix 'q/' has reached its quota of 1 key"), (refused.Error, refused.Detail));
         Assert.Equal(11UL, node.Group.LastIndex.Value);
         Assert.Null(node.Call(WriteOf(operation, "q")).Ended.Error);
         Assert.Null(Full(node).Call(WriteOf(operation, "q/new")).Ended.Error);
@@ -119,6 +119,35 @@ public sealed class QuotaGateTests
         Assert.Null(node.Prepare(prepared, node.Put()).Error);
         node.Abort(prepared);
         Assert.Equal(ErrorCode.QuotaExceeded, node.Prepare(other, node.Put()).Error);
+    }
+
+    /// <summary>The transaction may have committed and been acknowledged, so that the put is an overwrite.</summary>
+    [Fact]
+    public void A_put_of_a_key_that_a_prepared_transaction_writes_waits_for_its_end()
+    {
+        SequencedNode node = new();
+        TxnId prepared = new(50, 1, 1, 0);
+        Assert.Null(node.Prepare(prepared, node.Put()).Error);
+        node.Router.ReachedQuotas = s_everything;
+        TestCall put = node.Call(new KvRequest(KvOperation.Put, node.KeyIn(1)));
+        Assert.Null(put.Response);
+        node.Abort(prepared);
+        node.Pass(1_000_000);
+        Assert.Equal(ErrorCode.QuotaExceeded, put.Ended.Error);
+    }
+
+    [Fact]
+    public void A_write_is_not_checked_again_and_again_during_a_leadership_transfer()
+    {
+        RouterNode node = Full(LeaderWithOldKey(), s_keys);
+        node.HearFromN2();
+        node.Call(KvRequest.TransferTo(RouterNode.N2));
+        node.Post(Put("q/old"));
+        node.Step();
+        Assert.False(node.Host.Applier.RunOnce());
+        node.Receive(node.From(2, MessageKind.Heartbeat, 7));
+        node.Tick();
+        Assert.Equal(RouterNode.N2, Assert.Single(node.TakeForwards()).To);
     }
 
     [Fact]
