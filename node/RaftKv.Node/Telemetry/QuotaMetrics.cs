@@ -1,7 +1,7 @@
 using System.Diagnostics.Metrics;
+using System.Text.Json;
 using RaftKv.Controller;
 using RaftKv.Node.Cluster;
-using RaftKv.Node.Services;
 using RaftKv.Transport;
 
 namespace RaftKv.Node.Telemetry;
@@ -18,7 +18,7 @@ internal static class QuotaMetrics
 
     private static IEnumerable<Measurement<long>> CountsOf(IReadOnlyList<QuotaUse> uses) =>
         from state in Enum.GetValues<QuotaState>()
-        let label = new KeyValuePair<string, object?>(MetricTable.State, AdminJson.WordOf(state))
+        let label = new KeyValuePair<string, object?>(MetricTable.State, JsonNamingPolicy.KebabCaseLower.ConvertName($"{state}"))
         select new Measurement<long>(uses.Count(use => use.State == state), label);
 
     private static double ShareOf(QuotaUse use) =>
