@@ -531,6 +531,38 @@ tests:
             exp_annotations:
               summary: no backup of raftkv has been reported
               runbook: docs/operating/backup.md
+  - name: QuotaNearlyFull
+    interval: 1m
+    input_series:
+      - { series: 'raftkv_quotas{job="raftkv",instance="n1",raftkv_state="near"}', values: 0 1x7 }
+      - { series: 'raftkv_quotas{job="raftkv",instance="n2",raftkv_state="near"}', values: 0 1x7 }
+      - { series: 'raftkv_quotas{job="raftkv-well",instance="n1",raftkv_state="near"}', values: 0x8 }
+      - { series: 'raftkv_quotas{job="raftkv-well",instance="n1",raftkv_state="ok"}', values: 3x8 }
+    alert_rule_test:
+      - { alertname: QuotaNearlyFull, eval_time: 5m, exp_alerts: [] }
+      - alertname: QuotaNearlyFull
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: raftkv }
+            exp_annotations:
+              summary: a prefix in raftkv has reached 80 % of its quota
+              runbook: docs/operating/quotas.md
+  - name: QuotaFull
+    interval: 30s
+    input_series:
+      - { series: 'raftkv_quotas{job="raftkv",instance="n1",raftkv_state="full"}', values: 0 1 0 1 0 1 0 1 0 1 0 1 0 1 }
+      - { series: 'raftkv_quotas{job="raftkv-well",instance="n1",raftkv_state="full"}', values: 0 1 0x11 }
+      - { series: 'raftkv_quotas{job="raftkv-well",instance="n1",raftkv_state="near"}', values: 1x13 }
+    alert_rule_test:
+      - { alertname: QuotaFull, eval_time: 5m, exp_alerts: [] }
+      - alertname: QuotaFull
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: page, job: raftkv }
+            exp_annotations:
+              summary: a prefix in raftkv has reached its quota
+              description: Puts that add to it are refused.
+              runbook: docs/operating/quotas.md
   - name: SecurityAlarm
     interval: 1m
     input_series:
@@ -706,35 +738,3 @@ tests:
             exp_annotations:
               summary: responses wait to be sent on n1
               runbook: docs/operating/monitoring.md#why-is-it-slow
-  - name: QuotaNearlyFull
-    interval: 1m
-    input_series:
-      - { series: 'raftkv_quotas{job="raftkv",instance="n1",raftkv_state="near"}', values: 0 1x7 }
-      - { series: 'raftkv_quotas{job="raftkv",instance="n2",raftkv_state="near"}', values: 0 1x7 }
-      - { series: 'raftkv_quotas{job="raftkv-well",instance="n1",raftkv_state="near"}', values: 0x8 }
-      - { series: 'raftkv_quotas{job="raftkv-well",instance="n1",raftkv_state="ok"}', values: 3x8 }
-    alert_rule_test:
-      - { alertname: QuotaNearlyFull, eval_time: 5m, exp_alerts: [] }
-      - alertname: QuotaNearlyFull
-        eval_time: 6m
-        exp_alerts:
-          - exp_labels: { severity: ticket, job: raftkv }
-            exp_annotations:
-              summary: a prefix in raftkv has reached 80 % of its quota
-              runbook: docs/operating/quotas.md
-  - name: QuotaFull
-    interval: 30s
-    input_series:
-      - { series: 'raftkv_quotas{job="raftkv",instance="n1",raftkv_state="full"}', values: 0 1 0 1 0 1 0 1 0 1 0 1 0 1 }
-      - { series: 'raftkv_quotas{job="raftkv-well",instance="n1",raftkv_state="full"}', values: 0 1 0x11 }
-      - { series: 'raftkv_quotas{job="raftkv-well",instance="n1",raftkv_state="near"}', values: 1x13 }
-    alert_rule_test:
-      - { alertname: QuotaFull, eval_time: 5m, exp_alerts: [] }
-      - alertname: QuotaFull
-        eval_time: 6m
-        exp_alerts:
-          - exp_labels: { severity: page, job: raftkv }
-            exp_annotations:
-              summary: a prefix in raftkv has reached its quota
-              description: Puts that add to it are refused.
-              runbook: docs/operating/quotas.md

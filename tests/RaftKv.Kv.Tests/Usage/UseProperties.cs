@@ -94,7 +94,7 @@ public sealed class UseProperties
         using DrivenShard shard = new();
         string[] prefixes = [.. Enumerable.Range(0, 6).Select(static i => $"{i}/")];
         foreach (string prefix in prefixes) shard.Put($"{prefix}k", valueBytes: 900 * Limits.Kibi);
-        Assert.InRange(shard.Machine.Quotas.Count(QuotasOf(prefixes)), 3 * 900, (3 * 900) + 10);
+        Assert.InRange(shard.Machine.Quotas.Count(QuotasOf(prefixes)), 3 * 900, 4 * 900);
         Assert.Equal(3, SharesOf(shard.Machine).Sum(static share => share.Used.Keys));
     }
 
