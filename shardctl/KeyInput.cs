@@ -41,7 +41,7 @@ internal sealed class KeyInput
         command.Options.Add(_base64);
     }
 
-    /// <summary>Gives the command a prefix. Unlike a key, it may be empty.</summary>
+    /// <summary>Gives the command a prefix. Unlike a key, it may be empty, and may have the form that <see cref="Shown"/> gives it.</summary>
     public static KeyInput OfPrefix(Command command, string description) => new(command, next: null, PrefixName, description);
 
     public bool IsGiven(ParseResult result) => (result.GetValue(_text) ?? result.GetValue(_base64)) is not null;
@@ -65,8 +65,11 @@ internal sealed class KeyInput
 
         if (base64 is null && given.Length == 0) throw Missing(_text);
         if (given.Length < needed) throw Missing(_next!);
-        byte[] key = base64 is null ? Encoding.UTF8.GetBytes(given[0]) : Decode(base64);
-        if (key.Length == 0 && _text.Name != PrefixName) throw new CommandException(ExitCode.Usage, "the key is empty");
+        bool isPrefix = _text.Name == PrefixName;
+        byte[] key = base64 is not null ? Decode(_base64.Name, base64)
+            : isPrefix && given[0].StartsWith(Base64Prefix, StringComparison.Ordinal) ? Decode(PrefixName, given[0])
+            : Encoding.UTF8.GetBytes(given[0]);
+        if (key.Length == 0 && !isPrefix) throw new CommandException(ExitCode.Usage, "the key is empty");
         return (key, needsNext ? given[^1] : "");
 
         CommandException Missing(Argument argument) =>
@@ -87,10 +90,10 @@ internal sealed class KeyInput
 
     public static string InBase64(byte[] bytes) => Base64Prefix + Convert.ToBase64String(bytes);
 
-    private byte[] Decode(string given)
+    private static byte[] Decode(string name, string given)
     {
         string text = (given.StartsWith(Base64Prefix, StringComparison.Ordinal) ? given[Base64Prefix.Length..] : given).Replace('+', '-').Replace('/', '_').TrimEnd('=');
-        if (!Base64Url.IsValid(text)) throw new CommandException(ExitCode.Usage, $"{_base64.Name} {given}: must be base64url");
+        if (!Base64Url.IsValid(text)) throw new CommandException(ExitCode.Usage, $"{name} {given}: must be base64url");
         return Base64Url.DecodeFromChars(text);
     }
 }

@@ -33,7 +33,7 @@ internal static class BackupSources
 {
     private static readonly Option<ulong?> s_toRevision = new("--to-revision")
     {
-        Description = "Restore the keys as of this revision. [default: the latest in the backup]",
+        Description = "Take the keys as of this revision. [default: the latest in the backup]",
         HelpName = "REVISION",
         CustomParser = argument =>
         {
@@ -45,7 +45,7 @@ internal static class BackupSources
 
     private static readonly Option<string> s_toTime = new("--to-time")
     {
-        Description = "Restore the keys as of this point in time, such as '2026-12-24 18:00Z', or '-15m' for 15 minutes ago. "
+        Description = "Take the keys as of this point in time, such as '2026-12-24 18:00Z', or '-15m' for 15 minutes ago. "
             + "An absolute time needs a time zone, as in '2026-12-24T19:00:30.5+01:00'.",
         HelpName = "TIME",
     };

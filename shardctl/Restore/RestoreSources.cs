@@ -75,11 +75,11 @@ internal static class RestoreSources
     {
         if (BackupSources.IsBackup(name))
         {
-            GlobalOptions.Refuse(line, "a restore from a backup", s_noHash);
+            GlobalOptions.Refuse(line, "reading a backup", s_noHash);
             return Of(name, () => BackupSources.Choose(line, name));
         }
 
-        GlobalOptions.Refuse(line, "a restore from a snapshot of etcd", BackupSources.ChoosingOptions.Where(_ => File.Exists(name)));
+        GlobalOptions.Refuse(line, "reading a snapshot of etcd", BackupSources.ChoosingOptions.Where(_ => File.Exists(name)));
         return await OpenEtcdAsync(line, name, line.GetValue(s_noHash), stop);
     }
 
@@ -88,7 +88,7 @@ internal static class RestoreSources
     {
         if (pin.Backup is { } backup) return Of(name ?? backup.Location, () => BackupSources.Open(line, backup, name));
 
-        GlobalOptions.Refuse(line, "a restore from a snapshot of etcd", ReadingOptions);
+        GlobalOptions.Refuse(line, "reading a snapshot of etcd", ReadingOptions);
         if (name is null && !File.Exists(pin.Etcd!.File))
             throw new CommandException(ExitCode.Usage, $"{pin.Etcd.File}: there is no such file; copy it to this host, and name it with --source");
         OpenedSource source = await OpenEtcdAsync(line, name ?? pin.Etcd!.File, mayLackHash: true, stop);

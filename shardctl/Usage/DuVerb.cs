@@ -104,7 +104,7 @@ internal static class DuVerb
         return new UsageQuery(prefix)
         {
             Separator = separator,
-            Depth = Within(s_depth, 0, FolderRule.MaxDepth),
+            Depth = Within(s_depth, 1, FolderRule.MaxDepth),
             Limit = Within(s_limit, 1, FolderTree.MaxLimit),
             SortsByKeys = sort is "bytes" or "keys" ? sort == "keys" : throw Wrong($"--sort {sort}: must be bytes or keys"),
         };

@@ -40,8 +40,8 @@ internal static class QuotaVerb
     private static async Task SetAsync(Session session, byte[] prefix)
     {
         QuotaRequest limits = new(
-            LimitOf(session, s_bytes, Quantity.Bytes.TryParse, "a size such as 4096, 512MiB or 2GiB"),
-            LimitOf(session, s_keys, Count, "a whole number from 0"));
+            LimitOf(session, s_bytes, Quantity.Bytes.TryParse, "a size such as 4096, 512MiB or 2GiB, below 2^63 bytes"),
+            LimitOf(session, s_keys, Count, "a whole number from 0, below 2^63"));
         if (limits is { MaxBytes: null, MaxKeys: null })
             throw new CommandException(ExitCode.Usage, "quota set needs --bytes, --keys or both");
         string bytes = limits.MaxBytes is { } most ? Amounts.Size(most) + (most < 1000 ? "" : $" ({most} bytes)") : "unlimited";

@@ -30,9 +30,9 @@ public sealed record Quota(ByteString Prefix, long MaxBytes = Quota.Unlimited, l
     public ulong Id => XxHash64.Hash(Prefix.Span);
 
     /// <summary>The prefix as errors and logs show it. It never contains a control character or a direction mark.</summary>
-    public string Name => Utf8.IsValid(Prefix.Span) && Prefix.ToStringUtf8() is var text && text.All(IsPrintable)
-        ? $"'{text}'"
-        : $"{Prefix.ToBase64()} (base64)";
+    public string Name => Prefix.IsEmpty ? "'' (all keys)"
+        : Utf8.IsValid(Prefix.Span) && Prefix.ToStringUtf8() is var text && text.All(IsPrintable) ? $"'{text}'"
+        : $"base64:{Prefix.ToBase64()}";
 
     /// <summary>The limits in words, such as <c>1024 bytes and 10 keys</c>.</summary>
     public string LimitsText => (MaxBytes, MaxKeys) switch

@@ -33,8 +33,9 @@ public sealed class QuotaTests
 
     [Theory]
     [InlineData("a/", "'a/'")]
-    [InlineData("a\n", "YQo= (base64)")]
-    [InlineData("\xff", "/w== (base64)")]
+    [InlineData("a\n", "base64:YQo=")]
+    [InlineData("\xff", "base64:/w==")]
+    [InlineData("", "'' (all keys)")]
     public void A_name_is_printable(string prefix, string name) =>
         Assert.Equal(name, new Quota(ByteString.CopyFrom(DrivenScan.BytesOf(prefix))).Name);
 

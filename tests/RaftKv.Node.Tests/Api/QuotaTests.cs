@@ -110,7 +110,7 @@ public sealed class QuotaTests(EightShards shards) : IClassFixture<EightShards>
     [InlineData("PUT /v1/quotas", """{"maxKeys":1}""", 400, "the parameter prefix is missing")]
     [InlineData("PUT /v1/quotas?prefix=bad/", "{}", 400, "a quota needs maxBytes, maxKeys or both")]
     [InlineData("PUT /v1/quotas?prefix=bad/", """{"maxBytes":-1}""", 400, "maxBytes is -1, and must be 0 to")]
-    [InlineData("DELETE /v1/quotas?prefix=%1B%5B2J", null, 404, "the prefix G1sySg== (base64) has no quota")]
+    [InlineData("DELETE /v1/quotas?prefix=%1B%5B2J", null, 404, "the prefix base64:G1sySg== has no quota")]
     public async Task Bad_input_names_its_field(string line, string? body, int status, string detail)
     {
         await Node.ControlledAsync();

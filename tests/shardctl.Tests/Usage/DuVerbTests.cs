@@ -50,7 +50,7 @@ public sealed class DuVerbTests
     public async Task A_pipe_gets_whole_prefixes_and_unrounded_numbers()
     {
         await using FakeNode node = new(new FakeReply(200, s_usage));
-        Shardctl.Ended ended = await RunAsync(node, "--key64 base64:/ys= --separator :: --depth 2 --limit 4 --sort keys");
+        Shardctl.Ended ended = await RunAsync(node, "base64:/ys= --separator :: --depth 2 --limit 4 --sort keys");
         Assert.Equal("/v1/usage?prefix=%FF%2B&separator=%3A%3A&depth=2&limit=4&sort=keys", Assert.Single(node.Requests).Target);
         Assert.Equal(
             """
@@ -109,7 +109,8 @@ public sealed class DuVerbTests
     }
 
     [Theory]
-    [InlineData("du --depth 33", "--depth 33: must be from 0 to 32")]
+    [InlineData("du --depth 0", "--depth 0: must be from 1 to 32")]
+    [InlineData("du base64:?", "prefix base64:?: must be base64url")]
     [InlineData("du --limit 0", "--limit 0: must be from 1 to 1000")]
     [InlineData("du --sort size", "--sort size: must be bytes or keys")]
     [InlineData("du --separator 12345678901234567", "--separator has 17 bytes, and must have 1 to 16")]
