@@ -57,7 +57,8 @@ internal static class S3Options
     /// <param name="pin">The backup of a plan. Its settings rank below the options and above the environment.</param>
     public static S3Access Read(ParseResult line, BackupPin? pin)
     {
-        string? endpoint = Url(s_endpoint.Name, line.GetValue(s_endpoint) ?? pin?.S3Endpoint ?? Variable("AWS_ENDPOINT_URL"));
+        string? endpoint = Url(
+            s_endpoint.Name, line.GetValue(s_endpoint) ?? pin?.S3Endpoint ?? Variable("AWS_ENDPOINT_URL_S3") ?? Variable("AWS_ENDPOINT_URL"));
         string region = line.GetValue(s_region) ?? pin?.S3Region ?? Variable("AWS_REGION") ?? Variable("AWS_DEFAULT_REGION") ?? "us-east-1";
         if (region.Length is 0 or > 63 || !region.All(static c => char.IsAsciiLetterOrDigit(c) || c == '-'))
             throw Usage($"{s_region.Name} {region}: must be a name like eu-central-1");

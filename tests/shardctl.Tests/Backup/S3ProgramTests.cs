@@ -61,6 +61,13 @@ public sealed partial class S3ProgramTests(GuardedNode node) : IClassFixture<Gua
         Assert.InRange(waited.Elapsed.TotalSeconds, 30, 60);
     }
 
+    [Fact]
+    public async Task The_endpoint_variable_of_S3_wins_over_that_of_all_services()
+    {
+        await RunAsync($"{Keys} AWS_ENDPOINT_URL=http://all.test AWS_ENDPOINT_URL_S3=http://s3.test {Save}");
+        Assert.Equal(["s3.test"], _s3.Seen.Select(one => one["Host"]).Distinct());
+    }
+
     /// <summary>The mock is also the proxy, so the host names are never resolved.</summary>
     [Fact]
     public async Task Addresses_are_virtual_hosted_only_on_request_and_a_plan_remembers_that()
