@@ -38,7 +38,7 @@ internal static class ApiOperations
                     "Adds the field `lease` to each key that is attached to one. The list fails with `unknown-parameter` if a node "
                     + "before release 1.3 would have to serve a shard."),
                 Query("countOnly", Flag, "Returns only the number of keys. You cannot combine it with `limit` or `cursor`."),
-                Query("revision", Text,
+                Query("revision", """{"type":["integer","string"]}""",
                     "Reads all shards at this revision, or at the latest one if you pass `newest`. The response, or the last line of "
                     + "a stream, reports the `revision` that was used."),
                 ExpectedCluster,

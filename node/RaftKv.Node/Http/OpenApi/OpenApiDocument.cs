@@ -107,13 +107,15 @@ internal sealed class OpenApiDocument
                 [var only] => new JsonObject { ["schema"] = _schemas.Of(only, isRequest) },
                 var items => new JsonObject
                 {
-                    ["schema"] = new JsonObject { ["type"] = "string" },
-                    ["x-itemSchema"] =
-                        new JsonObject { ["anyOf"] = new JsonArray([.. items.Select(item => _schemas.Of(item, isRequest))]) },
+                    // Generators parse server-sent events, and take the type of an event from the schema. Other streams stay text.
+                    ["schema"] = body.MediaType == "text/event-stream" ? AnyOf(items) : new JsonObject { ["type"] = "string" },
+                    ["x-itemSchema"] = AnyOf(items),
                 },
             };
         }
 
         return content;
+
+        JsonObject AnyOf(Type[] items) => new() { ["anyOf"] = new JsonArray([.. items.Select(item => _schemas.Of(item, isRequest))]) };
     }
 }
