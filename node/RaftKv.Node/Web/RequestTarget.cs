@@ -11,10 +11,14 @@ namespace RaftKv.Node.Web;
 /// </summary>
 internal readonly struct RequestTarget
 {
+    public const string PlusWarning = "a + in the query was taken as a plus sign; add plus=space if it means a space, or send %2B or %20";
+
+    private const string PlusParameter = "plus", FormEncoding = "plus=space";
+
     private RequestTarget(string path, string query)
     {
         Path = path;
-        Query = query;
+        Query = query.Contains(FormEncoding, StringComparison.Ordinal) ? WithoutFormEncoding(query) : query;
     }
 
     /// <summary>From the first <c>/</c> to before the <c>?</c>, still percent-encoded.</summary>
@@ -22,6 +26,9 @@ internal readonly struct RequestTarget
 
     /// <summary>Behind the <c>?</c>, still percent-encoded.</summary>
     public string Query { get; }
+
+    /// <summary>Whether the query has a <c>+</c> that is taken literally, although many libraries write a space that way.</summary>
+    public bool HasLiteralPlus => Query.Contains('+');
 
     /// <summary>Takes origin form (<c>/v1/kv/a?x</c>) and absolute form (<c>http://host/v1/kv/a?x</c>).</summary>
     public static RequestTarget Parse(string rawTarget)
@@ -56,6 +63,7 @@ internal readonly struct RequestTarget
         {
             int equals = part.IndexOf('=', StringComparison.Ordinal);
             string name = TextOf(equals < 0 ? part : part[..equals]);
+            if (name == PlusParameter) throw new ApiException(ErrorCode.BadArgument, $"'{part}' is not {FormEncoding}, its only form");
             if (!known.Contains(name)) throw new ApiException(ErrorCode.UnknownParameter, $"this call has no parameter '{name}'");
             if (!parameters.TryAdd(name, equals < 0 ? "" : part[(equals + 1)..])) throw new ApiException(ErrorCode.BadArgument, $"parameter '{name}' is given twice");
         }
@@ -108,6 +116,11 @@ internal readonly struct RequestTarget
             throw new ApiException(ErrorCode.BadKeyEncoding, "key64 is not base64url");
         }
     }
+
+    /// <summary>If the query asks for form encoding, this removes that parameter and rewrites each <c>+</c> as a space.</summary>
+    private static string WithoutFormEncoding(string query) => query.Split('&') is var parts && parts.Contains(FormEncoding)
+        ? string.Join('&', parts.Where(static part => part != FormEncoding)).Replace("+", "%20", StringComparison.Ordinal)
+        : query;
 
     private static string TextOf(string encoded)
     {

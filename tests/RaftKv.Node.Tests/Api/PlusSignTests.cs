@@ -1,0 +1,46 @@
+using System.Diagnostics;
+using System.Text.RegularExpressions;
+using RaftKv.Node.Tests.CrossShard;
+using RaftKv.Node.Tests.Support;
+
+namespace RaftKv.Node.Tests.Api;
+
+/// <summary>A <c>+</c> in a query is a plus sign, unless the query has <c>plus=space</c>.</summary>
+public sealed class PlusSignTests(EightShards shards) : IClassFixture<EightShards>
+{
+    private NodeUnderTest Node => shards.Node;
+
+    [Theory]
+    [InlineData("prefix=a+b/", "a+b/plus=space", true)]
+    [InlineData("prefix=a+b/plus=space", "a+b/plus=space", true)]
+    [InlineData("prefix=a%2Bb/", "a+b/plus=space", false)]
+    [InlineData("prefix=a+b/&plus=space", "a b/1", false)]
+    [InlineData("plus=space&prefix=a%2Bb/", "a+b/plus=space", false)]
+    public async Task Only_a_plus_that_is_taken_literally_gets_a_warning(string query, string key, bool isWarned)
+    {
+        await Task.WhenAll(Node.PutAsync("a+b/plus=space"), Node.PutAsync("a%20b/1"));
+        RawResponse list = await Node.DoAsync($"GET /v1/kv?{query}");
+        Assert.Equal(key, Assert.Single(list.Json.GetProperty("items").EnumerateArray()).GetProperty("key").GetString());
+        Assert.Equal(isWarned, list.Headers.ContainsKey("RaftKv-Warning"));
+    }
+
+    [Fact]
+    public async Task Another_value_is_refused() => Assert.Equal(
+        "'plus=literal' is not plus=space, its only form", (await Node.AskAsync("GET /v1/kv?plus=literal")).Member("detail"));
+
+    [Theory]
+    [InlineData("javascript", "nodejs", "node", "--input-type=module", "-e")]
+    [InlineData("python", "python3", "python3", "-c")]
+    public async Task The_examples_of_the_manual_find_a_key_with_a_space(string language, string package, params string[] command)
+    {
+        Prerequisites.Program(command[0], package);
+        await Node.PutAsync("New%20York/1");
+        string page = DocumentExamples.Read("docs/reference/http-api.md");
+        string example = Regex.Match(page, $"```{language}\n(.*?)```", RegexOptions.Singleline).Groups[1].Value
+            .Replace(":2379/", $":{Node.ClientPort}/", StringComparison.Ordinal);
+        ProcessStartInfo start = new(command[0], [.. command[1..], example]) { RedirectStandardOutput = true };
+        start.Environment["no_proxy"] = "127.0.0.1";
+        using Process process = Process.Start(start)!;
+        Assert.Equal("New York/1\n", await process.StandardOutput.ReadToEndAsync().WaitAsync(Wait.Limit));
+    }
+}
