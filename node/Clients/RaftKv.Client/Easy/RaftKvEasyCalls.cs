@@ -13,8 +13,6 @@ namespace RaftKv.Client;
 /// </summary>
 public static class RaftKvEasyCalls
 {
-    private const int MaxChangeMillis = 1_000;
-
     /// <summary>Reads a text. Null means that there is no such key; a failure throws.</summary>
     public static async Task<string?> GetStringAsync(this IRaftKvClient client, string key, CancellationToken cancellation = default) =>
         (await client.GetAsync(key, cancellation: cancellation).ConfigureAwait(false)).EnsureSuccess().Text();
@@ -88,9 +86,7 @@ public static class RaftKvEasyCalls
         {
             GetResult read = (await client.GetAsync(key, cancellation: cancellation).ConfigureAwait(false)).EnsureSuccess();
             T changed;
-
-            // The caller's function may block, even on another update of this key.
-            using (new Timer(_ => passTurn(), null, MaxChangeMillis, Timeout.Infinite)) changed = change(Read(key, read.Value, type));
+            using (UpdateTurns.PassIfStalled(passTurn)) changed = change(Read(key, read.Value, type));
             (string value, WriteCondition unchanged) = (JsonSerializer.Serialize(changed, type), WriteCondition.IfRevision(read.Revision));
             WriteResult written = await PutAsync(client, key, value, unchanged, ttl, lease, cancellation).ConfigureAwait(false);
             if (written.Outcome == RequestOutcome.Rejected && written.Error?.Code == ErrorCode.PreconditionFailed.Code) continue;
@@ -111,7 +107,7 @@ public static class RaftKvEasyCalls
     /// </summary>
     /// <param name="work">It may run many times, so it should have no effect outside the transaction.</param>
     public static Task<T> TransactAsync<T>(this IRaftKvClient client, Func<RaftKvTransaction, Task<T>> work, CancellationToken cancellation = default) =>
-        RaftKvTransaction.RunAsync(client, work, cancellation);
+        new TransactionRun<T>(client, work, cancellation).RunAsync();
 
     /// <inheritdoc cref="TransactAsync{T}"/>
     public static Task TransactAsync(this IRaftKvClient client, Func<RaftKvTransaction, Task> work, CancellationToken cancellation = default) =>

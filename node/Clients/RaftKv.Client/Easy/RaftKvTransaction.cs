@@ -16,7 +16,7 @@ public sealed class RaftKvTransaction
     private readonly Dictionary<string, Operation> _writes = [];
     private bool _hasEnded;
 
-    private RaftKvTransaction(TransactionReads reads) => _reads = reads;
+    internal RaftKvTransaction(TransactionReads reads) => _reads = reads;
 
     /// <summary>Reads bytes. Null means that there is no such key.</summary>
     public Task<byte[]?> GetAsync(string key)
@@ -92,50 +92,10 @@ public sealed class RaftKvTransaction
     /// <summary>Deletes a key at the commit.</summary>
     public void Remove(string key) => Write(key, Operation.Delete(key));
 
-    internal static async Task<T> RunAsync<T>(IRaftKvClient client, Func<RaftKvTransaction, Task<T>> work, CancellationToken cancellation)
-    {
-        // The work's own awaits must not capture the caller's context, because the caller may block it.
-        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        string[] wanted = [];
-        for (int tries = 1; ; await Conflicts.BackOffAsync(tries++, cancellation).ConfigureAwait(false))
-        {
-            // Work that reads a busy key late can commit only with that key's newest value. Many busy keys need the prefetch instead.
-            bool readsNewest = tries > 1 && tries % 2 == 1;
-            TransactionReads reads = new(client, readsNewest, cancellation);
-            RaftKvTransaction transaction = new(reads);
-            if (!readsNewest) await reads.PrefetchAsync(wanted).ConfigureAwait(false);
-            T? result = await transaction.TryAsync(work).ConfigureAwait(false);
-            if (!reads.HasConflict)
-            {
-                if (transaction._writes.Count == 0) return result!;
-                Txn commit = new([.. reads.Comparisons], [.. transaction._writes.Values], []);
-                if (await TryCommitAsync(client, commit, cancellation).ConfigureAwait(false)) return result!;
-            }
+    /// <summary>The writes of the work. Read them after <see cref="TryAsync"/>.</summary>
+    internal Operation[] Writes => [.. _writes.Values];
 
-            wanted = [.. reads.Keys.Distinct()];
-        }
-    }
-
-    /// <remarks>
-    /// A commit locks its prefixes in all shards, even if it then fails. Rivals that write below one prefix therefore take turns, and each
-    /// first makes sure by a read that it can still succeed.
-    /// </remarks>
-    private static Task<bool> TryCommitAsync(IRaftKvClient client, Txn commit, CancellationToken cancellation)
-    {
-        Compare? shared = commit.Compare.FirstOrDefault(compare => compare.Target == CompareTarget.PrefixCount
-            && commit.Then.Any(write => write.Key.Span.StartsWith(compare.Key.Span)));
-        if (shared is null) return HoldsAsync(commit);
-        return UpdateTurns.Of(client).RunAsync(RaftKvClient.TextOf(shared.Key.ToArray()), _ => CheckAndCommitAsync(), cancellation);
-
-        async Task<bool> CheckAndCommitAsync() =>
-            await HoldsAsync(commit with { Then = [] }).ConfigureAwait(false) && await HoldsAsync(commit).ConfigureAwait(false);
-
-        async Task<bool> HoldsAsync(Txn txn) => (await client.TxnAsync(txn, cancellation).ConfigureAwait(false)).EnsureSuccess().Succeeded;
-    }
-
-    private static byte[]? ValueOf(Operation write) => write.Kind == OperationKind.Put ? write.Value.ToArray() : null;
-
-    private async Task<T?> TryAsync<T>(Func<RaftKvTransaction, Task<T>> work)
+    internal async Task<T?> TryAsync<T>(Func<RaftKvTransaction, Task<T>> work)
     {
         try
         {
@@ -151,6 +111,8 @@ public sealed class RaftKvTransaction
             await _reads.EndAsync().ConfigureAwait(false);
         }
     }
+
+    private static byte[]? ValueOf(Operation write) => write.Kind == OperationKind.Put ? write.Value.ToArray() : null;
 
     /// <summary>Starts a read of the stored keys, and returns it with this transaction's writes to the prefix so far.</summary>
     private (Task<T> Stored, KeyValuePair<string, Operation>[] Own) ReadPrefix<T>(

@@ -3,13 +3,15 @@ using System.Runtime.CompilerServices;
 namespace RaftKv.Client;
 
 /// <summary>
-/// Runs one client's updates of a key, or commits below a prefix, one after another, because they would defeat each other. Thread-safe.
+/// Runs one client's updates of a key, or its rival transactions, one after another, because they would defeat each other. Thread-safe.
 /// </summary>
 /// <remarks>
 /// When an update finds the cluster unavailable, all that wait start at once. Otherwise the last would fail after the sum of all timeouts.
 /// </remarks>
 internal sealed class UpdateTurns
 {
+    private const int MaxStallMillis = 1_000;
+
     private static readonly ConditionalWeakTable<IRaftKvClient, UpdateTurns> s_byClient = [];
 
     /// <summary>
@@ -19,6 +21,9 @@ internal sealed class UpdateTurns
     private readonly Lock _lock = new();
 
     public static UpdateTurns Of(IRaftKvClient client) => (client as RaftKvClient)?.UpdateTurns ?? s_byClient.GetOrCreateValue(client);
+
+    /// <summary>Guards a call of the user's function, which may stall, or even wait for a later turn of the same key.</summary>
+    public static Timer PassIfStalled(Action passTurn) => new(_ => passTurn(), null, MaxStallMillis, Timeout.Infinite);
 
     /// <param name="update">It gets an action that passes the turn on early.</param>
     public async Task<T> RunAsync<T>(string key, Func<Action, Task<T>> update, CancellationToken cancellation)

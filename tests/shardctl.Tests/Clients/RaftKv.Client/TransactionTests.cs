@@ -113,6 +113,32 @@ public sealed class TransactionTests(SequencedNode node)
     }
 
     [Fact]
+    public async Task A_crowd_of_rivals_for_a_quota_runs_each_function_at_most_twice()
+    {
+        int[] runs = new int[100];
+        await Task.WhenAll(Enumerable.Range(0, runs.Length).Select(i => _kv.TransactAsync(async tx =>
+        {
+            runs[i]++;
+            if (await tx.CountAsync("crowd/") < 50) tx.PutString($"crowd/{i}", "taken");
+        })));
+        Assert.Equal((50, 2), ((await _kv.CountAsync(ListQuery.OfPrefix("crowd/"))).Count, runs.Max()));
+    }
+
+    [Fact]
+    public async Task A_transaction_that_waits_for_a_nested_one_in_its_turn_passes_the_turn_on()
+    {
+        int runs = 0;
+        await _kv.TransactAsync(async outer =>
+        {
+            outer.PutString("nested/outer", $"{await outer.CountAsync("nested/")}");
+
+            // The first run loses to the nested transaction, so the second has the turn that the nested commit needs.
+            if (++runs <= 2) await _kv.TransactAsync(async inner => inner.PutString($"nested/{await inner.CountAsync("nested/")}", "v"));
+        }).WaitAsync(Wait.Limit);
+        Assert.Equal((3, "2"), (runs, await _kv.GetStringAsync("nested/outer")));
+    }
+
+    [Fact]
     public async Task A_prefix_shows_the_snapshot_and_the_own_writes()
     {
         foreach (string key in (string[])["b", "d", "f"]) await _kv.PutJsonAsync($"view/{key}", 1);
