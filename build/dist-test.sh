@@ -172,18 +172,14 @@ tool() {
 files_of() { (cd "$place/raftkv-$version-$1" && find . ! -name '*.dbg' | LC_ALL=C sort); }
 
 # Debian's cross compiler brings the other platform's C library along, but not its OpenSSL.
-fetch_foreign_libssl() (
-  mkdir -p "$place"/apt/lists/partial
-  cd "$place/apt"
+fetch_foreign_libssl() {
   local architecture=${foreign#linux-}
-  local options=(-qq -o Dir::State="$PWD" -o Dir::State::Status=/dev/null -o Dir::Cache="$PWD" -o APT::Sandbox::User="$(id -un)"
-    -o APT::Architecture="${architecture/x64/amd64}" -o APT::Architectures="${architecture/x64/amd64}")
-  apt-get "${options[@]}" update && apt-get "${options[@]}" download '?name(^libssl3)' && dpkg-deb --extract libssl3*.deb .
-)
+  "$checkout/build/debian-packages.sh" "${architecture/x64/amd64}" "$place" libssl3
+}
 
 foreign() {
   local bin=$place/raftkv-$version-$foreign/bin address=127.0.0.1:$((port + 60))
-  local emulated=("qemu-$foreign_processor" -L "/usr/$foreign_processor-linux-gnu" -E "LD_LIBRARY_PATH=$place/apt/usr/lib/$foreign_processor-linux-gnu")
+  local emulated=("qemu-$foreign_processor" -L "/usr/$foreign_processor-linux-gnu" -E "LD_LIBRARY_PATH=$place/debian/usr/lib/$foreign_processor-linux-gnu")
   "$checkout/tests/deps.sh" dist && fetch_foreign_libssl && unpack "$foreign" || return 1
   diff <(files_of "$platform") <(files_of "$foreign") || return 1
   "${emulated[@]}" "$bin/raftkv-node" --name n1 --data-dir "$place/foreign" --listen-client "$address" \

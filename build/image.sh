@@ -14,7 +14,6 @@ shopt -s inherit_errexit
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 umask 022
 
-readonly debian=bookworm mirror=${DEBIAN_MIRROR:-http://deb.debian.org} keyring=/usr/share/keyrings/debian-archive-keyring.gpg
 readonly packages=(libc6 libgcc-s1 gcc-12-base libssl3 ca-certificates base-files)
 readonly libraries='ld-linux-.*|lib(c|m|dl|rt|pthread|gcc_s|ssl|crypto)\.so\..*'
 readonly user=10001
@@ -22,24 +21,6 @@ readonly user=10001
 readonly directories_of_the_user=(var/lib/raftkv etc/raftkv/tls certs certs/{n1,n2,n3,root,prometheus})
 
 fail() { echo "build/image.sh: $1" >&2; exit 2; }
-
-# Unpacks the packages in $work/debian. Apt gets lists and settings of its own, so it runs none of the system's hooks and changes nothing there.
-fetch_debian() {
-  local package
-  mkdir -p "$work"/apt/{lists/partial,etc/apt.conf.d,etc/preferences.d} "$work/debian"
-  cat >"$work/apt/etc/sources.list" <<END
-deb [signed-by=$keyring] $mirror/debian $debian main
-deb [signed-by=$keyring] $mirror/debian-security $debian-security main
-END
-  cat >"$work/apt/apt.conf" <<END
-Dir { Etc "$work/apt/etc"; Cache "$work/apt"; State "$work/apt"; State::Status "/dev/null"; };
-APT { Architecture "$architecture"; Architectures "$architecture"; Sandbox::User "$(id -un)"; Update::Error-Mode "any"; };
-Acquire::Languages "none";
-$(apt-config dump | grep -E '^Acquire::(https?::|Check-)' || true)
-END
-  (cd "$work/apt" && export APT_CONFIG=$PWD/apt.conf && apt-get --quiet=2 update && apt-get --quiet=2 download "${packages[@]}")
-  for package in "$work"/apt/*.deb; do dpkg-deb --extract "$package" "$work/debian"; done
-}
 
 # The libraries, the CAs that S3 and OIDC are checked against, and their licences. Scanners for known flaws read status.d and os-release.
 assemble_system() {
@@ -98,7 +79,7 @@ image() {
   echo "making raftkv:$version-$architecture with $engine"
   rm -rf "$work"
   mkdir -p "$work/context"
-  fetch_debian
+  build/debian-packages.sh "$architecture" "$work" "${packages[@]}"
   assemble_system
   assemble_programs
   assemble_etcd_link
@@ -118,6 +99,4 @@ engine=${ENGINE:-$(command -v podman >/dev/null && echo podman || echo docker)}
 [ $# -gt 0 ] || set -- "$this_platform"
 for platform in "$@"; do [ -n "${architectures[$platform]:-}" ] || fail "there is no platform '$platform'; name linux-x64 or linux-arm64"; done
 command -v "$engine" >/dev/null || fail "$engine is missing: install podman or docker"
-command -v apt-get >/dev/null || fail "apt-get is missing: the image is made on Debian or Ubuntu"
-[ -f "$keyring" ] || fail "$keyring is missing: install debian-archive-keyring"
 for platform in "$@"; do image "$platform"; done

@@ -34,8 +34,9 @@ files() {
   cp "${made[@]}" $folder
   helm package deploy/helm/raftkv --destination $folder
   ARCHIVES=dist build/image.sh linux-x64 linux-arm64
-  for architecture in amd64 arm64; do
-    "$ENGINE" save "raftkv:$version-$architecture" | gzip >"$folder/raftkv-$version-image-$architecture.tar.gz"
+  for architecture in arm64 amd64; do
+    "$ENGINE" tag "raftkv:$version-$architecture" "raftkv:$version" # Compose and the manual use this name.
+    "$ENGINE" save "raftkv:$version-$architecture" "raftkv:$version" | gzip >"$folder/raftkv-$version-image-$architecture.tar.gz"
     "$ENGINE" save "localhost/raftkv/etcd:3.6.0-raftkv.$version-$architecture" |
       gzip >"$folder/raftkv-$version-etcd-image-$architecture.tar.gz"
   done

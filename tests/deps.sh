@@ -54,6 +54,11 @@ main() {
     *) echo "usage: tests/deps.sh run|release|dist|test|long" >&2; exit 2 ;;
   esac
 
+  if [ "$(uname -s)" != Linux ]; then
+    echo "RaftKv's nodes run only on Linux, and this is $(uname -s): use WSL, a virtual machine or a container" >&2
+    exit 2
+  fi
+
   if ! have_command dotnet; then
     echo "dotnet is missing: install the .NET 10 SDK, see https://dotnet.microsoft.com/download" >&2
     exit 2

@@ -26,6 +26,9 @@ jobs:
           DOTNET_CLI_TELEMETRY_OPTOUT: 1
         with:
           global-json-file: global.json
+      - name: Install the keys of Debian's archive, which has the other platform's libraries
+        if: matrix.stage == 'dist-test'
+        run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring
       - name: Install the programs that were written for etcd, and a server for S3
         if: matrix.stage == 'real-programs' || matrix.stage == 'clusters'
         run: |

@@ -28,7 +28,7 @@ collects_the_files() {
   cd release
   expect '^16$' grep --count ': OK$' <<<"$(sha256sum --check SHA256SUMS)"
   expect '^17$' wc --lines <<<"$(ls)"
-  expect "^save raftkv:$version-arm64$" zcat "raftkv-$version-image-arm64.tar.gz"
+  expect "^save raftkv:$version-arm64 raftkv:$version$" zcat "raftkv-$version-image-arm64.tar.gz"
   expect "^save $etcd_image-arm64$" zcat "raftkv-$version-etcd-image-arm64.tar.gz"
   expect "^appVersion: $version$" helm show chart "raftkv-$version.tgz"
 }

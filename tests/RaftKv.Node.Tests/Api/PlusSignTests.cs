@@ -1,14 +1,14 @@
 using System.Diagnostics;
 using System.Text.RegularExpressions;
-using RaftKv.Node.Tests.CrossShard;
 using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Api;
 
 /// <summary>A <c>+</c> in a query is a plus sign, unless the query has <c>plus=space</c>.</summary>
-public sealed class PlusSignTests(EightShards shards) : IClassFixture<EightShards>
+[Collection(nameof(SingleNode))]
+public sealed class PlusSignTests(SingleNode single)
 {
-    private NodeUnderTest Node => shards.Node;
+    private NodeUnderTest Node => single.Node;
 
     [Theory]
     [InlineData("prefix=a+b/", "a+b/plus=space", true)]
