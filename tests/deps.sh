@@ -7,9 +7,13 @@
 #   tests/deps.sh test    the tools that tests use: Debian's packages, and clients of etcd from npm
 #   tests/deps.sh long    also what only make test-long uses: Prometheus, and all of the above
 #
-# It installs what it can: Debian's packages as root, npm's for any user, into artifacts/. If something is still missing then, it prints
-# the command that installs it and exits with 2. When nothing is missing it says nothing and touches neither apt nor the network.
+# As root, it installs Debian's packages. For any user, it puts npm's packages, etcd and Prometheus into artifacts/. If something is still
+# missing then, it prints the command that installs it and exits with 2. When nothing is missing it says nothing and touches neither apt nor
+# the network.
 set -euo pipefail
+
+tools=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)/artifacts/tools
+PATH=$PATH:$tools/usr/bin
 
 have_command() { command -v "$1" >/dev/null 2>&1 || [ -x "/usr/sbin/$1" ] || [ -x "/sbin/$1" ]; }
 
@@ -66,8 +70,8 @@ main() {
 
   [ "$what" != run ] || exit 0
   mapfile -t packages < <(missing_packages)
-  if [ "${#packages[@]}" -gt 0 ] && [ "$(id -u)" -eq 0 ] && have_command apt-get; then
-    install "${packages[@]}"
+  if [ "${#packages[@]}" -gt 0 ] && have_command apt-get; then
+    if [ "$(id -u)" -eq 0 ]; then install "${packages[@]}"; else unpack "${packages[@]}"; fi
     mapfile -t packages < <(missing_packages)
   fi
   if [ "${#packages[@]}" -gt 0 ]; then
@@ -105,6 +109,17 @@ apt() {
   done
   rm -f "$log"
   return "$status"
+}
+
+# Unpacks the packages whose programs run from any directory. Installed, they would start services, etcd on the port of make up.
+unpack() {
+  local package
+  for package in "$@"; do
+    [[ $package =~ ^(etcd-server|etcd-client|prometheus)$ ]] || continue
+    echo "unpacking $package into artifacts/tools"
+    (mkdir -p "$tools" && cd "$tools" && apt-get -qq download "$package" && dpkg-deb --extract "$package"_*.deb . && rm "$package"_*.deb) ||
+      true
+  done
 }
 
 install() {
