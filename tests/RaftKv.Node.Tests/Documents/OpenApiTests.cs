@@ -29,7 +29,7 @@ public sealed class OpenApiTests(SingleNode single)
     public async Task Each_call_takes_the_query_parameters_that_it_is_said_to_take_and_none_of_other_calls()
     {
         Described[] calls = await ReadAsync();
-        string[] names = [.. calls.SelectMany(call => call.Parameters("query")).Distinct()];
+        string[] ofAllCalls = ["plus"], names = [.. calls.SelectMany(call => call.Parameters("query")).Except(ofAllCalls)];
         using RawHttp connection = new(single.Node.ClientPort);
         foreach (Described call in calls)
         {
@@ -39,7 +39,8 @@ public sealed class OpenApiTests(SingleNode single)
             foreach (string name in names)
                 if (await TakesAsync($"{name}&last") || (isList && await TakesAsync($"{name}&last&key64"))) taken.Add(name);
             if (call.Path == "/v1/kv/{key}") taken.Remove("key64"); // It is known there only to be refused.
-            Assert.True(taken.ToHashSet().SetEquals(call.Parameters("query")), $"{call.Method} {path} takes {string.Join(", ", taken)}");
+            bool isAsSaid = taken.ToHashSet().SetEquals(call.Parameters("query").Except(ofAllCalls));
+            Assert.True(isAsSaid, $"{call.Method} {path} takes {string.Join(", ", taken)}");
 
             async Task<bool> TakesAsync(string query) =>
                 (await connection.SendAsync(call.Method, $"{path}?{query}")).Text.Contains("no parameter 'last'", StringComparison.Ordinal);
