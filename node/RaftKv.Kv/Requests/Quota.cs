@@ -12,10 +12,6 @@ public readonly record struct KeyTotals(long Keys, long Bytes)
     public static KeyTotals operator +(KeyTotals left, KeyTotals right) => new(left.Keys + right.Keys, left.Bytes + right.Bytes);
 
     public static KeyTotals operator -(KeyTotals left, KeyTotals right) => new(left.Keys - right.Keys, left.Bytes - right.Bytes);
-
-    /// <summary>Returns what a key adds to the totals while this is its newest version.</summary>
-    internal static KeyTotals Of(ReadOnlySpan<byte> key, in KeyVersion version) =>
-        version.HasValue ? new(1, key.Length + version.ValueBytes) : default;
 }
 
 /// <summary>Limits the live keys that begin with a prefix. docs/operating/quotas.md describes the rules.</summary>

@@ -316,6 +316,9 @@ internal readonly record struct KeyVersion(ulong Revision, bool IsDelete, ulong 
 
     public bool IsInRun => RunStart != 0;
 
+    /// <summary>Returns what a key adds to the totals while this is its newest version.</summary>
+    public KeyTotals TotalsOf(ReadOnlySpan<byte> key) => HasValue ? new(1, key.Length + ValueBytes) : default;
+
     /// <summary>The revision of the value; 0 if there is none.</summary>
     public ulong LiveRevision => IsDelete ? 0 : Revision;
 

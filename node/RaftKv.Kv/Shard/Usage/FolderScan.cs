@@ -56,7 +56,7 @@ internal sealed class FolderScan(ShardBatch shard)
     /// <summary>The row of a run stands for several versions, and has the length of only the last. So the history is an estimate.</summary>
     private FolderTotals TotalsOf(ReadOnlySpan<byte> key, in KeyVersion version, bool isNewest, ulong since)
     {
-        KeyTotals live = isNewest ? KeyTotals.Of(key, version) : default;
+        KeyTotals live = isNewest ? version.TotalsOf(key) : default;
         long versions = version.Revision > shard.Meta.SweptRevision ? ValuePlacement.MostVersionsUpTo(version) : 1;
         return new FolderTotals(live, (versions * (key.Length + version.ValueBytes)) - live.Bytes, HasChanged: version.Revision > since);
     }

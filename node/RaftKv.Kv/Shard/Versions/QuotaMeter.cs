@@ -53,7 +53,7 @@ public sealed class QuotaMeter
 #if MUTANTS
             hasPassed |= Mutants.On(Mutant.QuotaCountsKeyTwice);
 #endif
-            KeyTotals growth = KeyTotals.Of(key, version) - KeyTotals.Of(key, replaced);
+            KeyTotals growth = version.TotalsOf(key) - replaced.TotalsOf(key);
             if (!hasPassed || growth == default) continue;
             counter.Totals += growth;
             Volatile.Write(ref _changes, _changes + 1);
@@ -82,7 +82,7 @@ public sealed class QuotaMeter
         using KeyScan scan = _versions.Scan.Open(next, counter.End, _shard.Meta.Revision);
         while (scan.MoveNext())
         {
-            KeyTotals found = _shard.Owns(scan.Key) ? KeyTotals.Of(scan.Key, scan.Newest) : default;
+            KeyTotals found = _shard.Owns(scan.Key) ? scan.Newest.TotalsOf(scan.Key) : default;
             counter.Totals += found;
 
             // The store reads large values along with their keys, so each KiB shortens the step.
