@@ -70,7 +70,7 @@ internal sealed class Members(ControllerClient controller, NodeView view, Access
     /// <summary>The controller refuses this too, but needs seconds to miss a node. A removal in between would stall.</summary>
     private async Task RefuseIfOthersAreDownAsync(Caller caller, ulong id)
     {
-        var heard = await view.HeardAsync(caller.RemainingMillis);
+        var heard = await view.ReachableAsync(caller.RemainingMillis);
         if (MemberList.Find(State, id) is not { State: NodeState.Active } target || !heard.Contains(target.Id)) return;
         if (State.Members.FirstOrDefault(node => node.State == NodeState.Active && !heard.Contains(node.Id)) is { } down)
             throw new ApiException(ErrorCode.ChangeRefused, $"member {down.Name} does not answer; start it or remove it first");

@@ -138,6 +138,13 @@ internal sealed class NodeView(
         .Where(node => host.Worker.IsAlive(now, node) || (links.ProtocolOf(node) is > 0 and < Hello.ControllerProtocol && host.Worker.IsConnected(node)))
         .ToHashSet());
 
+    /// <summary>Those of them that are still connected. A node whose process has just ended counts as alive for a moment longer.</summary>
+    public async Task<HashSet<NodeId>> ReachableAsync(int timeoutMillis)
+    {
+        HashSet<NodeId> heard = await HeardAsync(timeoutMillis);
+        return await AskStepAsync(timeoutMillis, _ => heard.Where(node => node == identity.Node || host.Worker.IsConnected(node)).ToHashSet());
+    }
+
     /// <summary>
     /// Whether this node is ready, and hears a majority of each of its shards. Readiness alone does not show that, because a leader keeps
     /// its role for a moment after its followers are gone.
