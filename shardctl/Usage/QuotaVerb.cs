@@ -91,7 +91,7 @@ internal static class QuotaVerb
             new(KeyInput.ShownPrefix(quota.Prefix, quota.PrefixBase64), "bold"), new(quota.State, colour),
             Against(quota.Bytes, quota.MaxBytes, Amounts.Size), Against(quota.Keys, quota.MaxKeys, count => $"{count}"),
             quota is { Bytes: { } bytes, Keys: { } keys }
-                ? Used(Math.Max(ShareOf(bytes, quota.MaxBytes), ShareOf(keys, quota.MaxKeys)))
+                ? Used(Math.Max(QuotaInfo.ShareOf(bytes, quota.MaxBytes), QuotaInfo.ShareOf(keys, quota.MaxKeys)))
                 : "?",
         ];
 
@@ -106,7 +106,5 @@ internal static class QuotaVerb
             int width = Math.Clamp((screen.Width - 40) / 5, 4, 20);
             return new($"{new string('█', (int)(Math.Min(1, share) * width)).PadRight(width, '·')} {percent,4}", colour);
         }
-
-        static decimal ShareOf(long used, long? limit) => limit switch { null => 0, 0 => 1, _ => (decimal)used / limit.Value };
     }
 }

@@ -22,19 +22,11 @@ public sealed class UsageQuery(ReadOnlyMemory<byte> prefix)
     internal ReadOnlyMemory<byte> Prefix => prefix;
 }
 
-/// <summary>A line of a streamed scan. Exactly one member is set.</summary>
-internal sealed record UsageStreamLine(UsageProgress? Progress = null, UsageInfo? Usage = null, UsageStreamError? Error = null);
-
-internal sealed record UsageStreamError(string Code, int Status, string Detail);
-
 /// <content>The use of a prefix, and quotas. Both need release 1.4.</content>
 public sealed partial class RaftKvClient
 {
     /// <summary>A node sends a scan's first line after 200 ms at the earliest, so every endpoint gets at least this long.</summary>
     private const long MinScanMicros = 1_000_000;
-
-    /// <summary>A node that yields to other clients pauses a scan for up to this many times as long as it has worked.</summary>
-    private const int MaxScanPauses = 7;
 
     /// <summary>Adds up the keys under a prefix by folder. The client's timeout applies to each step, and not to the whole scan.</summary>
     /// <param name="onProgress">Gets the totals so far, up to five times a second.</param>
@@ -50,12 +42,12 @@ public sealed partial class RaftKvClient
         RequestError error;
         try
         {
-            using StreamReader lines = new(await answer.Content.ReadAsStreamAsync(cancellation).ConfigureAwait(false));
-            for (long previousAt = run.SentAtMicros; ;)
+            using UsageStream lines = new(
+                await answer.Content.ReadAsStreamAsync(cancellation).ConfigureAwait(false), TimeSpan.FromMicroseconds(plan.TimeoutMicros),
+                TimeSpan.FromMicroseconds(NowMicros - run.SentAtMicros), _time);
+            while (true)
             {
-                TimeSpan timeout = TimeSpan.FromMicroseconds(plan.TimeoutMicros + (MaxScanPauses * (NowMicros - previousAt)));
-                previousAt = NowMicros;
-                UsageStreamLine? line = await ReadLineAsync(lines, timeout, cancellation).ConfigureAwait(false);
+                UsageStreamLine? line = await lines.ReadAsync(cancellation).ConfigureAwait(false);
                 if (line?.Usage is { } usage) return usage;
                 if (line?.Error is var (code, status, detail))
                     throw new RaftKvException(RequestOutcome.Rejected, new RequestError(code, status, detail, run.Last.Endpoint));
@@ -96,12 +88,4 @@ public sealed partial class RaftKvClient
         AskAsync(RequestKind.Write, () => Writing(HttpMethod.Delete, QuotaPath(prefix)), AdminJson.Default.OperationInfo, cancellation);
 
     private static string QuotaPath(ReadOnlyMemory<byte> prefix) => $"v1/quotas?prefix={PercentEncode(prefix.Span)}";
-
-    private async Task<UsageStreamLine?> ReadLineAsync(StreamReader lines, TimeSpan timeout, CancellationToken cancellation)
-    {
-        using CancellationTokenSource deadline = new(timeout, _time);
-        using CancellationTokenRegistration link = cancellation.Register(deadline.Cancel);
-        string line = await lines.ReadLineAsync(deadline.Token).ConfigureAwait(false) ?? throw new EndOfStreamException();
-        return JsonSerializer.Deserialize(line, AdminJson.Default.UsageStreamLine);
-    }
 }

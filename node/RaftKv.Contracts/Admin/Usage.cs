@@ -20,7 +20,11 @@ public sealed record FolderRest(long Folders, long Keys, long Bytes, long Histor
 public sealed record UsageLine(UsageProgress? Progress, UsageInfo? Usage);
 
 /// <summary>The live keys and bytes that a scan has counted so far.</summary>
-public sealed record UsageProgress(long Keys, long Bytes);
+public sealed record UsageProgress(long Keys, long Bytes)
+{
+    /// <summary>On a busy cluster, a scan pauses for up to this many times as long as it has worked, and reports nothing meanwhile.</summary>
+    internal const int MaxPauseRatio = 7;
+}
 
 public sealed record QuotaInfos(IReadOnlyList<QuotaInfo> Quotas);
 
@@ -30,7 +34,12 @@ public sealed record QuotaInfos(IReadOnlyList<QuotaInfo> Quotas);
 /// <param name="Bytes">This and <paramref name="Keys"/> are null unless the caller may read the prefix.</param>
 /// <param name="IsCounting">Whether some shard has not reported its full count yet.</param>
 public sealed record QuotaInfo(
-    string? Prefix, string? PrefixBase64, long? MaxBytes, long? MaxKeys, string State, long? Bytes, long? Keys, bool IsCounting);
+    string? Prefix, string? PrefixBase64, long? MaxBytes, long? MaxKeys, string State, long? Bytes, long? Keys, bool IsCounting)
+{
+    /// <summary>Returns the share of a limit that is used. A limit of 0 is always reached.</summary>
+    internal static decimal ShareOf(long used, long? limit) =>
+        limit switch { null or long.MaxValue => 0, 0 => 1, _ => (decimal)used / limit.Value };
+}
 
 /// <summary>Sets the limits of a quota. At least one must be given, and one that is left out no longer applies.</summary>
 public sealed record QuotaRequest(long? MaxBytes, long? MaxKeys);

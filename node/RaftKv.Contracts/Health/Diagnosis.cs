@@ -59,7 +59,7 @@ public sealed class Diagnosis(ClusterCondition cluster)
         {
             "" => "all keys",
             null => $"base64:{quota.PrefixBase64}",
-            var text => text.Any(char.IsControl) ? $"base64:{Convert.ToBase64String(Encoding.UTF8.GetBytes(text))}" : $"'{text}'",
+            var text => PrefixText.Quoted(Encoding.UTF8.GetBytes(text)),
         };
     }
 

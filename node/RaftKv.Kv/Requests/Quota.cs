@@ -1,5 +1,3 @@
-using System.Globalization;
-using System.Text.Unicode;
 using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Wire;
@@ -26,9 +24,7 @@ public sealed record Quota(ByteString Prefix, long MaxBytes = Quota.Unlimited, l
     public ulong Id => XxHash64.Hash(Prefix.Span);
 
     /// <summary>The prefix as errors and logs show it. It never contains a control character or a direction mark.</summary>
-    public string Name => Prefix.IsEmpty ? "'' (all keys)"
-        : Utf8.IsValid(Prefix.Span) && Prefix.ToStringUtf8() is var text && text.All(IsPrintable) ? $"'{text}'"
-        : $"base64:{Prefix.ToBase64()}";
+    public string Name => Prefix.IsEmpty ? "'' (all keys)" : PrefixText.Quoted(Prefix.Span);
 
     /// <summary>The limits in words, such as <c>1024 bytes and 10 keys</c>.</summary>
     public string LimitsText => (MaxBytes, MaxKeys) switch
@@ -51,8 +47,6 @@ public sealed record Quota(ByteString Prefix, long MaxBytes = Quota.Unlimited, l
     }
 
     public static Quota Read(ref ByteReader reader) => new(ByteString.CopyFrom(reader.Block().Span), reader.I64(), reader.I64());
-
-    private static bool IsPrintable(char next) => char.GetUnicodeCategory(next) is not (UnicodeCategory.Control or UnicodeCategory.Format);
 
     private static string Count(long number, string noun) => number == 1 ? $"1 {noun}" : $"{number} {noun}s";
 }

@@ -134,16 +134,11 @@ internal sealed class NodeView(
     }
 
     /// <summary>The members that give signs of life. Release 1.0 sends heartbeats only within its groups, so its connection counts.</summary>
-    public Task<HashSet<NodeId>> HeardAsync(int timeoutMillis) => AskStepAsync(timeoutMillis, now => controller.State.Members.Select(node => node.Id)
-        .Where(node => host.Worker.IsAlive(now, node) || (links.ProtocolOf(node) is > 0 and < Hello.ControllerProtocol && host.Worker.IsConnected(node)))
-        .ToHashSet());
+    public Task<HashSet<NodeId>> HeardAsync(int timeoutMillis) => AskStepAsync(timeoutMillis, now => HeardAt(now).ToHashSet());
 
-    /// <summary>Those of them that are still connected. A node whose process has just ended counts as alive for a moment longer.</summary>
-    public async Task<HashSet<NodeId>> ReachableAsync(int timeoutMillis)
-    {
-        HashSet<NodeId> heard = await HeardAsync(timeoutMillis);
-        return await AskStepAsync(timeoutMillis, _ => heard.Where(node => node == identity.Node || host.Worker.IsConnected(node)).ToHashSet());
-    }
+    /// <summary>The members that are heard and still connected. A node whose process has just ended is heard for a moment longer.</summary>
+    public Task<HashSet<NodeId>> ReachableAsync(int timeoutMillis) =>
+        AskStepAsync(timeoutMillis, now => HeardAt(now).Where(node => node == identity.Node || host.Worker.IsConnected(node)).ToHashSet());
 
     /// <summary>
     /// Whether this node is ready, and hears a majority of each of its shards. Readiness alone does not show that, because a leader keeps
@@ -208,6 +203,9 @@ internal sealed class NodeView(
             throw new ApiException(ErrorCode.Deadline, $"the node did not answer within {timeoutMillis} ms");
         }
     }
+
+    private IEnumerable<NodeId> HeardAt(long now) => controller.State.Members.Select(node => node.Id).Where(node =>
+        host.Worker.IsAlive(now, node) || (links.ProtocolOf(node) is > 0 and < Hello.ControllerProtocol && host.Worker.IsConnected(node)));
 
     private ApplyStallJson? StallAt(long now) =>
         host.Worker.ApplyStall is { } stall ? new(stall.Group.Value, stall.Index.Value, (now - stall.SinceMicros) / 1000) : null;

@@ -17,11 +17,8 @@ internal sealed class StorageUse(RequestDispatcher dispatcher, Access access, Co
     public const int MaxScansPerUser = 2;
     public const int MaxScans = 4;
 
-    /// <summary>For every so many other requests a second, a scan pauses once more for as long as it has worked.</summary>
-    private const double RequestsPerPause = 500;
-
-    /// <summary>On a busy cluster, a scan pauses for at most this many times as long as it works.</summary>
-    private const double MaxPauses = 7;
+    /// <summary>At this rate of other requests, a scan pauses for as long as it works. At twice the rate, it pauses twice as long.</summary>
+    private const double EvenPauseRate = 500;
 
     private readonly Turns<object> _scansOfUsers = new(MaxScansPerUser);
     private readonly Turns<object> _scans = new(MaxScans);
@@ -106,7 +103,8 @@ internal sealed class StorageUse(RequestDispatcher dispatcher, Access access, Co
             double requestsPerSecond = (plan.OtherRequests - requests) * 1e6 / Math.Max(1, end - previousEnd);
             previousEnd = end;
             await onProgress(plan.Counted);
-            await Task.Delay(TimeSpan.FromMicroseconds((end - start) * Math.Min(MaxPauses, requestsPerSecond / RequestsPerPause)), caller.Gone);
+            double pauseRatio = Math.Min(UsageProgress.MaxPauseRatio, requestsPerSecond / EvenPauseRate);
+            await Task.Delay(TimeSpan.FromMicroseconds((end - start) * pauseRatio), caller.Gone);
         }
 
         // The answer waits for its memory during the scan's turn, so that a crowd of stalled clients cannot pile up answers.

@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
 using System.Text.Json;
+using RaftKv.Contracts.Admin;
 using RaftKv.Controller;
 using RaftKv.Node.Cluster;
 using RaftKv.Transport;
@@ -22,8 +23,5 @@ internal static class QuotaMetrics
         select new Measurement<long>(uses.Count(use => use.State == state), label);
 
     private static double ShareOf(QuotaUse use) =>
-        Math.Max(ShareOf(use.Used.Bytes, use.Quota.MaxBytes), ShareOf(use.Used.Keys, use.Quota.MaxKeys));
-
-    /// <summary>A limit of 0 is always reached.</summary>
-    private static double ShareOf(long used, long limit) => limit switch { Kv.Quota.Unlimited => 0, 0 => 1, _ => (double)used / limit };
+        (double)Math.Max(QuotaInfo.ShareOf(use.Used.Bytes, use.Quota.MaxBytes), QuotaInfo.ShareOf(use.Used.Keys, use.Quota.MaxKeys));
 }

@@ -28,11 +28,12 @@ public sealed class DiagnosisTests
         QuotaInfo[] quotas =
         [
             Quota("", "near"), Quota("fine/", "ok"), Quota("\n", "full"), Quota(null, "full") with { PrefixBase64 = "/w==" },
+            Quota("\u202e", "full"),
             .. Enumerable.Range(0, 300).Select(i => Quota($"{i}/", "full")),
         ];
         Assert.Equal(
             [
-                "the quotas of base64:Cg==, base64:/w==, '0/', '1/', '2/' and 297 more are full, so puts that add data there are refused",
+                "the quotas of base64:Cg==, base64:/w==, base64:4oCu, '0/', '1/' and 298 more are full, so puts that add data there are refused",
                 "the quota of all keys is at least 80 % full",
             ],
             Diagnosis.OfQuotas(quotas).Select(finding => finding.Text));
