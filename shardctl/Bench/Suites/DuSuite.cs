@@ -49,7 +49,7 @@ internal static class DuSuite
         async Task<Round> GetAsync()
         {
             string[] get = [tools.BesideEtcd("etcdctl").Name, "get", "--prefix", Prefix, "--command-timeout=10m", "--endpoints", etcd.Nodes[0].Client.Address];
-            return new Round((await new Tool("sh", "dash").MeasureAsync(["-c", "exec \"$@\" >/dev/null", "sh", .. get], cancellation)).Seconds, 0);
+            return new Round((await new Tool("sh", "dash").MeasureAsync(["-c", "exec \"$@\" >/dev/null", "sh", .. get], cancellation)).Seconds, null);
         }
     }
 
@@ -59,11 +59,15 @@ internal static class DuSuite
         SampleData small = new(settings.Scaled(1_000_000), 1024), large = small with { Keys = 10 * small.Keys };
         await using RaftKvCluster few = await StartAsync(small), many = await StartAsync(large);
         List<Round>[] times = await rounds.TurnsAsync("du", [many, few], one => DuAsync(one, one == few ? small : large, cancellation));
-        FigureOutput[] seconds = PairOf(Seconds, static round => round.Seconds), memory = PairOf("the node's peak memory, MiB", static round => round.PeakMebibytes);
+        FigureOutput[] seconds = PairOf(Seconds, static round => round.Seconds);
+
+        // The peak includes the program's own pages, which the kernel may take from the node that waits while the other one scans.
+        FigureOutput[] peak = PairOf("the node's peak memory, MiB", static round => round.Memory!.PeakResidentBytes / Mebi);
+        FigureOutput[] own = PairOf("its anonymous memory after the scan, MiB", static round => round.Memory!.AnonymousBytes / Mebi);
         return new BenchOutput(
             OfGrowth, $"du on one node with {large}, beside a tenth of them; {SampleData.Origin}",
-            [Findings.AtMost($"{Seconds}: ratio", seconds[^1].Ratio?.Median, 12), Findings.AtMost("peak memory: ratio", memory[^1].Ratio?.Median, 1.2)],
-            Figures: [.. seconds, .. memory]);
+            [Findings.AtMost($"{Seconds}: ratio", seconds[^1].Ratio?.Median, 12), Findings.AtMost("anonymous memory: ratio", own[^1].Ratio?.Median, 1.2)],
+            Figures: [.. seconds, .. peak, .. own]);
 
         FigureOutput[] PairOf(string name, Func<Round, double?> figure) => FigureOutput.Pair(name, (many.Name, times[0]), (few.Name, times[1]), figure);
 
@@ -89,9 +93,9 @@ internal static class DuSuite
         ToolRun run = await BackupTools.Shardctl.MeasureAsync(CommandOf(cluster), cancellation);
         long keys = (long)JsonNode.Parse(run.Output)!["folders"]![0]!["keys"]!;
         return keys == data.Keys
-            ? new Round(run.Seconds, ProcessMemory.Read(cluster.Servers[0].ProcessId).PeakResidentBytes / Mebi)
+            ? new Round(run.Seconds, ProcessMemory.Read(cluster.Servers[0].ProcessId))
             : throw new LoadException($"du has counted {keys} keys instead of {data.Keys}");
     }
 
-    private sealed record Round(double Seconds, double PeakMebibytes);
+    private sealed record Round(double Seconds, ProcessMemory? Memory);
 }
