@@ -9,7 +9,7 @@
 #   tool      the .NET tool shardctl reads from the nodes, and what a stopped one has left
 #   foreign   the other platform's archive has the same files, compiled for that platform; under qemu-user its node takes a put
 #   libraries both archives need no newer glibc than 2.34, and no further library; the symbols belong to the programs
-#   clone     a clone by URL builds what make up starts
+#   clone     a clone by URL, with the settings of Git for Windows, builds what make up starts
 #
 #   build/dist-test.sh [archive|client|adapters|web|testing|tool|foreign|libraries|clone]...     all of them, or those named
 #
@@ -97,12 +97,33 @@ archive() {
     expect 'raftkv-node: libssl is missing: install ' without_libssl "$root/bin/raftkv-node" --name n1 --data-dir "$place/none"
 }
 
-# new_project TEMPLATE PACKAGE: makes it, and goes there.
+# A further feed, which has a package of each of our names with a higher version, as a stranger might publish it.
+add_strangers_feed() {
+  local package name
+  mkdir -p "$place/stranger"
+  for package in "$checkout"/dist/*."$version".nupkg; do
+    name=$(basename "$package" ".$version.nupkg")
+    echo "<package><metadata><id>$name</id><version>99.0.0</version><authors>-</authors><description>-</description></metadata></package>" \
+      >"$place/stranger/$name.nuspec"
+    (cd "$place/stranger" && python3 -m zipfile --create "$name.99.0.0.nupkg" "$name.nuspec")
+  done
+  cat >"$place/nuget.config" <<END
+<configuration>
+  <packageSources><add key="stranger" value="$place/stranger" /></packageSources>
+  <packageSourceMapping>
+    <packageSource key="stranger"><package pattern="*" /></packageSource>
+    <packageSource key="nuget.org"><package pattern="*" /></packageSource>
+  </packageSourceMapping>
+</configuration>
+END
+}
+
+# new_project TEMPLATE PACKAGE: makes it as the manual says, and goes there.
 new_project() {
   mkdir -p "$place/$2/program"
   cd "$place/$2/program"
-  cat >nuget.config <<<"<configuration><packageSources><add key=\"dist\" value=\"$checkout/dist\" /></packageSources></configuration>"
-  dotnet new "$1" --output . && dotnet add package "$2" --version "$version"
+  cp "$checkout/dist/nuget.config" .
+  dotnet new "$1" --output . && dotnet add package "$2" && grep -F "\"$2\" Version=\"$version\"" program.csproj
 }
 
 # run_readme PACKAGE TEXT [FILE]...: the package has these files too, and the program in its README prints the text.
@@ -159,7 +180,7 @@ testing() {
 tool() {
   local node
   cd "$place"
-  dotnet tool install shardctl --version "$version" --add-source "$checkout/dist" --tool-path "$place/tools" || return 1
+  dotnet tool install shardctl --source "$checkout/dist" --tool-path "$place/tools" || return 1
   expect "$version" tools/shardctl --version &&
     expect revision tools/shardctl put tool works &&
     expect works tools/shardctl get tool || return 1
@@ -210,7 +231,7 @@ libraries() {
 }
 
 clone() {
-  git clone --quiet "file://$checkout" "$place/clone" || return 1
+  git clone --quiet --config core.autocrlf=true "file://$checkout" "$place/clone" || return 1
   cd "$place/clone"
   env --unset=NUGET_PACKAGES build/build.sh programs || return 1
   expect "$version+$(git rev-parse HEAD)" bin/raftkv-node --version
@@ -218,6 +239,7 @@ clone() {
 
 passed=0
 failed=0
+add_strangers_feed
 [ $# -gt 0 ] || set -- archive client adapters web testing tool foreign libraries clone
 for part in "$@"; do
   began=$SECONDS

@@ -4,13 +4,13 @@
 #   raftkv-VERSION-linux-x64.tar.gz, -linux-arm64.tar.gz   raftkv-node, shardctl and jepsen-style as native programs, and the manual
 #   raftkv-VERSION-linux-x64-symbols.tar.gz, …             their symbols, for perf and gdb; unpack them over the programs
 #   RaftKv.Client.VERSION.nupkg, …                         a package for each project in node/Clients
-#   RaftKv.Testing.VERSION.nupkg                           the one of them that contains native nodes
+#   RaftKv.Testing.VERSION.nupkg                           the one of them that can contain native nodes
 #   shardctl.VERSION.nupkg                                 shardctl as a .NET tool
 #
 #   build/dist.sh [linux-x64] [linux-arm64] [packages] [testing]     all of them, or those named
 #
-# The part "packages" compiles nothing to native code, so it leaves RaftKv.Testing to the part "testing". That package gets the node of each
-# platform that is named beside it, or else the node of this machine.
+# The part "packages" is "dotnet pack", whose RaftKv.Testing runs nodes in a container. The part "testing" replaces that package with one that
+# has the node of each platform named beside it, or else the node of this machine.
 #
 # VERSION stands in Directory.Build.props. Either platform's archive can be made on the other.
 set -euo pipefail
@@ -61,10 +61,10 @@ archive() {
   pack "$name-symbols" "$name"/lib/{RaftKv.Node,shardctl,jepsen-style}.dbg
 }
 
-# library NAME [OPTION]...
-library() {
-  echo "making $1.$version.nupkg"
-  dotnet pack "node/Clients/$1" --configuration Release --verbosity quiet --property:ClientPackage=true --output dist "${@:2}"
+# pack_with OPTION...: RaftKv.Testing is deleted first, because MSBuild does not notice that it has gained or lost its nodes.
+pack_with() {
+  rm -f "dist/RaftKv.Testing.$version.nupkg"
+  dotnet pack "$@" --verbosity quiet
 }
 
 # RocksDB's library gets a name of its own, because the user's project may reference the package RocksDB too.
@@ -82,17 +82,12 @@ testing() {
   done
   cp LICENSE "$root/LICENSE.txt"
   notices "${platforms[0]}" >"$root/third-party-notices.txt"
-  library RaftKv.Testing --property:BundledNodes="$root"
+  pack_with node/Clients/RaftKv.Testing --property:BundledNodes="$root"
 }
 
 packages() {
-  local project name
-  for project in node/Clients/*/*.csproj; do
-    name=$(basename "$project" .csproj)
-    [ "$name" = RaftKv.Testing ] || library "$name"
-  done
-  echo "making shardctl.$version.nupkg"
-  dotnet pack shardctl --configuration Release --verbosity quiet --property:ReleaseFor=tool --output dist
+  echo "making the NuGet packages"
+  pack_with RaftKv.sln
 }
 
 [ $# -gt 0 ] || set -- packages linux-x64 linux-arm64 testing
@@ -101,13 +96,10 @@ for part in "$@"; do [[ $part != linux-x64 && $part != linux-arm64 ]] || platfor
 version=$(property Version)
 mkdir -p dist
 for part in "$@"; do
-  case $part in
-    packages | testing) "$part" ;;
-    linux-x64 | linux-arm64) archive "$part" ;;
-    *) echo "usage: build/dist.sh [linux-x64] [linux-arm64] [packages] [testing]" >&2; exit 2 ;;
-  esac
+  [[ $part =~ ^(packages|testing|linux-x64|linux-arm64)$ ]] ||
+    { echo "usage: build/dist.sh [linux-x64] [linux-arm64] [packages] [testing]" >&2; exit 2; }
 done
+[[ " $* " != *' packages '* ]] || packages
+for part in "${platforms[@]}"; do archive "$part"; done
+[[ " $* " != *' testing '* ]] || testing
 ls -l dist
-if [[ " $* " == *' packages '* && " $* " != *' testing '* ]]; then
-  echo "RaftKv.Testing was not made, because it needs a native node. To make it, run: make dist ONLY=testing"
-fi
