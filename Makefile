@@ -161,7 +161,7 @@ release: ## Build everything that a release publishes, in dist/release/; needs h
 	@build/release.sh files
 
 deploy-test: ## Test the image, Compose file, systemd units, Helm chart and workflows; requires root
-## ONLY=compose selects one part; ONLY="chart release" needs no image
+## ONLY=compose selects one part; ONLY="chart playground release" needs no image
 	@tests/deploy/run.sh $(ONLY)
 
 audit: ## Fail if NuGet has a security advisory for a dependency; other builds only warn

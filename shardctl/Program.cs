@@ -24,6 +24,7 @@ internal static class Program
 
     public static Task<int> Main(string[] arguments)
     {
+        if (arguments is ["supervise", .. var command]) return Supervisor.RunAsync(command);
         Screen screen = Screen.OfProcess("shardctl");
         if (ArgumentBytes.FindNotUtf8(arguments) is not { } argument) return RunAsync(arguments, screen);
         screen.Complain($"'{argument}' is not UTF-8. Such a key is named by --key64, such a value comes from standard input.");

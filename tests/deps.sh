@@ -59,7 +59,7 @@ main() {
   esac
 
   if [ "$(uname -s)" != Linux ]; then
-    echo "RaftKv's nodes run only on Linux, and this is $(uname -s): use WSL, a virtual machine or a container" >&2
+    echo "RaftKv's nodes run only on Linux, and this is $(uname -s): run 'docker compose up' instead, or use WSL" >&2
     exit 2
   fi
 

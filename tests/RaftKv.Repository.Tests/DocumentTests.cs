@@ -41,6 +41,7 @@ public sealed partial class DocumentTests
     }
 
     [Theory]
+    [InlineData("compose.yaml", "raftkv:")]
     [InlineData("deploy/compose/compose.yaml", "raftkv:")]
     [InlineData("deploy/helm/raftkv/Chart.yaml", "\nversion: ")]
     [InlineData("deploy/helm/raftkv/Chart.yaml", "appVersion: ")]

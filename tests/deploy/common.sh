@@ -87,7 +87,7 @@ need() {
 }
 
 need_image() {
-  need podman="Debian's podman" runc="Debian's runc" pgrep="Debian's procps"
+  need podman="Debian's podman"
   podman image exists "$image" || { echo "failed: $part: podman has no image $image; run make image ENGINE=podman"; exit 1; }
 }
 
@@ -104,10 +104,18 @@ isolate() {
 
 nothing_uses_the_place() { ! pgrep --full "$place/"; }
 
-# From here on podman has a store in $place with only the image in it, and needs no systemd.
+# From here on podman has a store in $place with only the image in it.
 use_own_podman() {
   need_image
   podman save --quiet --output "$place/image.tar" "$image"
+  use_empty_podman
+  podman load --quiet --input "$place/image.tar" >/dev/null
+  rm "$place/image.tar"
+}
+
+# From here on podman has an empty store in $place, and needs no systemd.
+use_empty_podman() {
+  need podman="Debian's podman" runc="Debian's runc" pgrep="Debian's procps"
   cat >"$place/storage.conf" <<END
 [storage]
 driver = "overlay"
@@ -133,6 +141,11 @@ END
   # When a container ends, its monitor starts another podman to clean up. That can outlast podman rm, and it mounts the store again.
   at_exit wait_until 30 nothing_uses_the_place
   at_exit podman rm --all --force --time 0
-  podman load --quiet --input "$place/image.tar" >/dev/null
-  rm "$place/image.tar"
+}
+
+# serve_podman SOCKET [WRAPPER...]: serves Docker's API, for docker and docker-compose.
+serve_podman() {
+  "${@:2}" podman system service --time 0 "unix://$1" >"$1.log" 2>&1 &
+  at_exit kill $!
+  wait_until 30 test -S "$1"
 }

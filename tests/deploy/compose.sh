@@ -10,9 +10,7 @@ use_own_podman
 
 readonly certs=$place/certs
 export DOCKER_HOST=unix://$place/podman.sock DOCKER_CONFIG=$place/docker COMPOSE_FILE=deploy/compose/compose.yaml
-podman system service --time 0 "$DOCKER_HOST" >"$place/podman.log" 2>&1 &
-at_exit kill $!
-wait_until 30 test -S "$place/podman.sock"
+serve_podman "$place/podman.sock"
 
 compose() { docker-compose --ansi never "$@" </dev/null; }
 shardctl() { compose run --rm shardctl "$@"; }

@@ -3,8 +3,9 @@ using RaftKv.Testing.Processes;
 
 namespace RaftKv.Testing;
 
-/// <summary>A cluster of real RaftKv nodes for a test. Each node is a process that listens on free ports of 127.0.0.1.</summary>
+/// <summary>A cluster of real RaftKv nodes for a test. Each node is a process that clients reach on a free port of 127.0.0.1.</summary>
 /// <remarks>
+/// The nodes run in a container if they cannot run on this system, or if <see cref="RaftKvTestClusterOptions.UseContainer"/> is set.
 /// Disposing the cluster kills its nodes and deletes their data. The same happens if the test program ends first, even by SIGKILL.
 /// </remarks>
 public sealed class RaftKvTestCluster : IAsyncDisposable
@@ -13,16 +14,14 @@ public sealed class RaftKvTestCluster : IAsyncDisposable
 
     private readonly HttpClient _http = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = s_requestTimeout };
     private readonly NodeClient _nodeClient = new(s_requestTimeout);
-    private readonly Guardian _guardian;
-    private readonly NodeProgram _program;
+    private readonly INodeHost _host;
     private readonly TimeSpan _timeout;
     private volatile bool _isDisposed;
 
-    private RaftKvTestCluster(RaftKvTestClusterOptions options, NodeProgram program, Guardian guardian)
+    private RaftKvTestCluster(RaftKvTestClusterOptions options, INodeHost host)
     {
-        (_guardian, _program, _timeout) = (guardian, program, options.Timeout);
-        NodeSetup[] setups = NodeSetup.OfCluster(guardian.DirectoryPath, options.Nodes, options.Shards, options.NodeArguments);
-        Nodes = [.. setups.Select(setup => new RaftKvTestNode(this, new NodeProcess(setup, guardian)))];
+        (_host, _timeout) = (host, options.Timeout);
+        Nodes = [.. host.Nodes.Select(node => new RaftKvTestNode(this, host, node))];
         Endpoints = [.. Nodes.Select(node => node.Endpoint)];
         Client = new RaftKvClient(new RaftKvClientOptions { Endpoints = Endpoints, Timeout = options.Timeout });
     }
@@ -44,26 +43,26 @@ public sealed class RaftKvTestCluster : IAsyncDisposable
         StartAsync(new RaftKvTestClusterOptions { Nodes = nodes, Shards = shards }, cancellation);
 
     /// <summary>Starts a new, empty cluster, and waits until all of its nodes are ready.</summary>
-    /// <exception cref="PlatformNotSupportedException">Nodes cannot run on this system.</exception>
+    /// <exception cref="PlatformNotSupportedException">Nodes cannot run on this system, and no container engine has the image.</exception>
+    /// <exception cref="FileNotFoundException">The package has no node for this system, and no engine has the image.</exception>
     /// <exception cref="InvalidOperationException">A node has exited. The message contains its log.</exception>
     /// <exception cref="TimeoutException">The nodes were not ready in time. The message contains their logs.</exception>
     public static async Task<RaftKvTestCluster> StartAsync(RaftKvTestClusterOptions options, CancellationToken cancellation = default)
     {
         ArgumentNullException.ThrowIfNull(options);
         options.Validate();
-        NodeProgram program = NodeProgram.Find(options.NodeProgram);
-        Guardian guardian = new();
+        INodeHost host = await StartHostAsync(options, cancellation).ConfigureAwait(false);
         RaftKvTestCluster? cluster = null;
         try
         {
-            cluster = new RaftKvTestCluster(options, program, guardian);
+            cluster = new RaftKvTestCluster(options, host);
             foreach (RaftKvTestNode node in cluster.Nodes) cluster.Launch(node);
             await cluster.WaitReadyAsync(cluster.Nodes, cancellation).ConfigureAwait(false);
             return cluster;
         }
         catch
         {
-            await (cluster ?? (IAsyncDisposable)guardian).DisposeAsync().ConfigureAwait(false);
+            await (cluster ?? (IAsyncDisposable)host).DisposeAsync().ConfigureAwait(false);
             throw;
         }
     }
@@ -109,10 +108,7 @@ public sealed class RaftKvTestCluster : IAsyncDisposable
         Client.Dispose();
         _nodeClient.Dispose();
         _http.Dispose();
-        await using (_guardian.ConfigureAwait(false))
-        {
-            foreach (RaftKvTestNode node in Nodes) await node.KillAsync().ConfigureAwait(false);
-        }
+        await _host.DisposeAsync().ConfigureAwait(false);
     }
 
     internal void Launch(RaftKvTestNode node)
@@ -122,13 +118,11 @@ public sealed class RaftKvTestCluster : IAsyncDisposable
         // These defaults are variables, so that the caller's arguments override them.
         Dictionary<string, string> variables = new()
         {
-            ["TMPDIR"] = _guardian.DirectoryPath,
             ["RAFTKV_MIN_FREE_DISK_BYTES"] = "0", // Build machines often have little free space.
             ["RAFTKV_MIN_FREE_DISK_PERCENT"] = "0",
         };
         if (Nodes.Count == 1) variables["RAFTKV_ELECTION_TIMEOUT_MS"] = "200"; // A single node spends most of its start on this timeout.
-        if (_program.RocksDb is { } library) variables["ROCKSDB_LIBRARY"] = library;
-        node.Process.Start([.. _program.Command, .. node.Process.Setup.Arguments], variables);
+        _host.Start(node.Process, variables);
     }
 
     internal Task WaitReadyAsync(IReadOnlyList<RaftKvTestNode> nodes, CancellationToken cancellation)
@@ -155,6 +149,26 @@ public sealed class RaftKvTestCluster : IAsyncDisposable
         if (await Polling.UntilAsync(condition, _timeout, cancellation).ConfigureAwait(false)) return;
         IEnumerable<string> logs = Nodes.Select(node => $"\n--- {node.Name}{(node.IsRunning ? "" : " (not running)")}\n{node.Log}");
         throw new TimeoutException($"Waited {_timeout.TotalSeconds} s for {what}.{string.Concat(logs)}");
+    }
+
+    private static async Task<INodeHost> StartHostAsync(RaftKvTestClusterOptions options, CancellationToken cancellation)
+    {
+        Func<string, Exception> failure = static why => new PlatformNotSupportedException(why);
+        try
+        {
+            if (!options.UseContainer) return await LocalHost.StartAsync(options, NodeProgram.Find(options.NodeProgram)).ConfigureAwait(false);
+        }
+        catch (PlatformNotSupportedException unsupported) when (options.NodeProgram is null)
+        {
+            failure = why => new PlatformNotSupportedException($"{unsupported.Message} {why}");
+        }
+        catch (FileNotFoundException missing)
+        {
+            failure = why => new FileNotFoundException($"{missing.Message} {why}");
+        }
+
+        ContainerEngine engine = await ContainerEngine.FindAsync(options, failure, cancellation).ConfigureAwait(false);
+        return await ContainerHost.StartAsync(options, engine, cancellation).ConfigureAwait(false);
     }
 
     /// <summary>Returns null if the node does not answer, or has no replica of the shard.</summary>

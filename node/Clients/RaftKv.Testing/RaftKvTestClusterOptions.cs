@@ -21,6 +21,17 @@ public sealed record RaftKvTestClusterOptions
     public string? NodeProgram { get; init; }
 
     /// <summary>
+    /// Whether to run the nodes in a container. Even without this option they run in one if the package has no node for this system.
+    /// </summary>
+    public bool UseContainer { get; init; }
+
+    /// <summary>The image for a container, of release 1.4 or later. The default is <c>raftkv:VERSION-dev</c>. It is never pulled.</summary>
+    public string? ContainerImage { get; init; }
+
+    /// <summary>The command that runs a container. The default is the first of <c>docker</c> and <c>podman</c> that has the image.</summary>
+    public string? ContainerEngine { get; init; }
+
+    /// <summary>
     /// How long the cluster waits for a start or a leader, and the timeout of <see cref="RaftKvTestCluster.Client"/>. The default is 30
     /// seconds, and the maximum is 60 seconds.
     /// </summary>
@@ -31,8 +42,9 @@ public sealed record RaftKvTestClusterOptions
         Require(Nodes is >= 1 and <= MaxNodes, nameof(Nodes), Nodes, $"from 1 to {MaxNodes}");
         Require(Shards is >= 1 and <= MaxShards, nameof(Shards), Shards, $"from 1 to {MaxShards}");
         Require(Timeout.TotalSeconds is > 0 and <= MaxTimeoutSeconds, nameof(Timeout), Timeout, $"above 0 and up to {MaxTimeoutSeconds} s");
+        Require(!UseContainer || NodeProgram is null, nameof(NodeProgram), NodeProgram, $"null if {nameof(UseContainer)} is set");
 
-        static void Require(bool holds, string name, object value, string range)
+        static void Require(bool holds, string name, object? value, string range)
         {
             if (!holds) throw new ArgumentOutOfRangeException(name, value, $"{name} must be {range}.");
         }

@@ -8,11 +8,12 @@ namespace RaftKv.Testing;
 public sealed class RaftKvTestNode
 {
     private readonly RaftKvTestCluster _cluster;
+    private readonly INodeHost _host;
     private volatile bool _isPaused;
 
-    internal RaftKvTestNode(RaftKvTestCluster cluster, NodeProcess process)
+    internal RaftKvTestNode(RaftKvTestCluster cluster, INodeHost host, NodeProcess process)
     {
-        _cluster = cluster;
+        (_cluster, _host) = (cluster, host);
         Process = process;
         Endpoint = new ClientEndpoint("127.0.0.1", process.Setup.ClientPort);
     }
@@ -34,7 +35,7 @@ public sealed class RaftKvTestNode
     /// <summary>Kills the node with SIGKILL, and waits until its process is gone. It does nothing if the node is already down.</summary>
     public async Task KillAsync()
     {
-        await Process.KillAsync().ConfigureAwait(false);
+        await _host.KillAsync(Process).ConfigureAwait(false);
         _isPaused = false;
     }
 
@@ -42,9 +43,9 @@ public sealed class RaftKvTestNode
     /// <exception cref="InvalidOperationException">The node is down.</exception>
     public async Task PauseAsync(CancellationToken cancellation = default)
     {
-        int process = Signal(Signals.Stop);
+        Signal(Signals.Stop);
         _isPaused = true;
-        await _cluster.WaitAsync($"{Name} to pause", () => Task.FromResult(Signals.IsStopped(process)), cancellation).ConfigureAwait(false);
+        await _cluster.WaitAsync($"{Name} to pause", () => Task.FromResult(_host.IsStopped(Process)), cancellation).ConfigureAwait(false);
     }
 
     /// <summary>Lets a paused node continue, and waits for it as <see cref="RestartAsync"/> does.</summary>
@@ -72,11 +73,9 @@ public sealed class RaftKvTestNode
     /// <summary>Returns the node's name and endpoint.</summary>
     public override string ToString() => $"{Name} at {Endpoint}";
 
-    private int Signal(int signal)
+    private void Signal(int signal)
     {
         if (!Process.IsAlive) throw new InvalidOperationException($"Node {Name} is down. Call {nameof(RestartAsync)} to start it again.");
-        int process = Process.Process!.Id;
-        Signals.Send(process, signal);
-        return process;
+        _host.Signal(Process, signal);
     }
 }

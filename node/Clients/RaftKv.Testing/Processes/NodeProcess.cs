@@ -44,17 +44,24 @@ internal sealed class NodeProcess(NodeSetup setup, Guardian? guardian)
             foreach ((string name, string value) in variables) start.Environment[name] = value;
         }
 
+        Start(start);
+        Process!.StandardInput.WriteLine();
+    }
+
+    /// <param name="start">All three streams must be redirected.</param>
+    /// <param name="onAnswer">If this is set, it gets the lines of standard output, and they are no part of <see cref="Output"/>.</param>
+    public void Start(ProcessStartInfo start, Action<string>? onAnswer = null)
+    {
         Process process = Process.Start(start)!;
         lock (_lock) Process = process;
         int id = process.Id;
         guardian?.Add(id);
         process.Exited += (_, _) => guardian?.Remove(id);
         process.EnableRaisingEvents = true;
-        process.OutputDataReceived += OnLine;
-        process.ErrorDataReceived += OnLine;
+        process.OutputDataReceived += (_, line) => Deliver(line, onAnswer ?? Log);
+        process.ErrorDataReceived += (_, line) => Deliver(line, Log);
         process.BeginOutputReadLine();
         process.BeginErrorReadLine();
-        process.StandardInput.WriteLine();
     }
 
     /// <summary>Tells whether every replica on the node knows a leader. It throws if the node does not answer.</summary>
@@ -73,7 +80,7 @@ internal sealed class NodeProcess(NodeSetup setup, Guardian? guardian)
         lock (_lock) Process = null;
         using (process)
         {
-            process.StandardInput.Dispose();
+            process.StandardInput.BaseStream.Dispose(); // Disposing the writer would throw if the pipe has broken.
             return process.ExitCode;
         }
     }
@@ -87,9 +94,13 @@ internal sealed class NodeProcess(NodeSetup setup, Guardian? guardian)
         await WaitForExitAsync().ConfigureAwait(false);
     }
 
-    private void OnLine(object sender, DataReceivedEventArgs line)
+    private static void Deliver(DataReceivedEventArgs line, Action<string> receiver)
     {
-        if (line.Data is null) return;
-        lock (_output) _output.Add(line.Data);
+        if (line.Data is not null) receiver(line.Data);
+    }
+
+    private void Log(string line)
+    {
+        lock (_output) _output.Add(line);
     }
 }

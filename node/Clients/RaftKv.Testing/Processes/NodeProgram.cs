@@ -5,12 +5,6 @@ namespace RaftKv.Testing.Processes;
 /// <summary>The command that runs a node, and the RocksDB library that it must load, if that is not beside the program.</summary>
 internal sealed record NodeProgram(string[] Command, string? RocksDb)
 {
-    private static string ImageAdvice =>
-        $"Run the tests on a supported Linux, such as Ubuntu in WSL, or run a node from the container image raftkv:{Version}. "
-        + "You build that image with 'make image' in RaftKv's repository; see docs/operating/containers.md there.";
-
-    private static string Version => typeof(NodeProgram).Assembly.GetName().Version!.ToString(3);
-
     /// <summary>Returns the program that the caller has named, or else the package's node for this machine.</summary>
     public static NodeProgram Find(string? named) =>
         Find(named, OperatingSystem.IsLinux(), RuntimeInformation.ProcessArchitecture, AppContext.BaseDirectory);
@@ -33,10 +27,9 @@ internal sealed record NodeProgram(string[] Command, string? RocksDb)
         string[] places = [Path.Combine(outputDirectory, "runtimes", platform, "native"), outputDirectory];
         if (!File.Exists(loader)) throw Unsupported($"RaftKv nodes need glibc 2.34 or later, and this system has no {loader}.");
         string place = Array.Find(places, place => File.Exists(Path.Combine(place, "raftkv-node"))) ?? throw new FileNotFoundException(
-            $"There is no raftkv-node in {string.Join(" or ", places)}. Reference a RaftKv.Testing package that was built for {platform}, "
-            + $"or set {nameof(RaftKvTestClusterOptions)}.{nameof(RaftKvTestClusterOptions.NodeProgram)}.");
+            $"There is no raftkv-node in {string.Join(" or ", places)}, because this RaftKv.Testing package has no node for {platform}.");
         return new NodeProgram([loader, Path.Combine(place, "raftkv-node")], Path.Combine(place, "libraftkv-rocksdb.so"));
     }
 
-    private static PlatformNotSupportedException Unsupported(string reason) => new($"{reason} {ImageAdvice}");
+    private static PlatformNotSupportedException Unsupported(string reason) => new(reason);
 }

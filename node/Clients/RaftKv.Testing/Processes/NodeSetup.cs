@@ -5,10 +5,14 @@ internal sealed record NodeSetup(string Name, string Directory, string InitialCl
 {
     public Uri Url { get; } = new($"http://127.0.0.1:{ClientPort}");
 
+    /// <summary>A published port reaches the container from outside, so the node cannot listen on its loopback address there.</summary>
+    public bool IsInContainer { get; init; }
+
     public string[] Arguments =>
     [
         "--name", Name, "--data-dir", Directory, "--initial-cluster", InitialCluster,
-        "--listen-client", $"127.0.0.1:{ClientPort}", "--listen-peer", $"127.0.0.1:{PeerPort}", .. Options,
+        "--listen-client", $"{(IsInContainer ? "0.0.0.0" : "127.0.0.1")}:{ClientPort}", "--listen-peer", $"127.0.0.1:{PeerPort}",
+        .. IsInContainer ? ["--advertise-client", $"127.0.0.1:{ClientPort}"] : (string[])[], .. Options,
     ];
 
     /// <summary>Plans the nodes n1, n2 and so on of a new cluster, on free ports.</summary>

@@ -3,15 +3,16 @@ using System.Runtime.InteropServices;
 
 namespace RaftKv.Testing.Processes;
 
-/// <summary>Sends signals to processes that this program has started.</summary>
+/// <summary>Sends signals to processes that this program has started. shardctl uses this file too.</summary>
 internal static partial class Signals
 {
+    public const int Kill = 9;
     public const int Continue = 18;
     public const int Stop = 19;
 
     public static void Send(int process, int signal)
     {
-        if (Kill(process, signal) != 0) throw new Win32Exception();
+        if (SendSignal(process, signal) != 0) throw new Win32Exception();
     }
 
     /// <summary>Tells whether SIGSTOP has taken effect. On a busy machine, threads keep running for a while after the signal.</summary>
@@ -30,5 +31,5 @@ internal static partial class Signals
     }
 
     [LibraryImport("libc", EntryPoint = "kill", SetLastError = true)]
-    private static partial int Kill(int process, int signal);
+    private static partial int SendSignal(int process, int signal);
 }

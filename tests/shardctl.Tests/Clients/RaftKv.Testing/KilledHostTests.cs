@@ -20,17 +20,25 @@ public sealed class KilledHostTests
     public Task A_host_that_is_killed_with_its_process_group_leaves_no_file() =>
         RunAsync(nodes: 2, host => Posix.Signal(-host.Id, Posix.Kill));
 
-    private static async Task RunAsync(int nodes, Action<Process> kill, [CallerMemberName] string test = "")
+    [Fact(Explicit = true)]
+    public Task A_killed_host_leaves_no_container() => RunAsync(nodes: 2, host => host.Kill(), inContainer: true);
+
+    [Fact(Explicit = true)]
+    public Task A_host_that_is_killed_with_its_engine_commands_leaves_no_container() =>
+        RunAsync(nodes: 2, host => Posix.Signal(-host.Id, Posix.Kill), inContainer: true);
+
+    private static async Task RunAsync(int nodes, Action<Process> kill, bool inContainer = false, [CallerMemberName] string test = "")
     {
         if (Environment.GetEnvironmentVariable(ReportVariable) is { } file)
         {
-            await HostAsync(nodes, file);
+            await HostAsync(nodes, inContainer, file);
             return;
         }
 
         DirectoryInfo folder = Directory.CreateTempSubdirectory("raftkv-host-"), temporary = folder.CreateSubdirectory("temporary");
         string report = Path.Combine(folder.FullName, "report"), program = Path.Combine(AppContext.BaseDirectory, "shardctl.Tests");
-        using Process host = Process.Start(new ProcessStartInfo("setsid", [program, "-method", $"{typeof(KilledHostTests)}.{test}"])
+        string[] command = [program, "-explicit", "on", "-method", $"{typeof(KilledHostTests)}.{test}"];
+        using Process host = Process.Start(new ProcessStartInfo("setsid", command)
         {
             RedirectStandardInput = true,
             RedirectStandardOutput = true,
@@ -41,13 +49,16 @@ public sealed class KilledHostTests
             await Wait.UntilAsync("the host has paused a node", () => Task.FromResult(File.Exists(report) || host.HasExited));
             if (host.HasExited) Assert.Fail(await host.StandardOutput.ReadToEndAsync());
             string[] processes = await File.ReadAllLinesAsync(report);
-            Assert.Equal(nodes, processes.Count(process => Mentions($"/proc/{process}", temporary)));
-            Assert.NotEmpty(temporary.GetFiles("node.pid", SearchOption.AllDirectories));
+            Assert.Equal(nodes, processes.Count(process => Mentions($"/proc/{process}", "--listen-peer")));
+            if (inContainer) Assert.Single(await TestClusterTests.ContainersAsync());
+            else Assert.NotEmpty(temporary.GetFiles("node.pid", SearchOption.AllDirectories));
 
             kill(host);
 
-            await Wait.UntilAsync("the nodes and the guardian have ended", () =>
-                Task.FromResult(!Directory.GetDirectories("/proc").Any(process => Mentions(process, temporary))));
+            await Wait.UntilAsync("the nodes, the guardian and the container are gone", async () =>
+                !processes.Any(process => Mentions($"/proc/{process}", "--listen-peer"))
+                && !Directory.GetDirectories("/proc").Any(process => Mentions(process, temporary.FullName))
+                && (!inContainer || await TestClusterTests.ContainersAsync() is []));
             Assert.Empty(temporary.GetFileSystemInfos());
         }
         finally
@@ -57,25 +68,15 @@ public sealed class KilledHostTests
         }
     }
 
-    private static async Task HostAsync(int nodes, string report)
+    private static async Task HostAsync(int nodes, bool inContainer, string report)
     {
-        await using RaftKvTestCluster cluster = await ClientCluster.StartAsync(nodes);
+        await using RaftKvTestCluster cluster = await TestClusterTests.StartAsync(inContainer, nodes);
         await cluster.Nodes[0].PauseAsync();
-        await File.WriteAllLinesAsync(report + ".new", cluster.Nodes.Select(node => $"{node.Process.Process!.Id}"));
+        await File.WriteAllLinesAsync(report + ".new", cluster.Nodes.Select(node => $"{TestClusterTests.ProcessOf(node)}"));
         File.Move(report + ".new", report);
         await Console.OpenStandardInput().CopyToAsync(Stream.Null); // The input ends only if the first host dies.
     }
 
-    /// <summary>Tells whether a living process has the folder among its arguments. A zombie has no arguments.</summary>
-    private static bool Mentions(string process, DirectoryInfo folder)
-    {
-        try
-        {
-            return File.ReadAllText($"{process}/cmdline").Contains(folder.FullName, StringComparison.Ordinal);
-        }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
-        {
-            return false;
-        }
-    }
+    private static bool Mentions(string process, string text) =>
+        TestClusterTests.CommandLineOf(process).Contains(text, StringComparison.Ordinal);
 }

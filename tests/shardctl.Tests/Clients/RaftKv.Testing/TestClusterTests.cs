@@ -1,3 +1,5 @@
+using System.Diagnostics;
+using System.Globalization;
 using System.Runtime.InteropServices;
 using RaftKv.Client;
 using RaftKv.Testing;
@@ -6,12 +8,14 @@ using RaftKv.Testing.Processes;
 namespace RaftKv.Shardctl.Tests.Clients;
 
 /// <summary>These tests run the node of this build. build/dist-test.sh runs the one in the package.</summary>
+/// <remarks>tests/deploy/playground.sh builds the image, and runs the explicit tests of this folder one by one.</remarks>
 public sealed class TestClusterTests
 {
-    [Fact, Trait("Stage", "long")]
-    public async Task A_cluster_serves_through_kills_pauses_and_restarts_and_leaves_nothing_behind()
+    [Theory, Trait("Stage", "long")]
+    [InlineData(false), InlineData(true, Explicit = true)]
+    public async Task A_cluster_serves_through_kills_pauses_and_restarts_and_leaves_nothing_behind(bool inContainer)
     {
-        await using RaftKvTestCluster cluster = await ClientCluster.StartAsync(3, shards: 2);
+        await using RaftKvTestCluster cluster = await StartAsync(inContainer, nodes: 3, shards: 2);
         await cluster.Client.PutStringAsync("a", "one");
 
         RaftKvTestNode leader = await cluster.GetLeaderAsync(2);
@@ -28,7 +32,7 @@ public sealed class TestClusterTests
 
         RaftKvTestNode paused = await cluster.GetLeaderAsync();
         await paused.PauseAsync();
-        Assert.True(Signals.IsStopped(paused.Process.Process!.Id));
+        Assert.True(Signals.IsStopped(ProcessOf(paused)));
         Assert.NotSame(paused, await cluster.GetLeaderAsync());
         Assert.Equal("two", await cluster.Client.GetStringAsync("a"));
         await paused.ResumeAsync();
@@ -39,19 +43,22 @@ public sealed class TestClusterTests
         foreach (RaftKvTestNode node in cluster.Nodes) await node.RestartAsync();
         Assert.Equal("two", await cluster.Client.GetStringAsync("a"));
 
-        int[] processes = [.. cluster.Nodes.Select(node => node.Process.Process!.Id)];
+        int[] processes = [.. cluster.Nodes.Select(ProcessOf)];
+        if (inContainer) Assert.Single(await ContainersAsync());
         await paused.PauseAsync();
         await cluster.DisposeAsync();
         Assert.DoesNotContain(processes, process => Directory.Exists($"/proc/{process}"));
-        Assert.False(Directory.Exists(Path.GetDirectoryName(paused.Process.Setup.Directory)));
+        if (inContainer) Assert.Empty(await ContainersAsync());
+        else Assert.False(Directory.Exists(Path.GetDirectoryName(paused.Process.Setup.Directory)));
         Assert.Equal(3, killed.Log.Split('\n').Count(line => line.Contains($"Node {killed.Name} of cluster", StringComparison.Ordinal)));
         await Assert.ThrowsAsync<ObjectDisposedException>(() => paused.RestartAsync());
     }
 
-    [Fact]
-    public async Task A_failed_start_throws_with_the_output_of_the_node()
+    [Theory]
+    [InlineData(false), InlineData(true, Explicit = true)]
+    public async Task A_failed_start_throws_with_the_output_of_the_node(bool inContainer)
     {
-        var failure = await Assert.ThrowsAsync<InvalidOperationException>(() => ClientCluster.StartAsync(1, 1, "--tick-ms", "often"));
+        var failure = await Assert.ThrowsAsync<InvalidOperationException>(() => StartAsync(inContainer, 1, 1, "--tick-ms", "often"));
         Assert.Matches("^Node n1 exited with code 2:\n.*--tick-ms.*often", failure.Message);
     }
 
@@ -83,16 +90,70 @@ public sealed class TestClusterTests
     [Theory]
     [InlineData(false, Architecture.X64, "only on Linux")]
     [InlineData(true, Architecture.S390x, "this one is S390x")]
-    public void Another_system_is_told_about_the_image(bool isLinux, Architecture architecture, string reason)
+    public void Another_system_is_named(bool isLinux, Architecture architecture, string reason)
     {
         var failure = Assert.Throws<PlatformNotSupportedException>(() => NodeProgram.Find(null, isLinux, architecture, "."));
-        Assert.Matches($@"{reason}.* image raftkv:\d+\.\d+\.\d+\. .*'make image'", failure.Message);
+        Assert.Contains(reason, failure.Message, StringComparison.Ordinal);
     }
 
     [Fact]
-    public async Task A_build_without_a_node_says_where_it_has_looked()
+    public async Task Without_a_node_and_an_image_the_error_says_where_it_has_looked_and_how_to_build_the_image()
     {
-        var failure = await Assert.ThrowsAsync<FileNotFoundException>(() => RaftKvTestCluster.StartAsync());
+        RaftKvTestClusterOptions options = new() { ContainerEngine = "no-such-engine" };
+        var failure = await Assert.ThrowsAsync<FileNotFoundException>(() => RaftKvTestCluster.StartAsync(options));
         Assert.Contains(Path.Combine(AppContext.BaseDirectory, "runtimes"), failure.Message, StringComparison.Ordinal);
+        Assert.Matches(@"image raftkv:[\d.]+-dev\. .*'docker compose build'.*\nno-such-engine: it cannot be started", failure.Message);
+    }
+
+    [Fact(Explicit = true)]
+    public async Task A_package_without_a_node_uses_a_container_unasked()
+    {
+        await using RaftKvTestCluster cluster = await RaftKvTestCluster.StartAsync();
+        Assert.Single(await ContainersAsync());
+        await cluster.Client.PutStringAsync("a", "one");
+        Assert.Equal("one", await cluster.Client.GetStringAsync("a"));
+    }
+
+    [Fact(Explicit = true)]
+    public async Task An_image_that_no_engine_has_is_not_pulled()
+    {
+        RaftKvTestClusterOptions options = new() { UseContainer = true, ContainerImage = "raftkv:none" };
+        var failure = await Assert.ThrowsAsync<PlatformNotSupportedException>(() => RaftKvTestCluster.StartAsync(options));
+        Assert.Matches("(?s)^No container engine has the image raftkv:none.*\ndocker: .*\npodman: .*raftkv:none", failure.Message);
+    }
+
+    internal static Task<RaftKvTestCluster> StartAsync(bool inContainer, int nodes, int shards = 1, params string[] arguments) => inContainer
+        ? RaftKvTestCluster.StartAsync(
+            new RaftKvTestClusterOptions { UseContainer = true, Nodes = nodes, Shards = shards, NodeArguments = arguments, Timeout = Wait.Limit })
+        : ClientCluster.StartAsync(nodes, shards, arguments);
+
+    /// <summary>Lists the containers of test clusters, including those that have ended.</summary>
+    internal static async Task<string[]> ContainersAsync()
+    {
+        ProcessStartInfo start = new("podman", ["ps", "--all", "--quiet", "--filter", "name=raftkv-test-"]) { RedirectStandardOutput = true };
+        using Process listing = Process.Start(start)!;
+        string output = await listing.StandardOutput.ReadToEndAsync();
+        await listing.WaitForExitAsync();
+        Assert.Equal(0, listing.ExitCode);
+        return output.Split('\n', StringSplitOptions.RemoveEmptyEntries);
+    }
+
+    /// <summary>Finds the node's own process by its port. Under podman, this machine sees the processes of containers too.</summary>
+    internal static int ProcessOf(RaftKvTestNode node) => Directory.GetDirectories("/proc")
+        .Where(process => CommandLineOf(process) is var line && line.Contains($"\0--listen-peer\0127.0.0.1:{node.Process.Setup.PeerPort}\0")
+            && !line.Contains("\0supervise\0"))
+        .Select(process => int.Parse(Path.GetFileName(process), CultureInfo.InvariantCulture)).First();
+
+    /// <summary>A process that has ended has no command line, even while it is a zombie.</summary>
+    internal static string CommandLineOf(string process)
+    {
+        try
+        {
+            return File.ReadAllText($"{process}/cmdline");
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            return "";
+        }
     }
 }

@@ -1,0 +1,64 @@
+using System.ComponentModel;
+using System.Diagnostics;
+
+namespace RaftKv.Testing.Processes;
+
+/// <summary>The command <c>docker</c> or <c>podman</c>, and an image that it has.</summary>
+internal sealed record ContainerEngine(string Program, string Image)
+{
+    private static readonly string[] s_usualPrograms = ["docker", "podman"];
+
+    /// <summary>The image that compose.yaml builds.</summary>
+    public static string UsualImage { get; } = $"raftkv:{typeof(ContainerEngine).Assembly.GetName().Version!.ToString(3)}-dev";
+
+    /// <summary>Finds the first engine that has the image. It pulls nothing, because a registry's image of that name is not ours.</summary>
+    /// <param name="failure">Makes the exception that is thrown if there is none, from an explanation.</param>
+    public static async Task<ContainerEngine> FindAsync(
+        RaftKvTestClusterOptions options, Func<string, Exception> failure, CancellationToken cancellation)
+    {
+        string image = options.ContainerImage ?? UsualImage, reasons = "";
+        foreach (string program in options.ContainerEngine is { } named ? [named] : s_usualPrograms)
+        {
+            ContainerEngine engine = new(program, image);
+            if (await engine.WhyUnusableAsync(options.Timeout, cancellation).ConfigureAwait(false) is not { } reason) return engine;
+            reasons += $"\n{program}: {reason}";
+        }
+
+        throw failure(
+            $"No container engine has the image {image}. To build {UsualImage}, run 'docker compose build' in a clone of RaftKv.{reasons}");
+    }
+
+    public ProcessStartInfo Command(params IEnumerable<string> arguments) => new(Program, arguments)
+    {
+        RedirectStandardInput = true,
+        RedirectStandardOutput = true,
+        RedirectStandardError = true,
+        CreateNoWindow = true,
+    };
+
+    private async Task<string?> WhyUnusableAsync(TimeSpan timeout, CancellationToken cancellation)
+    {
+        try
+        {
+            using Process asking = Process.Start(Command("image", "inspect", "--format", "{{.Id}}", Image))!;
+            try
+            {
+                string complaint = await asking.StandardError.ReadToEndAsync(default).WaitAsync(timeout, cancellation).ConfigureAwait(false);
+                await asking.WaitForExitAsync(cancellation).ConfigureAwait(false);
+                return asking.ExitCode == 0 ? null : complaint.Trim();
+            }
+            finally
+            {
+                asking.Kill();
+            }
+        }
+        catch (Win32Exception exception)
+        {
+            return $"it cannot be started: {new Win32Exception(exception.NativeErrorCode).Message}";
+        }
+        catch (TimeoutException)
+        {
+            return $"it has not answered within {timeout.TotalSeconds} s";
+        }
+    }
+}

@@ -1,0 +1,131 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
+
+namespace RaftKv.Testing.Processes;
+
+/// <summary>Runs all nodes of a cluster as processes in one container, and publishes their client ports on 127.0.0.1.</summary>
+/// <remarks>
+/// The container's first process is <c>shardctl supervise</c>, which ends with its input. So the engine removes the container, with its
+/// nodes and their data, even if this program is killed. Each node runs under a further supervisor, which delivers its signals.
+/// </remarks>
+internal sealed class ContainerHost : INodeHost
+{
+    private const string DataDirectory = "/var/lib/raftkv";
+
+    private readonly string _name = $"raftkv-test-{Guid.NewGuid():N}";
+    private readonly ConcurrentDictionary<NodeProcess, string> _deliveredSignals = [];
+    private readonly ContainerEngine _engine;
+    private readonly TimeSpan _timeout;
+    private readonly Process _container;
+    private readonly Task<string> _complaint;
+
+    private ContainerHost(RaftKvTestClusterOptions options, ContainerEngine engine)
+    {
+        (_engine, _timeout) = (engine, options.Timeout);
+        Nodes =
+        [
+            .. from setup in NodeSetup.OfCluster("", options.Nodes, options.Shards, options.NodeArguments)
+            select new NodeProcess(setup with { Directory = $"{DataDirectory}/{setup.Name}", IsInContainer = true }, guardian: null),
+        ];
+        _container = Process.Start(engine.Command(
+        [
+            "run", "--rm", "--interactive", "--name", _name, "--pull=never", "--no-healthcheck",
+            .. Nodes.Select(node => $"--publish=127.0.0.1:{node.Setup.ClientPort}:{node.Setup.ClientPort}"),
+            "--entrypoint", "shardctl", engine.Image, "supervise",
+        ]))!;
+        _complaint = _container.StandardError.ReadToEndAsync();
+    }
+
+    public IReadOnlyList<NodeProcess> Nodes { get; }
+
+    public static async Task<INodeHost> StartAsync(RaftKvTestClusterOptions options, ContainerEngine engine, CancellationToken cancellation)
+    {
+        ContainerHost host = new(options, engine);
+        try
+        {
+            await host.WaitUntilRunningAsync(cancellation).ConfigureAwait(false);
+            return host;
+        }
+        catch
+        {
+            await host.DisposeAsync().ConfigureAwait(false);
+            throw;
+        }
+    }
+
+    public void Start(NodeProcess node, Dictionary<string, string> variables) => node.Start(
+        _engine.Command(
+        [
+            "exec", "--interactive", .. variables.Select(variable => $"--env={variable.Key}={variable.Value}"), _name,
+            "shardctl", "supervise", "raftkv-node", .. node.Setup.Arguments,
+        ]),
+        onAnswer: signal => _deliveredSignals[node] = signal);
+
+    public void Signal(NodeProcess node, int signal)
+    {
+        _deliveredSignals.TryRemove(node, out _);
+        TrySend(node.Process!, $"{signal}");
+    }
+
+    public bool IsStopped(NodeProcess node) => _deliveredSignals.GetValueOrDefault(node) == $"{Signals.Stop}";
+
+    public async Task KillAsync(NodeProcess node)
+    {
+        if (node.Process is null) return;
+        Signal(node, Signals.Kill);
+        using CancellationTokenSource deadline = new(_timeout);
+        try
+        {
+            await node.WaitForExitAsync(deadline.Token).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException)
+        {
+            throw new TimeoutException($"Waited {_timeout.TotalSeconds} s for {_engine.Program} to kill {node.Setup.Name}.");
+        }
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        using (_container)
+        {
+            TrySend(_container, "");
+
+            // An engine that hangs removes the container when it recovers, because the input has ended by then.
+            await ((Task)_complaint).WaitAsync(_timeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            _container.Kill();
+            _container.StandardInput.BaseStream.Dispose();
+        }
+
+        foreach (NodeProcess node in Nodes) await node.KillAsync().ConfigureAwait(false);
+    }
+
+    /// <summary>It bypasses the writer's buffer, which would throw again when it is disposed.</summary>
+    private static void TrySend(Process supervisor, string line)
+    {
+        try
+        {
+            supervisor.StandardInput.BaseStream.Write(System.Text.Encoding.ASCII.GetBytes(line + '\n'));
+            supervisor.StandardInput.BaseStream.Flush();
+        }
+        catch (IOException)
+        {
+            // The supervisor has already ended.
+        }
+    }
+
+    private async Task WaitUntilRunningAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            Task<string?> greeting = _container.StandardOutput.ReadLineAsync(default).AsTask();
+            if (await greeting.WaitAsync(_timeout, cancellation).ConfigureAwait(false) == "ready") return;
+            string complaint = await _complaint.WaitAsync(_timeout, cancellation).ConfigureAwait(false);
+            throw new InvalidOperationException(
+                $"{_engine.Program} could not run {_engine.Image}, which must be an image of RaftKv 1.4 or later:\n{complaint}");
+        }
+        catch (TimeoutException)
+        {
+            throw new TimeoutException($"Waited {_timeout.TotalSeconds} s for {_engine.Program} to run {_engine.Image}.");
+        }
+    }
+}
