@@ -8,6 +8,9 @@ internal static class PrivateFiles
 {
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
+    /// <summary>Keeps other readers and writers out of an open file. Windows needs permission to rename the file meanwhile.</summary>
+    public static FileShare Exclusive => OperatingSystem.IsWindows() ? FileShare.Delete : FileShare.None;
+
     /// <summary>An existing directory keeps its mode.</summary>
     public static DirectoryInfo CreateDirectory(string path) => OperatingSystem.IsWindows()
         ? Directory.CreateDirectory(path)
@@ -17,7 +20,7 @@ internal static class PrivateFiles
     public static FileStream Create(string path, FileMode mode, int bufferSize = 0, FileOptions options = FileOptions.None)
     {
         FileStreamOptions how =
-            new() { Mode = mode, Access = FileAccess.ReadWrite, Share = FileShare.None, BufferSize = bufferSize, Options = options };
+            new() { Mode = mode, Access = FileAccess.ReadWrite, Share = Exclusive, BufferSize = bufferSize, Options = options };
         if (!OperatingSystem.IsWindows()) how.UnixCreateMode = OwnerOnly;
         return new FileStream(path, how);
     }

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Help;
 using System.CommandLine.Parsing;
+using System.Text;
 using RaftKv.Backup;
 using RaftKv.Client;
 using RaftKv.Shardctl.Backup;
@@ -24,6 +25,7 @@ internal static class Program
 
     public static Task<int> Main(string[] arguments)
     {
+        if (OperatingSystem.IsWindows()) ShowUtf8();
         Screen screen = Screen.OfProcess("shardctl");
         if (ArgumentBytes.FindNotUtf8(arguments) is not { } argument) return RunAsync(arguments, screen);
         screen.Complain($"'{argument}' is not UTF-8. Such a key is named by --key64, such a value comes from standard input.");
@@ -36,6 +38,12 @@ internal static class Program
         ParserConfiguration parser = new() { ResponseFileTokenReplacer = null };
         ParseResult result = Root.Parse(arguments, parser);
         if (result.CommandResult.Command.Options.Contains(Change.Wait)) result = Root.Parse(Change.WithWaitValue(arguments), parser);
+        if (!OperatingSystem.IsLinux() && LinuxOnly.RefusalOf(result) is { } refusal)
+        {
+            screen.Complain(refusal);
+            return ExitCode.Usage;
+        }
+
         if (UnknownOptionOf(result) is { } unknown)
         {
             Command verb = result.CommandResult.Command;
@@ -61,6 +69,15 @@ internal static class Program
 
     /// <summary>Returns the words of the command after the program's name, such as <c>quota set</c>.</summary>
     public static string VerbOf(ParseResult result) => PathOf(result.CommandResult.Command)[(Root.Name.Length + 1)..];
+
+    /// <summary>A Windows console decodes output by its code page. The shell shares that setting, so it is restored at exit.</summary>
+    private static void ShowUtf8()
+    {
+        if (Console.IsOutputRedirected) return;
+        Encoding before = Console.OutputEncoding;
+        Console.OutputEncoding = new UTF8Encoding(false);
+        AppDomain.CurrentDomain.ProcessExit += (_, _) => Console.OutputEncoding = before;
+    }
 
     private static async Task<int> InvokeAsync(ParseResult result, Screen screen)
     {

@@ -6,9 +6,16 @@ using RaftKv.CommandLine.Native;
 namespace RaftKv.Shardctl.Coordination;
 
 /// <summary>A command that shares this process's input and output, and gets its signals. Thread-safe.</summary>
+/// <remarks>Only Linux has /proc. On other systems the family stays empty, so <see cref="EndAsync"/> kills the tree at once.</remarks>
 internal sealed class ChildCommand : IDisposable
 {
-    private const int Hangup = 1, Interrupt = 2, Quit = 3, User1 = 10, User2 = 12, Terminate = 15;
+    private const int Hangup = 1, Interrupt = 2, Quit = 3, Terminate = 15;
+
+    /// <summary>The exit code of a shell that cannot find a program.</summary>
+    private const int NoSuchProgram = 127;
+
+    /// <summary>SIGUSR1 and SIGUSR2.</summary>
+    private static readonly int[] UserSignals = OperatingSystem.IsWindows() ? [] : OperatingSystem.IsLinux() ? [10, 12] : [30, 31];
 
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(20);
 
@@ -21,7 +28,11 @@ internal sealed class ChildCommand : IDisposable
     /// <summary>The command and its descendants since the first signal. A shell dies at once, and leaves its children running.</summary>
     private List<ProcessEntry> _family = [];
 
-    public ChildCommand() => _registrations = [.. ((int[])[Hangup, Interrupt, Quit, User1, User2, Terminate]).Select(Register)];
+    public ChildCommand() => _registrations =
+    [
+        Register(PosixSignal.SIGHUP, Hangup), Register(PosixSignal.SIGINT, Interrupt), Register(PosixSignal.SIGQUIT, Quit),
+        Register(PosixSignal.SIGTERM, Terminate), .. UserSignals.Select(number => Register((PosixSignal)number, number)),
+    ];
 
     /// <summary>Fires at a signal that comes before the command runs. <see cref="Interruption"/> is its number.</summary>
     public CancellationToken Interrupted => _interrupted.Token;
@@ -31,10 +42,12 @@ internal sealed class ChildCommand : IDisposable
     /// <summary>Returns the exit code as a shell reports it. Throws <see cref="OperationCanceledException"/> if interrupted.</summary>
     public async Task<int> RunAsync(string[] words, Dictionary<string, string> variables)
     {
-        // The shell looks the program up. .NET would prefer a file in the current directory to those of PATH.
-        ProcessStartInfo start = new("/bin/sh", ["-c", "exec \"$@\"", "shardctl", .. words]);
+        // The shell looks the program up. .NET would prefer a file in the current directory to those of PATH, as only Windows should.
+        ProcessStartInfo start = OperatingSystem.IsWindows()
+            ? new(words[0], words[1..])
+            : new("/bin/sh", ["-c", "exec \"$@\"", "shardctl", .. words]);
         foreach (var (name, value) in variables) start.Environment[name] = value;
-        Signals.LetChildrenEndAtBrokenPipes();
+        if (!OperatingSystem.IsWindows()) Signals.LetChildrenEndAtBrokenPipes();
         try
         {
             lock (_lock)
@@ -43,9 +56,9 @@ internal sealed class ChildCommand : IDisposable
                 _process = Process.Start(start)!;
             }
         }
-        catch (Win32Exception failure)
+        catch (Exception failure) when (failure is Win32Exception or InvalidOperationException) // The second is for an empty name.
         {
-            throw new CommandException(ExitCode.Error, failure.Message);
+            throw new CommandException(OperatingSystem.IsWindows() ? NoSuchProgram : ExitCode.Error, failure.Message);
         }
 
         await _process.WaitForExitAsync(CancellationToken.None);
@@ -83,10 +96,10 @@ internal sealed class ChildCommand : IDisposable
         }
     }
 
-    private PosixSignalRegistration Register(int signal) => PosixSignalRegistration.Create((PosixSignal)signal, context =>
+    private PosixSignalRegistration Register(PosixSignal signal, int number) => PosixSignalRegistration.Create(signal, context =>
     {
         context.Cancel = true;
-        lock (_lock) OnSignal(signal);
+        lock (_lock) OnSignal(number);
     });
 
     private void OnSignal(int signal)
@@ -99,10 +112,12 @@ internal sealed class ChildCommand : IDisposable
             return;
         }
 
+        if (OperatingSystem.IsWindows()) return; // The console tells every process that is attached to it.
         Family();
 
         // The terminal sends Ctrl-C to the command too. Many programs take a second one as the order to skip their cleanup.
-        bool hasItAlready = signal is Interrupt or Quit && ProcessEntry.TryRead(_process.Id) is { IsInForeground: true };
+        bool hasItAlready = signal is Interrupt or Quit
+            && (OperatingSystem.IsLinux() ? ProcessEntry.TryRead(_process.Id) is { IsInForeground: true } : !Console.IsInputRedirected);
         if (!hasItAlready && !_process.HasExited) Signals.Send(_process.Id, signal);
     }
 }

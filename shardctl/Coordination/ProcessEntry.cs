@@ -4,9 +4,10 @@ namespace RaftKv.Shardctl.Coordination;
 /// <param name="StartTicks">Tells it from a later process with the same id.</param>
 internal sealed record ProcessEntry(int Id, int Parent, long StartTicks, bool IsInForeground)
 {
-    /// <summary>Null if it has ended.</summary>
+    /// <summary>Null if it has ended, or if this system is not Linux.</summary>
     public static ProcessEntry? TryRead(int id)
     {
+        if (!OperatingSystem.IsLinux()) return null;
         try
         {
             string stat = File.ReadAllText($"/proc/{id}/stat");

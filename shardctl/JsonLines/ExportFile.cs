@@ -56,7 +56,7 @@ internal sealed class ExportFile
         // The rename would replace a file that its owner has protected from writes.
         if (File.Exists(_path)) File.OpenHandle(_path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite).Dispose();
         FileMode how = _isResumed ? FileMode.Append : FileMode.Create;
-        FileStreamOptions options = new() { Mode = how, Access = FileAccess.Write, Share = FileShare.None, BufferSize = 0 };
+        FileStreamOptions options = new() { Mode = how, Access = FileAccess.Write, Share = PrivateFiles.Exclusive, BufferSize = 0 };
         if (OperatingSystem.IsWindows()) return new FileStream(PartialPath, options);
 
         // The part is private from its first moment, because whoever has opened a file can still read it after a change of its mode.

@@ -12,11 +12,13 @@ internal static partial class FileKind
     private const int TypeBits = 0xF000;
     private const int Regular = 0x8000;
 
-    /// <summary>Whether something other than a regular file is there, after all links.</summary>
+    /// <summary>Whether something other than a regular file is there, after all links. Other systems than Linux go by the name.</summary>
     public static bool IsSpecial(string path)
     {
+        string devices = OperatingSystem.IsWindows() ? @"\\.\" : "/dev/";
+        if (!OperatingSystem.IsLinux()) return path.Length > 0 && Path.GetFullPath(path).StartsWith(devices, StringComparison.Ordinal);
         Span<byte> status = stackalloc byte[StatxBytes];
-        return OperatingSystem.IsLinux() && Statx(CurrentDirectory, path, 0, WantsType, status) == 0
+        return Statx(CurrentDirectory, path, 0, WantsType, status) == 0
             && (BitConverter.ToUInt16(status[ModeOffset..]) & TypeBits) != Regular;
     }
 

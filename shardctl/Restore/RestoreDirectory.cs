@@ -49,6 +49,7 @@ internal sealed class RestoreDirectory : IDisposable
     /// <summary>Throws <see cref="CommandException"/>.</summary>
     public static void DemandFreeSpace(string path, long bytes)
     {
+        if (OperatingSystem.IsWindows() && path.StartsWith(@"\\", StringComparison.Ordinal)) return; // DriveInfo refuses a network share.
         long free = new DriveInfo(path).AvailableFreeSpace;
         if (free < bytes)
             throw new CommandException(ExitCode.Error, $"the disk of {path} has {StatusVerb.Size(free)} free, and {StatusVerb.Size(bytes)} are needed");

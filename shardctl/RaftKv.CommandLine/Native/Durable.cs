@@ -32,7 +32,12 @@ public static partial class Durable
         FileStreamOptions options = new() { Mode = FileMode.CreateNew, Access = FileAccess.Write };
         if (isSecret && !OperatingSystem.IsWindows()) options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
         File.Delete(path + ".new");
-        using (FileStream file = new(path + ".new", options)) file.Write(Encoding.ASCII.GetBytes(text + "\n"));
+        using (FileStream file = new(path + ".new", options))
+        {
+            file.Write(Encoding.ASCII.GetBytes(text + "\n"));
+            file.Flush(flushToDisk: !OperatingSystem.IsLinux());
+        }
+
         Sync(path + ".new");
         File.Move(path + ".new", path, overwrite: true);
         SyncNameOf(path);

@@ -8,11 +8,11 @@ internal static partial class Pipes
     private const int StandardOutput = 1;
     private const short Error = 8;
 
-    /// <summary>Standard output is a pipe that nobody reads any more, as in <c>… | head</c>.</summary>
+    /// <summary>Standard output is a pipe that nobody reads any more, as in <c>… | head</c>. Always false except on Linux.</summary>
     public static bool IsOutputAbandoned()
     {
         PollDescriptor output = new() { Descriptor = StandardOutput };
-        return Poll(ref output, 1, 0) > 0 && (output.Happened & Error) != 0;
+        return OperatingSystem.IsLinux() && Poll(ref output, 1, 0) > 0 && (output.Happened & Error) != 0;
     }
 
     [LibraryImport("libc", EntryPoint = "poll")]
