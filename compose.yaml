@@ -7,8 +7,9 @@
 name: raftkv-playground
 
 x-node: &node
-  image: &image raftkv:1.4.0-dev
-  pull_policy: never # An image of this name in a registry is not ours.
+  <<: &image
+    image: raftkv:1.4.0-dev
+    pull_policy: never # An image of this name in a registry is not ours.
   network_mode: service:shell
   stop_grace_period: 15s
 
@@ -19,8 +20,7 @@ x-cluster: &cluster
 services:
   # The nodes share this container's network, so their addresses are the same inside and outside, and stay published when a node is killed.
   shell:
-    image: *image
-    pull_policy: build
+    <<: *image
     build:
       dockerfile: deploy/image/source.Containerfile
       context: .

@@ -86,8 +86,12 @@ testing() {
 }
 
 packages() {
+  local kept=artifacts/RaftKv.Testing.$version.nupkg
   echo "making the NuGet packages"
+  rm -f "$kept"
+  if grep -qs runtimes/linux- "dist/${kept##*/}"; then cp "dist/${kept##*/}" "$kept"; fi # A package with nodes stays until "testing".
   pack_with RaftKv.sln
+  [ ! -e "$kept" ] || mv "$kept" dist
 }
 
 [ $# -gt 0 ] || set -- packages linux-x64 linux-arm64 testing

@@ -13,6 +13,8 @@ use_empty_podman
 readonly online=(nsenter "--net=/proc/$$/fd/9")
 export DOCKER_HOST=unix://$place/podman.sock DOCKER_CONFIG=$place/docker DOCKER_BUILDKIT=0 DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
 export BUILD_IMAGE=localhost/sdk RUNTIME_IMAGE=localhost/base
+mkdir "$DOCKER_CONFIG"
+echo '{}' >"$DOCKER_CONFIG/config.json" # podman run requires this file.
 serve_podman "$place/podman.sock"
 serve_podman "$place/online.sock" "${online[@]}"
 
@@ -25,7 +27,7 @@ make_base_images() {
   sdk=$(dirname "$(realpath "$(command -v dotnet)")")
   "${online[@]}" build/debian-packages.sh "$(dpkg --print-architecture)" "$place" \
     base-files coreutils dash libacl1 libattr1 libc6 libgcc-s1 libgmp10 libpcre2-8-0 libselinux1 libssl3 libstdc++6 zlib1g
-  echo 'root:x:0:0::/root:/bin/sh' >"$place/debian/etc/passwd"
+  echo 'root:x:0:0::/tmp:/bin/sh' >"$place/debian/etc/passwd"
   tar --create --directory "$place/debian" . | podman import --quiet - "$RUNTIME_IMAGE"
   ln -s "$sdk/dotnet" "$place/debian/usr/bin"
   tar --create --directory "$place/debian" . --directory / "${sdk#/}" etc/ssl/certs/ca-certificates.crt |
@@ -35,7 +37,8 @@ make_base_images() {
 
 builds() {
   make_base_images
-  DOCKER_HOST=unix://$place/online.sock compose build
+  DOCKER_HOST=unix://$place/online.sock compose up --no-start
+  compose down
 }
 
 # Without systemd, podman runs a health check only when it is asked.

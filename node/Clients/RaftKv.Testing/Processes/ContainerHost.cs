@@ -17,7 +17,10 @@ internal sealed class ContainerHost : INodeHost
     private readonly ContainerEngine _engine;
     private readonly TimeSpan _timeout;
     private readonly Process _container;
-    private readonly Task<string> _complaint;
+    private readonly ConcurrentQueue<string> _complaints = [];
+
+    /// <summary>Completes when the engine has removed the container, or has failed to start it.</summary>
+    private readonly Task _ended;
 
     private ContainerHost(RaftKvTestClusterOptions options, ContainerEngine engine)
     {
@@ -33,7 +36,7 @@ internal sealed class ContainerHost : INodeHost
             .. Nodes.Select(node => $"--publish=127.0.0.1:{node.Setup.ClientPort}:{node.Setup.ClientPort}"),
             "--entrypoint", "shardctl", engine.Image, "supervise",
         ]))!;
-        _complaint = _container.StandardError.ReadToEndAsync();
+        _ended = Pipes.ReadLinesAsync(_container.StandardError, _complaints.Enqueue);
     }
 
     public IReadOnlyList<NodeProcess> Nodes { get; }
@@ -64,7 +67,7 @@ internal sealed class ContainerHost : INodeHost
     public void Signal(NodeProcess node, int signal)
     {
         _deliveredSignals.TryRemove(node, out _);
-        TrySend(node.Process!, $"{signal}");
+        Pipes.TrySend(node.Process!, $"{signal}");
     }
 
     public bool IsStopped(NodeProcess node) => _deliveredSignals.GetValueOrDefault(node) == $"{Signals.Stop}";
@@ -88,29 +91,15 @@ internal sealed class ContainerHost : INodeHost
     {
         using (_container)
         {
-            TrySend(_container, "");
+            Pipes.TrySend(_container, "");
 
             // An engine that hangs removes the container when it recovers, because the input has ended by then.
-            await ((Task)_complaint).WaitAsync(_timeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await _ended.WaitAsync(_timeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             _container.Kill();
-            _container.StandardInput.BaseStream.Dispose();
+            Pipes.CloseInput(_container);
         }
 
         foreach (NodeProcess node in Nodes) await node.KillAsync().ConfigureAwait(false);
-    }
-
-    /// <summary>It bypasses the writer's buffer, which would throw again when it is disposed.</summary>
-    private static void TrySend(Process supervisor, string line)
-    {
-        try
-        {
-            supervisor.StandardInput.BaseStream.Write(System.Text.Encoding.ASCII.GetBytes(line + '\n'));
-            supervisor.StandardInput.BaseStream.Flush();
-        }
-        catch (IOException)
-        {
-            // The supervisor has already ended.
-        }
     }
 
     private async Task WaitUntilRunningAsync(CancellationToken cancellation)
@@ -119,9 +108,9 @@ internal sealed class ContainerHost : INodeHost
         {
             Task<string?> greeting = _container.StandardOutput.ReadLineAsync(default).AsTask();
             if (await greeting.WaitAsync(_timeout, cancellation).ConfigureAwait(false) == "ready") return;
-            string complaint = await _complaint.WaitAsync(_timeout, cancellation).ConfigureAwait(false);
+            await _ended.WaitAsync(_timeout, cancellation).ConfigureAwait(false);
             throw new InvalidOperationException(
-                $"{_engine.Program} could not run {_engine.Image}, which must be an image of RaftKv 1.4 or later:\n{complaint}");
+                $"{_engine.Program} could not run {_engine.Image}, which must be an image of RaftKv 1.4 or later:\n{string.Join('\n', _complaints)}");
         }
         catch (TimeoutException)
         {

@@ -11,6 +11,7 @@ internal sealed class NodeProcess(NodeSetup setup, Guardian? guardian)
 
     private readonly Lock _lock = new();
     private readonly List<string> _output = [];
+    private Task _reading = Task.CompletedTask;
 
     public NodeSetup Setup => setup;
 
@@ -58,10 +59,8 @@ internal sealed class NodeProcess(NodeSetup setup, Guardian? guardian)
         guardian?.Add(id);
         process.Exited += (_, _) => guardian?.Remove(id);
         process.EnableRaisingEvents = true;
-        process.OutputDataReceived += (_, line) => Deliver(line, onAnswer ?? Log);
-        process.ErrorDataReceived += (_, line) => Deliver(line, Log);
-        process.BeginOutputReadLine();
-        process.BeginErrorReadLine();
+        _reading = Task.WhenAll(
+            Pipes.ReadLinesAsync(process.StandardOutput, onAnswer ?? Log), Pipes.ReadLinesAsync(process.StandardError, Log));
     }
 
     /// <summary>Tells whether every replica on the node knows a leader. It throws if the node does not answer.</summary>
@@ -77,10 +76,11 @@ internal sealed class NodeProcess(NodeSetup setup, Guardian? guardian)
         Process process = Process!;
         await process.WaitForExitAsync(cancellation).ConfigureAwait(false);
         guardian?.Remove(process.Id);
+        await _reading.WaitAsync(cancellation).ConfigureAwait(false);
         lock (_lock) Process = null;
         using (process)
         {
-            process.StandardInput.BaseStream.Dispose(); // Disposing the writer would throw if the pipe has broken.
+            Pipes.CloseInput(process);
             return process.ExitCode;
         }
     }
@@ -92,11 +92,6 @@ internal sealed class NodeProcess(NodeSetup setup, Guardian? guardian)
         if (Process is null) return;
         if (!Process.HasExited) Process.Kill(entireProcessTree);
         await WaitForExitAsync().ConfigureAwait(false);
-    }
-
-    private static void Deliver(DataReceivedEventArgs line, Action<string> receiver)
-    {
-        if (line.Data is not null) receiver(line.Data);
     }
 
     private void Log(string line)
