@@ -69,8 +69,8 @@ public sealed class EasyFailureTests
         });
 
         Task first = kv.TransactAsync(async tx => tx.Remove("on a stalled shard"));
-        await hasTurn.Task.WaitAsync(TestSupport.Nodes.Wait.Limit);
-        await kv.TransactAsync(async tx => tx.Remove("on a healthy shard")).WaitAsync(TestSupport.Nodes.Wait.Limit);
+        await hasTurn.Task.WaitAsync(ManualTime.Limit);
+        await kv.TransactAsync(async tx => tx.Remove("on a healthy shard")).WaitAsync(ManualTime.Limit);
         stalled.SetResult(conflict with { Succeeded = true });
         await first;
     }
