@@ -97,15 +97,17 @@ archive() {
     expect 'raftkv-node: libssl is missing: install ' without_libssl "$root/bin/raftkv-node" --name n1 --data-dir "$place/none"
 }
 
-# A further feed, which has a package of each of our names with a higher version, as a stranger might publish it.
+# A further feed, which has a package of each of our names with our version and with a higher one, as a stranger might.
 add_strangers_feed() {
-  local package name
+  local package name each
   mkdir -p "$place/stranger"
   for package in "$checkout"/dist/*."$version".nupkg; do
     name=$(basename "$package" ".$version.nupkg")
-    echo "<package><metadata><id>$name</id><version>99.0.0</version><authors>-</authors><description>-</description></metadata></package>" \
-      >"$place/stranger/$name.nuspec"
-    (cd "$place/stranger" && python3 -m zipfile --create "$name.99.0.0.nupkg" "$name.nuspec")
+    for each in "$version" 99.0.0; do
+      echo "<package><metadata><id>$name</id><version>$each</version><authors>-</authors><description>-</description></metadata></package>" \
+        >"$place/stranger/$name.nuspec"
+      (cd "$place/stranger" && python3 -m zipfile --create "$name.$each.nupkg" "$name.nuspec")
+    done
   done
   cat >"$place/nuget.config" <<END
 <configuration>
@@ -123,7 +125,7 @@ new_project() {
   mkdir -p "$place/$2/program"
   cd "$place/$2/program"
   cp "$checkout/dist/nuget.config" .
-  dotnet new "$1" --output . && dotnet add package "$2" && grep -F "\"$2\" Version=\"$version\"" program.csproj
+  dotnet new "$1" --output . && dotnet add package "$2" --version "$version"
 }
 
 # run_readme PACKAGE TEXT [FILE]...: the package has these files too, and the program in its README prints the text.

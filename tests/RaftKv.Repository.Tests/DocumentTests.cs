@@ -45,6 +45,10 @@ public sealed partial class DocumentTests
     [InlineData("deploy/compose/compose.yaml", "raftkv:")]
     [InlineData("deploy/helm/raftkv/Chart.yaml", "\nversion: ")]
     [InlineData("deploy/helm/raftkv/Chart.yaml", "appVersion: ")]
+    [InlineData("docs/start-containers.md", "`raftkv:")]
+    [InlineData("docs/reference/shardctl.md", "shardctl raftkv:")]
+    [InlineData("docs/reference/csharp-client.md", "RaftKv.Extensions --version ")]
+    [InlineData("docs/reference/csharp-testing.md", "RaftKv.Testing --version ")]
     [InlineData("docs/operating/kubernetes.md", "push raftkv:")]
     public void Deployments_name_the_image_of_this_version(string file, string before) =>
         Assert.Contains(before + typeof(DocumentTests).Assembly.GetName().Version!.ToString(3), Repository.ReadText(file), StringComparison.Ordinal);

@@ -19,7 +19,7 @@ serve_podman "$place/podman.sock"
 serve_podman "$place/online.sock" "${online[@]}"
 
 compose() { docker-compose --ansi never "$@" </dev/null; }
-shardctl() { compose exec --no-tty shell shardctl "$@"; }
+shardctl() { compose run --rm shardctl "$@"; }
 get() { curl --silent --show-error --fail "http://127.0.0.1:$1"; }
 
 make_base_images() {
@@ -54,7 +54,7 @@ starts() {
   curl --silent --show-error --fail --request PUT --data hello http://127.0.0.1:2379/v1/kv/greeting
   expect hello get 2399/v1/kv/greeting
   expect '<title>' get 2389/ui/
-  expect '^127.0.0.1:2379$' compose port shell 2379
+  expect '^127.0.0.1:2379$' compose port n1 2379
 }
 
 survives_a_kill() {
@@ -66,6 +66,8 @@ survives_a_kill() {
 }
 
 keeps_its_data() {
+  compose up --detach --force-recreate
+  wait_until 60 expect again get 2389/v1/kv/greeting
   compose down
   up
   expect again get 2399/v1/kv/greeting
@@ -82,6 +84,6 @@ runs_test_clusters() {
 check_or_stop "the image builds from the sources" builds
 check_or_stop "one command starts three healthy nodes with the console" starts
 check "reads and writes go on when a node is killed, and it catches up" survives_a_kill
-check "down and up keep the data" keeps_its_data
+check "new containers keep the data, also after down" keeps_its_data
 check "RaftKv.Testing kills, pauses, restarts and removes nodes through podman" runs_test_clusters none.sock
 check "RaftKv.Testing does the same through docker" runs_test_clusters podman.sock

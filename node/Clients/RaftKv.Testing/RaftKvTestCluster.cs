@@ -160,11 +160,11 @@ public sealed class RaftKvTestCluster : IAsyncDisposable
         }
         catch (PlatformNotSupportedException unsupported) when (options.NodeProgram is null)
         {
-            failure = why => new PlatformNotSupportedException($"{unsupported.Message} {why}");
+            failure = why => new PlatformNotSupportedException($"{why}\nA container is needed here. {unsupported.Message}");
         }
         catch (FileNotFoundException missing)
         {
-            failure = why => new FileNotFoundException($"{missing.Message} {why}");
+            failure = why => new FileNotFoundException($"{why}\nA container is needed here. {missing.Message}");
         }
 
         ContainerEngine engine = await ContainerEngine.FindAsync(options, failure, cancellation).ConfigureAwait(false);

@@ -17,15 +17,16 @@ internal sealed record ContainerEngine(string Program, string Image)
         RaftKvTestClusterOptions options, Func<string, Exception> failure, CancellationToken cancellation)
     {
         string image = options.ContainerImage ?? UsualImage, reasons = "";
+        string[] inspect = ["image", "inspect", "--format", "{{.Id}}", image];
         foreach (string program in options.ContainerEngine is { } named ? [named] : s_usualPrograms)
         {
             ContainerEngine engine = new(program, image);
-            if (await engine.WhyUnusableAsync(options.Timeout, cancellation).ConfigureAwait(false) is not { } reason) return engine;
+            if (await engine.TryRunAsync(inspect, options.Timeout, cancellation).ConfigureAwait(false) is not { } reason) return engine;
             reasons += $"\n{program}: {reason}";
         }
 
-        throw failure(
-            $"No container engine has the image {image}. To build {UsualImage}, run 'docker compose build' in a clone of RaftKv.{reasons}");
+        string advice = image == UsualImage ? " To build it, run 'docker compose build' in a clone of RaftKv." : "";
+        throw failure($"No working container engine has the image {image}.{advice}{reasons}");
     }
 
     public ProcessStartInfo Command(params IEnumerable<string> arguments) => new(Program, arguments)
@@ -36,11 +37,12 @@ internal sealed record ContainerEngine(string Program, string Image)
         CreateNoWindow = true,
     };
 
-    private async Task<string?> WhyUnusableAsync(TimeSpan timeout, CancellationToken cancellation)
+    /// <summary>Runs a command that prints little. Returns null if it has succeeded, or else the reason.</summary>
+    public async Task<string?> TryRunAsync(string[] arguments, TimeSpan timeout, CancellationToken cancellation)
     {
         try
         {
-            using Process asking = Process.Start(Command("image", "inspect", "--format", "{{.Id}}", Image))!;
+            using Process asking = Process.Start(Command(arguments))!;
             try
             {
                 string complaint = await asking.StandardError.ReadToEndAsync(default).WaitAsync(timeout, cancellation).ConfigureAwait(false);

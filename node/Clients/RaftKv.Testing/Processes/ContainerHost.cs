@@ -12,6 +12,9 @@ internal sealed class ContainerHost : INodeHost
 {
     private const string DataDirectory = "/var/lib/raftkv";
 
+    /// <summary>This limit is not the caller's timeout, because a start that has timed out must still be cleaned up.</summary>
+    private static readonly TimeSpan s_removalTimeout = TimeSpan.FromSeconds(15);
+
     private readonly string _name = $"raftkv-test-{Guid.NewGuid():N}";
     private readonly ConcurrentDictionary<NodeProcess, string> _deliveredSignals = [];
     private readonly ContainerEngine _engine;
@@ -92,9 +95,10 @@ internal sealed class ContainerHost : INodeHost
         using (_container)
         {
             Pipes.TrySend(_container, "");
+            await _ended.WaitAsync(s_removalTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
-            // An engine that hangs removes the container when it recovers, because the input has ended by then.
-            await _ended.WaitAsync(_timeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            // Somebody may have paused the container. An engine that hangs removes it when it recovers, because the input has ended by then.
+            if (!_ended.IsCompleted) await _engine.TryRunAsync(["rm", "--force", _name], s_removalTimeout, default).ConfigureAwait(false);
             _container.Kill();
             Pipes.CloseInput(_container);
         }

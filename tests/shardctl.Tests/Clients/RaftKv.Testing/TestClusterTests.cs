@@ -114,12 +114,32 @@ public sealed class TestClusterTests
         Assert.Equal("one", await cluster.Client.GetStringAsync("a"));
     }
 
+    /// <summary>Some of these limits end between the engine's creation of the container and its start.</summary>
+    [Fact(Explicit = true)]
+    public async Task A_start_that_times_out_leaves_no_container()
+    {
+        for (double millis = 100; millis < 1_000; millis *= 1.25)
+        {
+            RaftKvTestClusterOptions options = new() { UseContainer = true, Nodes = 3, Timeout = TimeSpan.FromMilliseconds(millis) };
+            Exception failure = await Assert.ThrowsAnyAsync<Exception>(() => RaftKvTestCluster.StartAsync(options));
+            Assert.True(failure is TimeoutException or PlatformNotSupportedException, $"{failure}");
+            Assert.Empty(await ContainersAsync());
+        }
+    }
+
+    [Fact(Explicit = true)]
+    public async Task A_container_that_somebody_has_paused_is_removed_too()
+    {
+        await using (await StartAsync(inContainer: true, nodes: 1)) await PodmanAsync("pause", Assert.Single(await ContainersAsync()));
+        Assert.Empty(await ContainersAsync());
+    }
+
     [Fact(Explicit = true)]
     public async Task An_image_that_no_engine_has_is_not_pulled()
     {
         RaftKvTestClusterOptions options = new() { UseContainer = true, ContainerImage = "raftkv:none" };
         var failure = await Assert.ThrowsAsync<PlatformNotSupportedException>(() => RaftKvTestCluster.StartAsync(options));
-        Assert.Matches("(?s)^No container engine has the image raftkv:none.*\ndocker: .*\npodman: .*raftkv:none", failure.Message);
+        Assert.Matches("(?s)^No working container engine has the image raftkv:none.*\ndocker: .*\npodman: .*raftkv:none", failure.Message);
     }
 
     internal static Task<RaftKvTestCluster> StartAsync(bool inContainer, int nodes, int shards = 1, params string[] arguments) => inContainer
@@ -128,15 +148,7 @@ public sealed class TestClusterTests
         : ClientCluster.StartAsync(nodes, shards, arguments);
 
     /// <summary>Lists the containers of test clusters, including those that have ended.</summary>
-    internal static async Task<string[]> ContainersAsync()
-    {
-        ProcessStartInfo start = new("podman", ["ps", "--all", "--quiet", "--filter", "name=raftkv-test-"]) { RedirectStandardOutput = true };
-        using Process listing = Process.Start(start)!;
-        string output = await listing.StandardOutput.ReadToEndAsync();
-        await listing.WaitForExitAsync();
-        Assert.Equal(0, listing.ExitCode);
-        return output.Split('\n', StringSplitOptions.RemoveEmptyEntries);
-    }
+    internal static Task<string[]> ContainersAsync() => PodmanAsync("ps", "--all", "--quiet", "--filter", "name=raftkv-test-");
 
     /// <summary>Finds the node's own process by its port. Under podman, this machine sees the processes of containers too.</summary>
     internal static int ProcessOf(RaftKvTestNode node) => Directory.GetDirectories("/proc")
@@ -155,5 +167,14 @@ public sealed class TestClusterTests
         {
             return "";
         }
+    }
+
+    private static async Task<string[]> PodmanAsync(params string[] arguments)
+    {
+        using Process podman = Process.Start(new ProcessStartInfo("podman", arguments) { RedirectStandardOutput = true })!;
+        string output = await podman.StandardOutput.ReadToEndAsync();
+        await podman.WaitForExitAsync();
+        Assert.Equal(0, podman.ExitCode);
+        return output.Split('\n', StringSplitOptions.RemoveEmptyEntries);
     }
 }
