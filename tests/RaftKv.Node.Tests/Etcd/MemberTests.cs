@@ -39,7 +39,7 @@ public sealed class MemberTests
             (await Client.GetJsonAsync((await cluster.LeaderAsync()).Url, "/debug/groups/1")).GetProperty("asleep").GetBoolean());
         NodeUnderTest leader = await cluster.LeaderAsync();
         using EtcdClient client = new(leader.Url);
-        Assert.Equal(1, (await MetricsText.OfAsync(leader))["etcd_server_has_leader"]);
+        await Wait.UntilAsync("the metric shows the leader", async () => (await MetricsText.OfAsync(leader))["etcd_server_has_leader"] == 1);
         foreach (NodeUnderTest other in cluster.Others(leader)) await other.KillAsync();
 
         Stopwatch waited = Stopwatch.StartNew();
