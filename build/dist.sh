@@ -9,8 +9,8 @@
 #
 #   build/dist.sh [linux-x64] [linux-arm64] [packages] [testing]     all of them, or those named
 #
-# The part "packages" is "dotnet pack", whose RaftKv.Testing runs nodes in a container. The part "testing" replaces that package with one that
-# has the node of each platform named beside it, or else the node of this machine.
+# The part "packages" is "dotnet pack", whose RaftKv.Testing runs nodes in a container. The part "testing" replaces that package with
+# one that has the node of each platform named beside it, or else the node of this machine.
 #
 # VERSION stands in Directory.Build.props. Either platform's archive can be made on the other.
 set -euo pipefail

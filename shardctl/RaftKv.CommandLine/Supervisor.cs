@@ -13,7 +13,7 @@ namespace RaftKv.CommandLine;
 /// </remarks>
 public static class Supervisor
 {
-    /// <summary>Returns the command's exit code. Without a command, it prints a line and then waits for one, to keep a container alive.</summary>
+    /// <summary>Returns the command's exit code. Without a command, it keeps a container alive until a line arrives.</summary>
     public static async Task<int> RunAsync(string[] command)
     {
         if (command.Length == 0)

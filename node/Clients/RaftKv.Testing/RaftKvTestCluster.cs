@@ -156,7 +156,8 @@ public sealed class RaftKvTestCluster : IAsyncDisposable
         Func<string, Exception> failure = static why => new PlatformNotSupportedException(why);
         try
         {
-            if (!options.UseContainer) return await LocalHost.StartAsync(options, NodeProgram.Find(options.NodeProgram)).ConfigureAwait(false);
+            if (!options.UseContainer)
+                return await LocalHost.StartAsync(options, NodeProgram.Find(options.NodeProgram)).ConfigureAwait(false);
         }
         catch (PlatformNotSupportedException unsupported) when (options.NodeProgram is null)
         {

@@ -22,7 +22,7 @@ public sealed record UsageLine(UsageProgress? Progress, UsageInfo? Usage);
 /// <summary>The live keys and bytes that a scan has counted so far.</summary>
 public sealed record UsageProgress(long Keys, long Bytes)
 {
-    /// <summary>On a busy cluster, a scan pauses for up to this many times as long as it has worked, and reports nothing meanwhile.</summary>
+    /// <summary>On a busy cluster, a scan pauses in silence for up to this many times as long as it has worked.</summary>
     internal const int MaxPauseRatio = 7;
 }
 

@@ -66,7 +66,10 @@ internal static class DuSuite
         FigureOutput[] own = PairOf("its anonymous memory after the scan, MiB", static round => round.Memory!.AnonymousBytes / Mebi);
         return new BenchOutput(
             OfGrowth, $"du on one node with {large}, beside a tenth of them; {SampleData.Origin}",
-            [Findings.AtMost($"{Seconds}: ratio", seconds[^1].Ratio?.Median, 12), Findings.AtMost("anonymous memory: ratio", own[^1].Ratio?.Median, 1.2)],
+            [
+                Findings.AtMost($"{Seconds}: ratio", seconds[^1].Ratio?.Median, 12),
+                Findings.AtMost("anonymous memory: ratio", own[^1].Ratio?.Median, 1.2),
+            ],
             Figures: [.. seconds, .. peak, .. own]);
 
         FigureOutput[] PairOf(string name, Func<Round, double?> figure) => FigureOutput.Pair(name, (many.Name, times[0]), (few.Name, times[1]), figure);

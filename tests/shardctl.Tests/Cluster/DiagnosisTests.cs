@@ -33,7 +33,8 @@ public sealed class DiagnosisTests
         ];
         Assert.Equal(
             [
-                "the quotas of base64:Cg==, base64:/w==, base64:4oCu, '0/', '1/' and 298 more are full, so puts that add data there are refused",
+                "the quotas of base64:Cg==, base64:/w==, base64:4oCu, '0/', '1/' and 298 more are full, "
+                + "so puts that add data there are refused",
                 "the quota of all keys is at least 80 % full",
             ],
             Diagnosis.OfQuotas(quotas).Select(finding => finding.Text));

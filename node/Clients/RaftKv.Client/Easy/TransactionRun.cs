@@ -35,7 +35,8 @@ internal sealed class TransactionRun<T>(IRaftKvClient client, Func<RaftKvTransac
     /// <summary>The shared queue must not wait for a stalled shard either, because the others in it may not need that shard.</summary>
     private async Task<bool> TryInTurnAsync(string turn, bool readsNewest, Action passTurn)
     {
-        using (turn == TurnOfAll ? UpdateTurns.PassIfStalled(passTurn) : null) return await TryAsync(readsNewest, passTurn).ConfigureAwait(false);
+        using (turn == TurnOfAll ? UpdateTurns.PassIfStalled(passTurn) : null)
+            return await TryAsync(readsNewest, passTurn).ConfigureAwait(false);
     }
 
     /// <param name="passTurn">This is null unless the try has a turn.</param>

@@ -1,6 +1,6 @@
 namespace RaftKv.Testing.Processes;
 
-/// <summary>The place where a cluster's nodes run. Disposing it ends them and deletes their data, as does the death of this program.</summary>
+/// <summary>Runs a cluster's nodes. Disposing it ends them and deletes their data, as does the death of this program.</summary>
 internal interface INodeHost : IAsyncDisposable
 {
     /// <summary>The nodes n1, n2 and so on, which have not been started yet.</summary>

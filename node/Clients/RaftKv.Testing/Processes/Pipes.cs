@@ -6,7 +6,8 @@ namespace RaftKv.Testing.Processes;
 internal static class Pipes
 {
     /// <summary>
-    /// Reads to the end on a thread of its own. On Windows even an asynchronous read blocks a thread, and parallel clusters would starve the pool.
+    /// Reads to the end on a thread of its own. On Windows even an asynchronous read blocks a thread, and parallel clusters would
+    /// starve the pool.
     /// </summary>
     public static Task ReadLinesAsync(StreamReader pipe, Action<string> onLine) => Task.Factory.StartNew(
         () =>

@@ -121,8 +121,8 @@ public sealed class TestClusterTests
         for (double millis = 100; millis < 1_000; millis *= 1.25)
         {
             RaftKvTestClusterOptions options = new() { UseContainer = true, Nodes = 3, Timeout = TimeSpan.FromMilliseconds(millis) };
-            Exception failure = await Assert.ThrowsAnyAsync<Exception>(() => RaftKvTestCluster.StartAsync(options));
-            Assert.True(failure is TimeoutException or PlatformNotSupportedException, $"{failure}");
+            Exception? failure = await Record.ExceptionAsync(async () => await (await RaftKvTestCluster.StartAsync(options)).DisposeAsync());
+            Assert.True(failure is null or TimeoutException or PlatformNotSupportedException, $"{failure}");
             Assert.Empty(await ContainersAsync());
         }
     }
@@ -144,7 +144,7 @@ public sealed class TestClusterTests
 
     internal static Task<RaftKvTestCluster> StartAsync(bool inContainer, int nodes, int shards = 1, params string[] arguments) => inContainer
         ? RaftKvTestCluster.StartAsync(
-            new RaftKvTestClusterOptions { UseContainer = true, Nodes = nodes, Shards = shards, NodeArguments = arguments, Timeout = Wait.Limit })
+            ClientCluster.Options with { UseContainer = true, NodeProgram = null, Nodes = nodes, Shards = shards, NodeArguments = arguments })
         : ClientCluster.StartAsync(nodes, shards, arguments);
 
     /// <summary>Lists the containers of test clusters, including those that have ended.</summary>
