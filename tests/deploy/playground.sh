@@ -27,7 +27,7 @@ make_base_images() {
   sdk=$(dirname "$(realpath "$(command -v dotnet)")")
   "${online[@]}" build/debian-packages.sh "$(dpkg --print-architecture)" "$place" \
     base-files coreutils dash libacl1 libattr1 libc6 libgcc-s1 libgmp10 libpcre2-8-0 libselinux1 libssl3 libstdc++6 zlib1g
-  echo 'root:x:0:0::/tmp:/bin/sh' >"$place/debian/etc/passwd"
+  echo 'root:x:0:0::/var:/bin/sh' >"$place/debian/etc/passwd"
   tar --create --directory "$place/debian" . | podman import --quiet - "$RUNTIME_IMAGE"
   ln -s "$sdk/dotnet" "$place/debian/usr/bin"
   tar --create --directory "$place/debian" . --directory / "${sdk#/}" etc/ssl/certs/ca-certificates.crt |
