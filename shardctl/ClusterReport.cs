@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.Diagnostics;
 using RaftKv.Client;
 using RaftKv.Contracts.Admin;
 using RaftKv.Contracts.Health;
@@ -23,11 +24,20 @@ internal static class ClusterReport
     /// <summary>The status is needed most when the controller has no leader, so it does not wait for one.</summary>
     private static readonly TimeSpan ControllerTimeout = TimeSpan.FromMilliseconds(500);
 
+    private static readonly TimeSpan TransferTimeout = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan TransferPollInterval = TimeSpan.FromMilliseconds(100);
+
     /// <summary>The whole status. Throws <see cref="CommandException"/> if no endpoint answers.</summary>
     public static async Task<StatusOutput> LookAsync(
         NodeClient client, IReadOnlyList<ClientEndpoint> endpoints, CancellationToken cancellation)
     {
         IReadOnlyList<EndpointAnswer> answers = await AskAsync(client, endpoints, cancellation);
+        for (Stopwatch waiting = Stopwatch.StartNew(); MayBeTransferring(answers) && waiting.Elapsed < TransferTimeout;)
+        {
+            await Task.Delay(TransferPollInterval, cancellation);
+            answers = await AskAsync(client, endpoints, cancellation);
+        }
+
         ClientEndpoint node = answers.First(answer => answer.Status is not null).Endpoint;
         Task<string[]> quotaWarnings = QuotaWarningsAsync(client, node, cancellation);
         StatusOutput status = await WithOperationsAsync(Compose(answers), client, node, cancellation);
@@ -93,6 +103,13 @@ internal static class ClusterReport
             HasTls = statuses.Values.Any(status => status.Security?.Clients is not null),
         };
     }
+
+    /// <summary>
+    /// A healthy cluster transfers leaders by itself, and each transfer leaves a shard without a leader for a moment. With a silent node
+    /// the cluster is unhealthy anyway, and asking again could take another timeout.
+    /// </summary>
+    private static bool MayBeTransferring(IReadOnlyList<EndpointAnswer> answers) =>
+        answers.All(answer => answer.Status is not null) && Compose(answers).Shards.Any(shard => shard.Leader is null);
 
     /// <summary>
     /// A node that holds no replica of a shard learns of its changes later than those that do. Its map may also list a shard that has been

@@ -43,9 +43,10 @@ public sealed partial class ReadmeTests
     public async Task Every_example_on_the_cluster_prints_what_the_document_says()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 8);
+        await cluster.SettledAsync(); // The page shows a cluster whose leaders have gathered.
         await CheckAsync(cluster, ClusterPage);
 
-        // The status would show a problem while the scheduler moves a leader.
+        // The status would lack some members while the scheduler moves a leader.
         await RunAsync(cluster, ["bin/shardctl", "config", "set", "balance=off"]);
         await cluster.SettledAsync();
         using JsonDocument printed = JsonDocument.Parse((await Shardctl.RunAsync("status", "-o", "json", "--endpoints", EndpointsOf(cluster))).Out);

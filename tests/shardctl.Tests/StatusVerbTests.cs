@@ -88,6 +88,23 @@ public sealed class StatusVerbTests
     }
 
     [Fact]
+    public async Task A_leadership_transfer_is_no_problem()
+    {
+        await using FakeNode n1 = Node("n1"), n2 = Node("n2", isElectedLate: true), n3 = Node("n3");
+        Shardctl.Ended ended = await Shardctl.RunAsync("status", "--endpoints", $"{n1.Endpoint},{n2.Endpoint},{n3.Endpoint}");
+        Assert.Equal((ExitCode.Ok, ""), (ended.ExitCode, ended.Error));
+    }
+
+    [Fact]
+    public async Task A_silent_node_is_not_waited_for_twice()
+    {
+        await using FakeNode n1 = Node("n1", leader: null), n3 = Node("n3", leader: null);
+        Shardctl.Ended ended = await Shardctl.RunAsync("status", "--endpoints", $"{n1.Endpoint},{FakeNode.Nobody()},{n3.Endpoint}");
+        Assert.Contains("no leader of shard 2", ended.Error, StringComparison.Ordinal);
+        Assert.Single(n1.Requests, request => request.Target == "/v1/status");
+    }
+
+    [Fact]
     public async Task Nodes_that_were_not_asked_are_unknown_not_down()
     {
         await using FakeNode n1 = Node("n1");
@@ -245,9 +262,10 @@ public sealed class StatusVerbTests
 
     /// <param name="role">In shard 2; so are <paramref name="leader"/> and <paramref name="term"/>. Not given: n2 leads in term 8.</param>
     /// <param name="admin">Answers under /v1/admin. Not given: the node is of a release without the controller.</param>
+    /// <param name="isElectedLate">In its first answer, the node is still a candidate in shard 2.</param>
     private static FakeNode Node(
         string name, string nodes = Nodes, string? role = null, string? leader = "n2", int term = 8, string shards = Shards,
-        Func<string, FakeReply>? admin = null)
+        Func<string, FakeReply>? admin = null, bool isElectedLate = false)
     {
         // n3 is of a version that does not say what its stores take.
         string first = Group(1, name == "n1" ? "leader" : "follower", "n1", 7, name == "n3" ? 16 : 20, hasSize: name != "n3");
@@ -255,6 +273,8 @@ public sealed class StatusVerbTests
         string status = $$"""{"node":"{{name}}","nodeId":"0","clusterId":"c","clientUrl":"http://{{name}}/","peerAddress":"h:0","uptimeMillis":3660000,"raftLog":{"syncs":1,"writtenBytes":2,"fileBytes":67108864},"groups":[{{first}},{{second}}]}""";
         return new FakeNode(request => request.Target switch
         {
+            "/v1/status" when Interlocked.Exchange(ref isElectedLate, false) =>
+                new(200, status.Replace(second, Group(2, "candidate", null, term + 1, 20), StringComparison.Ordinal)),
             "/v1/status" => new(200, status),
             "/v1/nodes" => new(200, nodes),
             "/v1/shards" => new(200, shards),
