@@ -110,8 +110,7 @@ internal sealed class FolderStore(string root, string? only = null) : IBackupSto
         public string Commit() => AsIo(() =>
         {
             string name = _name(), path = Path.GetFullPath(_store.PathOf(name));
-            _file.Flush(flushToDisk: !OperatingSystem.IsLinux());
-            Durable.Sync(_partial);
+            Durable.Sync(_file);
             MakeFolder(Path.GetDirectoryName(path)!);
             _file.Dispose();
             File.Move(_partial, path, overwrite: true);

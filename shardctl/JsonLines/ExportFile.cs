@@ -1,6 +1,5 @@
 using System.Buffers.Text;
 using RaftKv.CommandLine.Native;
-using RaftKv.RaftLog.Posix;
 using RaftKv.Shardctl.Native;
 
 namespace RaftKv.Shardctl.JsonLines;
@@ -71,8 +70,7 @@ internal sealed class ExportFile
     /// <param name="part">What <see cref="Open"/> has returned, still open.</param>
     public void Complete(FileStream part)
     {
-        part.Flush(flushToDisk: !OperatingSystem.IsLinux());
-        if (OperatingSystem.IsLinux() && FileSync.Run(part.SafeFileHandle, PartialPath) is { } failure) throw new IOException(failure.Message);
+        Durable.Sync(part);
         File.Move(PartialPath, _path, overwrite: true);
         Durable.SyncNameOf(_path);
     }

@@ -78,8 +78,7 @@ internal static class ToEtcdVerb
                 onDone => new EtcdSnapshotWriter(file, () => RestoreSources.NewScratch(folder), onDone) { ExpectedBytes = source.Bytes }
                     .Write(source.Data, revision),
                 signals.Stop);
-            file.Flush(flushToDisk: !OperatingSystem.IsLinux());
-            Durable.Sync(partial);
+            Durable.Sync(file);
             File.Move(partial, path);
             Durable.SyncNameOf(path);
             return keys;

@@ -8,8 +8,8 @@ public sealed class LintTests
     /// <summary>Tests wait on events and virtual ticks: a sleep is either too short or too long.</summary>
     private const string SleepInTest = @"\bThread\s*\.\s*Sleep\b|\bTask\s*\.\s*Delay\b";
 
-    /// <summary>.NET reports success when such a sync fails. Syncs go through libc's fdatasync.</summary>
-    private const string SwallowedSync = @"\bFlush" + @"ToDisk\b|\bFlush\s*\(\s*(flushToDisk\s*:\s*)?true\s*\)";
+    /// <summary>.NET reports success when such a sync fails. Syncs go through FileSync or Durable.</summary>
+    private const string SwallowedSync = @"\bFlush" + @"ToDisk\b|\bFlush\s*\(\s*(true\s*\)|flushToDisk\s*:(?!\s*false\s*\)))";
 
     /// <summary>It vanishes in Release. Invariant.Holds stays.</summary>
     private const string VanishingAssert = @"\bDebug\s*\.\s*Assert\b";
@@ -38,7 +38,8 @@ public sealed class LintTests
     [InlineData(SleepInTest, "await Task" + ".Delay(1);")]
     [InlineData(SwallowedSync, "RandomAccess.Flush" + "ToDisk(handle);")]
     [InlineData(SwallowedSync, "stream.Flush(" + "true);")]
-    [InlineData(SwallowedSync, "stream.Flush(flushToDisk: " + "true);")]
+    [InlineData(SwallowedSync, "stream.Flush(flush" + "ToDisk: true);")]
+    [InlineData(SwallowedSync, "stream.Flush(flush" + "ToDisk: !isLinux);")]
     [InlineData(VanishingAssert, "Debug" + ".Assert(x);")]
     [InlineData(MachinePath, "cd /" + "work/main")]
     [InlineData(MachinePath, "\"/" + "tmp\"")]

@@ -4,23 +4,32 @@ using Microsoft.Win32.SafeHandles;
 
 namespace RaftKv.CommandLine.Native;
 
-/// <summary>Syncs through libc, because the framework hides a failed sync and opens no directory. On Windows it does nothing.</summary>
+/// <summary>Syncs through the operating system's own calls, because the framework hides a failed sync and opens no directory.</summary>
 public static partial class Durable
 {
     private const int ReadOnly = 0;
     private const int Interrupted = 4;
+    private const int InputOutputError = 5;
 
-    /// <summary>Of a file its content, and of a directory its names. Throws <see cref="IOException"/>.</summary>
+    /// <summary>F_FULLFSYNC. On macOS, fsync alone leaves the bytes in the drive's cache. Some file systems do not support it.</summary>
+    private const int FullSync = 51;
+
+    /// <summary>Makes everything durable that has been written to the file. Throws <see cref="IOException"/>.</summary>
+    public static void Sync(FileStream file)
+    {
+        file.Flush();
+        if (!OperatingSystem.IsWindows()) Sync(file.SafeFileHandle, file.Name);
+        else if (!FlushFileBuffers(file.SafeFileHandle)) throw Failure(file.Name);
+    }
+
+    /// <summary>Syncs a file's content or a directory's names, except on Windows. Throws <see cref="IOException"/>.</summary>
     public static void Sync(string path)
     {
         if (OperatingSystem.IsWindows()) return;
         int descriptor = Open(path, ReadOnly);
-        if (descriptor < 0) throw Failure();
-        using SafeFileHandle closes = new(descriptor, ownsHandle: true);
-        while (SyncFile(descriptor) != 0)
-            if (Marshal.GetLastPInvokeError() != Interrupted) throw Failure();
-
-        IOException Failure() => new($"{path}: fsync failed: {Marshal.GetLastPInvokeErrorMessage()}");
+        if (descriptor < 0) throw Failure(path);
+        using SafeFileHandle handle = new(descriptor, ownsHandle: true);
+        Sync(handle, path);
     }
 
     /// <summary>Makes the name of a new or renamed file or directory durable. Throws <see cref="IOException"/>.</summary>
@@ -35,17 +44,33 @@ public static partial class Durable
         using (FileStream file = new(path + ".new", options))
         {
             file.Write(Encoding.ASCII.GetBytes(text + "\n"));
-            file.Flush(flushToDisk: !OperatingSystem.IsLinux());
+            Sync(file);
         }
 
-        Sync(path + ".new");
         File.Move(path + ".new", path, overwrite: true);
         SyncNameOf(path);
     }
+
+    private static void Sync(SafeFileHandle file, string path)
+    {
+        while (SyncFile(file) != 0)
+            if (Marshal.GetLastPInvokeError() != Interrupted) throw Failure(path);
+        if (OperatingSystem.IsMacOS() && Control(file, FullSync) != 0 && Marshal.GetLastPInvokeError() == InputOutputError)
+            throw Failure(path);
+    }
+
+    private static IOException Failure(string path) => new($"{path}: fsync failed: {Marshal.GetLastPInvokeErrorMessage()}");
 
     [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Open(string path, int flags);
 
     [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
-    private static partial int SyncFile(int descriptor);
+    private static partial int SyncFile(SafeFileHandle file);
+
+    [LibraryImport("libc", EntryPoint = "fcntl", SetLastError = true)]
+    private static partial int Control(SafeFileHandle file, int command);
+
+    [LibraryImport("kernel32", SetLastError = true)]
+    [return: MarshalAs(UnmanagedType.Bool)]
+    private static partial bool FlushFileBuffers(SafeFileHandle file);
 }

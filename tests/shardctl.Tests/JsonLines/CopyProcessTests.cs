@@ -46,7 +46,7 @@ public sealed class CopyProcessTests
 
     [Theory]
     [InlineData("EINTR", ExitCode.Ok, "^$", """{"key":"a","value":"one"}""")]
-    [InlineData("EIO", ExitCode.Error, "keys.partial: fdatasync failed: Input/output error", "older")]
+    [InlineData("EIO", ExitCode.Error, "keys.partial: fsync failed: Input/output error", "older")]
     public async Task An_export_repeats_an_interrupted_sync_and_replaces_nothing_after_a_failed_one(
         string errno, int exitCode, string error, string content)
     {
@@ -58,8 +58,8 @@ public sealed class CopyProcessTests
             File.WriteAllText(file, "older");
             await using FakeNode node = new(new FakeReply(200, """{"items":[{"key":"a","value":"one"}],"more":false}"""));
             using Process export = Start(
-                "export", file, node, strace, "-f", "--seccomp-bpf", "-qq", "-o", $"{file}.trace", "-e", "trace=fdatasync,fsync", "-y",
-                "-e", $"inject=fdatasync:error={errno}:when=1");
+                "export", file, node, strace, "-f", "--seccomp-bpf", "-qq", "-o", $"{file}.trace", "-e", "trace=fsync", "-y",
+                "-e", $"inject=fsync:error={errno}:when=1");
             var ended = await EndAsync(export);
             Assert.Matches(error, ended.Error);
             Assert.Equal((exitCode, content), (ended.ExitCode, File.ReadAllText(file).TrimEnd()));
