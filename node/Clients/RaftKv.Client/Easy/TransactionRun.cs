@@ -26,26 +26,22 @@ internal sealed class TransactionRun<T>(IRaftKvClient client, Func<RaftKvTransac
             // Work that reads a busy key late can commit only with that key's newest value. Many busy keys need the prefetch instead.
             bool readsNewest = tries > 1 && tries % 2 == 1;
             Task<bool> trying = (_writtenPrefix ?? (tries > 2 ? TurnOfAll : null)) is { } turn
-                ? _turns.RunAsync(turn, passTurn => TryInTurnAsync(turn, readsNewest, passTurn), cancellation)
-                : TryAsync(readsNewest, passTurn: null);
+                ? _turns.RunAsync(turn, passTurn => TryAsync(readsNewest, passTurn, isInSharedQueue: turn == TurnOfAll), cancellation)
+                : TryAsync(readsNewest);
             if (await trying.ConfigureAwait(false)) return _result!;
         }
     }
 
-    /// <summary>The shared queue must not wait for a stalled shard either, because the others in it may not need that shard.</summary>
-    private async Task<bool> TryInTurnAsync(string turn, bool readsNewest, Action passTurn)
-    {
-        using (turn == TurnOfAll ? UpdateTurns.PassIfStalled(passTurn) : null)
-            return await TryAsync(readsNewest, passTurn).ConfigureAwait(false);
-    }
-
     /// <param name="passTurn">This is null unless the try has a turn.</param>
-    private async Task<bool> TryAsync(bool readsNewest, Action? passTurn)
+    /// <param name="isInSharedQueue">That queue must not wait for a stalled shard either, which others in it may not need.</param>
+    private async Task<bool> TryAsync(bool readsNewest, Action? passTurn = null, bool isInSharedQueue = false)
     {
+        using IDisposable? wholeTry = isInSharedQueue ? UpdateTurns.PassIfStalled(passTurn!) : null;
         TransactionReads reads = new(client, readsNewest, cancellation);
         RaftKvTransaction transaction = new(reads);
         if (!readsNewest) await reads.PrefetchAsync(_wantedKeys).ConfigureAwait(false);
-        using (passTurn is null ? null : UpdateTurns.PassIfStalled(passTurn)) _result = await transaction.TryAsync(work).ConfigureAwait(false);
+        using (passTurn is null || isInSharedQueue ? null : UpdateTurns.PassIfStalled(passTurn))
+            _result = await transaction.TryAsync(work).ConfigureAwait(false);
         if (!reads.HasConflict)
         {
             if (transaction.Writes is not [_, ..] writes) return true;
