@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
+using RaftKv.CommandLine.Native;
 using RaftKv.Testing.Processes;
 
 namespace RaftKv.CommandLine;
@@ -36,7 +37,7 @@ public static class Supervisor
         {
             int signal = int.Parse(line, CultureInfo.InvariantCulture);
             Signals.Send(child.Id, signal);
-            while (signal == Signals.Stop && !Signals.IsStopped(child.Id)) await Task.Delay(1);
+            while (signal == Signals.Stop && !ProcessState.IsStopped(child.Id)) await Task.Delay(1);
             Console.WriteLine(line);
         }
 

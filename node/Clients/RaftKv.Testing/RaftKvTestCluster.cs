@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using RaftKv.Client;
 using RaftKv.Testing.Processes;
 
@@ -153,23 +154,26 @@ public sealed class RaftKvTestCluster : IAsyncDisposable
 
     private static async Task<INodeHost> StartHostAsync(RaftKvTestClusterOptions options, CancellationToken cancellation)
     {
-        Func<string, Exception> failure = static why => new PlatformNotSupportedException(why);
-        try
+        if (options.UseContainer) return await InContainerAsync(why => new PlatformNotSupportedException(why)).ConfigureAwait(false);
+        bool isNamed = options.NodeProgram is not null;
+        if (NodeProgram.Obstacle(isNamed, OperatingSystem.IsLinux(), RuntimeInformation.ProcessArchitecture) is { } obstacle)
         {
-            if (!options.UseContainer)
-                return await LocalHost.StartAsync(options, NodeProgram.Find(options.NodeProgram)).ConfigureAwait(false);
-        }
-        catch (PlatformNotSupportedException unsupported) when (options.NodeProgram is null)
-        {
-            failure = why => new PlatformNotSupportedException($"{why}\nA container is needed here. {unsupported.Message}");
-        }
-        catch (FileNotFoundException missing)
-        {
-            failure = why => new FileNotFoundException($"{why}\nA container is needed here. {missing.Message}");
+            if (isNamed) throw new PlatformNotSupportedException(obstacle);
+            return await InContainerAsync(why => new PlatformNotSupportedException(Explain(why, obstacle))).ConfigureAwait(false);
         }
 
-        ContainerEngine engine = await ContainerEngine.FindAsync(options, failure, cancellation).ConfigureAwait(false);
-        return await ContainerHost.StartAsync(options, engine, cancellation).ConfigureAwait(false);
+        NodeProgram? program = isNamed ? new([options.NodeProgram!], RocksDb: null) : NodeProgram.FindBundled();
+        return program is null
+            ? await InContainerAsync(why => new FileNotFoundException(Explain(why, NodeProgram.NotBundled))).ConfigureAwait(false)
+            : await LocalHost.StartAsync(options, program).ConfigureAwait(false);
+
+        static string Explain(string failure, string reason) => $"{failure}\nA container is needed here. {reason}";
+
+        async Task<INodeHost> InContainerAsync(Func<string, Exception> failure)
+        {
+            ContainerEngine engine = await ContainerEngine.FindAsync(options, failure, cancellation).ConfigureAwait(false);
+            return await ContainerHost.StartAsync(options, engine, cancellation).ConfigureAwait(false);
+        }
     }
 
     /// <summary>Returns null if the node does not answer, or has no replica of the shard.</summary>

@@ -5,11 +5,12 @@ namespace RaftKv.CommandLine.Native;
 /// <summary>Calls kill of libc, because the runtime can send only SIGKILL.</summary>
 public static partial class Signals
 {
+    internal const int Stop = 19;
+
     private const int Killed = 9;
     private const int BrokenPipe = 13;
     private const int Terminate = 15;
     private const int Continue = 18;
-    private const int Stop = 19;
 
     /// <summary>Ends a process at once. Nothing happens if it has gone.</summary>
     public static void SendKill(int processId) => _ = Kill(processId, Killed);

@@ -83,7 +83,7 @@ public sealed class NodeUnderTest : IAsyncDisposable
     {
         Signal(Posix.Stop);
         int process = ProcessId;
-        return Wait.UntilAsync($"{Name} is paused", () => Task.FromResult(Signals.IsStopped(process)));
+        return Wait.UntilAsync($"{Name} is paused", () => Task.FromResult(ProcessState.IsStopped(process)));
     }
 
     /// <summary>kill -9, and the process is gone on return.</summary>

@@ -38,7 +38,7 @@ internal sealed class LocalHost : INodeHost
 
     public void Signal(NodeProcess node, int signal) => Signals.Send(node.Process!.Id, signal);
 
-    public bool IsStopped(NodeProcess node) => Signals.IsStopped(node.Process!.Id);
+    public bool IsStopped(NodeProcess node) => ProcessState.IsStopped(node.Process!.Id);
 
     public Task KillAsync(NodeProcess node) => node.KillAsync();
 

@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 
 namespace RaftKv.Testing.Processes;
 
-/// <summary>Sends signals to processes that this program has started. shardctl uses this file too.</summary>
+/// <summary>Sends signals to processes that this program has started.</summary>
 internal static partial class Signals
 {
     public const int Kill = 9;
@@ -13,21 +13,6 @@ internal static partial class Signals
     public static void Send(int process, int signal)
     {
         if (SendSignal(process, signal) != 0) throw new Win32Exception();
-    }
-
-    /// <summary>Tells whether SIGSTOP has taken effect. On a busy machine, threads keep running for a while after the signal.</summary>
-    public static bool IsStopped(int process) => Directory.GetDirectories($"/proc/{process}/task").All(IsThreadStopped);
-
-    private static bool IsThreadStopped(string thread)
-    {
-        try
-        {
-            return File.ReadAllText($"{thread}/stat").Contains(") T ", StringComparison.OrdinalIgnoreCase);
-        }
-        catch (IOException)
-        {
-            return true; // The thread has ended.
-        }
     }
 
     [LibraryImport("libc", EntryPoint = "kill", SetLastError = true)]

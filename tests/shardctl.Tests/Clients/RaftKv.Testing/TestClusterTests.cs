@@ -32,7 +32,7 @@ public sealed class TestClusterTests
 
         RaftKvTestNode paused = await cluster.GetLeaderAsync();
         await paused.PauseAsync();
-        Assert.True(Signals.IsStopped(ProcessOf(paused)));
+        Assert.True(ProcessState.IsStopped(ProcessOf(paused)));
         Assert.NotSame(paused, await cluster.GetLeaderAsync());
         Assert.Equal("two", await cluster.Client.GetStringAsync("a"));
         await paused.ResumeAsync();
@@ -90,11 +90,8 @@ public sealed class TestClusterTests
     [Theory]
     [InlineData(false, Architecture.X64, "only on Linux")]
     [InlineData(true, Architecture.S390x, "this one is S390x")]
-    public void Another_system_is_named(bool isLinux, Architecture architecture, string reason)
-    {
-        var failure = Assert.Throws<PlatformNotSupportedException>(() => NodeProgram.Find(null, isLinux, architecture, "."));
-        Assert.Contains(reason, failure.Message, StringComparison.Ordinal);
-    }
+    public void Another_system_is_named(bool isLinux, Architecture architecture, string reason) =>
+        Assert.Contains(reason, NodeProgram.Obstacle(isNamed: false, isLinux, architecture), StringComparison.Ordinal);
 
     [Fact]
     public async Task Without_a_node_and_an_image_the_error_says_where_it_has_looked_and_how_to_build_the_image()
