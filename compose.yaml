@@ -14,6 +14,7 @@ x-raftkv: &raftkv
 x-cluster: &cluster
   RAFTKV_INITIAL_CLUSTER: n1=n1:2380,n2=n2:2380,n3=n3:2380
   RAFTKV_INITIAL_SHARDS: ${SHARDS:-1}
+  SHARDCTL_ENDPOINTS: &endpoints n1:2379,n2:2379,n3:2379 # This is for "docker compose exec n1 shardctl".
 
 services:
   n1:
@@ -53,7 +54,7 @@ services:
     entrypoint: [shardctl]
     healthcheck: { disable: true }
     environment:
-      SHARDCTL_ENDPOINTS: n1:2379,n2:2379,n3:2379
+      SHARDCTL_ENDPOINTS: *endpoints
 
 volumes:
   n1:

@@ -84,7 +84,10 @@ internal static class BundleVerb
             try
             {
                 foreach (NodeMember member in (await asking).Nodes)
-                    found.Add((member, member.IsSelf ? endpoint : ClusterReport.EndpointsOf([member.ClientUrl]).FirstOrDefault()));
+                {
+                    ClientEndpoint? advertised = ClusterReport.EndpointsOf([member.ClientUrl], [endpoint]).FirstOrDefault();
+                    found.Add((member, member.IsSelf ? endpoint : advertised));
+                }
             }
             catch (NodeUnreachableException failure)
             {

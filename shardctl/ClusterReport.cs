@@ -59,9 +59,13 @@ internal static class ClusterReport
         return status with { Nodes = [.. status.Nodes.Select(one => one with { Seen = seen.FirstOrDefault(info => info.Name == one.Name) })] };
     }
 
-    public static IEnumerable<ClientEndpoint> EndpointsOf(IEnumerable<string?> urls) => urls.OfType<string>()
-        .Select(url => ClientEndpoint.TryParse(url, out ClientEndpoint? endpoint) ? endpoint : null)
-        .OfType<ClientEndpoint>();
+    /// <summary>Parses the URLs that nodes advertise. A remote cluster's loopback addresses would lead to whatever listens here.</summary>
+    /// <param name="given">The endpoints through which the cluster was reached.</param>
+    public static IEnumerable<ClientEndpoint> EndpointsOf(IEnumerable<string?> urls, IEnumerable<ClientEndpoint> given) =>
+        urls.OfType<string>()
+            .Select(url => ClientEndpoint.TryParse(url, out ClientEndpoint? endpoint) ? endpoint : null)
+            .OfType<ClientEndpoint>()
+            .Where(endpoint => !endpoint.Url.IsLoopback || given.Any(one => one.Url.IsLoopback));
 
     /// <summary>
     /// Asks the endpoints, and then the nodes whose addresses only came up in the answers. Throws <see cref="CommandException"/> if none
@@ -75,7 +79,7 @@ internal static class ClusterReport
         if (answers.All(answer => answer.Status is null)) throw new CommandException(ExitCode.CannotConnect, $"no node answers: {string.Join("; ", answers.Select(answer => answer.Failure))}");
         HashSet<string> answered = [.. answers.Select(answer => answer.Status?.Node).OfType<string>()];
         IEnumerable<NodeMember> unheard = MembersIn(answers).Where(member => !answered.Contains(member.Name));
-        IEnumerable<ClientEndpoint> further = EndpointsOf(unheard.Select(member => member.ClientUrl)).Except(endpoints);
+        IEnumerable<ClientEndpoint> further = EndpointsOf(unheard.Select(member => member.ClientUrl), endpoints).Except(endpoints);
         answers.AddRange(await Task.WhenAll(further.Select(endpoint => AskAsync(client, endpoint, cancellation))));
         return answers;
     }

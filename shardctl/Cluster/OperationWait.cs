@@ -11,7 +11,7 @@ internal sealed class OperationWait(Session session, NodeInfos cluster) : IDispo
     private const int MaxOtherNodes = 4;
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(250);
 
-    private readonly RaftKvClient _client = KeyArgument.Connect(session.Line, [.. session.Endpoints.Union(OthersOf(cluster))]);
+    private readonly RaftKvClient _client = KeyArgument.Connect(session.Line, EndpointsOf(cluster, session.Endpoints));
     private string _said = "";
 
     /// <summary>The operation as it was last seen. If its end was not seen, the failure says why.</summary>
@@ -20,8 +20,11 @@ internal sealed class OperationWait(Session session, NodeInfos cluster) : IDispo
 
     public void Dispose() => _client.Dispose();
 
-    private static IEnumerable<ClientEndpoint> OthersOf(NodeInfos cluster) => ClusterReport.EndpointsOf(
-        cluster.Nodes.OrderBy(node => node is not { Health: "up", State: "active" }).Select(node => node.ClientUrl)).Take(MaxOtherNodes);
+    private static ClientEndpoint[] EndpointsOf(NodeInfos cluster, IReadOnlyList<ClientEndpoint> given)
+    {
+        var urls = cluster.Nodes.OrderBy(node => node is not { Health: "up", State: "active" }).Select(node => node.ClientUrl);
+        return [.. given.Union(ClusterReport.EndpointsOf(urls, given).Take(MaxOtherNodes))];
+    }
 
     private async Task<(OperationInfo Last, string? Failure)> FollowAsync(OperationInfo last, TimeSpan limit, StepProgress progress)
     {

@@ -55,6 +55,8 @@ starts() {
   expect hello get 2399/v1/kv/greeting
   expect '<title>' get 2389/ui/
   expect '^127.0.0.1:2379$' compose port n1 2379
+  wait_until 30 expect 'Not asked: n2, n3' shardctl status --endpoints n1:2379
+  wait_until 30 compose exec --no-TTY n1 shardctl status
 }
 
 survives_a_kill() {

@@ -126,6 +126,13 @@ public sealed class StatusVerbTests
         Assert.DoesNotContain("unknown", ended.Out, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData("n1", "n3")]
+    [InlineData("localhost", "127.0.0.1 n3")]
+    public void Advertised_loopback_addresses_are_followed_only_in_a_local_cluster(string given, string followed) => Assert.Equal(
+        followed.Split(' '),
+        ClusterReport.EndpointsOf(["http://127.0.0.1:2389", null, "http://n3:2379"], [new(given, 2379)]).Select(endpoint => endpoint.Host));
+
     [Fact]
     public async Task Members_are_shown_as_the_node_that_knows_the_latest_change_says()
     {
