@@ -54,6 +54,12 @@ internal static class OverviewDocuments
         Memory = one.Summary?.Memory ?? [],
     };
 
+    /// <summary>Tells whether a shard has no leader although every member has answered.</summary>
+    public static bool MayBeTransferring(ClusterState state, IReadOnlyList<Gathered> members) =>
+        members.All(one => one.Summary is not null)
+        && state.Shards.Values.Where(shard => !shard.Id.IsController).Select(shard => shard.Id.Value)
+            .Except(members.SelectMany(one => one.Summary!.Led)).Any();
+
     public static ClusterCondition ConditionOf(ClusterState state, ClusterJson cluster, IReadOnlyList<Gathered> members, long? backupAgeMillis)
     {
         NodeSummary[] summaries = [.. members.Select(one => one.Summary).OfType<NodeSummary>()];

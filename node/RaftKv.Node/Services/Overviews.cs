@@ -23,6 +23,10 @@ internal sealed class Overviews(
     /// <summary>After the end of a step the nodes need a moment to close their samples.</summary>
     private const int SettleMillis = 250;
 
+    /// <summary>A routine transfer leaves a shard without a leader for a moment, which is not worth a finding.</summary>
+    private const int TransferMillis = 500;
+    private const int TransferPollMillis = 100;
+
     private static readonly Caller s_self = new(Identity.Node, AnswerMillis);
 
     private readonly Lock _lock = new();
@@ -86,15 +90,13 @@ internal sealed class Overviews(
         NodeJson[] nodes = view.Nodes(s_self).Nodes;
         _rings = nodes.ToDictionary(node => node.Name, node => node.IsSelf ? sampler.Own : _rings.GetValueOrDefault(node.Name) ?? new TrafficRing());
 
-        HashSet<NodeId> heard = await view.HeardAsync(AnswerMillis);
-        NodeSummary?[] summaries = await Task.WhenAll(nodes.Select(node => AskAsync(node, last, heard.Contains(IdOf(node)))));
-        StatusJson own = await view.StatusAsync(s_self);
-        heard = await view.HeardAsync(AnswerMillis); // A node may have died meanwhile.
-        Gathered[] members =
-        [
-            .. nodes.Zip(summaries, (node, summary) =>
-                new Gathered(node, heard.Contains(IdOf(node)), links.Understands(IdOf(node)), node.IsSelf ? SummaryOf(own, steps: 0) : summary)),
-        ];
+        var (own, members) = await AskAllAsync(nodes, last);
+        long deadline = BootClock.DeadlineIn(TransferMillis);
+        while (OverviewDocuments.MayBeTransferring(controller.State, members) && BootClock.NowMicros < deadline)
+        {
+            await Task.Delay(TransferPollMillis);
+            (own, members) = await AskAllAsync(nodes, last);
+        }
 
         long? age = backup.AgeMillis;
         long endedMillisAgo = sampler.NowMillis - ((last + 1) * TrafficRing.StepMillis);
@@ -106,6 +108,21 @@ internal sealed class Overviews(
             Backups = own.Cluster.Backups ?? [],
         };
         return (overview, new Diagnosis(OverviewDocuments.ConditionOf(controller.State, own.Cluster, members, age)).Findings());
+    }
+
+    private async Task<(StatusJson Own, Gathered[] Members)> AskAllAsync(NodeJson[] nodes, long last)
+    {
+        HashSet<NodeId> heard = await view.HeardAsync(AnswerMillis);
+        NodeSummary?[] summaries = await Task.WhenAll(nodes.Select(node => AskAsync(node, last, heard.Contains(IdOf(node)))));
+        StatusJson own = await view.StatusAsync(s_self);
+        heard = await view.HeardAsync(AnswerMillis); // A node may have died meanwhile.
+        Gathered[] members =
+        [
+            .. nodes.Zip(summaries, (node, summary) =>
+                new Gathered(node, heard.Contains(IdOf(node)), links.Understands(IdOf(node)), node.IsSelf ? SummaryOf(own, steps: 0) : summary)),
+        ];
+
+        return (own, members);
     }
 
     private async Task<NodeSummary?> AskAsync(NodeJson node, long last, bool isHeard)

@@ -20,6 +20,14 @@ public sealed class OverviewDocumentTests
         Texts(Told("n1", 1), Told("n2"), Told("n3") with { IsHeard = false, Summary = null }));
 
     [Fact]
+    public void A_missing_leader_is_worth_a_second_look_only_if_every_member_has_answered()
+    {
+        Assert.True(OverviewDocuments.MayBeTransferring(s_state, [Told("n1", 1), Told("n2"), Told("n3")]));
+        Assert.False(OverviewDocuments.MayBeTransferring(s_state, [Told("n1", 1), Told("n2", 2), Told("n3")]));
+        Assert.False(OverviewDocuments.MayBeTransferring(s_state, [Told("n1", 1), Told("n2"), Told("n3") with { Summary = null }]));
+    }
+
+    [Fact]
     public void A_node_of_the_last_release_is_not_dead_and_may_lead() => Assert.Equal(
         ["warning: The nodes run different releases: 1.2.0 on n1, n2; 1.1 on n3. Finish the upgrade."],
         Texts(Told("n1", 1), Told("n2"), new Gathered(Member("n3") with { Release = "1.1" }, IsHeard: true, IsAsked: false, Summary: null)));

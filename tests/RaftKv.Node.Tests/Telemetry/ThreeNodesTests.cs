@@ -17,9 +17,9 @@ public sealed class ThreeNodesTests
         Assert.Matches("^not ready\nshard 1: no leader is known in term 5\nshard 2: no leader is known in term 5\n$", answer.Text);
 
         foreach (NodeUnderTest other in cluster.Others(first)) other.Start();
-        await cluster.WaitReadyAsync();
-        answer = await RawHttp.OnceAsync(first.ClientPort, "GET", "/readyz");
-        Assert.Equal((200, "ready\n"), (answer.Status, answer.Text));
+        await Wait.UntilAsync(
+            "the node is ready", async () => (answer = await RawHttp.OnceAsync(first.ClientPort, "GET", "/readyz")).Status == 200);
+        Assert.Equal("ready\n", answer.Text);
     }
 
     [Fact]

@@ -18,9 +18,15 @@ public sealed class TestClusterTests
         await using RaftKvTestCluster cluster = await StartAsync(inContainer, nodes: 3, shards: 2);
         await cluster.Client.PutStringAsync("a", "one");
 
-        RaftKvTestNode leader = await cluster.GetLeaderAsync(2);
+        // A leadership transfer makes a node unready for a moment, and one may already be under way.
+        Shardctl.Ended set = await Shardctl.RunAsync("config", "set", "balance=off", "--endpoints", cluster.ConnectionString);
+        Assert.Equal((ExitCode.Ok, ""), (set.ExitCode, set.Error));
         using NodeClient asking = new(Wait.Limit);
-        Assert.Contains((await asking.StatusAsync(leader.Endpoint)).Groups, group => group is { Shard: 2, IsLeader: true });
+        await Wait.UntilAsync("the node that is named leads shard 2", async () =>
+        {
+            RaftKvTestNode leader = await cluster.GetLeaderAsync(2);
+            return (await asking.StatusAsync(leader.Endpoint)).Groups.Any(group => group is { Shard: 2, IsLeader: true });
+        });
         await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => cluster.GetLeaderAsync(3));
 
         RaftKvTestNode killed = await cluster.KillLeaderAsync(shard: 0);
