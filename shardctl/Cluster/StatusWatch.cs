@@ -75,7 +75,8 @@ internal sealed class StatusWatch(Screen screen, NodeClient client, IReadOnlyLis
         }
         catch (CommandException silence) when (_last is not null && silence.ExitCode != ExitCode.Denied)
         {
-            ClientEndpoint[] others = [.. ClusterReport.EndpointsOf(_last.Nodes.Select(node => node.ClientUrl), endpoints).Except(endpoints)];
+            IEnumerable<string?> advertised = _last.Nodes.Select(node => node.ClientUrl);
+            ClientEndpoint[] others = [.. ClusterReport.EndpointsOf(advertised, endpoints).Except(endpoints)];
             if (others.Length == 0) throw;
             return await ClusterReport.LookAsync(client, others, stop);
         }
