@@ -42,11 +42,20 @@ public sealed class SmallVolumeTests
         while (await SendAsync(node, HttpMethod.Put, keys) != HttpStatusCode.InsufficientStorage) Assert.InRange(++keys, 0, 2_048);
         Assert.InRange(keys, 512, 2_048);
         disk.Fill(mebibytes: 64); // Otherwise cutting the log would be enough to get above the floor.
-        for (int key = 0; key < keys; key++) Assert.Equal(HttpStatusCode.OK, await SendAsync(node, HttpMethod.Delete, key));
+        await DeleteAsync(0, keys / 2);
+        await PutAsync(0);
 
-        DriveInfo volume = new(node.Directory);
-        await Wait.UntilAsync("the space is back", () => Task.FromResult(volume.AvailableFreeSpace > 256 * Mebi), () => node.Output);
-        await Wait.UntilAsync("puts are taken again", async () => await SendAsync(node, HttpMethod.Put, 0) == HttpStatusCode.OK);
+        // Above the floor, deleted values stay in the history. These puts fit only if the node drops them once it is low on space again.
+        await DeleteAsync(keys / 2, keys);
+        for (int key = 1; key < keys * 5 / 8; key++) await PutAsync(key);
+
+        async Task DeleteAsync(int from, int to)
+        {
+            for (int key = from; key < to; key++) Assert.Equal(HttpStatusCode.OK, await SendAsync(node, HttpMethod.Delete, key));
+        }
+
+        Task PutAsync(int key) => Wait.UntilAsync(
+            $"put {key} is taken", async () => await SendAsync(node, HttpMethod.Put, key) == HttpStatusCode.OK, () => node.Output);
     }
 
     private static async Task<HttpStatusCode> SendAsync(NodeUnderTest node, HttpMethod method, int key)
