@@ -10,6 +10,7 @@ namespace RaftKv.Contracts;
 /// DIR/cluster     the newest state of the cluster that the node has seen: see StateFile
 /// DIR/access      the newest users, roles and token key that the node has seen: see AccessCodec. Only the owner may read it
 /// DIR/joined      empty; says that this disk came by --join, and founds nothing
+/// DIR/bootstrapped empty; says that this disk began as an empty cluster, under release 1.5 or later
 /// DIR/founding    the id of a disk that waits for the other founders, in hex; deleted once the raft log has it
 /// DIR/restoring   there while a restore fills the directory, and after one that was cut off; no node starts on it
 /// DIR/denied      why this disk may not start again: a peer knows its name by another disk
@@ -32,6 +33,13 @@ namespace RaftKv.Contracts;
 /// </summary>
 public sealed class NodeLayout(string directory)
 {
+    internal const string MemberText = """
+        This file holds no data. RaftKv keeps it here so that etcd cannot start in this directory.
+        The node's data is the whole directory. A copy of "member" is not a backup, and deleting it does not reset the node.
+        To take a backup, run "shardctl backup save" or "etcdctl snapshot save".
+
+        """;
+
     public string Path => directory;
 
     public string Lock => System.IO.Path.Combine(directory, "lock");
@@ -79,6 +87,8 @@ public sealed class NodeLayout(string directory)
 
     internal string Imported => System.IO.Path.Combine(directory, "imported");
 
+    internal string Bootstrapped => System.IO.Path.Combine(directory, "bootstrapped");
+
     internal string Importing => System.IO.Path.Combine(directory, "importing");
 
     internal string BeforeImport => System.IO.Path.Combine(directory, "before-import");
@@ -89,6 +99,7 @@ public sealed class NodeLayout(string directory)
     /// <summary>Makes etcd fail here instead of serving an empty store. The caller syncs the directory.</summary>
     internal void KeepEtcdOut()
     {
-        if (!System.IO.Path.Exists(Member)) File.WriteAllBytes(Member, []);
+        // Release 1.4 left the file empty.
+        if (!System.IO.Path.Exists(Member) || new FileInfo(Member) is { Exists: true, Length: 0 }) File.WriteAllText(Member, MemberText);
     }
 }

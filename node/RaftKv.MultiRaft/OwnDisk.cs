@@ -17,6 +17,21 @@ public sealed class OwnDisk(ulong diskId, string name, int peers)
     private readonly HashSet<NodeId> _deniers = [];
     private readonly Lock _lock = new();
 
+    /// <summary>
+    /// Tells whether a node with another cluster ID may deny this disk. An import or a restore changes the ID, so a founder that bootstraps
+    /// again does not get its cluster's. For any other disk, such a node is a stray.
+    /// </summary>
+    /// <param name="isBootstrapped">The disk began as an empty cluster, under a release that has this rule.</param>
+    public static bool BelievesOtherCluster(bool isBootstrapped, bool hasMetNobody)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.SoleFounderIgnoresOtherCluster)) return false;
+        isBootstrapped |= Mutants.On(Mutant.StrayStopsRestoredNode);
+        hasMetNobody |= Mutants.On(Mutant.StrayStopsEstablishedCluster);
+#endif
+        return isBootstrapped && hasMetNobody;
+    }
+
     /// <summary>Why this node must not go on, in one clear line; null when it may.</summary>
     /// <param name="isAdmitted">This node lets the other take part (<see cref="PeerDisks.Refusal"/>), or cannot know better.</param>
     public string? Denial(Hello other, bool isAdmitted)

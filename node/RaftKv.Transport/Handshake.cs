@@ -35,9 +35,10 @@ internal static class Handshake
     public static Hello HelloTo(NodeId peer, Hello own, IMembership membership) =>
         own with { MapNumber = membership.MapNumber, MetDiskId = membership.DiskOf(peer), SeenPosition = membership.PositionOf(peer) };
 
-    /// <summary>Whether the initial map is the only reason to refuse the other side.</summary>
-    public static bool DiffersOnlyInMap(Hello own, Hello other) =>
-        other.MapDigest != own.MapDigest && Hello.Refusal(own, other with { MapDigest = own.MapDigest }) is null;
+    /// <summary>Whether the cluster ID and the initial map are the only reasons to refuse the other side.</summary>
+    public static bool DiffersOnlyInOrigin(Hello own, Hello other) =>
+        (other.ClusterId, other.MapDigest) != (own.ClusterId, own.MapDigest)
+        && Hello.Refusal(own, other with { ClusterId = own.ClusterId, MapDigest = own.MapDigest }) is null;
 
     public static async Task SendAsync(PipeWriter output, Hello hello, CancellationToken cancel)
     {

@@ -22,10 +22,10 @@ public interface IMembership
     string? Admit(Hello other) => null;
 
     /// <summary>
-    /// Hears a Hello that is refused only for its initial map. This node may have lost its disk, and made its map anew with other options
-    /// or as another release. It may block on a disk.
+    /// Hears a Hello that has passed peer TLS, and is refused only for its cluster ID or initial map. This node may have lost its disk,
+    /// and bootstrapped another cluster than the one that it belonged to. It may block on a disk.
     /// </summary>
-    void OnOtherMap(Hello other)
+    void OnOtherOrigin(Hello other)
     {
     }
 

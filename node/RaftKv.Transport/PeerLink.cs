@@ -337,7 +337,7 @@ internal sealed class PeerLink(
         if (refusal is null) return true;
         log.RefusedDialled(_peer, refusal, isBehind: reason == RefuseReason.NotAdmitted && answer.MapNumber > membership.MapNumber);
         metrics.Refused(_peer.Name, Direction.Dialled, reason);
-        if (answer.Node == _peer.Node && Handshake.DiffersOnlyInMap(own, answer)) membership.OnOtherMap(answer);
+        if (answer.Node == _peer.Node && Handshake.DiffersOnlyInOrigin(own, answer)) membership.OnOtherOrigin(answer);
         return false;
     }
 

@@ -191,7 +191,7 @@ internal sealed class PeerListener(
             if (refusal is not null)
             {
                 Refuse(connection, hello, reason, refusal);
-                if (Handshake.DiffersOnlyInMap(own, hello)) membership.OnOtherMap(hello);
+                if (Handshake.DiffersOnlyInOrigin(own, hello)) membership.OnOtherOrigin(hello);
                 return (null, false);
             }
 

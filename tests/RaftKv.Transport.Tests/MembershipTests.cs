@@ -86,28 +86,31 @@ public sealed class MembershipTests
             PeerExchange.AskAsync("127.0.0.1", node.Port, question, TestNode.Quick, CancellationToken.None);
     }
 
-    [Fact]
-    public async Task Both_sides_hear_a_hello_that_is_refused_only_for_its_map()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Both_sides_hear_a_hello_that_is_refused_only_for_its_cluster_or_map(bool isOtherCluster)
     {
+        Hello other = isOtherCluster ? TestNode.HelloOf(2) with { ClusterId = 9 } : TestNode.HelloOf(2) with { MapDigest = 9 };
         await using TestNode dialler = await TestNode.ListenAsync(1);
-        await using TestNode acceptor = await TestNode.ListenAsync(TestNode.HelloOf(2) with { MapDigest = 9 });
+        await using TestNode acceptor = await TestNode.ListenAsync(other);
         Members[] sides = [new(), new()];
         (dialler.Membership, acceptor.Membership) = (sides[0], sides[1]);
         acceptor.Prepare(null);
         dialler.Start(null, acceptor.Address);
-        foreach (Members side in sides) await side.HeardOtherMap.Task.Soon();
-        Assert.False(Handshake.DiffersOnlyInMap(dialler.Hello, acceptor.Hello with { ClusterId = 9 }));
+        foreach (Members side in sides) await side.HeardOtherOrigin.Task.Soon();
+        Assert.False(Handshake.DiffersOnlyInOrigin(dialler.Hello, other with { Addressee = new(9) }));
     }
 
     private sealed class Members : IMembership
     {
-        public TaskCompletionSource HeardOtherMap { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        public TaskCompletionSource HeardOtherOrigin { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
         public bool IsKept { get; set; } = true;
 
         public ulong MapNumber => 7;
 
-        public void OnOtherMap(Hello other) => HeardOtherMap.TrySetResult();
+        public void OnOtherOrigin(Hello other) => HeardOtherOrigin.TrySetResult();
 
         public bool Keeps(Hello other) => IsKept;
 

@@ -758,6 +758,24 @@ public enum Mutant
     /// <summary>A node that restarts without its initial flags forgets the address that it has advertised.</summary>
     StoredAddressForgotten,
 
+    /// <summary>A sole founder that has bootstrapped again keeps serving if its real cluster has another ID.</summary>
+    SoleFounderIgnoresOtherCluster,
+
+    /// <summary>A node of another cluster stops a sole member that was restored, imported or upgraded.</summary>
+    StrayStopsRestoredNode,
+
+    /// <summary>A node of another cluster stops a node that has met its peers.</summary>
+    StrayStopsEstablishedCluster,
+
+    /// <summary>An empty node bootstraps although a listed member runs a cluster with another ID.</summary>
+    BootstrapsBesideOtherCluster,
+
+    /// <summary>A node bootstraps in a directory that holds only a copy of the file member.</summary>
+    CopiedMarkerBootstraps,
+
+    /// <summary>A node with etcd's flags takes the stored name even at another peer address.</summary>
+    DirectoryOfOtherMemberAdopted,
+
     /// <summary>An allow list of empty names counts as no list.</summary>
     EmptyAllowListAdmitsAll,
 

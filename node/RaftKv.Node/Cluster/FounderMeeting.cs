@@ -6,16 +6,31 @@ using RaftKv.Transport;
 
 namespace RaftKv.Node.Cluster;
 
-/// <summary>--wait-for-founders and --may-found: asks the other founders and answers them, until <see cref="Founding"/> has decided.</summary>
+/// <summary>
+/// Asks the other founders and answers them, so that <see cref="Founding"/> can decide. Throws <see cref="StartRefusedException"/>, and
+/// <see cref="OperationCanceledException"/> at a signal.
+/// </summary>
 internal static class FounderMeeting
 {
-    /// <summary>
-    /// Returns the founders' disks, or null if this node is to join. Throws <see cref="StartRefusedException"/>, and
-    /// <see cref="OperationCanceledException"/> at a signal.
-    /// </summary>
+    private static readonly TimeSpan s_checkTimeout = TimeSpan.FromSeconds(2);
+
+    /// <summary>Asks each listed member once. One that does not answer in time may not have started yet, and is no obstacle.</summary>
+    public static async Task CheckAsync(NodeOptions options, BoundPorts ports, FounderState own)
+    {
+        ClusterMember[] others = OthersIn(options);
+        if (others.Length == 0) return;
+
+        // Founders that start together must not wait for each other. They get no answer, because this disk's ID is not durable yet.
+        await using InterimServer server = Serve(ports, static () => null);
+        FounderReply[] replies = await AskAsync(ports, others, s_checkTimeout);
+        if (replies.Select(new Founding(options.Name, own).ObjectionOf).OfType<string>().FirstOrDefault() is { } objection)
+            throw Refusal(options, objection);
+    }
+
+    /// <summary>Serves --wait-for-founders and --may-found. Returns the founders' disks, or null if this node is to join.</summary>
     public static async Task<IReadOnlyDictionary<string, ulong>?> AwaitAsync(NodeOptions options, BoundPorts ports, FounderState own, Joiner? joiner)
     {
-        ClusterMember[] others = [.. options.InitialCluster!.Where(member => member.Name != options.Name)];
+        ClusterMember[] others = OthersIn(options);
         Founding founding = new(options.Name, own, isFounder: others.Length < options.InitialCluster!.Count);
         await using InterimServer server = Serve(ports, () => own);
         while (true)
@@ -30,7 +45,7 @@ internal static class FounderMeeting
                     if (await joiner!.TryChooseAsync(join.Through) is not { } obstacle) return null;
                     await ports.Wait.PauseAsync("to join", obstacle);
                     break;
-                case FoundingStep.Refuse refuse: throw new StartRefusedException($"{options.DataDirectory} is empty, but {refuse.Reason}");
+                case FoundingStep.Refuse refuse: throw Refusal(options, refuse.Reason);
                 case FoundingStep.Wait wait:
                     await ports.Wait.PauseAsync("for all founders", wait.Reason);
                     break;
@@ -39,22 +54,28 @@ internal static class FounderMeeting
     }
 
     /// <summary>Answers the other founders on the peer port, until the result is disposed of.</summary>
-    public static InterimServer Serve(BoundPorts ports, Func<FounderState> own) => new(
+    public static InterimServer Serve(BoundPorts ports, Func<FounderState?> own) => new(
         ports.SocketOf(ports.Peer), ports.Tls.Peer, ports.Tls.Transport.HelloTimeout,
         (stream, asker, cancel) => PeerExchange.AnswerAsync(
-            stream, asker, question => FounderState.Question.SequenceEqual(question) ? own().Encode() : null, cancel));
+            stream, asker, question => FounderState.Question.SequenceEqual(question) ? own()?.Encode() : null, cancel));
 
-    public static Task<FounderReply[]> AskAsync(BoundPorts ports, IEnumerable<ClusterMember> members) =>
-        Task.WhenAll(members.Select(member => AskAsync(member, ports.Tls.Transport, ports.Wait.Stop)));
+    public static Task<FounderReply[]> AskAsync(BoundPorts ports, IEnumerable<ClusterMember> members, TimeSpan? timeout = null) =>
+        Task.WhenAll(members.Select(member => AskAsync(ports, member, timeout ?? Timeout.InfiniteTimeSpan)));
 
-    private static async Task<FounderReply> AskAsync(ClusterMember member, TransportOptions transport, CancellationToken stop)
+    private static ClusterMember[] OthersIn(NodeOptions options) =>
+        [.. options.InitialCluster!.Where(member => member.Name != options.Name)];
+
+    private static StartRefusedException Refusal(NodeOptions options, string why) => new($"{options.DataDirectory} is empty, but {why}");
+
+    private static async Task<FounderReply> AskAsync(BoundPorts ports, ClusterMember member, TimeSpan timeout)
     {
         try
         {
-            byte[] answer = await PeerExchange.AskAsync(member.Host, member.Port, [.. FounderState.Question], transport, stop);
+            byte[] answer = await PeerExchange
+                .AskAsync(member.Host, member.Port, [.. FounderState.Question], ports.Tls.Transport, ports.Wait.Stop).WaitAsync(timeout);
             return new FounderReply(member, FounderState.Decode(answer));
         }
-        catch (Exception failure) when (failure is IOException or MalformedException)
+        catch (Exception failure) when (failure is IOException or MalformedException or TimeoutException)
         {
             return new FounderReply(member, null, failure.Message);
         }

@@ -5,7 +5,9 @@ namespace RaftKv.Node.Cluster;
 
 /// <summary>What a node tells a founder that has not founded yet.</summary>
 /// <param name="IsEmpty">It has not founded either.</param>
-/// <param name="Disks">By the names of founders: its own disk if it is empty, else all that it knows.</param>
+/// <param name="Disks">
+/// The disks by node name. An empty node names only its own, which is 0 during an import. Releases up to 1.4 leave out joined nodes.
+/// </param>
 /// <remarks>
 /// Release 1.1 takes the question for "describe", and answers with a <see cref="Description"/>. That begins with a cluster id, never 0.
 /// <code>
@@ -95,11 +97,7 @@ internal sealed class Founding(string name, FounderState own, bool isFounder = t
         FounderReply[] inhabited = [.. replies.Concat(possibleMembers ?? []).Where(reply => reply.State is { IsEmpty: false })];
         FounderReply[] running = Array.FindAll(inhabited, reply => reply.State!.ClusterId == own.ClusterId);
         if (running.FirstOrDefault(reply => OwnDiskBy(reply) is { } disk && disk != own.Disks[name]) is { } denier)
-        {
-            return possibleMembers is not null ? new FoundingStep.Join(denier.Member) : new FoundingStep.Refuse(
-                $"the cluster exists, and {denier.Member.Name} knows {name} with another disk: the data directory was lost or swapped, "
-                + "or its volume is not mounted. If the disk is lost, start this node with --join");
-        }
+            return possibleMembers is not null ? new FoundingStep.Join(denier.Member) : new FoundingStep.Refuse(ObjectionOf(denier)!);
 
         if (running.FirstOrDefault(reply => OwnDiskBy(reply) is not null && reply.State!.MapDigest == own.MapDigest) is { } witness)
             return new FoundingStep.Found(witness.State!.Disks);
@@ -114,6 +112,25 @@ internal sealed class Founding(string name, FounderState own, bool isFounder = t
         foreach (FounderReply reply in replies) empty[reply.Member.Name] = reply.State!.Disks[reply.Member.Name];
         _emptyBefore = empty;
         return before is not null && !empty.Except(before).Any() ? new FoundingStep.Found(empty) : new FoundingStep.AskAgain();
+    }
+
+    /// <summary>Returns why a reply forbids the bootstrap: the member has data, and does not expect this disk. Otherwise null.</summary>
+    public string? ObjectionOf(FounderReply reply)
+    {
+        const string Cause = "the data directory was lost or swapped, or its volume is not mounted. If the disk is lost, "
+            + "start this node with --join, or with etcd's --initial-cluster-state existing";
+        if (reply.State is not { } state) return null;
+        string who = $"{reply.Member.Name} at {reply.Member.Address}";
+        if (state.IsEmpty) return state.Disks.Values.Contains(0UL) ? $"{who} is importing etcd's data: {Cause}" : null;
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.BootstrapsBesideOtherCluster) && state.ClusterId != own.ClusterId) return null;
+#endif
+        if (OwnDiskBy(reply) is { } disk && disk != own.Disks[name])
+            return $"the cluster exists, and {reply.Member.Name} knows {name} with another disk: {Cause}";
+        return state.ClusterId == own.ClusterId
+            ? null
+            : $"{who} already runs cluster {state.ClusterId:x16}, and these options would bootstrap {own.ClusterId:x16}. "
+                + $"Either the initial members differ in their token or --initial-cluster, or {Cause}";
     }
 
     private ulong? OwnDiskBy(FounderReply reply) => reply.State!.Disks.TryGetValue(name, out ulong disk) ? disk : null;

@@ -34,7 +34,7 @@ internal static class NodeBoot
     /// </summary>
     public static async Task<BootedNode> RunAsync(
         NodeOptions options, DescriptorPlan files, BoundPorts ports, DataDirectory directory, RocksShardStores stores, NewShards newShards,
-        Joiner? joiner)
+        Joiner? joiner, ILogger logger)
     {
         DataDirectory.RefuseIfRestoring(directory.Path); // Again, now that the directory is locked.
         directory.MoveIn();
@@ -73,11 +73,11 @@ internal static class NodeBoot
                 log.Dispose();
                 directory.Erase();
                 await ports.Wait.PauseAsync("to join again", "this node was removed from its cluster, and has emptied its data directory");
-                return await RunAsync(options, files, ports, directory, stores, newShards, joiner);
+                return await RunAsync(options, files, ports, directory, stores, newShards, joiner, logger);
             }
 
             directory.ForgetFoundingDisk();
-            return await ResumeAsync(options, ports, directory, log, disk.Counters, recovered, joiner);
+            return await ResumeAsync(options, ports, directory, log, disk.Counters, recovered, joiner, logger);
         }
         catch
         {
@@ -141,17 +141,22 @@ internal static class NodeBoot
         ShardMap map = new(initial.Shards, initial.LeaseReads, initial.LeaseElectionMicros) { FirstRevision = 1, Revisions = options.Revisions };
         ulong diskId = directory.ReadFoundingDisk() ?? RandomId();
         DiskIdentity identity = new(ClusterIdOf(options.ClusterToken, names), IdOf(options.Name), diskId, options.Name, map.ToFile());
+        FounderState own = new(identity.ClusterId, map.Digest(), IsEmpty: true, new Dictionary<string, ulong> { [options.Name] = diskId });
         if (options.WaitForFounders || options.MayFound)
         {
             directory.WriteFoundingDisk(diskId);
-            FounderState own = new(identity.ClusterId, map.Digest(), IsEmpty: true, new Dictionary<string, ulong> { [options.Name] = diskId });
             if (await FounderMeeting.AwaitAsync(options, ports, own, joiner) is not { } disks) return null;
             PeerDisks.Replace(
                 PosixDisk.OpenDirectory(directory.Path),
                 disks.Where(disk => disk.Key != options.Name).Select(disk => (IdOf(disk.Key), disk.Value)));
         }
+        else
+        {
+            await FounderMeeting.CheckAsync(options, ports, own);
+        }
 
         directory.BeginDisk(isJoined: false);
+        directory.WriteBootstrapped();
         directory.WritePeers(members);
         directory.WriteAccess(AccessState.Empty);
         return NodeBirth.Run(identity, map, log, stores);
@@ -174,9 +179,11 @@ internal static class NodeBoot
 
     private static async Task<BootedNode> ResumeAsync(
         NodeOptions options, BoundPorts ports, DataDirectory directory, SegmentedRaftLog log, DiskCounters logDisk, RecoveredLog recovered,
-        Joiner? joiner)
+        Joiner? joiner, ILogger logger)
     {
         DiskIdentity identity = recovered.Identity!;
+        ClusterState? state = directory.ReadState(identity.DiskId);
+        options = StoredNames.Keep(options, ports.Peer, directory, identity.Name, state, logger);
         if (identity.Name != options.Name) throw new StartRefusedException($"{directory.Path} belongs to node {identity.Name}, this is {options.Name}");
         if (options.ClusterId is { } id && id != identity.ClusterId)
             throw new StartRefusedException($"{directory.Path} belongs to cluster {identity.ClusterId:x16}, and --cluster-id is {id:x16}");
@@ -188,7 +195,6 @@ internal static class NodeBoot
         if (directory.IsImported && options.EtcdNotes is not null && directory.ReadPeers().Count > 0)
             options = options with { InitialCluster = null };
 
-        ClusterState? state = directory.ReadState(identity.DiskId);
         bool isJoined = directory.IsJoined || state?.Nodes.GetValueOrDefault(identity.Node) is { JoinedAt: > 0 };
         IReadOnlyList<ClusterMember> founders = isJoined ? [] : Founders.Read(options, directory, identity, map);
         ClusterState? initial = isJoined ? null : ClusterState.Initial(map, founders.Select(founder => founder.Name));

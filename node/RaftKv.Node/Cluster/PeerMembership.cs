@@ -25,6 +25,9 @@ internal sealed class PeerMembership(
 
     private readonly OwnDisk _ownDisk = new(node.Own.DiskId, node.Own.Name, node.State.Members.Count() - 1);
     private readonly ulong _joinedAt = node.State.Nodes[node.Own.Id].JoinedAt;
+
+    /// <summary>An import by release 1.4 leaves the file of the disk that it replaces, so the map is checked too.</summary>
+    private readonly bool _isBootstrapped = directory.IsBootstrapped && !node.Map.IsRestored;
     private readonly TaskCompletionSource _removed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly ConcurrentDictionary<NodeId, ulong> _leavingDisks = [];
     private readonly HashSet<NodeId> _fetchingFrom = [];
@@ -100,11 +103,13 @@ internal sealed class PeerMembership(
         return refusal ?? (_denial is null ? null : "this node is known with another disk");
     }
 
-    /// <summary>A node that was met here had this map. So one of its name with another map is a stranger, and is not heard.</summary>
-    public void OnOtherMap(Hello other)
+    public void OnOtherOrigin(Hello other)
     {
-        if (HasMetNobody || (_state.Members.Any(member => member.Id == other.Node) && DiskOf(other.Node) == 0))
-            TryEndIfDenied(other, isBelieved: true);
+        // A node that was met here had this map. So one of its name with another map is a stranger, and is not heard.
+        bool isBelieved = other.ClusterId == node.Identity.ClusterId
+            ? HasMetNobody || (_state.Members.Any(member => member.Id == other.Node) && DiskOf(other.Node) == 0)
+            : OwnDisk.BelievesOtherCluster(_isBootstrapped, HasMetNobody);
+        if (isBelieved) TryEndIfDenied(other, isBelieved: true);
     }
 
     public bool Keeps(Hello other) =>
@@ -123,9 +128,8 @@ internal sealed class PeerMembership(
 
     private FounderState StateForFounders() => new(
         node.Identity.ClusterId, node.Map.Digest(), IsEmpty: false,
-        _state.Nodes.Values.Where(member => member.JoinedAt == 0)
-            .Select(founder => (founder.Name, Disk: founder.Id == node.Own.Id ? node.Own.DiskId : DiskOf(founder.Id)))
-            .Where(founder => founder.Disk != 0).ToDictionary());
+        _state.Nodes.Values.Select(member => (member.Name, Disk: member.Id == node.Own.Id ? node.Own.DiskId : DiskOf(member.Id)))
+            .Where(member => member.Disk != 0).ToDictionary());
 
     /// <summary>If a first meeting cannot be written, the process stops: after a failed sync nobody knows what is on the disk.</summary>
     private string? RefusalOf(Hello other)

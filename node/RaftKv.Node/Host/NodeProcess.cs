@@ -102,6 +102,9 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         ReportStart(start);
     }
 
+    /// <summary>The stored name, which may differ from the option: see <see cref="StoredNames"/>.</summary>
+    public string Name => _peers.Hello.Name;
+
     /// <summary>Completes when this node learns that it was removed from its cluster.</summary>
     public Task Removed => _peers.Membership.Removed;
 
@@ -126,10 +129,10 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         RocksStoreOptions sizes = options.Disk.Stores;
         RocksShardStores stores = new(directory.Shards, rocks, sizes with { MaxOpenFiles = files.TableFilesPerStore }, options.Limits);
         NewShards newShards = new(new RocksShardStores(directory.Recovering, rocks, sizes, options.Limits), Limits.Default);
-        BootedNode node = await NodeBoot.RunAsync(options, files, ports, directory, stores, newShards, joiner);
+        ILogger<NodeProcess> logger = loggers.CreateLogger<NodeProcess>();
+        BootedNode node = await NodeBoot.RunAsync(options, files, ports, directory, stores, newShards, joiner, logger);
         NodeProcess process = new(new NodeStart(
-            options, files, ports, directory, rocks, node, stores, newShards, auditLog, alarms, loggers, levels,
-            loggers.CreateLogger<NodeProcess>()));
+            options, files, ports, directory, rocks, node, stores, newShards, auditLog, alarms, loggers, levels, logger));
         process._pumps.Start();
         process._peers.Links.Start();
         process._apis.Date.Known = process.AwaitClocksAsync(BootClock.NowMicros + options.ScaledMicros(AwaitPeersMillis));

@@ -114,6 +114,7 @@ internal static class Program
         LogSwitch levels = new(options.LogLevel);
         LogAppender.CopyLogTo(options.LogFiles);
         using ILoggerFactory loggers = ConsoleLog.Create(levels, options.LogFormat);
+        MemberMarker.Check(options.DataDirectory, loggers.CreateLogger<DataDirectory>());
         using MemberFolder? ofEtcd =
             MemberFolder.Open(options.DataDirectory, hasEtcdFlags: options.EtcdNotes is not null, loggers.CreateLogger<MemberFolder>());
         bool isNew = ofEtcd is null && !DataDirectory.IsInhabited(options.DataDirectory);
@@ -141,7 +142,7 @@ internal static class Program
         await Task.WhenAny(node.Removed, node.Ordered, Task.Delay(Timeout.Infinite, stop));
         if (stop.IsCancellationRequested && options.StopDelay > TimeSpan.Zero) await node.SendClientsAwayAsync(options.StopDelay);
         if (!stop.IsCancellationRequested && node.Removed.IsCompleted) onRemoved();
-        if (node.Removed.IsCompleted) Complain(PeerMembership.RemovalOf(options.Name), Stopped);
+        if (node.Removed.IsCompleted) Complain(PeerMembership.RemovalOf(node.Name), Stopped);
         await node.DisposeAsync();
         return !stop.IsCancellationRequested && !node.Removed.IsCompleted;
     }

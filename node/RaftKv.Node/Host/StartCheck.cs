@@ -6,6 +6,7 @@ using RaftKv.Node.Cluster;
 using RaftKv.Node.Native;
 using RaftKv.Node.Options;
 using RaftKv.Node.Security;
+using RaftKv.Node.Storage;
 using RaftKv.Storage.Native;
 
 namespace RaftKv.Node.Host;
@@ -58,6 +59,7 @@ internal static class StartCheck
         yield return FailureOf(() => ProcessMemory.Fit(options));
         yield return FailureOf(() => DescriptorPlan.Make(options));
         yield return FailureOf(() => CheckDataDirectory(options));
+        yield return MemberMarker.RefusalOf(options.DataDirectory);
         foreach (string log in options.LogFiles.Append(options.AuditLog).OfType<string>()) yield return FailureOf(() => CheckLog(log));
 
         string? lackOfOpenSsl = FailureOf(Program.RequireOpenSsl);

@@ -45,6 +45,9 @@ internal sealed partial class DataDirectory : IDisposable
     /// <summary>Whether this disk was built from etcd's data directory.</summary>
     public bool IsImported => File.Exists(_layout.Imported);
 
+    /// <summary>Whether this disk began as an empty cluster. Releases up to 1.4 did not record that.</summary>
+    public bool IsBootstrapped => File.Exists(_layout.Bootstrapped);
+
     /// <summary>The names of all files and folders that hold a node's state. Anything else may be the operator's.</summary>
     public IEnumerable<string> StateNames => DiskFiles
         .Concat([Log, Shards, Recovering, _layout.Quarantine, _layout.Erased, _layout.Founding, PeerDisks.FileName, LastReady.FileName])
@@ -56,7 +59,7 @@ internal sealed partial class DataDirectory : IDisposable
     private string[] DiskFiles =>
     [
         _layout.Joined, _layout.Cluster, _layout.Access, _layout.Peers, _layout.ListenedAt, _layout.Denied, _layout.Recovery,
-        _layout.BackedUp, _layout.BackupDestinations, _layout.Imported, AddressFile,
+        _layout.BackedUp, _layout.BackupDestinations, _layout.Imported, _layout.Bootstrapped, AddressFile,
     ];
 
     /// <summary>Whether a node has begun to live in <paramref name="path"/>.</summary>
@@ -116,6 +119,9 @@ internal sealed partial class DataDirectory : IDisposable
 
     /// <summary>Durably sets <see cref="IsImported"/>.</summary>
     public void WriteImported() => Replace(_layout.Imported, []);
+
+    /// <summary>Sets <see cref="IsBootstrapped"/>. The next sync of the directory makes that durable.</summary>
+    public void WriteBootstrapped() => File.WriteAllBytes(_layout.Bootstrapped, []);
 
     public IReadOnlyList<string> ReadPeers() => File.Exists(_layout.Peers) ? File.ReadAllLines(_layout.Peers) : [];
 

@@ -7,6 +7,13 @@ public sealed class OwnDiskTests
 {
     private readonly OwnDisk _own = new(diskId: 7, "n1", peers: 2);
 
+    [Theory]
+    [InlineData(true, true, true)]
+    [InlineData(true, false, false)]
+    [InlineData(false, true, false)]
+    public void Only_a_bootstrapped_disk_without_peers_believes_another_cluster(bool isBootstrapped, bool hasMetNobody, bool believes) =>
+        Assert.Equal(believes, OwnDisk.BelievesOtherCluster(isBootstrapped, hasMetNobody));
+
     [Fact]
     public void A_peer_that_never_met_it_or_knows_its_disk_denies_nothing()
     {

@@ -33,6 +33,21 @@ public sealed class FoundingTests
         Assert.IsType<FoundingStep.Refuse>(Round(Running(s_disks), Running(new() { ["n1"] = 99 })));
 
     [Fact]
+    public void A_member_objects_only_if_it_has_data_and_does_not_expect_this_disk()
+    {
+        FounderState?[] harmless = [null, Empty("n2", 12), Empty("n2", 12) with { ClusterId = 1 }, Running([]), Running(s_disks)];
+        Assert.All(harmless, state => Assert.Null(ObjectionOf(state)));
+
+        FounderState knowing = Running(new() { ["n1"] = 99 });
+        Assert.Contains("n2 knows n1 with another disk", ObjectionOf(knowing), StringComparison.Ordinal);
+        Assert.Contains("n2 knows n1 with another disk", ObjectionOf(knowing with { ClusterId = 1 }), StringComparison.Ordinal);
+        Assert.Contains("runs cluster 0000000000000001", ObjectionOf(Running([]) with { ClusterId = 1 }), StringComparison.Ordinal);
+        Assert.Contains("is importing", ObjectionOf(new ImportAgreement("n2", 1, isFrozen: true, 0).Own), StringComparison.Ordinal);
+
+        string? ObjectionOf(FounderState? state) => _founding.ObjectionOf(Reply("n2", state));
+    }
+
+    [Fact]
     public void It_says_what_it_waits_for()
     {
         Assert.StartsWith("cannot ask n3 at h:3: silent", ReasonFor(null), StringComparison.Ordinal);

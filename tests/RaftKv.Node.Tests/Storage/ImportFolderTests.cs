@@ -21,7 +21,8 @@ public sealed class ImportFolderTests : IDisposable
         string[] kept = ["lock=", "ca.crt=kept", "before-import/1/peers=kept"];
         string before = Text([.. kept, .. s_old.Select(file => $"{file}=old")]);
         IEnumerable<string> setAside = s_old.Select(file => $"before-import/2/{file}=old");
-        string after = Text([.. kept, "member=", "old-member=", .. s_new.Select(one => $"{one}=new"), .. setAside]);
+        string[] markers = [$"member={Contracts.NodeLayout.MemberText}", "old-member="];
+        string after = Text([.. kept, .. markers, .. s_new.Select(one => $"{one}=new"), .. setAside]);
         List<string> outcomes = [];
         for (bool hasCrashed = true; hasCrashed;)
         {

@@ -1,0 +1,41 @@
+using RaftKv.Contracts;
+using RaftKv.Node.Options;
+
+namespace RaftKv.Node.Storage;
+
+/// <summary>
+/// Notices scripts that copy or delete <c>member</c>. That is all of etcd's data, but here it is only the file that keeps etcd out.
+/// </summary>
+internal static partial class MemberMarker
+{
+    /// <summary>Changes nothing. Call this before the directory is locked. Throws <see cref="StartRefusedException"/>.</summary>
+    public static void Check(string directory, ILogger logger)
+    {
+        if (RefusalOf(directory) is { } refusal) throw new StartRefusedException(refusal);
+
+        // If old-member has content, then member was an old folder of etcd's, which the operator was told to move away.
+        NodeLayout layout = new(directory);
+        if (layout.IsInhabited && !Path.Exists(layout.Member) && new FileInfo(layout.OldMember) is { Exists: true, Length: 0 })
+            Removed(logger, layout.Member);
+    }
+
+    /// <summary>Returns null unless the marker is all that the directory has of a node.</summary>
+    public static string? RefusalOf(string directory)
+    {
+        // A first start that is killed right after it has written the marker leaves only its lock beside it.
+        NodeLayout layout = new(directory);
+        bool isAlone = File.Exists(layout.Member) && layout.IsEmpty && !File.Exists(layout.OldMember) && !File.Exists(layout.Lock);
+#if MUTANTS
+        isAlone &= !Raft.Mutants.On(Raft.Mutant.CopiedMarkerBootstraps);
+#endif
+        return !isAlone ? null
+            : $"{layout.Member} is only RaftKv's marker file, and the node's data is missing beside it: a copy of 'member' is not a "
+                + "backup. Mount the original volume, or restore a backup. To start without data, delete the file";
+    }
+
+    [LoggerMessage(
+        101, LogLevel.Warning,
+        "{File} was removed, but it is only a marker, and this node still has all its data. "
+        + "A script that moves or resets a member must move or empty the whole data directory")]
+    private static partial void Removed(ILogger logger, string file);
+}
