@@ -299,6 +299,12 @@ public enum Mutant
     /// <summary>A new node is listed as a voter before it has any data.</summary>
     JoinerListedAsVoter,
 
+    /// <summary>The controller keeps five voters although one zone then holds its majority.</summary>
+    ControllerDependsOnOneZone,
+
+    /// <summary>The controller accepts a removal although the running members that stay are no quorum.</summary>
+    RemovalCostsQuorum,
+
     /// <summary>A member that was added as a learner gets its replicas without a promotion.</summary>
     LearnerVotesUnpromoted,
 

@@ -129,7 +129,8 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
         int healthy = staying.Count(group.KeepsUp);
         bool isOldHealthy = group.KeepsUp(old) || (move.Reason != OperationReason.Damaged && worker.IsAlive(now, move.From));
         isOldHealthy &= !state.ComparisonOf(move.Shard).SetAside.Contains(old);
-        return 2 * healthy > staying.Length && (!isOldHealthy || !target.IsNone || healthy >= state.WantedVoters(move.Shard));
+        return 2 * healthy > staying.Length
+            && (!isOldHealthy || !target.IsNone || healthy >= state.FewestVotersWithout(state.Shards[move.Shard], move.From));
     }
 
     /// <summary>A leader that removed itself could not tell its clients what became of their last writes.</summary>

@@ -32,10 +32,15 @@ public sealed partial class Decision
         if (isTaken)
         {
             NodeStatus old = _view.Nodes[joiner.Id];
-            if (old.IsUp) return Refused($"a node named {old.Name} is running with another disk");
+            const string Rename = "give the new node another name and an empty data directory";
+            if (old.IsUp) return Refused($"a node named {old.Name} is running with another disk; {Rename}");
             if (old.Health == NodeHealth.Down || old.Record.State == NodeState.Removing) return Remove(old, OperationReason.NewDisk);
 
-            // The old disk may only be unmounted, or the name a mistake.
+            // A member on another host may only be restarting, so nobody is advised to remove it.
+            if (old.Record.Facts.PeerAddress is { Length: > 0 } address && address != joiner.PeerAddress)
+                return new(null, $"{old.Name} is the member at {address}, which is given up after down-after; unless it is lost, {Rename}");
+
+            // The old disk may only be unmounted.
             return new CommandResult(null, $"the old disk of {old.Name} is given up after down-after, or by: shardctl node remove {old.Name}");
         }
 
@@ -88,12 +93,18 @@ public sealed partial class Decision
     {
         if (Emptying(node) is { Kind: OperationKind.Remove } open) return Accepted(open);
         int others = _view.Nodes.Values.Count(other => other != node && other.TakesReplicas);
-        int remaining = State.Members.Count(other => other.Id != node.Id && other.State == NodeState.Active);
-        int replicas = lowersReplicas ? Math.Clamp(remaining, 1, State.Settings.Replicas) : State.Settings.Replicas;
+        NodeRecord[] staying = [.. State.Members.Where(other => other.Id != node.Id && other.State == NodeState.Active)];
+        int replicas = lowersReplicas ? Math.Clamp(staying.Length, 1, State.Settings.Replicas) : State.Settings.Replicas;
         foreach (ShardRecord shard in State.Shards.Values.Where(shard => shard.VotesOn(node.Id)))
         {
             if (LostQuorum(shard) is { } lost) return Refused($"node {node.Name} cannot be removed: {lost}");
             int needed = shard.Id.IsController ? 1 : replicas;
+
+            // This is etcd's rule: where nothing needs copying, a quorum of the members that stay is enough.
+            if (needed == staying.Length && Array.TrueForAll(staying, other => shard.VotesOn(other.Id))) needed = (needed / 2) + 1;
+#if MUTANTS
+            if (Mutants.On(Mutant.RemovalCostsQuorum)) needed--;
+#endif
             if (node.IsUp && others < needed)
                 return Refused($"shard {shard.Id.Value} needs {needed} nodes, and without {node.Name} only {others} take replicas");
         }

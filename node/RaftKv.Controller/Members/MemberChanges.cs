@@ -16,8 +16,10 @@ public sealed class MemberChanges(ClusterView view, ClusterChange change, Func<s
     internal static void Activate(ClusterState state, ClusterChange change, NodeRecord node, bool replicatesEverywhere)
     {
         if (replicatesEverywhere) RaiseReplicas(state, change);
-        bool catchesUp = replicatesEverywhere && state.Version >= ClusterState.MembersVersion;
-        change.Nodes.Add(node with { State = NodeState.Active, IsCatchingUp = catchesUp });
+        NodeRecord active = node with { State = NodeState.Active };
+        ClusterState after = state with { Settings = change.Settings ?? state.Settings, Nodes = state.Nodes.SetItem(node.Id, active) };
+        bool catchesUp = state.Version >= ClusterState.MembersVersion && !MemberList.HasCaughtUp(after, node.Id);
+        change.Nodes.Add(active with { IsCatchingUp = catchesUp });
     }
 
     /// <summary>Makes the setting <c>replicas</c> cover one more active node.</summary>

@@ -13,13 +13,17 @@ public static class MemberList
 
     public static NodeRecord? Find(ClusterState state, ulong memberId) => Of(state).FirstOrDefault(node => node.MemberId == memberId);
 
-    /// <summary>Tells whether the node votes in every group, or never will because there are more nodes than replicas.</summary>
+    /// <summary>Tells whether the node votes in every group, apart from those that have their voters on other nodes.</summary>
     internal static bool HasCaughtUp(ClusterState state, NodeId node)
     {
 #if MUTANTS
         if (Mutants.On(Mutant.JoinerListedAsVoter)) return true;
 #endif
-        return state.Settings.Replicas < state.ActiveNodes || state.Shards.Values.All(shard => shard.VotesOn(node));
+        bool hasSpareNodes = state.Settings.Replicas < state.ActiveNodes;
+        return state.Shards.Values.All(shard => shard.VotesOn(node) || (hasSpareNodes && IsComplete(shard)));
+
+        bool IsComplete(ShardRecord shard) => shard.Voters.Count(voter => state.Nodes[voter.Node].State != NodeState.Removing)
+            >= Math.Min(state.Settings.Replicas, state.WantedVoters(shard.Id));
     }
 
     /// <summary>

@@ -30,6 +30,6 @@ public sealed record ClusterSummary(
         int Nodes(NodeHealth health) => view.Nodes.Values.Count(node => node.Health == health);
 
         int Short(Func<ShardRecord, NodeId, bool> counts) =>
-            state.Shards.Values.Count(shard => shard.Voters.Count(voter => counts(shard, voter.Node)) < state.WantedVoters(shard.Id));
+            state.Shards.Values.Count(shard => shard.Voters.Count(voter => counts(shard, voter.Node)) < view.WantedVoters(shard.Id));
     }
 }

@@ -74,6 +74,13 @@ public sealed record ClusterView(
     /// <inheritdoc cref="LeaderPressure.Spread"/>
     public LoadSpread? Spread { get; init; }
 
+    /// <summary>
+    /// How many voters a shard should have among the nodes that are left. A suspect node counts only if it votes already, because a new
+    /// leader of the controller takes a dead node for suspect at first.
+    /// </summary>
+    public int WantedVoters(GroupId shard) => State.WantedVoters(
+        shard, node => Nodes[node.Id].IsUp || (Nodes[node.Id].Health == NodeHealth.Suspect && State.Shards[shard].VotesOn(node.Id)));
+
     /// <summary>Whether a shard's member on that node can vote and store.</summary>
     public bool IsHealthy(ShardRecord shard, NodeId node) =>
         Nodes.TryGetValue(node, out NodeStatus? status) && status.IsUp && status.DamagedMillis(shard) is null;

@@ -26,7 +26,7 @@ internal sealed class Placement(Board board, bool ignoresTurns = false)
 
     /// <summary>Two voters of shard 0 stay two: they survive no more failures than one, but they keep a second copy of the state.</summary>
     public int Wanted(BoardShard shard) => shard.IsController
-        ? Math.Max(board.View.State.WantedVoters(GroupId.Controller), Math.Min(2, shard.Voters.Count(voter => !voter.IsLeaving)))
+        ? Math.Max(board.View.WantedVoters(GroupId.Controller), Math.Min(2, shard.Voters.Count(voter => !voter.IsLeaving)))
         : board.Settings.Replicas;
 
     /// <summary>How a voter that is lost, or whose node is being emptied, leaves the shard.</summary>
@@ -76,7 +76,10 @@ internal sealed class Placement(Board board, bool ignoresTurns = false)
     private Need? Surplus(BoardShard shard)
     {
         if (shard.Voters.Length <= Wanted(shard)) return null;
-        BoardNode? spare = FirstToGo(shard, IsSpare);
+
+        // A voter that is merely down may come back, so it must not leave in place of one that is being removed.
+        BoardNode? spare = FirstToGo(shard, (_, voter) => NeedsNoSuccessor(shard, voter) && IsSpare(shard, voter))
+            ?? FirstToGo(shard, IsSpare);
         if (spare is null) return new Need(OperationReason.TooManyReplicas, null, Lack: Lack.HealthyVoters);
         return new Need(Loss(shard, spare) ?? (spare.IsLeaving ? OperationReason.Drain : OperationReason.TooManyReplicas), spare);
     }
@@ -143,8 +146,11 @@ internal sealed class Placement(Board board, bool ignoresTurns = false)
         if (shard.Voters.Length <= wanted) return false;
         if (Loss(shard, voter) is not null) return true;
         BoardNode[] healthy = Array.FindAll(shard.Voters, other => other != voter && shard.IsHealthyOn(other));
-        return 2 * healthy.Length > shard.Voters.Length - 1 && healthy.Count(other => voter.IsLeaving || !other.IsLeaving) >= wanted;
+        return 2 * healthy.Length > shard.Voters.Length - 1
+            && (NeedsNoSuccessor(shard, voter) || healthy.Count(other => voter.IsLeaving || !other.IsLeaving) >= wanted);
     }
+
+    private bool NeedsNoSuccessor(BoardShard shard, BoardNode voter) => board.View.State.NeedsNoSuccessor(shard.Record, voter.Id);
 
     /// <summary>Why the voter is given up; null if it is healthy, or may still recover.</summary>
     private OperationReason? Loss(BoardShard shard, BoardNode voter)

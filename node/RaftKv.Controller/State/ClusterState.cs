@@ -140,7 +140,8 @@ public sealed record ClusterState(ClusterSettings Settings)
     public static int ControllersFor(int nodes) => nodes >= 5 ? 5 : nodes >= 3 ? 3 : 1;
 
     /// <summary>How many voters a shard should have.</summary>
-    public int WantedVoters(GroupId shard)
+    /// <param name="isUsable">Tells which active nodes can hold a voter now. By default all can.</param>
+    public int WantedVoters(GroupId shard, Func<NodeRecord, bool>? isUsable = null)
     {
         if (!shard.IsController) return Settings.Replicas;
         int active = ActiveNodes;
@@ -149,12 +150,21 @@ public sealed record ClusterState(ClusterSettings Settings)
         // the cluster to survive the loss of any minority, as etcd does.
         bool isEverywhere = Version >= MembersVersion && Settings.Replicas >= active;
         int least = Since is null && !isEverywhere ? 1 : Math.Min(Settings.Replicas, active);
-        if (active >= 3) return Math.Max(least, ControllersFor(active));
+        if (active >= 3) return FitToZones(Math.Max(least, ControllersFor(active)), isUsable);
 
         // A drain that cannot finish must not leave the controller weaker than the data.
         int stuck = Members.Count(node => node.State != NodeState.Active && Shards.Values.Any(on => !on.Id.IsController && on.IsOn(node.Id)));
         return Math.Max(least, ControllersFor(Math.Min(3, active + stuck)));
     }
+
+    /// <summary>How many healthy voters must stay when this healthy one leaves without a successor. A quorum must stay too.</summary>
+    public int FewestVotersWithout(ShardRecord shard, NodeId voter) =>
+        NeedsNoSuccessor(shard, voter) ? 1 : Math.Min(WantedVoters(shard.Id), Math.Max(3, Settings.Replicas));
+
+    /// <summary>Tells whether the voter is being removed, and nothing needs copying because all nodes that stay already vote.</summary>
+    public bool NeedsNoSuccessor(ShardRecord shard, NodeId voter) =>
+        Nodes[voter].State == NodeState.Removing && WantedVoters(shard.Id) <= ActiveNodes
+        && Members.All(node => node.State != NodeState.Active || shard.VotesOn(node.Id));
 
     /// <summary>Tells whether a shard has a replica on the node, or may be about to get one there.</summary>
     public bool Uses(NodeId node) => Shards.Values.Any(shard => shard.IsOn(node)) || Open.Any(move => move.To == node);
@@ -215,6 +225,32 @@ public sealed record ClusterState(ClusterSettings Settings)
             Open = [.. open.OrderBy(operation => operation.Id)],
             Ended = Remembered([.. Ended, .. change.Operations.Where(operation => !operation.IsOpen)]),
         };
+    }
+
+    /// <summary>
+    /// Gives the controller only as many voters as a shard, if that is what lets it survive the loss of a zone. Five voters in zones of
+    /// three, one and one nodes would depend on the large zone.
+    /// </summary>
+    private int FitToZones(int voters, Func<NodeRecord, bool>? isUsable)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.ControllerDependsOnOneZone)) return voters;
+#endif
+        NodeRecord[] active = [.. Members.Where(static node => node.State == NodeState.Active)];
+        if (voters <= Settings.Replicas || Array.TrueForAll(active, static node => node.Facts.Zone.Length == 0)) return voters;
+        return FavoursFewer(active) || (isUsable is not null && FavoursFewer(active.Where(isUsable))) ? Settings.Replicas : voters;
+
+        bool FavoursFewer(IEnumerable<NodeRecord> nodes)
+        {
+            int[] sizes = [.. NodeFacts.ZoneSizes(nodes.Select(static node => node.Facts))];
+            return CanSurvive(Settings.Replicas, sizes) && !CanSurvive(voters, sizes);
+        }
+
+        static bool CanSurvive(int voters, int[] sizes)
+        {
+            int placed = Math.Min(voters, sizes.Sum()), spare = placed - (voters / 2) - 1;
+            return spare > 0 && sizes.Sum(size => Math.Min(size, spare)) >= placed;
+        }
     }
 
     private static ImmutableArray<ClusterOperation> Remembered(ClusterOperation[] ended)

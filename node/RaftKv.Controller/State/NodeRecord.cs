@@ -36,8 +36,11 @@ public sealed record NodeFacts(string Name, ulong DiskId = 0, string PeerAddress
     /// <summary>0 to 10. Of a shard's voters, only those with the highest priority are given its leadership.</summary>
     public byte ElectionPriority { get; init; } = 10;
 
-    public static int CountZones(IEnumerable<NodeFacts> nodes) =>
-        nodes.DistinctBy(facts => (facts.Zone, facts.Zone.Length == 0 ? facts.Name : "")).Count();
+    public static int CountZones(IEnumerable<NodeFacts> nodes) => ZoneSizes(nodes).Count();
+
+    /// <summary>Returns the number of nodes in each zone.</summary>
+    public static IEnumerable<int> ZoneSizes(IEnumerable<NodeFacts> nodes) =>
+        nodes.CountBy(facts => (facts.Zone, facts.Zone.Length == 0 ? facts.Name : "")).Select(zone => zone.Value);
 }
 
 /// <summary>A node in the cluster's state.</summary>
@@ -57,7 +60,7 @@ public sealed record NodeRecord(NodeFacts Facts, NodeState State = NodeState.Act
     /// <summary>It is being removed, and may be wiped at any moment, although shards may still count it as a member.</summary>
     public bool IsReleased { get; init; }
 
-    /// <summary>It has joined or been promoted under <c>--replicas all</c>, and has not voted in every group yet.</summary>
+    /// <summary>It has joined or been promoted, and does not vote yet in every group that needs it.</summary>
     public bool IsCatchingUp { get; init; }
 
     /// <summary>Whether etcd's API lists the node as a learner.</summary>

@@ -54,7 +54,7 @@ internal sealed class Members(ControllerClient controller, NodeView view, Access
         return OperateAsync(caller, ByName() ?? removal, async _ =>
         {
             await RefreshAsync(caller);
-            if (options.ReplicatesEverywhere) await RefuseIfOthersAreDownAsync(caller, id);
+            if (options.ReplicatesEverywhere) await RefuseUnlessQuorumStaysAsync(caller, id);
             await SubmitAsync(caller, State.Version < ClusterState.MembersVersion ? ByName() ?? removal : removal);
             if (!await TryAwaitAsync(caller, () => MemberList.Find(State, id) is null))
                 throw new ApiException(ErrorCode.OutcomeUnknown, $"the removal has begun, and the cluster still needs member {id:x}");
@@ -68,12 +68,14 @@ internal sealed class Members(ControllerClient controller, NodeView view, Access
         controller.TryAwaitAsync(condition, caller.Deadline, caller.Gone);
 
     /// <summary>The controller refuses this too, but needs seconds to miss a node. A removal in between would stall.</summary>
-    private async Task RefuseIfOthersAreDownAsync(Caller caller, ulong id)
+    private async Task RefuseUnlessQuorumStaysAsync(Caller caller, ulong id)
     {
         var heard = await view.ReachableAsync(caller.RemainingMillis);
         if (MemberList.Find(State, id) is not { State: NodeState.Active } target || !heard.Contains(target.Id)) return;
-        if (State.Members.FirstOrDefault(node => node.State == NodeState.Active && !heard.Contains(node.Id)) is { } down)
-            throw new ApiException(ErrorCode.ChangeRefused, $"member {down.Name} does not answer; start it or remove it first");
+        NodeRecord[] staying = [.. State.Members.Where(node => node.State == NodeState.Active && node.Id != target.Id)];
+        NodeRecord[] down = Array.FindAll(staying, node => !heard.Contains(node.Id));
+        if (down is [var first, ..] && 2 * down.Length >= staying.Length)
+            throw new ApiException(ErrorCode.ChangeRefused, $"member {first.Name} does not answer; start it or remove it first");
     }
 
     private Command CommandOf(CommandKind kind, MemberEntry member) =>

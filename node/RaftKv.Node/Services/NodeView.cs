@@ -99,7 +99,7 @@ internal sealed class NodeView(
 
         // An installer that has asked for a learner waits until it is healthy, and only then promotes it.
         if (OwnRecord is { IsCatchingUp: true, Entry: not { IsLearner: true } })
-            return ["this node is catching up, and does not vote in every shard yet"];
+            return ["this node is catching up, and does not vote yet in every shard that needs it"];
         try
         {
             await access.AwaitCurrentAsync(CancellationToken.None);

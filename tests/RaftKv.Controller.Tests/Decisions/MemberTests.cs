@@ -41,6 +41,49 @@ public sealed class MemberTests
         Assert.All(State.Shards.Values, shard => Assert.True(shard.VotesOn(s_joiner.Id)));
     }
 
+    [Theory]
+    [InlineData("nodes a b c; shards abc abc; silence c; pass 5; ask remove c; settle", true)]
+    [InlineData("nodes a b c d e; shards abcde abc cde; silence c; pass 5; ask remove c", true)]
+    [InlineData("nodes a b c d; shards abc abc abd", false)]
+    public void With_fixed_replicas_a_new_node_is_a_learner_only_while_a_group_lacks_a_voter(string setup, bool isNeeded)
+    {
+        _script = new($"{setup}; release 1.4");
+        Start(replicatesEverywhere: false);
+        Assert.Equal(isNeeded, IsLearner);
+        KeepBooksLater();
+        Assert.Equal(isNeeded, IsLearner);
+        _script.Run("settle");
+        KeepBooksLater();
+        Assert.False(IsLearner);
+    }
+
+    [Theory]
+    [InlineData("abcd", "silence d; pass 5", true)]
+    [InlineData("abcd", "silence d; pass 600", true)]
+    [InlineData("abcde", "silence d; pass 5", true)]
+    [InlineData("abc", "silence b; pass 5", false)]
+    [InlineData("abcde", "silence d; silence e; pass 5", false)]
+    public void A_member_is_removed_beside_one_that_is_down_if_a_quorum_stays(string nodes, string trouble, bool isAccepted)
+    {
+        _script = new($"nodes {string.Join(' ', nodes.ToCharArray())}; shards {nodes}*3; release 1.4; ask set Replicas {nodes.Length}");
+        _script.Run(trouble);
+        Assert.Equal(isAccepted, Ask(CommandKind.RemoveMember, new(NodeIdentity.IdOf("c"))).Error is null);
+        _script.Run("settle");
+        char[] expected = [.. nodes.Where(name => name != 'c' || !isAccepted)];
+        Assert.All(State.Shards.Values, shard => Assert.Equal(expected, shard.Voters.Select(voter => State.NameOf(voter.Node)[0]).Order()));
+    }
+
+    [Theory]
+    [InlineData("pass 0")]
+    [InlineData("silence c; pass 5")]
+    public void A_new_host_with_the_name_of_a_member_is_not_advised_to_remove_it(string trouble)
+    {
+        _script = new($"nodes a b c; shards abc abc; release 1.4; {trouble}");
+        string answer = _script.Ask(Script.Parse(["join", "c", "9", "new:1"])).Detail;
+        Assert.Contains("another name", answer, StringComparison.Ordinal);
+        Assert.DoesNotContain("remove", answer, StringComparison.Ordinal);
+    }
+
     [Fact]
     public void New_facts_do_not_undo_the_end_of_catching_up()
     {
@@ -180,9 +223,9 @@ public sealed class MemberTests
 
     private void Remove(string name) => Assert.Equal("", Ask(CommandKind.RemoveMember, new(NodeIdentity.IdOf(name))).Detail);
 
-    private void Start()
+    private void Start(bool replicatesEverywhere = true)
     {
-        Assert.Null(_script.Ask(new(CommandKind.Join) { Joiner = s_joiner, ReplicatesEverywhere = true }).Error);
+        Assert.Null(_script.Ask(new(CommandKind.Join) { Joiner = s_joiner, ReplicatesEverywhere = replicatesEverywhere }).Error);
         _script.Cluster.Nodes.Add(s_joiner.Id, new ModelNode(s_joiner));
     }
 

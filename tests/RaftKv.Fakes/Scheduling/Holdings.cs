@@ -32,11 +32,12 @@ public sealed record Holdings(NodeFacts Node, bool TakesReplicas, int Replicas, 
     /// <summary>Shards with too few or too many voters, a voter on a node that takes none, or fewer zones than there could be.</summary>
     public static int Misplaced(ModelCluster cluster)
     {
-        Dictionary<NodeId, string> zones = cluster.View().Nodes.Values.Where(node => node.TakesReplicas)
+        ClusterView view = cluster.View();
+        Dictionary<NodeId, string> zones = view.Nodes.Values.Where(node => node.TakesReplicas)
             .ToDictionary(node => node.Id, node => node.Record.Facts.Zone is { Length: > 0 } zone ? zone : node.Name);
         int count = zones.Values.Distinct().Count();
         return cluster.State.Shards.Values.Count(shard =>
-            shard.Voters.Length != cluster.State.WantedVoters(shard.Id)
+            shard.Voters.Length != view.WantedVoters(shard.Id)
             || shard.Voters.Any(voter => !zones.ContainsKey(voter.Node))
             || shard.Voters.DistinctBy(voter => zones[voter.Node]).Count() < Math.Min(count, shard.Voters.Length));
     }

@@ -48,6 +48,6 @@ public static class PlanChecks
         if (!shard.VotesOn(from)) return;
         int healthy = shard.Voters.Count(voter => voter.Node != from && view.IsHealthy(shard, voter.Node));
         Invariant.Holds(2 * healthy > shard.Voters.Length - 1);
-        Invariant.Holds(!view.IsHealthy(shard, from) || healthy >= view.State.WantedVoters(shard.Id));
+        Invariant.Holds(!view.IsHealthy(shard, from) || healthy >= view.WantedVoters(shard.Id) || view.State.NeedsNoSuccessor(shard, from));
     }
 }

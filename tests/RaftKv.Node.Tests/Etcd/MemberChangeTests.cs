@@ -91,6 +91,25 @@ public sealed class MemberChangeTests
         Assert.Equal("change-refused: member n1 does not answer; start it or remove it first", refusal);
     }
 
+    [Fact, Trait("Stage", "long")]
+    public async Task One_of_four_members_is_removed_and_wiped_while_another_is_down()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(4, 2, "--replicas", "all");
+        await cluster.SettledAsync();
+        var (n1, n3) = (cluster.Nodes[0], cluster.Nodes[2]);
+        await cluster.Nodes[3].KillAsync();
+        await n1.WouldAcceptAsync("/v1/admin/nodes/n3/remove");
+
+        using EtcdClient client = new(n1.Url);
+        MemberRemoveRequest removal = new() { ID = Contracts.NodeIdentity.IdOf("n3") };
+        n3.ExpectExit();
+        await Wait.UntilAsync("the removal, which kubeadm repeats", async () =>
+            await ErrorOfAsync(client.CallAsync<MemberRemoveRequest, MemberRemoveResponse>("Cluster", "MemberRemove", removal))
+                is null or "etcdserver: member not found");
+        await n3.KillAsync();
+        Assert.Equal(Outcome.Applied, await Client.PutAsync(n1.Url, "k", "v"));
+    }
+
     private static string PeerUrlOf(NodeUnderTest node) => $"http://127.0.0.1:{node.PeerPort}";
 
     private static void Start(NodeUnderTest node, params NodeUnderTest[] others) => node.Start(arguments:

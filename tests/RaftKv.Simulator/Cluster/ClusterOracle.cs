@@ -125,7 +125,7 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
         int living = world.Nodes.Count(node => node != world.Dead);
         foreach (ShardRecord shard in Newest.Shards.Values)
         {
-            int wanted = Newest.WantedVoters(shard.Id);
+            int wanted = Newest.WantedVoters(shard.Id, node => node.Id != world.Dead?.Id);
             int healthy = shard.Voters.Count(voter => voter.Node != world.Dead?.Id);
             bool isPlaced = healthy >= Math.Min(wanted, living) && shard.Voters.Length <= Math.Max(wanted, shard.Id.IsController ? 2 : 1);
             if (!isPlaced || !shard.Learners.IsEmpty) return $"{shard} should have {wanted} voters";

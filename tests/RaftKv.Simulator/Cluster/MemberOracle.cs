@@ -41,7 +41,8 @@ internal sealed class MemberOracle(World world, SplitMix random)
             Invariant.Holds(!isUnpromoted || !after.Uses(node.Id), $"{node.Name} gets replicas without a promotion");
             if (node.State != NodeState.Active || node.IsLearner || !_votingDisks.Add(node.Facts.DiskId)) continue;
             bool votes = after.Shards.Values.All(shard => shard.VotesOn(node.Id));
-            Invariant.Holds(votes || !world.Options.ReplicatesEverywhere, $"{node.Name} is listed as a voter too early");
+            bool isNeeded = world.Options.ReplicatesEverywhere || after.Settings.Replicas >= after.ActiveNodes;
+            Invariant.Holds(votes || !isNeeded, $"{node.Name} is listed as a voter too early");
         }
 
         foreach (NodeRecord gone in MemberList.Of(before).Where(node => MemberList.Find(after, node.MemberId) is null)) WipeSoon(gone);
