@@ -32,7 +32,7 @@ internal static class ClusterReport
         NodeClient client, IReadOnlyList<ClientEndpoint> endpoints, CancellationToken cancellation)
     {
         IReadOnlyList<EndpointAnswer> answers = await AskAsync(client, endpoints, cancellation);
-        for (Stopwatch waiting = Stopwatch.StartNew(); MayBeTransferring(answers) && waiting.Elapsed < TransferTimeout;)
+        for (Stopwatch waiting = Stopwatch.StartNew(); MayBeSettling(answers) && waiting.Elapsed < TransferTimeout;)
         {
             await Task.Delay(TransferPollInterval, cancellation);
             answers = await AskAsync(client, endpoints, cancellation);
@@ -96,24 +96,28 @@ internal static class ClusterReport
         ImmutableArray<NodeOutput> nodes = [.. members.Select(member => NodeOf(member, statuses.GetValueOrDefault(member.Name), silent, answers))];
         ImmutableArray<ShardOutput> shards = [.. NewestShards(answers).Select(shard => ShardOf(shard, statuses))];
         ClusterCondition condition = Conditions.Of(answers, statuses.Values, nodes, shards);
-        ILookup<bool, string> findings = new Diagnosis(condition).Findings()
-            .ToLookup(finding => finding.Kind.IsProblem, finding => finding.Line);
+        Diagnosis diagnosis = new(condition);
+        ILookup<bool, string> findings = diagnosis.Findings().ToLookup(finding => finding.Kind.IsProblem, finding => finding.Line);
         ImmutableArray<string> problems = [.. findings[true]];
         return new StatusOutput(statuses.Values.First().ClusterId, problems.IsEmpty, problems, nodes, shards, [.. findings[false]])
         {
             Sequence = SequenceOf(statuses, shards),
             AuthEnabled = statuses.Values.All(status => status.Security is { AuthEnabled: true }),
             Backups = condition.Backups,
+            FaultTolerance = diagnosis.Tolerance(),
             HasTls = statuses.Values.Any(status => status.Security?.Clients is not null),
         };
     }
 
     /// <summary>
-    /// A healthy cluster transfers leaders by itself, and each transfer leaves a shard without a leader for a moment. With a silent node
-    /// the cluster is unhealthy anyway, and asking again could take another timeout.
+    /// A healthy cluster transfers leaders by itself, and each transfer leaves a shard without a leader for a moment. A node that has
+    /// just started may not have been heard yet. With a silent node the cluster is unhealthy anyway, and asking again could take another
+    /// timeout.
     /// </summary>
-    private static bool MayBeTransferring(IReadOnlyList<EndpointAnswer> answers) =>
-        answers.All(answer => answer.Status is not null) && Compose(answers).Shards.Any(shard => shard.Leader is null);
+    private static bool MayBeSettling(IReadOnlyList<EndpointAnswer> answers) =>
+        answers.All(answer => answer.Status is not null)
+        && (answers.Any(answer => answer.Status!.Cluster?.UnheardPeers is not null)
+            || Compose(answers).Shards.Any(shard => shard.Leader is null));
 
     /// <summary>
     /// A node that holds no replica of a shard learns of its changes later than those that do. Its map may also list a shard that has been
@@ -190,7 +194,10 @@ internal static class ClusterReport
     private static NodeOutput NodeOf(NodeMember member, NodeStatus? status, string silent, IReadOnlyList<EndpointAnswer> answers) => new(
         member.Name, member.Id, status is null ? silent : Up, status?.ClientUrl ?? member.ClientUrl, member.PeerAddress,
         status?.UptimeMillis, status?.Groups.Count(group => group.IsLeader), status?.Groups.Length, FileBytesOf(status), status?.RaftLog?.FileBytes,
-        status?.Release ?? ToldRelease(member.Name, answers));
+        status?.Release ?? ToldRelease(member.Name, answers))
+    {
+        Zone = MembersIn(answers).FirstOrDefault(told => told.Name == member.Name && told.Zone is not null)?.Zone,
+    };
 
     /// <summary>A node of a release up to 1.1 does not say its own, and a silent one cannot. Its peers know it from the handshake.</summary>
     private static string? ToldRelease(string node, IEnumerable<EndpointAnswer> answers) =>

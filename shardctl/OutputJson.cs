@@ -72,6 +72,8 @@ internal sealed record StatusOutput(
     /// <summary>The destinations of backups, each as the node with the newest report knows it.</summary>
     public IReadOnlyList<Contracts.Health.BackupDestination> Backups { get; init; } = [];
 
+    public Contracts.Health.FaultTolerance? FaultTolerance { get; init; }
+
     /// <summary>A suggestion to merge shards, if the controller has one. It is no warning, because nothing is wrong.</summary>
     public string? Advice { get; init; }
 
@@ -93,6 +95,8 @@ internal sealed record NodeOutput(
 {
     /// <summary>The node as the controller sees it, for the table. Null if the controller has not answered.</summary>
     internal NodeInfo? Seen { get; init; }
+
+    internal string? Zone { get; init; }
 }
 
 /// <summary>One shard. Term, commit, revision and sizes are the leader's. They are null if no node that answered could tell.</summary>

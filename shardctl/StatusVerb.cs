@@ -54,6 +54,7 @@ internal static class StatusVerb
 
     internal static void DrawNotes(Screen screen, StatusOutput status)
     {
+        if (status.FaultTolerance is { } tolerance) screen.Line($"\n{tolerance.Text}");
         string unasked = string.Join(", ", status.Nodes.Where(node => node.State == ClusterReport.Unknown).Select(node => node.Name));
         if (unasked.Length > 0)
             screen.Line($"\nNot asked: {unasked}. Name all nodes in --endpoints or {GlobalOptions.EndpointsVariable} to see them.");

@@ -9,9 +9,13 @@ internal static class Conditions
     /// <param name="statuses">One for each node that has answered.</param>
     public static ClusterCondition Of(
         IEnumerable<EndpointAnswer> answers, IReadOnlyCollection<NodeStatus> statuses, IEnumerable<NodeOutput> nodes, IEnumerable<ShardOutput> shards) => new(
-        [.. nodes.Select(node => new MemberCondition(node.Name, node.Release, node.State == ClusterReport.Down))],
+        [.. nodes.Select(node => new MemberCondition(node.Name, node.Release, node.State == ClusterReport.Down) { Zone = node.Zone })],
         [.. statuses.Select(Of)],
-        [.. shards.Select(shard => new ShardCondition(shard.Id, shard.Leader, shard.Replicas.Count(one => one.Role == "voter"), shard.DataBytes))],
+        [
+            .. from shard in shards
+               let voters = shard.Replicas.Where(one => one.Role == "voter").Select(one => one.Node).ToArray()
+               select new ShardCondition(shard.Id, shard.Leader, voters.Length, shard.DataBytes) { VoterNodes = voters },
+        ],
         statuses.Select(status => status.Cluster).MaxBy(cluster => cluster?.StateNumber) is { } newest
             ? new ClusterRules(newest.Replicas, newest.WantedControllers, newest.Controllers, newest.Alarms ?? [], newest.Disputes ?? [])
             : null)
@@ -39,6 +43,7 @@ internal static class Conditions
         FutureFloors = node.FutureFloors,
         MissedFloorBytes = node.Disk is { TakesPuts: false } disk ? disk.FloorBytes : null,
         ForkedPeers = node.Cluster?.ForkedPeers,
+        UnheardPeers = node.Cluster?.UnheardPeers,
         IsFrozen = node.IsFrozen,
         ApplyStall = node.ApplyStall is { } stall ? new StallCondition(stall.Shard, stall.Index) : null,
         Degradation = node.Degradation,

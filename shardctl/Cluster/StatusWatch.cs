@@ -94,7 +94,7 @@ internal sealed class StatusWatch(Screen screen, NodeClient client, IReadOnlyLis
         .. status.Nodes.Select(node => $"{node.Name} {node.State} {StatusVerb.StateOf(node).Text} {node.Replicas} {node.Release}"),
         .. status.Shards.Select(shard => $"{shard.Id} {shard.Version}.{shard.ConfVersion} {shard.Leader}"),
         .. (status.Operations ?? []).Select(operation => $"{operation.Id} {operation.State} {OperationText.Progress(operation)}"),
-        $"{status.AuthEnabled}",
+        $"{status.AuthEnabled} {status.FaultTolerance?.Text}",
         .. status.Problems,
         .. status.Warnings,
     ]);

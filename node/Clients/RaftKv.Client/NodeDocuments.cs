@@ -91,6 +91,9 @@ public sealed record ClusterKnowledge(
     /// <summary>The peers that the node refuses because their history conflicts with its own, or null if there are none.</summary>
     public IReadOnlyList<string>? ForkedPeers { get; init; }
 
+    /// <summary>The members whose heartbeats do not reach the node, or null if there are none.</summary>
+    public IReadOnlyList<string>? UnheardPeers { get; init; }
+
     /// <summary>The kinds of alarm that clients of etcd's API have raised: NOSPACE or CORRUPT.</summary>
     public IReadOnlyList<string>? Alarms { get; init; }
 
@@ -152,6 +155,9 @@ public sealed record NodeMember(string Name, string Id, string PeerAddress, stri
 {
     /// <summary>Null when the node that answers has never spoken with it, or is of a release up to 1.1.</summary>
     public string? Release { get; init; }
+
+    /// <summary>The node's zone. It is null if the node has none, and from releases up to 1.4.</summary>
+    public string? Zone { get; init; }
 }
 
 /// <summary>The shard map with the leaders that the node that answers knows: <c>GET /v1/shards</c>.</summary>

@@ -28,9 +28,16 @@ public sealed record MemberCondition(string Name, string? Release, bool IsSilent
 {
     /// <summary>It gives signs of life and knows the question, but has not answered in time.</summary>
     public bool IsLate { get; init; }
+
+    /// <summary>The node's zone. It is null if the node has none, and from releases up to 1.4.</summary>
+    public string? Zone { get; init; }
 }
 
-public sealed record ShardCondition(ulong Id, string? Leader, int Voters, long? DataBytes);
+public sealed record ShardCondition(ulong Id, string? Leader, int Voters, long? DataBytes)
+{
+    /// <summary>The names of the nodes that hold its voters.</summary>
+    public IReadOnlyList<string> VoterNodes { get; init; } = [];
+}
 
 /// <summary>What the newest state of the cluster says.</summary>
 /// <param name="Replicas">How many voters each shard should have.</param>
@@ -55,6 +62,9 @@ public sealed record NodeCondition(
 
     /// <summary>The peers that the node refuses because their history conflicts with its own, or null if there are none.</summary>
     public IReadOnlyList<string>? ForkedPeers { get; init; }
+
+    /// <summary>The members whose heartbeats do not reach the node, or null if there are none.</summary>
+    public IReadOnlyList<string>? UnheardPeers { get; init; }
 
     public bool IsFrozen { get; init; }
 

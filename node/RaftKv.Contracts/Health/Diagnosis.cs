@@ -19,16 +19,20 @@ public sealed class Diagnosis(ClusterCondition cluster)
 
     private readonly NodeCondition[] _answering = [.. cluster.Answers.OrderBy(node => node.Node, StringComparer.Ordinal)];
     private readonly ClusterRules? _rules = cluster.Rules;
+    private readonly Quorums _quorums = new(cluster);
 
     /// <summary>The problems, and then the warnings.</summary>
     public IReadOnlyList<Finding> Findings() =>
     [
-        .. Silences(), .. ControllerWithoutMajority(), .. MissingVoters(), .. _answering.SelectMany(Faults), .. Alarms(),
-        .. (_rules?.Disputes ?? []).Select(Of), .. FutureFloors(),
+        .. Silences(), .. CutOffNodes(), .. ControllerWithoutMajority(), .. MissingVoters(), .. _answering.SelectMany(Faults),
+        .. Alarms(), .. (_rules?.Disputes ?? []).Select(Of), .. FutureFloors(),
         .. Degradations().OrderByDescending(finding => finding.Kind.IsProblem), .. SkewedClocks(), .. SmallNodes(),
-        .. LateNodes(), .. FullDisks(), .. FewReplicas(), .. FewControllers(), .. MixedReleases(), .. LargeOnlyShard(), .. OldBackup(),
-        .. LateBackups(), .. HeldUpgrade(), .. SecurityAlarms(), .. PlainText(),
+        .. LateNodes(), .. FullDisks(), .. FewReplicas(), .. FewControllers(), .. CriticalZones(), .. MixedReleases(),
+        .. LargeOnlyShard(), .. OldBackup(), .. LateBackups(), .. HeldUpgrade(), .. SecurityAlarms(), .. PlainText(),
     ];
+
+    /// <inheritdoc cref="FaultTolerance"/>
+    public FaultTolerance Tolerance() => _quorums.Tolerance();
 
     public static Finding Of(MismatchInfo mismatch)
     {
@@ -94,6 +98,19 @@ public sealed class Diagnosis(ClusterCondition cluster)
         ulong[] leaderless = [.. cluster.Shards.Where(shard => shard.Leader is null || silent.Contains(shard.Leader)).Select(shard => shard.Id)];
         if (leaderless.Length > 0) yield return new(FindingKind.Leaderless, $"no leader of {Named(leaderless)}");
     }
+
+    private IEnumerable<Finding> CutOffNodes()
+    {
+        if (_quorums.CutOff() is not [_, .. var more] names) yield break;
+        string verb = more.Length == 0 ? "is" : "are";
+        yield return new(FindingKind.CutOff, $"{string.Join(", ", names)} {verb} cut off from the rest of the cluster");
+    }
+
+    private IEnumerable<Finding> CriticalZones() =>
+        from zone in _quorums.DependentGroups()
+        let shards = zone.Where(id => id != 0).ToArray()
+        let groups = shards.Length == 0 ? "the controller" : zone.Contains(0UL) ? $"the controller and {Named(shards)}" : Named(shards)
+        select new Finding(FindingKind.CriticalZone, $"without zone {zone.Key}, {groups} would have no quorum");
 
     private string RemedyForSilent(int nodes)
     {

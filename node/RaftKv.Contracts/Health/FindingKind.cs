@@ -23,6 +23,10 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
         "node-silent", "nodes.md#a-node-that-is-gone",
         "A node does not respond.",
         "Start it, or remove it.");
+    public static readonly FindingKind CutOff = Problem(
+        "node-cut-off", "network.md",
+        "A node does not hear a majority of the controller's voters, or they do not hear it.",
+        "Check that it runs, and that the peer ports are open in both directions.");
     public static readonly FindingKind Leaderless = Problem(
         "no-leader", "nodes.md#a-node-that-is-gone",
         "A shard has no leader. If most of its disks are lost, it needs a [recovery](disaster.md).",
@@ -116,6 +120,11 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
         "few-controllers", "monitoring.md#what-status-finds",
         "The controller has fewer voters than it should.",
         "Wait for the running operations to finish.");
+    public static readonly FindingKind CriticalZone = Warning(
+        "zone-critical", "nodes.md#zones",
+        "One of several zones holds at least half of the voters of a shard or of the controller. This has no alert, because it follows "
+        + "from where you put the nodes.",
+        "Wait for the running operations to finish. If there are none, add nodes in other zones.");
     public static readonly FindingKind MixedReleases = Warning(
         "mixed-releases", "upgrade.md",
         "The nodes run different releases.",

@@ -202,6 +202,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     public void OnHeartbeat(long now, NodeId from, ulong mapNumber)
     {
         _peers.OnHeard(now, from);
+        if (_vitals.Unheard.Contains(from)) _vitalsAt = now; // A node that is back must not be reported as cut off.
         _stateNumbers[from] = mapNumber;
         // A removed node gets no heartbeats any more, so it would not ask.
         if (mapNumber < _state.Number && HasRemoved(from)) _links.Send([from], ControlKind.State, WriteState);

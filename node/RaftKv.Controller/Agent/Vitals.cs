@@ -10,6 +10,9 @@ namespace RaftKv.Controller;
 /// <param name="KnowsLeaders">Each of its voters of a shard knows a leader. A node without such a voter must hear that majority.</param>
 public sealed record Vitals(ImmutableArray<NodeId> HeardControllers, bool HearsControllerMajority, bool KnowsLeaders)
 {
+    /// <summary>The other members that it has not heard within <see cref="Pace.SuspectMillis"/>.</summary>
+    public ImmutableArray<NodeId> Unheard { get; init; } = [];
+
     /// <summary>Why this node is worse than its peers. It is null while the node is healthy.</summary>
     public Degradation? Degradation { get; init; }
 
@@ -34,6 +37,7 @@ public sealed record Vitals(ImmutableArray<NodeId> HeardControllers, bool HearsC
             && state.Shards.GetValueOrDefault(group.Group)?.Members.IsVoter(group.Replica) == true);
         return new Vitals(heard, hearsMajority, voters.Any() ? voters.All(group => !group.Leader.IsNone) : hearsMajority)
         {
+            Unheard = [.. state.Members.Select(node => node.Id).Where(node => node != own && !peers.Hears(now, node))],
             Degradation = Degradations.Of(worker.Health, state),
             ClockSkew = worker.ClusterClock is { IsSkewed: true } clock ? new(clock.AheadMillis, clock.IsDisputed) : null,
             FutureFloors = [.. FutureFloorsOf(worker)],

@@ -42,6 +42,9 @@ internal sealed record ClusterJson(
     /// <summary>The peers that this node refuses because their history conflicts with its own, or null if there are none.</summary>
     public string[]? ForkedPeers { get; init; }
 
+    /// <summary>The members whose heartbeats do not reach this node, or null if there are none.</summary>
+    public string[]? UnheardPeers { get; init; }
+
     /// <summary>The destinations of backups. It is left out if there is none.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public Contracts.Health.BackupDestination[]? Backups { get; init; }
@@ -103,7 +106,8 @@ internal sealed record ReplicaJson(string Node, string ReplicaId, string Role);
 internal sealed record NodesJson(NodeJson[] Nodes);
 
 /// <summary><c>clientUrl</c>, <c>bootId</c> and <c>release</c> are known of this node, and of those it has spoken with.</summary>
-internal sealed record NodeJson(string Name, string Id, string PeerAddress, string? ClientUrl, string? BootId, bool IsSelf, string? Release);
+internal sealed record NodeJson(
+    string Name, string Id, string PeerAddress, string? ClientUrl, string? BootId, bool IsSelf, string? Release, string? Zone = null);
 
 /// <summary>The new leader of a shard, and the term in which it leads; the present one if <c>dryRun</c> is there.</summary>
 internal sealed record TransferJson(ulong Shard, string Leader, ulong Term, ulong? Operation = null, bool? DryRun = null);

@@ -57,6 +57,7 @@ internal sealed record NodeSummary(
         FutureFloors = node.FutureFloors,
         MissedFloorBytes = node.Disk.TakesPuts ? null : node.Disk.FloorBytes,
         ForkedPeers = node.Cluster.ForkedPeers,
+        UnheardPeers = node.Cluster.UnheardPeers,
         IsFrozen = node.IsFrozen == true,
         ApplyStall = node.ApplyStall is { } stall ? new StallCondition(stall.Shard, stall.Index) : null,
         Degradation = node.Degradation,

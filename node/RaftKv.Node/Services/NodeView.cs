@@ -226,6 +226,7 @@ internal sealed class NodeView(
             Backups = Backups() is { Length: > 0 } backups ? backups : null,
             Disputes = state.Disputed.Any() ? [.. state.Disputed.Select(one => CheckDocuments.MismatchOf(one, state)!)] : null,
             ForkedPeers = membership.Forked is { Length: > 0 } forked ? forked : null,
+            UnheardPeers = controller.Vitals.Unheard is { IsEmpty: false } unheard ? [.. unheard.Select(NameOf)] : null,
             UpgradeHold = controller.Hold,
         };
     }
@@ -271,16 +272,18 @@ internal sealed class NodeView(
 
     public NodeJson NodeOf(NodeRecord node)
     {
+        string? zone = node.Facts.Zone.Length > 0 ? node.Facts.Zone : null;
         if (node.Id == identity.Node)
         {
             string? advertised = self.ClientUrl.Length > 0 ? self.ClientUrl : null;
-            return new NodeJson(node.Name, node.Id.ToString(), self.PeerAddress, advertised, Hex(bootId), IsSelf: true, Release.Own);
+            return new NodeJson(node.Name, node.Id.ToString(), self.PeerAddress, advertised, Hex(bootId), IsSelf: true, Release.Own, zone);
         }
 
         ulong boot = links.BootIdOf(node.Id);
         string? url = links.ClientUrlOf(node.Id) ?? (node.Facts.ClientUrl.Length > 0 ? node.Facts.ClientUrl : null);
         string? release = Release.OfPeer(links.ReleaseOf(node.Id), links.ProtocolOf(node.Id));
-        return new NodeJson(node.Name, node.Id.ToString(), addresses.AddressOf(node), url, boot == 0 ? null : Hex(boot), IsSelf: false, release);
+        return new NodeJson(
+            node.Name, node.Id.ToString(), addresses.AddressOf(node), url, boot == 0 ? null : Hex(boot), IsSelf: false, release, zone);
     }
 
     private string? LeaderOf(RaftGroup group) =>

@@ -13,6 +13,8 @@ internal sealed record OverviewJson(
 {
     /// <summary>The destinations of backups.</summary>
     public BackupDestination[] Backups { get; init; } = [];
+
+    public FaultTolerance? FaultTolerance { get; init; }
 }
 
 /// <param name="Severity">problem or warning.</param>
@@ -73,11 +75,19 @@ internal static class OverviewDocuments
             from shard in state.Shards.Values
             where !shard.Id.IsController
             let leader = leaders.GetValueOrDefault(shard.Id.Value)
-            let name = leader?.Condition.Node ?? shard.Voters.Select(voter => state.NameOf(voter.Node)).FirstOrDefault(untold.Contains)
-            select new ShardCondition(shard.Id.Value, name, shard.Voters.Length, state.HasOneShard ? leader?.LedBytes : null);
+            let voters = shard.Voters.Select(voter => state.NameOf(voter.Node)).ToArray()
+            let name = leader?.Condition.Node ?? voters.FirstOrDefault(untold.Contains)
+            let bytes = state.HasOneShard ? leader?.LedBytes : null
+            select new ShardCondition(shard.Id.Value, name, voters.Length, bytes) { VoterNodes = voters };
 
         return new ClusterCondition(
-            [.. members.Select(one => new MemberCondition(one.Node.Name, one.Node.Release, !one.Answers) { IsLate = one.IsAsked && untold.Contains(one.Node.Name) })],
+            [
+                .. members.Select(one => new MemberCondition(one.Node.Name, one.Node.Release, !one.Answers)
+                {
+                    IsLate = one.IsAsked && untold.Contains(one.Node.Name),
+                    Zone = one.Node.Zone,
+                }),
+            ],
             [.. summaries.Select(summary => summary.Condition)], [.. shards],
             new ClusterRules(cluster.Replicas, cluster.WantedControllers, cluster.Controllers, cluster.Alarms, cluster.Disputes ?? []))
         {

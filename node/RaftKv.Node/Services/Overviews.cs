@@ -101,13 +101,15 @@ internal sealed class Overviews(
         long? age = backup.AgeMillis;
         long endedMillisAgo = sampler.NowMillis - ((last + 1) * TrafficRing.StepMillis);
         DateTimeOffset endsAt = DateTimeOffset.FromUnixTimeSeconds((DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() - endedMillisAgo + 500) / 1000);
+        Diagnosis diagnosis = new(OverviewDocuments.ConditionOf(controller.State, own.Cluster, members, age));
         OverviewJson overview = new(
             own.Node, own.ClusterId, [], 0, [.. members.Select(OverviewDocuments.MemberOf)], age is { } millis ? new BackupAgeJson(millis) : null,
             OverviewDocuments.HistoryOf(_rings.Values, last, endsAt))
         {
             Backups = own.Cluster.Backups ?? [],
+            FaultTolerance = diagnosis.Tolerance(),
         };
-        return (overview, new Diagnosis(OverviewDocuments.ConditionOf(controller.State, own.Cluster, members, age)).Findings());
+        return (overview, diagnosis.Findings());
     }
 
     private async Task<(StatusJson Own, Gathered[] Members)> AskAllAsync(NodeJson[] nodes, long last)

@@ -95,10 +95,20 @@ public sealed class DiagnosisTests
     [Fact]
     public void The_controller_has_a_majority_if_any_node_hears_one()
     {
-        Assert.Equal("", Findings(On("n1", Alone)));
+        Assert.Equal("problem: n1 is cut off from the rest of the cluster", Findings(On("n1", Alone)));
         Assert.Equal("problem: the controller has no majority (1 of n1, n2, n3 can vote), so nothing is repaired, moved or split", Findings(Alone));
 
         static NodeStatus Alone(NodeStatus node) => node with { Cluster = Known with { HeardControllers = [node.Node] } };
+    }
+
+    [Fact]
+    public void A_node_that_hears_its_peers_is_cut_off_if_most_of_them_do_not_hear_it()
+    {
+        Assert.Equal("", Findings(On("n1", Missing)));
+        Assert.Equal("problem: n3 is cut off from the rest of the cluster", Findings(node => node.Node == "n3" ? node : Missing(node)));
+
+        static NodeStatus Missing(NodeStatus node) =>
+            node with { Cluster = Known with { HeardControllers = ["n1", "n2"], UnheardPeers = ["n3"] } };
     }
 
     [Fact]

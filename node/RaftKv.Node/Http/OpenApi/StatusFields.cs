@@ -30,6 +30,7 @@ internal static class StatusFields
                 "Changes each time the member's process starts. A node knows it only for itself and for nodes that it has "
                 + "communicated with."),
             new("release", "The member's release, known whenever `bootId` is. Releases up to 1.1 appear as `1.0` or `1.1`."),
+            new("zone", "Present only if the member has a [zone](../operating/nodes.md#zones)."),
         ]),
         new(typeof(StatusJson), "Field of the status",
         [
@@ -108,6 +109,7 @@ internal static class StatusFields
             new("controllers, heardControllers",
                 "The nodes that vote in the controller, and those of them that this node is in contact with."),
             new("alarms", "The active [etcd alarms](etcd.md#alarms)."),
+            new("unheardPeers", "Present only while the heartbeats of some members do not reach this node."),
             new("forkedPeers", "Up to 16 names, present while the node refuses a [stray copy](../operating/disks.md#a-stray-copy)."),
             new("disputes", "Present only while shards are disputed. Each entry is like the `mismatch` of a deep check."),
             new("upgradeHold", "Present only while a node [holds an upgrade](../operating/upgrade.md#keep-a-way-back)."),
@@ -142,6 +144,9 @@ internal static class StatusFields
                 "The problems and warnings that [`shardctl status`](../operating/monitoring.md#what-status-finds) reports, with "
                 + "problems first. The list is empty for a healthy cluster. It has at most 50 entries, and `omittedFindings` counts the "
                 + "rest. Each entry has a `kind`, a `severity` of `problem` or `warning`, and the relevant `page` of the manual."),
+            new("faultTolerance",
+                "[What the cluster can lose](../operating/nodes.md#what-the-cluster-can-lose) right now: how many `nodes`, whether "
+                + "`anyZone` instead (null without zones), and both as a sentence in `text`."),
             new("nodes",
                 "All members, with null for unknown values. `answers` is false if the member sends neither a response nor heartbeats "
                 + "to the node that you contacted. A member on release 1.1 or older reports only that it is running, so its traffic is "

@@ -72,6 +72,8 @@ export interface Overview {
     /** Problems come first. */
     findings: Finding[];
     omittedFindings: number;
+    /** It is missing if the node has gone back to release 1.4 while this page was open. */
+    faultTolerance?: { text: string };
     nodes: Member[];
     backup: { ageMillis: number } | null;
     /** It is missing if the node has gone back to release 1.2 while this page was open. */

@@ -32,11 +32,12 @@ export const OverviewPage = ({ overview }: { overview: Load<Overview> }) => (
 function Verdict({ overview, isOld }: { overview: Overview; isOld: boolean }) {
     const verdict = isOld ? ({ text: "The cluster's health is not known", tone: "plain" } as const) : verdictOf(overview);
     const limit = mayMonitor(session.value.viewer) ? "" : " Some findings are shown only to the role raftkv:monitor.";
+    const tolerance = !isOld && overview.faultTolerance ? `${overview.faultTolerance.text} ` : "";
     return (
         <Heading
             title="Overview"
             heading={<Status {...verdict} />}
-            below={`Cluster ${overview.clusterId}, as ${overview.node} sees it.${limit}`}
+            below={`${tolerance}Cluster ${overview.clusterId}, as ${overview.node} sees it.${limit}`}
         />
     );
 }
