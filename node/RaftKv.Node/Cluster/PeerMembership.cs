@@ -40,6 +40,9 @@ internal sealed class PeerMembership(
     private StateExchange? _exchange;
     private PeerPorts? _ports;
 
+    /// <summary>Completes when every running node that knows this address has had the time to dial it.</summary>
+    private Task _redialled = Task.CompletedTask;
+
     /// <summary>Completes when this node learns that it was removed.</summary>
     public Task Removed => _removed.Task;
 
@@ -61,6 +64,7 @@ internal sealed class PeerMembership(
     public void Connect(TcpPeerLinks links, StateExchange exchange, PeerPorts ports)
     {
         (_links, _exchange, _ports) = (links, exchange, ports);
+        if (OwnDisk.BelievesOtherCluster(_isBootstrapped, HasMetNobody)) _redialled = Task.Delay(new TransportOptions().MaxBackoff);
         Relink();
     }
 
@@ -123,6 +127,10 @@ internal sealed class PeerMembership(
         if (PeerPorts.Question.SequenceEqual(question)) return _ports!.Answer();
         Question asked = Question.Decode(question);
         if (asked.Joiner is { } joiner && asker?.RefusalOf(joiner.Id, joiner.Name) is { } refusal) throw new PeerRefusedException(refusal);
+
+        // A first peer ends the guard against a second bootstrap, and the asker may be another member that has lost its disk.
+        if (HasMetNobody) await _redialled;
+        if (_denial is not null) throw new PeerRefusedException("its own data directory was lost or swapped");
         return (await _exchange!.AnswerAsync(asked)).Encode();
     }
 

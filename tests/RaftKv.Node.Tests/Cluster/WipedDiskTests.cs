@@ -13,11 +13,16 @@ public sealed class WipedDiskTests
         await wiped.ControlledAsync();
         await wiped.KillAsync();
         Directory.Delete(wiped.Directory, recursive: true);
+
+        // Nobody answers its question, so it bootstraps.
+        foreach (NodeUnderTest other in cluster.Others(wiped)) await other.PauseAsync();
         wiped.Start();
+        await Wait.UntilAsync("it runs", async () => (await Client.Http.GetAsync($"{wiped.Url}livez")).IsSuccessStatusCode);
+        foreach (NodeUnderTest other in cluster.Others(wiped)) other.Signal(Posix.Continue);
         Assert.Equal(1, await wiped.WaitForExitAsync());
         await ToldAsync(wiped);
 
-        foreach (NodeUnderTest other in cluster.Others(wiped)) Assert.Contains("may not vote again", other.Output, StringComparison.Ordinal);
+        foreach (NodeUnderTest other in cluster.Others(wiped)) await other.SaysAsync("may not vote again");
         foreach (NodeUnderTest other in cluster.Others(wiped)) Assert.Equal("value", await Client.GetAsync(other.Url, "kept"));
         Assert.Equal(Outcome.Applied, await Client.PutAsync(cluster.Nodes[1].Url, "after", "it goes on"));
 
