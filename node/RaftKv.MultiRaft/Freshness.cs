@@ -21,6 +21,10 @@ internal sealed class Freshness
     /// <summary>In µs; null when this process has never known.</summary>
     public long? AgeMicros(long now) => _completeAt is { } at ? Math.Max(0, now - at) : null;
 
+    /// <summary>Whether the current leader has named a read index that this replica has not applied.</summary>
+    public bool IsBehind(RaftGroup group) =>
+        _mark is { } mark && mark.Term == group.Term && mark.Commit > group.Applied && !group.Leader.IsNone;
+
     /// <summary>After the group has handled the message. A heartbeat's Commit is never above what this follower has acknowledged; its Hint is the leader's own.</summary>
     public void OnMessage(in Message message, RaftGroup group)
     {

@@ -60,6 +60,8 @@ internal sealed class HostedReplica(RaftGroup group, IStateMachine machine, Comm
     /// <summary>How far behind this replica may be.</summary>
     public Freshness Freshness { get; } = new();
 
+    public ReplicaStall Stall { get; } = new(group);
+
     /// <summary>A constant of the machine; a new replica gets its machine with its first snapshot.</summary>
     public ReadOnlyMemory<byte> DeadlineCommand => Machine.DeadlineCommand;
 

@@ -14,6 +14,9 @@ internal static class CloseReason
     public const string HelloTimeout = "hello_timeout";
     public const string Malformed = "malformed";
 
+    /// <summary>The socket reported no error, but the connection delivered nothing.</summary>
+    public const string Stalled = "stalled";
+
     /// <summary>A client took the peer port for the client port.</summary>
     public const string Http = "http";
     public const string Truncated = "truncated";

@@ -43,7 +43,7 @@ internal sealed class PeerLink(
     private long? _lastHint;
     private long _usedAt;
     private long _receivedAt;
-    private bool _wasUp;
+    private long _connections;
     private volatile Failure? _failure;
 
     /// <summary>The peer, with the address that was dialled last.</summary>
@@ -83,6 +83,8 @@ internal sealed class PeerLink(
     /// <summary>Whether this bulk channel has lately failed while the same process of the peer was heard on the other channel.</summary>
     public bool HasFailedAlone =>
         _failure is { } failure && time.GetElapsedTime(failure.At) < options.DetourTime && failure.BootId == messages()?.BootId;
+
+    public ChannelState State => new(IsUp ? Volatile.Read(ref _connections) : 0, Volatile.Read(ref _receivedAt));
 
     public long QueuedBytes => _queue.Bytes;
 
@@ -132,6 +134,20 @@ internal sealed class PeerLink(
         if (candidates.SequenceEqual(_addresses)) return;
         _addresses = candidates;
         Hint();
+    }
+
+    /// <summary>
+    /// Ends the dialled connection. Receipts come over the peer's message connection, so that one ends too if it is silent: release 1.4
+    /// would not replace it by itself.
+    /// </summary>
+    public void OnStalled(TimeSpan silence)
+    {
+        PeerConnection? dialled, accepted;
+        lock (_gate) (dialled, accepted) = (_dialled, _accepted);
+        if (dialled is null) return;
+        log.LinkStalled(_peer, channel, silence);
+        dialled.Abort(CloseReason.Stalled);
+        if (!IsOnDemand && time.GetElapsedTime(Volatile.Read(ref _receivedAt)) >= options.UserTimeout) accepted?.Abort(CloseReason.Stalled);
     }
 
     /// <summary>The node is no peer any more: ends the loop and both connections.</summary>
@@ -388,6 +404,7 @@ internal sealed class PeerLink(
     {
         lock (_gate)
         {
+            _connections++;
             _dialled = connection;
             _dialledHello = hello;
             Volatile.Write(ref _bootId, hello.BootId);
@@ -401,8 +418,7 @@ internal sealed class PeerLink(
 
         _queue.Open(IsOnDemand ? null : () => options.Greeting(Handshake.Protocol(own, hello)));
         if (!IsOnDemand) log.LinkUp(_peer, Handshake.Protocol(own, hello), hello.BootId);
-        if (_wasUp) metrics.Reconnected(_peer.Name, channel);
-        _wasUp = true;
+        if (_connections > 1) metrics.Reconnected(_peer.Name, channel);
         metrics.Opened(_peer.Name, channel, Direction.Dialled);
     }
 
@@ -411,9 +427,11 @@ internal sealed class PeerLink(
         lock (_gate) _dialled = null;
 
         // Only one loop sees a timeout as such. If both were waiting for the socket, the other may report the end first.
-        bool hasFailed = reason == CloseReason.TimedOut || (reason is CloseReason.Reset or CloseReason.ClosedByPeer && QueuedBytes > 0);
+        bool hasFailed = reason is CloseReason.TimedOut or CloseReason.Stalled
+            || (reason is CloseReason.Reset or CloseReason.ClosedByPeer && QueuedBytes > 0);
         if (hasFailed && _dialledHello!.BootId == messages()?.BootId) NoteFailure();
-        if (reason is not (CloseReason.Stopping or CloseReason.Idle or CloseReason.Replaced)) log.LinkDown(_peer, reason);
+        if (reason is not (CloseReason.Stopping or CloseReason.Idle or CloseReason.Replaced or CloseReason.Stalled))
+            log.LinkDown(_peer, reason);
         if (reason != CloseReason.Replaced) metrics.Dropped(_peer.Name, channel, DropReason.LinkLost, _queue.Discard());
         metrics.Closed(_peer.Name, channel, Direction.Dialled, reason);
     }

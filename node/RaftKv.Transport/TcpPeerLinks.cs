@@ -130,6 +130,13 @@ public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
     /// <remarks>The first frame waits until the connection is dialled.</remarks>
     public void SendBulk(NodeId to, ReadOnlySpan<byte> frame) => Send(to, PeerChannel.Bulk, frame);
 
+    /// <inheritdoc/>
+    public ChannelState StateOf(NodeId node, PeerChannel channel) => LinkTo(node, channel)?.State ?? default;
+
+    /// <inheritdoc/>
+    public void Replace(NodeId node, PeerChannel channel, long silentMicros) =>
+        _ = Task.Run(() => LinkTo(node, channel)?.OnStalled(TimeSpan.FromMicroseconds(silentMicros)));
+
     public ulong BootIdOf(NodeId node) => _links.TryGetValue((node, PeerChannel.Messages), out PeerLink? link) ? link.BootId : 0;
 
     /// <inheritdoc/>

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Microsoft.Extensions.Logging;
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.Transport;
@@ -12,6 +13,12 @@ internal sealed partial class TransportLog(ILogger logger, LogLimiter limiter)
     public void LinkDown(PeerAddress peer, string reason)
     {
         if (limiter.Allows(peer.Name, reason)) Down(peer, reason);
+    }
+
+    public void LinkStalled(PeerAddress peer, PeerChannel channel, TimeSpan silence)
+    {
+        string kind = channel == PeerChannel.Bulk ? "bulk" : "message";
+        if (limiter.Allows(peer.Name, CloseReason.Stalled + kind)) Stalled(kind, peer, (long)silence.TotalSeconds);
     }
 
     public void CannotOpen(PeerAddress peer, string reason, Exception exception)
@@ -66,6 +73,9 @@ internal sealed partial class TransportLog(ILogger logger, LogLimiter limiter)
 
     [LoggerMessage(2, LogLevel.Warning, "Link to {Peer} is down: {Reason}")]
     private partial void Down(PeerAddress peer, string reason);
+
+    [LoggerMessage(10, LogLevel.Warning, "Replacing the {Kind} connection to {Peer}: it has made no progress for {Seconds} s")]
+    private partial void Stalled(string kind, PeerAddress peer, long seconds);
 
     [LoggerMessage(3, LogLevel.Warning, "Cannot reach {Peer} ({Reason}): {Detail}")]
     private partial void NotOpened(PeerAddress peer, string reason, string detail);

@@ -39,7 +39,7 @@ public static class TransportMetricTable
     internal static readonly MetricName Closed = new(
         "raftkv.transport.connections.closed", MetricType.Counter, "{connection}",
         "Peer connections and connection attempts that ended, excluding those that this node rejected",
-        "For `unreachable` and `timed_out`, check the network and whether the peer is running. "
+        "For `unreachable`, `timed_out` and `stalled`, check the network and whether the peer is running. "
         + "`http` means that clients are using the peer port instead of the client port.",
         Peer, Channel, Direction, Reason);
     internal static readonly MetricName Reconnects = new(

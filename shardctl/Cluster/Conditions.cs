@@ -46,6 +46,7 @@ internal static class Conditions
         UnheardPeers = node.Cluster?.UnheardPeers,
         IsFrozen = node.IsFrozen,
         ApplyStall = node.ApplyStall is { } stall ? new StallCondition(stall.Shard, stall.Index) : null,
+        StalledShards = node.StalledShards,
         Degradation = node.Degradation,
         WaitedMillis = node.Sequence?.WaitedMillis,
         PlainClients = node.Security?.Clients is { AllowsPlain: true } clients ? clients.PlainConnections : null,

@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
@@ -17,6 +18,12 @@ internal enum GrayFault
     HungFlush,
     FlappingNode,
     StutteringNode,
+
+    /// <summary>All bulk connections accept bytes and deliver none until they are replaced, as behind a proxy.</summary>
+    SilentBulkConnections,
+
+    /// <summary>Half of the connections of both channels go silent.</summary>
+    SilentConnections,
     AllDisksSlow,
 
     /// <summary>One node also restarts, so its shards must elect leaders on the slow disks.</summary>
@@ -36,6 +43,8 @@ internal sealed class GrayFailure(World world, GrayFault fault, SplitMix random)
     public SimNode? SickNode { get; private set; }
 
     public bool SlowsAllNodes => fault >= GrayFault.AllDisksSlow;
+
+    public bool SilencesConnections => fault is GrayFault.SilentBulkConnections or GrayFault.SilentConnections;
 
     public void Start() => world.After(BeginsAt, Begin);
 
@@ -83,6 +92,12 @@ internal sealed class GrayFailure(World world, GrayFault fault, SplitMix random)
             case GrayFault.StutteringNode:
                 Freeze(node, micros: delayMicros + 100_000, periodMicros: delayMicros + 150_000);
                 break;
+            case GrayFault.SilentBulkConnections:
+                Silence(PeerChannel.Bulk, chance: 1_000_000);
+                break;
+            case GrayFault.SilentConnections:
+                foreach (PeerChannel channel in Enum.GetValues<PeerChannel>()) Silence(channel, chance: 500_000);
+                break;
             case GrayFault.AllDisksSlow or GrayFault.AllDisksSlowAndRestart:
                 long writeMicros = 600_000 + random.Below(300_000);
                 foreach (SimNode each in world.Nodes) each.Storage.ExtraWriteMicros = writeMicros;
@@ -98,6 +113,13 @@ internal sealed class GrayFailure(World world, GrayFault fault, SplitMix random)
         if (fault is not (GrayFault.AllDisksSlowAndRestart or GrayFault.AllLinksSlowAndRestart)) return;
         node.Crash(cutPower: false);
         node.Start();
+    }
+
+    private void Silence(PeerChannel channel, int chance)
+    {
+        foreach (SimNode from in world.Nodes)
+            foreach (SimNode to in world.Nodes)
+                if (from != to && random.Chance(chance)) world.Network.Silence(from, to, channel);
     }
 
     private void DelayInTurn(SimNode node, SimNode slow, SimNode fast, long micros)

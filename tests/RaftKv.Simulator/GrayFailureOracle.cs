@@ -11,7 +11,6 @@ namespace RaftKv.Simulator;
 /// </summary>
 internal sealed class GrayFailureOracle(World world, GrayFailure failure, SplitMix random)
 {
-    private const long GraceMicros = 10_000_000;
     private const long TimeoutMicros = 5_000_000;
 
     /// <summary>This is less than one round trip over a slow link, one write to a slow disk, or one election.</summary>
@@ -21,6 +20,9 @@ internal sealed class GrayFailureOracle(World world, GrayFailure failure, SplitM
     private static readonly KvRequest s_list = new(
         KvOperation.EtcdList, default,
         new KvListRequest(HashRange.Full, "gray/"u8.ToArray(), "gray0"u8.ToArray(), 0, uint.MaxValue, 0, CountOnly: true).Encode());
+
+    /// <summary>The time to cope with silent connections begins when their timeout has passed.</summary>
+    private long GraceMicros => failure.SilencesConnections ? 17_000_000 : 10_000_000;
 
     public void Start() => world.After(random.Below(400_000), () =>
     {
@@ -34,8 +36,20 @@ internal sealed class GrayFailureOracle(World world, GrayFailure failure, SplitM
             Call(node, s_list, hash: 0);
         }
 
+        if (failure.SilencesConnections) CheckConnections();
         Start();
     });
+
+    /// <summary>Sends large values into the silent connections, which stops their shards. Idle connections must be replaced too.</summary>
+    private void CheckConnections()
+    {
+        long micros = world.Now - failure.BeginsAt;
+        int silent = world.Network.SilentConnections;
+        Invariant.Holds(micros < GraceMicros || silent == 0, $"{failure.Fault}: {silent} connections are still silent");
+        if (micros is < 0 or > 1_000_000) return;
+        byte[] key = Encoding.ASCII.GetBytes($"gray/{random.Below(Keys)}");
+        Call(world.AnyNode(random), new KvRequest(KvOperation.Put, key, new byte[world.Options.SmallDataBytes + 1]), KeyHash.Of(key));
+    }
 
     private void CheckVerdict(SimNode node)
     {

@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
@@ -142,6 +143,8 @@ internal sealed class Nemesis(World world, SplitMix random)
         int count = world.Nodes.Count;
         SimNetwork network = world.Network;
         network.Heal();
+        if (random.Chance(100_000))
+            foreach (SimNode peer in world.Nodes.Where(peer => peer != node)) network.Silence(node, peer, PeerChannel.Bulk);
         switch (fault)
         {
             case Fault.IsolateNode: Isolate(node.Index); break;

@@ -60,6 +60,12 @@ internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
     public void SendBulk(NodeId to, ReadOnlySpan<byte> frame) => Send(to, PeerChannel.Bulk, frame);
 
     /// <inheritdoc/>
+    public ChannelState StateOf(NodeId peer, PeerChannel channel) => world.Network.StateOf(node, world.NodeOf(peer), channel);
+
+    /// <inheritdoc/>
+    public void Replace(NodeId peer, PeerChannel channel, long silentMicros) => world.Network.Replace(node, world.NodeOf(peer), channel);
+
+    /// <inheritdoc/>
     public ulong BootIdOf(NodeId peer) => world.NodeOf(peer).BootId;
 
     /// <inheritdoc/>

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -24,12 +25,15 @@ internal sealed class SimNetwork(World world, SplitMix random)
     private readonly Uplink[]? _uplinks = world.Options.HasThinLinks
         ? [.. Enumerable.Range(0, world.Options.Nodes).Select(_ => new Uplink(world, ThinLinkOracle.BytesPerSecond))]
         : null;
+    private readonly Dictionary<(int From, int To, PeerChannel Channel), Connection> _connections = [];
     private bool[,] _cut = new bool[0, 0];
 
     public long Delivered { get; private set; }
 
     /// <summary>Frames the codec refused.</summary>
     public long Refused { get; set; }
+
+    public int SilentConnections => _connections.Values.Count(connection => connection.IsSilent);
 
     /// <summary>Discards random numbers, which changes every later loss and delay, as one more message would.</summary>
     public void Skip(int draws)
@@ -41,6 +45,7 @@ internal sealed class SimNetwork(World world, SplitMix random)
     {
         _cut = new bool[world.Nodes.Count, world.Nodes.Count];
         Array.Clear(_extraMicros);
+        foreach (Connection connection in _connections.Values) connection.IsSilent = false;
     }
 
     /// <summary>Delays every frame between two nodes, in both directions, until the network heals.</summary>
@@ -59,7 +64,22 @@ internal sealed class SimNetwork(World world, SplitMix random)
 
     public void Cut(int from, int to) => _cut[from, to] = true;
 
-    public bool Connects(SimNode one, SimNode other) => !_cut[one.Index, other.Index] && !_cut[other.Index, one.Index];
+    /// <summary>The connection accepts bytes and delivers none, until its sender replaces it or the network heals.</summary>
+    public void Silence(SimNode from, SimNode to, PeerChannel channel) => ConnectionOf(from, to, channel).IsSilent = true;
+
+    public ChannelState StateOf(SimNode node, SimNode peer, PeerChannel channel) =>
+        new(peer.IsRunning ? ConnectionOf(node, peer, channel).Number : 0, ConnectionOf(peer, node, channel).Arrivals);
+
+    public void Replace(SimNode from, SimNode to, PeerChannel channel)
+    {
+        world.Trace(() => $"{from.Name} replaces its connection for {channel} to {to.Name}");
+        world.ThinLinks?.OnReplaced(from, to, channel);
+        Connection connection = ConnectionOf(from, to, channel);
+        (connection.Number, connection.IsSilent) = (connection.Number + 1, false);
+        if (channel == PeerChannel.Messages) Reset(from, to, backAfter: 50_000 + world.Options.NetworkSpreadMicros);
+    }
+
+    public bool Connects(SimNode one, SimNode other) => Delivers(one, other) && Delivers(other, one);
 
     public bool IsCrowded(SimNode from, NodeId to) => _uplinks?[from.Index].IsCrowded(world.NodeOf(to)) == true;
 
@@ -112,6 +132,12 @@ internal sealed class SimNetwork(World world, SplitMix random)
         world.After(backAfter, () => { if (from.IsRunning) TellConnection(from, to, isUp: true); });
     }
 
+    private bool Delivers(SimNode from, SimNode to) => !_cut[from.Index, to.Index]
+        && !ConnectionOf(from, to, PeerChannel.Messages).IsSilent && !ConnectionOf(from, to, PeerChannel.Bulk).IsSilent;
+
+    private Connection ConnectionOf(SimNode from, SimNode to, PeerChannel channel) =>
+        CollectionsMarshal.GetValueRefOrAddDefault(_connections, (from.Index, to.Index, channel), out _) ??= new Connection();
+
     /// <summary>Only in the worlds with patient calls do links take their time.</summary>
     private void Dial(SimNode started, PatientCalls patient)
     {
@@ -142,6 +168,8 @@ internal sealed class SimNetwork(World world, SplitMix random)
 
     private void Transmit(SimNode from, SimNode to, byte[] frame, PeerChannel channel)
     {
+        Connection connection = ConnectionOf(from, to, channel);
+        if (connection.IsSilent) return;
         SimOptions options = world.Options;
         long delay = options.NetworkBaseMicros + random.Below(options.NetworkSpreadMicros) + _extraMicros[from.Index, to.Index];
         // One in a thousand is late by up to two seconds.
@@ -161,6 +189,7 @@ internal sealed class SimNetwork(World world, SplitMix random)
         {
             if (_cut[from.Index, to.Index] || disksLost != _disksLost[from.Index] + _disksLost[to.Index]) return;
             Delivered++;
+            connection.Arrivals++;
             world.Note(0x100 + (ulong)from.Index, (ulong)to.Index << 32 | (uint)frame.Length);
             to.Links.Deliver(from, frame);
         });
@@ -179,5 +208,14 @@ internal sealed class SimNetwork(World world, SplitMix random)
         }
 
         return damaged;
+    }
+
+    private sealed class Connection
+    {
+        public long Number { get; set; } = 1;
+
+        public long Arrivals { get; set; }
+
+        public bool IsSilent { get; set; }
     }
 }

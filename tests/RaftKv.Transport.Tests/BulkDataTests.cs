@@ -79,5 +79,34 @@ public sealed class BulkDataTests
         Assert.Equal(isCurrent, node.Links.LinkTo(peer.Hello.Node, PeerChannel.Bulk)!.HasFailedAlone);
     }
 
+    [Fact]
+    public async Task A_stalled_bulk_connection_starts_a_detour_and_a_stalled_message_connection_ends_both_directions()
+    {
+        using RawListener peer = new(HelloOf(2));
+        await using TestNode node = await TestNode.ListenAsync(HelloOf(1));
+        node.Start(TestNode.Quick with { UserTimeout = TimeSpan.FromMinutes(1) }, peer.Address);
+        using RawPeer messages = (await peer.GreetAsync()).Peer;
+        using RawPeer back = await RawPeer.JoinAsync(node, peer.Hello);
+        await back.SendAsync(Frames.Make(FrameKind.NodeHeartbeat, []));
+        await node.Inbox.Frames.UntilCountAsync(1);
+        await node.UpAsync(peer.Hello);
+        node.Links.SendData(peer.Hello.Node, s_entries);
+        using RawPeer bulk = (await peer.GreetAsync()).Peer;
+        await bulk.ReadFrameAsync();
+
+        node.Links.Replace(peer.Hello.Node, PeerChannel.Bulk, 7_000_000);
+        await node.Metrics.UntilAsync(1, "connections.closed", "channel=bulk", "reason=stalled");
+        Assert.True(node.Links.LinkTo(peer.Hello.Node, PeerChannel.Bulk)!.HasFailedAlone);
+        Assert.Equal(0, node.Links.StateOf(peer.Hello.Node, PeerChannel.Bulk).Connection);
+
+        node.Clock.Jump(TimeSpan.FromMinutes(1));
+        node.Links.Replace(peer.Hello.Node, PeerChannel.Messages, 7_000_000);
+        await back.UntilClosedAsync();
+        using RawPeer next = (await peer.GreetAsync()).Peer;
+        await node.UpAsync(peer.Hello, times: 2);
+        Assert.Equal(2, node.Links.StateOf(peer.Hello.Node, PeerChannel.Messages).Connection);
+        Assert.Equal(2, node.Log.With("no progress for 7 s").Length);
+    }
+
     private static Hello HelloOf(int number) => TestNode.HelloOf(number) with { ProtocolMax = Hello.FlowControlProtocol };
 }

@@ -1031,6 +1031,15 @@ public enum Mutant
     /// <summary>Data is sent without flow control, so heartbeats wait behind it, and its timeouts send it again.</summary>
     PeersHaveNoWindow,
 
+    /// <summary>A connection that accepts bytes and delivers none is never replaced.</summary>
+    SilentConnectionStays,
+
+    /// <summary>No receipt is requested on an idle connection, so it is cut although it works.</summary>
+    IdleConnectionIsNotProbed,
+
+    /// <summary>A node stays ready while a voter waits in vain for the entries that its reads need.</summary>
+    StalledReplicaIsReady,
+
     /// <summary>A learner that lacks few entries becomes a voter, however long they take to arrive.</summary>
     FewEntriesCountAsCaughtUp,
 

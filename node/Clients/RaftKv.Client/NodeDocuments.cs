@@ -26,6 +26,9 @@ public sealed record NodeStatus(
     /// <summary>Null unless the node has been at one entry or read for seconds. It applies and reads nothing else meanwhile.</summary>
     public ApplyStallStatus? ApplyStall { get; init; }
 
+    /// <summary>The shards whose voter on the node is behind and has made no progress for ten seconds, or null if there are none.</summary>
+    public IReadOnlyList<ulong>? StalledShards { get; init; }
+
     /// <summary>Why the node's leaders move to other nodes, or null if it is healthy or runs release 1.2 or older.</summary>
     public Contracts.Health.Degradation? Degradation { get; init; }
 

@@ -70,6 +70,9 @@ public sealed record NodeCondition(
 
     public StallCondition? ApplyStall { get; init; }
 
+    /// <summary>The shards whose voter on the node is behind and has made no progress for ten seconds, or null if there are none.</summary>
+    public IReadOnlyList<ulong>? StalledShards { get; init; }
+
     /// <summary>This is null while the node is healthy.</summary>
     public Degradation? Degradation { get; init; }
 

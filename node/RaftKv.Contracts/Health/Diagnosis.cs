@@ -165,6 +165,8 @@ public sealed class Diagnosis(ClusterCondition cluster)
             yield return new(FindingKind.Frozen, $"a recovery has frozen {name}", "repeat 'shardctl recover apply', or end it with 'shardctl recover abort'");
         if (node.ApplyStall is { } stall)
             yield return new(FindingKind.ApplyStalled, $"APPLY of {name} stands still at index {stall.Index} of shard {stall.Shard}");
+        else if (node.StalledShards is { Count: > 0 } stalled)
+            yield return new(FindingKind.ReplicaStalled, $"the replication of {Named([.. stalled])} has stalled on {name}");
         if (node.WaitedMillis is >= LongWaitMillis and var waited)
             yield return new(FindingKind.NoSequencer, $"{name} has waited {Amounts.Duration(waited)} for the sequencer, so its writes stand still");
         foreach (var (shard, id, millis, waitsFor) in node.Stuck.DistinctBy(one => one.Shard))

@@ -60,6 +60,10 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
         "apply-stalled", "monitoring.md#when-apply-stands-still",
         "The APPLY thread has stalled.",
         "Check the disk that holds the node's stores.");
+    public static readonly FindingKind ReplicaStalled = Problem(
+        "replica-stalled", "network.md#stalled-replicas",
+        "A voter is behind, and has neither received nor applied entries for ten seconds.",
+        "Check the network and any proxies between the nodes.");
     public static readonly FindingKind StoreStalled = Problem(
         "store-stalled", "degraded-nodes.md#causes",
         "Leaders avoid a node because its stores accept no writes.",

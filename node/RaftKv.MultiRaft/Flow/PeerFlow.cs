@@ -34,6 +34,7 @@ public sealed class PeerFlow
     {
         (Node, _options, _links, _wake) = (node, options, links, wake);
         Window = new LinkWindow(minBytes: 8L * SmallBytes, maxBytes: options.MaxInboxBytes / 2);
+        Connections = new ConnectionMonitor(node, options, links);
     }
 
     public NodeId Node { get; }
@@ -45,6 +46,8 @@ public sealed class PeerFlow
     public long BacklogMicros { get; private set; }
 
     internal LinkWindow Window { get; }
+
+    internal ConnectionMonitor Connections { get; }
 
     /// <summary>The bytes of the window that are promised to appends that do not exist yet.</summary>
     internal long ReservedBytes { get; set; }
@@ -122,6 +125,10 @@ public sealed class PeerFlow
         long delay = Math.Max(Window.DelayMicros, _bulk.AwaitsReceipt ? now - _bulk.MovedAt : 0);
         BacklogMicros = delay > Window.TargetMicros / 2 ? delay : 0;
     }
+
+    /// <summary>The bursts of both channels count for each connection, because bulk data may be on a detour.</summary>
+    internal void CheckConnections(long now, bool isAlive) =>
+        Connections.Check(now, isAlive, Window.TargetMicros, _messages.BurstBytes + _bulk.BurstBytes);
 
     internal void GiveTurns(long now)
     {

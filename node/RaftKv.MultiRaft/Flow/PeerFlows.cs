@@ -13,6 +13,7 @@ public sealed class PeerFlows
     private readonly Lock _gate = new();
     private readonly List<FollowerRoute> _reserving = [];
     private volatile PeerFlow[] _flows = [];
+    private long _nextCheckAt;
 
     internal PeerFlows(HostOptions options, IPeerLinks links, Action wake) => (_options, _links, _wake) = (options, links, wake);
 
@@ -57,6 +58,9 @@ public sealed class PeerFlows
         }
 
         BacklogMicros = backlog;
+        if (Now < _nextCheckAt) return;
+        _nextCheckAt = Now + ConnectionMonitor.CheckMicros;
+        foreach (NodeId node in _links.Nodes) To(node)?.CheckConnections(Now, nodes.IsAlive(Now, node));
     }
 
     internal void GiveTurns()

@@ -19,6 +19,9 @@ internal sealed class Transit
     /// <summary>When the last receipt came, or when the wait for the next one began if that was later.</summary>
     public long MovedAt { get; private set; }
 
+    /// <summary>The most bytes between two requests since all requests were last answered.</summary>
+    public long BurstBytes { get => AwaitsReceipt ? field : 0; private set; }
+
     public long Bytes => Sent - Confirmed;
 
     public bool AwaitsReceipt => Confirmed < Asked;
@@ -29,6 +32,7 @@ internal sealed class Transit
     public void OnAsked(long now)
     {
         if (!AwaitsReceipt) MovedAt = now;
+        BurstBytes = Math.Max(BurstBytes, Sent - Asked);
         (Asked, AskedAt) = (Sent, now);
     }
 

@@ -16,6 +16,11 @@ public enum SendStatus : byte
     Unreachable,
 }
 
+/// <summary>Both directions of one channel between this node and a peer.</summary>
+/// <param name="Connection">The number of the connection on which this node sends, or 0 if none is open.</param>
+/// <param name="Arrivals">Changes whenever bytes arrive from the peer, even if they complete no frame.</param>
+public readonly record struct ChannelState(long Connection, long Arrivals);
+
 /// <summary>The way to the other nodes. Called from the STEP, PERSIST and APPLY threads.</summary>
 public interface IPeerLinks
 {
@@ -39,6 +44,14 @@ public interface IPeerLinks
     /// broken, the frame takes the other one.
     /// </summary>
     SendStatus SendData(NodeId to, ReadOnlySpan<byte> frame) => Send(to, frame);
+
+    /// <summary>The state is empty if the node is no peer.</summary>
+    ChannelState StateOf(NodeId node, PeerChannel channel) => default;
+
+    /// <summary>Closes a connection that has made no progress for this long, so that it is dialled again. Never blocks.</summary>
+    void Replace(NodeId node, PeerChannel channel, long silentMicros)
+    {
+    }
 
     /// <summary>Every other node of the cluster.</summary>
     IReadOnlyCollection<NodeId> Nodes { get; }

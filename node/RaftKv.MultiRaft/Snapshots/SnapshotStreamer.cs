@@ -59,6 +59,7 @@ public sealed partial class SnapshotStreamer : IDisposable
     private long _installed;
     private long _failed;
     private volatile GroupId[] _withoutRoom = [];
+    private volatile GroupId[] _arriving = [];
 
     /// <summary>The processes that are fetching a snapshot from here.</summary>
     private volatile (NodeId Node, ulong BootId)[] _fetchers = [];
@@ -110,6 +111,7 @@ public sealed partial class SnapshotStreamer : IDisposable
         foreach (SnapshotWork work in works) Handle(now, work);
         PassTime(now);
         _fetchers = [.. _outgoing.Where(outgoing => outgoing.IsFetched).Select(outgoing => outgoing.Fetcher)];
+        _arriving = [.. _incoming.Values.Where(one => one.MissingBytes < one.Offer.Bytes).Select(one => one.Replica.Id)];
         NextDueAt = _outgoing.Select(outgoing => outgoing.IsSuspect ? now : Math.Min(outgoing.OfferAtMicros, outgoing.LastHeardMicros + _silenceMicros))
             .Concat(_incoming.Values.Where(incoming => !incoming.IsStaged).Select(incoming =>
                 incoming.IsComplete ? now : Math.Min(incoming.FetchAtMicros, incoming.LastHeardMicros + _senderSilence.Micros)))
@@ -151,6 +153,9 @@ public sealed partial class SnapshotStreamer : IDisposable
 
     /// <summary>A frame from another node; false when too much waits. The other side asks again.</summary>
     internal bool TryPostFrame(NodeId from, FrameKind kind, byte[] body) => _inbox.TryAdd(new FrameArrived(from, kind, body), body.Length);
+
+    /// <summary>Whether a snapshot has begun to arrive, and is neither installed nor abandoned yet. Any thread may ask.</summary>
+    internal bool IsArriving(GroupId group) => Array.IndexOf(_arriving, group) >= 0;
 
     internal void Post(SnapshotWork work) => _inbox.AddAlways(work);
 

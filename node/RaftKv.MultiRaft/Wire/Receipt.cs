@@ -10,6 +10,13 @@ namespace RaftKv.MultiRaft.Wire;
 /// <remarks><code>boot id u64 | channel u8 | position i64 | bytes in transit i64 | the asker's clock in µs i64</code></remarks>
 internal readonly record struct Receipt(ulong BootId, PeerChannel Channel, long Position, long InTransitBytes, long AskedAt)
 {
+    public const int Bytes = 33;
+
+    public bool IsVolunteered => this == Volunteered(Channel);
+
+    /// <summary>Answers no request, and says only that bytes have arrived on the channel. Release 1.4 ignores it as a late one.</summary>
+    public static Receipt Volunteered(PeerChannel channel) => new() { Channel = channel };
+
     public static Receipt Read(ReadOnlyMemory<byte> body)
     {
         ByteReader reader = new(body);

@@ -60,6 +60,7 @@ internal sealed record NodeSummary(
         UnheardPeers = node.Cluster.UnheardPeers,
         IsFrozen = node.IsFrozen == true,
         ApplyStall = node.ApplyStall is { } stall ? new StallCondition(stall.Shard, stall.Index) : null,
+        StalledShards = node.StalledShards,
         Degradation = node.Degradation,
         WaitedMillis = node.Sequence?.WaitedMillis,
         PlainClients = node.Security.Clients is { AllowsPlain: true } clients ? clients.PlainConnections : null,

@@ -37,10 +37,11 @@ internal sealed class NodeView(
     {
         access.Check(caller, AccessAction.Describe);
         // STEP answers only what it alone knows, so that this costs it little time.
-        ((GroupJson Group, KvStateMachine Machine)[] groups, StoppedReplicaJson[] stopped, bool isDiskStalled, ApplyStallJson? stall, SequenceJson? sequence, bool isFrozen) = await AskStepAsync(caller.TimeoutMillis, now => (
-            host.Machines.OfType<KvStateMachine>().Select(machine => (GroupOf(host.Worker.Find(machine.Group)!, machine), machine)).ToArray(),
+        var (groups, stopped, isDiskStalled, stall, sequence, isFrozen, stalled) = await AskStepAsync(caller.TimeoutMillis, now => (
+            host.Machines.OfType<KvStateMachine>()
+                .Select(machine => (Group: GroupOf(host.Worker.Find(machine.Group)!, machine), Machine: machine)).ToArray(),
             host.Worker.Stopped.Select(replica => new StoppedReplicaJson(replica.Group.Value, replica.Replica.ToString(), replica.Reason)).ToArray(),
-            host.Worker.IsDiskStalled, StallAt(now), SequenceAt(now), host.Worker.IsFrozen));
+            host.Worker.IsDiskStalled, StallAt(now), SequenceAt(now), host.Worker.IsFrozen, StalledShardsAt(now)));
         DiskSpace disk = space.Latest;
         return new StatusJson(
             identity.Name, identity.Node.ToString(), Hex(identity.DiskId), Hex(bootId), Hex(identity.ClusterId), clientUrl,
@@ -51,7 +52,7 @@ internal sealed class NodeView(
             Release.Own, Cluster(), stall, sequence, security.Describe(access.State.Settings.IsEnabled, caller.Identity.Grants),
             isFrozen ? true : null, controller.Vitals.Degradation,
             controller.Vitals.ClockSkew, controller.Vitals.FutureFloors is { IsEmpty: false } floors ? [.. floors] : null,
-            controller.Shortfall);
+            controller.Shortfall, stalled.Length > 0 ? stalled : null);
     }
 
     /// <summary>
@@ -90,8 +91,9 @@ internal sealed class NodeView(
     public Task FirstReady => _firstReady.Task;
 
     /// <summary>
-    /// For probes. Why this node is not ready: a shard here knows no leader, or has applied nothing of its leader's term; the disk or APPLY hangs; STEP
-    /// does not answer; it has no voter and hears nobody; its rights are missing or too old. An empty list means that it is ready.
+    /// For probes. Why this node is not ready: a shard here knows no leader, has stalled, or has applied nothing of its leader's term; the
+    /// disk or APPLY hangs; STEP does not answer; it has no voter and hears nobody; its rights are missing or too old.
+    /// An empty list means that it is ready.
     /// </summary>
     public async Task<IReadOnlyList<string>> WhyNotReadyAsync(int timeoutMillis)
     {
@@ -104,6 +106,7 @@ internal sealed class NodeView(
         {
             await access.AwaitCurrentAsync(CancellationToken.None);
             string[] reasons = await AskStepAsync(timeoutMillis, now => host.Worker.Groups.Select(WhyNotReady)
+                .Concat(StalledShardsAt(now).Select(shard => $"shard {shard}: replication has stalled, so reads wait"))
                 .Prepend(host.Worker.IsDiskStalled ? "the raft log's disk stands still" : null)
                 .Prepend(StallAt(now) is { } stall ? $"shard {stall.Shard}: APPLY has stood still at index {stall.Index} for {stall.Millis / 1000} s" : null)
                 .Prepend(router.IsReopening || access.State.Settings.LacksKey ? Router.NotReopened : null)
@@ -206,6 +209,8 @@ internal sealed class NodeView(
 
     private IEnumerable<NodeId> HeardAt(long now) => controller.State.Members.Select(node => node.Id).Where(node =>
         host.Worker.IsAlive(now, node) || (links.ProtocolOf(node) is > 0 and < Hello.ControllerProtocol && host.Worker.IsConnected(node)));
+
+    private ulong[] StalledShardsAt(long now) => [.. host.Worker.StalledGroups(now).Select(group => group.Value)];
 
     private ApplyStallJson? StallAt(long now) =>
         host.Worker.ApplyStall is { } stall ? new(stall.Group.Value, stall.Index.Value, (now - stall.SinceMicros) / 1000) : null;

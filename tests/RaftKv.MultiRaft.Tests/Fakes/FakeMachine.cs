@@ -37,6 +37,8 @@ internal sealed class FakeMachine(GroupId group, LogIndex applied, Trace trace) 
 
     public ReadOnlyMemory<byte> DeadlineCommand => "deadline"u8.ToArray();
 
+    public bool IsFull { get; set; }
+
     public bool IsDisposed { get; private set; }
 
     /// <summary>Runs in <see cref="Commit"/>; may throw.</summary>

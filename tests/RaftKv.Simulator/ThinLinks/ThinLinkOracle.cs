@@ -61,6 +61,9 @@ internal sealed class ThinLinkOracle(World world, SplitMix random)
             Expect(_sent.Add($"{from.Name} {to.Name} {content}"), $"{from.Name} sends {content} to {to.Name} twice");
     }
 
+    public void OnReplaced(SimNode from, SimNode to, PeerChannel channel) =>
+        Expect(holds: false, $"{from.Name} cuts its working connection for {channel} to {to.Name}");
+
     private static List<string> ContentsOf(FrameKind kind, ReadOnlyMemory<byte> body)
     {
         // A value repeats its number, so any eight bytes from its middle identify it.

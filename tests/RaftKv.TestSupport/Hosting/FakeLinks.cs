@@ -66,6 +66,15 @@ public sealed class FakeLinks(Trace trace) : IPeerLinks
 
     public void SendBulk(NodeId to, ReadOnlySpan<byte> frame) => Send(to, PeerChannel.Bulk, frame);
 
+    /// <summary>The states of the channels, which are the same for all nodes.</summary>
+    public Dictionary<PeerChannel, ChannelState> States { get; } = [];
+
+    public ChannelState StateOf(NodeId node, PeerChannel channel) => States.GetValueOrDefault(channel);
+
+    public List<PeerChannel> Replaced { get; } = [];
+
+    public void Replace(NodeId node, PeerChannel channel, long silentMicros) => Replaced.Add(channel);
+
     public ulong BootIdOf(NodeId node) => BootIds.GetValueOrDefault(node);
 
     /// <summary>Nodes of older builds, and what they speak; all others that have a boot id speak the newest protocol.</summary>

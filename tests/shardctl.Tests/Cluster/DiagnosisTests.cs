@@ -64,6 +64,10 @@ public sealed class DiagnosisTests
         Assert.Equal(finding, Findings(On(name, node => node with { Disk = Full })));
 
     [Fact]
+    public void A_stalled_replica_is_a_problem() => Assert.Equal(
+        "problem: the replication of shard 1 has stalled on n2", Findings(On("n2", node => node with { StalledShards = [1] })));
+
+    [Fact]
     public void A_disk_or_an_APPLY_that_stands_still_is_a_problem() => Assert.Equal(
         "problem: the disk of n2 stands still\nproblem: APPLY of n2 stands still at index 12 of shard 1",
         Findings(On("n2", node => node with { Disk = new(9, 1, true, IsStalled: true), ApplyStall = new(1, 12, 6_000) })));

@@ -52,6 +52,8 @@ internal static class StatusFields
             new("applyStall",
                 "Present only while the node is [stuck applying a log entry](../operating/monitoring.md#when-apply-stands-still), as "
                 + "`{ \"shard\", \"index\", \"millis\" }`."),
+            new("stalledShards",
+                "The IDs of the node's [stalled shards](../operating/network.md#stalled-replicas), present only if there are any."),
             new("degradation",
                 "Present only while [leaders avoid the node](../operating/degraded-nodes.md), as `{ \"cause\", \"peer\", "
                 + "\"isRecovering\" }`. `peer` is the other end of a bad link. `isRecovering` means that the cause has ended a short "
