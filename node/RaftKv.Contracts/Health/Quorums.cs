@@ -48,7 +48,8 @@ internal sealed class Quorums
             .. _cluster.Members.Where(node => node.IsSilent).Select(node => node.Name), .. Deaf(), .. CutOff(),
             .. _cluster.Answers.Where(node => node.IsDiskStalled || node.IsFrozen || node.ApplyStall is not null).Select(node => node.Node),
         ];
-        HashSet<(string, ulong)> stopped = [.. _cluster.Answers.SelectMany(node => node.Stopped.Select(shard => (node.Node, shard)))];
+        HashSet<(string, ulong)> stopped =
+            [.. from node in _cluster.Answers from shard in node.Stopped.Concat(node.StalledShards ?? []) select (node.Node, shard)];
         int nodes = _cluster.Members.Count;
         SortedSet<string> needed = new(StringComparer.Ordinal);
         foreach (var (id, voters) in _groups)
