@@ -7,7 +7,7 @@ using RaftKv.Shardctl.Native;
 
 namespace RaftKv.Shardctl.Restore;
 
-/// <param name="Sha256">Of the database, in hex.</param>
+/// <param name="Sha256">The hash of the database in hex, with a suffix if it has RaftKv's extras.</param>
 internal sealed record EtcdPin(string File, string Sha256);
 
 /// <summary>A source, as a plan fixes it. One member is set.</summary>
@@ -147,7 +147,10 @@ internal static class RestoreSources
             EtcdSnapshot snapshot = await ShareProgress.RunAsync(
                 line.Screen, "checking the snapshot", onDone => new EtcdSnapshot(file, mayLackHash, onDone, maxValueBytes), stop);
             string description = $"a snapshot of etcd at revision {snapshot.Revision}, {snapshot.Versions} {(snapshot.Versions == 1 ? "version" : "versions")} of {StatusVerb.Size(snapshot.Bytes)}";
-            return new(name, description, new SourcePin(new EtcdPin(Path.GetFullPath(name), snapshot.Digest)), snapshot, snapshot.Bytes, file);
+
+            // Earlier releases ignore the extras, and would build a node that differs from ours. The suffix makes them refuse the plan.
+            EtcdPin pin = new(Path.GetFullPath(name), snapshot.Digest + (snapshot.HasExtras ? "+extras" : ""));
+            return new(name, description, new SourcePin(pin), snapshot, snapshot.Bytes, file);
         }
         catch (Exception exception)
         {

@@ -323,6 +323,12 @@ public enum Mutant
     /// <summary>etcd's users are imported although anybody can bypass them through the peer port.</summary>
     UsersImportedOverPlainPeers,
 
+    /// <summary>A cluster that is restored from its etcd snapshot admits revoked certificates again.</summary>
+    SnapshotForgetsRevocations,
+
+    /// <summary>An OIDC binding is restored although etcd may have given its user's name to somebody else.</summary>
+    BindingOutlivesEtcdsUser,
+
     /// <summary>A node is removed before its replicas have moved.</summary>
     NodeRemovedWithReplicas,
 

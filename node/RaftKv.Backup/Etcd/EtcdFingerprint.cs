@@ -5,7 +5,7 @@ using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Backup.Etcd;
 
-/// <summary>A hash that two members share if they would import the same members, keys, history, leases and users.</summary>
+/// <summary>A hash that two members share if they would import the same members, keys, history, leases, users and quotas.</summary>
 /// <remarks>Their files are never equal. Pages differ, and each member removes compacted versions at its own pace.</remarks>
 internal sealed class EtcdFingerprint
 {
@@ -19,6 +19,8 @@ internal sealed class EtcdFingerprint
         foreach (EtcdMember member in data.Members) print.Add([], member.Id, NodeIdentity.IdOf(member.Name));
         foreach (LeaseRecord lease in source.Leases) print.Add([], (ulong)lease.Id, lease.TtlMillis);
         print.Add(WithoutSalts(source.Cluster.Access).Encoded);
+        foreach (Quota quota in source.Cluster.Settings.Quotas.All)
+            print.Add(quota.Prefix.Span, (ulong)quota.MaxBytes, (ulong)quota.MaxKeys);
         print.AddVersions(source, openScratch, onRead);
         return print._hash;
     }

@@ -34,11 +34,26 @@ public sealed class EtcdSnapshot : IRestoreSource
         (_file, Digest) = (file, digest);
         if (!_file.HasBucket("key"u8)) throw new EtcdSnapshotException("not a snapshot of etcd: it is a bbolt file without the bucket 'key'");
 
-        ClusterSettings settings = new(DefaultReplicas) { History = HistoryRule.Default with { Millis = HistoryRule.UntilCompact } };
-        Cluster = new SourceCluster(settings, EtcdUsers.Read(_file, _warnings)) { Revisions = RevisionScope.Cluster };
+        EtcdExtras? extras = EtcdExtras.Read(_file);
+        HasExtras = extras is not null;
+        ClusterSettings settings = new(DefaultReplicas)
+        {
+            History = HistoryRule.Default with { Millis = HistoryRule.UntilCompact },
+            Quotas = extras?.Quotas ?? QuotaSet.Empty,
+        };
+        Cluster = new SourceCluster(settings, EtcdUsers.Read(_file, extras, _warnings)) { Revisions = RevisionScope.Cluster };
         Leases = [.. _file.Rows(EtcdBuckets.Leases).Select(EtcdBuckets.ReadLease)];
         Oversized = Survey(maxValueBytes, onRead);
+        if (extras is not null && (LastWrite > extras.Revision || Cluster.Access.Settings.Revision != extras.Access.Settings.Revision))
+        {
+            _warnings.Add(
+                $"the revocations, limits and quotas that RaftKv saved at revision {extras.Revision} apply again, although etcd has "
+                + "changed the data since; review them with 'shardctl auth status', 'user list' and 'quota list'");
+        }
     }
+
+    /// <summary>Whether the file has <see cref="EtcdExtras"/>, which releases up to 1.4 ignore.</summary>
+    public bool HasExtras { get; }
 
     /// <summary>The SHA-256 of the database, in hex. It is empty for the database of an <see cref="EtcdData"/>.</summary>
     public string Digest { get; }
@@ -67,7 +82,7 @@ public sealed class EtcdSnapshot : IRestoreSource
     /// <summary>Refuse the import while one of these is beyond the limits of the new nodes: <see cref="AddTo"/> may leave it out.</summary>
     public IReadOnlyList<OversizedKey> Oversized { get; }
 
-    /// <summary>What cannot be imported, a line each.</summary>
+    /// <summary>What cannot be imported or may be out of date, a line each.</summary>
     public IReadOnlyList<string> Warnings => _warnings;
 
     /// <summary>Whether a file that can seek begins as one of bbolt.</summary>

@@ -1,12 +1,11 @@
 using System.Buffers.Binary;
 using RaftKv.Contracts;
-using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Backup.Etcd;
 
-/// <summary>Writes the live keys, leases, users and roles of a source as a snapshot that etcd restores, compacted at its revision.</summary>
+/// <summary>Writes a source's live keys, leases, users and quotas as a snapshot that etcd restores, compacted at its revision.</summary>
 /// <remarks>
 /// etcd orders its rows by revision, so the keys are sorted twice: by key to find the live ones, and then by revision. etcd has no ttl on
 /// keys, so the keys that end in the same second share a new lease.
@@ -32,11 +31,11 @@ public sealed class EtcdSnapshotWriter(Stream file, Func<Stream> scratch, Action
     {
         using KeySorter versions = new(scratch);
         source.AddTo(versions, [HashRange.Full]);
-        return Write(versions, revision ?? source.Revision, source.Leases, source.Cluster.Access);
+        return Write(versions, revision ?? source.Revision, source.Leases, source.Cluster);
     }
 
     /// <summary>Returns the number of keys.</summary>
-    public long Write(KeySorter versions, ulong revision, IEnumerable<LeaseRecord> leases, AccessState access)
+    public long Write(KeySorter versions, ulong revision, IEnumerable<LeaseRecord> leases, SourceCluster cluster)
     {
         // Leases with different tags may have one id.
         foreach (LeaseRecord lease in leases)
@@ -51,7 +50,8 @@ public sealed class EtcdSnapshotWriter(Stream file, Func<Stream> scratch, Action
 
         EtcdBuckets.WriteCompactRevision(bolt, Math.Max(1, revision));
         EtcdBuckets.WriteLeases(bolt, _leaseSeconds);
-        EtcdUsers.Write(bolt, access);
+        EtcdUsers.Write(bolt, cluster.Access);
+        EtcdExtras.Write(bolt, revision, cluster);
         foreach (string empty in (string[])["alarm", "cluster", "members", "members_removed"]) bolt.EndBucket(empty);
         bolt.Complete();
 

@@ -29,7 +29,7 @@ internal static partial class EtcdUsers
 
     /// <summary>The state has no key for tokens. Throws <see cref="EtcdSnapshotException"/>.</summary>
     /// <param name="warnings">Gets a line for what is left out.</param>
-    public static AccessState Read(BoltReader file, List<string> warnings)
+    public static AccessState Read(BoltReader file, EtcdExtras? extras, List<string> warnings)
     {
         long bytes = 0;
         RoleRecord[] roles = [.. file.Rows(Roles).Select(Counted).Select(ReadRole)];
@@ -43,8 +43,9 @@ internal static partial class EtcdUsers
                 settings = settings with { Revision = Math.Clamp(BinaryPrimitives.ReadUInt64BigEndian(row.Value.Span), 1, long.MaxValue) };
         }
 
-        if (!settings.IsEnabled && users.Length + roles.Length == 0) return AccessState.Empty;
-        AccessState state = AccessState.Empty.With(new AccessChange(0, settings) { Users = users, Roles = roles });
+        if (extras is null && !settings.IsEnabled && users.Length + roles.Length == 0) return AccessState.Empty;
+        AccessChange all = new(0, settings) { Users = users, Roles = roles };
+        AccessState state = AccessState.Empty.With(extras?.AddTo(all, warnings) ?? all);
         return state.Encoded.Length <= AccessState.MaxBytes ? state : throw TooLarge();
 
         BoltRow Counted(BoltRow row) => (bytes += row.Key.Length + row.Value.Length) <= 2 * AccessState.MaxBytes ? row : throw TooLarge();

@@ -145,7 +145,8 @@ internal sealed partial class EtcdSnapshots(
         Stream file = spool.NewFile();
         EtcdSnapshotWriter writer = new(file, spool.NewFile, _ => gone.ThrowIfCancellationRequested());
         await Task.Factory.StartNew(
-            () => writer.Write(keys, end.Position.Highest, sink.Notes.Leases, sink.Notes.Cluster!.Access), gone, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+            () => writer.Write(keys, end.Position.Highest, sink.Notes.Leases, sink.Notes.Cluster!), gone,
+            TaskCreationOptions.LongRunning, TaskScheduler.Default);
         if (RefusalOf(file.Length, long.MaxValue) is { } tooLarge) throw tooLarge;
         file.Position = 0;
         return (file, end.Position.Highest);

@@ -29,6 +29,9 @@ internal sealed record MemberFiles(string Log = "add put freeze |")
 
     public AccessState Access { get; init; } = AccessState.Empty;
 
+    /// <summary>The RaftKv cluster from whose snapshot this etcd was once restored.</summary>
+    public SourceCluster? Extras { get; init; }
+
     public static string Member(ulong id, string? more = null) =>
         $$"""{"id":{{id}},"peerURLs":["http://127.0.0.1:{{id}}"],{{more ?? $"\"name\":\"n{id}\""}}}""";
 
@@ -116,6 +119,7 @@ internal sealed record MemberFiles(string Log = "add put freeze |")
         bolt.EndBucket("meta");
         EtcdBuckets.WriteLeases(bolt, Leases);
         EtcdUsers.Write(bolt, Access);
+        if (Extras is not null) EtcdExtras.Write(bolt, revision: 1, Extras);
         bolt.Complete();
         return file;
     }

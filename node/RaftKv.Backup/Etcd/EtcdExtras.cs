@@ -1,0 +1,93 @@
+using RaftKv.Controller;
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Backup.Etcd;
+
+/// <summary>The restrictions that etcd's buckets have no place for. etcd keeps their bucket, but never reads or updates it.</summary>
+/// <param name="Revision">The revision of the snapshot that they were saved with.</param>
+/// <param name="Access">The settings and the users, without passwords, roles and the key of the tokens.</param>
+/// <remarks>
+/// <code>
+/// raftkv  extras    CRC-32C of the rest u32 | revision u64 | file of <see cref="AccessCodec"/> (block) | list of <see cref="Quota"/>
+/// </code>
+/// </remarks>
+internal sealed record EtcdExtras(ulong Revision, AccessState Access, QuotaSet Quotas)
+{
+    private const string Bucket = "raftkv";
+
+    private static ReadOnlySpan<byte> Key => "extras"u8;
+
+    /// <summary>Writes no bucket if etcd's own buckets say everything.</summary>
+    public static void Write(BoltWriter file, ulong revision, SourceCluster cluster)
+    {
+        AccessSettings settings = WithExtras(new() { Revision = cluster.Access.Settings.Revision }, cluster.Access.Settings);
+        UserRecord[] users =
+        [
+            .. from user in cluster.Access.Users.Values
+               let plain = new UserRecord(user.Id, user.Name)
+               let saved = WithExtras(plain, user)
+               where saved != plain
+               select saved,
+        ];
+        if (settings is { RevokedKeys.Count: 0, MaxAgeMillis: 0, Oidc: null } && users.Length + cluster.Settings.Quotas.Count == 0) return;
+
+        ByteWriter body = new(), row = new();
+        body.U64(revision);
+        body.Block(AccessCodec.ToFile(AccessState.Empty.With(new AccessChange(0, settings) { Users = users })));
+        cluster.Settings.Quotas.Write(body);
+        row.U32(Crc32C.Of(body.Written));
+        row.Raw(body.Written);
+        file.Add(Key, row.Written);
+        file.EndBucket(Bucket);
+    }
+
+    /// <summary>Returns null if the file has no extras. Throws <see cref="EtcdSnapshotException"/>.</summary>
+    public static EtcdExtras? Read(BoltReader file) =>
+        file.Rows(Bucket).Where(static row => row.Key.Span.SequenceEqual(Key)).Select(Parse).FirstOrDefault();
+
+    /// <summary>Adds the extras to the users and settings of etcd's buckets, which may be newer.</summary>
+    public AccessChange AddTo(AccessChange etcds, List<string> warnings)
+    {
+        AccessSettings settings = WithExtras(etcds.Settings, Access.Settings);
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.SnapshotForgetsRevocations)) settings = etcds.Settings;
+#endif
+        UserRecord[] users = [.. etcds.Users.Select(user => WithExtras(user, Access.Users.GetValueOrDefault(user.Name, user)))];
+
+        // A binding is the only extra that admits somebody, and etcd may have given its user's name to another person.
+        bool keepsBindings = etcds.Settings.Revision == Access.Settings.Revision;
+#if MUTANTS
+        keepsBindings |= Raft.Mutants.On(Raft.Mutant.BindingOutlivesEtcdsUser);
+#endif
+        if (!keepsBindings && users.Any(static user => user.Binding.Length > 0))
+        {
+            warnings.Add("users lose their OIDC bindings, because etcd has changed users or roles since RaftKv saved them");
+            users = Array.ConvertAll(users, static user => user with { Binding = "" });
+        }
+
+        return etcds with { Settings = settings, Users = users };
+    }
+
+    private static AccessSettings WithExtras(AccessSettings settings, AccessSettings source) =>
+        settings with { RevokedKeys = source.RevokedKeys, MaxAgeMillis = source.MaxAgeMillis, Oidc = source.Oidc };
+
+    private static UserRecord WithExtras(UserRecord user, UserRecord source) =>
+        user with { Limits = source.Limits, IsAudited = source.IsAudited, Binding = source.Binding };
+
+    private static EtcdExtras Parse(BoltRow row)
+    {
+        try
+        {
+            ByteReader reader = new(row.Value);
+            if (reader.U32() != Crc32C.Of(reader.Rest.Span)) throw new MalformedException("its checksum is wrong");
+            EtcdExtras extras = new(reader.U64(), AccessCodec.FromFile(reader.Block().ToArray()), QuotaSet.Read(ref reader));
+            reader.ExpectEnd();
+            return extras;
+        }
+        catch (MalformedException malformed)
+        {
+            throw EtcdSnapshotException.Damaged(row.Offset, $"the row with revocations, limits and quotas: {malformed.Message}");
+        }
+    }
+}
