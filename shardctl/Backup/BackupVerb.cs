@@ -10,7 +10,7 @@ namespace RaftKv.Shardctl.Backup;
 /// <summary><c>shardctl backup save</c>, <c>run</c>, <c>list</c> and <c>verify</c>.</summary>
 internal static class BackupVerb
 {
-    private const long Second = 1_000, Day = 86_400 * Second;
+    private const long Second = 1_000, Day = 86_400 * Second, LongestKeep = 36_500 * Day;
 
     /// <summary>For how long a base waits for a cluster that does not serve, and for how long a log does.</summary>
     private static readonly TimeSpan BasePatience = TimeSpan.FromSeconds(60), LogPatience = TimeSpan.FromSeconds(3);
@@ -24,9 +24,6 @@ internal static class BackupVerb
     private static readonly Option<long?> s_rate = Amount(
         "--rate", "SIZE", "Maximum bytes per second to read for a full backup. [default: 32MiB, or less while the cluster is busy]",
         Quantity.Bytes, 16 * Limits.Kibi, 1024 * Limits.Gibi);
-
-    private static readonly Option<long?> s_keep =
-        Amount("--keep", "TIME", "Retention period: how far back you can restore. [default: 7d]", Quantity.Millis, Second, 36_500 * Day);
 
     private static readonly Option<long?> s_baseEvery =
         Amount("--base-every", "TIME", "Maximum interval between full backups (bases). [default: 1d]", Quantity.Millis, Second, 365 * Day);
@@ -44,6 +41,15 @@ internal static class BackupVerb
             + "Every key that has not changed since the latest backup must match.",
     };
 
+    public static Option<long?> Keep { get; } =
+        Amount("--keep", "TIME", "Retention period: how far back you can restore. [default: 7d]", Quantity.Millis, Second, LongestKeep);
+
+    /// <summary>A deletion cannot be undone, so a capital M gets the longer of its two readings.</summary>
+    public static TimeSpan RetentionOf(ParseResult line) => TimeSpan.FromMilliseconds(
+        line.GetResult(Keep) is { Tokens: [var given] }
+            ? Math.Min(Quantity.MillisWithMonths.TryParse(WithoutRate(given.Value)) ?? LongestKeep, LongestKeep)
+            : 7 * Day);
+
     public static Command Create() => new("backup", "Back up a cluster's keys, leases, users and settings, and verify backups.")
     {
         Verb(
@@ -51,7 +57,7 @@ internal static class BackupVerb
             [s_rate, DestinationName.Option, .. GlobalOptions.All]),
         Verb(
             "run", "Run the backup agent, which backs up every change and deletes expired files until you stop it.", RunAsync,
-            [s_keep, s_baseEvery, s_logEvery, s_rate, DestinationName.Option, .. GlobalOptions.All]),
+            [Keep, s_baseEvery, s_logEvery, s_rate, DestinationName.Option, .. GlobalOptions.All]),
         Verb("list", "Show the time ranges that a backup can restore.", ListAsync, [BackupPlace.ClusterId, GlobalOptions.Output]),
         Verb(
             "verify", "Read a whole backup and check that it can be restored.", VerifyAsync,
@@ -122,7 +128,7 @@ internal static class BackupVerb
         if (place.File is not null) throw new CommandException(ExitCode.Usage, $"{place.Shown} is one file, and run writes many: name a folder or s3://BUCKET/PREFIX");
         (bool isJson, Screen screen, IReadOnlyList<ClientEndpoint> endpoints) = (GlobalOptions.IsJson(line), line.Screen, GlobalOptions.EndpointsOf(line));
         AgentSettings settings = new(
-            TimeIn(s_keep, 7 * Day), TimeIn(s_baseEvery, Day), TimeIn(s_logEvery, 10 * Second), RateIn(line),
+            RetentionOf(line), TimeIn(s_baseEvery, Day), TimeIn(s_logEvery, 10 * Second), RateIn(line),
             DestinationName.OfAgent(line, place));
         using NodeClient client = ClusterSource.ClientOf(line);
         using StopSignals signals = new();
@@ -239,6 +245,8 @@ internal static class BackupVerb
 
     private static ScanRate RateIn(ParseResult line) => line.GetValue(s_rate) is { } given ? new(given) : new(32 * Limits.Mebi, Yields: true);
 
+    private static string WithoutRate(string text) => text.EndsWith("/s", StringComparison.Ordinal) ? text[..^2] : text;
+
     private static Option<long?> Amount(string name, string helpName, string description, Quantity unit, long least, long most)
     {
         return new(name) { Description = description, HelpName = helpName, CustomParser = Parse };
@@ -246,7 +254,7 @@ internal static class BackupVerb
         long? Parse(ArgumentResult argument)
         {
             string text = argument.Tokens[0].Value;
-            if (unit.TryParse(text.EndsWith("/s", StringComparison.Ordinal) ? text[..^2] : text) is { } value && value >= least && value <= most) return value;
+            if (unit.TryParse(WithoutRate(text)) is { } value && value >= least && value <= most) return value;
             argument.AddError($"{name} {text}: must be from {unit.Format(least)} to {unit.Format(most)}, with its unit.");
             return null;
         }

@@ -8,7 +8,9 @@ namespace RaftKv.Shardctl.Cluster;
 /// <summary><c>shardctl config get|set</c>. The controller checks the limits of values.</summary>
 internal static class ConfigVerb
 {
-    private const string UntilCompact = "until-compact";
+    public const string Pairs = "name=value";
+
+    private const string UntilCompact = "until-compact", Duration = "a duration";
 
     private static readonly Setting[] s_settings =
     [
@@ -19,7 +21,7 @@ internal static class ConfigVerb
             (request, value) => request with { MaxShardBytes = value }),
         new("split-load", "a shard with more requests a second is split", "a whole number",
             config => $"{config.SplitLoad}", Count, (request, value) => request with { SplitLoad = value }),
-        new("down-after", "a node that is silent for so long is replaced", "a duration such as 90s or 5m",
+        new("down-after", "a node that is silent for so long is replaced", $"{Duration} such as 90s or 5m",
             config => Quantity.Millis.Format(config.DownAfterMillis), Quantity.Millis.TryParse,
             (request, value) => request with { DownAfterMillis = value }),
         new("balance", "replicas and leaders move to even out the nodes", "on or off",
@@ -28,7 +30,7 @@ internal static class ConfigVerb
         new("leaders", "gather: with the sequencer until load spreads them", "gather or spread",
             config => config.Leaders ?? "spread", text => text switch { "gather" => 0, "spread" => 1, _ => null },
             (request, value) => request with { Leaders = value == 0 ? "gather" : "spread" }),
-        new("history", "old versions are kept for so long", $"a duration such as 10m or 7d, or {UntilCompact}",
+        new("history", "old versions are kept for so long", $"{Duration} such as 10m or 7d, or {UntilCompact}",
             config => (config.HistoryMillis ?? Limits.Default.HistoryMillis) is not 0 and var millis ? Quantity.Millis.Format(millis) : UntilCompact,
             text => text == UntilCompact ? 0 : Quantity.Millis.TryParse(text) is not 0 and var millis ? millis : null,
             (request, value) => request with { HistoryMillis = value }),
@@ -51,7 +53,7 @@ internal static class ConfigVerb
     public static Command Create()
     {
         Argument<string?> name = new("name") { Description = "Print only this setting's value.", Arity = ArgumentArity.ZeroOrOne };
-        Argument<string[]> pairs = new("name=value")
+        Argument<string[]> pairs = new(Pairs)
         {
             Description = "Settings such as 'replicas=3', 'max-shard-size=1GiB', 'split-load=20000', 'down-after=5m', 'balance=on|off', "
                 + "'leaders=gather|spread', 'history=10m|until-compact', 'history-revisions=10000', 'history-size=1GiB', "
@@ -67,6 +69,11 @@ internal static class ConfigVerb
                 session.Client.SetConfigAsync(Parse(session.Line.GetValue(pairs)!) with { DryRun = isDryRun, Confirm = session.Line.GetValue(confirm) })),
         };
     }
+
+    public static IEnumerable<(string Name, string Text)> DurationsIn(IEnumerable<string> pairs) =>
+        from pair in pairs.Select(static text => text.Split('=', 2))
+        where s_settings.Any(setting => setting.Name == pair[0] && setting.Form.StartsWith(Duration, StringComparison.Ordinal))
+        select (pair[0], pair[^1]);
 
     private static async Task GetAsync(Session session, string? name)
     {

@@ -18,6 +18,9 @@ internal sealed partial class Quantity
     public static readonly Quantity Millis = new(
         [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)], [("min", 60_000)]);
 
+    /// <summary>Reads a capital M as the longest month, and every other unit as <see cref="Millis"/> does.</summary>
+    public static readonly Quantity MillisWithMonths = new(Millis._written, [("min", 60_000)]) { CapitalM = 31 * 86_400_000L };
+
     private readonly (string Name, long Factor)[] _written;
     private readonly Dictionary<string, long> _factors;
 
@@ -28,6 +31,8 @@ internal sealed partial class Quantity
         _factors = written.Concat(alsoRead).ToDictionary(StringComparer.OrdinalIgnoreCase);
     }
 
+    private long? CapitalM { get; init; }
+
     /// <summary>Null if the text is no such quantity, or does not fit into 63 bits.</summary>
     public long? TryParse(string text)
     {
@@ -36,6 +41,7 @@ internal sealed partial class Quantity
         foreach (var (number, unit) in match.Groups["number"].Captures.Zip(match.Groups["unit"].Captures))
         {
             if (!_factors.TryGetValue(unit.Value, out long factor)) return null;
+            if (unit.Value == "M") factor = CapitalM ?? factor;
             sum += decimal.Parse(number.Value, CultureInfo.InvariantCulture) * factor;
         }
 
