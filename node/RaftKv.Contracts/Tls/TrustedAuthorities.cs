@@ -35,13 +35,14 @@ public sealed class TrustedAuthorities(X509Certificate2Collection authorities, s
         return Judge(chain, checksUsage: false);
     }
 
-    /// <param name="chain">Built with <see cref="NewPolicy"/>.</param>
+    /// <param name="chain">Built with <see cref="NewPolicy"/>. If it leads to the wrong one of equally named CAs, it is rebuilt.</param>
     /// <param name="checksUsage">Whether a certificate that is only for servers is refused of a client, and the reverse.</param>
     public ShownCertificate Judge(X509Chain chain, bool checksUsage)
     {
         try
         {
-            return Judge([.. chain.ChainElements], checksUsage && !IsUsageAllowed(chain) ? 0 : X509ChainStatusFlags.NotValidForUsage);
+            ShownCertificate shown = JudgeAsBuilt(chain, checksUsage);
+            return shown.Refusal is not null && HasWrongIssuer(chain) ? JudgeByEachIssuer(chain, checksUsage) ?? shown : shown;
         }
         catch (Exception malformed) when (malformed is CryptographicException or AsnContentException or IndexOutOfRangeException)
         {
@@ -49,10 +50,53 @@ public sealed class TrustedAuthorities(X509Certificate2Collection authorities, s
         }
     }
 
+    private static bool HasWrongIssuer(X509Chain chain) => chain.ChainStatus.Any(static fault =>
+        (fault.Status & (X509ChainStatusFlags.NotSignatureValid | X509ChainStatusFlags.UntrustedRoot)) != 0);
+
+    /// <summary>
+    /// Without an authority key identifier, OpenSSL takes the first CA of the issuer's name, whereas etcd tries each. This method lets the
+    /// platform validate the whole chain with one such CA at a time. It returns null if none of them has signed it.
+    /// </summary>
+    private ShownCertificate? JudgeByEachIssuer(X509Chain chain, bool checksUsage)
+    {
+        X509Certificate2 leaf = chain.ChainElements[0].Certificate;
+        string[] issuers = [.. chain.ChainElements.Select(static link => link.Certificate.Issuer)];
+        ShownCertificate? refused = null;
+        chain.ChainPolicy = chain.ChainPolicy.Clone(); // Other connections may share the policy.
+        foreach (X509Certificate2 candidate in authorities.Where(one => issuers.Contains(one.Subject)))
+        {
+            chain.ChainPolicy.CustomTrustStore.Clear();
+            chain.ChainPolicy.CustomTrustStore.Add(candidate);
+            chain.Build(leaf);
+            ShownCertificate shown = JudgeAsBuilt(chain, checksUsage);
+            if (shown.Refusal is null) return shown;
+            if (!HasWrongIssuer(chain)) refused ??= shown;
+        }
+
+        return refused;
+    }
+
+    private ShownCertificate JudgeAsBuilt(X509Chain chain, bool checksUsage) =>
+        Judge([.. chain.ChainElements], checksUsage && !IsUsageAllowed(chain) ? 0 : X509ChainStatusFlags.NotValidForUsage);
+
+    /// <summary>OpenSSL looks for no issuer of such a certificate, and has no option to change that.</summary>
+    private bool LooksSelfSigned(X509Certificate2 certificate) => certificate.Subject == certificate.Issuer
+        && !certificate.Extensions.OfType<X509AuthorityKeyIdentifierExtension>().Any()
+        && authorities.Any(one => one.Subject == certificate.Issuer);
+
     private ShownCertificate Judge(X509ChainElement[] chain, X509ChainStatusFlags ignored)
     {
         ShownCertificate shown = ShownCertificate.Of(chain[0].Certificate);
         int anchor = Array.FindIndex(chain, link => authorities.Any(one => one.RawDataMemory.Span.SequenceEqual(link.Certificate.RawDataMemory.Span)));
+        if (anchor < 0 && LooksSelfSigned(chain[0].Certificate))
+        {
+            return shown with
+            {
+                Refusal = $"{shown.Title} has the same subject as a CA in {source}, and no authority key identifier, "
+                    + "so it counts as self-signed; reissue it with another subject",
+            };
+        }
+
         if (anchor < 0)
         {
             string issuer = ShownCertificate.Printable(chain[^1].Certificate.Issuer);

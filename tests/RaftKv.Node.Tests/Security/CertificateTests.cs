@@ -13,6 +13,8 @@ public sealed class CertificateTests : IDisposable
 {
     private const string OfNode = "subjectAltName=DNS:kv.example,URI:urn:raftkv:node:n1,IP:10.0.0.1,URI:urn:raftkv:node:N2";
 
+    private const string NoKeyId = "authorityKeyIdentifier=none";
+
     private readonly OpenSsl _ssl = new();
 
     public CertificateTests()
@@ -189,6 +191,49 @@ public sealed class CertificateTests : IDisposable
 
         IEnumerable<string> WarningsAfter(int hours, string trusted) => PortCertificates.Read(new(trusted, chain, _ssl["leaf.key"]), node)
             .ExpiryWarnings(DateTimeOffset.UtcNow.AddHours(hours)).Select(text => text.Split(" expires on ")[0]).Order(StringComparer.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(null)]
+    [InlineData("root")]
+    public void Each_CA_of_one_name_is_tried_with_every_check(string? parent)
+    {
+        foreach (string name in (string[])["old", "new", "foreign"]) _ssl.Make(name, parent, "/CN=Twin", OpenSsl.Authority);
+        _ssl.Make("plain", parent, "/CN=Twin", "basicConstraints=CA:FALSE");
+        _ssl.Make("narrow", parent, "/CN=Twin", OpenSsl.Authority, "nameConstraints=critical,permitted;DNS:other.example");
+        string bundle = _ssl.Join("new.crt", "plain.crt", "narrow.crt", "old.crt");
+        foreach (string issuer in (string[])["new", "old"])
+        {
+            ShownCertificate shown = Issue(issuer);
+            string keyId = ShownCertificate.KeyIdOf(PemFile.Read(_ssl[$"{issuer}.crt"]).Certificates()[0]);
+            Assert.Equal((null, keyId), (shown.Refusal, shown.AuthorityKeyId));
+            Assert.Equal(keyId, PortCertificates.Read(new(bundle, _ssl["leaf.crt"], _ssl["leaf.key"]), "n1").Own.AuthorityKeyId);
+        }
+
+        Assert.Contains("is not signed by", Issue("foreign").Refusal, StringComparison.Ordinal);
+        Assert.NotNull(Judge(bundle, "leaf.crt", "foreign.crt").Refusal);
+        Assert.Contains("Constraints", Issue("plain").Refusal, StringComparison.Ordinal);
+        Assert.Contains("NameConstraint", Issue("narrow").Refusal, StringComparison.Ordinal);
+        Assert.Contains("key usage", Issue("old", "extendedKeyUsage=serverAuth").Refusal, StringComparison.Ordinal);
+        _ssl.Signing = "-days 2 -sha1";
+        Assert.Contains("SHA-1", Issue("old").Refusal, StringComparison.Ordinal);
+        _ssl.Signing = "-days -1";
+        Assert.Contains("has expired", Issue("old").Refusal, StringComparison.Ordinal);
+
+        ShownCertificate Issue(string issuer, params string[] extensions)
+        {
+            _ssl.Make("leaf", issuer, "/CN=kv", [OfNode, NoKeyId, .. extensions]);
+            return Judge(bundle, "leaf.crt");
+        }
+    }
+
+    [Fact]
+    public void A_certificate_with_the_subject_of_its_CA_needs_a_key_identifier()
+    {
+        _ssl.Make("leaf", "root", "/CN=Root", NoKeyId);
+        Assert.Contains("no authority key identifier", Judge("root.crt", "leaf.crt").Refusal, StringComparison.Ordinal);
+        _ssl.Make("leaf", "root", "/CN=Root", "authorityKeyIdentifier=keyid:always");
+        Assert.Null(Judge("root.crt", "leaf.crt").Refusal);
     }
 
     /// <summary>Judges a chain as the client port does.</summary>
