@@ -15,6 +15,9 @@ internal sealed record DuOutput(IReadOnlyList<FolderInfo> Folders, bool HasHisto
 /// <summary><c>shardctl du</c> shows which folders fill a cluster, a backup or a snapshot of etcd.</summary>
 internal static class DuVerb
 {
+    /// <summary>Each further level costs another scan.</summary>
+    private const int MaxAutomaticDepth = 4;
+
     private static readonly Option<int> s_depth = new("--depth")
     {
         Description = $"Levels of folders to show below the prefix, up to {FolderRule.MaxDepth}.",
@@ -61,6 +64,19 @@ internal static class DuVerb
         return command;
     }
 
+    /// <summary>Measures again, one level deeper, while every level has a single folder. JSON and a given depth stay as asked.</summary>
+    public static async Task<UsageInfo> DescendAsync(ParseResult line, byte[] prefix, Func<UsageQuery, Task<UsageInfo>> measure)
+    {
+        bool isFixed = GlobalOptions.IsJson(line) || line.GetResult(s_depth) is { Implicit: false };
+        for (int extraLevels = 0; ; extraLevels++)
+        {
+            UsageQuery query = QueryOf(line, prefix, extraLevels);
+            UsageInfo usage = await measure(query);
+            bool isChain = usage.Folders.Count == query.Depth + 1 && usage.Folders.All(static one => one.Rest is not { Folders: > 0 });
+            if (isFixed || !isChain || query.Depth == MaxAutomaticDepth) return usage;
+        }
+    }
+
     private static async Task<int> RunAsync(ParseResult line, byte[] prefix)
     {
         (bool isJson, UsageQuery query, string? source) = (GlobalOptions.IsJson(line), QueryOf(line, prefix), line.GetValue(s_source));
@@ -68,8 +84,8 @@ internal static class DuVerb
         else GlobalOptions.Refuse(line, "du --from", GlobalOptions.Endpoints);
         using StopSignals signals = new();
         Task<DuOutput> measuring = source is null
-            ? MeasureClusterAsync(line, query, signals.Stop)
-            : Task.Run(() => SourceUsage.MeasureAsync(line, source, prefix, query, signals.Stop));
+            ? MeasureClusterAsync(line, prefix, signals.Stop)
+            : Task.Run(() => SourceUsage.MeasureAsync(line, source, prefix, signals.Stop));
         try
         {
             await signals.WaitForAsync(measuring);
@@ -84,18 +100,18 @@ internal static class DuVerb
         return ExitCode.Ok;
     }
 
-    private static async Task<DuOutput> MeasureClusterAsync(ParseResult line, UsageQuery query, CancellationToken stop)
+    private static async Task<DuOutput> MeasureClusterAsync(ParseResult line, byte[] prefix, CancellationToken stop)
     {
         using RaftKvClient client = KeyArgument.ConnectForLongWork(line, GlobalOptions.EndpointsOf(line));
-        UsageInfo usage = await line.Screen.WithSpinnerAsync("counting", say =>
+        UsageInfo usage = await DescendAsync(line, prefix, query => line.Screen.WithSpinnerAsync("counting", say =>
         {
             KeyProgress progress = new(line.Screen, text => say($"counting: {text}"), TimeProvider.System);
             return client.MeasureUsageAsync(query, now => progress.Add((int)(now.Keys - progress.Keys), now.Bytes - progress.Bytes), stop);
-        });
+        }));
         return new DuOutput(usage.Folders, HasHistory: true, usage.IsHistoryExact);
     }
 
-    private static UsageQuery QueryOf(ParseResult line, byte[] prefix)
+    private static UsageQuery QueryOf(ParseResult line, byte[] prefix, int extraLevels = 0)
     {
         byte[] separator = Encoding.UTF8.GetBytes(line.GetValue(s_separator)!);
         if (separator.Length is 0 or > FolderRule.MaxSeparatorBytes)
@@ -104,7 +120,7 @@ internal static class DuVerb
         return new UsageQuery(prefix)
         {
             Separator = separator,
-            Depth = Within(s_depth, 1, FolderRule.MaxDepth),
+            Depth = Within(s_depth, 1, FolderRule.MaxDepth) + extraLevels,
             Limit = Within(s_limit, 1, FolderTree.MaxLimit),
             SortsByKeys = sort is "bytes" or "keys" ? sort == "keys" : throw Wrong($"--sort {sort}: must be bytes or keys"),
         };

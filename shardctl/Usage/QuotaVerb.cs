@@ -3,6 +3,7 @@ using System.Globalization;
 using RaftKv.Client;
 using RaftKv.Contracts.Admin;
 using RaftKv.Contracts.Health;
+using RaftKv.Kv;
 using RaftKv.Shardctl.Cluster;
 
 namespace RaftKv.Shardctl.Usage;
@@ -11,6 +12,9 @@ namespace RaftKv.Shardctl.Usage;
 internal static class QuotaVerb
 {
     private const string PrefixHelp = "The prefix of the quota. An empty one names the quota of all keys.";
+
+    /// <summary><c>quota set</c> stops counting after about this many keys or bytes, so that a large prefix does not delay it.</summary>
+    private const long MaxCountedKeys = 1_000, MaxCountedBytes = Contracts.Limits.Mebi;
 
     private static readonly Option<string?> s_bytes = new("--bytes")
     {
@@ -48,8 +52,49 @@ internal static class QuotaVerb
         string keys = limits.MaxKeys?.ToString(CultureInfo.InvariantCulture) ?? "unlimited";
         Show(session, await session.Client.SetQuotaAsync(prefix, limits), $"{NameOf(prefix)} is set; size: {bytes}, keys: {keys}");
 
+        var (used, isComplete) = session.IsJson ? default : await CountAsync(session, prefix);
+        string use = $"size: {Amounts.Size(used.Bytes)}, keys: {used.Keys}";
+        if (isComplete) session.Screen.Line($"in use now; {use}");
+        else if (!session.IsJson) session.Screen.Line($"counted so far; {use}; 'shardctl quota list' will show the total");
+        foreach (string warning in WarningsOf(prefix, limits, used, isComplete)) session.Screen.Complain($"warning: {warning}");
+
         static long? Count(string text) =>
             long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long count) ? count : null;
+    }
+
+    /// <summary>Scans the prefix, because the shards report a new quota's use only later. A failure leaves the count incomplete.</summary>
+    private static async Task<(KeyTotals Used, bool IsComplete)> CountAsync(Session session, byte[] prefix)
+    {
+        KeyTotals counted = default;
+        using CancellationTokenSource enough = new(GlobalOptions.TimeoutOf(session.Line));
+        try
+        {
+            UsageInfo usage = await session.Client.MeasureUsageAsync(new UsageQuery(prefix) { Limit = 1 }, OnProgress, enough.Token);
+            return (new KeyTotals(usage.Folders[0].Keys, usage.Folders[0].Bytes), true);
+        }
+        catch (Exception failure) when (failure is RaftKvException or OperationCanceledException)
+        {
+            return (counted, false);
+        }
+
+        void OnProgress(UsageProgress progress)
+        {
+            counted = new KeyTotals(progress.Keys, progress.Bytes);
+            if (progress.Keys >= MaxCountedKeys || progress.Bytes >= MaxCountedBytes) enough.Cancel();
+        }
+    }
+
+    private static IEnumerable<string> WarningsOf(byte[] prefix, QuotaRequest limits, KeyTotals used, bool isComplete)
+    {
+        if (prefix.Length == 0) yield return "the prefix is empty, so this quota limits all keys of the cluster";
+        else if (prefix[^1] == '*') yield return "* is not a wildcard, so this quota covers only keys that have a * there";
+        else if (isComplete && used.Keys == 0) yield return "no key has this prefix yet; check its spelling and its leading slash";
+
+        if (prefix is [.., var last] && char.IsAsciiLetterOrDigit((char)last))
+            yield return $"the prefix does not end with a separator, so it also covers {KeyInput.Shown((byte[])[.. prefix, .. "-2/"u8])}";
+
+        if (limits.MaxBytes == 0 || limits.MaxKeys == 0) yield return "a limit of 0 refuses every new key; for no limit, omit the option";
+        else if (used.Bytes >= limits.MaxBytes || used.Keys >= limits.MaxKeys) yield return "the quota is full, so new keys are refused";
     }
 
     private static async Task RemoveAsync(Session session, byte[] prefix) =>

@@ -1,7 +1,6 @@
 using System.CommandLine;
 using RaftKv.Backup;
 using RaftKv.Backup.Etcd;
-using RaftKv.Client;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
 using RaftKv.Kv;
@@ -17,17 +16,20 @@ internal static class SourceUsage
     private const double ReadingShare = 0.7;
 
     /// <summary>Throws <see cref="CommandException"/>.</summary>
-    public static async Task<DuOutput> MeasureAsync(ParseResult line, string name, byte[] prefix, UsageQuery query, CancellationToken stop)
+    public static async Task<DuOutput> MeasureAsync(ParseResult line, string name, byte[] prefix, CancellationToken stop)
     {
         using OpenedSource source = await RestoreSources.ChooseAsync(line, name, stop);
         line.Screen.Error.WriteLine(TerminalText.Escape($"{name} is {source.Description}"));
-        FolderTree tree = new(new FolderRule(prefix, query.Separator, query.Depth), query.Limit, query.SortsByKeys);
         try
         {
-            UsageInfo usage = await ShareProgress.RunAsync(
-                line.Screen, "counting",
-                onDone => source.Data is EtcdSnapshot snapshot ? Measure(snapshot, tree, onDone) : MeasureBackup(source, tree, onDone),
-                stop);
+            UsageInfo usage = await DuVerb.DescendAsync(line, prefix, query =>
+            {
+                FolderTree tree = new(new FolderRule(prefix, query.Separator, query.Depth), query.Limit, query.SortsByKeys);
+                return ShareProgress.RunAsync(
+                    line.Screen, "counting",
+                    onDone => source.Data is EtcdSnapshot snapshot ? Measure(snapshot, tree, onDone) : MeasureBackup(source, tree, onDone),
+                    stop);
+            });
             return new DuOutput(usage.Folders, HasHistory: source.Data is EtcdSnapshot, usage.IsHistoryExact);
         }
         catch (Exception exception) when (RestoreSources.FailureOf(exception, name) is { } failure)

@@ -31,7 +31,7 @@ public sealed partial class UserVerbTests(GuardedNode node) : IClassFixture<Guar
     public async Task A_user_learns_nothing_of_the_quotas_of_others_from_status_or_the_overview()
     {
         string[] prefixes = ["app/closed/", "tenant/"];
-        foreach (string prefix in prefixes) await node.RootAsync($"quota set {prefix} --keys 0");
+        foreach (string prefix in prefixes) Assert.Equal(0, (await node.RunAsAsync("root", $"quota set {prefix} --keys 0")).ExitCode);
         ClientCredential login = ClientCredential.FromPassword("alice", Password);
         using NodeClient alice = new(Wait.Limit, ClientTls.FromDirectory(node.Bare)) { Credential = login };
         using NodeClient root = new(Wait.Limit, ClientTls.FromDirectory(node.Secure.Folder.PathOf("root")));

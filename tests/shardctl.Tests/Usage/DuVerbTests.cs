@@ -136,6 +136,22 @@ public sealed class DuVerbTests
     }
 
     [Fact]
+    public async Task A_table_without_a_depth_descends_through_lone_folders()
+    {
+        using BackupFolder folder = new();
+        string file = folder["etcd.db"];
+        ListedSource source = new(ListedSource.Put("/r/a/x/1", 2), ListedSource.Put("/r/b/1", 3), ListedSource.Put("/r/b/2", 4));
+        await File.WriteAllBytesAsync(file, source.ToEtcdFile());
+        Assert.Equal("/r /r/ /r/b/ /r/a/", await ShownAsync("/r"));
+        Assert.Equal("/r/a /r/a/ /r/a/x/", await ShownAsync("/r/a"));
+        Assert.Equal("/r /r/", await ShownAsync("/r", "--depth", "1"));
+        Assert.Equal("/r 3 23 0, /r/ 3 23 0", await FoldersAsync("/r", "--from", file));
+
+        async Task<string> ShownAsync(params string[] words) => string.Join(
+            ' ', (await Shardctl.RunAsync(["du", "--from", file, .. words])).Out.Split(' ', '\n').Where(word => word.StartsWith('/')));
+    }
+
+    [Fact]
     public async Task Quotas_are_listed_with_what_is_hidden_or_still_counted()
     {
         await using FakeNode node = new(new FakeReply(200, """
