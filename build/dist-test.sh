@@ -125,6 +125,7 @@ new_project() {
   mkdir -p "$place/$2/program"
   cd "$place/$2/program"
   cp "$checkout/dist/nuget.config" .
+  mkdir -p raftkv && cp "$checkout"/dist/RaftKv.*.nupkg raftkv && dotnet nuget update source raftkv --source ./raftkv || return 1
   dotnet new "$1" --output . && dotnet add package "$2" --version "$version"
 }
 
