@@ -59,9 +59,11 @@ internal static class EtcdVerb
         if (isFreeze && !etcd.IsRaftKv) await FlushAsync(etcd, line.Screen);
         line.Screen.Line(
             isJson ? OutputJson.Write(output, RestoreJson.Readable.FreezeOutput)
+            : isFreeze && etcd.IsRaftKv ? $"RaftKv, not etcd, is frozen at revision {output.Revision}, and refuses all writes; "
+                + "unless you are moving its data elsewhere, undo this with 'shardctl etcd thaw'"
             : isFreeze ? $"etcd is frozen at revision {output.Revision}; now swap its members for 'raftkv-node etcd', "
                 + $"or save a snapshot and restore it with --continue-at {output.Revision}"
-            : $"etcd takes writes again, after revision {output.Revision}");
+            : $"{(etcd.IsRaftKv ? "RaftKv" : "etcd")} takes writes again, after revision {output.Revision}");
         return ExitCode.Ok;
     }
 

@@ -57,7 +57,7 @@ internal static class SwapFindings
         { MemberID: EtcdFreeze.MemberId } => Warning("frozen", "etcd is frozen already; 'shardctl etcd thaw' allows writes again"),
         { Alarm: AlarmType.Corrupt } =>
             Problem("alarm", $"member {alarm.MemberID:x} has the alarm CORRUPT; replace it, and disarm the alarm"),
-        _ => Warning("alarm", $"member {alarm.MemberID:x} has the alarm NOSPACE, which does not carry over: RaftKv has no quota"),
+        _ => Warning("alarm", $"member {alarm.MemberID:x} has the alarm NOSPACE, which does not carry over, nor does etcd's size limit"),
     };
 
     public static IEnumerable<SwapFinding> OfKeys(IReadOnlyList<OversizedKey> oversized, int maxValueBytes)

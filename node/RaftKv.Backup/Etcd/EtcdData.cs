@@ -9,7 +9,10 @@ namespace RaftKv.Backup.Etcd;
 /// <remarks>docs/internals/import.md explains the rules. This class reads only the streams that it is given.</remarks>
 public sealed class EtcdData
 {
-    internal const string RestartAdvice = "start etcd on it again, run 'shardctl etcd freeze', and stop etcd cleanly";
+    internal const string RestartAdvice = RejoinAdvice + "start etcd on it again, run 'shardctl etcd freeze', and stop etcd cleanly";
+
+    private const string RejoinAdvice = "if the other members already serve as RaftKv, do not freeze them: move member/ away, "
+        + "and rejoin with --initial-cluster-state existing. Otherwise ";
 
     private const string SnapshotAdvice = "save a snapshot, and restore it with 'shardctl restore plan'";
 
@@ -108,7 +111,9 @@ public sealed class EtcdData
             if (change is null) continue;
             throw new EtcdSnapshotException(
                 $"entry {entry.Index} of its WAL is {change}, but its database ends at entry {applied}; "
-                + (lagsBehind ? "start etcd on it again, thaw it, put any key, and run 'shardctl etcd freeze'" : RestartAdvice));
+                + (lagsBehind
+                    ? RejoinAdvice + "start etcd on it again, thaw it, put any key, and run 'shardctl etcd freeze'"
+                    : RestartAdvice));
         }
     }
 

@@ -5,7 +5,9 @@ namespace RaftKv.Backup.Etcd;
 
 /// <summary>A member as etcd stores it, in JSON.</summary>
 /// <param name="Name">The name is empty until the member has started.</param>
-public sealed record EtcdMember(ulong Id, IReadOnlyList<string> PeerUrls, string Name = "", bool IsLearner = false)
+/// <param name="ClientUrls">They are null until the member has started, and after a restore.</param>
+public sealed record EtcdMember(
+    ulong Id, IReadOnlyList<string> PeerUrls, string Name = "", bool IsLearner = false, IReadOnlyList<string>? ClientUrls = null)
 {
     internal static EtcdMember Parse(ReadOnlyMemory<byte> json) =>
         JsonSerializer.Deserialize(json.Span, EtcdJson.Default.EtcdMember) ?? throw new JsonException("a member is null");
@@ -24,8 +26,9 @@ public sealed record EtcdMember(ulong Id, IReadOnlyList<string> PeerUrls, string
     }
 }
 
-/// <summary>A member's new name or new peer URLs.</summary>
-internal sealed record EtcdMemberUpdate(ulong Id = 0, string? Name = null, IReadOnlyList<string>? PeerUrls = null)
+/// <summary>A member's new name or new URLs.</summary>
+internal sealed record EtcdMemberUpdate(
+    ulong Id = 0, string? Name = null, IReadOnlyList<string>? PeerUrls = null, IReadOnlyList<string>? ClientUrls = null)
 {
     public static EtcdMemberUpdate Parse(ulong id, string json) =>
         (JsonSerializer.Deserialize(json, EtcdJson.Default.EtcdMemberUpdate) ?? new()) with { Id = id };

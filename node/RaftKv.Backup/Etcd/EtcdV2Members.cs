@@ -12,7 +12,7 @@ namespace RaftKv.Backup.Etcd;
 /// <code>
 /// snap/TERM-INDEX.snap   1 CRC-32C | 2 snapshot                    protobuf
 /// snapshot               1 the store as a JSON tree                protobuf
-/// store                  /0/members/ID/attributes has the name, and /0/members/ID/raftAttributes has the peer URLs
+/// store                  /0/members/ID/attributes has the name and client URLs, and /0/members/ID/raftAttributes has the peer URLs
 /// </code>
 /// </remarks>
 internal static class EtcdV2Members
@@ -41,7 +41,12 @@ internal static class EtcdV2Members
     private static void Apply(EtcdMember[] members, EtcdMemberUpdate update)
     {
         if (Array.FindIndex(members, member => member.Id == update.Id) is not (>= 0 and var at)) return;
-        members[at] = members[at] with { Name = update.Name ?? members[at].Name, PeerUrls = update.PeerUrls ?? members[at].PeerUrls };
+        members[at] = members[at] with
+        {
+            Name = update.Name ?? members[at].Name,
+            PeerUrls = update.PeerUrls ?? members[at].PeerUrls,
+            ClientUrls = update.ClientUrls ?? members[at].ClientUrls,
+        };
     }
 
     private static ulong? IndexOf(string? name) =>

@@ -178,7 +178,11 @@ public sealed partial class Decision
             if ((value < min || value > max) && (setting, value) != (Setting.HistoryMillis, 0))
                 return new(ErrorCode.BadArgument, $"{name} is {value}{unit}, and must be {min} to {max}{unit}");
             if (State.Version < ClusterSettings.VersionOf(setting))
-                return new(ErrorCode.UpgradeUnfinished, $"not every node is known to run a release with the setting {name}");
+            {
+                string why = State.BootstrapObstacle ?? $"not every node is known to run a release with the setting {name}";
+                return new(ErrorCode.UpgradeUnfinished, why);
+            }
+
             settings = settings.With(setting, value);
             notes.Add($"{name}={TextOf(setting, value)}");
         }

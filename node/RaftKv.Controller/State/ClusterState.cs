@@ -96,6 +96,13 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>Whether a new or restored cluster is still at its first version, and has not heard all of its initial members.</summary>
     public bool IsBootstrapping => Version == BudgetVersion && Members.Any(static node => node.Facts.DiskId == 0);
 
+    /// <summary>Names the members that keep a new cluster at its first version, and so without newer features. Null if none does.</summary>
+    public string? BootstrapObstacle => IsBootstrapping
+        ? "this is unavailable until all initial members have started, or down-after has passed; the cluster has not heard from "
+            + string.Join(", ", Members.Where(static node => node.Facts.DiskId == 0)
+                .Select(static node => node.Name).Order(StringComparer.Ordinal))
+        : null;
+
     /// <summary>The entry limit in force. A restored cluster has its setting before it has the version that can enforce it.</summary>
     public long EntryBytes => Version >= EntryLimitVersion ? Settings.EntryLimit.Bytes : Kv.EntryLimit.MaxBytes;
 

@@ -37,6 +37,10 @@ internal sealed class ApiException(ErrorCode error, string detail, long? limit =
 
     public static ApiException Of(AccessRefusedException refused) => new(refused.Error, refused.Message) { Refusal = refused.Refusal };
 
+    /// <summary>Refuses a feature that needs a later version. A new cluster names its missing members instead of a release.</summary>
+    public static ApiException TooEarly(ClusterState state, string detail) =>
+        new(ErrorCode.UpgradeUnfinished, state.BootstrapObstacle ?? detail);
+
     public static KvResponse ThrowIfFailed(KvResponse answer) =>
         answer.Error is { } error ? throw new ApiException(error, answer.Detail, answer.Exceeded?.Limit, answer.Exceeded?.Actual) : answer;
 

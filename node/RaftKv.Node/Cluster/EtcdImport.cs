@@ -69,10 +69,11 @@ internal sealed partial class EtcdImport(NodeOptions options, BoundPorts ports, 
         await using InterimServer server = FounderMeeting.Serve(ports, () => agreement.Own);
         while (agreement.OnRound(await FounderMeeting.AskAsync(ports, founders.Where(one => one.Name != options.Name))) is { } obstacle)
             await ports.Wait.PauseAsync($"for a majority with equal data at revision {source.Revision}", obstacle);
-        await WorkAsync("writing", onDone => Build(cluster with { Id = agreement.Own.ClusterId }, founders, source, spool, onDone));
+        await WorkAsync("writing", onDone => Build(cluster with { Id = agreement.Own.ClusterId }, founders, data, source, spool, onDone));
     }
 
-    private RestoredNode Build(NewCluster cluster, ClusterMember[] founders, EtcdSnapshot source, Spool spool, Action<double> onDone)
+    private RestoredNode Build(
+        NewCluster cluster, ClusterMember[] founders, EtcdData data, EtcdSnapshot source, Spool spool, Action<double> onDone)
     {
         using DataDirectory built = DataDirectory.Open(_folder.New);
         Directory.CreateDirectory(built.Log);
@@ -89,7 +90,9 @@ internal sealed partial class EtcdImport(NodeOptions options, BoundPorts ports, 
         built.WritePeers(founders);
         built.WriteState(node.State, node.Identity.DiskId);
         built.WriteAccess(node.Access);
-        built.WriteImported();
+
+        // The fingerprint does not cover the client URLs, so they must stay out of the replicated state.
+        built.WriteImported(data.Members.SelectMany(static member => member.ClientUrls ?? [], static (member, url) => (member.Name, url)));
         return node;
     }
 

@@ -9,7 +9,11 @@ using RaftKv.Node.Services;
 namespace RaftKv.Node.Etcd;
 
 /// <summary>etcd's Cluster service. Its members are the nodes, and those that were added and have not started.</summary>
-internal sealed class ClusterCalls(EtcdHeaders headers, NodeView view, Members members, Access access)
+/// <param name="importedUrls">
+/// The client URLs that each member had in etcd. A member that has missed the swap is listed with them, because
+/// <c>etcdctl endpoint health --cluster</c> skips a member without any.
+/// </param>
+internal sealed class ClusterCalls(EtcdHeaders headers, NodeView view, Members members, Access access, ILookup<string, string> importedUrls)
 {
     private const int MaxUrls = 8;
     private const int MaxUrlChars = 300;
@@ -80,6 +84,7 @@ internal sealed class ClusterCalls(EtcdHeaders headers, NodeView view, Members m
         Member member = new() { ID = record.MemberId, Name = node.Name, IsLearner = record.IsLearner };
         member.PeerURLs.Add(record.Entry?.Urls is [_, ..] urls ? urls : [$"{view.PeerScheme}://{node.PeerAddress}"]);
         if ((node.IsSelf ? view.ClientUrl : node.ClientUrl) is { Length: > 0 } url) member.ClientURLs.Add(url);
+        else if (record.Facts.DiskId == 0) member.ClientURLs.Add(importedUrls[record.Name]);
         return member;
     }
 }

@@ -66,7 +66,7 @@ internal sealed class NodeApis
             new(_services.Backups, access, _services.Shards, start.Directory.Path, limits, start.Loggers.CreateLogger<EtcdSnapshots>());
         return new EtcdMethods(
             limits, kv,
-            new(headers, _services.View, _services.Members, access),
+            new(headers, _services.View, _services.Members, access, start.Directory.ReadImportedClientUrls()),
             new(headers, _services.View, _services.Maintenance, _services.Administration, access),
             new(headers, Security.Users, Security.Logins, leader),
             WatchCall.Of(headers, _services.Watches, start.Options.StopNotifiesAllWatchers),

@@ -30,7 +30,7 @@ internal sealed class StorageUse(RequestDispatcher dispatcher, Access access, Co
         const string Activity = "measuring the use of a prefix";
         access.Check(caller, AccessAction.Use, ReadOf(tree.Rule.Prefix));
         if (!await controller.HasVersionAsync(ClusterState.QuotasVersion, caller.RemainingMillis / 2))
-            throw new ApiException(ErrorCode.UpgradeUnfinished, "the use of a prefix can be measured once the upgrade to 1.4 is final");
+            throw ApiException.TooEarly(controller.State, "the use of a prefix can be measured once the upgrade to 1.4 is final");
         ByteString user = ByteString.CopyFromUtf8(caller.Identity.Grants?.User.Name ?? "");
         return await _scansOfUsers.RunInTimeAsync(caller, user, rank: 0, _ => _scans.RunInTimeAsync(
             caller, ByteString.Empty, rank: 0, _ => ScanAsync(caller.WithoutExpiry, tree, onProgress), Activity), Activity);

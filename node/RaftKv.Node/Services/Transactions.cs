@@ -23,7 +23,7 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         if (txn.ComparesPrefix)
         {
             if (!await controller.HasVersionAsync(ClusterState.UniqueLeasesVersion, caller.RemainingMillis / 2))
-                throw new ApiException(ErrorCode.UpgradeUnfinished, "a transaction can compare a prefix once the upgrade to 1.3 is final");
+                throw ApiException.TooEarly(controller.State, "a transaction can compare a prefix once the upgrade to 1.3 is final");
             var prefixes = txn.Compare.Where(static one => one.IsOfPrefix).DistinctBy(static one => ByteString.CopyFrom(one.Key.Span));
             if (PaysForReads(caller) && SpanOf(txn) is null)
                 await ChargeComparedKeysAsync(caller, prefixes.Select(static compare => compare.Keys));
@@ -91,8 +91,8 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
     {
         if (!await controller.HasVersionAsync(ClusterState.EntryLimitVersion, caller.RemainingMillis / 2))
         {
-            throw new ApiException(
-                ErrorCode.UpgradeUnfinished, $"--max-txn-ops counts as {EtcdTxn.MaxOperations} until the upgrade to 1.4 is final");
+            throw ApiException.TooEarly(
+                controller.State, $"--max-txn-ops counts as {EtcdTxn.MaxOperations} until the upgrade to 1.4 is final");
         }
 
         (int ranges, int count) = (keys.Ranges().Count(static range => range.Hash is null), shards.Map.Shards.Length);

@@ -233,7 +233,7 @@ internal sealed class Users(
         if (controller.State.Version >= version) return;
         access.Demand(caller, AccessAction.Administer);
         if (!await controller.HasVersionAsync(version, caller.RemainingMillis / 2))
-            throw new ApiException(ErrorCode.UpgradeUnfinished, $"not every node is known to run a release with {feature}");
+            throw ApiException.TooEarly(controller.State, $"not every node is known to run a release with {feature}");
     }
 
     /// <summary>Returns the first state that is as wanted. The caller's right is checked against the state that the change is decided on.</summary>

@@ -117,8 +117,12 @@ internal sealed partial class DataDirectory : IDisposable
         else if (!File.Exists(_layout.OldMember)) Replace(_layout.OldMember, Encoding.UTF8.GetBytes(MemberFolder.IdentityOf(_layout)));
     }
 
-    /// <summary>Durably sets <see cref="IsImported"/>.</summary>
-    public void WriteImported() => Replace(_layout.Imported, []);
+    /// <summary>Durably sets <see cref="IsImported"/>. The marker lists the client URLs of etcd's members as lines of NAME=URL.</summary>
+    public void WriteImported(params IEnumerable<(string Name, string Url)> clientUrls) =>
+        Replace(_layout.Imported, Encoding.UTF8.GetBytes(string.Concat(clientUrls.Select(static one => $"{one.Name}={one.Url}\n"))));
+
+    public ILookup<string, string> ReadImportedClientUrls() => (IsImported ? File.ReadAllLines(_layout.Imported) : [])
+        .Select(static line => line.Split('=', 2)).ToLookup(static pair => pair[0], static pair => pair[^1]);
 
     /// <summary>Sets <see cref="IsBootstrapped"/>. The next sync of the directory makes that durable.</summary>
     public void WriteBootstrapped() => File.WriteAllBytes(_layout.Bootstrapped, []);

@@ -46,6 +46,18 @@ public sealed class EtcdDataTests
     }
 
     [Fact]
+    public void A_member_that_missed_the_freeze_is_told_to_rejoin_if_the_others_serve() =>
+        AssertRefused("do not freeze them: move member/ away, and rejoin", () => new MemberFiles("add put |") { HasFreeze = false }.Open());
+
+    [Fact]
+    public void Client_urls_are_read_but_members_need_not_agree_on_them()
+    {
+        MemberFiles files = new() { Members = [Member(1, "\"name\":\"n1\",\"clientURLs\":[\"http://127.0.0.1:9\"]")] };
+        Assert.Equal(["http://127.0.0.1:9"], files.Open().Own.ClientUrls);
+        Assert.Equal(new MemberFiles().Fingerprint(), files.Fingerprint());
+    }
+
+    [Fact]
     public void Members_that_an_old_restore_has_left_behind_do_not_count() =>
         Assert.Single(new MemberFiles { Members = [Member(1), Member(9)], Configuration = """{"voters":[1]}""" }.Open().Members);
 

@@ -102,6 +102,29 @@ public sealed class EtcdImportTests
     }
 
     [Fact]
+    public async Task A_member_that_missed_the_swap_fails_the_health_check_and_is_named_in_refusals()
+    {
+        await using EtcdSite site = new(3);
+        var (n1, n2, missed) = (site.Members[0], site.Members[1], site.Members[2]);
+        await site.StartEtcdAsync();
+        await site.SetFrozenAsync(true);
+        await EtcdSite.StopAsync(site.Members);
+        await site.StartNodesAsync(n1, n2);
+
+        Assert.Contains($"{missed.Url.Authority} is unhealthy", await FailureAsync("endpoint health --cluster"), StringComparison.Ordinal);
+        const string Named = "has not heard from n3";
+        string addition = $"member add n4 --learner --peer-urls=http://127.0.0.1:{FreePorts.Next()}";
+        Assert.Contains(Named, await FailureAsync(addition), StringComparison.Ordinal);
+        using StringContent quota = new("""{"maxKeys":1}""", Encoding.UTF8, "application/json");
+        HttpResponseMessage[] answers =
+            [await Client.Http.GetAsync($"{n1.Url}v1/usage"), await Client.Http.PutAsync($"{n1.Url}v1/quotas?prefix=a", quota)];
+        foreach (HttpResponseMessage answer in answers)
+            Assert.Contains(Named, await answer.Content.ReadAsStringAsync(), StringComparison.Ordinal);
+
+        async Task<string?> FailureAsync(string command) => (await Record.ExceptionAsync(() => site.CtlAsync(n1, command)))?.Message;
+    }
+
+    [Fact]
     public async Task A_member_that_missed_a_thaw_serves_nothing_until_it_joins_with_an_empty_directory()
     {
         await using EtcdSite site = new(3);
