@@ -84,6 +84,32 @@ public sealed partial class FromEtcdTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task Limits_and_quotas_outlast_a_stay_in_etcd()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1);
+        string ours = cluster.Nodes[0].Url.Authority;
+        foreach (string line in (string[])["user add app --no-password", "user limit app --reads 77", "quota set a/ --keys 55"])
+            await SaysAsync($"{line} --endpoints {ours}");
+        Assert.StartsWith("RaftKv, not etcd, is frozen", await SaysAsync($"etcd freeze --from {ours}"), StringComparison.Ordinal);
+        await _shop.EtcdctlAsync(ours, "snapshot", "save", "ours.db");
+        Assert.StartsWith("RaftKv takes writes again", await SaysAsync($"etcd thaw --from {ours}"), StringComparison.Ordinal);
+
+        var (etcd, _) = await _shop.StartEtcdAsync("back", "ours.db");
+        foreach (string line in (string[])["put a/1 x", "defrag", "snapshot save etcd.db"]) await _shop.EtcdctlAsync(etcd, line.Split(' '));
+        Assert.Contains("apply again", await SaysAsync($"etcd check --from {etcd}"), StringComparison.Ordinal);
+        string again = (await _shop.RestoreAsync("etcd.db", [FreePorts.Next()]))[0].Url.Authority;
+        Assert.Contains("reads=77", await SaysAsync($"user get app --endpoints {again}"), StringComparison.Ordinal);
+        Assert.Contains("/55", await SaysAsync($"quota list --endpoints {again}"), StringComparison.Ordinal);
+
+        static async Task<string> SaysAsync(string line)
+        {
+            Shardctl.Ended ended = await Shardctl.RunAsync(line.Split(' '));
+            Assert.True(ended.ExitCode == ExitCode.Ok, $"{line}: {ended}");
+            return ended.Out;
+        }
+    }
+
+    [Fact]
     public async Task A_thaw_over_TLS_ends_the_freeze_and_leaves_other_alarms()
     {
         CertificateFolder folder = new(_shop.PathOf("certs"));
@@ -116,8 +142,9 @@ public sealed partial class FromEtcdTests : IAsyncDisposable
         folder.AddAuthority();
         folder.IssueNode(["e"], []);
         folder.IssueUser("operator");
-        string commands = string.Concat(Block().Matches(DocumentExamples.Read("docs/operating/from-etcd.md")).Select(block => block.Groups[1].Value))
+        string page = DocumentExamples.Read("docs/operating/from-etcd.md")
             .Replace("=/etc/", "=etc/", StringComparison.Ordinal).Replace("=/var/", "=var/", StringComparison.Ordinal);
+        string[] blocks = [.. Block().Matches(page).Select(block => block.Groups[1].Value)];
 
         // Each host is a folder, and functions stand in for ssh and systemd.
         string script = $$"""
@@ -143,7 +170,21 @@ public sealed partial class FromEtcdTests : IAsyncDisposable
                 etcdctl --endpoints https://etcd1:2379 --cacert ca.crt --cert client.crt --key client.key --command-timeout 30s $words
             done
             export ETCDCTL_PASSWORD=secret
-            {{commands}}
+            {{string.Concat(blocks[..^1])}}
+
+            # The way back is pasted into a new shell, which does not stop at an error. The first attempt fails, and must change no host.
+            back() (
+                set +e
+                unset ALL OVERRIDE ETCDCTL_{CACERT,CERT,KEY,USER}
+                {{blocks[^1]}}
+            )
+            cp before.db reopened.db
+            set +e
+            (shardctl() { [ $1 != backup ] && command shardctl "$@"; }; back)
+            set -e
+            for host in etcd1 etcd2 etcd3; do test -f $host/var/lib/etcd/default/member; done
+            back
+            for host in etcd1 etcd2 etcd3; do test -d $host/var/lib/etcd/default/member; done
             etcdctl --endpoints $ALL get kept
             """;
         foreach (string address in Enumerable.Range(1, 3).SelectMany(host => (string[])[$"etcd{host}:2379", $"etcd{host}:2380"]))
