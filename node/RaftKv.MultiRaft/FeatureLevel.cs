@@ -19,6 +19,7 @@ namespace RaftKv.MultiRaft;
 /// <item><term>4</term><description>protocol 6: an Expire carries the cluster's time, and an idempotency record stays until that
 /// time has passed its key; absorbed history counts as a write; a repeated Accept clears foreign rows; the budget of an entry is a
 /// setting; a range counts only those of its transaction's writes that lie in it</description></item>
+/// <item><term>5</term><description>protocol 7: an Expire may say how many revisions are reserved for it</description></item>
 /// </list>
 /// <list type="bullet">
 /// <item>An entry names the level that its leader wrote it at. A replica that applies it raises its shard's level to that, and applies
@@ -50,12 +51,14 @@ public static class FeatureLevel
 
     /// <summary>Nodes that know this level can add up their keys by folder. No entry depends on that.</summary>
     public const byte WithUsage = WithClusterTime;
-    public const byte Newest = WithClusterTime;
+    public const byte WithCountedExpiry = 5;
+    public const byte Newest = WithCountedExpiry;
 
     /// <summary>The newest level that a node of this protocol knows.</summary>
     public static byte Of(ushort protocol) => protocol switch
     {
-        >= Hello.ClusterTimeProtocol => WithClusterTime,
+        >= Hello.CountedExpiryProtocol => WithCountedExpiry,
+        Hello.ClusterTimeProtocol => WithClusterTime,
         Hello.UniqueLeasesProtocol => WithUniqueLeases,
         Hello.BudgetProtocol => WithBudget,
         >= Hello.EtcdProtocol => WithEtcd,

@@ -333,7 +333,7 @@ internal sealed partial record SimOptions
         (HasUsers ? "users; " : "") +
         (HasWrongClocks ? "wrong wall clocks; " : "") +
         (GrayFault is null ? "" : $"{GrayFault} stays; ") +
-        (HasRecentRelease ? $"upgraded from {(HasRelease13 ? "1.3" : "1.2")}{(HoldsUpgrade ? " with a hold" : "")}; " : "") +
+        (HasRecentRelease ? $"upgraded from protocol {RecentProtocol}{(HoldsUpgrade ? " with a hold" : "")}; " : "") +
         (HasSmallNode ? "one small node; " : "") +
         (HasSmallWindow ? "small windows; " : "") +
         (InlineAnswerBytes is { } inline ? $"inline answers of {inline} bytes; " : "") +

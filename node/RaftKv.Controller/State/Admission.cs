@@ -42,7 +42,8 @@ public static class Admission
     /// <summary>What every node of a cluster of this version must speak.</summary>
     public static ushort ProtocolOf(byte version) => version switch
     {
-        >= ClusterState.ClusterTimeVersion => Hello.ClusterTimeProtocol,
+        >= ClusterState.CountedExpiryVersion => Hello.CountedExpiryProtocol,
+        ClusterState.ClusterTimeVersion => Hello.ClusterTimeProtocol,
         ClusterState.UniqueLeasesVersion => Hello.UniqueLeasesProtocol,
         ClusterState.BudgetVersion => Hello.BudgetProtocol,
         ClusterState.ControlledVersion => Hello.ControllerProtocol,

@@ -34,7 +34,10 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>From this cluster version on, quotas may be set, and every node can add up its keys by folder.</summary>
     public const byte QuotasVersion = ClusterTimeVersion;
 
-    public const byte NewestVersion = ClusterTimeVersion;
+    /// <summary>From this cluster version on, every node speaks protocol 7, so the formats of release 1.5 may be used.</summary>
+    public const byte CountedExpiryVersion = 6;
+
+    public const byte NewestVersion = CountedExpiryVersion;
 
     /// <summary>Operations that have ended are forgotten when so many have ended after them.</summary>
     public const int MaxEndedOperations = 200;

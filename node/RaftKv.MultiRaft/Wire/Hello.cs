@@ -52,7 +52,10 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
     /// <summary>From this protocol on, a node knows commit notices, witnesses and the positions of its forwarded writes.</summary>
     public const ushort PairProtocol = ClusterTimeProtocol;
 
-    public const ushort NewestProtocol = ClusterTimeProtocol;
+    /// <summary>Release 1.5 speaks this protocol, which has <see cref="FeatureLevel.WithCountedExpiry"/>.</summary>
+    public const ushort CountedExpiryProtocol = 7;
+
+    public const ushort NewestProtocol = CountedExpiryProtocol;
     private const uint Magic = 0x50564B52; // "RKVP"
 
     /// <summary>The number of the newest state of the cluster that the node has.</summary>

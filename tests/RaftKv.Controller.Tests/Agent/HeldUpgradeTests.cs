@@ -10,12 +10,13 @@ public sealed class HeldUpgradeTests
     [InlineData(ClusterState.ControlledVersion, "1.1", FeatureLevel.WithEtcd, "users")]
     [InlineData(ClusterState.BudgetVersion, "1.2", FeatureLevel.WithBudget, "merges")]
     [InlineData(ClusterState.UniqueLeasesVersion, "1.3", FeatureLevel.WithUniqueLeases, "one Raft term in etcd's API")]
+    [InlineData(ClusterState.ClusterTimeVersion, "1.4", FeatureLevel.WithClusterTime, "expiry that uses fewer revisions")]
     public void A_hold_keeps_the_level_of_its_release_and_lists_all_later_features(byte version, string release, byte level, string first)
     {
         AgentNode node = HeldAt(version);
         var (heldAt, _, features) = Assert.IsType<UpgradeHold>(node.Agent.Hold);
         Assert.Equal((release, level, first), (heldAt, node.Host.Worker.FeatureLevelOf(AgentNode.Shard), features[0]));
-        Assert.Contains("idempotency records that follow the majority's clock", features);
+        Assert.Contains("expiry that uses fewer revisions", features);
     }
 
     [Fact]

@@ -73,14 +73,10 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
     public void AfterApply(SimNode node)
     {
         // Until the controller has seen all nodes upgraded, each may go back. That holds for the members of a shard of new nodes too.
-        if (Newest.Version < ClusterState.BudgetVersion)
-            Invariant.Holds(!node.Host!.Machines.OfType<KvStateMachine>().Any(shard => shard.Meta.HasBudget), $"{node.Name} cannot go back to 1.1");
-        if (Newest.Version < ClusterState.UniqueLeasesVersion)
-            Invariant.Holds(!node.Host!.Machines.OfType<KvStateMachine>().Any(shard => shard.Meta.HasUniqueLeases), $"{node.Name} cannot go back to 1.2");
-        if (Newest.Version < ClusterState.ClusterTimeVersion)
+        if (Newest.Version < ClusterState.NewestVersion)
         {
-            bool mayGoBack = node.Host!.Machines.All(shard => shard.FeatureLevel < MultiRaft.FeatureLevel.WithClusterTime);
-            Invariant.Holds(mayGoBack, $"{node.Name} cannot go back to 1.3");
+            byte level = MultiRaft.FeatureLevel.Of(Admission.ProtocolOf(Math.Max(Newest.Version, ClusterState.ControlledVersion)));
+            Invariant.Holds(node.Host!.Machines.All(shard => shard.FeatureLevel <= level), $"{node.Name} cannot go back to level {level}");
         }
 
         if (node.Host!.Worker.MachineOf(GroupId.Controller) is ControllerMachine controller)

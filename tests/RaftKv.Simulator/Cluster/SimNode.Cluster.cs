@@ -26,7 +26,7 @@ internal sealed partial class SimNode
     public ClusterState? Known => IsOfFirstRelease ? null : IsRunning ? _agent?.State : _saved;
 
     /// <summary>The largest entry limit that the node has the memory for.</summary>
-    public long EntryBytes => _world.Options.ChangesEntryLimit && Protocol == Hello.NewestProtocol
+    public long EntryBytes => _world.Options.ChangesEntryLimit && Protocol >= Hello.ClusterTimeProtocol
         ? EntryLimitOperator.Draw(new SplitMix(_world.Options.Seed).Fork(833 + (ulong)Index))
         : EntryLimit.MaxBytes;
 

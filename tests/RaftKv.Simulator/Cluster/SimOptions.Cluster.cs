@@ -1,6 +1,5 @@
 using RaftKv.Contracts;
 using RaftKv.Controller;
-using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
@@ -41,10 +40,12 @@ internal sealed partial record SimOptions
     /// <summary>The initial members speak <see cref="RecentProtocol"/> until they are upgraded, one by one.</summary>
     public bool HasRecentRelease { get; private init; }
 
-    /// <summary>The recent release is 1.3 rather than 1.2. It always is in a world about merges, because 1.2 cannot merge.</summary>
-    public bool HasRelease13 => HasRecentRelease && (MergesOften || new SplitMix(Seed).Fork(130).Below(2) == 0);
+    /// <summary>The cluster version of the recent release. A world about merges never begins on 1.2, which cannot merge.</summary>
+    public byte RecentVersion => (byte)Pick(
+        new SplitMix(Seed).Fork(130), MergesOften ? ClusterState.MergesVersion : ClusterState.BudgetVersion,
+        ClusterState.UniqueLeasesVersion, ClusterState.ClusterTimeVersion, ClusterState.ClusterTimeVersion);
 
-    public ushort RecentProtocol => HasRelease13 ? Hello.UniqueLeasesProtocol : Hello.BudgetProtocol;
+    public ushort RecentProtocol => Admission.ProtocolOf(RecentVersion);
 
     /// <summary>All upgraded nodes hold the upgrade, until <see cref="UpgradeOperator"/> finalizes it.</summary>
     public bool HoldsUpgrade => HasRecentRelease && new SplitMix(Seed).Fork(61).Below(2) == 0;
