@@ -25,6 +25,25 @@ public sealed class GoldenChainTests
     public void Entries_of_feature_level_3_leave_exactly_the_state_that_release_1_3_made_of_them() =>
         GoldenHex.AssertEqual("chain-level-3.txt", Chains(static i => i < 150 ? (byte)2 : (byte)3, maxEntryBytes: 900));
 
+    [Fact]
+    public void Entries_of_feature_level_4_leave_exactly_the_state_that_release_1_4_made_of_them() =>
+        GoldenHex.AssertEqual("chain-level-4.txt", Chains(static i => i < 150 ? (byte)3 : (byte)4, maxEntryBytes: 900));
+
+    /// <summary>Adds what level 4 has brought: entry limits, kept revisions, and a time of day that idempotency keys wait for.</summary>
+    private static byte[] CommandOfLevel4(in Entry entry, ulong revision, Random random)
+    {
+        ulong unixMillis = 1_800_000_000_000 + entry.StampMillis + (ulong)random.Next(5_000);
+        byte[] datedKey = Entries.Bytes($"{unixMillis >> 16:x8}-{unixMillis & 0xFFFF:x4}-7000-8000-000000000001");
+        KvRequest request = KvRequest.Decode(entry.Payload);
+        return random.Next(50) switch
+        {
+            0 => new EntryLimit(EntryLimit.MinBytes << random.Next(4), entry.Index.Value - (ulong)random.Next(100)).ToCommand(),
+            1 => KvRequest.OfNumber(KvOperation.KeepRevision, (ulong)random.NextInt64((long)revision)).Encode(),
+            < 25 when !request.IdempotencyKey.IsEmpty => (request with { IdempotencyKey = datedKey }).Encode(),
+            _ => request.Operation == KvOperation.Expire ? KvRequest.ExpireCommandAt(unixMillis) : entry.Payload.ToArray(),
+        };
+    }
+
     /// <summary>Also shows that the entries reach what the golden files are meant to pin.</summary>
     private static List<(string, byte[])> Chains(Func<int, byte> levelAt, long maxEntryBytes)
     {
@@ -37,10 +56,12 @@ public sealed class GoldenChainTests
             Limits limits = MixedEntries.Limits with { MaxEntryBytes = maxEntryBytes };
             using KvStateMachine machine = new(Shard.Id, store, limits) { Placement = new ValuePlacement(LargeBytes: 18, HotBytes: 6) };
             MixedEntries entries = new(seed);
+            Random random = new(seed);
             for (int i = 0; i < Count; i++)
             {
                 ShardMeta before = machine.Meta;
                 Entry entry = entries.Next(before, levelAt(i));
+                if (before.FeatureLevel >= 4) entry = entry with { Payload = CommandOfLevel4(entry, before.Revision, random) };
                 machine.Begin();
                 object? result = machine.Apply(entry, wantsResult: true);
                 machine.Commit();

@@ -19,21 +19,29 @@ public sealed class GoldenLogTests
     {
         Dictionary<string, byte[]> logs = GoldenHex.Load("logs-level-3.txt");
         Assert.NotEmpty(logs);
-        Assert.All(logs.Keys, name => Replay(logs[name]));
+        Assert.All(logs.Keys, name => Assert.Equal(logs[name][1..9], ChainOf(logs[name], level: 3)));
     }
 
-    private static void Replay(byte[] log)
+    [Fact]
+    public void At_feature_level_4_the_same_logs_leave_exactly_the_state_that_release_1_4_made_of_them() => GoldenHex.AssertEqual(
+        "chain-logs-level-4.txt", GoldenHex.Load("logs-level-3.txt").Select(log => (log.Key, ChainOf(log.Value, level: 4))));
+
+    /// <summary>Replays a log, with its entries of level 3 at the given level, and returns the final chain hash.</summary>
+    private static byte[] ChainOf(byte[] log, byte level)
     {
         ByteReader reader = new(log);
         using DrivenShard shard = new(id: reader.U8());
-        ulong expected = reader.U64();
+        _ = reader.U64();
         while (reader.Remaining > 0)
         {
             (shard.Level, shard.Term, shard.Now) = (reader.U8(), new Term(reader.U8()), reader.U64());
+            if (shard.Level == 3) shard.Level = level;
             ulong revision = reader.U64();
             shard.Apply(reader.Block().ToArray(), revision);
         }
 
-        Assert.Equal(expected, shard.Machine.Meta.ChainHash);
+        ByteWriter hash = new();
+        hash.U64(shard.Machine.Meta.ChainHash);
+        return hash.ToArray();
     }
 }

@@ -14,6 +14,7 @@ public sealed class GoldenSequenceTests
     [Theory]
     [InlineData(2, "chain-sequence.txt")]
     [InlineData(3, "chain-sequence-level-3.txt")]
+    [InlineData(4, "chain-sequence-level-4.txt")]
     public void Cross_shard_entries_of_a_feature_level_leave_exactly_the_state_that_its_release_made_of_them(byte level, string file)
     {
         HashSet<string> seen = [];
