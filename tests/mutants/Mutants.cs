@@ -548,6 +548,15 @@ public enum Mutant
     /// <summary>A shard applies numbers at or below its revision.</summary>
     LateNumberAccepted,
 
+    /// <summary>An Expire states its count of revisions below feature level 5, where release 1.4 cannot read it.</summary>
+    ExpiryCountedBeforeUpgrade,
+
+    /// <summary>An Expire deletes more keys than it has revisions.</summary>
+    KeysExpireBeyondReservation,
+
+    /// <summary>An Expire ends more leases than it has revisions.</summary>
+    LeasesEndBeyondReservation,
+
     /// <summary>The sequencer answers without a majority having confirmed it.</summary>
     SequencerWithoutProof,
 

@@ -222,7 +222,7 @@ public sealed class Router : IRouter
         // the Raft layer from proposing the log entry that would expire them.
         if (IsReopening || Alarms.Corrupt) return true;
         if (_worker.MachineOf(group) is not KvStateMachine shard || !shard.EndsKeysAt(timeMillis)) return false;
-        Sequence.Gate.AddExpiry(group);
+        Sequence.Gate.AddExpiry(group, timeMillis);
         return true;
     }
 

@@ -37,7 +37,7 @@ public interface IRouter
 
     /// <summary>
     /// Reports that keys or leases of a group are due to expire. If it returns true, the host does not propose the expiry. The router then
-    /// calls <see cref="GroupWorker.ProposeDeadlines(long, GroupId, ulong)"/> itself once it has revisions for it.
+    /// calls <see cref="GroupWorker.ProposeDeadlines(long, GroupId, ulong, uint)"/> itself once it has revisions for it.
     /// </summary>
     bool TakesDeadlineCommand(GroupId group, ulong timeMillis) => false;
 

@@ -250,15 +250,17 @@ public sealed class RevisionGateTests : ISequencerLink
     }
 
     [Fact]
-    public void A_shard_has_one_expiry_in_the_gate_at_a_time()
+    public void A_shard_has_one_expiry_in_the_gate_at_a_time_which_uses_up_exactly_its_reservation()
     {
+        var shard = (KvStateMachine)_shards.Host.Worker.MachineOf(s_first)!;
         for (ulong revision = 10_000; revision <= 20_000; revision += 10_000)
         {
-            _gate.AddExpiry(s_first);
-            _gate.AddExpiry(s_first);
+            _gate.AddExpiry(s_first, timeMillis: 0);
+            _gate.AddExpiry(s_first, timeMillis: 0);
             RevisionRequest request = Turn();
-            Assert.Equal(KvStateMachine.ExpiryRevisions, Assert.Single(request.Reservations).Count);
+            Assert.Equal(8U, Assert.Single(request.Reservations).Count);
             Answer(request, revision);
+            Assert.Equal(revision + 7, shard.CommittedRevision);
         }
     }
 

@@ -74,12 +74,13 @@ internal sealed class RevisionGate(
     /// Queues a write that deletes the shard's expired keys, unless one is already queued. Like any other write, it waits here for
     /// revisions from the sequencer.
     /// </summary>
-    public void AddExpiry(GroupId group)
+    public void AddExpiry(GroupId group, ulong timeMillis)
     {
         _hasDemand = true;
         if (_shards.GetValueOrDefault(group) is { HasExpiry: true } || IsStalled) return;
         QueueOf(group).HasExpiry = true;
-        Add(group, new WaitingWrite(null, KvRequest.ExpireCommand, 0, KvStateMachine.ExpiryRevisions));
+        uint count = ((KvStateMachine)worker.MachineOf(group)!).ExpiryRevisionsAt(timeMillis);
+        Add(group, new WaitingWrite(null, Request: default, Level: 0, count));
     }
 
     /// <summary>
@@ -314,7 +315,7 @@ internal sealed class RevisionGate(
         if (write.IsExpiry)
         {
             shard.HasExpiry = false;
-            return worker.Find(group) is { Role: Role.Leader } && worker.ProposeDeadlines(now, group, revision);
+            return worker.Find(group) is { Role: Role.Leader } && worker.ProposeDeadlines(now, group, revision, write.Count);
         }
 
         if (write.Attempt is { IsCurrent: false } abandoned)
@@ -370,7 +371,8 @@ internal sealed class RevisionGate(
         /// <inheritdoc cref="RevisionRequest.ProvedIn"/>
         public Term ProvedIn { get; init; }
 
-        public bool IsExpiry => Attempt is null && Count == KvStateMachine.ExpiryRevisions;
+        /// <summary>An Expire is encoded only when it is appended, because it carries the time.</summary>
+        public bool IsExpiry => Attempt is null && Request.IsEmpty;
     }
 
     /// <summary>A request to the sequencer, and the calls that wait for its answer.</summary>

@@ -216,6 +216,9 @@ internal sealed class EntryRevisions(ShardBatch shard)
     /// <summary>The entry's last reserved revision; 0 if it has none.</summary>
     public ulong Last => _last;
 
+    /// <summary>The number of revisions that the entry may still take. In a sequenced shard, ask only if it has reserved some.</summary>
+    public int Left => shard.Meta.IsSequenced ? (int)(_last - shard.Meta.Revision) : int.MaxValue;
+
     /// <summary>In a shard that counts by itself, no revision is below the entry's floor.</summary>
     public void Begin(in Entry entry) => _floor = shard.Meta.IsSequenced ? 0 : entry.RevisionFloor;
 

@@ -9,13 +9,26 @@ namespace RaftKv.Kv;
 /// </remarks>
 internal sealed class TtlIndex(ShardBatch shard)
 {
+    /// <summary>After a quiet time, one entry can expire this many keys.</summary>
+    private const int SpareKeys = 8;
+
     private readonly ByteWriter _key = new();
     private ulong _lockedUntilMillis;
+    private volatile int _lastDue;
 
     public DeadlineRows Deadlines { get; } = new(shard, RowLayout.TtlDeadlineTag);
 
     /// <summary>When an entry should expire keys.</summary>
     public ulong? NextMillis => DeadlineRows.NotBefore(Deadlines.NextMillis, _lockedUntilMillis);
+
+    /// <summary>
+    /// A generous guess at how many keys the next Expire will find due. Any thread may read it. A restart forgets it, so no entry's effect
+    /// may depend on it.
+    /// </summary>
+    public int ExpectedDue => Math.Min((2 * _lastDue) + SpareKeys, DeadlineRows.MaxPerEntry);
+
+    /// <summary>Records how many keys an Expire has found due, including those for which it had no revision.</summary>
+    public void OnFoundDue(int keys) => _lastDue = keys;
 
     /// <summary>The row of this deadline has stayed, because a transaction holds its key.</summary>
     public void OnLocked(ulong deadline)

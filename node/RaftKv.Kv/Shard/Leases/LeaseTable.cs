@@ -29,7 +29,7 @@ internal sealed class LeaseTable : ILeaseCounts
     /// <summary>A table of this many rows or more grows by a quarter instead of doubling, and gives back the space that it does not use.</summary>
     private const int LargeCapacity = 256;
 
-    /// <summary>APPLY holds this lock to change the two dictionaries, and other threads hold it to read them.</summary>
+    /// <summary>APPLY holds this lock to change the two dictionaries and the sorted set, and other threads hold it to read them.</summary>
     private readonly Lock _lock = new();
     private readonly Dictionary<long, LeaseRow> _leases = [];
     private readonly Dictionary<ulong, LeaseUsage> _byOwner = [];
@@ -162,9 +162,9 @@ internal sealed class LeaseTable : ILeaseCounts
         {
             if (_leases.Remove(id, out lease)) Account(id, lease, sign: -1);
             if (_leases.Capacity >= Math.Max(LargeCapacity, 2 * Count)) _leases.TrimExcess(Count + (Count / 4));
+            _byDeadline.Remove((lease.DeadlineMillis, id));
         }
 
-        _byDeadline.Remove((lease.DeadlineMillis, id));
         if (lease.IsDue) Due = Due.Remove(TicketOf(id, lease));
         _shard.Rows.Delete(RowLayout.LeaseKey(_key, id));
     }
@@ -178,7 +178,20 @@ internal sealed class LeaseTable : ILeaseCounts
         if (Count > 0) Pause(_shard.Meta.ShardTimeMillis + GraceMillis, isGrace: true);
     }
 
-    /// <summary>The leases that this entry ends, within half of its budget but at least one. The caller removes them.</summary>
+    /// <summary>
+    /// Estimates how many leases an entry will end that is stamped soon after this time. Any thread may ask. The leases that a merge has
+    /// added count only once an entry has found them due.
+    /// </summary>
+    public int CountDue(ulong timeMillis)
+    {
+        ulong last = timeMillis + PauseMillis;
+        if (Volatile.Read(ref _pause.UntilMillis) > last) return 0;
+        lock (_lock) return _byDeadline.Take(MaxEndedLeases).TakeWhile(lease => lease.DeadlineMillis <= last).Count();
+    }
+
+    /// <summary>
+    /// The leases that this entry ends, within its revisions and half of its budget, but at least one. The caller removes them.
+    /// </summary>
     public List<long> TakeDue()
     {
         ulong nowMillis = _shard.Meta.ShardTimeMillis;
@@ -192,10 +205,14 @@ internal sealed class LeaseTable : ILeaseCounts
         // A lease that has become due since the last grace may get its own, if this entry is late.
         ulong last = hadGrace ? _pause.UntilMillis : nowMillis;
         (long keys, long bytes) = (0, 0);
+        int maxLeases = Math.Min(MaxEndedLeases, _shard.Revisions.Left);
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.LeasesEndBeyondReservation)) maxLeases = MaxEndedLeases;
+#endif
         IndexUpTo(last);
         foreach (var (deadline, id) in _byDeadline)
         {
-            if (deadline > last || due.Count == MaxEndedLeases || keys >= MaxEndedKeys) break;
+            if (deadline > last || due.Count == maxLeases || keys >= MaxEndedKeys) break;
 #if MUTANTS
             if (Raft.Mutants.On(Raft.Mutant.LeaseAboveLimitNeverEnds) && _leases[id].EndBytes > _shard.Work.MaxBytes) break;
 #endif
@@ -214,9 +231,10 @@ internal sealed class LeaseTable : ILeaseCounts
     private void Keep(long id, in LeaseRow lease, bool indexesLater = false)
     {
         bool isKnown = _leases.TryGetValue(id, out LeaseRow old);
-        if (isKnown) _byDeadline.Remove((old.DeadlineMillis, id));
         lock (_lock)
         {
+            if (isKnown) _byDeadline.Remove((old.DeadlineMillis, id));
+            if (!indexesLater) _byDeadline.Add((lease.DeadlineMillis, id));
             if (!isKnown && Count >= Math.Max(LargeCapacity, _leases.Capacity)) _leases.EnsureCapacity(Count + (Count / 4));
             _leases[id] = lease;
             Account(id, lease, sign: 1);
@@ -227,7 +245,6 @@ internal sealed class LeaseTable : ILeaseCounts
         if (lease.IsDue) Due = Due.Add(TicketOf(id, lease));
         else if (old.IsDue) Due = Due.Remove(TicketOf(id, old));
         if (indexesLater) _unindexed.Enqueue(id, lease.DeadlineMillis);
-        else _byDeadline.Add((lease.DeadlineMillis, id));
     }
 
     /// <summary>Indexes the earliest deadline and all up to the given time, and returns the earliest.</summary>
@@ -237,8 +254,9 @@ internal sealed class LeaseTable : ILeaseCounts
             && (deadline <= millis || _byDeadline.Count == 0 || deadline < _byDeadline.Min.DeadlineMillis))
         {
             _unindexed.Dequeue();
-            if (Find(id)?.DeadlineMillis == deadline) _byDeadline.Add((deadline, id));
             if (_unindexed.Count == 0) _unindexed.TrimExcess();
+            if (Find(id)?.DeadlineMillis != deadline) continue;
+            lock (_lock) _byDeadline.Add((deadline, id));
         }
 
         return _byDeadline.Min.DeadlineMillis;

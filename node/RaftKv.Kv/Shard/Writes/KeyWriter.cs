@@ -107,6 +107,10 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
     public void ExpireKeys(Func<byte[], bool>? isLocked = null)
     {
         ulong? firstLeft = null;
+        (int due, int revisions) = (0, shard.Revisions.Left);
+#if MUTANTS
+        if (Mutants.On(Mutant.KeysExpireBeyondReservation)) revisions = int.MaxValue;
+#endif
         foreach (var (row, _) in ttls.Deadlines.Passed().Take(DeadlineRows.MaxPerEntry))
         {
             ReadOnlySpan<byte> key = RowLayout.TtlKeyOf(row);
@@ -116,7 +120,8 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
                 continue;
             }
 
-            if (isLocked?.Invoke(key.ToArray()) == true)
+            // Keys without a revision are still counted, so that the next entry reserves enough.
+            if (isLocked?.Invoke(key.ToArray()) == true || ++due > revisions)
             {
                 firstLeft ??= RowLayout.DeadlineOf(row, RowLayout.TtlDeadlineTag);
                 continue;
@@ -128,7 +133,10 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
             Write(key, current, KeyVersion.Deleted(shard.Revisions.Take()), default, item: 0);
         }
 
-        if (firstLeft is { } deadline) ttls.OnLocked(deadline);
+        ttls.OnFoundDue(due);
+        if (firstLeft is not { } deadline) return;
+        if (due > revisions) ttls.Deadlines.Note(deadline);
+        else ttls.OnLocked(deadline);
     }
 
     /// <summary>Writes the only version of a revision. Only such a version may join a run.</summary>
