@@ -15,7 +15,7 @@ namespace RaftKv.Shardctl.Tests;
 /// </summary>
 internal static class DataDirectoryFixture
 {
-    /// <summary>The idempotency key of a write that every fixture holds.</summary>
+    /// <summary>The idempotency key of a write that the fixtures up to release 1.3 hold.</summary>
     public const string IdempotencyKey = "01980000-0000-7000-8000-000000000001";
 
     /// <summary>A key in the shard of <c>rewritten</c>, written between the second and third value of that key.</summary>

@@ -21,6 +21,9 @@ public sealed class DataDirectoryGoldenTests
     /// </summary>
     private const string WithMerges = "data-v1.3";
 
+    /// <summary>Nodes of release 1.4 (2fd6e368) wrote it in the same way, after <see cref="StoredImport"/> from etcd 3.5.16.</summary>
+    private const string Imported = "data-v1.4";
+
     private const string MergeIsDone = "is done: merge shard 4 into shard 1";
     private const int BulkyVersions = 24;
 
@@ -34,7 +37,7 @@ public sealed class DataDirectoryGoldenTests
     public static TheoryData<string> Fixtures => ["data-v1.0", "data-v1.1"];
 
     [Theory]
-    [MemberData(nameof(Fixtures)), InlineData(Early), InlineData(WithUsers), InlineData(WithMerges)]
+    [MemberData(nameof(Fixtures)), InlineData(Early), InlineData(WithUsers), InlineData(WithMerges), InlineData(Imported)]
     public async Task Directories_of_a_release_verify_and_hold_what_they_held(string fixture)
     {
         await using TestCluster cluster = TestCluster.Make(3);
@@ -89,8 +92,27 @@ public sealed class DataDirectoryGoldenTests
     public async Task A_merge_that_release_1_3_began_ends_and_keeps_all_keys_history_users_and_leases()
     {
         await using TestCluster cluster = TestCluster.Make(3);
-        await StartOnAsync(WithMerges, cluster);
-        string keys = DataDirectoryFixture.Text(WithMerges + ".keys.txt");
+        await EndMergeAsync(WithMerges, cluster);
+    }
+
+    [Fact]
+    public async Task A_cluster_that_release_1_4_imported_keeps_its_keys_quota_and_added_members_and_ends_its_merge()
+    {
+        await using TestCluster cluster = TestCluster.Make(3);
+        await EndMergeAsync(Imported, cluster);
+        foreach (NodeUnderTest node in cluster.Nodes)
+        {
+            await StoredImport.CheckKeyAndQuotaAsync(node);
+            await StoredImport.CheckMembersAsync(node);
+        }
+
+        Assert.Equal("quota-exceeded", (await SendAsync(cluster.Nodes[0], "PUT", "/v1/kv/imported/2", "", StoredUsersAndLeases.Root)).Code);
+    }
+
+    private static async Task EndMergeAsync(string fixture, TestCluster cluster)
+    {
+        await StartOnAsync(fixture, cluster);
+        string keys = DataDirectoryFixture.Text(fixture + ".keys.txt");
         foreach (NodeUnderTest node in cluster.Nodes)
         {
             await node.SaysAsync(MergeIsDone);
@@ -215,8 +237,8 @@ public sealed class DataDirectoryGoldenTests
     [Fact(Explicit = true)]
     public async Task Make_a_fixture()
     {
-        await using TestCluster cluster =
-            await TestCluster.StartAsync(3, shards: 1, "--segment-bytes", "65536", "--snapshot-entries", "40", "--catch-up-entries", "0");
+        await using TestCluster cluster = TestCluster.Make(3);
+        await StoredImport.WriteAsync(cluster);
         NodeUnderTest node = cluster.Nodes[0];
         await WriteWhatEtcdHasAsync(node);
         await node.SplitAsync(1, child: 2);
@@ -226,8 +248,7 @@ public sealed class DataDirectoryGoldenTests
         await WriteSomethingOfEverythingAsync(node);
         await cluster.Nodes[2].TerminateAsync();
         for (int i = 0; i < 200; i++) await SendAsync(node, "PUT", $"/v1/kv/many/{i % 10}", $"value {i}"); // n3 is down and misses these entries, which the others then cut from their logs.
-        cluster.Nodes[2].Start();
-        await cluster.WaitReadyAsync();
+        await StoredImport.StartAsync(cluster, cluster.Nodes[2]);
         await Wait.UntilAsync("n3 has got snapshots", async () => (await SendAsync(cluster.Nodes[2], "GET", "/v1/status")).Json.GetProperty("snapshots").GetProperty("installed").GetInt32() >= 2);
         for (int i = 0; i < 10; i++) await SendAsync(node, "PUT", $"/v1/kv/last/{i}", $"value {i}");
         for (int i = 1; i <= BulkyVersions; i++) Assert.Equal(200, (await SendAsync(node, "PUT", s_bulky, BulkyValue(i))).Status);
@@ -264,7 +285,7 @@ public sealed class DataDirectoryGoldenTests
     private static async Task WriteSomethingOfEverythingAsync(NodeUnderTest node)
     {
         for (int i = 1; i <= 2; i++) Assert.Equal(200, (await SendAsync(node, "PUT", "/v1/kv/rewritten", $"{{rewritten}} {i}")).Status);
-        Assert.Equal(200, (await PutKeyedAsync(node)).Status);
+        Assert.Equal(200, (await PutKeyedAsync(node, $"{Guid.CreateVersion7()}")).Status); // An import refuses keys from before it.
         Assert.Equal(200, (await SendAsync(node, "PUT", "/v1/kv/rewritten", "{rewritten} 3")).Status);
         foreach (string key in (string[])["gone", "empty", "mortal?ttl=3000000000", "%01%FF%C3"])
             Assert.Equal(200, (await SendAsync(node, "PUT", "/v1/kv/" + key, key == "empty" ? "" : "x")).Status);
@@ -328,8 +349,8 @@ public sealed class DataDirectoryGoldenTests
 
     private static long RevisionOf(RawResponse read) => long.Parse(read.Headers["ETag"].Trim('"'));
 
-    private static Task<RawResponse> PutKeyedAsync(NodeUnderTest node) =>
-        SendAsync(node, "PUT", "/v1/kv/" + DataDirectoryFixture.KeyedKey, "once", ("Idempotency-Key", DataDirectoryFixture.IdempotencyKey));
+    private static Task<RawResponse> PutKeyedAsync(NodeUnderTest node, string idempotencyKey = DataDirectoryFixture.IdempotencyKey) =>
+        SendAsync(node, "PUT", "/v1/kv/" + DataDirectoryFixture.KeyedKey, "once", ("Idempotency-Key", idempotencyKey));
 
     private static Task<RawResponse> SendAsync(NodeUnderTest node, string method, string target, string? body = null, params (string, string)[] headers) =>
         RawHttp.OnceAsync(node.ClientPort, method, target, body is null ? null : Encoding.UTF8.GetBytes(body), headers);
