@@ -16,12 +16,15 @@ public sealed class UpgradeTests
     private const string Release11 = "d19a109";
     private const string Release12 = "c5daea82";
     private const string Release13 = "29a749fc";
+    private const string Release14 = "2fd6e368";
     private const int SnapshotEntries = 200;
 
     private static readonly string[] s_holding = ["env", "RAFTKV_HOLD_UPGRADE=true"];
 
     /// <param name="oldLevel">The newest feature level that the release knows.</param>
     [Theory(Explicit = true)]
+    [InlineData(Release14, 4, 1)]
+    [InlineData(Release14, 4, 4)]
     [InlineData(Release13, 3, 1)]
     [InlineData(Release13, 3, 4)]
     [InlineData(Release12, 2, 1)]
@@ -37,7 +40,7 @@ public sealed class UpgradeTests
         foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
         await cluster.WaitReadyAsync();
         await n1.ControlledAsync();
-        if (release == Release13) await ReachesVersionOf13Async(n1);
+        await ReachesVersionAsync(n1, release);
 
         // Release 1.1 has neither users nor cross-shard leases.
         bool hasUsers = release != Release11;
@@ -160,6 +163,8 @@ public sealed class UpgradeTests
     }
 
     [Theory(Explicit = true)]
+    [InlineData(Release14, "1.4", 4, true)]
+    [InlineData(Release14, "1.4", 4, false)]
     [InlineData(Release13, "1.3", 3, true)]
     [InlineData(Release13, "1.3", 3, false)]
     [InlineData(Release12, "1.2", 2, true)]
@@ -173,7 +178,7 @@ public sealed class UpgradeTests
         foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
         await cluster.WaitReadyAsync();
         await n1.ControlledAsync();
-        if (release == Release13) await ReachesVersionOf13Async(n1);
+        await ReachesVersionAsync(n1, release);
         using NodeClients clients = new(cluster.Nodes);
         GrantedLeases leases = new(clients);
         await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(cluster.Nodes, hasRelease11: false, compacts: false);
@@ -258,14 +263,51 @@ public sealed class UpgradeTests
     }
 
     [Fact(Explicit = true)]
-    public async Task Shards_merge_under_load_throughout_a_held_upgrade_from_release_1_3_and_its_rollback()
+    public async Task The_features_of_release_1_4_and_expiry_work_throughout_a_held_upgrade_and_its_rollback()
     {
-        (string old, string today) = (await BuildAsync(Release13), NodeUnderTest.Program);
+        (string old, string today) = (await BuildAsync(Release14), NodeUnderTest.Program);
+        await using TestCluster cluster = TestCluster.Make(3, shards: 2);
+        NodeUnderTest n1 = cluster.Nodes[0];
+        foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
+        await cluster.WaitReadyAsync();
+        await ReachesVersionAsync(n1, Release14);
+        using NodeClients clients = new(cluster.Nodes);
+
+        await RestartHoldingAsync(today, n1);
+        await UseAsync("mixed/");
+        await RestartHoldingAsync(today, cluster.Nodes[1..]);
+        await UseAsync("held/");
+        await RestartHoldingAsync(old, cluster.Nodes);
+        await UseAsync("back/");
+
+        async Task UseAsync(string prefix)
+        {
+            for (int shard = 0; shard <= 2; shard++) await LeadAsync(clients, n1, shard);
+            await n1.SetQuotaAsync(prefix, """{"maxKeys":100}""");
+            await n1.PutAsync($"{prefix}stays");
+            for (int i = 0; i < 30; i++) await n1.DoAsync($"PUT /v1/kv/{prefix}{i}?ttl=1", "v");
+            await Wait.UntilAsync("the keys expire", async () => (await n1.DoAsync($"GET /v1/kv?prefix={prefix}")).Number("count") == 1);
+            await n1.SeesQuotaAsync(prefix, "ok", keys: 1);
+            await n1.DoAsync($"GET /v1/usage?prefix={prefix}");
+            string member = $$"""{"peerURLs":["http://127.0.0.1:{{FreePorts.Next()}}"]}""";
+            JsonElement added = await clients.DoAsync(n1, "POST /v3/cluster/member/add", member);
+            Assert.Equal("1000000000", added.GetProperty("header").GetProperty("raft_term").GetString());
+            await ShardctlAsync(n1, "config", "set", "max-entry-size=128MiB", "leaders=spread");
+            await ShardctlAsync(n1, "shard", "check", "1");
+        }
+    }
+
+    [Theory(Explicit = true)]
+    [InlineData(Release14)]
+    [InlineData(Release13)]
+    public async Task Shards_merge_under_load_throughout_a_held_upgrade_and_its_rollback(string release)
+    {
+        (string old, string today) = (await BuildAsync(release), NodeUnderTest.Program);
         await using TestCluster cluster = TestCluster.Make(3, shards: 6);
         (NodeUnderTest n1, NodeUnderTest n2, NodeUnderTest n3) = (cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]);
         foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
         await cluster.WaitReadyAsync();
-        await ReachesVersionOf13Async(n1);
+        await ReachesVersionAsync(n1, release);
         using NodeClients clients = new(cluster.Nodes);
         GrantedLeases leases = new(clients);
         OldData data = await OldData.WriteAsync(n1, tag: "");
@@ -297,16 +339,18 @@ public sealed class UpgradeTests
         }
     }
 
-    [Fact(Explicit = true)]
-    public async Task A_cluster_that_is_recovered_or_restored_during_a_hold_can_go_back_to_release_1_3()
+    [Theory(Explicit = true)]
+    [InlineData(Release14)]
+    [InlineData(Release13)]
+    public async Task A_cluster_that_is_recovered_or_restored_during_a_hold_can_go_back(string release)
     {
-        string old = await BuildAsync(Release13);
+        string old = await BuildAsync(release);
         await using TestCluster cluster = TestCluster.Make(3, shards: 2);
         NodeUnderTest n1 = cluster.Nodes[0];
         (string backups, string plan) = (Path.Combine(cluster.DirectoryPath, "backups"), Path.Combine(cluster.DirectoryPath, "plan.json"));
         foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
         await cluster.WaitReadyAsync();
-        await ReachesVersionOf13Async(n1);
+        await ReachesVersionAsync(n1, release);
         await RestartHoldingAsync(NodeUnderTest.Program, cluster.Nodes);
         WriteLoad load = new(cluster.Nodes, clients: 2);
         await load.MoreAppliedAsync(30);
@@ -491,10 +535,15 @@ public sealed class UpgradeTests
         }
     }
 
-    /// <summary>A new cluster begins at the version of release 1.2, which cannot compare a prefix.</summary>
-    private static Task ReachesVersionOf13Async(NodeUnderTest node) => Wait.UntilAsync(
-        "the cluster has the version of release 1.3",
-        async () => (await node.AskAsync("POST /v1/txn", """{"compare":[{"prefix":"none/","count":0}]}""")).Status == 200,
+    /// <summary>A new cluster begins at the version of release 1.2, which can neither compare nor measure a prefix.</summary>
+    private static Task ReachesVersionAsync(NodeUnderTest node, string release) => Wait.UntilAsync(
+        "the cluster has the version of its release",
+        async () => release switch
+        {
+            Release14 => (await node.AskAsync("GET /v1/usage?prefix=none/")).Status == 200,
+            Release13 => (await node.AskAsync("POST /v1/txn", """{"compare":[{"prefix":"none/","count":0}]}""")).Status == 200,
+            _ => true,
+        },
         () => node.Output);
 
     private static CertificateFolder IssueCertificates(TestCluster cluster)
