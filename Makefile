@@ -13,10 +13,13 @@ export DOTNET_NOLOGO = 1
 export DOTNET_CLI_TELEMETRY_OPTOUT = 1
 
 .DEFAULT_GOAL := help
-.PHONY: help build up test test-long stress faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak bad-days failover changes kill-table microbench console console-test dist dist-test image release deploy-test audit fmt clean
+.PHONY: help build up test-quick test test-long stress faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak bad-days failover changes kill-table microbench console console-test dist dist-test image release deploy-test audit fmt clean
+
+### Everyday work
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "%-14s %s\n", $$1, $$2 } \
+		/^### / { printf "%s%s\n", (groups++ ? "\n" : ""), substr($$0, 5) } \
 		/^## / { printf "%-14s %s\n", "", substr($$0, 4) }' $(MAKEFILE_LIST)
 
 up: ## Build and run three nodes in the foreground
@@ -28,22 +31,44 @@ up: ## Build and run three nodes in the foreground
 build: ## Build everything in Release mode; the programs are in bin/
 	@build/build.sh all
 
+test-quick: ## Build and run the tests that start no nodes, and the simulations; installs no tools
+	@tests/run.sh --quick
+
 test: ## Build, check formatting, and run all but the long tests, plus SIM_SEEDS=8 simulations
 	@tests/run.sh
+
+stress: ## Run TEST=Class or TEST=Class.Method under CPU load, TIMES=20 times; any failure counts
+	@tests/run.sh --stress '$(TEST)'
+
+sim: ## Simulate SEEDS=1000 clusters, optionally from seed START; SEED=n replays one with its trace
+## An interrupted run resumes; FRESH=1 starts over
+	@dotnet build tests/RaftKv.Simulator --configuration Release --verbosity quiet
+	@$(simulator) $(if $(SEED),replay --seed $(SEED),run --seeds $(SEEDS) $(if $(START),--start $(START)) $(if $(FRESH),--fresh)) $(if $(THEME),--theme $(THEME))
+
+golden: ## Regenerate the expected output in the scenario files; review the diff before you commit it
+	@GOLDEN_REWRITE=1 tests/run.sh $(GOLDEN_SUITES)
+
+console: ## Format the console's TypeScript and rebuild its committed bundle, node/console/dist; needs npm
+	@node/console/build.sh
+
+fmt: ## Format the code
+	dotnet format RaftKv.sln
+
+clean: ## Delete the build output, but keep data directories
+	rm -rf artifacts bin dist
+
+### Checking and making a release
 
 test-long: ## Run the long stages: searches, simulator, native, clusters, faults, upgrade-test, real-programs,
 ## console, io-searches, mutants, dist-test
 ## ONLY=clusters selects one stage. A stage that has passed is skipped until its inputs change; FRESH=1 starts over
 	@tests/run.sh --long $(ONLY)
 
-stress: ## Run TEST=Class or TEST=Class.Method under CPU load, TIMES=20 times; any failure counts
-	@tests/run.sh --stress '$(TEST)'
-
 faults: ## Test real nodes with full disks, stalled clients, and a failure of each sync and write
 ## Takes about ten minutes and requires strace
 	@FRESH=1 tests/run.sh --long faults
 
-upgrade-test: ## Test rolling upgrades from releases 1.1 to 1.3 under load, and rollbacks; builds those releases from git once
+upgrade-test: ## Test rolling upgrades from releases 1.1 to 1.4 under load, and rollbacks; builds those releases from git once
 	@dotnet build shardctl --configuration Release --verbosity quiet
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
 	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class '*.UpgradeTests' -showLiveOutput
@@ -54,15 +79,6 @@ real-programs: ## Run Kubernetes, Patroni, Vault, CoreDNS and Traefik from PATH 
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
 	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class 'RaftKv.Node.Tests.RealPrograms.$(ONLY)*' -failSkips -showLiveOutput
 
-sim: ## Simulate SEEDS=1000 clusters, optionally from seed START; SEED=n replays one with its trace
-## An interrupted run resumes; FRESH=1 starts over
-	@dotnet build tests/RaftKv.Simulator --configuration Release --verbosity quiet
-	@$(simulator) $(if $(SEED),replay --seed $(SEED),run --seeds $(SEEDS) $(if $(START),--start $(START)) $(if $(FRESH),--fresh)) $(if $(THEME),--theme $(THEME))
-
-sim-scheduler: ## Simulate the scheduler through node losses, growth, a hot spot and a drain; NODES=1000, SHARDS=100000, SEED=1
-	@dotnet build tests/RaftKv.Simulator --configuration Release --verbosity quiet
-	@$(simulator) scheduler $(if $(NODES),--nodes $(NODES)) $(if $(SHARDS),--shards $(SHARDS)) $(if $(SEED),--seed $(SEED))
-
 etcd-diff: ## Send SEEDS=2000 random sequences of 200 requests to etcd and to RaftKv, and compare every response
 ## SEED=n replays one sequence; with SHARDS=8, shards merge and split, and only the order of revisions is compared
 	@tests/deps.sh test
@@ -71,29 +87,9 @@ etcd-diff: ## Send SEEDS=2000 random sequences of 200 requests to etcd and to Ra
 		artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -showLiveOutput \
 		-method 'RaftKv.Node.Tests.Etcd.EtcdDiffTests.*'
 
-golden: ## Regenerate the expected output in the scenario files; review the diff before you commit it
-	@GOLDEN_REWRITE=1 tests/run.sh $(GOLDEN_SUITES)
-
 mutants: ## Check that each deliberate bug in tests/mutants is caught by its test or oracle
 ## MUTANT="AckBeforeSync" selects one; EXTRA_DRAWS=1 varies the random runs
 	@tests/mutants/run.sh $(MUTANT)
-
-bench: ## Benchmark RaftKv against PEER=etcd (or dotnext, dotnext-durable, none); charts go to out/bench
-## BENCH="puts gets" selects benchmarks; docs/contributing/bench-compare.md lists them all
-## ROUNDS=5, DURATION=10 (seconds), CLIENTS=64,256, SCALE=10, ETCD=program; pass other flags in OPTIONS
-	@tests/deps.sh run
-	@build/build.sh programs
-	$(if $(filter dotnext%,$(PEER) $(or $(BENCH),dotnext)),@dotnet build shardctl/Bench/DotNextKv --configuration Release --verbosity quiet)
-	$(if $(filter client secure-client,$(BENCH)),@shardctl/Bench/ClientLoad/build.sh)
-	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && shardctl=$(if $(filter backup% recovery,$(BENCH)),$$(build/build.sh release-shardctl),bin/shardctl) && \
-		exec "$$shardctl" bench compare $(BENCH) $(if $(PEER),--peer $(PEER)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(DURATION),--seconds $(DURATION)) $(if $(ETCD),--etcd $(ETCD)) \
-		$(if $(CLIENTS),--clients $(CLIENTS)) $(if $(SCALE),--scale $(SCALE)) --charts $(or $(OUT),out/bench) $(OPTIONS)
-
-profile: ## Profile the nodes of a running make up under load, using perf; the flame graph goes to out/profile
-## CLIENTS=64, PROTOCOL=http1, DURATION=5 (seconds); pass other flags in OPTIONS
-	@test -x bin/shardctl || build/build.sh programs # A build would replace files of the running nodes.
-	@exec bin/shardctl bench profile $(if $(CLIENTS),--clients $(CLIENTS)) $(if $(PROTOCOL),--protocol $(PROTOCOL)) \
-		$(if $(DURATION),--seconds $(DURATION)) $(if $(OUT),--out $(OUT)) $(OPTIONS)
 
 jepsen: ## Run every workload once on real nodes under the main faults, and check every response; about 15 minutes
 	@tests/deps.sh run
@@ -110,35 +106,9 @@ soak: ## Run mixed faults for two hours; MINUTES=120, SEED=1, OUT=out/soak; an i
 	@$(MAKE) --no-print-directory build
 	@exec bin/jepsen-style soak $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SEED),--seed $(SEED)) $(if $(OUT),--out $(OUT))
 
-bad-days: ## Measure sick nodes, slow disks and links, overload and mass expiry, compared with etcd; about 90 minutes, as root
-## CASES=sick/3,crowd selects cases; REPS=1, ETCD=program. An interrupted run resumes; FRESH=1 starts over
-	@tests/deps.sh test
-	@$(MAKE) --no-print-directory build
-	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/jepsen-style bad-days $(if $(CASES),--cases '$(CASES)') \
-		$(if $(REPS),--reps $(REPS)) $(if $(ETCD),--etcd $(ETCD)) $(if $(FRESH),--fresh)
-
-failover: ## Measure how long writes stall when a leader fails, compared with etcd
-## REPS=20, FAULTS=kill,pause,isolate,stop,hang. An interrupted run resumes; FRESH=1 starts over
-	@tests/deps.sh test
-	@$(MAKE) --no-print-directory build
-	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/jepsen-style failover $(if $(REPS),--reps $(REPS)) $(if $(FAULTS),--faults $(FAULTS)) $(if $(SEED),--seed $(SEED)) $(if $(FRESH),--fresh)
-
-changes: ## Measure how clients are affected by splits, merges, moves and rebuilds of large shards, and by 1,000 small changes
-## ROUNDS=3; takes about 30 minutes; pass other flags in OPTIONS
-	@tests/deps.sh run
-	@$(MAKE) --no-print-directory build
-	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/jepsen-style changes $(if $(ROUNDS),--rounds $(ROUNDS)) $(OPTIONS)
-
 kill-table: ## Check that jepsen-style detects nodes with deliberate bugs; MUTANT="AckBeforeSync" selects one
 	@$(MAKE) --no-print-directory build
 	@tests/mutants/kill-table.sh $(MUTANT)
-
-microbench: ## Benchmark each stage of the write path in isolation; FILTER=*Persist* selects one
-	@dotnet build tests/RaftKv.Benchmarks --configuration Release --verbosity quiet
-	@artifacts/bin/RaftKv.Benchmarks/release/RaftKv.Benchmarks --filter '$(or $(FILTER),*)'
-
-console: ## Format the console's TypeScript and rebuild its committed bundle, node/console/dist; needs npm
-	@node/console/build.sh
 
 console-test: ## Drive the console in Chromium against real nodes; screenshots go to artifacts/console/screenshots
 	@tests/deps.sh test
@@ -167,8 +137,48 @@ deploy-test: ## Test the image, Compose file, systemd units, Helm chart and work
 audit: ## Fail if NuGet has a security advisory for a dependency; other builds only warn
 	@dotnet restore --force --property:StrictAudit=true
 
-fmt: ## Format the code
-	dotnet format RaftKv.sln
+### Measurements
 
-clean: ## Delete the build output, but keep data directories
-	rm -rf artifacts bin dist
+bench: ## Benchmark RaftKv against PEER=etcd (or dotnext, dotnext-durable, none); charts go to out/bench
+## BENCH="puts gets" selects benchmarks; docs/contributing/bench-compare.md lists them all
+## ROUNDS=5, DURATION=10 (seconds), CLIENTS=64,256, SCALE=10, ETCD=program; pass other flags in OPTIONS
+	@tests/deps.sh run
+	@build/build.sh programs
+	$(if $(filter dotnext%,$(PEER) $(or $(BENCH),dotnext)),@dotnet build shardctl/Bench/DotNextKv --configuration Release --verbosity quiet)
+	$(if $(filter client secure-client,$(BENCH)),@shardctl/Bench/ClientLoad/build.sh)
+	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && shardctl=$(if $(filter backup% recovery,$(BENCH)),$$(build/build.sh release-shardctl),bin/shardctl) && \
+		exec "$$shardctl" bench compare $(BENCH) $(if $(PEER),--peer $(PEER)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(DURATION),--seconds $(DURATION)) $(if $(ETCD),--etcd $(ETCD)) \
+		$(if $(CLIENTS),--clients $(CLIENTS)) $(if $(SCALE),--scale $(SCALE)) --charts $(or $(OUT),out/bench) $(OPTIONS)
+
+profile: ## Profile the nodes of a running make up under load, using perf; the flame graph goes to out/profile
+## CLIENTS=64, PROTOCOL=http1, DURATION=5 (seconds); pass other flags in OPTIONS
+	@test -x bin/shardctl || build/build.sh programs # A build would replace files of the running nodes.
+	@exec bin/shardctl bench profile $(if $(CLIENTS),--clients $(CLIENTS)) $(if $(PROTOCOL),--protocol $(PROTOCOL)) \
+		$(if $(DURATION),--seconds $(DURATION)) $(if $(OUT),--out $(OUT)) $(OPTIONS)
+
+bad-days: ## Measure sick nodes, slow disks and links, overload and mass expiry, compared with etcd; about 90 minutes, as root
+## CASES=sick/3,crowd selects cases; REPS=1, ETCD=program. An interrupted run resumes; FRESH=1 starts over
+	@tests/deps.sh test
+	@$(MAKE) --no-print-directory build
+	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/jepsen-style bad-days $(if $(CASES),--cases '$(CASES)') \
+		$(if $(REPS),--reps $(REPS)) $(if $(ETCD),--etcd $(ETCD)) $(if $(FRESH),--fresh)
+
+failover: ## Measure how long writes stall when a leader fails, compared with etcd
+## REPS=20, FAULTS=kill,pause,isolate,stop,hang. An interrupted run resumes; FRESH=1 starts over
+	@tests/deps.sh test
+	@$(MAKE) --no-print-directory build
+	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/jepsen-style failover $(if $(REPS),--reps $(REPS)) $(if $(FAULTS),--faults $(FAULTS)) $(if $(SEED),--seed $(SEED)) $(if $(FRESH),--fresh)
+
+changes: ## Measure how clients are affected by splits, merges, moves and rebuilds of large shards, and by 1,000 small changes
+## ROUNDS=3; takes about 30 minutes; pass other flags in OPTIONS
+	@tests/deps.sh run
+	@$(MAKE) --no-print-directory build
+	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/jepsen-style changes $(if $(ROUNDS),--rounds $(ROUNDS)) $(OPTIONS)
+
+microbench: ## Benchmark each stage of the write path in isolation; FILTER=*Persist* selects one
+	@dotnet build tests/RaftKv.Benchmarks --configuration Release --verbosity quiet
+	@artifacts/bin/RaftKv.Benchmarks/release/RaftKv.Benchmarks --filter '$(or $(FILTER),*)'
+
+sim-scheduler: ## Simulate the scheduler through node losses, growth, a hot spot and a drain; NODES=1000, SHARDS=100000, SEED=1
+	@dotnet build tests/RaftKv.Simulator --configuration Release --verbosity quiet
+	@$(simulator) scheduler $(if $(NODES),--nodes $(NODES)) $(if $(SHARDS),--shards $(SHARDS)) $(if $(SEED),--seed $(SEED))

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Builds and runs the checks; make test and make test-long call it.
+# Builds and runs the checks; make test-quick, make test and make test-long call it.
 #
 #   tests/run.sh                      dependencies, build, format, every test program without its long tests, simulator
+#   tests/run.sh --quick              make test-quick: only the test programs that start no nodes, and the simulator
 #   tests/run.sh SUITE...             builds and runs these test programs only, e.g. RaftKv.Raft.Tests
 #   tests/run.sh --long [STAGE...]    make test-long: all of long_stages, or those named
 #   tests/run.sh --inputs STAGE       only lists the files whose change makes that stage run again
@@ -21,8 +22,6 @@ readonly results=artifacts/test-results
 readonly idle_stages=(searches simulator)
 readonly node_stages=(native clusters faults upgrade-test real-programs)
 readonly long_stages=("${idle_stages[@]}" "${node_stages[@]}" console io-searches mutants dist-test)
-# No seed draws these themes by itself.
-readonly extra_themes=(Backups PlantedDifferences OldDisks Disasters Crowds GrayFailures Merges BusyOperations ThinLinks Installers Quotas)
 readonly long_trait=Stage=long
 readonly cores_are_taken=$results/cores-are-taken
 readonly progress_pattern=' \[(STARTING|FINISHED)\]( Time: .*)?$'
@@ -290,24 +289,42 @@ run_all() {
 
   touch "$cores_are_taken"
   lane run_simulator
-  {
-    run_check compile-node compile_node
-    run_check build-DotNextKv build shardctl/Bench/DotNextKv # Not in the solution: only a benchmark needs it.
-  } &
+  run_check compile-node compile_node &
   compiling=$!
-  for name in $(all_suites); do if ! has_processes "$name" && ! only_computes "$name"; then suite "$name" "${briefly[@]}"; fi; done
+  run_clocked
 
   # Before the suites that start nodes, because the compiler server does not run at the lowest priority.
   wait "$compiling"
-  add_check build-DotNextKv || true
   if add_check compile-node; then use_compiled_node; fi
-  lane run_computing
+  lane run_computing_and_linters
   for name in $(all_suites); do if has_processes "$name"; then suite "$name" "${with_processes[@]}"; fi; done
   rm "$cores_are_taken"
   finish_lanes
   add_check format || true
   for name in $(all_suites); do if only_computes "$name"; then add_suite "$name"; fi; done
   for name in scripts console simulator; do add_computed "$name"; done
+}
+
+# A solution filter lets one run of MSBuild build the quick suites and what they reference, which is neither the node nor shardctl.
+build_quick() {
+  local name projects='"tests/RaftKv.Simulator/RaftKv.Simulator.csproj"'
+  for name in $(all_suites); do has_processes "$name" || projects+=", \"tests/$name/$name.csproj\""; done
+  echo "{\"solution\": {\"path\": \"../RaftKv.sln\", \"projects\": [$projects]}}" >artifacts/quick.slnf
+  build artifacts/quick.slnf
+}
+
+run_quick() {
+  local name
+  check dependencies tests/deps.sh run || return 0
+  check build build_quick || return 0
+  touch "$cores_are_taken"
+  lane run_simulator
+  lane run_computing
+  run_clocked
+  rm "$cores_are_taken"
+  finish_lanes
+  for name in $(all_suites); do if only_computes "$name"; then add_suite "$name"; fi; done
+  add_computed simulator
 }
 
 # lane COMMAND...: in the background, for programs of the lowest priority. With several, a program of one thread leaves no core idle.
@@ -327,9 +344,19 @@ finish_lanes() {
 
 run_simulator() { record simulator "${lowest_priority[@]}" "$(program_of RaftKv.Simulator)" run --fresh --seeds "${SIM_SEEDS:-8}"; }
 
+# The suites that start no nodes, but use files, sockets or a clock.
+run_clocked() {
+  local name
+  for name in $(all_suites); do if ! has_processes "$name" && ! only_computes "$name"; then suite "$name" "${briefly[@]}"; fi; done
+}
+
 run_computing() {
   local name
   for name in $(all_suites); do if only_computes "$name"; then run_suite "$name" "${in_idle_time[@]}"; fi; done
+}
+
+run_computing_and_linters() {
+  run_computing
   record scripts "${lowest_priority[@]}" "${with_tool[@]}" shellcheck tests/scripts.sh
   record console "${lowest_priority[@]}" "${with_tool[@]}" npm node/console/check.sh
 }
@@ -545,7 +572,7 @@ long_native() {
 # The tests that make test leaves out by their trait, run as it runs the others.
 long_clusters() {
   local name
-  check build-DotNextKv build shardctl/Bench/DotNextKv || true
+  check build-DotNextKv build shardctl/Bench/DotNextKv || true # Not in the solution: only a benchmark needs it.
   check build-ClientLoad shardctl/Bench/ClientLoad/build.sh || true
   check build-release-1.1 build/released-node.sh d19a109 || true # A test of TLS would build it beside tests that measure time.
   for name in $(suites_of clusters); do node_tests "clusters-$name" "$name" -trait "$long_trait"; done
@@ -594,6 +621,9 @@ long_mutants() {
 # With EXPLORE the seeds are new, and the extra themes take turns at getting five times as many.
 long_simulator() {
   local seeds=${LONG_SIM_SEEDS:-1000} theme favoured='' share simulate=(nice -n 19 "$(program_of RaftKv.Simulator)" run)
+  local extra_themes
+  check extra-themes "$(program_of RaftKv.Simulator)" extra-themes || return 0
+  mapfile -t extra_themes <"$results/extra-themes.log"
   if is_fresh; then simulate+=(--fresh); fi
   if [ -n "${EXPLORE:-}" ]; then
     simulate+=(--start $((EXPLORE * 100000 + 1)))
@@ -630,6 +660,7 @@ trap 'exit 130' INT
 trap 'exit 143' TERM
 case ${1:-} in
   '') run_all ;;
+  --quick) run_quick ;;
   --long) run_long "${@:2}" ;;
   --stress) run_stress "${2:-}" ;;
   *) run_some "$@" ;;

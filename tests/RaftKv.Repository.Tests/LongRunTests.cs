@@ -11,7 +11,8 @@ public sealed class LongRunTests : IDisposable
         stub artifacts/dotnet 'echo "$SDK_VERSION"'
         stub tests/deps.sh true
         stub artifacts/bin/RaftKv.Simulator/release/RaftKv.Simulator \
-            'echo simulator >>artifacts/ran; eval "$SIMULATE"; echo "2 passed, 0 failed"'
+            '[ "$1" != extra-themes ] || exec printf "%s\n" Backups Merges
+            echo simulator >>artifacts/ran; eval "$SIMULATE"; echo "2 passed, 0 failed"'
         stub tests/mutants/run.sh 'echo mutants >>artifacts/ran; echo "3 passed, ${UNCAUGHT:-0} failed"'
         stub artifacts/bin/A.Tests/release/A.Tests 'while [ "$1" != -xml ]; do shift; done
             if mkdir artifacts/once; then result=failed; else result=passed; fi; echo "<assembly $result=\"1\">" >"$2"'

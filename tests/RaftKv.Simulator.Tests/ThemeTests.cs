@@ -3,11 +3,8 @@ namespace RaftKv.Simulator.Tests;
 /// <summary>The themes that no seed draws by itself, so that <c>make test</c> would not see them otherwise.</summary>
 public sealed class ThemeTests
 {
-    public static TheoryData<string> Themes =>
-    [
-        nameof(SimTheme.Backups), nameof(SimTheme.PlantedDifferences), nameof(SimTheme.OldDisks), nameof(SimTheme.Disasters),
-        nameof(SimTheme.BusyOperations), nameof(SimTheme.Installers), nameof(SimTheme.Quotas),
-    ];
+    /// <summary>A world of <see cref="SimTheme.Crowds"/> cannot be shortened, so that theme is left to the long run.</summary>
+    public static TheoryData<string> Themes => [.. SimThemes.Extra.Except([SimTheme.Crowds]).Select(theme => $"{theme}")];
 
     [Theory]
     [MemberData(nameof(Themes))]
@@ -15,7 +12,6 @@ public sealed class ThemeTests
 
     [Theory, Trait("Stage", "long")]
     [MemberData(nameof(Themes))]
-    [InlineData(nameof(SimTheme.ThinLinks))]
     public void The_first_worlds_keep_every_promise(string theme)
     {
         for (ulong seed = 1; seed <= 8; seed++) Check(theme, seed);

@@ -27,7 +27,9 @@ Option<int> nodes = new("--nodes") { Description = "The number of nodes", Defaul
 Option<int> shards = new("--shards") { Description = "The number of shards", DefaultValueFactory = _ => 8 };
 Command costs = new("costs", "Print the round trips and syncs that each kind of call waits for at each node") { nodes, shards };
 costs.SetAction(result => CallCosts.Print(result.GetValue(nodes), result.GetValue(shards), Console.Out));
+Command extraThemes = new("extra-themes", "Print the themes that the test runs ask for, because no seed draws them");
+extraThemes.SetAction(_ => Console.WriteLine(string.Join('\n', SimThemes.Extra)));
 return new RootCommand("RaftKv's deterministic simulator: whole nodes under faults, one seed one run")
 {
-    run, replay, fingerprints, costs, MutantTrial.Subcommand(extraDraws), SchedulerTrial.Subcommand(),
+    run, replay, fingerprints, costs, extraThemes, MutantTrial.Subcommand(extraDraws), SchedulerTrial.Subcommand(),
 }.Parse(args).Invoke();
