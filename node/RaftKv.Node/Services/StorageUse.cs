@@ -1,7 +1,6 @@
 using System.Text.Json;
 using System.Text.Unicode;
 using Google.Protobuf;
-using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
 using RaftKv.Controller;
 using RaftKv.Kv;
