@@ -31,6 +31,7 @@ public sealed class FaultToleranceTests
         [
             sound with { Stopped = [1] }, sound with { IsDiskStalled = true }, sound with { IsFrozen = true },
             sound with { ApplyStall = new(1, 1) }, sound with { Controllers = new(3, ["c"]) }, sound with { StalledShards = [1] },
+            sound with { Degradation = new("store-stalled", null, false) }, sound with { Degradation = new("cut-link", "a", false) },
         ];
         Assert.Equal(1, NodesWith(sound));
         Assert.All(failed, node => Assert.Equal(0, NodesWith(node)));

@@ -46,7 +46,7 @@ internal sealed class Quorums
         HashSet<string> failed =
         [
             .. _cluster.Members.Where(node => node.IsSilent).Select(node => node.Name), .. Deaf(), .. CutOff(),
-            .. _cluster.Answers.Where(node => node.IsDiskStalled || node.IsFrozen || node.ApplyStall is not null).Select(node => node.Node),
+            .. _cluster.Answers.Select(FailedNodeOf).OfType<string>(),
         ];
         HashSet<(string, ulong)> stopped =
             [.. from node in _cluster.Answers from shard in node.Stopped.Concat(node.StalledShards ?? []) select (node.Node, shard)];
@@ -71,6 +71,16 @@ internal sealed class Quorums
             (_, false) => $"{some}, but not zone {string.Join(" or ", needed)}.",
         });
     }
+
+    /// <summary>Both ends of a cut link may report it. They cannot be in one quorum, but one of them still counts.</summary>
+    private static string? FailedNodeOf(NodeCondition node) => node switch
+    {
+        { IsDiskStalled: true } or { IsFrozen: true } or { ApplyStall: not null } => node.Node,
+        { Degradation: { IsRecovering: false, Cause: "store-stalled" } } => node.Node,
+        { Degradation: { IsRecovering: false, Cause: "cut-link", Peer: var peer } } =>
+            string.CompareOrdinal(peer, node.Node) > 0 ? peer : node.Node,
+        _ => null,
+    };
 
     private static int SpareOf(int sound, int voters) => sound - (voters / 2) - 1;
 

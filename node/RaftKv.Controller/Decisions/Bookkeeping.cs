@@ -100,7 +100,12 @@ public static class Bookkeeping
         NodeRecord node = state.Nodes[drain.From];
         bool isInUse = state.Uses(drain.From);
         if (isInUse && node is { State: NodeState.Removing, IsReleased: false } && MemberList.MayRelease(view, drain))
+        {
             Edit(change, node, static record => record with { IsReleased = true });
+            if (MemberList.UnfilledReplacement(state) is { } replacement)
+                Edit(change, replacement, static record => record with { IsCatchingUp = true });
+        }
+
         isInUse |= drain.Kind == OperationKind.Remove && view.Nodes[drain.From] is { IsUp: true, Report.HasClosed: false };
 #if MUTANTS
         isInUse &= !Mutants.On(Mutant.NodeRemovedWithReplicas);

@@ -13,18 +13,29 @@ public static class MemberList
 
     public static NodeRecord? Find(ClusterState state, ulong memberId) => Of(state).FirstOrDefault(node => node.MemberId == memberId);
 
-    /// <summary>Tells whether the node votes in every group, apart from those that have their voters on other nodes.</summary>
+    /// <summary>Tells whether the node votes in every group that needs it.</summary>
     internal static bool HasCaughtUp(ClusterState state, NodeId node)
     {
 #if MUTANTS
         if (Mutants.On(Mutant.JoinerListedAsVoter)) return true;
 #endif
-        bool hasSpareNodes = state.Settings.Replicas < state.ActiveNodes;
-        return state.Shards.Values.All(shard => shard.VotesOn(node) || (hasSpareNodes && IsComplete(shard)));
-
-        bool IsComplete(ShardRecord shard) => shard.Voters.Count(voter => state.Nodes[voter.Node].State != NodeState.Removing)
-            >= Math.Min(state.Settings.Replicas, state.WantedVoters(shard.Id));
+        return !state.Shards.Values.Any(shard => Needs(state, shard, node));
     }
+
+    /// <summary>Tells whether the group lacks a voter, and the active node could be that voter.</summary>
+    internal static bool Needs(ClusterState state, ShardRecord shard, NodeId node) => !shard.VotesOn(node)
+        && (state.Settings.Replicas >= state.ActiveNodes
+            || shard.Voters.Count(voter => state.Nodes[voter.Node].State != NodeState.Removing)
+                < Math.Min(state.Settings.Replicas, state.WantedVoters(shard.Id)));
+
+    /// <summary>
+    /// Returns the newest member if it must hold every shard from now on, and does not yet. When it was added before its predecessor was
+    /// removed, no group needed it.
+    /// </summary>
+    internal static NodeRecord? UnfilledReplacement(ClusterState state) =>
+        state.Settings.Replicas >= state.ActiveNodes
+        && state.Members.MaxBy(static node => node.JoinedAt) is { JoinedAt: > 0, State: NodeState.Active } newest
+        && !HasCaughtUp(state, newest.Id) ? newest : null;
 
     /// <summary>
     /// Tells whether each group of a node that is being removed has a healthy quorum among the voters that stay. Such a quorum also has

@@ -101,7 +101,7 @@ public static partial class Explanations
         if (node.Status.Record.State == NodeState.Removing)
             return board.AwaitsNewDisk(node.Id) ? $"{Waits} It is admitted when the old disk has left every shard." : null;
         return board.View.WaitingDisks.Contains(node.Id)
-            ? $"{Waits} The old disk is given up after down-after, or by: shardctl node remove {node.Name}"
+            ? $"{Waits} The old disk is given up after down-after. Only if it is lost, run: shardctl node remove {node.Name}"
             : null;
     }
 

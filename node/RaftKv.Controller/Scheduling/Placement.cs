@@ -101,7 +101,7 @@ internal sealed class Placement(Board board, bool ignoresTurns = false)
 
         // Two voters need each other. The controller must not depend on a new node while that is still copying the data.
         bool isEarly = shard is { IsController: true, Voters.Length: 1 } && need.To is { Status.Record.IsCatchingUp: true } to
-            && Array.Exists(board.Shards, other => !other.IsController && !other.Record.VotesOn(to.Id));
+            && Array.Exists(board.Shards, other => !other.IsController && MemberList.Needs(board.View.State, other.Record, to.Id));
         return isEarly ? new Need(need.Reason, null, Lack: Lack.Turn) : need;
     }
 

@@ -183,6 +183,7 @@ internal static class NodeBoot
     {
         DiskIdentity identity = recovered.Identity!;
         ClusterState? state = directory.ReadState(identity.DiskId);
+        if (state is not null) RefuseIfRemoved(state, identity);
         options = StoredNames.Keep(options, ports.Peer, directory, identity.Name, state, logger);
         if (identity.Name != options.Name) throw new StartRefusedException($"{directory.Path} belongs to node {identity.Name}, this is {options.Name}");
         if (options.ClusterId is { } id && id != identity.ClusterId)
@@ -199,11 +200,7 @@ internal static class NodeBoot
         IReadOnlyList<ClusterMember> founders = isJoined ? [] : Founders.Read(options, directory, identity, map);
         ClusterState? initial = isJoined ? null : ClusterState.Initial(map, founders.Select(founder => founder.Name));
         state ??= initial;
-        if (state is not null)
-        {
-            RefuseIfRemoved(state, identity);
-            Founders.CheckHints(options, directory, identity, state);
-        }
+        if (state is not null) Founders.CheckHints(options, directory, identity, state);
 
         ClusterMember[] hints = [.. (options.InitialCluster ?? []).UnionBy(founders, member => member.Name)];
         if (OptionParser.SwappedPortsIn(hints, options) is { } swap) throw new StartRefusedException(swap);

@@ -224,14 +224,16 @@ internal sealed class NodeView(
     {
         ClusterState state = controller.State;
         NodeId[] voters = [.. state.Shards[GroupId.Controller].Voters.Select(voter => voter.Node)];
+        var unheard = controller.Vitals.Unheard;
+        int wanted = state.WantedVoters(GroupId.Controller, node => voters.Contains(node.Id) || !unheard.Contains(node.Id));
         return new ClusterJson(
-            state.Number, state.Settings.Replicas, state.WantedVoters(GroupId.Controller), [.. voters.Select(NameOf)],
+            state.Number, state.Settings.Replicas, wanted, [.. voters.Select(NameOf)],
             [.. voters.Intersect(controller.Vitals.HeardControllers).Select(NameOf)], [.. state.Alarms.Select(alarm => alarm.Name).Distinct()])
         {
             Backups = Backups() is { Length: > 0 } backups ? backups : null,
             Disputes = state.Disputed.Any() ? [.. state.Disputed.Select(one => CheckDocuments.MismatchOf(one, state)!)] : null,
             ForkedPeers = membership.Forked is { Length: > 0 } forked ? forked : null,
-            UnheardPeers = controller.Vitals.Unheard is { IsEmpty: false } unheard ? [.. unheard.Select(NameOf)] : null,
+            UnheardPeers = unheard.IsEmpty ? null : [.. unheard.Select(NameOf)],
             UpgradeHold = controller.Hold,
         };
     }

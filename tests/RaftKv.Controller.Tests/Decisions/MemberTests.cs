@@ -57,6 +57,31 @@ public sealed class MemberTests
         Assert.False(IsLearner);
     }
 
+    [Fact]
+    public void A_replacement_that_was_added_first_is_a_learner_once_its_predecessor_is_unlisted()
+    {
+        _script = new("nodes a b c; shards abc abc; release 1.4");
+        Start(replicatesEverywhere: false);
+        _script.Run("ask remove a");
+        KeepBooksLater();
+        Assert.Equal(("bcz", true), (Listed, IsLearner));
+        _script.Run("settle");
+        KeepBooksLater();
+        Assert.False(IsLearner);
+    }
+
+    [Fact]
+    public void Nodes_that_join_a_sole_survivor_together_all_catch_up_although_none_gets_every_shard()
+    {
+        _script = new("nodes a; shards a a*8; release 1.4");
+        foreach (char name in "wxyz") Start(replicatesEverywhere: false, new($"{name}", DiskId: 9, $"{name}:2380"));
+        Assert.True(IsLearner);
+        _script.Run("settle");
+        KeepBooksLater();
+        Assert.Equal(5, State.Shards[default].Voters.Length);
+        Assert.DoesNotContain(State.Members, static node => node.IsLearner);
+    }
+
     [Theory]
     [InlineData("abcd", "silence d; pass 5", true)]
     [InlineData("abcd", "silence d; pass 600", true)]
@@ -223,10 +248,11 @@ public sealed class MemberTests
 
     private void Remove(string name) => Assert.Equal("", Ask(CommandKind.RemoveMember, new(NodeIdentity.IdOf(name))).Detail);
 
-    private void Start(bool replicatesEverywhere = true)
+    private void Start(bool replicatesEverywhere = true, NodeFacts? joiner = null)
     {
-        Assert.Null(_script.Ask(new(CommandKind.Join) { Joiner = s_joiner, ReplicatesEverywhere = replicatesEverywhere }).Error);
-        _script.Cluster.Nodes.Add(s_joiner.Id, new ModelNode(s_joiner));
+        joiner ??= s_joiner;
+        Assert.Null(_script.Ask(new(CommandKind.Join) { Joiner = joiner, ReplicatesEverywhere = replicatesEverywhere }).Error);
+        _script.Cluster.Nodes.Add(joiner.Id, new ModelNode(joiner));
     }
 
     private void KeepBooksLater()

@@ -44,7 +44,9 @@ public sealed class NewDiskTests
     {
         const string Waits = "A node with a new disk waits to join under this name.";
         Assert.DoesNotContain(Explanations.OfNode(Cluster.View(), C), line => line.StartsWith(Waits, StringComparison.Ordinal));
-        Assert.Contains($"{Waits} The old disk is given up after down-after, or by: shardctl node remove c", Explanations.OfNode(Waiting, C));
+        Assert.Contains(
+            $"{Waits} The old disk is given up after down-after. Only if it is lost, run: shardctl node remove c",
+            Explanations.OfNode(Waiting, C));
         GiveUpOldDisk();
         Assert.Contains($"{Waits} It is admitted when the old disk has left every shard.", Explanations.OfNode(Cluster.View(), C));
     }
