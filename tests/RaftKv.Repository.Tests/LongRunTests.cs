@@ -116,6 +116,19 @@ public sealed class LongRunTests : IDisposable
         Assert.Distinct(favoured.Select(run => run.Groups[2].Value));
     }
 
+    [Fact]
+    public async Task A_quick_run_counts_the_simulator_and_neither_builds_nor_runs_a_suite_that_starts_nodes()
+    {
+        await BashAsync(Stubs);
+        string output = await BashAsync("""
+            mkdir tests/shardctl.Tests artifacts/once
+            touch tests/A.Tests/A.Tests.csproj tests/shardctl.Tests/shardctl.Tests.csproj
+            tests/run.sh --quick && cat artifacts/quick.slnf
+            """);
+        Assert.Contains("\n3 passed, 0 failed\n", output, StringComparison.Ordinal);
+        Assert.DoesNotContain("shardctl", output, StringComparison.Ordinal);
+    }
+
     /// <summary>The stage holds a named pipe open, so the pipe ends when the stage does.</summary>
     [Theory]
     [InlineData("TERM")]
