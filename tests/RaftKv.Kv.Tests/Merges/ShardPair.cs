@@ -103,7 +103,7 @@ internal sealed class ShardPair : IDisposable
     public object? Expire(DrivenShard shard, ulong millis = 0)
     {
         shard.Now += millis;
-        return shard.Apply(KvRequest.ExpireCommand, Reserve(KvStateMachine.ExpiryRevisions));
+        return shard.Apply(KvRequest.ExpireCommand, Reserve(KvRequest.ExpiryRevisions));
     }
 
     public MergeAnswer Step(DrivenShard shard, MergeStepKind kind, ReadOnlyMemory<byte> body = default, ulong @base = 0)

@@ -183,7 +183,7 @@ public sealed class LeaseBatchTests : IDisposable
     private object? Apply(DrivenShard shard, KvRequest request)
     {
         ulong first = _newest + 1;
-        _newest += request.Operation == KvOperation.Expire ? KvStateMachine.ExpiryRevisions : request.RevisionCount;
+        _newest += request.Operation == KvOperation.Expire ? KvRequest.ExpiryRevisions : request.RevisionCount;
         return shard.Apply(request.Encode(), first);
     }
 }

@@ -146,7 +146,7 @@ public sealed class UniqueLeaseTests : IDisposable
 
     private void SplitAt(ulong hash) => _shard.Apply(new ShardSplit(_shard.Machine.Meta.Epoch, hash, new GroupId(_number)).ToCommand());
 
-    private object? Apply(KvRequest request) => _shard.Apply(request.Encode(), _number += KvStateMachine.ExpiryRevisions);
+    private object? Apply(KvRequest request) => _shard.Apply(request.Encode(), _number += KvRequest.ExpiryRevisions);
 
     private void ExpireAfter(ulong millis)
     {

@@ -283,11 +283,11 @@ public sealed class UseProperties
         /// <summary>Only the shard knows which of the keys with a deadline have gone.</summary>
         private void Expire()
         {
-            ulong revision = _pair.Reserve(KvStateMachine.ExpiryRevisions);
+            ulong revision = _pair.Reserve(KvRequest.ExpiryRevisions);
             foreach (DrivenShard shard in _shards)
             {
                 shard.Now += TtlMillis / 2;
-                shard.Apply(KvRequest.ExpireCommand, IsSplit ? _pair.Reserve(KvStateMachine.ExpiryRevisions) : revision);
+                shard.Apply(KvRequest.ExpireCommand, IsSplit ? _pair.Reserve(KvRequest.ExpiryRevisions) : revision);
             }
 
             foreach (var (key, cause) in _mortal.Where(one => OwnersOf(one.Key)[0].Machine.Get(BytesOf(one.Key)).Value is null).ToArray())
