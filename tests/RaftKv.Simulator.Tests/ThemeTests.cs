@@ -17,6 +17,19 @@ public sealed class ThemeTests
         for (ulong seed = 1; seed <= 8; seed++) Check(theme, seed);
     }
 
+    [Theory, Trait("Stage", "long")]
+    [InlineData(nameof(SimTheme.Merges)), InlineData(nameof(SimTheme.Quotas)), InlineData(nameof(SimTheme.Backups))]
+    public void The_first_upgrades_from_the_last_release_keep_every_promise(string theme)
+    {
+        SimOptions[] worlds =
+        [
+            .. Enumerable.Range(1, 1_000).Select(seed => SimOptions.Draw((ulong)seed, 12_000_000, Enum.Parse<SimTheme>(theme)))
+                .Where(world => world.HasRecentRelease && world.RecentVersion == Controller.ClusterState.NewestVersion - 1).Take(5),
+        ];
+        Assert.Contains(worlds, world => world.HoldsUpgrade);
+        foreach (SimOptions world in worlds) Check(theme, world.Seed);
+    }
+
     private static void Check(string theme, ulong seed)
     {
         (SimResult? result, Exception? failure) = Runs.TryRun(seed, seconds: 12, null, Enum.Parse<SimTheme>(theme));
