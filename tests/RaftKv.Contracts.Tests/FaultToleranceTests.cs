@@ -13,6 +13,7 @@ public sealed class FaultToleranceTests
     [InlineData("------", "abcde abc def", "", 1, null, "can lose any one node.")]
     [InlineData("------", "abcde abc def", "ef", 0, null, "has already lost a quorum.")]
     [InlineData("xxxyz", "ade ade bde", "c", 1, true, "can lose any one node, or any one zone.")]
+    [InlineData("xx-yz", "abcde acd", "", 1, true, "if each node without --zone is alone in one: c.")]
     [InlineData("xxxyz", "ade ade bde", "b", 0, false, "cannot safely lose a node or a zone.")]
     [InlineData("xxxyz", "abcde ade", "", 1, false, "can lose any one node, but not zone x.")]
     [InlineData("xxyyz", "abcde abcde", "e", 1, false, "can lose any one node, but not zone x or y.")]

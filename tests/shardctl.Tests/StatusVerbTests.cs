@@ -39,6 +39,8 @@ public sealed class StatusVerbTests
             1      0000-8000  1.1    n1      7     20      5         66K   2.0M     n1 n2 n3  n3:4
             2      8000-0000  1.1    n2      8     20      5         66K   2.0M     n1 n2 n3  0
 
+            Right now the cluster can lose any one node.
+
             """,
             ended.Out);
         Assert.Equal((ExitCode.Ok, ""), (ended.ExitCode, ended.Error));

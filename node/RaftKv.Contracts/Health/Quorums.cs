@@ -61,12 +61,14 @@ internal sealed class Quorums
         }
 
         bool? anyZone = _zones.Count == 0 ? null : nodes > 0 && needed.Count == 0;
+        string zoneless = string.Join(", ", _cluster.Members.Where(node => node.Zone is null).Select(node => node.Name));
         string some = $"Right now the cluster can lose any {(nodes == 1 ? "one node" : $"{nodes} nodes")}";
         return new(Math.Max(0, nodes), anyZone, (nodes, anyZone) switch
         {
             ( < 0, _) => "The cluster has already lost a quorum.",
             (0, _) => $"Right now the cluster cannot safely lose a node{(anyZone is null ? "" : " or a zone")}.",
             (_, null) => $"{some}.",
+            (_, true) when zoneless.Length > 0 => $"{some}, or any one zone, if each node without --zone is alone in one: {zoneless}.",
             (_, true) => $"{some}, or any one zone.",
             (_, false) => $"{some}, but not zone {string.Join(" or ", needed)}.",
         });

@@ -22,7 +22,7 @@ public sealed partial class Decision
         {
             return other.State == NodeState.Removing
                 ? Accepted(Emptying(_view.Nodes[other.Id]))
-                : Refused($"{joiner.PeerAddress} is the peer address of node {other.Name}");
+                : Refused($"{joiner.PeerAddress} is the peer address of node {other.Name}; if that node is lost, remove it first");
         }
 
         bool isTaken = known is { State: not NodeState.Removed };

@@ -15,7 +15,7 @@ public static class Risks
     {
         CommandKind.Configure => [.. command.Settings.Select(one => OfSetting(view.State, one.Setting, one.Value)).OfType<string>()],
         CommandKind.Drain or CommandKind.Remove when view.State.NodeNamed(command.Node) is { } node =>
-            OfEmptying(view.State, node, command.Kind) is { } risk ? [risk] : [],
+            OfEmptying(view, node, command.Kind) is { } risk ? [risk] : [],
         _ => [],
     };
 
@@ -36,8 +36,9 @@ public static class Risks
         };
     }
 
-    private static string? OfEmptying(ClusterState state, NodeRecord node, CommandKind kind)
+    private static string? OfEmptying(ClusterView view, NodeRecord node, CommandKind kind)
     {
+        ClusterState state = view.State;
         int replicas = state.Settings.Replicas;
         NodeFacts[] staying = [.. state.Members.Where(one => one.Id != node.Id && one.State == NodeState.Active).Select(one => one.Facts)];
         if (staying.Length < replicas)
@@ -47,6 +48,9 @@ public static class Risks
             string cost = staying.Length <= 2 ? "One more failure stops them" : "They survive fewer failures";
             return $"without {node.Name}, shards have {staying.Length} of their {replicas} voters until a node joins. {cost}";
         }
+
+        if (kind == CommandKind.Remove && staying.Count(one => view.Nodes[one.Id].IsUp) is var running && running < replicas)
+            return $"without {node.Name}, shards have at most {running} of their {replicas} voters running until a node returns or joins";
 
         int zones = NodeFacts.CountZones(staying);
         if (zones >= replicas || zones == NodeFacts.CountZones([.. staying, node.Facts])) return null;

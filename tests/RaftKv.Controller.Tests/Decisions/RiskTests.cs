@@ -15,6 +15,7 @@ public sealed class RiskTests
     [InlineData(Zones, "remove c", "c is the last node of zone z")]
     [InlineData("nodes a,zone=x b,zone=x c d; shards abc abc", "drain c", "c is a zone of its own")]
     [InlineData(Three + "; silence c", "remove c", "shards have 2 of their 3 voters until a node joins. One more failure stops them")]
+    [InlineData("nodes a b c d; shards abc abc; silence c; silence d; pass 5", "remove c", "at most 2 of their 3 voters running")]
     public void A_change_that_gives_up_safety_says_so_before_and_after(string setup, string request, string risk)
     {
         Script script = new(setup);
