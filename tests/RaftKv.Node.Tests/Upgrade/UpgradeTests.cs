@@ -333,10 +333,16 @@ public sealed class UpgradeTests
             await load.MoreAppliedAsync(30);
             foreach (int shard in (int[])[0, 1]) await LeadAsync(clients, targetLeader, shard);
             await LeadAsync(clients, sourceLeader, source);
+            await Task.WhenAll(HasReportedAsync(targetLeader, 1), HasReportedAsync(sourceLeader, source));
             await MergeTests.CanMergeAsync(n1, source);
             await ShardctlAsync(n1, "shard", "merge", $"{source}", "--wait=60s");
             await ShardctlAsync(n1, "shard", "check", "1");
         }
+
+        // Until then a dry run may pass on the old leader's report, which its next report withdraws.
+        Task HasReportedAsync(NodeUnderTest leader, int shard) => Wait.UntilAsync($"{leader.Name} reports shard {shard}", async () =>
+            await n1.AskAsync($"GET /v1/admin/shards/{shard}") is { Status: 200 } answer
+                && answer.Json.TryGetProperty("leader", out var name) && name.GetString() == leader.Name);
     }
 
     [Theory(Explicit = true)]

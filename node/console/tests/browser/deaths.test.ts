@@ -19,7 +19,9 @@ test("another node dies: the page says so, says what to do, and keeps working", 
     await cluster.put("greeting", "hello");
     await page.goto("");
     await sees(page, "The cluster is healthy");
+    await sees(page, /can lose any one node/);
     cluster.kill(3);
+    await sees(page, /cannot safely lose a node/);
     await sees(page.getByRole("region", { name: "What to do" }), "Start it, or remove it.");
     await sees(page, "2 of 3 answer");
     await look(page, "overview-problem");
