@@ -38,7 +38,7 @@ public sealed class SecondBootstrapTests
             if (Joins(member))
             {
                 await Wait.UntilAsync($"{member.Name} waits to join", () => WaitsToJoinAsync(member), () => member.Output);
-                await member.KillAsync();
+                await EtcdSite.StopAsync(member);
                 continue;
             }
 
