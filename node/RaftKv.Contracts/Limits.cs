@@ -119,6 +119,9 @@ public sealed record Limits
     /// <summary>The events of one revision for one watcher, with their previous values. They are sent together.</summary>
     public int MaxWatchRevisionBytes { get; init; } = 64 * Mebi;
 
+    /// <summary>HTTP/2 streams that clients may keep open. Short calls, and users with few streams, have room beyond them.</summary>
+    public int MaxStreams { get; init; } = 131_072;
+
     /// <summary>Connections that clients have open at once. A node that may open few files takes fewer, and says so here.</summary>
     public int MaxConnections { get; init; } = 10_000;
 

@@ -43,16 +43,26 @@ public sealed class MemoryReservation : IDisposable
     /// <summary>Counts bytes that exist already, even beyond the pool's size. The caller must have another bound for them.</summary>
     public void Overdraw(long bytes) => Pool.Adjust(this, bytes);
 
-    /// <summary>Gives bytes back, at most as many as are held.</summary>
-    public void Release(long bytes = long.MaxValue) => Pool.Adjust(this, -bytes);
+    /// <summary>
+    /// Gives bytes back. Releasing more than an open reservation holds only empties it, but <see cref="RequestPool.CheckInvariants"/> then
+    /// fails. A late release after <see cref="Dispose"/> does nothing.
+    /// </summary>
+    public void Release(long bytes) => Pool.Adjust(this, -bytes);
 
-    /// <summary>Explains why a call did not get its bytes. <see cref="MemoryGrant.Queued"/> means that it has waited in vain.</summary>
-    public string DescribeShortage(long bytes, MemoryGrant grant) => $"the call needs {bytes} bytes of memory, and " + grant switch
+    public void ReleaseAll() => Pool.Adjust(this, change: null);
+
+    /// <summary>Counts a call that did not get its bytes, and explains why.</summary>
+    /// <param name="grant"><see cref="MemoryGrant.Queued"/> means that the call has waited in vain.</param>
+    public string Refuse(long bytes, MemoryGrant grant)
     {
-        MemoryGrant.TooLarge => $"this node gives one call at most {Pool.LargestOf(Use)}: ask for less, or give the node more memory",
-        MemoryGrant.Refused => $"{Pool.UsageOf(Use).Waiters} calls are already waiting for memory",
-        _ => $"did not get them before its deadline: other calls hold {Pool.UsedBytes} of {Pool.CapacityBytes} bytes",
-    };
+        if (!IsDisposed) Pool.OnRefused();
+        return $"the call needs {bytes} bytes of memory, and " + grant switch
+        {
+            MemoryGrant.TooLarge => $"this node gives one call at most {Pool.LargestOf(Use)}: ask for less, or give the node more memory",
+            MemoryGrant.Refused => $"{Pool.UsageOf(Use).Waiters} calls are already waiting for memory",
+            _ => $"did not get them before its deadline: other calls hold {Pool.UsedBytes} of {Pool.CapacityBytes} bytes",
+        };
+    }
 
     /// <summary>Gives everything back and leaves the queue. A late attempt of the call cannot take anything afterwards.</summary>
     public void Dispose() => Pool.Close(this);

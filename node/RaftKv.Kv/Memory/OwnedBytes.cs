@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
@@ -16,5 +17,17 @@ internal sealed class OwnedBytes
         if (bytes == 0) return;
         Total += bytes;
         if ((CollectionsMarshal.GetValueRefOrAddDefault(_byOwner, owner, out _) += bytes) == 0) _byOwner.Remove(owner);
+    }
+
+    public void CheckInvariants()
+    {
+        long sum = 0;
+        foreach (long bytes in _byOwner.Values)
+        {
+            Invariant.Holds(bytes > 0);
+            sum += bytes;
+        }
+
+        Invariant.Holds(sum == Total);
     }
 }

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
@@ -23,6 +24,8 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
     private readonly OwnedBytes _small = new();
     private long _usedBytes;
     private long _peakBytes;
+    private long _overReleasedBytes;
+    private long _refusals;
     private int _waiters;
 
     /// <summary>Whether some waiter is held back by more than its owner's share.</summary>
@@ -66,6 +69,9 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
 
     public bool HasWaiters => Volatile.Read(ref _waiters) > 0;
 
+    /// <summary>How many calls and watches have been refused for lack of memory, or of a place to wait for it.</summary>
+    public long Refusals => Interlocked.Read(ref _refusals);
+
     private long SharedBytes => capacityBytes - SmallCallsBytes - PeersBytes;
 
     /// <summary>Makes a reservation that holds nothing yet.</summary>
@@ -92,6 +98,30 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
         lock (_lock) return new(state.Bytes, state.PeakBytes, state.Queue.Count, state.Waits);
     }
 
+    public void OnRefused() => Interlocked.Increment(ref _refusals);
+
+    /// <summary>Only tests and the simulator call this, because a miscount must not stop a node.</summary>
+    public void CheckInvariants()
+    {
+        lock (_lock)
+        {
+            (long used, long large, int waiters) = (0, 0, 0);
+            foreach (UseState state in _uses)
+            {
+                state.Large.CheckInvariants();
+                Invariant.Holds(state.Large.Total <= state.Bytes);
+                (used, large, waiters) = (used + state.Bytes, large + state.Large.Total, waiters + state.Queue.Count);
+            }
+
+            _small.CheckInvariants();
+            Invariant.Holds(_overReleasedBytes == 0, $"reservations have released {_overReleasedBytes} bytes that they did not hold");
+            Invariant.Holds(used == _usedBytes);
+            Invariant.Holds(large + _small.Total == _usedBytes);
+            Invariant.Holds(_small.Total <= SmallCallsBytes);
+            Invariant.Holds(waiters == _waiters);
+        }
+    }
+
     internal bool TryGrow(MemoryReservation reservation, long bytes)
     {
         lock (_lock) return !reservation.IsDisposed && (bytes == 0 || TryTake(reservation, reservation.Bytes + bytes));
@@ -100,7 +130,7 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
     internal MemoryGrant Acquire(MemoryReservation reservation, long bytes, Action onGranted)
     {
         TryCancelWait(reservation);
-        reservation.Release();
+        reservation.ReleaseAll();
         if (bytes > LargestOf(reservation.Use)) return MemoryGrant.TooLarge;
         lock (_lock)
         {
@@ -129,13 +159,16 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
         return true;
     }
 
-    internal void Adjust(MemoryReservation reservation, long bytes)
+    /// <param name="change">Null releases all that the reservation holds.</param>
+    internal void Adjust(MemoryReservation reservation, long? change)
     {
         List<Action>? granted;
         lock (_lock)
         {
+            long bytes = change ?? -reservation.Bytes;
+            if (reservation.IsDisposed || bytes == 0) return;
             long size = Math.Max(0, reservation.Bytes + bytes);
-            if (reservation.IsDisposed || size == reservation.Bytes) return;
+            _overReleasedBytes += size - (reservation.Bytes + bytes);
             Resize(reservation, size, isSmall: (reservation.IsSmall && bytes < 0) || FitsAsSmall(reservation, size));
             granted = _waiters > 0 ? ServeWaiters() : null;
         }

@@ -13,7 +13,7 @@ internal static class MemoryWaits
     /// </summary>
     public static async ValueTask AcquireAsync(this MemoryReservation memory, long bytes, long deadline, CancellationToken gone)
     {
-        memory.Release();
+        memory.ReleaseAll();
         if (memory.TryGrow(bytes)) return;
         TaskCompletionSource granted = new(TaskCreationOptions.RunContinuationsAsynchronously);
         MemoryGrant grant = memory.Acquire(bytes, granted.SetResult);
@@ -26,6 +26,6 @@ internal static class MemoryWaits
             gone.ThrowIfCancellationRequested();
         }
 
-        throw new ApiException(ErrorCode.Overloaded, memory.DescribeShortage(bytes, grant), memory.Pool.LargestOf(memory.Use), bytes);
+        throw new ApiException(ErrorCode.Overloaded, memory.Refuse(bytes, grant), memory.Pool.LargestOf(memory.Use), bytes);
     }
 }

@@ -44,7 +44,7 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
         await right.AwaitAsync(Duplex.RunAsync(call with { Caller = call.Caller with { Gone = right.End } }, end => ReceiveAsync(requests, end), SendAsync));
     }
 
-    public void Dispose() => _memory.Release();
+    public void Dispose() => _memory.ReleaseAll();
 
     private bool TryMakeRoom() => Unanswered < MaxUnanswered
         && ((Unanswered - FreeRenewals) * RenewalBytes < _memory.Bytes || _memory.TryGrow(FreeRenewals * RenewalBytes));

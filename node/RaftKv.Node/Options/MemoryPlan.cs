@@ -167,6 +167,7 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
             MaxUntakenAnswerBytes = pool.LargestOf(MemoryUse.Answers),
             MaxArrivingBodyBytes = UnreadInputBytes,
             MaxCallsAtOnce = Calls,
+            MaxStreams = Streams,
             MaxListsAtOnce = (int)Size(1, 4, 4, 12, 64),
             MaxLeasesPerNode = Math.Min(limits.MaxLeasesPerNode, Leases),
             MaxWatchers = Math.Min(limits.MaxWatchers, Watchers),

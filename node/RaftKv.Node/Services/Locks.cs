@@ -206,7 +206,7 @@ internal sealed class Locks(
     private static void DropValue(Holding sent, MemoryReservation? memory)
     {
         sent.Holder?.Value = ByteString.Empty;
-        memory?.Release();
+        memory?.ReleaseAll();
     }
 
     /// <summary>The node reads a value, but it counts as the client's answer: as it was read, parsed and encoded.</summary>
@@ -215,7 +215,7 @@ internal sealed class Locks(
 
     private Task<TxnResponse> ReadAsync(in Caller caller, ByteString key, long deadline)
     {
-        caller.Memory?.Release();
+        caller.Memory?.ReleaseAll();
         TxnRequest read = EtcdTxn.Of(new() { RequestRange = new() { Key = key } });
         return transactions.RunAsync(ReaderFor(caller, deadline), read, fence: null, isResolved: true);
     }
@@ -249,7 +249,7 @@ internal sealed class Locks(
         (KeyValue own, Holding? granted) = await EnterAsync(contender, looksAtOnce, caller.Deadline, gone);
         if (own.Value.Length > MaxKeptValueBytes) own.Value = contender.Value = ByteString.Empty;
         contender.OnEntered?.Invoke();
-        caller.Memory?.Release();
+        caller.Memory?.ReleaseAll();
         if (granted is not null) return granted;
         Fence place = LockQueue.PlaceOf(own);
         using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(gone);

@@ -4,10 +4,15 @@ namespace RaftKv.Node.Sockets;
 internal sealed class StreamBudget(long limit)
 {
     private long _used;
+    private long _refusals;
 
     public long Limit => limit;
 
     public long Used => Interlocked.Read(ref _used);
+
+    public long Refusals => Interlocked.Read(ref _refusals);
+
+    public void OnRefused() => Interlocked.Increment(ref _refusals);
 
     internal void Add(long amount) => Interlocked.Add(ref _used, amount);
 }

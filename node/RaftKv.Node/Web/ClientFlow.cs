@@ -52,6 +52,7 @@ internal static class ClientFlow
         (StreamShare streams, bool isCounted) = (connection.Shares.Streams, connection.Filter.CountsStreams);
         if (!streams.TryTake(isCounted ? 0 : 1))
         {
+            streams.Budget.OnRefused();
             http.RefuseStream();
             return false;
         }

@@ -41,7 +41,7 @@ internal sealed class RequestMemory
 
     public void Release()
     {
-        if (Bytes > 0) _reservation.Release();
+        if (Bytes > 0) _reservation.ReleaseAll();
     }
 
     /// <summary>Grows or shrinks the reservation to this size, if that needs no wait.</summary>

@@ -22,7 +22,7 @@ public sealed class AnswerMemoryTests
             return Task.FromResult(builds);
         });
         Assert.Equal((false, 0L, true), (answer.IsCompleted, own.Bytes, _pool.HasWaiters));
-        other.Release();
+        other.ReleaseAll();
         Assert.Equal(2, await answer);
         Assert.Equal(3 * Limits.Mebi, own.Bytes);
     }

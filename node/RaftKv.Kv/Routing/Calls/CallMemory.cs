@@ -85,7 +85,7 @@ internal sealed class CallMemory(KvCall call, MemoryReservation reservation)
 
     /// <summary>Returns the final error of a call whose latest wait has failed.</summary>
     public KvResponse Refusal(MemoryGrant grant, string node) =>
-        KvResponse.Fail(Contracts.ErrorCode.Overloaded, reservation.DescribeShortage(AwaitedBytes, grant), node, call.Group)
+        KvResponse.Fail(Contracts.ErrorCode.Overloaded, reservation.Refuse(AwaitedBytes, grant), node, call.Group)
             .Over(reservation.Pool.LargestOf(reservation.Use), AwaitedBytes);
 
     /// <summary>Leaves the queue, and keeps only what the answer takes. An answer that is yet to be merged keeps all its parts.</summary>

@@ -72,6 +72,9 @@ internal static class LimitFields
         new("maxWatchers", "The maximum number of watchers on a node. A client that is waiting for a lock uses two."),
         new("maxWatchRevisionBytes",
             "The maximum size of the events that one watcher receives for one revision, including previous values."),
+        new("maxStreams",
+            "The number of long-lived HTTP/2 streams that clients can keep open on a node. Short calls, and users with few streams, have "
+            + "[room beyond it](../operating/memory.md#streams)."),
         new("maxConnections",
             "The maximum number of open client connections, set with `--max-connections`. If the node's open-file limit is too low "
             + "for this number, the node uses and reports a lower one."),
