@@ -815,6 +815,15 @@ public enum Mutant
     /// <summary>Unauthenticated clients may open as many streams as users may.</summary>
     AnonymousStreamsUnbounded,
 
+    /// <summary>Loans take the memory that the largest request needs.</summary>
+    LoansTakeTheWholePool,
+
+    /// <summary>An owner beyond its share of the request pool takes the last free byte.</summary>
+    OwnerLeavesNoHeadroom,
+
+    /// <summary>Long-lived streams leave no room for short calls or for other users.</summary>
+    LongLivedStreamsTakeAllPlaces,
+
     /// <summary>A call that needs no credentials may be as large as any other.</summary>
     OpenCallOfAnySize,
 

@@ -8,43 +8,47 @@ namespace RaftKv.Kv;
 /// are not free. Committed entries, lease renewals and probes never come here.
 /// </summary>
 /// <remarks>
-/// A use that holds half of the pool gets no further reservation, and neither does an owner that holds a quarter for one use. A single
-/// reservation may go beyond those shares, so the largest calls borrow most of the pool, one at a time. Two parts are set aside. One lets
-/// small calls pass the queue. The other serves peers, because two nodes whose clients had filled their pools would wait for each other.
+/// A use's share is half of the pool, and an owner's is a quarter for each use. Shares only decide who goes next: a holder may exceed them
+/// while nobody within its share lacks bytes, if it leaves some headroom for others to start. Two parts are set aside. One lets small calls
+/// pass the queue. The other serves peers, because two nodes whose clients had filled their pools would wait for each other.
 /// The pool is pure but for its lock, and has no clock: a waiter leaves the queue by itself when its deadline is near.
 /// </remarks>
 /// <param name="maxWaiters">The length of each use's queue.</param>
-public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
+/// <param name="spare">What the <see cref="Lender"/> has besides this pool.</param>
+public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, SpareMemory spare = default)
 {
-    /// <summary>The owner of bytes that count as requests but may stay for days. No request waits for these bytes alone.</summary>
-    internal const ulong LastingOwner = 1UL << 61;
-
     private readonly Lock _lock = new();
     private readonly UseState[] _uses = [.. Enum.GetValues<MemoryUse>().Select(_ => new UseState(maxWaiters))];
     private readonly OwnedBytes _small = new();
+    private MemoryLender? _lender;
     private long _usedBytes;
+    private long _lentBytes;
     private long _peakBytes;
     private long _overReleasedBytes;
     private long _refusals;
     private int _waiters;
 
-    /// <summary>Whether some waiter is held back by more than its owner's share.</summary>
-    private bool _isContended;
+    /// <summary>The gravest reason for which any reservation waits.</summary>
+    private Fit _shortage;
 
+    /// <summary>The values ascend by how short memory is.</summary>
     private enum Fit
     {
         Fits,
 
-        /// <summary>The owner has its share. Other owners may pass.</summary>
+        /// <summary>The owner has its share, and may not exceed it further. Other owners may pass.</summary>
         OwnerIsFull,
 
+        /// <summary>The requests hold all that their answers do not need. Other uses may pass.</summary>
+        RequestsAreFull,
+
+        /// <summary>The use has its share, and may not exceed it further. Other uses may pass.</summary>
+        UseIsFull,
+
         /// <summary>
-        /// The bytes are held by requests, whose calls may be further back in the queue. All others must be able to pass.
+        /// The bytes are lent, or held by requests whose calls may be further back in the queue. All others must be able to pass.
         /// </summary>
         NeedsRequestsToEnd,
-
-        /// <summary>The use has its share. Other uses may pass.</summary>
-        UseIsFull,
 
         /// <summary>Only later uses may pass, so that the bytes that are freed add up for this waiter.</summary>
         PoolIsFull,
@@ -63,7 +67,10 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
     /// <summary>The part that only <see cref="MemoryUse.Peers"/> may take. It should hold the largest forwarded call.</summary>
     public long PeersBytes { get; init; } = capacityBytes / 8;
 
-    public long UsedBytes => Volatile.Read(ref _usedBytes);
+    public MemoryLender Lender => _lender ?? LazyInitializer.EnsureInitialized(ref _lender, () => new MemoryLender(this, spare));
+
+    /// <summary>What reservations hold, and what the <see cref="Lender"/> has taken.</summary>
+    public long UsedBytes => Volatile.Read(ref _usedBytes) + Volatile.Read(ref _lentBytes);
 
     public long PeakBytes => Volatile.Read(ref _peakBytes);
 
@@ -73,6 +80,16 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
     public long Refusals => Interlocked.Read(ref _refusals);
 
     private long SharedBytes => capacityBytes - SmallCallsBytes - PeersBytes;
+
+    /// <summary>A reservation up to this size that would have to wait takes its bytes from the part for small calls instead.</summary>
+    private long ModestBytes => Math.Min(32 * SmallBytes, SmallCallsBytes / 8);
+
+    private long KeptForPeers => Math.Max(0, PeersBytes - StateOf(MemoryUse.Peers).Large.Total);
+
+    private long FreeBytes => Math.Max(0, SharedBytes + PeersBytes - KeptForPeers - _lentBytes - (_usedBytes - _small.Total));
+
+    /// <summary>Whether a reservation lacks bytes although it is within its shares. Nobody may then go beyond theirs.</summary>
+    private bool AreSharesBinding => _shortage >= Fit.NeedsRequestsToEnd;
 
     /// <summary>Makes a reservation that holds nothing yet.</summary>
     public MemoryReservation Open(MemoryUse use, ulong owner) => new(this, use, owner);
@@ -85,11 +102,22 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
         _ => SharedBytes,
     };
 
-    /// <summary>Tells whether this owner's bytes could help a waiter. They cannot help another owner that has used up its share.</summary>
-    public bool IsAwaited(ulong owner)
+    /// <summary>Like <see cref="LargestOf"/> for an answer, but without the bytes that are lent now, perhaps for days.</summary>
+    public long AttainableOf(MemoryUse use) => LargestOf(use) - Volatile.Read(ref _lentBytes);
+
+    /// <summary>Tells whether an owner's bytes could help a waiter. They cannot help another owner that has used up its share.</summary>
+    /// <param name="owner">Null stands for any owner.</param>
+    /// <param name="holdsRequests">Only the end of a request helps requests that have filled their half.</param>
+    public bool IsAwaited(ulong? owner, bool holdsRequests = false)
     {
         if (!HasWaiters) return false;
-        lock (_lock) return _isContended || Array.Exists(_uses, state => state.Queue.Has(owner));
+        lock (_lock)
+        {
+            if (_shortage >= (holdsRequests ? Fit.RequestsAreFull : Fit.UseIsFull)) return true;
+            for (MemoryUse use = holdsRequests ? MemoryUse.Requests : MemoryUse.Answers; use <= MemoryUse.Peers; use++)
+                if (owner is { } one ? StateOf(use).Queue.Has(one) : StateOf(use).Queue.Count > 0) return true;
+            return false;
+        }
     }
 
     public MemoryUsage UsageOf(MemoryUse use)
@@ -119,7 +147,39 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
             Invariant.Holds(large + _small.Total == _usedBytes);
             Invariant.Holds(_small.Total <= SmallCallsBytes);
             Invariant.Holds(waiters == _waiters);
+            Invariant.Holds(_lentBytes >= 0);
+            Invariant.Holds(_lentBytes <= SharedBytes / 2);
         }
+    }
+
+    /// <summary>Lends as many of the bytes as are free. Half of the shared memory stays, so the largest request still fits.</summary>
+    internal long Lend(long bytes)
+    {
+        lock (_lock)
+        {
+            long most = (SharedBytes / 2) - _lentBytes;
+#if MUTANTS
+            if (Mutants.On(Mutant.LoansTakeTheWholePool)) most = SharedBytes;
+#endif
+            // A loan must not take the bytes that are adding up for a waiter, which would then block the queue in vain.
+            bytes = _shortage == Fit.PoolIsFull ? 0 : Math.Min(bytes, Math.Min(most, FreeBytes));
+            _lentBytes += bytes;
+            _peakBytes = Math.Max(_peakBytes, UsedBytes);
+            return bytes;
+        }
+    }
+
+    internal void TakeBack(long lentBytes)
+    {
+        if (lentBytes == 0) return;
+        List<Action>? granted;
+        lock (_lock)
+        {
+            _lentBytes -= lentBytes;
+            granted = ServeWaiters();
+        }
+
+        Announce(granted);
     }
 
     internal bool TryGrow(MemoryReservation reservation, long bytes)
@@ -137,10 +197,11 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
             if (reservation.IsDisposed) return MemoryGrant.Refused;
             if (TryTake(reservation, bytes)) return MemoryGrant.Granted;
             UseState state = StateOf(reservation.Use);
+            Fit fit = FitOfNewcomer(reservation, bytes);
             if (!state.Queue.TryAdd(new MemoryWait(reservation, bytes, onGranted))) return MemoryGrant.Refused;
             state.Waits++;
             _waiters++;
-            Block(reservation.Use, FitOf(reservation, bytes));
+            Block(reservation.Use, fit);
             return MemoryGrant.Queued;
         }
     }
@@ -215,34 +276,52 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
     private bool TryTake(MemoryReservation reservation, long size)
     {
         bool isSmall = FitsAsSmall(reservation, size);
-        if (!isSmall && (StateOf(reservation.Use).IsBlocked || FitOf(reservation, size) != Fit.Fits)) return false;
+        if (!isSmall && (StateOf(reservation.Use).IsBlocked || FitOfNewcomer(reservation, size) != Fit.Fits))
+        {
+            if (size > ModestBytes || !FitsWithin(SmallCallsBytes / 2, reservation, size)) return false;
+            isSmall = true;
+        }
+
         Resize(reservation, size, isSmall);
         return true;
     }
 
-    /// <summary>An owner may fill at most half of what the others leave free.</summary>
-    private bool FitsAsSmall(MemoryReservation reservation, long size)
+    private bool FitsAsSmall(MemoryReservation reservation, long size) =>
+        size <= SmallBytes && FitsWithin(SmallCallsBytes, reservation, size);
+
+    /// <summary>In the part for small calls, an owner may fill at most half of what the others leave free.</summary>
+    private bool FitsWithin(long partBytes, MemoryReservation reservation, long size)
     {
         long more = size - (reservation.IsSmall ? reservation.Bytes : 0);
-        return size <= SmallBytes && _small.Of(reservation.Owner) + more <= SmallCallsBytes - _small.Total - more;
+        return _small.Of(reservation.Owner) + more <= partBytes - _small.Total - more;
     }
 
-    private Fit FitOf(MemoryReservation reservation, long size)
+    /// <summary>Beyond its share an owner is served in order, or its smaller calls would starve a large one.</summary>
+    private Fit FitOfNewcomer(MemoryReservation reservation, long size) =>
+        FitOf(reservation, size, mayExceedShares: !StateOf(reservation.Use).Queue.Has(reservation.Owner));
+
+    private Fit FitOf(MemoryReservation reservation, long size, bool mayExceedShares)
     {
         MemoryUse use = reservation.Use;
         OwnedBytes held = StateOf(use).Large;
         long own = reservation.IsSmall ? 0 : reservation.Bytes;
-        long others = held.Total - own;
-        long largest = LargestOf(use);
-        if (held.Of(reservation.Owner) - own >= SharedBytes / 4) return Fit.OwnerIsFull;
-        if (use != MemoryUse.Requests && size > largest - StateOf(MemoryUse.Requests).Large.Total) return Fit.NeedsRequestsToEnd;
-        bool isUseFull = use == MemoryUse.Requests
-            ? size > largest || (others + size > largest && others > held.Of(LastingOwner))
-            : others >= SharedBytes / 2;
-        if (isUseFull) return Fit.UseIsFull;
-        long keptForPeers = Math.Max(0, PeersBytes - StateOf(MemoryUse.Peers).Large.Total);
-        long free = Math.Max(0, SharedBytes + PeersBytes - keptForPeers - (_usedBytes - _small.Total));
-        return size - own <= free + (use == MemoryUse.Peers ? keptForPeers : 0) ? Fit.Fits : Fit.PoolIsFull;
+        (long others, long shared) = (held.Total - own, SharedBytes - _lentBytes);
+        bool isOwnerOver = held.Of(reservation.Owner) - own >= shared / 4;
+        bool isUseOver = use != MemoryUse.Requests && others >= shared / 2;
+        long freeAfter = FreeBytes + (use == MemoryUse.Peers ? KeptForPeers : 0) - (size - own);
+        long roomAfter = use != MemoryUse.Requests ? freeAfter : (others == 0 ? LargestOf(use) : shared / 2) - others - size;
+
+        // Each exceeded share leaves a sixteenth, with which another owner or use can start at once.
+        long headroom = ((isOwnerOver ? 1 : 0) + (isUseOver ? 1 : 0)) * (shared / 16);
+#if MUTANTS
+        if (Mutants.On(Mutant.OwnerLeavesNoHeadroom)) headroom = 0;
+#endif
+        if (mayExceedShares && !AreSharesBinding && Math.Min(freeAfter, roomAfter) >= headroom) return Fit.Fits;
+        if (isOwnerOver) return Fit.OwnerIsFull;
+        if (use == MemoryUse.Requests && roomAfter < 0) return Fit.RequestsAreFull;
+        if (use != MemoryUse.Requests && size > AttainableOf(use) - StateOf(MemoryUse.Requests).Large.Total) return Fit.NeedsRequestsToEnd;
+        if (isUseOver) return Fit.UseIsFull;
+        return freeAfter >= 0 ? Fit.Fits : Fit.PoolIsFull;
     }
 
     private void Resize(MemoryReservation reservation, long size, bool isSmall)
@@ -253,7 +332,7 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
         state.Bytes += size - reservation.Bytes;
         state.PeakBytes = Math.Max(state.PeakBytes, state.Bytes);
         _usedBytes += size - reservation.Bytes;
-        _peakBytes = Math.Max(_peakBytes, _usedBytes);
+        _peakBytes = Math.Max(_peakBytes, UsedBytes);
         (reservation.Bytes, reservation.IsSmall) = (size, isSmall);
     }
 
@@ -261,11 +340,18 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
     private List<Action>? ServeWaiters()
     {
         List<Action>? granted = null;
+        Serve(ref granted, mayExceedShares: false);
+        if (_waiters > 0 && !AreSharesBinding) Serve(ref granted, mayExceedShares: true);
+        return granted;
+    }
+
+    private void Serve(ref List<Action>? granted, bool mayExceedShares)
+    {
         foreach (UseState state in _uses) state.IsBlocked = false;
-        _isContended = false;
+        _shortage = Fit.Fits;
         for (MemoryUse use = MemoryUse.Peers; use >= MemoryUse.Requests; use--)
         {
-            while (NextToServe(use) is var (reservation, bytes, onGranted))
+            while (NextToServe(use, mayExceedShares) is var (reservation, bytes, onGranted))
             {
                 StateOf(use).Queue.TryRemove(reservation, endsTurn: true);
                 _waiters--;
@@ -273,12 +359,10 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
                 (granted ??= []).Add(onGranted);
             }
         }
-
-        return granted;
     }
 
     /// <summary>Finds the first waiter that fits, unless one before it must not be passed.</summary>
-    private MemoryWait? NextToServe(MemoryUse use)
+    private MemoryWait? NextToServe(MemoryUse use, bool mayExceedShares)
     {
         UseState state = StateOf(use);
         if (state.Queue.Count == 0) return null;
@@ -287,7 +371,7 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
             if (state.IsBlocked) break;
             foreach (MemoryWait wait in ofOwner)
             {
-                Fit fit = FitOf(wait.Reservation, wait.Reservation.Bytes + wait.Bytes);
+                Fit fit = FitOf(wait.Reservation, wait.Reservation.Bytes + wait.Bytes, mayExceedShares);
                 if (fit == Fit.Fits) return wait;
                 Block(use, fit);
                 if (fit != Fit.NeedsRequestsToEnd) break;
@@ -299,8 +383,8 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536)
 
     private void Block(MemoryUse use, Fit fit)
     {
-        _isContended |= fit != Fit.OwnerIsFull;
-        if (fit == Fit.UseIsFull) StateOf(use).IsBlocked = true;
+        if (fit > _shortage) _shortage = fit;
+        if (fit is Fit.UseIsFull or Fit.RequestsAreFull) StateOf(use).IsBlocked = true;
         for (; fit == Fit.PoolIsFull && use >= MemoryUse.Requests; use--) StateOf(use).IsBlocked = true;
     }
 

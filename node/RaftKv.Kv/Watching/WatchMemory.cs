@@ -10,23 +10,18 @@ public sealed class WatchMemory
     private const ulong OwnerOfLargeReads = 1UL << 62;
 
     private readonly Dictionary<ulong, OwnerShare> _shares = [];
-
-    /// <summary>Long keys count as requests. They stay for days, and a waiter for other memory must not wait for them.</summary>
-    private readonly MemoryReservation _keys;
+    private readonly MemoryLoan _keys;
     private ulong _lastOwner = OwnerOfLargeReads;
 
-    internal WatchMemory(RequestPool pool) => (Pool, _keys) = (pool, pool.Open(MemoryUse.Requests, RequestPool.LastingOwner));
+    internal WatchMemory(RequestPool pool) => (Pool, _keys) = (pool, pool.Lender.Open());
 
     /// <summary>The sum of <see cref="KeyBytesOf"/> for all watchers.</summary>
-    public long KeyBytes => _keys.Bytes;
-
-    /// <summary>The caller of <see cref="WatchStream.Add"/> must keep <see cref="KeyBytes"/> within this limit.</summary>
-    public long MaxKeyBytes => Pool.LargestOf(MemoryUse.Requests) / 2;
+    public long KeyBytes { get; private set; }
 
     internal RequestPool Pool { get; }
 
-    /// <summary>A wait for more would never end, because the keys stay as long as their watchers.</summary>
-    internal long LargestBytes => Pool.LargestOf(MemoryUse.Watches) - KeyBytes;
+    /// <summary>A wait for more might never end.</summary>
+    internal long LargestBytes => Pool.AttainableOf(MemoryUse.Watches);
 
     /// <summary>The memory of the watchers' queues that have grown beyond their first size.</summary>
     internal long QueueBytes { get; set; }
@@ -35,11 +30,19 @@ public sealed class WatchMemory
     public static long KeyBytesOf(EtcdRange keys) =>
         Math.Max(0, keys.Start.Length + (keys.End?.Length ?? 0) + keys.Prefix.Length - PlannedKeyBytes);
 
+    /// <summary>Borrows the memory for a watcher's long keys. Call this just before <see cref="WatchStream.Add"/>.</summary>
+    public bool TryAdmit(EtcdRange keys)
+    {
+        if (KeyBytesOf(keys) is var bytes && (bytes == 0 || _keys.TryGrowTo(KeyBytes + bytes))) return true;
+        Pool.OnRefused();
+        return false;
+    }
+
     internal ulong NewOwner() => ++_lastOwner;
 
-    internal void OnAdded(EtcdRange keys) => _keys.Overdraw(KeyBytesOf(keys));
+    internal void OnAdded(EtcdRange keys) => KeyBytes += KeyBytesOf(keys);
 
-    internal void OnRemoved(EtcdRange keys) => _keys.Release(KeyBytesOf(keys));
+    internal void OnRemoved(EtcdRange keys) => _keys.ShrinkTo(KeyBytes -= KeyBytesOf(keys));
 
     /// <summary>All large reads have one owner. They therefore take turns among themselves, and ordinary reads pass them.</summary>
     internal MemoryReservation OpenRead(long bytes = 0) =>

@@ -23,7 +23,7 @@ internal sealed class AnswerMemory(Caller caller)
     public long UsedBytes { get; private set; }
 
     /// <summary>A reservation of the pool's largest size would wait for all other calls, so this is a little less.</summary>
-    public long MaxBytes => Pool.LargestOf(Reservation.Use) - Math.Min(Pool.LargestOf(Reservation.Use) / 16, 8 * Limits.Mebi);
+    public long MaxBytes => Pool.AttainableOf(Reservation.Use) - Math.Min(Pool.LargestOf(Reservation.Use) / 16, 8 * Limits.Mebi);
 
     /// <summary>An answer that has begun waits longer than one read may, because an error would waste all that was sent.</summary>
     public bool IsStreaming { get; set; }

@@ -182,7 +182,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         body = body[SendBody(call, body)..];
         long pinned = Math.Max(body.Length, call.Memory?.Bytes ?? 0) + (call.RequestMemory?.Bytes ?? 0);
         if (body.IsEmpty) Release(call);
-        else _unsent.Add(new Unsent(call, AwaitClient(call.Stream, pinned)) { Body = Keep(body, response.Value) });
+        else _unsent.Add(new Unsent(call, AwaitClient(call, pinned)) { Body = Keep(body, response.Value) });
         _message.ReleaseIfEmpty();
     }
 
@@ -191,7 +191,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     {
         // While others wait, it takes its turn after them. Otherwise its many parts would keep the room to themselves.
         if (_unsent.Count == 0) part = part[SendBody(rpc, part.Span)..];
-        if (!part.IsEmpty) _unsent.Add(new Unsent(rpc, AwaitClient(rpc.Stream, rpc.ReservedBytes)) { Body = part });
+        if (!part.IsEmpty) _unsent.Add(new Unsent(rpc, AwaitClient(rpc, rpc.ReservedBytes)) { Body = part });
         return part.IsEmpty;
     }
 
@@ -301,7 +301,13 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         return true;
     }
 
-    private ClientWait AwaitClient(int stream, long bytes) => connection.AwaitClient(bytes, () => Reset(stream, InternalError));
+    private ClientWait AwaitClient(IDirectStream call, long bytes)
+    {
+        int stream = call.Stream;
+        ClientWait wait = connection.AwaitClient(bytes, () => Reset(stream, InternalError));
+        wait.HoldsRequest = call.RequestMemory is not null;
+        return wait;
+    }
 
     private void Reset(int stream, byte error)
     {

@@ -67,6 +67,7 @@ internal sealed class RangeCall(
         {
             _kept.Add((await reader.ReadAsync()).Rows);
             _bytes += _kept[^1].Length;
+            if (_bytes > ClientFlow.PieceBytes) reader.KeepLast();
         }
 
         using RangeReader measuring = reader.Fork();
@@ -110,8 +111,14 @@ internal sealed class RangeCall(
     private async IAsyncEnumerable<ReadOnlyMemory<byte>> PiecesAsync()
     {
         long left = _bytes - _kept.Sum(static rows => (long)rows.Length);
-        foreach (ReadOnlyMemory<byte> rows in _kept) yield return rows;
-        _kept.Clear();
+        while (_kept.Count > 0)
+        {
+            yield return _kept[0];
+            _kept.RemoveAt(0);
+            reader.GiveBackFirst();
+            if (_kept.Count > 0) reader.Memory.Trim(); // The memory of the last piece pays for the next read.
+        }
+
         reader.GiveBack();
         reader.Memory.IsStreaming = true;
         using RangeReader again = reader.Fork(isCounted: true);
@@ -131,7 +138,7 @@ internal sealed class RangeCall(
 
     private async Task AnswerSortedAsync()
     {
-        SortedRows rows = new(request, reader.Memory);
+        using SortedRows rows = new(request, reader.Memory);
         for (; reader.WantsMore; reader.GiveBack()) rows.Add((await reader.ReadAsync()).ParseRows());
         rows.ReserveEncoding(caller.AnswerCopies);
         RangeResponse counted = await reader.FinishAsync();
@@ -145,9 +152,8 @@ internal sealed class RangeCall(
         }
 
         CheckSize(bytes);
-        RangeResponse rest = new() { Header = answer.Header, Count = answer.Count, More = answer.More };
-        IEnumerable<ReadOnlyMemory<byte>> encoded = answer.Kvs.Select(Encode);
-        await answers.WriteRowsAsync(rest, bytes, encoded.ToAsyncEnumerable(), caller.Gone);
+        IEnumerable<ReadOnlyMemory<byte>> encoded = rows.TakeFrom(answer).Select(Encode);
+        await answers.WriteRowsAsync(answer, bytes, encoded.ToAsyncEnumerable(), caller.Gone);
 
         static long SizeOf(KeyValue row) => 1 + CodedOutputStream.ComputeMessageSize(row);
 

@@ -3,11 +3,13 @@ using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.Node.Calls;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
 
 /// <summary>The rows of a Range that sorts or filters. They must all be in memory, but for those that its limit rules out.</summary>
-internal sealed class SortedRows(RangeRequest request, AnswerMemory memory)
+/// <remarks>Rows beyond half of the pool borrow other memory if they can, so that other reads keep theirs.</remarks>
+internal sealed class SortedRows(RangeRequest request, AnswerMemory memory) : IDisposable
 {
     /// <summary>The objects of a parsed row.</summary>
     private const int RowOverheadBytes = 160;
@@ -15,13 +17,21 @@ internal sealed class SortedRows(RangeRequest request, AnswerMemory memory)
     /// <summary>The rows leave this much of the largest reservation for the piece that is being read.</summary>
     private const int PieceBytes = 4 * Limits.Mebi;
 
+    /// <summary>A range may always keep a little over a quarter of the heap, even if the pool is smaller.</summary>
+    private static readonly Lazy<long> s_heapShareBytes = new(static () => GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 15 * 4);
+
+    private readonly MemoryLoan _loan = memory.Pool.Lender.Open(LoanSources.Caches | LoanSources.IdleHeap);
     private List<KeyValue> _rows = [];
     private long _bytes;
+
+    /// <summary>The part of the rows that counts in the answer's reservation.</summary>
+    private long _reservedBytes;
+
+    private long ExcessBytes => _bytes - (memory.MaxBytes / 2);
 
     /// <summary>The next rows in the order of their keys.</summary>
     public void Add(IList<KeyValue> rows)
     {
-        long before = _bytes;
         foreach (KeyValue row in rows.Where(row => EtcdRows.Passes(request, (ulong)row.CreateRevision, (ulong)row.ModRevision)))
         {
             _rows.Add(row);
@@ -30,26 +40,59 @@ internal sealed class SortedRows(RangeRequest request, AnswerMemory memory)
 
         if (request.Limit > 0 && _rows.Count / 2 > request.Limit) KeepFirst(request.Limit + 1);
         RangeCall.CheckSize(_bytes - (long)_rows.Count * RowOverheadBytes);
-        CheckLimit();
-        memory.Use(memory.UsedBytes + _bytes - before);
+        long reservable = memory.MaxBytes - PieceBytes;
+        CheckLimit(Math.Max(reservable, s_heapShareBytes.Value));
+        _loan.ShrinkTo(ExcessBytes);
+        if (!_loan.TryGrowTo(ExcessBytes)) CheckLimit(reservable + _loan.Bytes);
+        Reserve();
     }
 
     /// <summary>Call this after the last piece. The rows are sent one by one, so only the largest needs room for its copies.</summary>
     public void ReserveEncoding(int copies)
     {
-        if (_rows.Count > 0) memory.Use(_bytes + (_rows.Max(SizeOf) * copies));
+        if (_rows.Count > 0) memory.Use(_reservedBytes + (_rows.Max(SizeOf) * copies));
         memory.Trim();
     }
 
     /// <param name="count">Of all keys in the range.</param>
     public RangeResponse Answer(long count) => EtcdRows.Answer(request, _rows, count);
 
+    /// <summary>Takes the rows out of the <see cref="Answer"/>, and releases their memory while they are enumerated.</summary>
+    public IEnumerable<KeyValue> TakeFrom(RangeResponse answer)
+    {
+        Queue<KeyValue> unsent = new(answer.Kvs);
+        answer.Kvs.Clear();
+        (_rows, _bytes) = ([], Math.Min(_bytes, unsent.Sum(SizeOf)));
+        return Drain();
+
+        IEnumerable<KeyValue> Drain()
+        {
+            while (unsent.TryDequeue(out KeyValue? row))
+            {
+                yield return row;
+                _bytes -= SizeOf(row);
+                if (_reservedBytes + _loan.Bytes - _bytes < ClientFlow.PieceBytes) continue;
+                _loan.ShrinkTo(_bytes - _reservedBytes);
+                Reserve();
+                memory.Trim();
+            }
+        }
+    }
+
+    public void Dispose() => _loan.Dispose();
+
     private static long SizeOf(KeyValue row) => row.CalculateSize() + RowOverheadBytes;
 
-    private void CheckLimit()
+    private void Reserve()
     {
-        long limit = memory.MaxBytes - PieceBytes;
+        memory.Use(memory.UsedBytes + _bytes - _loan.Bytes - _reservedBytes);
+        _reservedBytes = _bytes - _loan.Bytes;
+    }
+
+    private void CheckLimit(long limit)
+    {
         if (_bytes <= limit) return;
+        memory.Pool.OnRefused();
         string detail = $"a range that sorts or filters may keep {limit} bytes in this node's memory. Counting stopped at {_bytes} bytes, "
             + "so this one may be far larger. Give it a limit, or drop the sort and the filters";
         throw new RpcException(new Status(StatusCode.ResourceExhausted, detail));

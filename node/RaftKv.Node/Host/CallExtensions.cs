@@ -18,6 +18,12 @@ internal static class CallExtensions
         call is Call.Acquire or Call.Usage || call.SendsEvents(target) || (call == Call.Shards && target.Has("wait"))
         || (call == Call.EtcdJson && target.Path.AsSpan(target.Path.LastIndexOf('/')) is "/watch" or "/lock" or "/campaign" or "/observe");
 
+    /// <summary>Whether the call may keep its HTTP/2 stream for days.</summary>
+    public static bool IsLongLived(this Call call, in RequestTarget target) => call == Call.Grpc
+        ? target.Path.AsSpan(target.Path.LastIndexOf('/') + 1)
+            is "Watch" or "LeaseKeepAlive" or "Lock" or "Campaign" or "Observe" or "ServerReflectionInfo"
+        : call.MayWaitForEver(target);
+
     /// <summary>Whether the call's endpoint reads the query itself. All other calls have no query parameters.</summary>
     public static bool HasParameters(this Call call) =>
         call is Call.Put or Call.Get or Call.Delete or Call.List or Call.Shards or Call.TopKeys or Call.Operations

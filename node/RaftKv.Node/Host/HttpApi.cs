@@ -94,7 +94,11 @@ internal sealed partial class HttpApi(
             if (_isStopping && !call.IsProbe()) throw new ApiException(ErrorCode.ShuttingDown, $"node {nodeName} is stopping");
             if (connection.Origin is { IsRefusedAsPlain: true }) throw new ApiException(ErrorCode.BadArgument, Origin.PlainClientRefusal);
             if (!isPreflight && await authentication.TryAdmitAsync(http, target.Path, call))
+            {
+                if (call.IsLongLived(target) && !http.TryAdmitLongLived()) throw new OperationCanceledException();
                 await (Documents.IsShown(http, call) ? ShowAsync(http, target, route, call) : AnswerAsync(http, target, route, call));
+            }
+
             await http.FlushRestAsync();
             if (!isStream) await BodyReader.DiscardRestAsync(http.Request, isUrgent: false);
         }

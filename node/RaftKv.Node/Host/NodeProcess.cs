@@ -45,6 +45,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     private readonly PumpThreads _pumps;
     private readonly DiskSpaceWatch _space;
     private readonly NodePeers _peers;
+    private readonly MemoryLender _lender;
     private readonly NodeControl _control;
     private readonly NodeServices _services;
     private readonly DescriptorPlan _files;
@@ -77,6 +78,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         NodeMachines machines = new(start.Stores, _shardMachines);
         _host = MultiRaftHost.Start(hostOptions, node.Recovered, node.Log, machines, _peers.Links, BootClock.NowMicros);
         Router router = new(RouterOptionsOf(options, start.Identity, start.BootId, _clock.ForKeys), node.Map, _host.Worker, _peers.Links);
+        _lender = router.Pool.Lender;
         _control = new NodeControl(start, _peers, _host, machines, router, _clock, OnState);
         _pumps = new PumpThreads(_host);
         _space = new DiskSpaceWatch(_directory.Path, options.Limits, _host.Worker, loggers.CreateLogger<DiskSpaceWatch>());
@@ -87,8 +89,9 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _services = new NodeServices(start, _peers, _host, _control, _space, _metrics, _exporters, _clock, _stopping.Token);
         ClientBudgets clients = new(_resources, router.Pool)
         {
-            Input = new InputBudget(_resources.Memory.UnreadInputBytes, _resources.Memory.StreamWindowBytes),
+            Input = new InputBudget(_resources.Memory.UnreadInputBytes, _resources.Memory.StreamWindowBytes, _lender),
         };
+        _lender.OnCachesChanged = () => _host.Worker.PostCompletion((Action<long>)(_ => ResizeCaches()));
         RegisterServiceMetrics(start, clients);
         MemoryMeter memory = new(
             _resources.Memory, _host, router, _peers.Links, _rocks, _pumpTelemetry, gate, clients, () => _services.Watches.Count);
@@ -234,13 +237,20 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     {
         _peers.Keeper.OnState(state);
         _peers.Membership.OnState(state);
+        int shards = ResizeCaches();
+        if (shards <= _files.Stores || _hasOutgrownFiles) return;
+        _hasOutgrownFiles = true;
+        _ = Task.Run(() => FewFiles(shards, _files.Limit, _files.Stores));
+    }
+
+    /// <summary>Divides the caches' memory, less what is lent, among the shards. Returns their number. Only STEP may call this.</summary>
+    private int ResizeCaches()
+    {
         KvStateMachine[] shards = [.. _host.Machines.OfType<KvStateMachine>()];
-        long share = VersionCacheShare(shards.Length);
+        long share = _lender.Shrink(VersionCacheShare(shards.Length));
         _shardMachines.VersionCacheBytes = share; // A snapshot opens a new machine, and changes no state of the cluster.
         foreach (KvStateMachine shard in shards) shard.ResizeVersionCache(share);
-        if (shards.Length <= _files.Stores || _hasOutgrownFiles) return;
-        _hasOutgrownFiles = true;
-        _ = Task.Run(() => FewFiles(shards.Length, _files.Limit, _files.Stores));
+        return shards.Length;
     }
 
     /// <summary>A damaged store does not keep the others from being flushed. The next start stops its replica.</summary>
@@ -309,7 +319,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         identity.Name, bootId)
     {
         WallClock = time,
-        Pool = options.Resources.Memory.NewPool(),
+        Pool = options.Resources.Memory.NewPool(() => ProcessMemory.MeasureFreeHeap(options.Resources)),
         MaxPreparedBytes = options.Resources.Memory.PreparedBytes,
         MaxKeyAheadMillis = options.Limits.MaxIdempotencyKeyAheadMillis,
         MaxCalls = options.Limits.MaxCallsAtOnce,

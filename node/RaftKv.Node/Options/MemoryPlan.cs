@@ -24,6 +24,9 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     /// <summary>What one lease takes of the heap.</summary>
     public const long LeaseBytes = 144;
 
+    /// <summary>What one HTTP/2 stream takes of the heap.</summary>
+    public const long StreamBytes = 18 * Kibi;
+
     /// <summary>The metrics ports have this many connections, and the client ports have as many for probes beyond their limit.</summary>
     public const int ConnectionsPerReserve = 32;
 
@@ -87,20 +90,27 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
 
     public int SocketReadBytes => (int)Size(Kibi, 64, 64, 204, 1024);
 
-    public int StreamWindowBytes => (int)Size(Kibi, 64, 64, 64, 1024);
+    /// <summary>How far the kernel may grow the clients' receive buffers beyond their initial size, in total.</summary>
+    public long GrownReceiveBytes => Size(Mebi, 8, 16, 64, 128, 512);
 
-    public int Connections => (int)Size(1, 128, 666, 2_000, 10_000);
+    public int StreamWindowBytes => (int)Size(Kibi, 128, 128, 205, 1024);
 
-    public int Streams =>
-        memoryBytes is null ? MaxStreams : (int)Math.Min(MaxStreams, Size(1, 256, 2_048, 3_300, 18_000) + (SpareBytes / (40 * Kibi)));
+    public int Connections => (int)Size(1, 512, 666.7, 2_000.1, 10_000);
+
+    /// <summary>The limit on long-lived streams. From 1 GiB on, it grows with the square of the memory.</summary>
+    public int Streams => (int)Math.Max(Size(1, 2_048, 2_048, 5_242), MaxStreams * Math.Pow(Plenty, 2));
+
+    /// <summary>This many streams have memory of their own. Further ones borrow it.</summary>
+    public int PlannedStreams =>
+        memoryBytes is null ? MaxStreams : (int)Math.Min(MaxStreams, Size(1, 256, 1_200, 1_200, 18_000) + (SpareBytes / (40 * Kibi)));
 
     /// <summary>Clients without credentials leave most of the <see cref="Streams"/> to the users.</summary>
     public int AnonymousStreams => (int)Size(1, 64, 512, 512, 4_096);
 
-    public int Watchers => (int)Size(1, 2_048, 6_666, 20_000, 100_000);
+    public int Watchers => (int)Size(1, 4_096, 6_666.7, 20_000.1, 100_000);
 
     /// <summary>A list makes a call for each shard.</summary>
-    public int Calls => (int)Size(1, 4_096, 8_192, 13_108, 65_536);
+    public int Calls => (int)Size(1, 8_192, 8_192, 13_108, 65_536);
 
     public IReadOnlyList<MemoryPart> Parts =>
     [
@@ -130,11 +140,13 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
         new("snapshots", 4 * Mebi, "pieces of snapshots in transit", "further snapshots wait"),
         new("runtime", 16 * Mebi, "the web server, metrics and fixed buffers"),
         new("native-runtime", 48 * Mebi, ".NET, RocksDB and thread stacks", IsNative: true),
+        new("grown-receive-buffers", GrownReceiveBytes, "the growth of sockets' buffers", "buffers stop growing", IsNative: true),
         new("replicas", 128 * Kibi, "Raft state and buffers", Per: MemoryUnit.Replica),
         new("stores", 256 * Kibi, "an open RocksDB store", Per: MemoryUnit.Replica, IsNative: true),
         new("peers", 3 * Mebi, "the messages being encoded and received", Per: MemoryUnit.Peer),
         new("connections", 16 * Kibi, "a client connection", "connections are closed", MemoryUnit.Connection),
-        new("streams", 18 * Kibi, "an HTTP/2 stream with a small request", "streams are rejected", MemoryUnit.Stream),
+        new("receive-buffers", 128 * Kibi, "a socket's initial buffer", "the client waits", MemoryUnit.Connection, IsNative: true),
+        new("streams", StreamBytes, "an HTTP/2 stream with a small request", "streams borrow memory", MemoryUnit.Stream),
         new("watchers", Kibi, "a watcher", "watches are rejected", MemoryUnit.Watcher),
         new("calls", Kibi, "the state of a call", "calls are rejected", MemoryUnit.Call),
     ];
@@ -142,8 +154,17 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     /// <summary>What the limit allows beyond <see cref="PlentyBytes"/>.</summary>
     private long SpareBytes => Math.Max(0, Math.Min(memoryBytes ?? 0, MaxPlannedBytes) - PlentyBytes);
 
+    /// <summary>Goes from 0 at <see cref="StartBytes"/> to 1 at <see cref="PlentyBytes"/>.</summary>
+    private double Plenty => Math.Clamp((double)((memoryBytes ?? PlentyBytes) - StartBytes) / (PlentyBytes - StartBytes), 0, 1);
+
     /// <summary>One user may fill half of a queue, and that half has a place for every call.</summary>
-    public RequestPool NewPool() => new(PoolBytes, maxWaiters: 2 * Calls) { SmallCallsBytes = PoolBytes / 16, PeersBytes = PoolBytes / 8 };
+    /// <param name="measureFreeHeap">Returns how much of the heap is unused now. Without it, only the caches and the pool lend.</param>
+    public RequestPool NewPool(Func<long>? measureFreeHeap = null)
+    {
+        long forEntries = SumOf("apply", "large-entry", "pump-queues", "log-entries", "send-queues");
+        SpareMemory spare = new(SumOf("version-cache", "read-caches"), () => (measureFreeHeap?.Invoke() ?? 0) - forEntries);
+        return new(PoolBytes, maxWaiters: 2 * Calls, spare);
+    }
 
     /// <summary>The size of a part on the whole node, with clients at their limits.</summary>
     public long TotalOf(MemoryPart part, int replicas, int peers) => part.Bytes * part.Per switch
@@ -151,7 +172,7 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
         MemoryUnit.Replica => replicas,
         MemoryUnit.Peer => peers,
         MemoryUnit.Connection => Connections + ReservedConnections,
-        MemoryUnit.Stream => Streams,
+        MemoryUnit.Stream => PlannedStreams,
         MemoryUnit.Watcher => Watchers,
         MemoryUnit.Call => Calls,
         _ => 1,
@@ -168,12 +189,14 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
             MaxArrivingBodyBytes = UnreadInputBytes,
             MaxCallsAtOnce = Calls,
             MaxStreams = Streams,
-            MaxListsAtOnce = (int)Size(1, 4, 4, 12, 64),
+            MaxListsAtOnce = (int)Size(1, 4, 4.3, 12.81, 64),
             MaxLeasesPerNode = Math.Min(limits.MaxLeasesPerNode, Leases),
             MaxWatchers = Math.Min(limits.MaxWatchers, Watchers),
             MaxConnections = Math.Min(limits.MaxConnections, Connections),
         };
     }
+
+    private long SumOf(params string[] names) => names.Sum(name => Parts.Single(part => part.Name == name).Bytes);
 
     private long Size(long unit, params ReadOnlySpan<double> values)
     {

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
@@ -19,7 +20,7 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
 
     private readonly ulong _hash = shards.HashOf([EtcdRange.Of(asked.Key, asked.RangeEnd)]);
     private readonly EtcdRange _range = EtcdRange.Of(asked.Key, asked.RangeEnd);
-    private readonly List<ReadOnlyMemory<byte>> _rented = [];
+    private readonly List<(ReadOnlyMemory<byte> Piece, long Bytes)> _rented = [];
 
     /// <summary>How many keys decide the answer; 0: all.</summary>
     private readonly long _wanted = EtcdRows.IsPlain(asked) ? Math.Max(0, asked.Limit) : EtcdRows.WantedOf(asked);
@@ -28,7 +29,9 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
 
     /// <summary>The keys before <see cref="_next"/>. Those beyond the wanted ones were only counted.</summary>
     private long _count;
-    private long _usedBytes;
+
+    /// <summary>What the copies of one piece take while it is sent.</summary>
+    private long _copyBytes;
     private bool _isCounted;
     private (byte[] Start, long Count)? _earlierPage;
 
@@ -116,13 +119,29 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
         return _count;
     }
 
+    /// <summary>Call this if the last piece is kept and later sent by itself. Such pieces share the memory for their copies.</summary>
+    public void KeepLast()
+    {
+        var (piece, bytes) = _rented[^1];
+        long own = MemoryMarshal.TryGetArray(piece, out ArraySegment<byte> buffer) ? Math.Min(bytes, buffer.Array!.Length) : bytes;
+        Memory.Drop(Math.Min(_copyBytes, bytes - own));
+        (_rented[^1], _copyBytes) = ((piece, own), Math.Max(_copyBytes, bytes - own));
+    }
+
+    /// <summary>Gives back the memory of the oldest piece. It must not be read afterwards.</summary>
+    public void GiveBackFirst()
+    {
+        Memory.Drop(_rented[0].Bytes);
+        EtcdPiece.Return(_rented[0].Piece);
+        _rented.RemoveAt(0);
+    }
+
     /// <summary>Gives back the memory of the pieces so far. They must not be read afterwards.</summary>
     public void GiveBack()
     {
-        Memory.Drop(_usedBytes);
-        _usedBytes = 0;
-        _rented.ForEach(EtcdPiece.Return);
-        _rented.Clear();
+        while (_rented.Count > 0) GiveBackFirst();
+        Memory.Drop(_copyBytes);
+        _copyBytes = 0;
     }
 
     public void Dispose() => GiveBack();
@@ -158,8 +177,7 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
         KvRequest request = new(KvOperation.EtcdList, default, list.Encode(), Consistency: ConsistencyOf(asked.Serializable));
         long usedBefore = Memory.UsedBytes;
         KvResponse answer = await AskAsync(request, list.CountOnly);
-        _usedBytes += Memory.UsedBytes - usedBefore;
-        _rented.Add(answer.Value);
+        _rented.Add((answer.Value, Memory.UsedBytes - usedBefore));
         EtcdPiece piece = EtcdPiece.Decode(answer.Value);
         ShardResolver.ExpectAll(list.Range, piece.Chunk.Covered);
         Header ??= new ResponseHeader { Revision = (long)answer.Revision };

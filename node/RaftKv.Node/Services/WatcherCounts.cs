@@ -14,14 +14,11 @@ internal sealed class WatcherCounts(WatchHub hub, Access access, int maxWatchers
     {
         if (hub.Watchers is var count && count >= maxWatchers)
             throw new ApiException(ErrorCode.Overloaded, $"this node has {count} watchers, the limit is {maxWatchers}", maxWatchers, count);
-        (long bytes, long limit) = (hub.Memory.KeyBytes + WatchMemory.KeyBytesOf(keys), hub.Memory.MaxKeyBytes);
-        if (bytes > limit)
-        {
-            string detail = $"the long keys of this node's watchers would take {bytes} bytes, the limit is {limit}";
-            throw new ApiException(ErrorCode.Overloaded, detail, limit, bytes);
-        }
-
         AdmitForUser(identity);
+        if (hub.Memory.TryAdmit(keys)) return;
+        (long bytes, long limit) = (hub.Memory.KeyBytes + WatchMemory.KeyBytesOf(keys), hub.Memory.KeyBytes);
+        string detail = $"the long keys of this node's watchers would take {bytes} bytes, and it has the memory for {limit}";
+        throw new ApiException(ErrorCode.Overloaded, detail, limit, bytes);
     }
 
     /// <summary>Throws <see cref="ApiException"/> unless the user's own limit allows another watcher.</summary>

@@ -42,8 +42,12 @@ internal sealed class ClientBudget(RequestPool pool, bool sweepsItself = true)
         bool isOverdrawn = pool.UsedBytes > pool.CapacityBytes;
 
         // The first abort may end the shortage for a moment, so all connections are judged before it.
-        HashSet<BudgetShare> awaited = [.. waits.Select(wait => wait.Share)];
-        if (!isOverdrawn) awaited.RemoveWhere(share => !share.Owners.AreAwaitedIn(pool));
+        HashSet<BudgetShare> awaited =
+        [
+            .. from wait in waits.DistinctBy(wait => (wait.Share, wait.HoldsRequest))
+               where isOverdrawn || wait.Share.Owners.AreAwaitedIn(pool, wait.HoldsRequest)
+               select wait.Share,
+        ];
         long heldBySlow = 0;
         _sweeps++;
         foreach (IGrouping<BudgetShare, ClientWait> own in waits.GroupBy(wait => wait.Share).OrderBy(own => own.Key.Held))

@@ -4,29 +4,45 @@ using RaftKv.Node.Options;
 namespace RaftKv.Node.Sockets;
 
 /// <summary>What all connections of a port may hold together.</summary>
-internal sealed class ClientBudgets(ResourcePlan resources, RequestPool pool, bool sweepsItself = true)
+internal sealed class ClientBudgets
 {
     public const int MaxStreamsPerConnection = 100_000;
 
-    public RequestPool Pool => pool;
+    private readonly LongLivedStreams _longLived;
+
+    public ClientBudgets(ResourcePlan resources, RequestPool pool, bool sweepsItself = true)
+    {
+        MemoryPlan plan = resources.Memory;
+        StreamMemory memory = new(plan.PlannedStreams, pool.Lender.Open());
+        _longLived = new(plan.Streams, memory);
+        (Pool, InputBytes) = (pool, plan.SocketReadBytes);
+        (Answers, Uploads) = (new(pool, sweepsItself), new(pool, sweepsItself));
+        (Streams, Anonymous) = (new(_longLived.TotalLimit, memory), new(plan.AnonymousStreams));
+        if (resources.MemoryBytes is not null) ReceiveBuffers = new(plan.GrownReceiveBytes, TimeProvider.System);
+    }
+
+    public RequestPool Pool { get; }
 
     /// <summary>The peer port has none, because peers must never be paused.</summary>
     public InputBudget? Input { get; init; }
 
+    /// <summary>Without a memory limit, the kernel's own limit for all sockets is enough.</summary>
+    public ReceiveBuffers? ReceiveBuffers { get; }
+
     /// <summary>A connection is not read while so much waits for the server, and no read takes more.</summary>
-    public int InputBytes { get; } = resources.Memory.SocketReadBytes;
+    public int InputBytes { get; }
 
     /// <summary>Watches the clients that have not taken their answers yet.</summary>
-    public ClientBudget Answers { get; } = new(pool, sweepsItself);
+    public ClientBudget Answers { get; }
 
     /// <summary>Watches the clients whose requests have arrived in part.</summary>
-    public ClientBudget Uploads { get; } = new(pool, sweepsItself);
+    public ClientBudget Uploads { get; }
 
     /// <summary>In HTTP/2 streams that Kestrel serves, and direct ranges.</summary>
-    public StreamBudget Streams { get; } = new(resources.Memory.Streams);
+    public StreamBudget Streams { get; }
 
     /// <summary>In the weights of <see cref="AnonymousStreams"/>. It leaves most of <see cref="Streams"/> to the users.</summary>
-    public StreamBudget Anonymous { get; } = new(resources.Memory.AnonymousStreams);
+    public StreamBudget Anonymous { get; }
 
     public ConnectionTraffic Http2Traffic { get; } = new();
 
@@ -34,13 +50,13 @@ internal sealed class ClientBudgets(ResourcePlan resources, RequestPool pool, bo
     {
         StreamShare streams = new(Streams);
         ConnectionOwners owners = new();
-        return new(new(Answers, owners), new(Uploads, owners), streams, new AnonymousStreams(streams, Anonymous), Pool);
+        return new(new(Answers, owners), new(Uploads, owners), streams, new AnonymousStreams(streams, Anonymous), _longLived, Pool);
     }
 }
 
 /// <summary>One connection's shares of the <see cref="ClientBudgets"/>. Its requests find them as a feature.</summary>
 internal sealed record ConnectionShares(
-    BudgetShare Answers, BudgetShare Uploads, StreamShare Streams, AnonymousStreams Anonymous, RequestPool Pool)
+    BudgetShare Answers, BudgetShare Uploads, StreamShare Streams, AnonymousStreams Anonymous, LongLivedStreams LongLived, RequestPool Pool)
 {
     /// <summary>
     /// A user's calls share one part of the pool, on however many connections. Without a user, each connection has a part.

@@ -20,6 +20,9 @@ internal sealed class ClientWait(BudgetShare share, Action abort) : IDisposable
         }
     }
 
+    /// <summary>Whether some of the bytes are a request's. Otherwise requests that wait for each other do not need them.</summary>
+    public bool HoldsRequest { get; set; }
+
     public bool WasOverdue { get; private set; }
 
     internal int Seconds { get; set; }

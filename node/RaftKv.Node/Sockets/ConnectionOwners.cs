@@ -22,5 +22,6 @@ internal sealed class ConnectionOwners
     }
 
     /// <summary>Tells whether a call may be waiting for memory that this connection holds.</summary>
-    public bool AreAwaitedIn(RequestPool pool) => _hasSeveralUsers ? pool.HasWaiters : pool.IsAwaited(_own) || pool.IsAwaited(_firstUser);
+    public bool AreAwaitedIn(RequestPool pool, bool holdsRequests) =>
+        pool.IsAwaited(_own, holdsRequests) || pool.IsAwaited(_hasSeveralUsers ? null : _firstUser, holdsRequests);
 }

@@ -1,15 +1,18 @@
+using RaftKv.Kv;
+
 namespace RaftKv.Node.Sockets;
 
 /// <summary>Bounds the input that the node has received from all clients, and for which no call has reserved memory. Thread-safe.</summary>
 /// <remarks>
 /// HTTP/2's connection window cannot be this bound. Streams that wait for memory would use it up, and so block the streams that they wait
 /// for. Instead, such a stream takes a place here for all that it may still receive, and its connection keeps being read. The places get
-/// three quarters of the limit. When all other input exceeds the last quarter, the sockets that have delivered it are paused.
+/// three quarters of the limit, and borrow beyond that. When all other input exceeds the last quarter, its sockets are paused.
 /// </remarks>
-internal sealed class InputBudget(long limit, int streamWindowBytes)
+internal sealed class InputBudget(long limit, int streamWindowBytes, MemoryLender lender)
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<ulong, long> _placesByOwner = [];
+    private readonly MemoryLoan _loan = lender.Open(LoanSources.Caches | LoanSources.Pool);
     private long _placesBytes;
     private long _excessBytes;
 
@@ -19,18 +22,22 @@ internal sealed class InputBudget(long limit, int streamWindowBytes)
 
     public long PlacesBytes => Volatile.Read(ref _placesBytes);
 
+    public bool IsBorrowing => PlacesBytes > PlacesLimit;
+
+    private long HeadroomBytes => PlacesLimit / 4;
+
     /// <param name="isReadingAhead">
     /// The input may be an HTTP/1.1 body that must wait for memory. Such sockets pause sooner, so that they do not slow the others.
     /// </param>
     public bool IsShort(bool isReadingAhead) => Volatile.Read(ref _excessBytes) > (limit - PlacesLimit) / (isReadingAhead ? 2 : 1);
 
-    /// <summary>An owner gets at most three quarters of what the others leave free.</summary>
+    /// <summary>An owner that has many places leaves headroom for the others.</summary>
     public bool TryTakePlace(ulong owner, long bytes)
     {
         lock (_lock)
         {
-            long held = _placesByOwner.GetValueOrDefault(owner);
-            if (bytes > 0 && (held / 3) + bytes > PlacesLimit - _placesBytes) return false;
+            long headroom = Math.Min(_placesByOwner.GetValueOrDefault(owner) / 3, HeadroomBytes);
+            if (bytes > 0 && !_loan.TryGrowTo(_placesBytes + bytes + headroom - PlacesLimit)) return false;
             AddPlace(owner, bytes);
             return true;
         }
@@ -38,7 +45,11 @@ internal sealed class InputBudget(long limit, int streamWindowBytes)
 
     public void LeavePlace(ulong owner, long bytes)
     {
-        lock (_lock) AddPlace(owner, -bytes);
+        lock (_lock)
+        {
+            AddPlace(owner, -bytes);
+            _loan.ShrinkTo(_placesBytes + HeadroomBytes - PlacesLimit);
+        }
     }
 
     public void AddExcess(long bytes) => Interlocked.Add(ref _excessBytes, bytes);

@@ -21,8 +21,10 @@ internal sealed class InputBuffers(MemoryPool<byte> pool, InputShare share, bool
 
     public override IMemoryOwner<byte> Rent(int minBufferSize = -1)
     {
-        IMemoryOwner<byte> buffer = pool.Rent(minBufferSize);
-        if (servesOutputToo && s_receiving.Value is null) return buffer;
+        if (servesOutputToo && s_receiving.Value is null) return pool.Rent(minBufferSize);
+
+        // Kestrel's pool keeps its buffers for minutes, so it would not give borrowed memory back.
+        IMemoryOwner<byte> buffer = servesOutputToo && share.Budget.IsBorrowing ? Shared.Rent(MaxBufferSize) : pool.Rent(minBufferSize);
         share.Add(buffer.Memory.Length);
         return new Counted(buffer, share);
     }

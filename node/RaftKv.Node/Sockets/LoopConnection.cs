@@ -46,6 +46,7 @@ internal sealed class LoopConnection
 
     /// <summary>The connections of peers have none.</summary>
     private readonly InputShare? _input;
+    private readonly ReceiveBuffers.Share? _receiveBuffer;
     private ValueTaskAwaiter<ReadResult> _read;
     private ValueTaskAwaiter<FlushResult> _flush;
     private Timer? _lingering;
@@ -79,6 +80,7 @@ internal sealed class LoopConnection
         ReadScheduler reads = new();
         _touch = () => Post(this);
         _input = budgets.Input is { } budget ? new InputShare(budget, _touch) : null;
+        _receiveBuffer = budgets.ReceiveBuffers?.Open(socket);
         InputBuffers? buffers = _input is null ? null : new(MemoryPool<byte>.Shared, _input, servesOutputToo: false);
         _toServer = new Pipe(OptionsOf(reads, PipeScheduler.Inline, _maxInputBytes, buffers));
         Transport = this;
@@ -184,7 +186,9 @@ internal sealed class LoopConnection
 
         bool isShort = _input is not null && _input.Budget.IsShort(IsReadingAhead);
         int most = isShort ? InputShare.ShortReadBytes : Math.Min(_maxInputBytes, SocketLoop.ReceiveBytes);
+        _receiveBuffer?.BeforeRead();
         int count = SocketCalls.Receive(Descriptor, _loop.Received.AsSpan(0, most));
+        _receiveBuffer?.AfterRead(Math.Max(0, count));
         Shares.Uploads.OnMoved(Math.Max(0, count));
         if (count > 0 && _tls is not null) Decrypt(_loop.Received.AsSpan(0, count));
         else if (count > 0) OnReceived(_loop.Received.AsSpan(0, count));
@@ -230,6 +234,7 @@ internal sealed class LoopConnection
         if (reason is null) _tls?.End();
         _tls?.Dispose();
         _input?.Dispose();
+        _receiveBuffer?.Dispose();
         _loop.Remove(this);
         // Kestrel aborts the streams of a client that has ended. That client has done nothing wrong, and expects no reset.
         if (reason is null || (_isInputAtEnd && Output.Length == 0)) Socket.Dispose();

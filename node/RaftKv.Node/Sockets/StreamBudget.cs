@@ -1,7 +1,8 @@
 namespace RaftKv.Node.Sockets;
 
 /// <summary>A limit on the HTTP/2 streams of all connections together. Thread-safe.</summary>
-internal sealed class StreamBudget(long limit)
+/// <param name="memory">Null if the plan covers all the streams.</param>
+internal sealed class StreamBudget(long limit, StreamMemory? memory = null)
 {
     private long _used;
     private long _refusals;
@@ -14,7 +15,13 @@ internal sealed class StreamBudget(long limit)
 
     public void OnRefused() => Interlocked.Increment(ref _refusals);
 
-    internal void Add(long amount) => Interlocked.Add(ref _used, amount);
+    internal bool TryCover(long streams) => memory?.TryCover(streams) != false;
+
+    internal void Add(long amount)
+    {
+        long used = Interlocked.Add(ref _used, amount);
+        if (amount < 0) memory?.ShrinkTo(used);
+    }
 }
 
 /// <summary>What one connection holds of a <see cref="StreamBudget"/>. Thread-safe.</summary>
@@ -36,11 +43,13 @@ internal sealed class StreamShare(StreamBudget budget)
     /// </remarks>
     public bool TryTake(long amount)
     {
-        long used = budget.Used;
-        if (used > budget.Limit / 16 && Held / 2 + 2 * amount > budget.Limit - used) return false;
+        if (!Leaves(2 * amount) || !budget.TryCover(budget.Used + amount)) return false;
         Take(amount);
         return true;
     }
+
+    /// <summary>Tells whether this many streams are free, besides those that this connection must leave to others.</summary>
+    public bool Leaves(long free) => budget.Used is var used && (used <= budget.Limit / 16 || (Held / 2) + free <= budget.Limit - used);
 
     /// <summary>Counts streams that are open already.</summary>
     public void Take(long amount)

@@ -36,6 +36,7 @@ internal sealed class MemoryMeter(
         "pump-queues" => host.Worker.QueueDepth.Bytes + host.LogWriter.QueueDepth.Bytes + host.Applier.QueueDepth.Bytes,
         "log-entries" => host.Worker.WaitingEntries.Bytes,
         "send-queues" => links.SendBudget.Bytes,
+        "grown-receive-buffers" => clients.ReceiveBuffers?.GrownBytes,
         "connections" => gate.Open * part.Bytes,
         "streams" => clients.Streams.Used * part.Bytes,
         "watchers" => watchers() * part.Bytes,

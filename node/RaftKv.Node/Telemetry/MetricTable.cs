@@ -39,7 +39,7 @@ internal static class MetricTable
         "If this increases, make clients share connections, or raise `--max-connections`.");
     public static readonly MetricName UntakenBytes = Gauge(
         "raftkv.server.answers.untaken", "By", "Memory held by responses that clients have not read yet",
-        "From half of `maxUntakenAnswerBytes`, large reads wait. Look for clients that request more data than they read.");
+        "Near `maxUntakenAnswerBytes`, large reads wait. Look for clients that request more data than they read.");
     public static readonly MetricName OpenStreams = Gauge(
         "raftkv.server.streams", "{stream}", "Open HTTP/2 streams, excluding single-key requests on the direct path",
         "Steady growth means that a client leaks streams. Above 120,000, new streams are rejected.");
@@ -156,6 +156,9 @@ internal static class MetricTable
     public static readonly MetricName MemoryPeak = Gauge(
         "raftkv.memory.peak", "By", "Highest use since the start, for the request pool and the log entries",
         "A peak near the planned size shows a burst that scrapes may have missed.", Part);
+    public static readonly MetricName MemoryBorrowed = Gauge(
+        "raftkv.memory.borrowed", "By", "Memory that streams, long watched keys, waiting requests and sorted ranges have borrowed",
+        "While this is above 0, the caches are smaller. If it stays there, more memory can make the node faster.");
     public static readonly MetricName PoolUsed = Gauge(
         "raftkv.memory.pool.used", "By", "Memory reserved in the request pool for requests, answers, watches and peers",
         "If answers or watches stay high, look for clients that read slowly.", Use);
@@ -442,7 +445,7 @@ internal static class MetricTable
         new("Clocks", [ClockOffset, FloorAhead]),
         new("Backups", [BackupAge, DestinationAge, DestinationBehind, DestinationGaps]),
         new("Quotas", [Quotas, QuotaUtilization]),
-        new("Memory", [MemoryPlanned, MemoryUsed, MemoryPeak, PoolUsed, PoolPeak, PoolWaiters, PoolWaits]),
+        new("Memory", [MemoryPlanned, MemoryUsed, MemoryPeak, MemoryBorrowed, PoolUsed, PoolPeak, PoolWaiters, PoolWaits]),
         new("Queues", [QueueLength, QueueSize, ApplyStalled, FramesDropped, LogLinesDropped]),
         new("Snapshots", [SnapshotsSent, SnapshotsInstalled, SnapshotsFailed, SnapshotsWaiting]),
         new("Peer connections", TransportMetricTable.All),

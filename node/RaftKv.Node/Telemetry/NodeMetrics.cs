@@ -204,6 +204,7 @@ internal sealed class NodeMetrics : IDisposable
         Gauges(MetricTable.MemoryPlanned, () => OfParts(part => part.PlannedBytes));
         Gauges(MetricTable.MemoryUsed, () => OfParts(part => part.UsedBytes));
         Gauges(MetricTable.MemoryPeak, () => OfParts(part => part.PeakBytes));
+        Gauge(MetricTable.MemoryBorrowed, () => pool.Lender.LentBytes);
         Gauges(MetricTable.PoolUsed, () => OfUses(usage => usage.Bytes));
         Gauges(MetricTable.PoolPeak, () => OfUses(usage => usage.PeakBytes));
         Gauges(MetricTable.PoolWaiters, () => OfUses(usage => usage.Waiters));

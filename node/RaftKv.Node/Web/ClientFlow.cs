@@ -50,13 +50,7 @@ internal static class ClientFlow
         if (!HttpProtocol.IsHttp2(http.Request.Protocol)) return true;
         LoopConnection connection = http.Features.GetRequiredFeature<LoopConnection>();
         (StreamShare streams, bool isCounted) = (connection.Shares.Streams, connection.Filter.CountsStreams);
-        if (!streams.TryTake(isCounted ? 0 : 1))
-        {
-            streams.Budget.OnRefused();
-            http.RefuseStream();
-            return false;
-        }
-
+        if (!streams.TryTake(isCounted ? 0 : 1)) return Refuse(http, streams);
         if (!isCounted) http.Response.OnCompleted(Leave, streams);
         return true;
 
@@ -65,6 +59,16 @@ internal static class ClientFlow
             ((StreamShare)share).GiveBack(1);
             return Task.CompletedTask;
         }
+    }
+
+    /// <summary>Like <see cref="TryAdmit"/>, for a call that may stay open for days. Call this once its user is known.</summary>
+    public static bool TryAdmitLongLived(this HttpContext http)
+    {
+        if (!HttpProtocol.IsHttp2(http.Request.Protocol)) return true;
+        ConnectionShares shares = http.Features.GetRequiredFeature<ConnectionShares>();
+        if (shares.LongLived.TryAdmit(shares.Streams, shares.OwnerOf(UserIdOf(http))) is not { } place) return Refuse(http, shares.Streams);
+        http.Response.RegisterForDispose(place);
+        return true;
     }
 
     /// <summary>Resets an HTTP/2 stream as never begun, so that its client may safely retry it.</summary>
@@ -113,7 +117,16 @@ internal static class ClientFlow
             : default;
 
     private static MemoryReservation OpenAnswer(HttpContext http) =>
-        http.Features.GetRequiredFeature<ConnectionShares>().Open(MemoryUse.Answers, http.Features.Get<Identity>()?.Grants?.User.Id ?? 0);
+        http.Features.GetRequiredFeature<ConnectionShares>().Open(MemoryUse.Answers, UserIdOf(http));
+
+    private static ulong UserIdOf(HttpContext http) => http.Features.Get<Identity>()?.Grants?.User.Id ?? 0;
+
+    private static bool Refuse(HttpContext http, StreamShare streams)
+    {
+        streams.Budget.OnRefused();
+        http.RefuseStream();
+        return false;
+    }
 
     private static ValueTask<FlushResult> Counted(HttpContext http, ValueTask<FlushResult> flush, long bytes, long queuedBytes = 0) =>
         flush.IsCompleted ? flush : AwaitAsync(http, flush, bytes, queuedBytes);
@@ -125,7 +138,7 @@ internal static class ClientFlow
         buffers.Overdraw(Math.Min(bytes, PieceBytes));
         PinnedMemory pinned = PinnedMemory.Of(http);
         using ClientWait wait = http.AnswerShare().BeginWait(Math.Max(bytes + queuedBytes, buffers.Bytes + pinned.Bytes), http.Abort);
-        wait.Seconds = pinned.WaitedSeconds;
+        (wait.Seconds, wait.HoldsRequest) = (pinned.WaitedSeconds, pinned.HasRequest);
         FlushResult result = await flush;
         pinned.WaitedSeconds = wait.Seconds;
         return wait.WasOverdue ? throw new OperationCanceledException() : result;

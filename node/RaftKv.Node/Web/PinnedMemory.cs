@@ -12,6 +12,8 @@ internal sealed class PinnedMemory
 
     public long Bytes => (Answer?.Bytes ?? 0) + _others.Sum(static other => other.Bytes);
 
+    public bool HasRequest => Array.Exists(_others, static other => other is { Use: MemoryUse.Requests, Bytes: > 0 });
+
     /// <summary>The request's waits for its client add up. Otherwise a client could keep the memory by taking a little at a time.</summary>
     public int WaitedSeconds { get; set; }
 

@@ -18,14 +18,14 @@ internal readonly record struct RequestCost(int Copies, bool HasLists = false)
     /// <summary>A value is encoded, encoded again with its user or condition, and framed for the leader.</summary>
     public static RequestCost Value => new(3);
 
-    /// <summary>A message is gathered, parsed, encoded, and framed for the leader.</summary>
-    public static RequestCost Message => new(4);
+    /// <summary>A message is parsed, encoded, and framed for the leader. Its received bytes are gone once it is parsed.</summary>
+    public static RequestCost Message => new(3);
 
     /// <summary>A cross-shard plan also parses a transaction, and encodes its parts.</summary>
-    public static RequestCost Txn => new(6, HasLists: true);
+    public static RequestCost Txn => new(5, HasLists: true);
 
     /// <summary>The transaction that enters an election contains the value twice.</summary>
-    public static RequestCost Campaign => new(8);
+    public static RequestCost Campaign => new(7);
 
     /// <summary>A document becomes strings and then bytes. The encoded forms later replace the document and the strings.</summary>
     public static RequestCost Document => new(5, HasLists: true);
@@ -33,8 +33,8 @@ internal readonly record struct RequestCost(int Copies, bool HasLists = false)
     /// <summary>Protobuf's JSON parser builds each string twice, from a second copy of the document.</summary>
     public static RequestCost Gateway => new(7, HasLists: true);
 
-    /// <summary>The estimate before the elements can be counted.</summary>
-    public RequestSize Expected(long bytes) => new((Copies * bytes) + (HasLists ? Math.Min(12 * bytes, UsualElementsBytes) : 0), 8);
+    /// <summary>The estimate before the elements can be counted. A request with more of them may have to wait a second time.</summary>
+    public RequestSize Expected(long bytes) => new((Copies * bytes) + (HasLists ? Math.Min(bytes / 2, UsualElementsBytes) : 0), 8);
 
     public RequestSize Of(long bytes, long elements = 0) => new(Copies * bytes, elements);
 }

@@ -89,14 +89,16 @@ internal sealed class RequestMemory
     public ClientWait AwaitClient()
     {
         ClientWait wait = _http.BeginUpload();
-        wait.Bytes = Bytes;
+        (wait.Bytes, wait.HoldsRequest) = (Bytes, true);
         return wait;
     }
 
-    private static ApiException QueueIsFull(InputBudget budget)
+    private ApiException QueueIsFull(InputBudget budget)
     {
+        _reservation.Pool.OnRefused();
         (long limit, long used) = (budget.PlacesLimit, budget.PlacesBytes);
-        string detail = $"too many requests wait for memory: they hold {used} bytes of input, and the limit for all clients is {limit}";
+        string detail = $"too many requests wait for memory: they hold {used} bytes of input, the limit for all clients is {limit}, "
+            + "and the node has no more memory to lend";
         return new ApiException(ErrorCode.Overloaded, detail, limit, used);
     }
 

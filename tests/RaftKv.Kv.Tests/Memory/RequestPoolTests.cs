@@ -25,21 +25,58 @@ public sealed class RequestPoolTests
     public void Small_calls_and_peers_pass_a_pool_that_clients_have_filled()
     {
         Hold(MemoryUse.Answers, owner: 1, Shared);
-        Queue(MemoryUse.Answers, owner: 2, 11);
+        Queue(MemoryUse.Answers, owner: 2, 13);
         Hold(MemoryUse.Answers, owner: 1, 10);
         Hold(MemoryUse.Requests, owner: 1, 10);
         Hold(MemoryUse.Peers, owner: 1, 200);
     }
 
     [Theory]
-    [InlineData(MemoryUse.Requests, 100, 300)]
-    [InlineData(MemoryUse.Watches, 100, 300)]
-    [InlineData(MemoryUse.Answers, 10, 300)]
-    public void One_owner_cannot_take_the_pool(MemoryUse use, long each, long most)
+    [InlineData(MemoryUse.Requests, 400)]
+    [InlineData(MemoryUse.Watches, 850)]
+    [InlineData(MemoryUse.Answers, 850)]
+    public void A_lone_owner_uses_the_pool_but_lets_another_start(MemoryUse use, long most)
     {
-        while (_pool.Open(use, owner: 1).TryGrow(each)) Assert.InRange(_pool.UsedBytes, 0, most);
-        Queue(use, owner: 1, each);
-        Hold(use, owner: 2, each);
+        while (_pool.UsedBytes < most) Hold(use, owner: 1, 50);
+        Queue(use, owner: 1, 50);
+        Hold(use, owner: 2, 50);
+        Hold(MemoryUse.Requests, owner: 3, 50);
+    }
+
+    [Fact]
+    public void A_waiter_within_its_share_goes_before_those_beyond_theirs_even_of_a_later_use()
+    {
+        MemoryReservation[] answers = [.. Enumerable.Range(0, 8).Select(_ => Hold(MemoryUse.Answers, owner: 1, 100))];
+        MemoryReservation answer = Queue(MemoryUse.Answers, owner: 1, 100);
+        MemoryReservation request = Queue(MemoryUse.Requests, owner: 2, 400);
+        answers[0].Dispose();
+        answers[1].Dispose();
+        Assert.Equal([request], _granted);
+        request.Dispose();
+        Assert.Equal([request, answer], _granted);
+    }
+
+    [Fact]
+    public void A_few_modest_calls_pass_their_owners_large_waiter_without_delaying_it()
+    {
+        MemoryReservation first = Hold(MemoryUse.Answers, owner: 1, 600);
+        MemoryReservation second = Queue(MemoryUse.Answers, owner: 1, Shared);
+        for (int i = 0; i < 2; i++) Hold(MemoryUse.Answers, owner: 1, 12);
+        Queue(MemoryUse.Answers, owner: 1, 12);
+        Hold(MemoryUse.Answers, owner: 1, 10);
+        first.Dispose();
+        Assert.Equal([second], _granted);
+    }
+
+    [Theory]
+    [InlineData(1UL)]
+    [InlineData(2UL)]
+    public void Requests_that_wait_for_each_other_await_no_answer(ulong waiter)
+    {
+        Hold(MemoryUse.Answers, owner: 1, 300);
+        Hold(MemoryUse.Requests, owner: 1, 450);
+        Queue(MemoryUse.Requests, waiter, 100);
+        Assert.Equal((false, true), (_pool.IsAwaited(1), _pool.IsAwaited(1, holdsRequests: true)));
     }
 
     [Fact]
@@ -78,7 +115,7 @@ public sealed class RequestPoolTests
     [Fact]
     public void An_owner_that_has_its_share_waits_for_no_other_owner()
     {
-        Hold(MemoryUse.Answers, owner: 1, 300);
+        Hold(MemoryUse.Answers, owner: 1, 800);
         Queue(MemoryUse.Answers, owner: 1, 100);
         MemoryReservation large = Queue(MemoryUse.Answers, owner: 3, 900);
         Assert.True(_pool.IsAwaited(2));
@@ -89,7 +126,7 @@ public sealed class RequestPoolTests
     [Fact]
     public void The_largest_request_waits_for_other_requests_but_not_for_watched_keys()
     {
-        new WatchMemory(_pool).OnAdded(new EtcdRange(new byte[400], null));
+        Assert.True(new WatchMemory(_pool).TryAdmit(new EtcdRange(new byte[400], null)));
         Assert.True(_pool.UsedBytes > _pool.SmallBytes);
         MemoryReservation other = Hold(MemoryUse.Requests, owner: 1, 20);
         MemoryReservation largest = Queue(MemoryUse.Requests, owner: 2, Shared / 2);
@@ -107,6 +144,17 @@ public sealed class RequestPoolTests
         Assert.False(ended.TryGrow(5));
         Assert.Equal(MemoryGrant.Refused, ended.Acquire(5, static () => { }));
         Assert.Equal(0, _pool.UsedBytes);
+        ended.Release(300);
+        _pool.CheckInvariants();
+    }
+
+    [Fact]
+    public void Releasing_too_much_harms_no_other_call_but_is_noticed()
+    {
+        Hold(MemoryUse.Answers, owner: 1, 100);
+        Hold(MemoryUse.Answers, owner: 1, 300).Release(301);
+        Assert.Equal(100, _pool.UsedBytes);
+        Assert.Contains("released 1 bytes", Assert.ThrowsAny<Exception>(_pool.CheckInvariants).Message, StringComparison.Ordinal);
     }
 
     /// <summary>Each call holds its request while it waits for its answer's memory, and both while it waits for the other node.</summary>
@@ -126,11 +174,16 @@ public sealed class RequestPoolTests
             ready.Add(() => Advance(call, step: 0));
         }
 
+        // Each loan is repaid at some later step.
+        foreach (MemoryLoan loan in Enumerable.Range(0, 6).Select(i => nodes[i % 2].Lender.Open()))
+            ready.Add(() => ready.AddRange(loan.TryGrowTo(random.NextInt64(Shared / 2)) ? [loan.Dispose] : []));
+
         while (ready.Count > 0)
         {
             Action next = ready[random.Next(ready.Count)];
             ready.Remove(next);
             next();
+            foreach (RequestPool pool in nodes) pool.CheckInvariants();
         }
 
         Assert.Equal(0, running);
@@ -163,6 +216,7 @@ public sealed class RequestPoolTests
     {
         MemoryReservation reservation = _pool.Open(use, owner);
         Assert.Equal(expected, reservation.Acquire(bytes, () => _granted.Add(reservation)));
+        _pool.CheckInvariants();
         return reservation;
     }
 }

@@ -29,7 +29,7 @@ public sealed class ArrivingMessagesTests
         Assert.False(large.IsCompleted);
         others.Dispose();
         Assert.Equal(Framed(Put(100_000)), (await large).Buffer.ToArray());
-        Assert.InRange(_node.Pool.UsedBytes, 600_000, 601_000);
+        Assert.InRange(_node.Pool.UsedBytes, 500_000, 501_000);
     }
 
     [Fact]

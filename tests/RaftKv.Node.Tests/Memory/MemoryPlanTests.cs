@@ -19,14 +19,22 @@ public sealed class MemoryPlanTests
 
     [Fact]
     public void The_heap_and_the_native_parts_fit_the_container() =>
-        Assert.All(Sizes, bytes => Assert.InRange(HeapOf(bytes) + Sum(bytes, part => part.IsNative), 0, bytes));
+        Assert.All(Sizes, bytes => Assert.InRange(HeapOf(bytes) + Sum(bytes, part => part.IsNative && !IsInKernel(part)), 0, bytes));
+
+    [Fact]
+    public void Without_a_large_entry_the_container_also_fits_full_receive_buffers_on_half_of_all_connections() =>
+        Assert.All(Sizes.Where(bytes => bytes >= ResourcePlan.LoadBytes), bytes =>
+        {
+            long native = Sum(bytes, part => part.IsNative && part.Name != "large-entry-rows");
+            Assert.InRange(HeapOf(bytes) + native - (Sum(bytes, part => part.Name == "receive-buffers") / 2), 0, bytes);
+        });
 
     [Fact]
     public void All_parts_but_a_large_entry_fit_the_heap_with_clients_at_their_limits() =>
         Assert.All(Sizes, bytes => AssertFitsHeap(bytes, Sum(bytes, part => !part.IsNative && part.Name != "large-entry")));
 
     [Fact]
-    public void All_parts_fit_the_heap_with_clients_at_a_tenth_of_their_limits() => Assert.All(
+    public void All_parts_fit_the_heap_with_all_streams_and_a_tenth_of_the_other_limits() => Assert.All(
         Sizes, bytes => AssertFitsHeap(bytes, Sum(bytes, part => !part.IsNative) - (Sum(bytes, IsPerClient) / 10 * 9)));
 
     [Fact]
@@ -44,13 +52,31 @@ public sealed class MemoryPlanTests
     }
 
     [Fact]
-    public void Limits_are_no_lower_than_in_1_3_except_where_the_upgrade_notes_say_so() => Assert.All(Sizes.Skip(256), bytes =>
+    public void Limits_are_no_lower_than_in_1_3() => Assert.All(Sizes, bytes =>
     {
         MemoryPlan plan = new(bytes);
-        Assert.InRange(plan.Calls, Math.Clamp(65_536 * (bytes - (256 * Mebi)) / (3_840 * Mebi), 8_192, 65_536), 65_536);
-        if (bytes >= 9L * Limits.Gibi) Assert.Equal(131_072, plan.Streams);
+        Limits limits = plan.Fit(Limits.Default);
+        AssertKept(limits.MaxCallsAtOnce, 65_536, floor: 8_192);
+        AssertKept(limits.MaxWatchers, 100_000, floor: 4_096);
+        AssertKept(limits.MaxConnections, 10_000, floor: 512);
+        AssertKept(limits.MaxListsAtOnce, 64, floor: 4);
+        AssertKept(limits.MaxStreams, Scaled(131_072, floor: 2_048), floor: 2_048);
+        AssertKept(plan.StreamWindowBytes, Mebi, floor: 128 * Limits.Kibi);
         if (bytes >= MemoryPlan.FullSizeBytes) Assert.True(plan.NewPool().Open(MemoryUse.Answers, owner: 1).TryGrow(int.MaxValue));
+
+        long Scaled(long full, long floor) => Math.Clamp(full * (bytes - (256 * Mebi)) / (3_840 * Mebi), floor, full);
+
+        void AssertKept(long limit, long full, long floor) => Assert.InRange(limit, Scaled(full, floor), long.MaxValue);
     });
+
+    [Fact]
+    public void The_heap_never_lends_what_the_largest_entry_and_the_pool_need()
+    {
+        MemoryPlan plan = new(Limits.Gibi);
+        MemoryLoan loan = plan.NewPool(measureFreeHeap: () => plan.PoolBytes + (200 * Mebi)).Lender.Open(LoanSources.IdleHeap);
+        Assert.False(loan.TryGrowTo((200 * Mebi) - Sum(Limits.Gibi, part => part.Name is "large-entry" or "apply")));
+        Assert.True(loan.TryGrowTo(Mebi));
+    }
 
     [Fact]
     public void The_limits_name_what_the_pool_grants() => Assert.All(s_columns, plan =>
@@ -102,7 +128,9 @@ public sealed class MemoryPlanTests
         Row("`maxListsAtOnce`", plan => plan.Fit(Limits.Default).MaxListsAtOnce),
         Row("`maxWatchers`", plan => plan.Watchers),
         Row("`maxConnections`, unless you set `--max-connections`", plan => plan.Connections),
-        Row("open HTTP/2 streams", plan => plan.Streams),
+        Row("`maxStreams`", plan => plan.Streams),
+        Row("streams that need not [borrow](#borrowed-memory)", plan => plan.PlannedStreams),
+        Row("window of an HTTP/2 stream, KiB", plan => plan.StreamWindowBytes, Limits.Kibi),
     ]);
 
     [Fact, Trait("Stage", "long")]
@@ -115,17 +143,21 @@ public sealed class MemoryPlanTests
             new MemoryPlan(Limits.Gibi).Parts.Where(part => part.Per == MemoryUnit.Node),
             part => Assert.Equal(part.Bytes, (long)metrics[$"raftkv_memory_planned_bytes{{raftkv_part=\"{part.Name}\"}}"]));
         Assert.InRange(metrics["raftkv_memory_used_bytes{raftkv_part=\"memtables\"}"], Mebi, 8 * Mebi);
-        Assert.Equal(10, metrics.Series.Count(series => series.StartsWith("raftkv_memory_used_bytes", StringComparison.Ordinal)));
+        Assert.Equal(11, metrics.Series.Count(series => series.StartsWith("raftkv_memory_used_bytes", StringComparison.Ordinal)));
         Assert.Contains("raftkv_memory_pool_waits_total{raftkv_use=\"answers\"}", metrics.Series);
     }
 
-    /// <summary>The garbage collector gets a tenth of the heap.</summary>
-    private static void AssertFitsHeap(long memoryBytes, long liveBytes) => Assert.InRange(liveBytes, 0, HeapOf(memoryBytes) / 10 * 9);
+    /// <summary>The garbage collector gets a tenth of the heap, except on nodes that are too small for heavy load.</summary>
+    private static void AssertFitsHeap(long memoryBytes, long liveBytes) =>
+        Assert.InRange(liveBytes, 0, HeapOf(memoryBytes) / 10 * (memoryBytes < ResourcePlan.LoadBytes ? 10 : 9));
 
     /// <summary>.NET never gives the heap more than three quarters of a container.</summary>
     private static long HeapOf(long memoryBytes) => Math.Min(new MemoryPlan(memoryBytes).HeapBytes ?? long.MaxValue, memoryBytes / 4 * 3);
 
-    private static bool IsPerClient(MemoryPart part) => part.Per is not (MemoryUnit.Node or MemoryUnit.Replica or MemoryUnit.Peer);
+    private static bool IsPerClient(MemoryPart part) =>
+        part is { IsNative: false, Per: MemoryUnit.Connection or MemoryUnit.Watcher or MemoryUnit.Call };
+
+    private static bool IsInKernel(MemoryPart part) => part.Name.EndsWith("receive-buffers", StringComparison.Ordinal);
 
     private static long Sum(long memoryBytes, Func<MemoryPart, bool> counts)
     {

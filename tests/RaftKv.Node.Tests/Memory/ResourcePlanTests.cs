@@ -68,7 +68,7 @@ public sealed class ResourcePlanTests
         Assert.Equal(
             [
                 "MaxArrivingBodyBytes", "MaxCallBytes", "MaxCallsAtOnce", "MaxConnections", "MaxLeasesPerNode", "MaxListsAtOnce",
-                "MaxUntakenAnswerBytes", "MaxWatchers",
+                "MaxStreams", "MaxUntakenAnswerBytes", "MaxWatchers",
             ],
             typeof(Limits).GetProperties().Where(limit => !Equals(limit.GetValue(small), limit.GetValue(Limits.Default)))
                 .Select(limit => limit.Name).Order(StringComparer.Ordinal));

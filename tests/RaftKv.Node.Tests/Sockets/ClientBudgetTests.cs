@@ -94,10 +94,21 @@ public sealed class ClientBudgetTests
         (ClientWait own, ClientWait other, ClientWait proxy) = (Begin(Limit), Begin(Limit), Begin(Limit));
         _pool.Open(MemoryUse.Answers, other.Share.Owners.For(2)).Overdraw(Limit);
         _pool.Open(MemoryUse.Answers, proxy.Share.Owners.For(2)).Overdraw(Limit);
-        _pool.Open(MemoryUse.Answers, proxy.Share.Owners.For(1)).Overdraw(4 * Limit);
+        _pool.Open(MemoryUse.Answers, proxy.Share.Owners.For(1)).Overdraw(9 * Limit);
         Assert.Equal(MemoryGrant.Queued, _pool.Open(MemoryUse.Answers, own.Share.Owners.For(1)).Acquire(Limit, () => { }));
         Pass(ClientBudget.ShortageIdleSeconds + 1);
         Assert.Equal((true, false, true), (own.WasOverdue, other.WasOverdue, proxy.WasOverdue));
+    }
+
+    [Fact]
+    public void A_burst_of_requests_costs_no_slow_reader_its_answer_unless_it_holds_a_request()
+    {
+        (ClientWait reader, ClientWait writer) = (Begin(Limit), Begin(Limit));
+        writer.HoldsRequest = true;
+        _pool.Open(MemoryUse.Requests, 1).Overdraw(_pool.LargestOf(MemoryUse.Requests));
+        Assert.Equal(MemoryGrant.Queued, _pool.Open(MemoryUse.Requests, 2).Acquire(Limit, () => { }));
+        Pass(ClientBudget.ShortageIdleSeconds + 1);
+        Assert.Equal((false, true), (reader.WasOverdue, writer.WasOverdue));
     }
 
     private void QueueACall()

@@ -1,10 +1,14 @@
+using RaftKv.Kv;
 using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Tests.Sockets;
 
 public sealed class InputBudgetTests
 {
-    private readonly InputBudget _budget = new(limit: 4_000, streamWindowBytes: 100);
+    private readonly MemoryLender _lender = new RequestPool(capacityBytes: 0, spare: new(CacheBytes: 8_000)).Lender;
+    private readonly InputBudget _budget;
+
+    public InputBudgetTests() => _budget = new(limit: 4_000, streamWindowBytes: 100, _lender);
 
     [Fact]
     public void Only_connections_with_much_unread_input_pause_and_only_while_the_budget_is_used_up()
@@ -29,9 +33,11 @@ public sealed class InputBudgetTests
     }
 
     [Fact]
-    public void One_owner_cannot_take_all_places()
+    public void Places_borrow_memory_and_one_owner_cannot_take_them_all()
     {
-        Assert.Equal(22, Enumerable.Range(0, 30).Count(_ => _budget.TryTakePlace(owner: 1, bytes: 100)));
+        Assert.Equal(92, Enumerable.Range(0, 200).Count(_ => _budget.TryTakePlace(owner: 1, bytes: 100)));
         Assert.True(_budget.TryTakePlace(owner: 2, bytes: 100));
+        _budget.LeavePlace(owner: 1, bytes: 9_200);
+        Assert.Equal(0, _lender.LentBytes);
     }
 }

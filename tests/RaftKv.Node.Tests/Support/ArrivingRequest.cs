@@ -34,8 +34,10 @@ internal sealed class ArrivingRequest : IRequestBodyPipeFeature, IHttpRequestLif
     public bool IsAborted { get; private set; }
 
     /// <summary>The node has the memory for one value of 1 MiB, and places for ten waiting streams.</summary>
-    public static ClientBudgets NewNode() =>
-        new(ResourcePlan.Unlimited, new RequestPool(8 * Limits.Mebi), sweepsItself: false) { Input = new(Limits.Mebi, 64 * Limits.Kibi) };
+    public static ClientBudgets NewNode() => new(ResourcePlan.Unlimited, new RequestPool(8 * Limits.Mebi), sweepsItself: false)
+    {
+        Input = new(Limits.Mebi, 64 * Limits.Kibi, new RequestPool(capacityBytes: 0).Lender),
+    };
 
     public static MemoryReservation Fill(ClientBudgets node)
     {

@@ -19,7 +19,7 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, FeedR
 
     /// <summary>Whether earlier tries have needed so much memory that one answer from every shard might never fit.</summary>
     private bool ReadsInTurn =>
-        calls.Client is { Memory: { } memory } client && client.PrepaidBytes > memory.Pool.LargestOf(memory.Use) / 4;
+        calls.Client is { Memory: { } memory } client && client.PrepaidBytes > memory.Pool.AttainableOf(memory.Use) / 4;
 
     public async Pending<KvResponse> RunAsync()
     {

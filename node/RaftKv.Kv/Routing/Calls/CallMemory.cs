@@ -62,8 +62,8 @@ internal sealed class CallMemory(KvCall call, MemoryReservation reservation)
     /// </remarks>
     public long WithMargin(long neededBytes, long likelyBytes)
     {
-        long largest = reservation.Pool.LargestOf(reservation.Use);
-        long half = largest - reservation.Pool.LargestOf(MemoryUse.Requests);
+        long largest = reservation.Pool.AttainableOf(reservation.Use);
+        long half = largest - (reservation.Pool.AttainableOf(MemoryUse.Answers) / 2);
         long maxBytes = neededBytes <= half && HeldBytes < half ? half : (neededBytes + largest) / 2;
         return Math.Max(neededBytes, Math.Min(likelyBytes, maxBytes));
     }

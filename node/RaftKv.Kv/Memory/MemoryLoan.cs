@@ -1,0 +1,50 @@
+namespace RaftKv.Kv;
+
+/// <summary>The bytes that one holder has borrowed from the <see cref="MemoryLender"/>. It is not thread-safe.</summary>
+public sealed class MemoryLoan : IDisposable
+{
+    private readonly MemoryLender _lender;
+    private readonly LoanSources _sources;
+
+    internal MemoryLoan(MemoryLender lender, LoanSources sources) => (_lender, _sources) = (lender, sources);
+
+    public long Bytes { get; private set; }
+
+    /// <summary>Ensures that the loan has at least this many bytes. If they are not there, nothing changes.</summary>
+    public bool TryGrowTo(long bytes)
+    {
+        if (bytes <= Bytes) return true;
+        if (!_lender.TryLend(bytes - Bytes, _sources)) return false;
+        Bytes = bytes;
+        return true;
+    }
+
+    /// <summary>Repays what exceeds this many bytes. A negative number counts as zero.</summary>
+    public void ShrinkTo(long bytes)
+    {
+        long surplus = Bytes - Math.Max(0, bytes);
+        if (surplus <= 0) return;
+        Bytes -= surplus;
+        _lender.Repay(surplus);
+    }
+
+    public void Dispose() => ShrinkTo(0);
+}
+
+/// <summary>Where a <see cref="MemoryLoan"/> may come from, in the order in which the sources are used.</summary>
+[Flags]
+public enum LoanSources
+{
+    None = 0,
+
+    /// <summary>The shards' caches, which shrink.</summary>
+    Caches = 1,
+
+    /// <summary>Up to half of the shared memory of the <see cref="RequestPool"/>.</summary>
+    Pool = 2,
+
+    /// <summary>What other parts of the plan leave unused. It is measured, so the holder must allocate its bytes right away.</summary>
+    IdleHeap = 4,
+
+    All = Caches | Pool | IdleHeap,
+}

@@ -1,0 +1,49 @@
+namespace RaftKv.Node.Sockets;
+
+/// <summary>Admits the HTTP/2 streams that may stay open for days, such as watches and keep-alives. Thread-safe.</summary>
+/// <remarks>
+/// One owner may fill the whole limit. Two reserves lie beyond it: the first is for owners with few streams, and the second only for short
+/// calls. If memory runs out before the limit, the same order holds.
+/// </remarks>
+internal sealed class LongLivedStreams(long limit, StreamMemory memory)
+{
+    private readonly Lock _lock = new();
+    private readonly Dictionary<ulong, long> _byOwner = [];
+    private long _open;
+
+    /// <summary>The limit for all streams, including those of short calls.</summary>
+    public long TotalLimit => limit + (2 * Reserve);
+
+    private long Reserve => limit / 8;
+
+    /// <summary>Returns null if the stream must be refused. Otherwise the stream counts until the result is disposed of.</summary>
+    /// <param name="connection">It counts the stream already.</param>
+    public IDisposable? TryAdmit(StreamShare connection, ulong owner)
+    {
+        lock (_lock)
+        {
+            long own = _byOwner.GetValueOrDefault(owner);
+            bool hasPlace = (_open < limit || own < limit + Reserve - _open) && connection.Leaves(Reserve);
+#if MUTANTS
+            hasPlace |= Raft.Mutants.On(Raft.Mutant.LongLivedStreamsTakeAllPlaces);
+#endif
+            if (!hasPlace || !memory.TryCover(connection.Budget.Used + memory.Headroom + Math.Min(own, memory.Headroom))) return null;
+            Add(owner, 1);
+            return new Place(this, owner);
+        }
+    }
+
+    private void Add(ulong owner, int streams)
+    {
+        _open += streams;
+        if ((_byOwner[owner] = _byOwner.GetValueOrDefault(owner) + streams) == 0) _byOwner.Remove(owner);
+    }
+
+    private sealed class Place(LongLivedStreams streams, ulong owner) : IDisposable
+    {
+        public void Dispose()
+        {
+            lock (streams._lock) streams.Add(owner, -1);
+        }
+    }
+}

@@ -1,0 +1,90 @@
+using System.Net.Sockets;
+using RaftKv.Contracts;
+
+namespace RaftKv.Node.Sockets;
+
+/// <summary>Bounds how far the kernel grows the receive buffers of all clients together. A container pays for them. Thread-safe.</summary>
+/// <remarks>
+/// Autotuning stays on until the sum reaches the limit, and then each buffer is locked at its size. The kernel never shrinks a buffer. We
+/// shrink idle ones only for a distant client, which would be slow without them, because their sockets may then drop data that their
+/// advertised windows have invited.
+/// </remarks>
+/// <param name="nearMicros">A client with a shorter round trip is fast enough with its initial buffer.</param>
+internal sealed class ReceiveBuffers(long limitBytes, TimeProvider time, long nearMicros = 1_000)
+{
+    /// <summary>The kernel grows a buffer only after the node has read more than this within one round trip.</summary>
+    private const int CheckBytes = 8 * Limits.Kibi;
+
+    private static readonly TimeSpan s_idle = TimeSpan.FromSeconds(1);
+
+    private readonly Lock _lock = new();
+
+    /// <summary>The buffer that has been idle the longest comes first.</summary>
+    private readonly LinkedList<Share> _grown = [];
+    private long _grownBytes;
+
+    public long GrownBytes => Volatile.Read(ref _grownBytes);
+
+    private bool IsFull => GrownBytes >= limitBytes;
+
+    public Share Open(Socket socket) => new(this, new ReceiveBuffer(socket));
+
+    private void Check(Share share)
+    {
+        lock (_lock)
+        {
+            Count(share, share.Buffer.MeasureGrowth());
+            if (IsFull && share.Buffer.RoundTripMicros >= nearMicros) ShrinkIdle();
+            share.Buffer.IsLocked = IsFull;
+        }
+    }
+
+    private void ShrinkIdle()
+    {
+        while (IsFull && _grown.First?.Value is { } oldest && time.GetElapsedTime(oldest.CountedAt) >= s_idle)
+        {
+            oldest.Buffer.ShrinkIfEmpty();
+            Count(oldest, oldest.Buffer.MeasureGrowth());
+        }
+    }
+
+    private void Count(Share share, long grownBytes)
+    {
+        if (share.Place is { } place) _grown.Remove(place);
+        _grownBytes += grownBytes - share.GrownBytes;
+        (share.GrownBytes, share.CountedAt) = (grownBytes, time.GetTimestamp());
+        share.Place = grownBytes > 0 ? _grown.AddLast(share) : null;
+    }
+
+    /// <summary>One connection's buffer. Only its loop calls the methods, and it disposes of this before it closes the socket.</summary>
+    internal sealed class Share(ReceiveBuffers all, ReceiveBuffer buffer) : IDisposable
+    {
+        private int _uncheckedBytes;
+
+        internal ReceiveBuffer Buffer => buffer;
+
+        internal long GrownBytes { get; set; }
+
+        internal long CountedAt { get; set; }
+
+        internal LinkedListNode<Share>? Place { get; set; }
+
+        /// <summary>The kernel grows a buffer during a read, so the lock must come first.</summary>
+        public void BeforeRead()
+        {
+            if (all.IsFull && !buffer.IsLocked) lock (all._lock) buffer.IsLocked = true;
+        }
+
+        public void AfterRead(int bytes)
+        {
+            if ((_uncheckedBytes += bytes) < CheckBytes) return;
+            _uncheckedBytes = 0;
+            all.Check(this);
+        }
+
+        public void Dispose()
+        {
+            lock (all._lock) all.Count(this, grownBytes: 0);
+        }
+    }
+}

@@ -1,0 +1,64 @@
+namespace RaftKv.Kv.Tests.Memory;
+
+public sealed class MemoryLenderTests
+{
+    private readonly RequestPool _pool;
+    private long _freeHeap;
+
+    public MemoryLenderTests() => _pool = new(1_000, spare: new(CacheBytes: 800, () => _freeHeap)) { SmallCallsBytes = 0, PeersBytes = 0 };
+
+    [Fact]
+    public void The_caches_lend_first_and_are_repaid_last()
+    {
+        List<long> sizes = [];
+        _pool.Lender.OnCachesChanged = () => sizes.Add(_pool.Lender.Shrink(800));
+        MemoryLoan first = _pool.Lender.Open(), second = _pool.Lender.Open();
+        Assert.True(first.TryGrowTo(150) && first.TryGrowTo(200));
+        Assert.Equal(0, _pool.UsedBytes);
+        Assert.True(second.TryGrowTo(600));
+        Assert.Equal(100, _pool.UsedBytes);
+        first.Dispose();
+        Assert.Equal(0, _pool.UsedBytes);
+        second.Dispose();
+        Assert.Equal([600, 100, 200, 800], sizes);
+    }
+
+    [Fact]
+    public void The_largest_request_fits_beside_all_loans()
+    {
+        using MemoryLoan loan = _pool.Lender.Open();
+        while (loan.TryGrowTo(loan.Bytes + 10)) Assert.Equal(loan.Bytes, _pool.Lender.LentBytes);
+        Assert.True(_pool.Open(MemoryUse.Requests, owner: 1).TryGrow(_pool.LargestOf(MemoryUse.Requests)));
+        Assert.Equal(1_200, loan.Bytes);
+    }
+
+    [Theory]
+    [InlineData(LoanSources.All, 600, true)]
+    [InlineData(LoanSources.All, 599, false)]
+    [InlineData(LoanSources.Caches | LoanSources.Pool, 9_000, false)]
+    public void The_heap_lends_only_what_a_full_pool_would_leave(LoanSources sources, long freeHeap, bool isLent)
+    {
+        _freeHeap = freeHeap;
+        Assert.True(_pool.Lender.Open().TryGrowTo(1_200));
+        Assert.Equal(isLent, _pool.Lender.Open(sources).TryGrowTo(100));
+    }
+
+    [Fact]
+    public void A_refused_loan_takes_nothing()
+    {
+        Assert.False(_pool.Lender.Open().TryGrowTo(1_201));
+        Assert.Equal((0, 0, 800), (_pool.UsedBytes, _pool.Lender.LentBytes, _pool.Lender.Shrink(800)));
+    }
+
+    [Fact]
+    public void An_answer_that_waits_for_lent_bytes_holds_up_nobody()
+    {
+        MemoryLoan loan = _pool.Lender.Open(LoanSources.Pool);
+        Assert.True(loan.TryGrowTo(400));
+        bool isGranted = false;
+        Assert.Equal(MemoryGrant.Queued, _pool.Open(MemoryUse.Answers, owner: 1).Acquire(700, () => isGranted = true));
+        Assert.True(_pool.Open(MemoryUse.Answers, owner: 1).TryGrow(100));
+        loan.Dispose();
+        Assert.True(isGranted);
+    }
+}
