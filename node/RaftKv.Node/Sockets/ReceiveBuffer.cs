@@ -7,26 +7,40 @@ namespace RaftKv.Node.Sockets;
 internal sealed class ReceiveBuffer(Socket socket)
 {
     private const int SolSocket = 1, SoRcvBuf = 8, SoBufLock = 72, RcvBufLock = 2;
-    private const int TcpInfo = 11, MinRttOffset = 148;
+    private const int SolTcp = 6, TcpWindowClamp = 10, TcpInfo = 11, MinRttOffset = 148;
+
+    /// <summary>The largest size that a process may set under the usual <c>net.core.rmem_max</c>.</summary>
+    private const int RestartBytes = 416 * 1024;
 
     private readonly int _initialBytes = Read(socket, SolSocket, SoRcvBuf) ?? 0;
-    private bool _isLocked;
 
-    /// <summary>A locked buffer does not grow. Before Linux 5.14 only setting its size locks it, and nothing unlocks it.</summary>
-    public bool IsLocked
-    {
-        get => _isLocked;
-        set
-        {
-            if (value != _isLocked && !TrySet(SoBufLock, value ? RcvBufLock : 0) && value) Resize(_initialBytes + MeasureGrowth());
-            _isLocked = value;
-        }
-    }
+    /// <summary>A locked buffer does not grow.</summary>
+    public bool IsLocked { get; private set; }
 
     /// <summary>The shortest round trip that the kernel has seen. A client counts as distant if that is not known.</summary>
-    public long RoundTripMicros => (uint)(Read(socket, (int)SocketOptionLevel.Tcp, TcpInfo, MinRttOffset) ?? -1);
+    public long RoundTripMicros => (uint)(Read(socket, SolTcp, TcpInfo, MinRttOffset) ?? -1);
 
     public int MeasureGrowth() => Math.Max(0, (Read(socket, SolSocket, SoRcvBuf) ?? 0) - _initialBytes);
+
+    /// <summary>Before Linux 5.14, only setting its size locks a buffer, and autotuning never resumes.</summary>
+    public void Lock()
+    {
+        if (!TrySet(SolSocket, SoBufLock, RcvBufLock)) Resize(_initialBytes + MeasureGrowth());
+        IsLocked = true;
+    }
+
+    /// <summary>Autotuning resumes only when more arrives in a round trip than ever before, so this also widens the window.</summary>
+    public void Unlock()
+    {
+        if (_initialBytes + MeasureGrowth() < RestartBytes)
+        {
+            Resize(RestartBytes);
+            TrySet(SolTcp, TcpWindowClamp, RestartBytes);
+        }
+
+        TrySet(SolSocket, SoBufLock, 0);
+        IsLocked = false;
+    }
 
     /// <summary>Locks the buffer at its initial size, unless it holds data.</summary>
     public void ShrinkIfEmpty()
@@ -48,13 +62,13 @@ internal sealed class ReceiveBuffer(Socket socket)
     }
 
     /// <summary>The kernel doubles the size that it is given.</summary>
-    private void Resize(int bytes) => _isLocked |= bytes > 0 && TrySet(SoRcvBuf, bytes / 2);
+    private void Resize(int bytes) => IsLocked |= bytes > 0 && TrySet(SolSocket, SoRcvBuf, bytes / 2);
 
-    private bool TrySet(int option, int value)
+    private bool TrySet(int level, int option, int value)
     {
         try
         {
-            socket.SetRawSocketOption(SolSocket, option, BitConverter.GetBytes(value));
+            socket.SetRawSocketOption(level, option, BitConverter.GetBytes(value));
             return true;
         }
         catch (SocketException)

@@ -15,6 +15,8 @@ internal sealed class ReceiveBuffers(long limitBytes, TimeProvider time, long ne
     /// <summary>The kernel grows a buffer only after the node has read more than this within one round trip.</summary>
     private const int CheckBytes = 8 * Limits.Kibi;
 
+    /// <summary>A client that takes longer for <see cref="CheckBytes"/> is not held back by its buffer.</summary>
+    private static readonly TimeSpan s_uploadPause = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan s_idle = TimeSpan.FromSeconds(1);
 
     private readonly Lock _lock = new();
@@ -33,9 +35,13 @@ internal sealed class ReceiveBuffers(long limitBytes, TimeProvider time, long ne
     {
         lock (_lock)
         {
+            bool isUploading = time.GetElapsedTime(share.CountedAt) < s_uploadPause;
             Count(share, share.Buffer.MeasureGrowth());
+            if (!isUploading) return;
             if (IsFull && share.Buffer.RoundTripMicros >= nearMicros) ShrinkIdle();
-            share.Buffer.IsLocked = IsFull;
+            if (IsFull || !share.Buffer.IsLocked) return;
+            share.Buffer.Unlock();
+            Count(share, share.Buffer.MeasureGrowth());
         }
     }
 
@@ -72,7 +78,7 @@ internal sealed class ReceiveBuffers(long limitBytes, TimeProvider time, long ne
         /// <summary>The kernel grows a buffer during a read, so the lock must come first.</summary>
         public void BeforeRead()
         {
-            if (all.IsFull && !buffer.IsLocked) lock (all._lock) buffer.IsLocked = true;
+            if (all.IsFull && !buffer.IsLocked) lock (all._lock) buffer.Lock();
         }
 
         public void AfterRead(int bytes)

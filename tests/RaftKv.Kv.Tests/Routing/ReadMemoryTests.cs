@@ -44,7 +44,7 @@ public sealed class ReadMemoryTests
     [Fact]
     public void A_small_read_passes_a_full_pool()
     {
-        RouterNode node = Alone();
+        RouterNode node = Alone(router: WithoutBypass);
         node.Put();
         Fill(node, MemoryUse.Answers);
         TestCall get = Get(node);
@@ -93,7 +93,7 @@ public sealed class ReadMemoryTests
     [Fact]
     public void A_forwarded_read_allows_what_it_has_reserved_and_the_next_one_expects_as_much()
     {
-        RouterNode node = FollowerOfN2();
+        RouterNode node = FollowerOfN2(WithoutBypass);
         MemoryReservation hog = Fill(node, MemoryUse.Answers);
         TestCall get = Get(node);
         Assert.Equal(node.Router.Pool.FreeAnswerBytes, Assert.Single(node.TakeForwards()).AllowanceBytes);
@@ -115,7 +115,7 @@ public sealed class ReadMemoryTests
     [Fact]
     public void An_older_peer_gets_no_allowance_and_its_answer_is_dropped_if_it_does_not_fit()
     {
-        RouterNode node = FollowerOfN2();
+        RouterNode node = FollowerOfN2(WithoutBypass);
         node.Links.OlderProtocols[N2] = Hello.UniqueLeasesProtocol;
         MemoryReservation hog = Fill(node, MemoryUse.Answers);
         TestCall get = Get(node);
@@ -157,7 +157,7 @@ public sealed class ReadMemoryTests
     [Fact]
     public void A_write_that_a_full_peer_has_refused_is_sent_again()
     {
-        RouterNode node = FollowerOfN2();
+        RouterNode node = FollowerOfN2(WithoutBypass);
         TestCall put = node.Put();
         node.Answered(N2, 1, new Conflict(ConflictKind.PeerFull).ToResponse("n2", default));
         node.Tick();
@@ -168,7 +168,7 @@ public sealed class ReadMemoryTests
     [Fact]
     public void A_read_that_a_full_inbox_has_refused_is_sent_again()
     {
-        RouterNode node = FollowerOfN2();
+        RouterNode node = FollowerOfN2(WithoutBypass);
         TestCall get = Get(node);
         node.Answered(N2, 1, KvResponse.Fail(ErrorCode.Overloaded, RequestRunner.InboxFull, "n2"));
         node.Tick();
@@ -188,7 +188,7 @@ public sealed class ReadMemoryTests
     [Fact]
     public void Only_large_calls_wait_for_a_crowded_link()
     {
-        RouterNode node = FollowerOfN2();
+        RouterNode node = FollowerOfN2(WithoutBypass);
         node.Links.Crowded.Add(N2);
         node.Put(new string('v', Large));
         node.Put();
@@ -215,9 +215,13 @@ public sealed class ReadMemoryTests
         Assert.Equal((Large, 0L), (Assert.Single(node.TakeAnswers()).Response.Value.Length, node.Router.Pool.UsedBytes));
     }
 
+    /// <summary>The part for small calls is too small here for a large value to pass the queue.</summary>
+    private static RouterOptions WithoutBypass(RouterOptions options) =>
+        options with { Pool = new(Limits.Gibi) { SmallCallsBytes = 4 * Large } };
+
     private static RouterNode WithLargeValue()
     {
-        RouterNode node = Alone();
+        RouterNode node = Alone(router: WithoutBypass);
         node.Put(new string('v', Large));
         return node;
     }

@@ -168,7 +168,9 @@ public sealed class WatchMemoryTests : IDisposable
     public void Long_keys_and_long_queues_of_watchers_are_counted()
     {
         for (int stream = 0; stream < 100; stream++) Watch(1).Take();
-        _streams[0].Add(1, new WatchQuery(new EtcdRange(new byte[4_096], null)), 1, Head());
+        EtcdRange key = new(new byte[4_096], null);
+        Assert.True(_hub.Memory.TryAdmit(key));
+        _streams[0].Add(1, new WatchQuery(key), 1, Head());
         Assert.InRange(_pool.UsedBytes, 7_000, 8_192);
         for (int put = 0; put < 20; put++) _shard.Put("a");
         AnswerAll();

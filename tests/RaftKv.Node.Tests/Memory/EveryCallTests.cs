@@ -89,6 +89,7 @@ public sealed class EveryCallTests
                 string[] uses =
                     [.. metrics.Series.Where(static name => name.StartsWith("raftkv_memory_pool_used_bytes{", StringComparison.Ordinal))];
                 Assert.NotEmpty(uses);
+                uses = [.. uses, "raftkv_memory_borrowed_bytes"];
                 held = [.. uses.Where(use => metrics[use] > 0).Select(use => $"{use} {metrics[use]}")];
                 return held.Length == 0;
             }, () => string.Join(", ", held));

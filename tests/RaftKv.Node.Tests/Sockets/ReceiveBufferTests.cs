@@ -25,7 +25,7 @@ public sealed class ReceiveBufferTests
             time.Advance(TimeSpan.FromSeconds(1));
             await second.UploadAsync();
             Assert.Equal(!isDistant, first.Growth > 0);
-            Assert.Equal(isDistant && Environment.OSVersion.Version >= new Version(5, 14), second.Growth > 0);
+            Assert.Equal(isDistant, second.Growth > 0);
         }
 
         Assert.Equal(0, buffers.GrownBytes);
