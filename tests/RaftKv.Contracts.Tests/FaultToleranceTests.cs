@@ -40,6 +40,28 @@ public sealed class FaultToleranceTests
         static int NodesWith(NodeCondition node) => new Diagnosis(Cluster("---", "abc abc") with { Answers = [node] }).Tolerance().Nodes;
     }
 
+    /// <param name="cuts">Each word is a node that reports a cut link, the peer that it names, and other peers that it misses.</param>
+    [Theory]
+    [InlineData("----", "abc abc", "ad da", "can lose any one node.")]
+    [InlineData("----", "bcd bcd", "ad da", "can lose any one node.")]
+    [InlineData("----", "abc abc", "adb", "cannot safely lose a node.")]
+    [InlineData("-----", "abcde abcde", "ab ba ca", "can lose any one node.")]
+    [InlineData("-----", "abcde abcde", "ed de ce", "can lose any one node.")]
+    [InlineData("-----", "abcde abcde", "ab cd", "cannot safely lose a node.")]
+    [InlineData("xxyyz", "abcde abcde", "ac ca", "can lose any one node, or any one zone.")]
+    [InlineData("xxyyz", "abcde abcde", "ae", "can lose any one node, but not zone y.")]
+    [InlineData("zyyxx", "abcde abcde", "ea", "can lose any one node, but not zone y.")]
+    public void A_cut_link_costs_a_voter_only_where_both_ends_are_left(string zones, string groups, string cuts, string text)
+    {
+        IEnumerable<NodeCondition> answers = cuts.Split(' ').Select(cut => new NodeCondition(cut[..1], [], [], [])
+        {
+            Degradation = new("cut-link", cut[1..2], false),
+            UnheardPeers = [.. cut[2..].Select(name => $"{name}")],
+        });
+        Diagnosis diagnosis = new(Cluster(zones, groups) with { Answers = [.. answers] });
+        Assert.EndsWith(text, diagnosis.Tolerance().Text, StringComparison.Ordinal);
+    }
+
     [Theory]
     [InlineData("---", "abc abc")]
     [InlineData("xxx", "abc abc")]

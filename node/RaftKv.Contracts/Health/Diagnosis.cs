@@ -101,7 +101,7 @@ public sealed class Diagnosis(ClusterCondition cluster)
 
     private IEnumerable<Finding> CutOffNodes()
     {
-        if (_quorums.CutOff() is not [_, .. var more] names) yield break;
+        if (_quorums.CutOff is not [_, .. var more] names) yield break;
         string verb = more.Length == 0 ? "is" : "are";
         yield return new(FindingKind.CutOff, $"{string.Join(", ", names)} {verb} cut off from the rest of the cluster");
     }
