@@ -168,6 +168,10 @@ public sealed record CommandResult(ErrorCode? Error, string Detail = "", Cluster
 
     public MemberRefusal MemberRefusal { get; init; }
 
+    /// <summary>Refuses a feature of a newer cluster version. A new cluster names the members that it waits for instead.</summary>
+    internal static CommandResult TooEarly(ClusterState state, string detail) =>
+        new(ErrorCode.UpgradeUnfinished, state.BootstrapObstacle ?? detail);
+
     internal void Write(ByteWriter writer)
     {
         writer.Text(Error?.Code ?? "");

@@ -93,15 +93,15 @@ public sealed partial class Decision
     {
         if (Emptying(node) is { Kind: OperationKind.Remove } open) return Accepted(open);
         int others = _view.Nodes.Values.Count(other => other != node && other.TakesReplicas);
-        NodeRecord[] staying = [.. State.Members.Where(other => other.Id != node.Id && other.State == NodeState.Active)];
-        int replicas = lowersReplicas ? Math.Clamp(staying.Length, 1, State.Settings.Replicas) : State.Settings.Replicas;
+        int staying = State.StayingWithout(node.Id).Count();
+        int replicas = State.ReplicasWithout(node.Id, lowersReplicas);
         foreach (ShardRecord shard in State.Shards.Values.Where(shard => shard.VotesOn(node.Id)))
         {
             if (LostQuorum(shard) is { } lost) return Refused($"node {node.Name} cannot be removed: {lost}");
             int needed = shard.Id.IsController ? 1 : replicas;
 
             // This is etcd's rule: where nothing needs copying, a quorum of the members that stay is enough.
-            if (needed == staying.Length && Array.TrueForAll(staying, other => shard.VotesOn(other.Id))) needed = (needed / 2) + 1;
+            if (needed == staying && State.AllThatStayVote(shard, node.Id)) needed = (needed / 2) + 1;
 #if MUTANTS
             if (Mutants.On(Mutant.RemovalCostsQuorum)) needed--;
 #endif

@@ -178,10 +178,7 @@ public sealed partial class Decision
             if ((value < min || value > max) && (setting, value) != (Setting.HistoryMillis, 0))
                 return new(ErrorCode.BadArgument, $"{name} is {value}{unit}, and must be {min} to {max}{unit}");
             if (State.Version < ClusterSettings.VersionOf(setting))
-            {
-                string why = State.BootstrapObstacle ?? $"not every node is known to run a release with the setting {name}";
-                return new(ErrorCode.UpgradeUnfinished, why);
-            }
+                return CommandResult.TooEarly(State, $"not every node is known to run a release with the setting {name}");
 
             settings = settings.With(setting, value);
             notes.Add($"{name}={TextOf(setting, value)}");

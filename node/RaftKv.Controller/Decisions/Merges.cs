@@ -14,7 +14,7 @@ internal static class Merges
             string why = outdated.Length > 0
                 ? $"these nodes are not known to run it: {string.Join(", ", outdated)}"
                 : "the upgrade is not final";
-            return new(ErrorCode.UpgradeUnfinished, state.BootstrapObstacle ?? $"a merge needs release 1.3, and {why}");
+            return CommandResult.TooEarly(state, $"a merge needs release 1.3, and {why}");
         }
 
         string? refusal =

@@ -14,8 +14,7 @@ public static class Risks
     public static IReadOnlyList<string> Of(ClusterView view, Command command) => command.Kind switch
     {
         CommandKind.Configure => [.. command.Settings.Select(one => OfSetting(view.State, one.Setting, one.Value)).OfType<string>()],
-        CommandKind.Drain or CommandKind.Remove when view.State.NodeNamed(command.Node) is { } node =>
-            OfEmptying(view, node, command.Kind) is { } risk ? [risk] : [],
+        CommandKind.Drain or CommandKind.Remove when view.State.NodeNamed(command.Node) is { } node => [.. OfEmptying(view, node, command)],
         _ => [],
     };
 
@@ -36,27 +35,30 @@ public static class Risks
         };
     }
 
-    private static string? OfEmptying(ClusterView view, NodeRecord node, CommandKind kind)
+    private static IEnumerable<string> OfEmptying(ClusterView view, NodeRecord node, Command command)
     {
-        ClusterState state = view.State;
-        int replicas = state.Settings.Replicas;
-        NodeFacts[] staying = [.. state.Members.Where(one => one.Id != node.Id && one.State == NodeState.Active).Select(one => one.Facts)];
+        bool isRemoval = command.Kind == CommandKind.Remove, lowersReplicas = isRemoval && command.ReplicatesEverywhere;
+        int replicas = view.State.ReplicasWithout(node.Id, lowersReplicas);
+        NodeFacts[] staying = [.. view.State.StayingWithout(node.Id).Select(one => one.Facts)];
+        string shardsHave = $"without {node.Name}, shards have";
         if (staying.Length < replicas)
         {
             // A drain waits for another node. A removal is accepted only of a node that is not up, and drops its voters.
-            if (kind == CommandKind.Drain) return null;
             string cost = staying.Length <= 2 ? "One more failure stops them" : "They survive fewer failures";
-            return $"without {node.Name}, shards have {staying.Length} of their {replicas} voters until a node joins. {cost}";
+            if (isRemoval) yield return $"{shardsHave} {staying.Length} of their {replicas} voters until a node joins. {cost}";
+            yield break;
         }
 
-        if (kind == CommandKind.Remove && staying.Count(one => view.Nodes[one.Id].IsUp) is var running && running < replicas)
-            return $"without {node.Name}, shards have at most {running} of their {replicas} voters running until a node returns or joins";
+        if (isRemoval && staying.Count(one => view.Nodes[one.Id].IsUp) is var running && running < replicas)
+            yield return $"{shardsHave} at most {running} of their {replicas} voters running until a node returns or joins";
+        else if (lowersReplicas && replicas <= 2)
+            yield return $"{shardsHave} {Count(replicas, "voter")} until a node joins. One more failure stops them";
 
         int zones = NodeFacts.CountZones(staying);
-        if (zones >= replicas || zones == NodeFacts.CountZones([.. staying, node.Facts])) return null;
+        if (zones >= replicas || zones == NodeFacts.CountZones([.. staying, node.Facts])) yield break;
         string last = node.Facts.Zone.Length > 0 ? $"is the last node of zone {node.Facts.Zone}" : "is a zone of its own";
-        bool survives = 2 * ((replicas + zones - 1) / zones) < replicas;
-        return $"{node.Name} {last}. Without it each shard's {replicas} voters are in {Count(zones, "zone")}"
+        bool survives = ZoneFit.CanSurvive(replicas, [.. NodeFacts.ZoneSizes(staying)]);
+        yield return $"{node.Name} {last}. Without it each shard's {replicas} voters are in {Count(zones, "zone")}"
             + (survives ? "" : ", and the loss of one zone can stop the shard");
     }
 }

@@ -41,8 +41,7 @@ public sealed class MemberChanges(ClusterView view, ClusterChange change, Func<s
 #if MUTANTS
         isUpgraded |= Mutants.On(Mutant.MemberAddedBeforeUpgrade);
 #endif
-        const string TooEarly = "members can be added and changed once the upgrade to 1.4 is final";
-        if (!isUpgraded) return new(ErrorCode.UpgradeUnfinished, State.BootstrapObstacle ?? TooEarly);
+        if (!isUpgraded) return CommandResult.TooEarly(State, "members can be added and changed once the upgrade to 1.4 is final");
         if (asked.Addresses.Any(address => IsTaken(address, except: asked.Id))) return s_urlTaken;
         return command.Kind switch
         {

@@ -19,14 +19,18 @@ public static class MemberList
 #if MUTANTS
         if (Mutants.On(Mutant.JoinerListedAsVoter)) return true;
 #endif
-        return !state.Shards.Values.Any(shard => Needs(state, shard, node));
+        return !GroupsThatNeed(state, node).Any();
     }
 
-    /// <summary>Tells whether the group lacks a voter, and the active node could be that voter.</summary>
-    internal static bool Needs(ClusterState state, ShardRecord shard, NodeId node) => !shard.VotesOn(node)
-        && (state.Settings.Replicas >= state.ActiveNodes
-            || shard.Voters.Count(voter => state.Nodes[voter.Node].State != NodeState.Removing)
-                < Math.Min(state.Settings.Replicas, state.WantedVoters(shard.Id)));
+    /// <summary>Returns the groups that lack a voter, and in which the active node could be that voter.</summary>
+    internal static IEnumerable<ShardRecord> GroupsThatNeed(ClusterState state, NodeId node)
+    {
+        bool isEverywhere = state.Settings.Replicas >= state.ActiveNodes;
+        return state.Shards.Values.Where(shard => !shard.VotesOn(node) && (isEverywhere || LacksVoter(shard)));
+
+        bool LacksVoter(ShardRecord shard) => shard.Voters.Count(voter => state.Nodes[voter.Node].State != NodeState.Removing)
+            < Math.Min(state.Settings.Replicas, state.WantedVoters(shard.Id));
+    }
 
     /// <summary>
     /// Returns the newest member if it must hold every shard from now on, and does not yet. When it was added before its predecessor was

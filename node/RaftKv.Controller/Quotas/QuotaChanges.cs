@@ -17,8 +17,7 @@ public static class QuotaChanges
 #if MUTANTS
         isUpgraded |= Mutants.On(Mutant.QuotaSetBeforeUpgrade);
 #endif
-        if (!isUpgraded)
-            return new(ErrorCode.UpgradeUnfinished, state.BootstrapObstacle ?? "quotas can be set once the upgrade to 1.4 is final");
+        if (!isUpgraded) return CommandResult.TooEarly(state, "quotas can be set once the upgrade to 1.4 is final");
         (QuotaSet quotas, Quota asked) = (state.Settings.Quotas, command.Quota!);
         if (quotas.Find(asked.Prefix) is not null) return null;
         if (command.Kind == CommandKind.RemoveQuota) return new(ErrorCode.NoSuchQuota, $"the prefix {asked.Name} has no quota");

@@ -74,12 +74,8 @@ public sealed record ClusterView(
     /// <inheritdoc cref="LeaderPressure.Spread"/>
     public LoadSpread? Spread { get; init; }
 
-    /// <summary>
-    /// How many voters a shard should have among the nodes that are left. A suspect node counts only if it votes already, because a new
-    /// leader of the controller takes a dead node for suspect at first.
-    /// </summary>
-    public int WantedVoters(GroupId shard) => State.WantedVoters(
-        shard, node => Nodes[node.Id].IsUp || (Nodes[node.Id].Health == NodeHealth.Suspect && State.Shards[shard].VotesOn(node.Id)));
+    /// <summary>How many voters a shard should have among the nodes that are left.</summary>
+    public int WantedVoters(GroupId shard) => State.WantedVoters(shard, shard.IsController ? CanVoteInController : null);
 
     /// <summary>Whether a shard's member on that node can vote and store.</summary>
     public bool IsHealthy(ShardRecord shard, NodeId node) =>
@@ -88,4 +84,8 @@ public sealed record ClusterView(
     /// <summary>Whether the controller's leader and the shard's leader have both missed the node for long enough to replace it.</summary>
     public bool IsDead(ShardStatus shard, NodeId node) =>
         Nodes[node].Health == NodeHealth.Down && shard.Report is not null && Nodes[shard.Leader].Report!.Missed.Contains(node);
+
+    /// <summary>A suspect node counts only if it votes already, because a new leader takes a dead node for suspect at first.</summary>
+    private bool CanVoteInController(NodeRecord node) =>
+        Nodes[node.Id].IsUp || (Nodes[node.Id].Health == NodeHealth.Suspect && State.Shards[GroupId.Controller].VotesOn(node.Id));
 }

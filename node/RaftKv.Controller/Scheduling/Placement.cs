@@ -101,7 +101,7 @@ internal sealed class Placement(Board board, bool ignoresTurns = false)
 
         // Two voters need each other. The controller must not depend on a new node while that is still copying the data.
         bool isEarly = shard is { IsController: true, Voters.Length: 1 } && need.To is { Status.Record.IsCatchingUp: true } to
-            && Array.Exists(board.Shards, other => !other.IsController && MemberList.Needs(board.View.State, other.Record, to.Id));
+            && MemberList.GroupsThatNeed(board.View.State, to.Id).Any(static other => !other.Id.IsController);
         return isEarly ? new Need(need.Reason, null, Lack: Lack.Turn) : need;
     }
 

@@ -160,7 +160,7 @@ public sealed record ClusterState(ClusterSettings Settings)
         // the cluster to survive the loss of any minority, as etcd does.
         bool isEverywhere = Version >= MembersVersion && Settings.Replicas >= active;
         int least = Since is null && !isEverywhere ? 1 : Math.Min(Settings.Replicas, active);
-        if (active >= 3) return FitToZones(Math.Max(least, ControllersFor(active)), isUsable);
+        if (active >= 3) return ZoneFit.ControllerVoters(this, Math.Max(least, ControllersFor(active)), isUsable);
 
         // A drain that cannot finish must not leave the controller weaker than the data.
         int stuck = Members.Count(node => node.State != NodeState.Active && Shards.Values.Any(on => !on.Id.IsController && on.IsOn(node.Id)));
@@ -173,8 +173,17 @@ public sealed record ClusterState(ClusterSettings Settings)
 
     /// <summary>Tells whether the voter is being removed, and nothing needs copying because all nodes that stay already vote.</summary>
     public bool NeedsNoSuccessor(ShardRecord shard, NodeId voter) =>
-        Nodes[voter].State == NodeState.Removing && WantedVoters(shard.Id) <= ActiveNodes
-        && Members.All(node => node.State != NodeState.Active || shard.VotesOn(node.Id));
+        Nodes[voter].State == NodeState.Removing && AllThatStayVote(shard, voter)
+        && WantedVoters(shard.Id) <= shard.Voters.Count(other => Nodes[other.Node].State == NodeState.Active);
+
+    internal bool AllThatStayVote(ShardRecord shard, NodeId leaving) => StayingWithout(leaving).All(node => shard.VotesOn(node.Id));
+
+    internal IEnumerable<NodeRecord> StayingWithout(NodeId leaving) =>
+        Nodes.Values.Where(node => node.Id != leaving && node.State == NodeState.Active);
+
+    /// <summary>Returns the setting <c>replicas</c> after a node's removal, which lowers it under <c>--replicas all</c>.</summary>
+    internal int ReplicasWithout(NodeId leaving, bool lowersReplicas) =>
+        lowersReplicas ? Math.Clamp(StayingWithout(leaving).Count(), 1, Settings.Replicas) : Settings.Replicas;
 
     /// <summary>Tells whether a shard has a replica on the node, or may be about to get one there.</summary>
     public bool Uses(NodeId node) => Shards.Values.Any(shard => shard.IsOn(node)) || Open.Any(move => move.To == node);
@@ -235,32 +244,6 @@ public sealed record ClusterState(ClusterSettings Settings)
             Open = [.. open.OrderBy(operation => operation.Id)],
             Ended = Remembered([.. Ended, .. change.Operations.Where(operation => !operation.IsOpen)]),
         };
-    }
-
-    /// <summary>
-    /// Gives the controller only as many voters as a shard, if that is what lets it survive the loss of a zone. Five voters in zones of
-    /// three, one and one nodes would depend on the large zone.
-    /// </summary>
-    private int FitToZones(int voters, Func<NodeRecord, bool>? isUsable)
-    {
-#if MUTANTS
-        if (Mutants.On(Mutant.ControllerDependsOnOneZone)) return voters;
-#endif
-        NodeRecord[] active = [.. Members.Where(static node => node.State == NodeState.Active)];
-        if (voters <= Settings.Replicas || Array.TrueForAll(active, static node => node.Facts.Zone.Length == 0)) return voters;
-        return FavoursFewer(active) || (isUsable is not null && FavoursFewer(active.Where(isUsable))) ? Settings.Replicas : voters;
-
-        bool FavoursFewer(IEnumerable<NodeRecord> nodes)
-        {
-            int[] sizes = [.. NodeFacts.ZoneSizes(nodes.Select(static node => node.Facts))];
-            return CanSurvive(Settings.Replicas, sizes) && !CanSurvive(voters, sizes);
-        }
-
-        static bool CanSurvive(int voters, int[] sizes)
-        {
-            int placed = Math.Min(voters, sizes.Sum()), spare = placed - (voters / 2) - 1;
-            return spare > 0 && sizes.Sum(size => Math.Min(size, spare)) >= placed;
-        }
     }
 
     private static ImmutableArray<ClusterOperation> Remembered(ClusterOperation[] ended)

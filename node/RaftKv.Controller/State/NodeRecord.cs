@@ -60,11 +60,14 @@ public sealed record NodeRecord(NodeFacts Facts, NodeState State = NodeState.Act
     /// <summary>It is being removed, and may be wiped at any moment, although shards may still count it as a member.</summary>
     public bool IsReleased { get; init; }
 
-    /// <summary>It has joined or been promoted, and does not vote yet in every group that needs it.</summary>
+    /// <summary>Whether the node is new, and some group still needs it as a voter.</summary>
     public bool IsCatchingUp { get; init; }
 
+    /// <summary>Whether the node waits for replicas before it is ready. A drained node gets none, so it does not wait.</summary>
+    public bool AwaitsReplicas => IsCatchingUp && State != NodeState.Draining;
+
     /// <summary>Whether etcd's API lists the node as a learner.</summary>
-    public bool IsLearner => State == NodeState.Learner || IsCatchingUp;
+    public bool IsLearner => State == NodeState.Learner || AwaitsReplicas;
 
     /// <summary>The node's ID in etcd's API.</summary>
     public ulong MemberId => Entry?.Id ?? Id.Value;

@@ -61,10 +61,10 @@ internal sealed class PeerMembership(
         $"node {name} was removed from its cluster; to add it again, {Advice.Rejoin}";
 
     /// <summary>Call this before the links start and the peer port is served.</summary>
-    public void Connect(TcpPeerLinks links, StateExchange exchange, PeerPorts ports)
+    public void Connect(TcpPeerLinks links, StateExchange exchange, PeerPorts ports, TimeSpan maxBackoff)
     {
         (_links, _exchange, _ports) = (links, exchange, ports);
-        if (OwnDisk.BelievesOtherCluster(_isBootstrapped, HasMetNobody)) _redialled = Task.Delay(new TransportOptions().MaxBackoff);
+        if (OwnDisk.BelievesOtherCluster(_isBootstrapped, HasMetNobody)) _redialled = Task.Delay(maxBackoff);
         Relink();
     }
 

@@ -45,7 +45,7 @@ internal sealed class NodeControl
             node.Own, start.Identity.ClusterId, host.Worker, agent, node.Log, start.NewShards, directory.ReadRecovery(),
             directory.WriteRecovery);
         Survivor.Follow();
-        peers.Membership.Connect(peers.Links, new StateExchange(node, Controller, peers.Transport), ports);
+        peers.Membership.Connect(peers.Links, new StateExchange(node, Controller, peers.Transport), ports, peers.Transport.MaxBackoff);
         peers.Worker = host.Worker;
     }
 

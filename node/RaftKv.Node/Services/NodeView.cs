@@ -100,7 +100,7 @@ internal sealed class NodeView(
         if (access.WhyTooOld is { } tooOld) return [tooOld];
 
         // An installer that has asked for a learner waits until it is healthy, and only then promotes it.
-        if (OwnRecord is { IsCatchingUp: true, Entry: not { IsLearner: true } })
+        if (OwnRecord is { AwaitsReplicas: true, Entry: not { IsLearner: true } })
             return ["this node is catching up, and does not vote yet in every shard that needs it"];
         try
         {

@@ -58,6 +58,20 @@ public sealed class MemberTests
     }
 
     [Fact]
+    public void A_joiner_waits_for_replicas_only_while_it_is_not_drained()
+    {
+        Start();
+        _script.Run("ask drain z; settle");
+        KeepBooksLater();
+        Assert.False(IsLearner);
+        _script.Run("ask undrain z");
+        Assert.True(IsLearner);
+        _script.Run("settle");
+        KeepBooksLater();
+        Assert.False(IsLearner);
+    }
+
+    [Fact]
     public void A_replacement_that_was_added_first_is_a_learner_once_its_predecessor_is_unlisted()
     {
         _script = new("nodes a b c; shards abc abc; release 1.4");

@@ -27,6 +27,29 @@ public sealed class RiskTests
     }
 
     [Fact]
+    public void A_node_that_is_down_does_not_hide_the_loss_of_a_zone() => Assert.Collection(
+        Risks.Of(new Script(Zones + "; silence c; silence d; pass 5").Cluster.View(), Script.Parse(["remove", "c"])),
+        risk => Assert.Contains("at most 2 of their 3 voters running", risk, StringComparison.Ordinal),
+        risk => Assert.Contains("c is the last node of zone z", risk, StringComparison.Ordinal));
+
+    [Theory]
+    [InlineData("wxyz", "pass 0")]
+    [InlineData("xyz", "pass 0", "shards have 2 voters until a node joins. One more failure stops them")]
+    [InlineData("xyyz", "silence b; pass 5", "at most 2 of their 3 voters running", "3 voters are in 2 zones")]
+    [InlineData("wxxxyz", "pass 0", "5 voters are in 3 zones, and the loss of one zone can stop")]
+    public void A_removal_that_lowers_replicas_says_the_same_before_and_after(string zones, string trouble, params string[] risks)
+    {
+        string names = "abcdef"[..zones.Length], nodes = string.Join(' ', names.Zip(zones, (name, zone) => $"{name},zone={zone}"));
+        Script script = new($"nodes {nodes}; shards {names}*2; release 1.4; ask set Replicas {names.Length}; {trouble}");
+        Command command = Script.Parse(["remove", "a"]) with { ReplicatesEverywhere = true };
+        IReadOnlyList<string> planned = Risks.Of(script.Cluster.View(), command);
+        Assert.Equal(risks.Length, planned.Count);
+        Assert.All(risks, (risk, i) => Assert.Contains(risk, planned[i], StringComparison.Ordinal));
+        Assert.Null(script.Ask(command).Error);
+        Assert.Equal(planned, Risks.Of(script.Cluster.View(), command));
+    }
+
+    [Fact]
     public void The_plan_of_a_removal_drops_the_voters_of_a_silent_node_and_that_of_a_drain_waits()
     {
         ClusterView view = new Script(Three + "; silence c").Cluster.View();
