@@ -55,27 +55,6 @@ public sealed class EasyFailureTests
     }
 
     [Fact]
-    public async Task A_transaction_whose_shard_stalls_in_its_turn_does_not_hold_up_the_others()
-    {
-        TxnResult conflict = new(RequestOutcome.Applied, Succeeded: false, 1, [], false, Position.None, null);
-        TaskCompletionSource<TxnResult> stalled = new();
-        TaskCompletionSource hasTurn = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        IRaftKvClient kv = Substitute.For<IRaftKvClient>();
-        int commits = 0;
-        kv.TxnAsync(default!).ReturnsForAnyArgs(_ => Interlocked.Increment(ref commits) switch
-        {
-            3 when hasTurn.TrySetResult() => stalled.Task,
-            var commit => Task.FromResult(conflict with { Succeeded = commit == 6 }),
-        });
-
-        Task first = kv.TransactAsync(async tx => tx.Remove("on a stalled shard"));
-        await hasTurn.Task.WaitAsync(ManualTime.Limit);
-        await kv.TransactAsync(async tx => tx.Remove("on a healthy shard")).WaitAsync(ManualTime.Limit);
-        stalled.SetResult(conflict with { Succeeded = true });
-        await first;
-    }
-
-    [Fact]
     public async Task A_handler_that_connects_by_itself_is_not_cut_off_at_the_connect_timeout()
     {
         ManualTime time = new();

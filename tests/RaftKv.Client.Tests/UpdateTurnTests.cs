@@ -20,6 +20,28 @@ public sealed class UpdateTurnTests
         Assert.Equal((1, true), (await first, await third));
     }
 
+    /// <param name="turns">Each word is a turn. It reads its small letters, and also writes its capitals.</param>
+    [Theory]
+    [InlineData("A B A", "A B")]
+    [InlineData("cA cB C cD", "cA cB")]
+    [InlineData("AB BC CA D", "AB D")]
+    [InlineData("A aB aC", "A")]
+    [InlineData("aA Bb a b", "aA Bb")]
+    public async Task A_turn_waits_only_for_earlier_rivals(string turns, string startAtOnce)
+    {
+        List<string> started = [];
+        Task[] all = [.. turns.Split(' ').Select(turn => _turns.RunAsync([.. turn.Select(ClaimOf)], _ =>
+        {
+            lock (started) started.Add(turn);
+            return _first.Task;
+        }, default))];
+        Assert.Equal(startAtOnce, string.Join(' ', started));
+        _first.SetResult(1);
+        await Task.WhenAll(all).WaitAsync(ManualTime.Limit);
+
+        static TurnClaim ClaimOf(char key) => new(TurnScope.Key, $"{char.ToUpperInvariant(key)}", char.IsUpper(key));
+    }
+
     [Fact]
     public async Task Updates_stop_taking_turns_when_the_cluster_does_not_answer()
     {

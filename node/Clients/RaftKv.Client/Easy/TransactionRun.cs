@@ -2,19 +2,14 @@ namespace RaftKv.Client;
 
 /// <summary>Runs the work of one transaction again and again, until it commits.</summary>
 /// <remarks>
-/// One client's rivals would keep defeating each other, so they take turns for their whole tries. Those that write below a prefix that they
-/// have read do so from the second try on. All others share one queue from the third try on, so that rare conflicts never wait in it.
+/// One client's rivals would keep defeating each other, so they take turns for their whole tries from the second on. Two transactions are
+/// rivals if their last tries have read the same key or prefix, and at least one has also written it.
 /// </remarks>
 internal sealed class TransactionRun<T>(IRaftKvClient client, Func<RaftKvTransaction, Task<T>> work, CancellationToken cancellation)
 {
-    /// <summary>No key or prefix is empty, so this turn is no other's.</summary>
-    private const string TurnOfAll = "";
-
     private readonly UpdateTurns _turns = UpdateTurns.Of(client);
     private string[] _wantedKeys = [];
-
-    /// <summary>The prefix that the last commit has both compared and written below, or null.</summary>
-    private string? _writtenPrefix;
+    private TurnClaim[] _claims = [];
     private T? _result;
 
     public async Task<T> RunAsync()
@@ -25,29 +20,31 @@ internal sealed class TransactionRun<T>(IRaftKvClient client, Func<RaftKvTransac
         {
             // Work that reads a busy key late can commit only with that key's newest value. Many busy keys need the prefetch instead.
             bool readsNewest = tries > 1 && tries % 2 == 1;
-            Task<bool> trying = (_writtenPrefix ?? (tries > 2 ? TurnOfAll : null)) is { } turn
-                ? _turns.RunAsync(turn, passTurn => TryAsync(readsNewest, passTurn, isInSharedQueue: turn == TurnOfAll), cancellation)
+            Task<bool> trying = _claims.Length > 0
+                ? _turns.RunAsync(_claims, passTurn => TryAsync(readsNewest, passTurn), cancellation)
                 : TryAsync(readsNewest);
             if (await trying.ConfigureAwait(false)) return _result!;
         }
     }
 
     /// <param name="passTurn">This is null unless the try has a turn.</param>
-    /// <param name="isInSharedQueue">That queue must not wait for a stalled shard either, which others in it may not need.</param>
-    private async Task<bool> TryAsync(bool readsNewest, Action? passTurn = null, bool isInSharedQueue = false)
+    private async Task<bool> TryAsync(bool readsNewest, Action? passTurn = null)
     {
-        using IDisposable? wholeTry = isInSharedQueue ? UpdateTurns.PassIfStalled(passTurn!) : null;
+        // Rivals for a key must not wait for a stalled shard, which they may not need. Rivals for a prefix all need its shards.
+        bool writesPrefix = Array.Exists(_claims, static claim => claim is { Scope: TurnScope.Prefix, IsWritten: true });
+        using IDisposable? wholeTry = passTurn is null || writesPrefix ? null : UpdateTurns.PassIfStalled(passTurn);
         TransactionReads reads = new(client, readsNewest, cancellation);
         RaftKvTransaction transaction = new(reads);
         if (!readsNewest) await reads.PrefetchAsync(_wantedKeys).ConfigureAwait(false);
-        using (passTurn is null || isInSharedQueue ? null : UpdateTurns.PassIfStalled(passTurn))
+        using (passTurn is null || !writesPrefix ? null : UpdateTurns.PassIfStalled(passTurn))
             _result = await transaction.TryAsync(work).ConfigureAwait(false);
-        if (!reads.HasConflict)
-        {
-            if (transaction.Writes is not [_, ..] writes) return true;
-            if (await TryCommitAsync(new([.. reads.Comparisons], [.. writes], []), hasTurn: passTurn is not null).ConfigureAwait(false)) return true;
-        }
+        Operation[] writes = transaction.Writes;
+        if (!reads.HasConflict && writes.Length == 0) return true;
+        Txn commit = new([.. reads.Comparisons], [.. writes], []);
+        if (!reads.HasConflict && await TryCommitAsync(commit, hasTurn: passTurn is not null).ConfigureAwait(false)) return true;
 
+        // A try that has lost while it was reading has not shown all that it needs, so it keeps the earlier claims.
+        _claims = [.. TurnClaim.Of(commit).Union(reads.HasConflict ? _claims : [])];
         _wantedKeys = [.. reads.Keys.Distinct()];
         return false;
     }
@@ -58,12 +55,10 @@ internal sealed class TransactionRun<T>(IRaftKvClient client, Func<RaftKvTransac
     /// </remarks>
     private Task<bool> TryCommitAsync(Txn commit, bool hasTurn)
     {
-        Compare? shared = commit.Compare.FirstOrDefault(compare => compare.Target == CompareTarget.PrefixCount
-            && commit.Then.Any(write => write.Key.Span.StartsWith(compare.Key.Span)));
-        _writtenPrefix = shared is null ? null : RaftKvClient.TextOf(shared.Key.ToArray());
-        return _writtenPrefix is null ? HoldsAsync(commit)
+        TurnClaim[] prefixes = [.. TurnClaim.OfPrefixes(commit).Where(static claim => claim.IsWritten)];
+        return prefixes.Length == 0 ? HoldsAsync(commit)
             : hasTurn ? CheckAndCommitAsync()
-            : _turns.RunAsync(_writtenPrefix, _ => CheckAndCommitAsync(), cancellation);
+            : _turns.RunAsync(prefixes, _ => CheckAndCommitAsync(), cancellation);
 
         async Task<bool> CheckAndCommitAsync() =>
             await HoldsAsync(commit with { Then = [] }).ConfigureAwait(false) && await HoldsAsync(commit).ConfigureAwait(false);

@@ -6,6 +6,7 @@ namespace RaftKv.Client;
 /// Runs one client's updates of a key, or its rival transactions, one after another, because they would defeat each other. Thread-safe.
 /// </summary>
 /// <remarks>
+/// A turn enters all its queues at once and waits only for earlier turns, so turns cannot wait for each other in a cycle.
 /// When an update finds the cluster unavailable, all that wait start at once. Otherwise the last would fail after the sum of all timeouts.
 /// </remarks>
 internal sealed class UpdateTurns
@@ -14,10 +15,7 @@ internal sealed class UpdateTurns
 
     private static readonly ConditionalWeakTable<IRaftKvClient, UpdateTurns> s_byClient = [];
 
-    /// <summary>
-    /// The end of the newest turn of each busy key. Its result tells whether the next update should keep the others waiting.
-    /// </summary>
-    private readonly Dictionary<string, Task<bool>> _last = [];
+    private readonly Dictionary<(TurnScope, string), Tail> _tails = [];
     private readonly Lock _lock = new();
 
     public static UpdateTurns Of(IRaftKvClient client) => (client as RaftKvClient)?.UpdateTurns ?? s_byClient.GetOrCreateValue(client);
@@ -25,12 +23,14 @@ internal sealed class UpdateTurns
     /// <summary>Guards a call of the user's function, which may stall, or even wait for a later turn of the same key.</summary>
     public static Timer PassIfStalled(Action passTurn) => new(_ => passTurn(), null, MaxStallMillis, Timeout.Infinite);
 
+    public Task<T> RunAsync<T>(string key, Func<Action, Task<T>> update, CancellationToken cancellation) =>
+        RunAsync([new TurnClaim(TurnScope.Update, key, IsWritten: true)], update, cancellation);
+
     /// <param name="update">It gets an action that passes the turn on early.</param>
-    public async Task<T> RunAsync<T>(string key, Func<Action, Task<T>> update, CancellationToken cancellation)
+    public async Task<T> RunAsync<T>(TurnClaim[] claims, Func<Action, Task<T>> update, CancellationToken cancellation)
     {
         TaskCompletionSource<bool> ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        Task<bool> before;
-        lock (_lock) (before, _last[key]) = (_last.GetValueOrDefault(key) ?? Task.FromResult(true), ended.Task);
+        Task<bool> before = AllTakeTurnsAsync(Enter(claims, ended.Task));
         try
         {
             if (!await before.WaitAsync(cancellation).ConfigureAwait(false)) End(takesTurns: false);
@@ -51,9 +51,52 @@ internal sealed class UpdateTurns
 
         void End(bool takesTurns)
         {
-            lock (_lock)
-                if (_last.GetValueOrDefault(key) == ended.Task) _last.Remove(key);
+            Leave(claims, ended.Task);
             ended.TrySetResult(takesTurns);
         }
     }
+
+    private static async Task<bool> AllTakeTurnsAsync(HashSet<Task<bool>> turns) =>
+        !(await Task.WhenAll(turns).ConfigureAwait(false)).Contains(false);
+
+    /// <summary>Returns the turns that must end before this one starts.</summary>
+    private HashSet<Task<bool>> Enter(TurnClaim[] claims, Task<bool> turn)
+    {
+        HashSet<Task<bool>> earlier = [];
+        lock (_lock)
+        {
+            foreach (var (scope, name, isWritten) in claims)
+            {
+                Tail tail = _tails.GetValueOrDefault((scope, name)) ?? new(null, []);
+                if (tail.Writer is { } writer) earlier.Add(writer);
+                if (isWritten) earlier.UnionWith(tail.Readers);
+                else tail.Readers.Add(turn);
+                _tails[(scope, name)] = isWritten ? new(turn, []) : tail;
+            }
+        }
+
+        // A turn may claim one name both for reading and for writing.
+        earlier.Remove(turn);
+        return earlier;
+    }
+
+    private void Leave(TurnClaim[] claims, Task<bool> turn)
+    {
+        lock (_lock)
+        {
+            foreach (var (scope, name, _) in claims)
+            {
+                if (!_tails.Remove((scope, name), out Tail? tail)) continue;
+                tail.Readers.Remove(turn);
+                if (tail.Writer == turn) tail = tail with { Writer = null };
+                if (tail.Writer is not null || tail.Readers.Count > 0) _tails[(scope, name)] = tail;
+            }
+        }
+    }
+
+    /// <summary>
+    /// The end of a queue: its newest writer, and the readers after it. Each task completes when its turn ends, and tells whether the next
+    /// turn should keep the others waiting.
+    /// </summary>
+    private sealed record Tail(Task<bool>? Writer, HashSet<Task<bool>> Readers);
 }
