@@ -19,6 +19,7 @@ public sealed class TransactionTurnTests
     {
         _kv.TxnAsync(default!).ReturnsForAnyArgs(call => ApplyAsync(call.Arg<Txn>()!));
         _kv.CountAsync(new ListQuery()).ReturnsForAnyArgs(new CountResult(RequestOutcome.Applied, 0, null));
+        _kv.ListAsync(new ListQuery()).ReturnsForAnyArgs(AsyncEnumerable.Empty<ListItem>());
     }
 
     [Fact]
@@ -57,6 +58,28 @@ public sealed class TransactionTurnTests
             await MeetAsync();
         });
         Assert.All(_runs, runs => Assert.Equal(2, runs));
+    }
+
+    [Fact]
+    public async Task A_list_takes_turns_with_the_updates_of_its_keys()
+    {
+        int[] inside = [0, 0];
+        await RunAllAsync(async (tx, i, run) =>
+        {
+            await UpdateAsync(tx, $"a/{i}");
+            await (i % 2 == 0 ? tx.ListAsync("b/") : UpdateAsync(tx, $"b/{i}"));
+            if (run == 1)
+            {
+                Change($"a/{i}");
+                await MeetAsync();
+                return;
+            }
+
+            Interlocked.Increment(ref inside[i % 2]);
+            await Task.Yield();
+            Assert.Equal(0, inside[(i + 1) % 2]);
+            Interlocked.Decrement(ref inside[i % 2]);
+        });
     }
 
     [Fact]

@@ -6,6 +6,9 @@ internal enum TurnScope
     Update,
     Key,
     Prefix,
+
+    /// <summary>A listed prefix, which also conflicts with each written <see cref="Key"/> below it.</summary>
+    List,
 }
 
 /// <summary>A key or prefix that a turn needs. Turns that only read it run together.</summary>
@@ -15,10 +18,11 @@ internal readonly record struct TurnClaim(TurnScope Scope, string Name, bool IsW
     public static IEnumerable<TurnClaim> Of(Txn commit)
     {
         HashSet<string> written = [.. commit.Then.Select(static write => TextOf(write.Key))];
-        return commit.Compare.Where(static compare => compare.Target == CompareTarget.Revision)
-            .Select(static compare => TextOf(compare.Key))
-            .Select(key => new TurnClaim(TurnScope.Key, key, written.Contains(key)))
+        return Compared(CompareTarget.Revision).Select(key => new TurnClaim(TurnScope.Key, key, written.Contains(key)))
+            .Concat(Compared(CompareTarget.PrefixRevision).Select(static prefix => new TurnClaim(TurnScope.List, prefix, IsWritten: false)))
             .Concat(OfPrefixes(commit));
+
+        IEnumerable<string> Compared(CompareTarget target) => from one in commit.Compare where one.Target == target select TextOf(one.Key);
     }
 
     public static IEnumerable<TurnClaim> OfPrefixes(Txn commit) =>

@@ -15,7 +15,10 @@ internal sealed class UpdateTurns
 
     private static readonly ConditionalWeakTable<IRaftKvClient, UpdateTurns> s_byClient = [];
 
-    private readonly Dictionary<(TurnScope, string), Tail> _tails = [];
+    private readonly Dictionary<(TurnScope Scope, string Name), Tail> _tails = [];
+
+    /// <summary>The names of the tails of <see cref="TurnScope.List"/>.</summary>
+    private readonly HashSet<string> _listed = [];
     private readonly Lock _lock = new();
 
     public static UpdateTurns Of(IRaftKvClient client) => (client as RaftKvClient)?.UpdateTurns ?? s_byClient.GetOrCreateValue(client);
@@ -72,6 +75,10 @@ internal sealed class UpdateTurns
                 if (isWritten) earlier.UnionWith(tail.Readers);
                 else tail.Readers.Add(turn);
                 _tails[(scope, name)] = isWritten ? new(turn, []) : tail;
+                if (scope == TurnScope.Key && isWritten) earlier.UnionWith(ListersOf(name));
+                if (scope != TurnScope.List) continue;
+                _listed.Add(name);
+                earlier.UnionWith(WritersBelow(name));
             }
         }
 
@@ -79,6 +86,14 @@ internal sealed class UpdateTurns
         earlier.Remove(turn);
         return earlier;
     }
+
+    private IEnumerable<Task<bool>> ListersOf(string key) =>
+        _listed.Where(prefix => key.StartsWith(prefix, StringComparison.Ordinal))
+            .SelectMany(prefix => _tails[(TurnScope.List, prefix)].Readers);
+
+    private IEnumerable<Task<bool>> WritersBelow(string prefix) =>
+        _tails.Where(tail => tail.Key.Scope == TurnScope.Key && tail.Key.Name.StartsWith(prefix, StringComparison.Ordinal))
+            .Select(static tail => tail.Value.Writer).OfType<Task<bool>>();
 
     private void Leave(TurnClaim[] claims, Task<bool> turn)
     {
@@ -90,6 +105,7 @@ internal sealed class UpdateTurns
                 tail.Readers.Remove(turn);
                 if (tail.Writer == turn) tail = tail with { Writer = null };
                 if (tail.Writer is not null || tail.Readers.Count > 0) _tails[(scope, name)] = tail;
+                else if (scope == TurnScope.List) _listed.Remove(name);
             }
         }
     }
