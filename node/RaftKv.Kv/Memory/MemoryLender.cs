@@ -1,10 +1,10 @@
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Lends memory to holders that have outgrown their part of the node's plan and cannot wait in a queue, such as open streams. It never
-/// lends what applying entries needs. It is pure but for its lock, and any thread may use it.
+/// Lends memory to holders that have outgrown their part of the node's plan and cannot wait in a queue, such as open streams. It is
+/// pure but for its lock, and any thread may use it.
 /// </summary>
-/// <remarks>Loans come from the <see cref="LoanSources"/> in their order, and any repayment goes to the last source first.</remarks>
+/// <remarks>Loans come from the <see cref="LoanSources"/> in their order, and a repayment goes to the last source first.</remarks>
 public sealed class MemoryLender
 {
     /// <summary>The caches shrink in steps of this fraction, and keep the last step.</summary>
@@ -14,6 +14,10 @@ public sealed class MemoryLender
     private readonly RequestPool _pool;
     private readonly SpareMemory _spare;
     private long _fromCaches, _fromPool, _fromHeap;
+    private long _briefBytes, _lastingPoolBytes;
+
+    /// <summary>What loans are guaranteed and have not taken. The pool keeps this much of its half for them.</summary>
+    private long _owedBytes;
 
     internal MemoryLender(RequestPool pool, SpareMemory spare) => (_pool, _spare) = (pool, spare);
 
@@ -25,62 +29,75 @@ public sealed class MemoryLender
         get { lock (_lock) return _fromCaches + _fromPool + _fromHeap; }
     }
 
+    /// <summary>What the pool will still lack when the brief loans are repaid.</summary>
+    internal long LastingPoolBytes => Volatile.Read(ref _lastingPoolBytes);
+
     private long StepBytes => _spare.CacheBytes / CacheSteps;
 
     private long LentSteps => StepBytes == 0 ? 0 : (Volatile.Read(ref _fromCaches) + StepBytes - 1) / StepBytes;
 
     /// <summary>Makes a loan that holds nothing yet.</summary>
-    public MemoryLoan Open(LoanSources sources = LoanSources.All) => new(this, sources);
+    /// <param name="isBrief">The loan ends with a call, so others can wait for its bytes.</param>
+    /// <param name="guaranteedBytes">The loan can have this much whatever the others hold. It must then last as long as the node.</param>
+    public MemoryLoan Open(LoanSources sources = LoanSources.All, bool isBrief = false, long guaranteedBytes = 0)
+    {
+        lock (_lock) _owedBytes += guaranteedBytes;
+        return new(this, new(sources, isBrief, guaranteedBytes));
+    }
 
     /// <summary>Returns what a cache of this full size may take now.</summary>
     public long Shrink(long cacheBytes) => cacheBytes * (CacheSteps - LentSteps) / CacheSteps;
 
-    internal bool TryLend(long bytes, LoanSources sources)
+    /// <param name="guaranteed">How many of the bytes are within the loan's guarantee.</param>
+    internal bool TryLend(long bytes, long guaranteed, LoanTerms terms)
     {
         (long pool, bool isLent, bool haveCachesChanged) = (0, false, false);
         lock (_lock)
         {
+            LoanSources sources = terms.Sources;
             long caches = sources.HasFlag(LoanSources.Caches) ? Math.Min(bytes, ((CacheSteps - 1) * StepBytes) - _fromCaches) : 0;
-            if (bytes > caches && sources.HasFlag(LoanSources.Pool)) pool = _pool.Lend(bytes - caches);
+            if (bytes > caches && sources.HasFlag(LoanSources.Pool))
+                pool = _pool.Lend(bytes - caches, _owedBytes - guaranteed, overdraws: guaranteed == bytes);
             long heap = bytes - caches - pool;
             if (heap == 0 || (sources.HasFlag(LoanSources.IdleHeap) && HasIdleHeap(bytes)))
-                (isLent, haveCachesChanged) = (true, Add(caches, pool, heap));
+                (isLent, haveCachesChanged) = (true, Add(caches, pool, heap, guaranteed, terms));
         }
 
-        Settle(isLent ? 0 : pool, haveCachesChanged);
+        // Both steps run callbacks, so they stay outside the lock.
+        if (pool > 0) _pool.TakeBack(isLent ? 0 : pool);
+        if (haveCachesChanged) OnCachesChanged?.Invoke();
         return isLent;
     }
 
-    internal void Repay(long bytes)
+    internal void Repay(long bytes, long guaranteed, LoanTerms terms)
     {
         long pool;
         bool haveCachesChanged;
         lock (_lock)
         {
-            long heap = Math.Min(bytes, _fromHeap);
-            pool = Math.Min(bytes - heap, _fromPool);
-            haveCachesChanged = Add(heap + pool - bytes, -pool, -heap);
+            // Guaranteed bytes go to the heap last, because it might not lend them again.
+            long rest = bytes - Math.Min(bytes - guaranteed, _fromHeap);
+            pool = Math.Min(rest, _fromPool);
+            long caches = Math.Min(rest - pool, _fromCaches);
+            haveCachesChanged = Add(-caches, -pool, caches + pool - bytes, -guaranteed, terms);
         }
 
-        Settle(pool, haveCachesChanged);
+        if (pool > 0) _pool.TakeBack(pool);
+        if (haveCachesChanged) OnCachesChanged?.Invoke();
     }
 
     /// <summary>The pool's free bytes are not idle, because calls may take them at any moment.</summary>
     private bool HasIdleHeap(long bytes) => _spare.MeasureFreeHeap?.Invoke() - Math.Max(0, _pool.CapacityBytes - _pool.UsedBytes) >= bytes;
 
     /// <summary>Returns whether the caches must be resized.</summary>
-    private bool Add(long caches, long pool, long heap)
+    private bool Add(long caches, long pool, long heap, long guaranteed, LoanTerms terms)
     {
         long before = LentSteps;
         (_fromCaches, _fromPool, _fromHeap) = (_fromCaches + caches, _fromPool + pool, _fromHeap + heap);
+        _owedBytes -= guaranteed;
+        if (terms.IsBrief) _briefBytes += caches + pool + heap;
+        _lastingPoolBytes = Math.Clamp(_fromPool + _fromHeap - _briefBytes, 0, _fromPool);
         return LentSteps != before;
-    }
-
-    /// <summary>Both steps run callbacks, so they stay outside the lock.</summary>
-    private void Settle(long backToPool, bool haveCachesChanged)
-    {
-        _pool.TakeBack(backToPool);
-        if (haveCachesChanged) OnCachesChanged?.Invoke();
     }
 }
 

@@ -4,9 +4,9 @@ namespace RaftKv.Kv;
 public sealed class MemoryLoan : IDisposable
 {
     private readonly MemoryLender _lender;
-    private readonly LoanSources _sources;
+    private readonly LoanTerms _terms;
 
-    internal MemoryLoan(MemoryLender lender, LoanSources sources) => (_lender, _sources) = (lender, sources);
+    internal MemoryLoan(MemoryLender lender, LoanTerms terms) => (_lender, _terms) = (lender, terms);
 
     public long Bytes { get; private set; }
 
@@ -14,7 +14,7 @@ public sealed class MemoryLoan : IDisposable
     public bool TryGrowTo(long bytes)
     {
         if (bytes <= Bytes) return true;
-        if (!_lender.TryLend(bytes - Bytes, _sources)) return false;
+        if (!_lender.TryLend(bytes - Bytes, GuaranteedOf(bytes - Bytes), _terms)) return false;
         Bytes = bytes;
         return true;
     }
@@ -25,11 +25,16 @@ public sealed class MemoryLoan : IDisposable
         long surplus = Bytes - Math.Max(0, bytes);
         if (surplus <= 0) return;
         Bytes -= surplus;
-        _lender.Repay(surplus);
+        _lender.Repay(surplus, GuaranteedOf(surplus), _terms);
     }
 
     public void Dispose() => ShrinkTo(0);
+
+    private long GuaranteedOf(long moreBytes) => Math.Clamp(_terms.GuaranteedBytes - Bytes, 0, moreBytes);
 }
+
+/// <summary>The arguments of <see cref="MemoryLender.Open"/>.</summary>
+internal readonly record struct LoanTerms(LoanSources Sources, bool IsBrief, long GuaranteedBytes);
 
 /// <summary>Where a <see cref="MemoryLoan"/> may come from, in the order in which the sources are used.</summary>
 [Flags]

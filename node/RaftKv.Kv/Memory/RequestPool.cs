@@ -36,6 +36,9 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
     {
         Fits,
 
+        /// <summary>The bytes are lent, so no other reservation can help. All others may pass.</summary>
+        NeedsLoansToEnd,
+
         /// <summary>The owner has its share, and may not exceed it further. Other owners may pass.</summary>
         OwnerIsFull,
 
@@ -46,7 +49,7 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
         UseIsFull,
 
         /// <summary>
-        /// The bytes are lent, or held by requests whose calls may be further back in the queue. All others must be able to pass.
+        /// The bytes are held by requests, whose calls may be further back in the queue. All others must be able to pass.
         /// </summary>
         NeedsRequestsToEnd,
 
@@ -102,8 +105,8 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
         _ => SharedBytes,
     };
 
-    /// <summary>Like <see cref="LargestOf"/> for an answer, but without the bytes that are lent now, perhaps for days.</summary>
-    public long AttainableOf(MemoryUse use) => LargestOf(use) - Volatile.Read(ref _lentBytes);
+    /// <summary>Like <see cref="LargestOf"/> for an answer, but without the bytes that may stay lent for days.</summary>
+    public long AttainableOf(MemoryUse use) => LargestOf(use) - (_lender?.LastingPoolBytes ?? 0);
 
     /// <summary>Tells whether an owner's bytes could help a waiter. They cannot help another owner that has used up its share.</summary>
     /// <param name="owner">Null stands for any owner.</param>
@@ -153,25 +156,27 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
     }
 
     /// <summary>Lends as many of the bytes as are free. Half of the shared memory stays, so the largest request still fits.</summary>
-    internal long Lend(long bytes)
+    /// <param name="keptBytes">What must remain for other loans.</param>
+    /// <param name="overdraws">Lends bytes even if calls hold them, so that further calls wait.</param>
+    internal long Lend(long bytes, long keptBytes, bool overdraws)
     {
         lock (_lock)
         {
-            long most = (SharedBytes / 2) - _lentBytes;
+            // A watch waits without a deadline, so its bytes must stay attainable.
+            long most = Math.Min((SharedBytes / 2) - keptBytes, SharedBytes - StateOf(MemoryUse.Watches).Queue.LargestBytes) - _lentBytes;
 #if MUTANTS
             if (Mutants.On(Mutant.LoansTakeTheWholePool)) most = SharedBytes;
 #endif
-            // A loan must not take the bytes that are adding up for a waiter, which would then block the queue in vain.
-            bytes = _shortage == Fit.PoolIsFull ? 0 : Math.Min(bytes, Math.Min(most, FreeBytes));
+            bytes = Math.Clamp(overdraws ? most : Math.Min(most, FreeBytes), 0, bytes);
             _lentBytes += bytes;
             _peakBytes = Math.Max(_peakBytes, UsedBytes);
             return bytes;
         }
     }
 
+    /// <summary>Also call this after <see cref="Lend"/>, because a loan changes who may pass the waiters.</summary>
     internal void TakeBack(long lentBytes)
     {
-        if (lentBytes == 0) return;
         List<Action>? granted;
         lock (_lock)
         {
@@ -317,9 +322,11 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
         if (Mutants.On(Mutant.OwnerLeavesNoHeadroom)) headroom = 0;
 #endif
         if (mayExceedShares && !AreSharesBinding && Math.Min(freeAfter, roomAfter) >= headroom) return Fit.Fits;
+        if (use != MemoryUse.Requests && size > LargestOf(use) - _lentBytes) return Fit.NeedsLoansToEnd;
         if (isOwnerOver) return Fit.OwnerIsFull;
         if (use == MemoryUse.Requests && roomAfter < 0) return Fit.RequestsAreFull;
-        if (use != MemoryUse.Requests && size > AttainableOf(use) - StateOf(MemoryUse.Requests).Large.Total) return Fit.NeedsRequestsToEnd;
+        long besideRequests = LargestOf(use) - _lentBytes - StateOf(MemoryUse.Requests).Large.Total;
+        if (use != MemoryUse.Requests && size > besideRequests) return Fit.NeedsRequestsToEnd;
         if (isUseOver) return Fit.UseIsFull;
         return freeAfter >= 0 ? Fit.Fits : Fit.PoolIsFull;
     }
@@ -374,7 +381,7 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
                 Fit fit = FitOf(wait.Reservation, wait.Reservation.Bytes + wait.Bytes, mayExceedShares);
                 if (fit == Fit.Fits) return wait;
                 Block(use, fit);
-                if (fit != Fit.NeedsRequestsToEnd) break;
+                if (fit is not (Fit.NeedsRequestsToEnd or Fit.NeedsLoansToEnd)) break;
             }
         }
 

@@ -17,10 +17,10 @@ internal sealed class SortedRows(RangeRequest request, AnswerMemory memory) : ID
     /// <summary>The rows leave this much of the largest reservation for the piece that is being read.</summary>
     private const int PieceBytes = 4 * Limits.Mebi;
 
-    /// <summary>A range may always keep a little over a quarter of the heap, even if the pool is smaller.</summary>
-    private static readonly Lazy<long> s_heapShareBytes = new(static () => GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 15 * 4);
+    /// <summary>With a loan, a range may keep a little over a quarter of the heap, even if the pool is smaller.</summary>
+    private static readonly Lazy<long> s_heapShareBytes = new(static () => GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 7 * 2);
 
-    private readonly MemoryLoan _loan = memory.Pool.Lender.Open(LoanSources.Caches | LoanSources.IdleHeap);
+    private readonly MemoryLoan _loan = memory.Pool.Lender.Open(LoanSources.Caches | LoanSources.IdleHeap, isBrief: true);
     private List<KeyValue> _rows = [];
     private long _bytes;
 

@@ -87,9 +87,10 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _metrics.Watch(_host, node.Log, node.LogDisk, _pumpTelemetry, _rocks, _space, gate);
 
         _services = new NodeServices(start, _peers, _host, _control, _space, _metrics, _exporters, _clock, _stopping.Token);
+        MemoryPlan plan = _resources.Memory;
         ClientBudgets clients = new(_resources, router.Pool)
         {
-            Input = new InputBudget(_resources.Memory.UnreadInputBytes, _resources.Memory.StreamWindowBytes, _lender),
+            Input = new InputBudget(plan.UnreadInputBytes, plan.StreamWindowBytes, _lender, plan.GuaranteedInputLoanBytes),
         };
         _lender.OnCachesChanged = () => _host.Worker.PostCompletion((Action<long>)(_ => ResizeCaches()));
         RegisterServiceMetrics(start, clients);

@@ -88,6 +88,9 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
 
     public long UnreadInputBytes => Size(Mebi, 4, 16, 32, 128, 256);
 
+    /// <summary>Waiting requests can borrow this much, whatever else is lent.</summary>
+    public long GuaranteedInputLoanBytes => Size(Mebi, 3, 11, 36);
+
     public int SocketReadBytes => (int)Size(Kibi, 64, 64, 204, 1024);
 
     /// <summary>How far the kernel may grow the clients' receive buffers beyond their initial size, in total.</summary>
@@ -103,6 +106,9 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     /// <summary>This many streams have memory of their own. Further ones borrow it.</summary>
     public int PlannedStreams =>
         memoryBytes is null ? MaxStreams : (int)Math.Min(MaxStreams, Size(1, 256, 1_200, 1_200, 18_000) + (SpareBytes / (40 * Kibi)));
+
+    /// <summary>Streams can borrow this much, whatever else is lent.</summary>
+    public long GuaranteedStreamLoanBytes => Size(Mebi, 2, 21, 43);
 
     /// <summary>Clients without credentials leave most of the <see cref="Streams"/> to the users.</summary>
     public int AnonymousStreams => (int)Size(1, 64, 512, 512, 4_096);
@@ -161,7 +167,7 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     /// <param name="measureFreeHeap">Returns how much of the heap is unused now. Without it, only the caches and the pool lend.</param>
     public RequestPool NewPool(Func<long>? measureFreeHeap = null)
     {
-        long forEntries = SumOf("apply", "large-entry", "pump-queues", "log-entries", "send-queues");
+        long forEntries = SumOf("apply", "large-entry", "pump-queues", "log-entries", "send-queues", "unread-input");
         SpareMemory spare = new(SumOf("version-cache", "read-caches"), () => (measureFreeHeap?.Invoke() ?? 0) - forEntries);
         return new(PoolBytes, maxWaiters: 2 * Calls, spare);
     }

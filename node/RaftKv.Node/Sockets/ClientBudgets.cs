@@ -13,7 +13,7 @@ internal sealed class ClientBudgets
     public ClientBudgets(ResourcePlan resources, RequestPool pool, bool sweepsItself = true)
     {
         MemoryPlan plan = resources.Memory;
-        StreamMemory memory = new(plan.PlannedStreams, pool.Lender.Open());
+        StreamMemory memory = new(plan.PlannedStreams, pool.Lender.Open(guaranteedBytes: plan.GuaranteedStreamLoanBytes));
         _longLived = new(plan.Streams, memory);
         (Pool, InputBytes) = (pool, plan.SocketReadBytes);
         (Answers, Uploads) = (new(pool, sweepsItself), new(pool, sweepsItself));

@@ -8,11 +8,11 @@ namespace RaftKv.Node.Sockets;
 /// for. Instead, such a stream takes a place here for all that it may still receive, and its connection keeps being read. The places get
 /// three quarters of the limit, and borrow beyond that. When all other input exceeds the last quarter, its sockets are paused.
 /// </remarks>
-internal sealed class InputBudget(long limit, int streamWindowBytes, MemoryLender lender)
+internal sealed class InputBudget(long limit, int streamWindowBytes, MemoryLender lender, long guaranteedLoanBytes = 0)
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<ulong, long> _placesByOwner = [];
-    private readonly MemoryLoan _loan = lender.Open(LoanSources.Caches | LoanSources.Pool);
+    private readonly MemoryLoan _loan = lender.Open(LoanSources.Caches | LoanSources.Pool, isBrief: true, guaranteedLoanBytes);
     private long _placesBytes;
     private long _excessBytes;
 

@@ -28,22 +28,23 @@ internal sealed class LongLivedStreams(long limit, StreamMemory memory)
             hasPlace |= Raft.Mutants.On(Raft.Mutant.LongLivedStreamsTakeAllPlaces);
 #endif
             if (!hasPlace || !memory.TryCover(connection.Budget.Used + memory.Headroom + Math.Min(own, memory.Headroom))) return null;
-            Add(owner, 1);
-            return new Place(this, owner);
+            Add(connection, owner, 1);
+            return new Place(this, connection, owner);
         }
     }
 
-    private void Add(ulong owner, int streams)
+    private void Add(StreamShare connection, ulong owner, int streams)
     {
         _open += streams;
+        connection.LongLived += streams;
         if ((_byOwner[owner] = _byOwner.GetValueOrDefault(owner) + streams) == 0) _byOwner.Remove(owner);
     }
 
-    private sealed class Place(LongLivedStreams streams, ulong owner) : IDisposable
+    private sealed class Place(LongLivedStreams streams, StreamShare connection, ulong owner) : IDisposable
     {
         public void Dispose()
         {
-            lock (streams._lock) streams.Add(owner, -1);
+            lock (streams._lock) streams.Add(connection, owner, -1);
         }
     }
 }

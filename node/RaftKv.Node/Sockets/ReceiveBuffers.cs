@@ -15,8 +15,8 @@ internal sealed class ReceiveBuffers(long limitBytes, TimeProvider time, long ne
     /// <summary>The kernel grows a buffer only after the node has read more than this within one round trip.</summary>
     private const int CheckBytes = 8 * Limits.Kibi;
 
-    /// <summary>A client that takes longer for <see cref="CheckBytes"/> is not held back by its buffer.</summary>
-    private static readonly TimeSpan s_uploadPause = TimeSpan.FromMilliseconds(10);
+    /// <summary>A client that takes longer for <see cref="CheckBytes"/> needs no large buffer, and counts as idle.</summary>
+    private static readonly TimeSpan s_uploadPause = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan s_idle = TimeSpan.FromSeconds(1);
 
     private readonly Lock _lock = new();
@@ -35,8 +35,10 @@ internal sealed class ReceiveBuffers(long limitBytes, TimeProvider time, long ne
     {
         lock (_lock)
         {
-            bool isUploading = time.GetElapsedTime(share.CountedAt) < s_uploadPause;
-            Count(share, share.Buffer.MeasureGrowth());
+            bool isUploading = time.GetElapsedTime(share.CheckedAt) < s_uploadPause;
+            share.CheckedAt = time.GetTimestamp();
+            int grownBytes = share.Buffer.MeasureGrowth();
+            if (isUploading || grownBytes != share.GrownBytes) Count(share, grownBytes);
             if (!isUploading) return;
             if (IsFull && share.Buffer.RoundTripMicros >= nearMicros) ShrinkIdle();
             if (IsFull || !share.Buffer.IsLocked) return;
@@ -70,6 +72,8 @@ internal sealed class ReceiveBuffers(long limitBytes, TimeProvider time, long ne
         internal ReceiveBuffer Buffer => buffer;
 
         internal long GrownBytes { get; set; }
+
+        internal long CheckedAt { get; set; }
 
         internal long CountedAt { get; set; }
 

@@ -33,6 +33,9 @@ internal sealed class StreamShare(StreamBudget budget)
 
     public long Held => Interlocked.Read(ref _held);
 
+    /// <summary>How many of the streams <see cref="LongLivedStreams"/> has admitted. They do not count against short calls.</summary>
+    public long LongLived { get; set; }
+
     /// <summary><see cref="GiveBack"/> calls this action on the caller's thread, after it has released the streams.</summary>
     public Action? OnGivenBack { get; set; }
 
@@ -43,7 +46,7 @@ internal sealed class StreamShare(StreamBudget budget)
     /// </remarks>
     public bool TryTake(long amount)
     {
-        if (!Leaves(2 * amount) || !budget.TryCover(budget.Used + amount)) return false;
+        if (!Leaves((2 * amount) - (Math.Min(LongLived, Held) / 2)) || !budget.TryCover(budget.Used + amount)) return false;
         Take(amount);
         return true;
     }

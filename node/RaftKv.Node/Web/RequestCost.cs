@@ -13,8 +13,6 @@ internal readonly record struct RequestCost(int Copies, bool HasLists = false)
     /// <summary>The size of the objects that one field or JSON value is parsed into, however few bytes it has.</summary>
     public const int ElementBytes = 128;
 
-    private const int UsualElementsBytes = 512 * Limits.Kibi;
-
     /// <summary>A value is encoded, encoded again with its user or condition, and framed for the leader.</summary>
     public static RequestCost Value => new(3);
 
@@ -34,9 +32,12 @@ internal readonly record struct RequestCost(int Copies, bool HasLists = false)
     public static RequestCost Gateway => new(7, HasLists: true);
 
     /// <summary>The estimate before the elements can be counted. A request with more of them may have to wait a second time.</summary>
-    public RequestSize Expected(long bytes) => new((Copies * bytes) + (HasLists ? Math.Min(bytes / 2, UsualElementsBytes) : 0), 8);
+    public RequestSize Expected(long bytes) => new((Copies * bytes) + (HasLists ? UsualElementsOf(bytes) : 0), 8);
 
     public RequestSize Of(long bytes, long elements = 0) => new(Copies * bytes, elements);
+
+    /// <summary>The elements of etcd's usual maximum of 128 operations take about 64 KiB.</summary>
+    private static long UsualElementsOf(long bytes) => Math.Min(4 * bytes, Math.Clamp(bytes / 2, 64 * Limits.Kibi, 512 * Limits.Kibi));
 }
 
 /// <summary>The result of a <see cref="RequestCost"/>.</summary>

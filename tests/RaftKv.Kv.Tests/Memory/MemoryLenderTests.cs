@@ -44,6 +44,33 @@ public sealed class MemoryLenderTests
     }
 
     [Fact]
+    public void A_guaranteed_loan_is_granted_although_other_loans_and_calls_have_taken_everything()
+    {
+        MemoryLoan streams = _pool.Lender.Open(guaranteedBytes: 200), keys = _pool.Lender.Open();
+        Assert.Equal((true, false), (keys.TryGrowTo(1_000), keys.TryGrowTo(1_001)));
+        Assert.True(_pool.Open(MemoryUse.Answers, owner: 1).TryGrow(700));
+        Assert.Equal((true, false), (streams.TryGrowTo(200), streams.TryGrowTo(201)));
+        _pool.CheckInvariants();
+    }
+
+    [Fact]
+    public void Only_a_lasting_loan_lowers_the_largest_answer()
+    {
+        Assert.True(_pool.Lender.Open(isBrief: true).TryGrowTo(300));
+        Assert.True(_pool.Lender.Open().TryGrowTo(800));
+        Assert.Equal((400, 900), (_pool.UsedBytes, _pool.AttainableOf(MemoryUse.Watches)));
+    }
+
+    [Fact]
+    public void No_loan_takes_the_bytes_that_a_watch_is_waiting_for()
+    {
+        Assert.True(_pool.Open(MemoryUse.Requests, owner: 1).TryGrow(300));
+        Assert.Equal(MemoryGrant.Queued, _pool.Open(MemoryUse.Watches, owner: 2).Acquire(800, static () => { }));
+        MemoryLoan loan = _pool.Lender.Open(LoanSources.Pool);
+        Assert.Equal((true, false), (loan.TryGrowTo(200), loan.TryGrowTo(201)));
+    }
+
+    [Fact]
     public void A_refused_loan_takes_nothing()
     {
         Assert.False(_pool.Lender.Open().TryGrowTo(1_201));
@@ -58,6 +85,7 @@ public sealed class MemoryLenderTests
         bool isGranted = false;
         Assert.Equal(MemoryGrant.Queued, _pool.Open(MemoryUse.Answers, owner: 1).Acquire(700, () => isGranted = true));
         Assert.True(_pool.Open(MemoryUse.Answers, owner: 1).TryGrow(100));
+        Assert.False(_pool.IsAwaited(owner: 2));
         loan.Dispose();
         Assert.True(isGranted);
     }

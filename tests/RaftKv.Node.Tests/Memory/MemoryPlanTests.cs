@@ -70,11 +70,15 @@ public sealed class MemoryPlanTests
     });
 
     [Fact]
+    public void The_pool_can_lend_all_that_is_guaranteed() => Assert.All(Sizes.Select(bytes => new MemoryPlan(bytes)), plan =>
+        Assert.True(plan.GuaranteedInputLoanBytes + plan.GuaranteedStreamLoanBytes <= plan.NewPool().LargestOf(MemoryUse.Answers) / 2));
+
+    [Fact]
     public void The_heap_never_lends_what_the_largest_entry_and_the_pool_need()
     {
         MemoryPlan plan = new(Limits.Gibi);
-        MemoryLoan loan = plan.NewPool(measureFreeHeap: () => plan.PoolBytes + (200 * Mebi)).Lender.Open(LoanSources.IdleHeap);
-        Assert.False(loan.TryGrowTo((200 * Mebi) - Sum(Limits.Gibi, part => part.Name is "large-entry" or "apply")));
+        MemoryLoan loan = plan.NewPool(measureFreeHeap: () => plan.PoolBytes + (220 * Mebi)).Lender.Open(LoanSources.IdleHeap);
+        Assert.False(loan.TryGrowTo((220 * Mebi) - Sum(Limits.Gibi, part => part.Name is "large-entry" or "apply")));
         Assert.True(loan.TryGrowTo(Mebi));
     }
 

@@ -23,12 +23,10 @@ public sealed class LongLivedStreamTests
         ClientBudgets node = new(plan, pool);
         ConnectionShares[] fleet = [.. Enumerable.Range(0, connections).Select(_ => node.NewShares())];
         Assert.InRange(Fill(fleet, user: 1), least, plan.Memory.Streams);
-        Assert.True(fleet[0].Streams.TryTake(1), "the fleet's own call was refused");
-        fleet[0].Streams.GiveBack(1);
         Assert.InRange(Fill([node.NewShares()], user: 2), 100, plan.Memory.Streams);
         for (ulong user = 3; user < 50; user++) Fill([node.NewShares()], user);
 
-        StreamShare calls = node.NewShares().Streams;
+        StreamShare calls = fleet[0].Streams;
         for (int i = 0; i < 100; i++) Assert.True(calls.TryTake(1), $"call {i} was refused");
         Assert.InRange(node.Streams.Used, 0, plan.Memory.PlannedStreams + (pool.Lender.LentBytes / MemoryPlan.StreamBytes));
         foreach (var (connection, place) in _open)
