@@ -66,6 +66,7 @@ internal sealed class MemoryOracle(World world, SplitMix random)
         {
             bool IsEmpty() => !node.IsRunning || node.Pool is { UsedBytes: 0, HasWaiters: false };
             runUntil(IsEmpty, world.Now + SlackMicros);
+            node.CheckAccounts();
             IEnumerable<string> uses = Enum.GetValues<MemoryUse>().Select(use => $"{use} {node.Pool.UsageOf(use)}");
             Invariant.Holds(IsEmpty(), $"reservations of {node.Name} have not come back: {string.Join(", ", uses)}");
         }

@@ -261,6 +261,16 @@ internal sealed partial class SimNode
     /// <summary>Each start makes another one.</summary>
     public RequestPool Pool { get; private set; } = new(0);
 
+    /// <summary>Checks that each total that limits the node's work equals its parts.</summary>
+    public void CheckAccounts()
+    {
+        if (!IsRunning) return;
+        Pool.CheckInvariants();
+        Hub?.CheckInvariants();
+        Host!.Worker.Flows.CheckInvariants();
+        _agent?.CheckInvariants();
+    }
+
     public bool IsStopped(GroupId group) => Host is { } host && host.Worker.Stopped.Any(stopped => stopped.Group == group);
 
     public void FailNextSync() => Storage.Log.FailNextSync = true;

@@ -15,7 +15,11 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
     /// </summary>
     private const int MaxApplyItems = 16;
 
+    /// <summary>A miscount lasts, so the accounts need not be checked after every turn of STEP.</summary>
+    private const int StepsPerCheck = 8;
+
     private readonly bool[] _isScheduled = new bool[4];
+    private long _steps;
     private long _pausedUntil;
     private long _applyBusyUntil;
     private long _extraEntryMicros;
@@ -123,6 +127,7 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
                 _staleNow = null;
                 node.LivesOracle.AfterStep(node.Now);
                 if (!world.IsRecovered) world.Safety.AfterStep(node);
+                if (++_steps % StepsPerCheck == 0) node.CheckAccounts();
                 ScheduleTick();
                 if (Host.Worker.HasWork) Schedule(Pump.Step);
                 break;

@@ -383,6 +383,9 @@ public enum Mutant
     /// <summary>The streams of one user may keep any number of large revisions reserved.</summary>
     OneOwnersWatchersTakeThePool,
 
+    /// <summary>A stream releases the events that it has sent twice, so they lose their reservation while others hold them.</summary>
+    SentEventsReleasedTwice,
+
     /// <summary>A watcher that has gone back during a read of the history continues after that read.</summary>
     WatcherThatWentBackKeepsRead,
 

@@ -102,6 +102,9 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
 
     public bool HasCalls => _router.HasCalls || _commands.HasCalls || _crossShard.HasCalls || Access.HasCalls || _quotas.IsCounting;
 
+    /// <inheritdoc cref="CrossShardCalls.CheckInvariants"/>
+    public void CheckInvariants() => _crossShard.CheckInvariants();
+
     /// <summary>
     /// Brings a command to the controller's leader. On the STEP thread, where <paramref name="onDone"/> is called too: once, by the
     /// deadline. <see cref="State"/> then shows the command's effect.

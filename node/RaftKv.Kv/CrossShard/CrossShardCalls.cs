@@ -50,6 +50,9 @@ public sealed class CrossShardCalls : ICrossShardCalls
         return new MergePlan(_host, merge, onAbsorbed);
     }
 
+    /// <inheritdoc cref="AdmissionWindow.CheckInvariants"/>
+    public void CheckInvariants() => _host.Window.CheckInvariants();
+
     public void OnWoken(long now) => _host.OnWoken(now);
 
     public void OnTick(long now)

@@ -1,3 +1,5 @@
+using RaftKv.Raft;
+
 namespace RaftKv.Kv;
 
 /// <summary>
@@ -25,5 +27,13 @@ internal sealed class HeldEvents(MemoryReservation memory, long eventBytes, ulon
     public void Release()
     {
         if (--_holders == 0) memory.Dispose();
+    }
+
+    /// <param name="holders">The number of references that the hub has found.</param>
+    public void CheckInvariants(int holders)
+    {
+        Invariant.Holds(_holders == holders, $"the events from revision {first} count {_holders} holders, but have {holders}");
+        Invariant.Holds(memory.Bytes == Bytes);
+        Invariant.Holds(Sender is null || Sender.Shared.Contains(this));
     }
 }

@@ -1,3 +1,5 @@
+using RaftKv.Raft;
+
 namespace RaftKv.Kv;
 
 /// <summary>One read of a <see cref="HistoryReader"/>: the events of its watchers, up to the revision before <paramref name="Next"/>.</summary>
@@ -64,6 +66,16 @@ internal sealed class HistoryBudget(WatchHub hub)
     {
         _isStalled = false;
         ResumeIfFree();
+    }
+
+    public void CheckInvariants()
+    {
+        Invariant.Holds(_holders.Count <= 2);
+        foreach (var (chunk, holders) in _holders)
+        {
+            Invariant.Holds(holders == chunk.Holders.Count(watcher => watcher.Budget == this && !watcher.IsEnded));
+            Invariant.Holds(hub.Untaken.Events.Contains(chunk.Memory!));
+        }
     }
 
     private void ResumeIfFree()

@@ -1,3 +1,5 @@
+using RaftKv.Raft;
+
 namespace RaftKv.Kv;
 
 /// <summary>
@@ -48,6 +50,9 @@ internal sealed class OwnerShare(long poolBytes)
         if (--_senders[events] == 0) _senders.Remove(events);
         Bytes -= CostOf(events);
         events.Release();
+#if MUTANTS
+        if (Mutants.On(Mutant.SentEventsReleasedTwice)) events.Release();
+#endif
     }
 
     public void ServeWaiters()
@@ -57,5 +62,16 @@ internal sealed class OwnerShare(long poolBytes)
             Waiters.RemoveFirst();
             first.OnAdmitted(this);
         }
+    }
+
+    /// <param name="streams">All streams of the owner.</param>
+    public void CheckInvariants(SendBudget[] streams)
+    {
+        Dictionary<HeldEvents, int> senders = new(streams.SelectMany(static stream => stream.Shared).CountBy(static events => events));
+        Invariant.Holds(senders.Count == _senders.Count);
+        Invariant.Holds(senders.All(sent => _senders.GetValueOrDefault(sent.Key) == sent.Value));
+        Invariant.Holds(Bytes == streams.Sum(static stream => stream.ReservedBytes) + senders.Keys.Sum(static events => events.Bytes));
+        Invariant.Holds(PromisedBytes == streams.Sum(static stream => stream.PromisedBytes));
+        Invariant.Holds(Waiters.Count == 0 || Bytes + PromisedBytes > 0);
     }
 }

@@ -21,6 +21,9 @@ internal sealed class ParkedWatchers(WatchHub hub, ulong owner)
     /// <summary>What the current wait asks of the owner's share, or zero without a wait.</summary>
     public long ShareBytes { get; private set; }
 
+    /// <summary>The stream's part of <see cref="OwnerShare.PromisedBytes"/>.</summary>
+    public long PromisedBytes => _grant is null ? 0 : ShareBytes;
+
     public LinkedListNode<Watcher> Add(Watcher watcher) => _watchers.AddLast(watcher);
 
     public void Remove(LinkedListNode<Watcher> place)

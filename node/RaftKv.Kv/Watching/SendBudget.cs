@@ -1,3 +1,5 @@
+using RaftKv.Raft;
+
 namespace RaftKv.Kv;
 
 /// <summary>Reserves the memory for the notes of a stream's last <see cref="WatchStream.Take"/>, until they are sent.</summary>
@@ -34,6 +36,12 @@ public sealed class SendBudget
     internal ParkedWatchers Parked => _parked ??= new ParkedWatchers(_hub, Owner);
 
     internal ulong Owner => _owner != 0 ? _owner : _owner = _hub.Memory.NewOwner();
+
+    internal IEnumerable<HeldEvents> Shared => _shared ?? Enumerable.Empty<HeldEvents>();
+
+    internal long ReservedBytes => _reservedBytes;
+
+    internal long PromisedBytes => _parked?.PromisedBytes ?? 0;
 
     private RequestPool Pool => _hub.Memory.Pool;
 
@@ -102,6 +110,15 @@ public sealed class SendBudget
     {
         _parked?.EndWait();
         OnSent();
+    }
+
+    /// <summary>Unlike <see cref="Owner"/>, this assigns no owner to a stream that has none yet.</summary>
+    internal bool BelongsTo(ulong owner) => _owner == owner;
+
+    internal void CheckInvariants()
+    {
+        Invariant.Holds(_reservedBytes == (_memory?.Bytes ?? 0));
+        Invariant.Holds(_hub.Memory.Shares.ContainsKey(_owner) || (_reservedBytes + PromisedBytes == 0 && _shared is null));
     }
 
     /// <summary>Returns false if the note must wait for memory.</summary>

@@ -13,6 +13,8 @@ internal sealed class UntakenEvents(RequestPool pool, Action<Action> later)
     private long _pauses;
     private bool _isTimerSet;
 
+    public IEnumerable<HeldEvents> Events => _kept.Keys;
+
     /// <param name="drop">Lets go of the events, and calls <see cref="Remove"/>.</param>
     public void Add(HeldEvents events, Action drop)
     {

@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.MultiRaft;
+using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
@@ -64,6 +65,9 @@ public sealed class WatchHub(WatchOptions options, LiveMap map, RequestPool pool
 
     public WatchMemory Memory { get; } = new(pool);
 
+    /// <summary>The open streams that have ever had a watcher.</summary>
+    internal HashSet<WatchStream> Streams { get; } = [];
+
     internal UntakenEvents Untaken => field ??= new(Memory.Pool, later);
 
     /// <summary>A small pool makes the chunks smaller, so that only a single revision can be too large for it.</summary>
@@ -76,6 +80,24 @@ public sealed class WatchHub(WatchOptions options, LiveMap map, RequestPool pool
     internal GrowingTimeout NewReadTimeout() => GrowingTimeout.From(Options.ConfirmMicros, maxFactor: 4);
 
     internal long RecentShare => Options.RecentBytes / Math.Max(1, _feeds.Count);
+
+    /// <summary>Checks that each total equals its parts. Only tests and the simulator call this, between the hub's other calls.</summary>
+    public void CheckInvariants()
+    {
+        Invariant.Holds(Watchers == Streams.Sum(static stream => stream.Count));
+        Invariant.Holds(Memory.QueueBytes == Streams.Sum(static stream => stream.QueueBytes));
+        Invariant.Holds(_feeds.Values.All(feed => feed.LargeRead is null || Untaken.Events.Contains(feed.LargeRead)));
+        foreach (WatchStream stream in Streams)
+        {
+            stream.Budget.CheckInvariants();
+            stream.Sending.CheckInvariants();
+        }
+
+        SendBudget[] senders = [.. Streams.Select(static stream => stream.Sending)];
+        foreach (var (owner, share) in Memory.Shares) share.CheckInvariants(Array.FindAll(senders, sender => sender.BelongsTo(owner)));
+        IEnumerable<HeldEvents> references = senders.SelectMany(static sender => sender.Shared).Concat(Untaken.Events);
+        foreach (var (events, holders) in references.CountBy(static events => events)) events.CheckInvariants(holders);
+    }
 
     internal void Later(Action then) => later(then);
 

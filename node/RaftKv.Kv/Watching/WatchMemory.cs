@@ -26,6 +26,8 @@ public sealed class WatchMemory
     /// <summary>The memory of the watchers' queues that have grown beyond their first size.</summary>
     internal long QueueBytes { get; set; }
 
+    internal IReadOnlyDictionary<ulong, OwnerShare> Shares => _shares;
+
     /// <summary>Measures the keys of a watcher beyond the planned size. The feed's index has a copy of their prefix.</summary>
     public static long KeyBytesOf(EtcdRange keys) =>
         Math.Max(0, keys.Start.Length + (keys.End?.Length ?? 0) + keys.Prefix.Length - PlannedKeyBytes);

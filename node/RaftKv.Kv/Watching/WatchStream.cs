@@ -26,6 +26,8 @@ public sealed class WatchStream(WatchHub hub, Action onReady, ulong owner = 0, b
 
     internal WatchMemory Memory => hub.Memory;
 
+    internal long QueueBytes => _watchers.Values.Sum(static watcher => watcher.QueueBytes);
+
     internal HistoryBudget Budget { get; } = new(hub);
 
     /// <summary>Counts the notes that were taken last. The owner tells it how their sending goes.</summary>
@@ -41,6 +43,7 @@ public sealed class WatchStream(WatchHub hub, Action onReady, ulong owner = 0, b
     {
         Watcher watcher = new(id, query, this, hub.FeedOf(query.Keys, head), start) { Number = hub.TakeNumber() };
         _watchers.Add(id, watcher);
+        hub.Streams.Add(this);
         hub.Watchers++;
         Memory.OnAdded(query.Keys);
         watcher.Feed.Add(watcher);
@@ -73,6 +76,7 @@ public sealed class WatchStream(WatchHub hub, Action onReady, ulong owner = 0, b
         foreach (Watcher watcher in _watchers.Values.ToArray()) End(watcher);
         _notes.Clear();
         Sending.Close();
+        hub.Streams.Remove(this);
     }
 
     /// <summary>Tells the watchers that want it how far they have come, unless their shard is cut off.</summary>

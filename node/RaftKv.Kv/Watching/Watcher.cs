@@ -75,6 +75,9 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
     /// <summary>Its next events are not in memory.</summary>
     public bool NeedsStore => IsBehind && _held is null && (_next < Feed.Recent.CompleteFrom || Feed.Blocks(this));
 
+    /// <summary>The watcher's part of <see cref="WatchMemory.QueueBytes"/>.</summary>
+    public long QueueBytes => UnplannedBytesOf(_queue);
+
     public void Wake() => stream.Wake(this);
 
     public void Cancel(WatchEnd end) => stream.Cancel(this, end);

@@ -32,6 +32,8 @@ internal sealed class FollowerRoute(PeerFlows flows, PeerFlow flow, HostedReplic
 
     public PeerFlow Flow => flow;
 
+    public long ReservedBytes => _reservedBytes;
+
     public bool IsInTransit => flow.IsInTransit(_position);
 
     public int MaxProbeBytes => flow.SmallBytes;

@@ -151,6 +151,14 @@ public sealed class PeerFlow
             transit.Sent - transit.Asked >= SmallBytes || (isTick && isWanted && now - transit.AskedAt >= _options.TickMicros);
     }
 
+    /// <param name="routes">The routes to all peers that may have reserved bytes.</param>
+    internal void CheckInvariants(List<FollowerRoute> routes)
+    {
+        _messages.CheckInvariants();
+        _bulk.CheckInvariants();
+        Invariant.Holds(ReservedBytes == routes.Sum(route => route.Flow == this ? route.ReservedBytes : 0));
+    }
+
     private void AskForReceipt(long now, PeerChannel channel)
     {
         Transit transit = TransitOf(channel);

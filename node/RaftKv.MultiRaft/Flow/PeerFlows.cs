@@ -41,6 +41,13 @@ public sealed class PeerFlows
         }
     }
 
+    /// <summary>Only tests and the simulator call this, between the turns of STEP.</summary>
+    public void CheckInvariants()
+    {
+        Invariant.Holds(_reserving.TrueForAll(static route => route.ReservedBytes >= 0));
+        foreach (PeerFlow flow in _flows) flow.CheckInvariants(_reserving);
+    }
+
     /// <summary>Lets the route's reservation lapse in time, even if its replica is removed first.</summary>
     internal void WatchReservation(FollowerRoute route) => _reserving.Add(route);
 

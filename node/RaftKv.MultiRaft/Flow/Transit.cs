@@ -1,3 +1,5 @@
+using RaftKv.Raft;
+
 namespace RaftKv.MultiRaft.Flow;
 
 /// <summary>Counts the data on one channel to one peer. Invariant: Confirmed ≤ Asked ≤ Sent.</summary>
@@ -42,5 +44,12 @@ internal sealed class Transit
         if (position <= Confirmed || position > Asked) return false;
         (Confirmed, MovedAt) = (position, now);
         return true;
+    }
+
+    public void CheckInvariants()
+    {
+        Invariant.Holds(Confirmed >= 0);
+        Invariant.Holds(Confirmed <= Asked);
+        Invariant.Holds(Asked <= Sent);
     }
 }

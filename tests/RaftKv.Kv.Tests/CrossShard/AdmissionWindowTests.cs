@@ -204,11 +204,13 @@ public sealed class AdmissionWindowTests
     private void Answer(int steps, bool isCongested = false)
     {
         for (int i = 0; i < steps; i++) _steps.Dequeue().Complete(new KvResponse { IsCongested = isCongested });
+        Window.CheckInvariants();
     }
 
     private void Tick(long afterMicros)
     {
         _rig.Advance(afterMicros);
         Window.OnTick();
+        Window.CheckInvariants();
     }
 }

@@ -202,6 +202,7 @@ public sealed class WatchMemoryTests : IDisposable
             else if (action < 95) TryAnswer();
             else if (_paused.TryDequeue(out Action? then)) then();
             Assert.InRange(_hub.RecentBytes, 0, RecentBytes + _hub.UnsentBytes);
+            CheckAccounts();
         }
 
         others.Dispose();
@@ -236,6 +237,12 @@ public sealed class WatchMemoryTests : IDisposable
                 foreach (var (revision, count) in note.Events.CountBy(change => change.Revision))
                     Assert.Equal((next[(_streams[index], note.Id)]++, Math.Max(1, sizes[(int)revision - 1])), (revision, count));
         }
+    }
+
+    private void CheckAccounts()
+    {
+        _hub.CheckInvariants();
+        _pool.CheckInvariants();
     }
 
     private ChangesChunk Head() => _shard.Machine.Changes(ChangesRequest.Head(s_all.Keys));
@@ -295,6 +302,7 @@ public sealed class WatchMemoryTests : IDisposable
     private bool TryAnswer()
     {
         while (_posted.TryDequeue(out Action? then)) then();
+        CheckAccounts();
         int due = _reads.FindIndex(read => !read.Request.Waits || read.Request.Revision <= _shard.Machine.Meta.Revision);
         if (due < 0) return false;
         var (request, (memory, prepaid), onAnswer) = _reads[due];

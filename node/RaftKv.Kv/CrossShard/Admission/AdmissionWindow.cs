@@ -129,6 +129,14 @@ internal sealed class AdmissionWindow(PlanHost host)
         StartWaiting();
     }
 
+    /// <summary>Checks the admission window's counts. Only tests and the simulator call this.</summary>
+    public void CheckInvariants()
+    {
+        _inFlight.CheckInvariants();
+        Invariant.Holds(Size > 0);
+        Invariant.Holds(Size <= host.Router.Options.MaxWindowSteps);
+    }
+
     /// <summary>Tells a shard's answer from the error that the router makes up when none has come.</summary>
     private static bool IsFromShard(KvResponse answer) => answer.Conflict is not null
         || (answer.Error != ErrorCode.OutcomeUnknown && answer.Error != ErrorCode.Deadline && answer.Error != ErrorCode.NoLeader);

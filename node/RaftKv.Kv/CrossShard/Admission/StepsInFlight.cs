@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
@@ -46,6 +47,12 @@ internal sealed class StepsInFlight
             steps.IsSilent = true;
             Count -= steps.Count;
         }
+    }
+
+    public void CheckInvariants()
+    {
+        Invariant.Holds(_byShard.Values.All(static steps => steps.Count >= 0));
+        Invariant.Holds(Count == _byShard.Values.Sum(static steps => steps.IsSilent ? 0 : steps.Count));
     }
 
     private sealed class ShardSteps
