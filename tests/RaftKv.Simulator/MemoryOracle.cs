@@ -8,6 +8,7 @@ namespace RaftKv.Simulator;
 internal sealed class MemoryOracle(World world, SplitMix random)
 {
     private const long MaxShortageMicros = 40_000;
+    private const long MaxResizeMicros = 4_000_000;
 
     /// <summary>A forwarded read that its replica has forgotten keeps its memory for 15 s, by a clock that may be slow.</summary>
     private const long SlackMicros = 200_000_000;
@@ -57,6 +58,16 @@ internal sealed class MemoryOracle(World world, SplitMix random)
             world.After(random.Below(2 * MaxShortageMicros), () => StartShortages(node));
         });
     }
+
+    /// <summary>Again and again, the node lends some of its caches' memory, or gets it back.</summary>
+    public void StartResizing(SimNode node, SplitMix sizes) => world.After(sizes.Below(MaxResizeMicros), () =>
+    {
+        if (world.HasNoFaults) return;
+
+        // A world has so few keys that an eighth of a large cache would still hold them all.
+        node.ResizeCaches(sizes.Below(4) == 0 ? sizes.Below(4_000) : world.Options.VersionCacheBytes * (1 + sizes.Below(8)) / 8);
+        StartResizing(node, sizes);
+    });
 
     /// <summary>Call this when the clients have finished. Each node's pool must be empty at some moment from now on.</summary>
     /// <param name="runUntil">Runs the world until the condition holds, or until that time.</param>

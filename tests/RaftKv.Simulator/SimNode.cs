@@ -22,6 +22,7 @@ internal sealed partial class SimNode
     /// <summary>This counter grows whenever the process starts or ends.</summary>
     private long _incarnation;
     private bool _isDead;
+    private KvStateMachines? _shards;
 
     public SimNode(World world, int index, SplitMix random)
     {
@@ -261,6 +262,12 @@ internal sealed partial class SimNode
     /// <summary>Each start makes another one.</summary>
     public RequestPool Pool { get; private set; } = new(0);
 
+    public void ResizeCaches(long bytes) => Host?.Worker.PostCompletion((Action<long>)(_ =>
+    {
+        _shards!.VersionCacheBytes = bytes;
+        Host.Worker.FitCaches();
+    }));
+
     /// <summary>Checks that each total that limits the node's work equals its parts.</summary>
     public void CheckAccounts()
     {
@@ -325,13 +332,13 @@ internal sealed partial class SimNode
             ClusterClock = new ClusterClock(new WallClock(_world, Clock), () => Now),
             Lives = Links.Lives,
         };
-        KvStateMachines shards = new(
+        _shards = new KvStateMachines(
             Storage.Stores, World.Limits with { MaxEntryBytes = world.MaxEntryBytes }, world.VersionCacheBytes, world.HeldRowBytes)
         {
             Placement = world.Placement,
             ShortcutKeys = Index == 0 ? KvStateMachine.ShortcutKeys : world.ShortcutKeys, // Replicas must not differ by their caches.
         };
-        NodeMachines machines = new(Storage.Stores, shards);
+        NodeMachines machines = new(Storage.Stores, _shards);
         Host = MultiRaftHost.Start(options, recovered, log, machines, Links, Now);
         Pool = _world.Memory.NewPool();
         RouterOptions router = new(Name, BootId)

@@ -69,6 +69,8 @@ internal sealed partial record SimOptions
     /// <summary>Rows that gather before they are written to a store; 0 writes with each commit.</summary>
     public int HeldRowBytes { get; private init; }
 
+    public bool ResizesCaches => new SplitMix(Seed).Fork(902).Below(3) == 0 && !IsCounting;
+
     /// <summary>Most simulated values are tiny, so some worlds have sizes to match.</summary>
     /// <summary>See <see cref="KvStateMachines.ShortcutKeys"/>.</summary>
     public int ShortcutKeys { get; private init; }

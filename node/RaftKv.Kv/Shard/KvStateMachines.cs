@@ -13,7 +13,7 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
 {
     private long _versionCacheBytes = versionCacheBytes;
 
-    /// <summary>For the machines that are opened from now on. From any thread.</summary>
+    /// <summary>Any thread may set this. Open machines adopt it at the next <see cref="MultiRaft.GroupWorker.FitCaches"/>.</summary>
     public long VersionCacheBytes
     {
         get => Volatile.Read(ref _versionCacheBytes);
@@ -90,7 +90,11 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
     }
 
     private KvStateMachine Over(GroupId group, IOrderedStore store) =>
-        new(group, store, limits, VersionCacheBytes, heldBytes, ShortcutKeys, VersionCacheGrowth) { Placement = Placement };
+        new(group, store, limits, VersionCacheBytes, heldBytes, ShortcutKeys, VersionCacheGrowth)
+        {
+            Placement = Placement,
+            CacheShare = () => VersionCacheBytes,
+        };
 #if MUTANTS
 
     private static void Forget(IOrderedStore store, params ReadOnlySpan<byte> tags)

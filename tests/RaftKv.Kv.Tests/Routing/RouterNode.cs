@@ -27,7 +27,8 @@ internal class RouterNode
         SimShardStores stores = new();
         RecoveredLog born = NodeBirth.Run(new DiskIdentity(0xC1, N1, 0xD1, "n1", map.ToFile()), map, log, stores);
         HostOptions options = new() { Node = N1, BootId = 1, Seed = 1, ElectionTimeoutMicros = NeverMicros };
-        Host = MultiRaftHost.Start(host?.Invoke(options) ?? options, born, log, new KvStateMachines(stores, limits ?? Limits.Default, Limits.Mebi, heldBytes: 64 * 1024), Links, Now);
+        Machines = new KvStateMachines(stores, limits ?? Limits.Default, Limits.Mebi, heldBytes: 64 * 1024);
+        Host = MultiRaftHost.Start(host?.Invoke(options) ?? options, born, log, Machines, Links, Now);
         RouterOptions routerOptions = new("n1", BootId) { WallClock = new NodeClock(this) };
         Router = new Kv.Router(router?.Invoke(routerOptions) ?? routerOptions, map, Host.Worker, Links);
         Host.Connect(Router);
@@ -49,6 +50,8 @@ internal class RouterNode
     public ShardMap Map { get; }
 
     public FakeLinks Links { get; }
+
+    public KvStateMachines Machines { get; }
 
     public MultiRaftHost Host { get; }
 

@@ -15,6 +15,7 @@ public sealed class KeyCacheTests
         for (int step = 0; step < 100_000; step++)
         {
             if (step % 20_000 == 19_999) cache.Resize(random.Next(maxBytes / 4, maxBytes));
+            if (step % 1_000 == 0) cache.Trim();
             int number = random.Next(1 + random.Next(3_000));
             byte[] key = [.. BitConverter.GetBytes(number), .. new byte[number % 30]];
             ReadOnlySpan<byte> data = cache.Get(key);
@@ -56,5 +57,20 @@ public sealed class KeyCacheTests
         }
 
         Assert.InRange(Enumerable.Range(0, keys).Count(key => !cache.Get(BitConverter.GetBytes(key)).IsEmpty), 2_000, 4_000);
+    }
+
+    [Fact]
+    public void A_trimmed_cache_is_within_its_bound_and_keeps_its_newest_records()
+    {
+        const int Keys = 30_000, Eighth = 1 << 17;
+        KeyCache cache = new(8 * Eighth);
+        for (int key = 0; key < Keys; key++) cache.Set(BitConverter.GetBytes(key), new byte[36]);
+        for (int eighths = 7; eighths > 1; eighths--)
+        {
+            cache.Resize(eighths * Eighth);
+            cache.Trim();
+            Assert.InRange(cache.Bytes, eighths * Eighth / 2, eighths * Eighth);
+            Assert.DoesNotContain(Enumerable.Range(Keys - 1_000, 1_000), key => cache.Get(BitConverter.GetBytes(key)).IsEmpty);
+        }
     }
 }

@@ -22,5 +22,18 @@ public sealed class RecentWritesTests
     }
 
     [Fact]
+    public void A_write_that_was_trimmed_away_is_not_known_to_be_new()
+    {
+        RecentWrites recent = new(words: 256, forgottenMillis: 0);
+        recent.Add(new WriteId(5, 1));
+        Assert.True(recent.IsSurelyNew(new WriteId(5, 2)));
+        recent.Resize(32);
+        recent.Trim();
+        Assert.False(recent.IsSurelyNew(new WriteId(5, 1)));
+        Assert.False(recent.IsSurelyNew(new WriteId(5, 2)));
+        Assert.True(recent.IsSurelyNew(new WriteId(6, 2)));
+    }
+
+    [Fact]
     public void A_key_without_a_time_is_never_known_to_be_new() => Assert.False(new RecentWrites(1, 0).IsSurelyNew(new WriteId(0, 1)));
 }

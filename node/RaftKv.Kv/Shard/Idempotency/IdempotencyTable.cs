@@ -55,6 +55,8 @@ internal sealed class IdempotencyTable
     /// <summary>From any thread.</summary>
     public void Resize(long cacheBytes) => _recent.Resize(FilterWordsFor(cacheBytes));
 
+    public void TrimFilter() => _recent.Trim();
+
     public ulong TakeHashOfPacked() => _records.TakeHashOfPacked();
 
     /// <summary>Names the single write or transaction that an entry holds.</summary>

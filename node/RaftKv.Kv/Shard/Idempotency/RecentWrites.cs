@@ -18,6 +18,11 @@ internal sealed class RecentWrites(int words, ulong forgottenMillis)
     /// <summary>From any thread. It holds from the next filter on.</summary>
     public void Resize(int count) => _words = count;
 
+    public void Trim()
+    {
+        while (Math.Max(_young.Bits.Length, _old.Bits.Length) > _words) ForgetOld();
+    }
+
     /// <summary>False says nothing.</summary>
     public bool IsSurelyNew(in WriteId id) => id.KeyMillis > _forgottenMillis && !Has(_young, id) && !Has(_old, id);
 

@@ -35,8 +35,15 @@ internal sealed class FolderFilters(IOrderedStore store, HeldVersions held, long
     /// <summary>The recent scans that found nothing, less those that found a key. Filters pay only where most find nothing.</summary>
     private int _misses;
 
+    public long Bytes => _bytes;
+
     /// <summary>Any thread may call this.</summary>
     public void Resize(long bytes) => Volatile.Write(ref _cacheBytes, bytes);
+
+    public void Trim()
+    {
+        while (_bytes > Volatile.Read(ref _cacheBytes) / 2) Remove(_filters.Count - 1, 1);
+    }
 
     /// <summary>Returns true if it is certain that no key of the range has a row.</summary>
     public bool Excludes(in EtcdRange range)

@@ -28,6 +28,8 @@ internal sealed class KeyBlocks(long cacheBytes, int minKeys)
     /// <summary>A scan makes a block of at most this many keys. A count that begins or ends within a block scans a part of it.</summary>
     public long MaxKeys => 16L * minKeys;
 
+    public long Bytes => _bytes;
+
     private long MaxBytes => Math.Min(Volatile.Read(ref _cacheBytes), 4 * Limits.Mebi);
 
     /// <summary>Any thread may call this.</summary>
@@ -75,7 +77,7 @@ internal sealed class KeyBlocks(long cacheBytes, int minKeys)
         if (Contains(at, scanned.Start)) Cut(at, scanned, steps);
         else if (steps >= minKeys || (at > 0 && AreEqual(_blocks[at - 1].End, scanned.Start)) || Precedes(scanned, at))
             Replace(at, 0, scanned);
-        if (_bytes > MaxBytes) Shrink();
+        Trim();
     }
 
     /// <summary>A key is created or deleted. Hot path.</summary>
@@ -89,6 +91,15 @@ internal sealed class KeyBlocks(long cacheBytes, int minKeys)
         if (Mutants.On(Mutant.LateCommitMakesBlockOlder)) block = block with { Changed = 0 };
 #endif
         _blocks[at] = block with { Count = block.Count + (isCreated ? 1 : -1), Changed = Math.Max(block.Changed, revision) };
+    }
+
+    public void Trim()
+    {
+        if (_bytes <= MaxBytes) return;
+        long goal = MaxBytes / 4 * 3;
+        for (long keys = 2 * MaxKeys; _bytes > goal && keys <= MaxGrowth * MaxKeys; keys *= 2) Join(0, _blocks.Count, keys);
+        if (_bytes > goal) Clear();
+        _blocks.TrimExcess();
     }
 
     public void Clear() => Replace(0, _blocks.Count);
@@ -114,13 +125,6 @@ internal sealed class KeyBlocks(long cacheBytes, int minKeys)
         if (isHead ? isTail : !isTail && steps >= MaxKeys) Replace(at, 1, scanned);
         else if (isHead && steps >= minKeys) Replace(at, 1, scanned, rest with { Start = scanned.End });
         else if (isTail && steps >= minKeys) Replace(at, 1, rest with { End = scanned.Start }, scanned);
-    }
-
-    private void Shrink()
-    {
-        long goal = MaxBytes / 4 * 3;
-        for (long keys = 2 * MaxKeys; _bytes > goal && keys <= MaxGrowth * MaxKeys; keys *= 2) Join(0, _blocks.Count, keys);
-        if (_bytes > goal) Clear();
     }
 
     /// <summary>Joins the neighbours between two positions that touch, and have at most so many keys together.</summary>

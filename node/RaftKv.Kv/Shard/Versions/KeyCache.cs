@@ -1,3 +1,4 @@
+using System.Numerics;
 using System.Runtime.InteropServices;
 using RaftKv.Contracts;
 
@@ -39,6 +40,22 @@ internal sealed class KeyCache(long maxBytes)
     /// <summary>From any thread. A cache that has outgrown it by far begins anew with its next record.</summary>
     public void Resize(long bytes) => Volatile.Write(ref _maxBytes, bytes);
 
+    /// <summary>Drops the oldest chunks until the cache is within its bound. It reads no records, because millions may go.</summary>
+    public void Trim()
+    {
+        long bound = Volatile.Read(ref _maxBytes);
+        while (Bytes > bound && _filled.Count > 0)
+        {
+            long spareSlotBytes = 8L * Math.Max(0, _slots.Length - SlotsFor((int)(_count * bound / Bytes)));
+            do _chunks[_filled.Dequeue().Chunk] = [];
+            while (Bytes - spareSlotBytes > bound && _filled.Count > 0);
+            (_count, HasForgotten) = (_slots.Count(HasRecord), true);
+            Rehash(SlotsFor(_count));
+        }
+
+        if (Bytes > bound && _open.Chunk != 0) Clear();
+    }
+
     /// <summary>Empty if the key is not here. Valid until the next <see cref="Set"/>.</summary>
     public ReadOnlySpan<byte> Get(scoped ReadOnlySpan<byte> key)
     {
@@ -70,6 +87,8 @@ internal sealed class KeyCache(long maxBytes)
 
     private static uint HashOf(ReadOnlySpan<byte> key) => (uint)XxHash64.Hash(key);
 
+    private static int SlotsFor(int count) => Math.Max(FirstSlots, (int)BitOperations.RoundUpToPowerOf2((uint)(count + (count / 3))));
+
     private static ulong SlotOf(uint hash, int chunk, int offset) => ((ulong)hash << 32) | ((uint)chunk << 16) | (uint)offset;
 
     private static ref Head HeadOf(Span<byte> record) => ref MemoryMarshal.AsRef<Head>(record);
@@ -81,6 +100,9 @@ internal sealed class KeyCache(long maxBytes)
         Span<byte> rest = _chunks[(ushort)(slot >> 16)].AsSpan((ushort)slot);
         return rest[..(HeadBytes + (HeadOf(rest).KeyBytes & ~Used) + HeadOf(rest).DataBytes)];
     }
+
+    /// <summary>A free slot names chunk 0, which is always empty.</summary>
+    private bool HasRecord(ulong slot) => _chunks[(ushort)(slot >> 16)].Length > 0;
 
     private int Wrap(int index) => index & (_slots.Length - 1);
 
@@ -97,7 +119,7 @@ internal sealed class KeyCache(long maxBytes)
     private int Add(ReadOnlySpan<byte> key, uint hash, int length)
     {
         if (_open.Chunk == 0 || _open.Length + length > _chunkBytes) OpenChunk();
-        if (++_count > _slots.Length / 4 * 3) Grow();
+        if (++_count > _slots.Length / 4 * 3) Rehash(2 * _slots.Length);
         Span<byte> record = _chunks[_open.Chunk].AsSpan(_open.Length, length);
         HeadOf(record) = new Head { KeyBytes = (ushort)key.Length, DataBytes = (ushort)(length - HeadBytes - key.Length) };
         key.CopyTo(record[HeadBytes..]);
@@ -159,13 +181,13 @@ internal sealed class KeyCache(long maxBytes)
         _count--;
     }
 
-    private void Grow()
+    private void Rehash(int slots)
     {
         ulong[] old = _slots;
-        _slots = new ulong[2 * old.Length];
+        _slots = new ulong[slots];
         foreach (ulong slot in old)
         {
-            if (slot == 0) continue;
+            if (!HasRecord(slot)) continue;
             int at = HomeOf(slot);
             while (_slots[at] != 0) at = Wrap(at + 1);
             _slots[at] = slot;

@@ -31,12 +31,20 @@ internal sealed class NewestVersions(long maxBytes, int maxGrowth = NewestVersio
     /// <inheritdoc cref="KeyCache.HasForgotten"/>
     public bool HasForgotten => _versions.HasForgotten;
 
+    public long Bytes => _versions.Bytes + _values.Bytes;
+
     /// <summary>From any thread. The cache shrinks as keys come.</summary>
     public void Resize(long bytes)
     {
         Volatile.Write(ref _maxBytes, bytes);
         _versions.Resize(Math.Clamp(Volatile.Read(ref _wantedBytes), bytes, maxGrowth * bytes));
         _values.Resize(bytes / 2);
+    }
+
+    public void Trim()
+    {
+        _versions.Trim();
+        _values.Trim();
     }
 
     /// <summary>A large store has more keys, and costs more to search. So its versions may take half of its size, in whole MiB.</summary>

@@ -29,11 +29,19 @@ internal sealed class Runs(IOrderedStore store, GroupId group, long cacheBytes)
     /// <summary>Takes each change that a scan looks up. As arrays of their own they would be as much garbage as the range has bytes.</summary>
     private ByteWriter? _scanned;
 
+    public long Bytes => _versions.Bytes + (8L * _links.Length);
+
     /// <summary>From any thread.</summary>
     public void Resize(long bytes)
     {
         _versions.Resize(bytes);
         _wantedLinks = LinksFor(bytes);
+    }
+
+    public void Trim()
+    {
+        _versions.Trim();
+        if (_links.Length > _wantedLinks) _links = [];
     }
 
     /// <summary>The version at <paramref name="revision"/> continues the run of the one at <paramref name="superseded"/>.</summary>

@@ -49,6 +49,8 @@ internal sealed class VersionStore : IDisposable
 
     public KeyScan Scan { get; private set; }
 
+    public long CachedBytes => _newest.Bytes + _runs.Bytes + AgeIndexes.Bytes + Blocks.Bytes + _folders.Bytes;
+
     /// <summary>Set only during a read, and only while memory is short. An entry must never be applied with it.</summary>
     public ValueGauge? Gauge { get; set; }
 
@@ -85,6 +87,16 @@ internal sealed class VersionStore : IDisposable
         AgeIndexes.Resize(cacheBytes);
         Blocks.Resize(cacheBytes);
         _folders.Resize(cacheBytes);
+    }
+
+    /// <summary>Frees what the caches hold beyond their sizes.</summary>
+    public void TrimCaches()
+    {
+        _newest.Trim();
+        _runs.Trim();
+        AgeIndexes.Trim();
+        Blocks.Trim();
+        _folders.Trim();
     }
 
     /// <summary>Call this now and then while the store grows.</summary>
