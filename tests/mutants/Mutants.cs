@@ -380,7 +380,7 @@ public enum Mutant
     /// <summary>A read of changes waits for more memory without giving back what it holds.</summary>
     WatchWaitsWithPartOfRevision,
 
-    /// <summary>The streams of one user may keep any number of large revisions reserved.</summary>
+    /// <summary>The streams of one user may exceed their share although memory is short.</summary>
     OneOwnersWatchersTakeThePool,
 
     /// <summary>A stream releases the events that it has sent twice, so they lose their reservation while others hold them.</summary>

@@ -3,13 +3,13 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Limits what the streams of one user or connection keep reserved while they send. The pool cannot do that, because streams of several
-/// owners share the reservation of a read.
+/// Limits what the streams of one user or connection keep reserved while memory is short. The pool cannot do that, because streams of
+/// several owners share the reservation of a read.
 /// </summary>
-/// <param name="poolBytes">What watches may take of the pool.</param>
-internal sealed class OwnerShare(long poolBytes)
+internal sealed class OwnerShare(RequestPool pool)
 {
     private readonly Dictionary<HeldEvents, int> _senders = [];
+    private bool _isTimerSet;
 
     public long Bytes { get; set; }
 
@@ -19,15 +19,25 @@ internal sealed class OwnerShare(long poolBytes)
     /// </summary>
     public long PromisedBytes { get; set; }
 
-    /// <summary>The streams that wait for the owner's other streams, in order of arrival.</summary>
+    /// <summary>The streams that wait for the owner's other streams or for free memory, in order of arrival.</summary>
     public LinkedList<ParkedWatchers> Waiters { get; } = [];
 
-    /// <summary>An owner gets a quarter of the pool, or one large revision and a sixteenth for its other events.</summary>
-    public bool Admits(long bytes, bool isWaiter = false)
+    /// <summary>
+    /// An owner may take more while it leaves others an eighth of the pool, and space for one more read of this size. Otherwise it gets a
+    /// quarter of the pool, or one large revision and a sixteenth for its other events.
+    /// </summary>
+    /// <param name="isWaiter">A waiter has yet to read its events, so the pool does not count them.</param>
+    /// <param name="transientBytes">
+    /// The size of a read that the stream will not keep. It counts as free, or a stream could be parked by its own read again and again.
+    /// </param>
+    public bool Admits(long bytes, bool isWaiter = false, long transientBytes = 0)
     {
 #if MUTANTS
         if (Raft.Mutants.On(Raft.Mutant.OneOwnersWatchersTakeThePool)) return true;
 #endif
+        long poolBytes = pool.AttainableOf(MemoryUse.Watches);
+        long freeBytes = pool.LargestOf(MemoryUse.Watches) - pool.UsedBytes + transientBytes - (isWaiter ? PromisedBytes + bytes : 0);
+        if (freeBytes >= (poolBytes / 8) + bytes) return true;
         long total = Bytes + bytes + (isWaiter ? PromisedBytes : 0);
         if (total <= poolBytes / 4) return true;
         long largest = bytes;
@@ -64,6 +74,19 @@ internal sealed class OwnerShare(long poolBytes)
         }
     }
 
+    /// <summary>Serves the waiters after each pause, because the hub does not learn when other calls free their memory.</summary>
+    public void PollWhileWaiting(WatchHub hub)
+    {
+        if (_isTimerSet || Waiters.Count == 0) return;
+        _isTimerSet = true;
+        hub.Later(() =>
+        {
+            _isTimerSet = false;
+            ServeWaiters();
+            PollWhileWaiting(hub);
+        });
+    }
+
     /// <param name="streams">All streams of the owner.</param>
     public void CheckInvariants(SendBudget[] streams)
     {
@@ -73,5 +96,6 @@ internal sealed class OwnerShare(long poolBytes)
         Invariant.Holds(Bytes == streams.Sum(static stream => stream.ReservedBytes) + senders.Keys.Sum(static events => events.Bytes));
         Invariant.Holds(PromisedBytes == streams.Sum(static stream => stream.PromisedBytes));
         Invariant.Holds(Waiters.Count == 0 || Bytes + PromisedBytes > 0);
+        Invariant.Holds(Waiters.Count == 0 || _isTimerSet);
     }
 }

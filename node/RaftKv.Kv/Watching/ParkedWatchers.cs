@@ -47,6 +47,7 @@ internal sealed class ParkedWatchers(WatchHub hub, ulong owner)
         OwnerShare share = hub.Memory.ShareOf(owner);
         if (share.Admits(ShareBytes, isWaiter: true)) OnAdmitted(share);
         else _place = share.Waiters.AddLast(this);
+        share.PollWhileWaiting(hub);
     }
 
     public void OnAdmitted(OwnerShare share)

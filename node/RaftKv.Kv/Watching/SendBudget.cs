@@ -139,7 +139,7 @@ public sealed class SendBudget
         long bytes = Math.Min(size.BufferBytes(_hub.Options, _parsesEvents) + (shared is null ? size.Bytes : 0), _hub.Memory.LargestBytes);
         cost = new NoteCost(bytes, bytes + share.CostOf(shared));
         _memory ??= Pool.Open(MemoryUse.Watches, Owner);
-        if (!share.Admits(cost.ShareBytes)) return false;
+        if (!share.Admits(cost.ShareBytes, transientBytes: shared is null ? source?.Bytes ?? 0 : 0)) return false;
         if (TryGrow(_memory, _reservedBytes + bytes - _memory.Bytes))
         {
             _reservedBytes += bytes;

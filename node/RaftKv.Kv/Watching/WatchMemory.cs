@@ -59,7 +59,7 @@ public sealed class WatchMemory
 
     /// <summary>A share exists only while it is in use, so do not keep it.</summary>
     internal OwnerShare ShareOf(ulong owner) =>
-        _shares.TryGetValue(owner, out OwnerShare? share) ? share : _shares[owner] = new OwnerShare(LargestBytes);
+        _shares.TryGetValue(owner, out OwnerShare? share) ? share : _shares[owner] = new OwnerShare(Pool);
 
     internal bool Admits(ulong owner, long bytes) => _shares.GetValueOrDefault(owner)?.Admits(bytes) != false;
 

@@ -49,7 +49,7 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
     /// <summary>The cost of the note that it was last parked for, until its stream has taken a note.</summary>
     public NoteCost Awaited { get; private set; }
 
-    /// <summary>Whether a read of the store would be in vain, because its owner's other streams still hold too much.</summary>
+    /// <summary>Whether a read of the store would be in vain, because memory is short and its owner holds too much.</summary>
     public bool LacksShare =>
         Awaited.ShareBytes > 0 && !IsBusy && NeedsStore && !stream.Memory.Admits(stream.Sending.Owner, Awaited.ShareBytes);
 

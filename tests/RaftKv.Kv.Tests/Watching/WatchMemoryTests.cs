@@ -94,14 +94,44 @@ public sealed class WatchMemoryTests : IDisposable
 
     [Theory]
     [InlineData(3)]
+    [InlineData(10)]
     [InlineData(Large)]
     public void One_owners_stalled_streams_do_not_hold_up_the_events_of_another(int values)
     {
-        for (int stalled = 0; stalled < 15; stalled++) TakeOnce(Watch(Write(values), owner: 1));
+        for (int stalled = 0; stalled < 25; stalled++) TakeOnce(Watch(Write(values), owner: 1));
         EndPauses();
-        Assert.InRange(_hub.UnsentBytes, values * ValueBytes, _pool.LargestOf(MemoryUse.Watches) / 2);
-        Assert.Equal(Large, Assert.Single(TakeOnce(Watch(Write(Large), owner: 2))).Events.Count);
+        long largest = _pool.LargestOf(MemoryUse.Watches);
+        Assert.InRange(_hub.UnsentBytes, largest / 3, largest / 8 * 7);
+        Assert.Equal(values, Assert.Single(TakeOnce(Watch(Write(values), owner: 2))).Events.Count);
         ExpectAllBack();
+    }
+
+    [Fact]
+    public void One_owners_slow_streams_all_get_their_events_while_memory_is_free()
+    {
+        for (int slow = 0; slow < 6; slow++) Assert.Single(TakeOnce(Watch(Write(10), owner: 1)));
+        Assert.True(_hub.UnsentBytes > _pool.LargestOf(MemoryUse.Watches) / 2);
+        for (int second = 0; second < 100; second++) Assert.DoesNotContain(_streams, stream => stream.Sending.OnSecond(movedBytes: 100));
+    }
+
+    [Fact]
+    public void A_stream_beyond_its_share_resumes_when_another_call_frees_memory()
+    {
+        Assert.Single(TakeOnce(Watch(Write(Large), owner: 1)));
+        EndPauses();
+        WatchStream waiting = Watch(Write(10), owner: 1);
+        AnswerAll();
+        using (MemoryReservation others = _pool.Open(MemoryUse.Answers, 9))
+        {
+            others.Overdraw(85_000);
+            Assert.Empty(TakeOnce(waiting));
+            EndPauses();
+            Assert.Single(_hub.Memory.ShareOf(1).Waiters);
+        }
+
+        EndPauses();
+        Assert.Empty(_hub.Memory.ShareOf(1).Waiters);
+        Assert.Single(TakeOnce(waiting));
     }
 
     [Fact]
@@ -288,9 +318,11 @@ public sealed class WatchMemoryTests : IDisposable
         return [];
     }
 
+    /// <summary>The number of pauses is limited, because they never end while a stream waits for its share.</summary>
     private void EndPauses()
     {
-        for (AnswerAll(); _paused.TryDequeue(out Action? then); AnswerAll()) then();
+        AnswerAll();
+        for (int pauses = 0; pauses < 200 && _paused.TryDequeue(out Action? then); pauses++, AnswerAll()) then();
     }
 
     private void AnswerAll()

@@ -11,7 +11,7 @@ using Exchange = RaftKv.Node.Tests.Support.RawHttp2.Exchange;
 
 namespace RaftKv.Node.Tests.Sockets;
 
-/// <summary>Watchers resume at a revision that has deleted 10 MB, and read nothing. Together they exceed their share of the pool.</summary>
+/// <summary>Watchers resume at a revision that has deleted 10 MB, and read nothing. Together they exceed the pool.</summary>
 [Trait("Stage", "long")]
 public sealed class StalledWatcherTests
 {
@@ -32,19 +32,18 @@ public sealed class StalledWatcherTests
         for (int key = 0; key < Keys; key++) await RawHttp.OnceAsync(node.ClientPort, "PUT", $"/v1/kv/k{key}", value);
         await RawHttp.OnceAsync(node.ClientPort, "POST", "/v3/kv/deleterange", """{"key":"aw==","range_end":"bA=="}"""u8.ToArray());
 
-        long limit = new ResourcePlan(MemoryBytes, 1).Memory.PoolBytes / 4;
+        long limit = new ResourcePlan(MemoryBytes, 1).Memory.PoolBytes;
+        long watchers = limit / (Keys * ValueBytes);
         using RawHttp2 stalled = new(node.ClientPort, streamWindow: 1_000) { Widens = false };
-        for (int watcher = 0; watcher < 6; watcher++)
+        for (int watcher = 0; watcher < watchers; watcher++)
         {
             Exchange watch = Watch(stalled, api);
             stalled.ReadUntil(() => watch.Window == 0);
-
-            // Besides the share, the node may be reading the revision once more.
             long unsent = (long)(await MetricsText.OfAsync(node))["raftkv_watch_unsent_bytes"];
-            Assert.InRange(unsent, Keys * ValueBytes, limit + (Keys * (ValueBytes + 1_000)));
+            Assert.InRange(unsent, Keys * ValueBytes, limit);
         }
 
-        Assert.InRange((await MetricsText.OfAsync(node))["raftkv_server_slow_clients_aborted_total"], 1, 6);
+        Assert.InRange((await MetricsText.OfAsync(node))["raftkv_server_slow_clients_aborted_total"], 1, watchers);
         using ServerEvents healthy = await ServerEvents.OpenAsync(node, $"/v1/watch?prefix=k&revision={Revision}&prev=true");
         await RawHttp.OnceAsync(node.ClientPort, "PUT", "/v1/kv/k0", value);
         Assert.Equal(Keys, (await healthy.NewsAsync()).Json["events"]!.AsArray().Count);
