@@ -9,13 +9,6 @@ namespace RaftKv.Kv;
 /// </remarks>
 public sealed class SendBudget
 {
-    /// <summary>A client is slow if it would need longer than this for its notes, and also reads below the minimum rate.</summary>
-    private const int DrainSeconds = 30;
-
-    /// <summary>Without this floor, two clients that need long for one large revision would get each other aborted forever.</summary>
-    private const long MinBytesPerSecond = 256 * Contracts.Limits.Kibi;
-    private const int MaxSlowSeconds = 2;
-
     private readonly WatchHub _hub;
     private readonly bool _parsesEvents;
     private ulong _owner;
@@ -63,9 +56,9 @@ public sealed class SendBudget
     public bool OnSecond(long movedBytes)
     {
         _seconds++;
-        long allowedSeconds = Math.Max(DrainSeconds, _takenBytes / MinBytesPerSecond);
+        long allowedSeconds = Math.Max(ClientPace.DrainSeconds, _takenBytes / ClientPace.MinBytesPerSecond);
         _slowSeconds = movedBytes * allowedSeconds < _takenBytes ? _slowSeconds + 1 : 0;
-        if (!IsCounted || (_slowSeconds < MaxSlowSeconds && _seconds <= allowedSeconds)) return false;
+        if (!IsCounted || (_slowSeconds < ClientPace.MaxSlowSeconds && _seconds <= allowedSeconds)) return false;
 
         // A stream that holds little gets more time, because its end would hardly help the calls that wait for the pool.
         bool keepsPoolWaiting = Pool.IsAwaited(Owner) && (_takenBytes > Pool.FreeAnswerBytes || _seconds > allowedSeconds);

@@ -1,14 +1,10 @@
+using RaftKv.Kv;
+
 namespace RaftKv.Node.Sockets;
 
 /// <summary>How much memory one connection pins in one direction, and how fast its client moves bytes. Thread-safe.</summary>
 internal sealed class BudgetShare(ClientBudget budget, ConnectionOwners owners)
 {
-    /// <summary>A client keeps pace if it would move all that it pins within this time.</summary>
-    private const int DrainSeconds = 30;
-
-    /// <summary>This many bytes a second are fast enough, however much a client pins.</summary>
-    private const int FairPace = 256 * 1024;
-
     /// <summary>Windows open in bursts, so a burst pays for a pause of up to this length.</summary>
     private const int MaxLeadSeconds = 5;
 
@@ -49,11 +45,11 @@ internal sealed class BudgetShare(ClientBudget budget, ConnectionOwners owners)
 
     internal void OnSweep(long sweep)
     {
-        long moved = Moved - _movedAtSweep, pace = (Held / DrainSeconds) + 1;
+        long moved = Moved - _movedAtSweep, pace = (Held / ClientPace.DrainSeconds) + 1;
 
         // What has moved before the wait began only filled the buffers on the way, and says nothing about the client.
         if (sweep != _lastSweep + 1) SlowSeconds = 1;
-        else if (moved < Math.Min(pace, FairPace)) SlowSeconds++;
+        else if (moved < Math.Min(pace, ClientPace.MinBytesPerSecond)) SlowSeconds++;
         else SlowSeconds = -Math.Clamp((moved / pace) - 1, 0, MaxLeadSeconds);
         (_lastSweep, _movedAtSweep) = (sweep, _movedAtSweep + moved);
     }

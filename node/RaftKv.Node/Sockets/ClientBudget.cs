@@ -17,7 +17,7 @@ internal sealed class ClientBudget(RequestPool pool, bool sweepsItself = true)
     public const int ShortageIdleSeconds = 30;
 
     /// <summary>During a shortage, a connection may be slow for this long.</summary>
-    public const int ShortageSeconds = 2;
+    public const int ShortageSeconds = ClientPace.MaxSlowSeconds;
 
     private readonly Lock _lock = new();
     private readonly HashSet<ClientWait> _waits = [];
