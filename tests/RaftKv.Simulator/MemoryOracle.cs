@@ -40,7 +40,7 @@ internal sealed class MemoryOracle(World world, SplitMix random)
 
     public bool HasCrowdedLinks(SimNode node) => _crowded.Contains(node);
 
-    /// <summary>Again and again, slow clients or peers take nearly all of the node's pool for a moment, and may crowd its links.</summary>
+    /// <summary>Again and again, slow clients, peers or loans take much of the node's pool for a moment, and may crowd its links.</summary>
     public void StartShortages(SimNode node)
     {
         if (world.HasNoFaults) return;
@@ -49,11 +49,14 @@ internal sealed class MemoryOracle(World world, SplitMix random)
         bool mayRefuse = !world.Options.IsCalm;
         MemoryUse use = (MemoryUse)random.Below((int)MemoryUse.Peers + (mayRefuse ? 1 : 0));
         MemoryReservation? hog = node.IsRunning ? node.Pool.Open(use, ulong.MaxValue) : null;
-        hog?.Overdraw(hog.Pool.LargestOf(MemoryUse.Answers) - Sometimes(random.Below(300)));
+        MemoryLoan? loan = hog?.Pool.Lender.Open();
+        bool isLent = random.Below(3) == 0 && loan?.TryGrowTo(node.Pool.LargestOf(MemoryUse.Answers) / (2 + random.Below(2))) == true;
+        if (!isLent || random.Below(2) == 0) hog?.Overdraw(hog.Pool.AttainableOf(MemoryUse.Answers) - Sometimes(random.Below(300)));
         if (mayRefuse && random.Below(4) == 0) _crowded.Add(node);
         world.After(random.Below(MaxShortageMicros), () =>
         {
             _crowded.Remove(node);
+            loan?.Dispose();
             hog?.Dispose();
             world.After(random.Below(2 * MaxShortageMicros), () => StartShortages(node));
         });
