@@ -175,7 +175,7 @@ public sealed class WatchMemoryTests : IDisposable
     [Fact]
     public void A_read_does_not_wait_for_the_memory_of_long_keys()
     {
-        _hub.Memory.OnAdded(new EtcdRange(new byte[4_096], null));
+        Assert.True(_hub.Memory.TryAdmit(new EtcdRange(new byte[4_096], null)));
         _shard.Put("a", valueBytes: 200_000);
         Assert.Equal(ErrorCode.BatchTooLarge, Assert.Single(TakeOnce(Watch(1))).End!.Error);
     }
