@@ -247,11 +247,10 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     /// <summary>Divides the caches' memory, less what is lent, among the shards. Returns their number. Only STEP may call this.</summary>
     private int ResizeCaches()
     {
-        KvStateMachine[] shards = [.. _host.Machines.OfType<KvStateMachine>()];
-        long share = _lender.Shrink(VersionCacheShare(shards.Length));
-        _shardMachines.VersionCacheBytes = share; // A snapshot opens a new machine, and changes no state of the cluster.
-        foreach (KvStateMachine shard in shards) shard.ResizeVersionCache(share);
-        return shards.Length;
+        int shards = _host.Machines.OfType<KvStateMachine>().Count();
+        _shardMachines.VersionCacheBytes = _lender.Shrink(VersionCacheShare(shards));
+        _host.Worker.FitCaches();
+        return shards;
     }
 
     /// <summary>A damaged store does not keep the others from being flushed. The next start stops its replica.</summary>
