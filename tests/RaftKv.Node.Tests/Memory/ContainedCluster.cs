@@ -6,7 +6,7 @@ using RaftKv.Node.Options;
 
 namespace RaftKv.Node.Tests.Memory;
 
-/// <summary>Three nodes with eight shards, each in a <see cref="Container"/>. MEMORY_MIB=768 tries another size than the test's.</summary>
+/// <summary>A cluster with each node in a <see cref="Container"/>.</summary>
 internal sealed class ContainedCluster(TestCluster cluster, long bytes) : IAsyncDisposable
 {
     private static readonly TimeSpan s_stepLimit = TimeSpan.FromMinutes(5);
@@ -18,6 +18,7 @@ internal sealed class ContainedCluster(TestCluster cluster, long bytes) : IAsync
     /// <summary>The memory of each node.</summary>
     public long Bytes => bytes;
 
+    /// <summary>Starts three nodes with eight shards. MEMORY_MIB=768 tries another size than the test's.</summary>
     public static async Task<ContainedCluster> StartAsync(long bytes, params string[] options)
     {
         if (Environment.GetEnvironmentVariable("MEMORY_MIB") is { } other) bytes = long.Parse(other, CultureInfo.InvariantCulture) * Limits.Mebi;
@@ -68,6 +69,8 @@ internal sealed class ContainedCluster(TestCluster cluster, long bytes) : IAsync
             TestContext.Current.TestOutputHelper!.WriteLine($"{name}, {watch.Elapsed.TotalSeconds:0} s; peaks in MiB: {peaks}");
         }
     }
+
+    public Task<NodeUnderTest> LeaderAsync() => cluster.LeaderAsync();
 
     public Task WaitLevelAsync() => cluster.WaitLevelAsync();
 

@@ -50,10 +50,10 @@ internal sealed class Container : IAsyncDisposable
     }
 
     /// <summary>The process enters the group before it becomes the node, which looks for its limit only once.</summary>
-    public void Start()
+    public void Start(string[]? arguments = null, string? program = null)
     {
         string[] heapLimit = _heapBytes is { } bytes ? ["env", $"DOTNET_GCHeapHardLimit={bytes:x}"] : [];
-        Node.Start(before: ["/bin/sh", "-c", "echo $$ > \"$0/cgroup.procs\" && exec \"$@\"", _group.Path, .. heapLimit]);
+        Node.Start(["/bin/sh", "-c", "echo $$ > \"$0/cgroup.procs\" && exec \"$@\"", _group.Path, .. heapLimit], arguments, program);
         _isKilled = false;
     }
 

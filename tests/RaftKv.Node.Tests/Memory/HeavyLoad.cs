@@ -179,7 +179,8 @@ internal sealed class HeavyLoad(params NodeUnderTest[] nodes) : IDisposable
 
     private void Count(string reason) => Refusals.AddOrUpdate(reason, 1, static (_, count) => count + 1);
 
-    private T Keep<T>(T open)
+    /// <summary>Disposes the object with this load.</summary>
+    public T Keep<T>(T open)
         where T : IDisposable
     {
         lock (_open) _open.Add(open);

@@ -38,6 +38,13 @@ public sealed class LargestRequestTests
     public Task A_transaction_on_the_largest_values_applies() => AppliesAndIsReplayedAsync(
         static (load, etcd, cancel) => ValuesAsync(load, etcd, Limits.MaxValueBytesCeiling, cancel), "--max-value-bytes", "16MiB");
 
+    /// <summary>Writes as many of the longest keys as one entry of this size can delete, and returns the request.</summary>
+    internal static Task<Func<Task>> PrepareDeleteAsync(HeavyLoad load, EtcdClient etcd, long entryBytes, CancellationToken cancel)
+    {
+        int keyBytes = Limits.Default.MaxKeyBytes;
+        return WriteRangeAsync(load, etcd, ["a"], keys: (int)(entryBytes * 98 / 100 / 3 / keyBytes), keyBytes, cancel);
+    }
+
     /// <param name="prepare">Writes the keys, and returns the request.</param>
     private static async Task AppliesAndIsReplayedAsync(Preparation prepare, params string[] options)
     {
@@ -75,10 +82,16 @@ public sealed class LargestRequestTests
     }
 
     /// <summary>A deleted key costs three times its length.</summary>
-    private static async Task<Func<Task>> RangeAsync(HeavyLoad load, EtcdClient etcd, string[] tags, int keys, int keyBytes, CancellationToken cancel)
+    private static Task<Func<Task>> RangeAsync(HeavyLoad load, EtcdClient etcd, string[] tags, int keys, int keyBytes, CancellationToken cancel)
     {
         Assert.InRange(3L * keys * keyBytes, s_entryBytes * 92 / 100, s_entryBytes);
         Assert.Equal(tags.Length, tags.Select(tag => KeyHash.Of(EtcdClient.Bytes($"{{{tag}}}").Span) >> 61).Distinct().Count());
+        return WriteRangeAsync(load, etcd, tags, keys, keyBytes, cancel);
+    }
+
+    private static async Task<Func<Task>> WriteRangeAsync(
+        HeavyLoad load, EtcdClient etcd, string[] tags, int keys, int keyBytes, CancellationToken cancel)
+    {
         foreach (string tag in tags) await PutAsync(load, Enumerable.Range(0, keys).Select(i => new { op = "put", key = KeyOf(tag, i, keyBytes), value = "" }), cancel);
         return async () =>
         {

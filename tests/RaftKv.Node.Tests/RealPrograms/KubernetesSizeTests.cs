@@ -6,6 +6,7 @@ using System.Text.Json.Nodes;
 using Google.Protobuf;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Etcd;
+using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.RealPrograms;
 
@@ -58,6 +59,21 @@ public sealed class KubernetesSizeTests : RealProgramTest
         Assert.Equal(Count + 2, (await ListAsync(api, "")).Total);
     }
 
+    [Fact(Explicit = true)]
+    public async Task A_node_of_1_GiB_takes_500_ConfigMaps_of_70_kB_at_once()
+    {
+        ControlPlane kubernetes = new(Scenario);
+        KubeadmFiles tls = await KubeadmFiles.MakeAsync(Scenario);
+        Daemon node = await StartNodeAsync(tls, "--memory-bytes", "1GiB");
+        using HttpClient api = await kubernetes.StartApiServerAsync([$"https://{_client}"], tls, compactEvery: "5m");
+
+        using CallTally tally = new();
+        await tally.AtOnceAsync("create", 500, i => CreateAsync(api, $"burst-{i}", bytes: 70_000));
+        CheckMemory(node);
+        tally.AssertNoneFailed();
+        Assert.Equal(500, await CountAsync(api));
+    }
+
     private static void Report(string line) => TestContext.Current.TestOutputHelper?.WriteLine(line);
 
     private static async Task MeasureAsync(string what, Func<Task> step)
@@ -74,11 +90,11 @@ public sealed class KubernetesSizeTests : RealProgramTest
     }
 
     /// <summary>Returns the new object's resource version. Its data is random, so the store cannot compress it.</summary>
-    private static async Task<string> CreateAsync(HttpClient api, string name)
+    private static async Task<string> CreateAsync(HttpClient api, string name, int bytes = ObjectBytes)
     {
         using HttpRequestMessage request = new(HttpMethod.Post, ConfigMaps);
         request.Headers.TryAddWithoutValidation("Accept", OnlyMetadata.Replace("List", "", StringComparison.Ordinal));
-        request.Content = new ByteArrayContent(ConfigMapOf(name, RandomNumberGenerator.GetBytes(ObjectBytes)));
+        request.Content = new ByteArrayContent(ConfigMapOf(name, RandomNumberGenerator.GetBytes(bytes)));
         request.Content.Headers.ContentType = new("application/vnd.kubernetes.protobuf");
         using HttpResponseMessage response = await api.SendAsync(request);
         JsonNode created = JsonNode.Parse(await response.Content.ReadAsStringAsync())!;
@@ -151,12 +167,12 @@ public sealed class KubernetesSizeTests : RealProgramTest
         return await client.CallAsync(new RangeRequest { Key = EtcdClient.Bytes("any"), Revision = revision });
     }
 
-    private async Task<Daemon> StartNodeAsync(KubeadmFiles tls)
+    private async Task<Daemon> StartNodeAsync(KubeadmFiles tls, params string[] options)
     {
         Daemon node = Scenario.Start("n1",
         [
             NodeUnderTest.Program, "--name", "n1", "--data-dir", "n1", "--initial-shards", "8", "--initial-cluster", $"n1={_peer}",
-            "--listen-client", _client, "--listen-peer", _peer, .. tls.StoreOptions,
+            "--listen-client", _client, "--listen-peer", _peer, .. tls.StoreOptions, .. options,
         ]);
 
         // A range needs every shard.
