@@ -42,6 +42,13 @@ internal sealed class Fleet : IAsyncDisposable
 
     private NodeUnderTest Node => _cluster.Nodes[0];
 
+    /// <summary>After ten quiet seconds, a connection's next call goes to Kestrel and needs a free stream.</summary>
+    public static async Task StayQuietAsync()
+    {
+        using PeriodicTimer quiet = new(TimeSpan.FromSeconds(11));
+        await quiet.WaitForNextTickAsync();
+    }
+
     /// <summary>Starts the server and runs the load, in which no call may fail.</summary>
     public async Task RunAsync(string name, Func<Fleet, Task> load)
     {

@@ -19,15 +19,15 @@ public sealed class FullStreamsTests
     public async Task A_node_with_full_streams_serves_small_calls_and_applies_the_largest_entry(int mebibytes, int releasedStreams)
     {
         await using ContainedCluster cluster = await ContainedCluster.StartAsync((long)mebibytes * Limits.Mebi);
+        using HeavyLoad load = new(cluster.Nodes);
+        await cluster.StepAsync("filling the caches", load.FillCachesAsync);
         await cluster.SettledAsync();
         NodeUnderTest full = await cluster.LeaderAsync();
-        using HeavyLoad load = new(cluster.Nodes);
         using EtcdClient elsewhere = new(cluster.Nodes.First(node => node != full).Url);
         using CallTally tally = new();
         Func<Task> delete = null!;
-        await cluster.StepAsync("writing the keys and filling the caches", async cancel =>
+        await cluster.StepAsync("writing the keys", async cancel =>
         {
-            await load.FillCachesAsync(cancel);
             long entryBytes = (await Client.GetJsonAsync(full.Url, "/v1/limits")).GetProperty("maxEntryBytes").GetInt64();
             delete = await LargestRequestTests.PrepareDeleteAsync(load, elsewhere, entryBytes, cancel);
             await cluster.WaitLevelAsync();
@@ -36,8 +36,8 @@ public sealed class FullStreamsTests
         EtcdClient[] clients = [.. Enumerable.Range(0, Connections).Select(_ => load.Keep(new EtcdClient(full.Url)))];
         await cluster.StepAsync("opening streams", async _ =>
         {
-            string[] refusals = await Task.WhenAll(clients.Select(OpenUntilRefusedAsync));
-            TestContext.Current.TestOutputHelper!.WriteLine($"{_streams.Count} streams are open; then: {refusals[0]}");
+            string refusal = await OpenUntilRefusedAsync(clients);
+            TestContext.Current.TestOutputHelper!.WriteLine($"{_streams.Count} streams are open; then: {refusal}");
             await SmallCallsAsync("before the entry");
         });
         await cluster.StepAsync("the largest entry", async _ =>
@@ -54,6 +54,7 @@ public sealed class FullStreamsTests
 
         async Task SmallCallsAsync(string when)
         {
+            await Fleet.StayQuietAsync();
             foreach ((int i, EtcdClient client) in clients.Index())
             {
                 await tally.CallAsync($"put {when}", () => _states.PutAsync(client, i));
@@ -62,20 +63,26 @@ public sealed class FullStreamsTests
         }
     }
 
-    /// <summary>Returns the text of the refusal. The streams end when their client is disposed.</summary>
-    private async Task<string> OpenUntilRefusedAsync(EtcdClient client)
+    /// <summary>Opens streams until every client was refused, and returns the last refusal. The streams end with their clients.</summary>
+    /// <remarks>They open one at a time, so a refusal means that the node is full and not that it is busy.</remarks>
+    private async Task<string> OpenUntilRefusedAsync(EtcdClient[] clients)
     {
-        while (true)
+        string lastRefusal = "";
+        for (Queue<EtcdClient> turns = new(clients); turns.TryDequeue(out EtcdClient? client);)
         {
             EtcdWatch stream = client.Watch();
             if (await Record.ExceptionAsync(() => _watched.WatchAsync(stream, 0)) is { } refusal)
             {
                 stream.Dispose();
                 Assert.IsNotType<TimeoutException>(refusal);
-                return refusal.Message;
+                lastRefusal = refusal.Message;
+                continue;
             }
 
-            lock (_streams) _streams.Add(stream);
+            _streams.Add(stream);
+            turns.Enqueue(client);
         }
+
+        return lastRefusal;
     }
 }

@@ -82,7 +82,8 @@ public sealed class LargestRequestTests
     }
 
     /// <summary>A deleted key costs three times its length.</summary>
-    private static Task<Func<Task>> RangeAsync(HeavyLoad load, EtcdClient etcd, string[] tags, int keys, int keyBytes, CancellationToken cancel)
+    private static Task<Func<Task>> RangeAsync(
+        HeavyLoad load, EtcdClient etcd, string[] tags, int keys, int keyBytes, CancellationToken cancel)
     {
         Assert.InRange(3L * keys * keyBytes, s_entryBytes * 92 / 100, s_entryBytes);
         Assert.Equal(tags.Length, tags.Select(tag => KeyHash.Of(EtcdClient.Bytes($"{{{tag}}}").Span) >> 61).Distinct().Count());

@@ -46,14 +46,28 @@ public sealed class OrdinaryLoadTests
         await fleet.RunAsync(row, s_loads[row]);
     }
 
+    /// <summary>The lists begin one after another. Another host of the same user reads and writes until they have all arrived.</summary>
     private static async Task SlowListsAsync(Fleet fleet, int readers, int keys, int bytesPerSecond, bool isSorted)
     {
         KnownValues logs = await fleet.StoreAsync("logs", keys, 10_000);
-        await BesideShortCallsAsync(fleet, () => fleet.Tally.AtOnceAsync("slow list", readers, async _ =>
+        KnownValues config = await fleet.StoreAsync("config", 1, 50_000), few = await fleet.StoreAsync("few", 100, 1_000);
+        EtcdClient near = await fleet.ConnectAsync(Fleet.ShortDeadline);
+        Task[] lists = new Task[readers];
+        for (int i = 0; i < readers; i++)
         {
-            EtcdClient far = await fleet.ConnectAsync(s_thinLinkDeadline, fleet.Keep(new ThinLink(fleet.Port, bytesPerSecond)).Port);
-            await (isSorted ? logs.ListNewestFirstAsync(far) : logs.ListAsync(far));
-        }));
+            ThinLink link = fleet.Keep(new ThinLink(fleet.Port, bytesPerSecond));
+            EtcdClient far = await fleet.ConnectAsync(s_thinLinkDeadline, link.Port);
+            lists[i] = fleet.Tally.CallAsync("slow list", () => isSorted ? logs.ListNewestFirstAsync(far) : logs.ListAsync(far));
+            await Task.WhenAny(lists[i], link.Saturated);
+        }
+
+        using PeriodicTimer pace = new(TimeSpan.FromMilliseconds(500));
+        while (lists.Any(static list => !list.IsCompleted) && await pace.WaitForNextTickAsync())
+        {
+            await fleet.Tally.CallAsync("get of 50 kB", () => config.GetAsync(near, 0));
+            await fleet.Tally.CallAsync("list of 100 kB", () => few.ListAsync(near));
+            await fleet.Tally.CallAsync("put of 50 kB", () => config.PutAsync(near, 0));
+        }
     }
 
     private static async Task CreatesAsync(Fleet fleet, KnownValues objects)
@@ -75,6 +89,7 @@ public sealed class OrdinaryLoadTests
             await fleet.Tally.AtOnceAsync("watch", services, i => settings.WatchAsync(streams[key][i], key));
         }
 
+        await Fleet.StayQuietAsync();
         await fleet.Tally.AtOnceAsync("small put", services, i => states.PutAsync(clients[i], i));
         await fleet.Tally.AtOnceAsync("small get", services, i => states.GetAsync(clients[i], i));
         for (int key = 0; key < streamsEach; key++)
@@ -177,22 +192,5 @@ public sealed class OrdinaryLoadTests
         EtcdClient[] loaders = await fleet.ConnectManyAsync(connections, Fleet.LongDeadline);
         await fleet.Tally.AtOnceAsync("put", files.Count, i => files.PutAsync(loaders[i % connections], i));
         await fleet.Tally.CallAsync("reading back", () => files.ListAsync(loaders[0], pageSize: 20));
-    }
-
-    /// <summary>Another host of the same user reads and writes for as long as the load runs.</summary>
-    private static async Task BesideShortCallsAsync(Fleet fleet, Func<Task> load)
-    {
-        KnownValues config = await fleet.StoreAsync("config", 1, 50_000), few = await fleet.StoreAsync("few", 100, 1_000);
-        EtcdClient near = await fleet.ConnectAsync(Fleet.ShortDeadline);
-        using PeriodicTimer pace = new(TimeSpan.FromMilliseconds(500));
-        Task running = load();
-        while (!running.IsCompleted && await pace.WaitForNextTickAsync())
-        {
-            await fleet.Tally.CallAsync("get of 50 kB", () => config.GetAsync(near, 0));
-            await fleet.Tally.CallAsync("list of 100 kB", () => few.ListAsync(near));
-            await fleet.Tally.CallAsync("put of 50 kB", () => config.PutAsync(near, 0));
-        }
-
-        await running;
     }
 }

@@ -8,6 +8,7 @@ internal sealed class ThinLink : IDisposable
 {
     private const int TicksPerSecond = 40;
 
+    private readonly TaskCompletionSource _saturated = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
 
     /// <summary>With a large receive buffer, the server would not notice the pace.</summary>
@@ -22,6 +23,9 @@ internal sealed class ThinLink : IDisposable
     }
 
     public int Port => ((IPEndPoint)_listener.LocalEndpoint).Port;
+
+    /// <summary>Completes when the link first holds the server back.</summary>
+    public Task Saturated => _saturated.Task;
 
     public void Dispose()
     {
@@ -42,7 +46,9 @@ internal sealed class ThinLink : IDisposable
         {
             await client.GetStream().WriteAsync(buffer.AsMemory(unpaced, read));
             unpaced = (unpaced + read) % bytesPerTick;
-            if (unpaced == 0) await pace.WaitForNextTickAsync();
+            if (unpaced > 0) continue;
+            _saturated.TrySetResult();
+            await pace.WaitForNextTickAsync();
         }
     }
 }

@@ -67,7 +67,11 @@ public sealed class KubernetesSizeTests : RealProgramTest
         Daemon node = await StartNodeAsync(tls, "--memory-bytes", "1GiB");
         using HttpClient api = await kubernetes.StartApiServerAsync([$"https://{_client}"], tls, compactEvery: "5m");
 
+        // The connections open first, because their handshakes would spread the burst out.
         using CallTally tally = new();
+        HttpResponseMessage[] held = await Task.WhenAll(Enumerable.Range(0, 500).Select(
+            _ => api.GetAsync("/version", HttpCompletionOption.ResponseHeadersRead)));
+        await Task.WhenAll(held.Select(static response => response.Content.LoadIntoBufferAsync()));
         await tally.AtOnceAsync("create", 500, i => CreateAsync(api, $"burst-{i}", bytes: 70_000));
         CheckMemory(node);
         tally.AssertNoneFailed();
