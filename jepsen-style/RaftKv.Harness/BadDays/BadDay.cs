@@ -62,7 +62,6 @@ internal abstract class BadDay(string name, ClusterShape shape)
     protected static int DegradationsOf(IEnumerable<HarnessNode> nodes) =>
         nodes.Sum(node => File.ReadLines(node.LogFile).Count(line => line.Contains("This node is degraded", StringComparison.Ordinal)));
 
-    /// <summary>A failed call counts with the time that it took to fail. Renewals wait on purpose, so they do not count.</summary>
-    protected static double MillisAt(double share, IEnumerable<LoggedCall> calls) =>
-        Quantile.Of(calls.Where(call => call.Kind != CallKind.Renew).Select(call => call.Millis), share);
+    /// <summary>A failed call counts with the time that it took to fail.</summary>
+    protected static double MillisAt(double share, IEnumerable<LoggedCall> calls) => Quantile.Of(calls.Select(call => call.Millis), share);
 }

@@ -30,9 +30,7 @@ public sealed class WaitingCaller(ClientEndpoint server, ShardMap map, TimeSpan 
     private const int LeaseSeconds = 3600;
     private static readonly ByteString Value = ByteString.CopyFrom(new byte[256]);
     private readonly GrpcConnection _connection = new(server) { CallTimeout = EtcdCaller.Timeout };
-
-    /// <summary>Two leases take turns, because RaftKv holds back a connection's frequent renewals of the same lease.</summary>
-    private readonly Queue<long> _leases = [];
+    private long? _lease;
 
     /// <summary>The names of the timed calls.</summary>
     public static IReadOnlyList<string> Calls { get; } = [Get, Range, Put, GuardedPut, Event, Transaction, Lock, Delete, Renewal];
@@ -121,8 +119,7 @@ public sealed class WaitingCaller(ClientEndpoint server, ShardMap map, TimeSpan 
 
     private async Task<TimeSpan> TimeRenewalAsync()
     {
-        LeaseKeepAliveRequest request = new() { ID = _leases.Count < 2 ? await GrantAsync() : _leases.Dequeue() };
-        _leases.Enqueue(request.ID);
+        LeaseKeepAliveRequest request = new() { ID = _lease ??= await GrantAsync() };
         return await TimeAsync(Lease + "LeaseKeepAlive", request, LeaseKeepAliveResponse.Parser, answer => answer.TTL > 0);
     }
 
