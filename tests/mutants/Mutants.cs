@@ -1082,6 +1082,9 @@ public enum Mutant
     /// <summary>A connection that renews different leases in turn waits for each of them.</summary>
     RenewalsInTurnWait,
 
+    /// <summary>Renewals gather although neither their client nor the operator has asked for that.</summary>
+    RenewalsWaitUnasked,
+
     /// <summary>A merge renews its drains only between its other steps.</summary>
     DrainLapsesBetweenSteps,
 

@@ -9,7 +9,8 @@ namespace RaftKv.Kv;
 /// seen yet. <see cref="RenewalSource"/> recognizes most such clients. For the others, nothing waits when any known lease has just used
 /// half of its TTL, or is about to end. Times are in microseconds. Not thread-safe.
 /// </remarks>
-public sealed class RenewalPacer
+/// <param name="gathersAll">Whether the operator lets every renewal wait. Otherwise only background renewals may.</param>
+public sealed class RenewalPacer(bool gathersAll)
 {
     /// <summary>With more leases than this, renewals do not wait, because a lease that is not tracked cannot be protected.</summary>
     public const int MaxLeases = 8_192;
@@ -42,7 +43,6 @@ public sealed class RenewalPacer
     private long _arrivedAt = LongAgo;
     private long _answeredAt = LongAgo;
     private int _waiting;
-    private bool _hasUrgent;
 
     /// <summary>One renewal has waited alone, and each renewal since has followed the answer to the previous one.</summary>
     private bool _isSequential;
@@ -50,25 +50,31 @@ public sealed class RenewalPacer
     /// <summary>When the waiting renewals must leave. It is <see cref="long.MaxValue"/> if there are none.</summary>
     public long DueAt => _waiting == 0 ? long.MaxValue : Math.Min(_firstDueAt, _firstOverdueAt);
 
+    /// <summary>How many of the waiting renewals were due as soon as they arrived.</summary>
+    public int Urgent { get; private set; }
+
     /// <summary>Whether all waiting renewals can spare a moment more, so that their entries may wait for a shared sync.</summary>
-    public bool AreUnhurried => !_hasUrgent && _firstDueAt < _firstOverdueAt;
+    public bool AreUnhurried => Urgent == 0 && _firstDueAt < _firstOverdueAt;
 
     /// <summary>
     /// Adds a renewal to the waiting ones. Its client gives up at <paramref name="deadline"/>. Waits end at round values of
-    /// <paramref name="timeOfDay"/>, so that the renewals of all nodes can share a sync. The renewal <paramref name="isPipelined"/> if
-    /// its client is known to send other renewals without waiting for this one.
+    /// <paramref name="timeOfDay"/>, so that the renewals of all nodes can share a sync.
     /// </summary>
-    public void OnArrived(long now, long timeOfDay, LeaseName lease, long deadline, RenewalSource source, bool isPipelined)
+    public void OnArrived(long now, long timeOfDay, LeaseName lease, long deadline, RenewalSource source, RenewalHint hint)
     {
         ScanIfDue(now);
         bool isLone = now - _arrivals.Dequeue() > LoneRenewals * MaxWait;
         _arrivals.Enqueue(now);
         _isSequential &= _answeredAt >= _arrivedAt && now - _answeredAt <= MaxTurnaround;
-        bool mayWait = !isLone && !_isSequential && now >= _untrackedUntil && deadline > now + MaxWait;
+        bool isAskedToWait = gathersAll || hint == RenewalHint.Background;
+#if MUTANTS
+        isAskedToWait |= Mutants.On(Mutant.RenewalsWaitUnasked);
+#endif
+        bool mayWait = isAskedToWait && !isLone && !_isSequential && now >= _untrackedUntil && deadline > now + MaxWait;
         long maxWait = mayWait ? Math.Min(WaitOf(now, lease), (deadline - now) / 2) : 0;
-        long wait = source.LimitWait(lease, isPipelined, maxWait == 0 ? 0 : UntilRoundTime(timeOfDay, maxWait));
+        long wait = source.LimitWait(lease, hint, maxWait == 0 ? 0 : UntilRoundTime(timeOfDay, maxWait));
         _firstDueAt = Math.Min(_firstDueAt, now + wait);
-        _hasUrgent |= wait == 0;
+        if (wait == 0 || now >= _firstOverdueAt) Urgent++;
         _arrivedAt = now;
         _waiting++;
     }
@@ -77,7 +83,7 @@ public sealed class RenewalPacer
     public void OnSent(long now)
     {
         _isSequential |= _waiting == 1 && now - _arrivedAt > MaxTurnaround;
-        (_waiting, _hasUrgent, _firstDueAt) = (0, false, long.MaxValue);
+        (_waiting, Urgent, _firstDueAt) = (0, 0, long.MaxValue);
     }
 
     /// <summary>Notes the result of a grant, renewal or revocation. A TTL of 0 means that the lease is gone.</summary>

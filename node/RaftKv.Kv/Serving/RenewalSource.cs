@@ -3,7 +3,7 @@ namespace RaftKv.Kv;
 /// <summary>Limits the waits of one client connection's renewals. Only <see cref="RenewalPacer"/> uses it; not thread-safe.</summary>
 /// <remarks>
 /// A client that renews leases in turn adds up their waits, and the lease that runs out may be known only to another node. So a renewal
-/// waits only if the connection's previous renewal was for the same lease, or if its stream does not wait for answers.
+/// waits only if the connection's previous renewal was for the same lease, or if its client does not wait for answers.
 /// </remarks>
 public sealed class RenewalSource
 {
@@ -14,14 +14,14 @@ public sealed class RenewalSource
     private long _probeLeft = ProbeMicros;
 
     /// <summary>Notes a renewal, and returns how much of the proposed wait it can afford.</summary>
-    internal long LimitWait(LeaseName lease, bool isPipelined, long waitMicros)
+    internal long LimitWait(LeaseName lease, RenewalHint hint, long waitMicros)
     {
         LeaseName? previous = _previous;
         _previous = lease;
 #if MUTANTS
         if (Mutants.On(Mutant.RenewalsInTurnWait)) return waitMicros;
 #endif
-        if (isPipelined || previous == lease) return waitMicros;
+        if (hint != RenewalHint.None || previous == lease) return waitMicros;
         long probe = previous is null ? 0 : Math.Min(waitMicros, _probeLeft);
         _probeLeft -= probe;
         return probe;

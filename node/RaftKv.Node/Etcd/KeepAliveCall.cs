@@ -33,7 +33,7 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
     /// <summary>Clients send again when no answer comes. Only one failed renewal of each lease is repeated.</summary>
     private readonly HashSet<long> _repeating = [];
     private volatile bool _hasAllRequests;
-    private volatile bool _isPipelined;
+    private volatile RenewalHint _hint;
     private int _unanswered;
 
     private int Unanswered => Volatile.Read(ref _unanswered);
@@ -55,7 +55,7 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
         await foreach (LeaseKeepAliveRequest request in requests.WithCancellation(end))
         {
             while (!TryMakeRoom()) await _freed.Reader.ReadAsync(end);
-            if (Interlocked.Increment(ref _unanswered) > 1) _isPipelined = true;
+            if (Interlocked.Increment(ref _unanswered) > 1) _hint = RenewalHint.Pipelined;
             Begin(LeaseName.Of(request.ID, tag), isRepetition: false);
         }
 
@@ -65,7 +65,7 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
 
     private void Begin(LeaseName lease, bool isRepetition)
     {
-        Renewal renewal = renewals.Begin(call.Caller, lease, _source, _isPipelined, isRepetition);
+        Renewal renewal = renewals.Begin(call.Caller, lease, _source, _hint, isRepetition);
         lock (_lock)
         {
             if (!_open.TryGetValue(renewal.Batch, out var own))

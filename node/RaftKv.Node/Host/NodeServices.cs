@@ -32,7 +32,7 @@ internal sealed class NodeServices
         Keys = new(dispatcher, access, router.Map);
         Lists = new(dispatcher, access, Shards);
         Transactions = new(dispatcher, access, Shards, controller);
-        Renewals = new(dispatcher, access, router.Map, clock);
+        Renewals = new(dispatcher, access, router.Map, clock, options.GathersRenewals);
         Leases = new(dispatcher, access, Shards, new LeaseHomes(host.Worker, router.Map), Renewals);
         Watches = new(dispatcher, access, Shards, router, WatchOptionsOf(options));
         Locks = new(Transactions, Watches, Leases, access, Shards, Limits, start.Identity.Name, stopping);

@@ -35,11 +35,12 @@ internal sealed class LeaseEndpoint(Leases leases, Renewals renewals, BodyReader
         LeaseName lease = NameOf(http, id);
         Caller caller = http.Caller(limits);
         bool isBackground = ListParameters.ReadFlag(BackgroundHeader, http.Request.Headers[BackgroundHeader]);
+        RenewalHint hint = isBackground ? RenewalHint.Background : RenewalHint.None;
         RenewalSource source = http.Features.GetRequiredFeature<RenewalSource>();
         using CancellationTokenSource timeout = new(caller.TimeoutMillis);
         try
         {
-            long ttl = await renewals.RenewAsync(caller, lease, source, isBackground, timeout.Token);
+            long ttl = await renewals.RenewAsync(caller, lease, source, hint, timeout.Token);
             if (ttl == 0) throw new ApiException(ErrorCode.LeaseNotFound, $"lease {id} {NotRenewable}");
             await ApiResponse.WriteJsonAsync(http, new LeaseJson(LeaseText.Of(lease.Id), ttl), ApiJson.Readable.LeaseJson);
         }

@@ -84,6 +84,8 @@ internal sealed record NodeOptions
 
     public bool HasAnonymousMemberList { get; init; }
 
+    public bool GathersRenewals { get; init; }
+
     /// <summary>Of the URL that this node advertises.</summary>
     public string ClientScheme => ClientTls is null || Allowed.HasFlag(Insecure.PlainClients) ? "http" : "https";
 

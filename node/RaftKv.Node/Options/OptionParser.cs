@@ -83,6 +83,7 @@ internal static class OptionParser
             AuditLog = read.Path(OptionTable.AuditLog),
             TokenSeconds = (int)(read.Number(OptionTable.TokenLife) ?? defaults.TokenSeconds),
             HasAnonymousMemberList = read.IsTrue(OptionTable.AnonymousMemberList),
+            GathersRenewals = read.IsTrue(OptionTable.GatherRenewals),
             HasSlidingTokens = read.IsTrue(OptionTable.SlidingTokens),
             AdvertisePeer = CheckAdvertisePeer(read, name),
             InitialCluster = CheckCluster(read),

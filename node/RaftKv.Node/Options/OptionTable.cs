@@ -270,6 +270,9 @@ internal static class OptionTable
     public static readonly OptionName MinFreeDiskPercent = OptionName.Number(
         "min-free-disk-percent", "N", Limits.Default.MinFreeDiskPercent, 0, 99,
         "The minimum free disk space as a percentage of the disk. The larger of this and --min-free-disk-bytes applies.");
+    public static readonly OptionName GatherRenewals = new(
+        "gather-renewals", "true|false", "false", null,
+        "Let lease renewals wait for up to a second, so that they share disk syncs. This spares flash storage. Set it on all nodes.");
     public static readonly OptionName LogLevel = new(
         "log-level", "LEVEL", "information", "trace, debug, information, warning, error or critical",
         "The minimum severity to log. PUT /debug/log-level changes it at run time.");
@@ -292,7 +295,7 @@ internal static class OptionTable
         InitialShards, Replicas, History, InitialHistory, HistoryRevisions, Revisions, LeaseReads, ClusterToken,
         TickMillis, HeartbeatMillis, ElectionTimeoutMillis, ElectionPriority, DiskStallTimeoutMillis, TimeScalePercent, MaxInflightBytes, SegmentBytes, SnapshotEntries, SnapshotBytes, CatchUpEntries,
         MaxValueBytes, MaxRequestBytes, MaxTxnOps, MaxConnections, MemoryBytes, DirectPath,
-        MinFreeDiskBytes, MinFreeDiskPercent, LogLevel, LogFormat, LogFiles, OtlpEndpoint,
+        MinFreeDiskBytes, MinFreeDiskPercent, GatherRenewals, LogLevel, LogFormat, LogFiles, OtlpEndpoint,
     ];
 
     /// <summary>The one option that cannot stand in the file, because it names the file.</summary>

@@ -9,21 +9,21 @@ namespace RaftKv.Node.Services;
 /// Gathers the renewals of all clients of this node into one log entry for each shard. <see cref="RenewalPacer"/> decides when they
 /// leave. Under load, a short pause after each departure lets even urgent renewals share an entry. Thread-safe.
 /// </summary>
-internal sealed class Renewals(RequestDispatcher dispatcher, Access access, LiveMap map, TimeProvider clock)
+internal sealed class Renewals(RequestDispatcher dispatcher, Access access, LiveMap map, TimeProvider clock, bool gathersAll)
 {
     private const int MaxPauseMillis = 50;
 
     private readonly Lock _lock = new();
     private readonly Dictionary<ulong, RenewalBatch> _byShard = [];
     private readonly Dictionary<ulong, Task> _lastSent = [];
-    private readonly RenewalPacer _pacer = new();
+    private readonly RenewalPacer _pacer = new(gathersAll);
     private bool _isSending;
 
     /// <summary>The sender's latest sleep, and the signal that ends it early.</summary>
     private (long Until, TaskCompletionSource? Wake) _sleep;
 
     /// <summary>Throws <see cref="ApiException"/>.</summary>
-    public Renewal Begin(in Caller caller, LeaseName lease, RenewalSource source, bool isPipelined, bool isRepetition)
+    public Renewal Begin(in Caller caller, LeaseName lease, RenewalSource source, RenewalHint hint, bool isRepetition)
     {
         ulong user = access.Check(caller, AccessAction.Describe, new Footprint { Leases = [lease] });
         ulong shard = map.Current.ByHash(lease.Home).Id;
@@ -32,9 +32,9 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
             if (!_byShard.TryGetValue(shard, out RenewalBatch? batch)) _byShard[shard] = batch = new RenewalBatch();
             batch.Leases.Add(lease);
             batch.Users.Add(user);
-            if (batch.Leases.Count == LeaseRequest.MaxLeases && _byShard.Remove(shard)) Send(shard, batch);
             long timeOfDay = (long)clock.GetUtcNow().TimeOfDay.TotalMicroseconds;
-            _pacer.OnArrived(BootClock.NowMicros, timeOfDay, lease, isRepetition ? 0 : caller.Deadline, source, isPipelined);
+            _pacer.OnArrived(BootClock.NowMicros, timeOfDay, lease, isRepetition ? 0 : caller.Deadline, source, hint);
+            if (batch.Leases.Count == LeaseRequest.MaxLeases && _byShard.Remove(shard)) Send(shard, batch);
             WakeIfDueSooner();
             if (!_isSending) _ = Task.Run(SendAllAsync);
             _isSending = true;
@@ -44,11 +44,11 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
 
     /// <summary>The lease's ttl in seconds, or 0 if it is gone. Throws <see cref="ApiException"/>.</summary>
     public async Task<long> RenewAsync(
-        Caller caller, LeaseName lease, RenewalSource source, bool isPipelined, CancellationToken cancellation)
+        Caller caller, LeaseName lease, RenewalSource source, RenewalHint hint, CancellationToken cancellation)
     {
         for (bool isRepetition = false; ; isRepetition = true)
         {
-            Renewal renewal = Begin(caller, lease, source, isPipelined, isRepetition);
+            Renewal renewal = Begin(caller, lease, source, hint, isRepetition);
             KvResponse answer = await renewal.Batch.Answer.Task.WaitAsync(cancellation);
             if (answer.Error == ErrorCode.WrongShard) continue; // A split has parted the batch. The map shows that by now.
             ApiException.ThrowIfFailed(answer);
@@ -107,11 +107,12 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
                 return Task.WhenAny(wake.Task, Task.Delay((int)millis));
             }
 
-            int count = _byShard.Values.Sum(static batch => batch.Leases.Count);
+            // Renewals that have gathered are no sign of load, so they must not delay the next urgent one.
+            int pauseMillis = Math.Min(_pacer.Urgent, MaxPauseMillis);
             foreach (var (shard, batch) in _byShard) Send(shard, batch);
             _byShard.Clear();
             _pacer.OnSent(now);
-            return Task.Delay(Math.Min(count, MaxPauseMillis));
+            return Task.Delay(pauseMillis);
         }
     }
 

@@ -7,13 +7,35 @@ public sealed class RenewalPacerTests
     private const long Second = 1_000_000;
     private const long CommitMicros = 2_000;
 
-    private readonly RenewalPacer _pacer = new();
+    private readonly RenewalPacer _pacer = new(gathersAll: true);
     private readonly PriorityQueue<Action, long> _events = new();
     private readonly Dictionary<LeaseName, (long Ttl, long End)> _leases = [];
     private readonly List<(LeaseName Lease, long ArrivedAt, Action OnAnswer)> _waiting = [];
     private long _now;
     private long _longestWait;
     private int _sends;
+
+    [Theory]
+    [InlineData(false, RenewalHint.None, false)]
+    [InlineData(false, RenewalHint.Pipelined, false)]
+    [InlineData(false, RenewalHint.Background, true)]
+    [InlineData(true, RenewalHint.None, true)]
+    [InlineData(true, RenewalHint.Pipelined, true)]
+    [InlineData(true, RenewalHint.Background, true)]
+    public void A_renewal_waits_only_if_its_client_or_the_operator_has_asked(bool gathersAll, RenewalHint hint, bool waits)
+    {
+        const long Now = 3 * Second;
+        RenewalPacer pacer = new(gathersAll);
+        RenewalSource connection = new();
+        LeaseName lease = LeaseName.Of(1);
+        pacer.OnAnswered(0, lease, sentAt: 0, ttlMillis: 10_000);
+        for (int i = 0; i < 3; i++) pacer.OnArrived(Now, Now, lease, long.MaxValue, connection, hint);
+        pacer.OnSent(Now);
+
+        pacer.OnArrived(Now, Now, lease, long.MaxValue, new RenewalSource(), RenewalHint.Background);
+        pacer.OnArrived(Now, Now, lease, long.MaxValue, connection, hint);
+        Assert.Equal(waits ? (Now + Second, true, 0) : (Now, false, 1), (pacer.DueAt, pacer.AreUnhurried, pacer.Urgent));
+    }
 
     [Theory]
     [InlineData(2, 490)]
@@ -66,7 +88,7 @@ public sealed class RenewalPacerTests
         LeaseName lease = Grant(10);
         _now = 3 * Second;
         Assert.True(WaitsWhenSustained(lease));
-        _pacer.OnArrived(_now, timeOfDay: 7_700_000, lease, long.MaxValue, new RenewalSource(), isPipelined: true);
+        _pacer.OnArrived(_now, timeOfDay: 7_700_000, lease, long.MaxValue, new RenewalSource(), RenewalHint.Pipelined);
         Assert.Equal(_now + 300_000, _pacer.DueAt);
     }
 
@@ -147,7 +169,7 @@ public sealed class RenewalPacerTests
         for (int i = 0; i < 4; i++)
         {
             _pacer.OnSent(_now);
-            _pacer.OnArrived(_now, _now, lease, long.MaxValue, new RenewalSource(), isPipelined: true);
+            _pacer.OnArrived(_now, _now, lease, long.MaxValue, new RenewalSource(), RenewalHint.Pipelined);
         }
 
         Assert.Equal(_pacer.DueAt > _now, _pacer.AreUnhurried);
@@ -183,7 +205,7 @@ public sealed class RenewalPacerTests
     private void Renew(LeaseName lease, long timeout, Action onAnswer)
     {
         _waiting.Add((lease, _now, onAnswer));
-        _pacer.OnArrived(_now, _now, lease, _now + timeout, new RenewalSource(), isPipelined: true);
+        _pacer.OnArrived(_now, _now, lease, _now + timeout, new RenewalSource(), RenewalHint.Pipelined);
     }
 
     private void After(long micros, Action action) => _events.Enqueue(action, _now + micros);

@@ -5,7 +5,7 @@ public sealed class RenewalSourceTests
 {
     private const long Second = 1_000_000;
 
-    private readonly RenewalPacer[] _pacers = [new(), new(), new()];
+    private readonly RenewalPacer[] _pacers = [new(gathersAll: true), new(gathersAll: true), new(gathersAll: true)];
     private readonly RenewalSource[] _connections = [new(), new(), new()];
     private readonly Dictionary<LeaseName, (long Ttl, long End)> _leases = [];
     private long _now;
@@ -48,7 +48,7 @@ public sealed class RenewalSourceTests
         Assert.Equal(RenewalSource.ProbeMicros, Renew(0, leases[1]));
         Assert.Equal(0, Renew(0, leases[2]));
         _now = 21 * Second;
-        Assert.Equal(Second, Renew(0, leases[3], isPipelined: true));
+        Assert.Equal(Second, Renew(0, leases[3], RenewalHint.Pipelined));
     }
 
     private LeaseName Grant(int node, int ttlSeconds)
@@ -60,13 +60,13 @@ public sealed class RenewalSourceTests
     }
 
     /// <summary>Returns how long the renewal has waited. Three renewals of other clients leave just before it arrives.</summary>
-    private long Renew(int node, LeaseName lease, bool isPipelined = false)
+    private long Renew(int node, LeaseName lease, RenewalHint hint = RenewalHint.None)
     {
         RenewalPacer pacer = _pacers[node];
-        for (int i = 0; i < 3; i++) pacer.OnArrived(_now, _now, LeaseName.Of(1_000 + i), long.MaxValue, new(), isPipelined: false);
+        for (int i = 0; i < 3; i++) pacer.OnArrived(_now, _now, LeaseName.Of(1_000 + i), long.MaxValue, new(), RenewalHint.None);
         pacer.OnSent(_now);
 
-        pacer.OnArrived(_now, _now, lease, long.MaxValue, _connections[node], isPipelined);
+        pacer.OnArrived(_now, _now, lease, long.MaxValue, _connections[node], hint);
         long sentAt = Math.Max(_now, pacer.DueAt);
         long waited = sentAt - _now;
         pacer.OnSent(sentAt);

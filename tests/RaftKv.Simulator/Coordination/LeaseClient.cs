@@ -92,7 +92,8 @@ internal sealed class LeaseClient(World world, CoordinationOracle oracle, SimRen
         Start();
     }
 
-    private void Renew() => renewals.Add(_lease, _ttlMillis, _life.SentAt, SendRenewal);
+    private void Renew() =>
+        renewals.Add(_lease, _ttlMillis, _life.SentAt, id == 0 ? RenewalHint.Background : RenewalHint.Pipelined, SendRenewal);
 
     private void SendRenewal()
     {

@@ -3,18 +3,20 @@ using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
 
-/// <summary>Lets the renewals of the lease clients wait for each other, as if they all used one keep-alive stream.</summary>
-internal sealed class SimRenewals(World world)
+/// <summary>Lets the renewals of the lease clients wait for each other, as if they all used one connection.</summary>
+/// <param name="gathersAll">Stands for the option --gather-renewals. Without it, only background renewals may wait.</param>
+internal sealed class SimRenewals(World world, bool gathersAll)
 {
-    private readonly RenewalPacer _pacer = new();
+    private readonly RenewalPacer _pacer = new(gathersAll);
     private readonly RenewalSource _source = new();
     private readonly List<(Action Send, long Limit)> _waiting = [];
 
     /// <summary>Calls <paramref name="send"/> when the renewal is due. The lease's TTL counts from <paramref name="renewedAt"/>.</summary>
-    public void Add(LeaseName lease, long ttlMillis, long renewedAt, Action send)
+    public void Add(LeaseName lease, long ttlMillis, long renewedAt, RenewalHint hint, Action send)
     {
-        _waiting.Add((send, Math.Clamp(renewedAt + (ttlMillis * 1000 / 2), world.Now, world.Now + (ttlMillis * 1000 / 10))));
-        _pacer.OnArrived(world.Now, timeOfDay: world.Now, lease, deadline: long.MaxValue, _source, isPipelined: true);
+        long maxWait = gathersAll || hint == RenewalHint.Background ? ttlMillis * 1000 / 10 : 0;
+        _waiting.Add((send, Math.Clamp(renewedAt + (ttlMillis * 1000 / 2), world.Now, world.Now + maxWait)));
+        _pacer.OnArrived(world.Now, timeOfDay: world.Now, lease, deadline: long.MaxValue, _source, hint);
         SendIfDue();
     }
 
