@@ -568,6 +568,7 @@ tests:
     input_series:
       - { series: 'raftkv_security_alarms{job="raftkv",instance="n1",raftkv_kind="certificate-broken"}', values: 1x17 }
       - { series: 'raftkv_security_alarms{job="raftkv-well",instance="n1",raftkv_kind="certificate-broken"}', values: 0x17 }
+      - { series: 'raftkv_security_alarms{job="raftkv",instance="n1",raftkv_kind="stream-limit"}', values: 1x17 }
     alert_rule_test:
       - { alertname: SecurityAlarm, eval_time: 4m, exp_alerts: [] }
       - alertname: SecurityAlarm
@@ -605,6 +606,22 @@ tests:
             exp_annotations:
               summary: n1 has TLS, and still allows plain text
               runbook: docs/operating/tls.md#move-a-running-cluster-to-tls
+  - name: LimitReached
+    interval: 1m
+    input_series:
+      - { series: 'raftkv_security_alarms{job="raftkv",instance="n1",raftkv_kind="stream-limit"}', values: 0 0 1 0x14 }
+      - { series: 'raftkv_security_alarms{job="raftkv",instance="n1",raftkv_kind="certificate-broken"}', values: 1x17 }
+      - { series: 'raftkv_security_alarms{job="raftkv-well",instance="n1",raftkv_kind="stream-limit"}', values: 0x17 }
+    alert_rule_test:
+      - { alertname: LimitReached, eval_time: 2m, exp_alerts: [] }
+      - alertname: LimitReached
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: raftkv, instance: n1, raftkv_kind: stream-limit }
+            exp_annotations:
+              summary: n1 has reached a limit, and raised the alarm stream-limit
+              runbook: docs/operating/monitoring.md#at-a-limit
+      - { alertname: LimitReached, eval_time: 14m, exp_alerts: [] }
   - name: ConnectionsRefused
     interval: 1m
     input_series:

@@ -290,7 +290,7 @@ groups:
   - name: raftkv-security
     rules:
       - alert: SecurityAlarm
-        expr: raftkv_security_alarms > 0
+        expr: raftkv_security_alarms{raftkv_kind!~".+-limit"} > 0
         for: 5m
         labels: { severity: ticket }
         annotations:
@@ -312,6 +312,13 @@ groups:
           runbook: docs/operating/tls.md#move-a-running-cluster-to-tls
   - name: raftkv-requests
     rules:
+      - alert: LimitReached
+        expr: max_over_time(raftkv_security_alarms{raftkv_kind=~".+-limit"}[10m]) > 0
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has reached a limit, and raised the alarm {{ $labels.raftkv_kind }}"
+          runbook: docs/operating/monitoring.md#at-a-limit
       - alert: ConnectionsRefused
         expr: increase(raftkv_server_connections_refused_total[5m]) > 0
         for: 10m

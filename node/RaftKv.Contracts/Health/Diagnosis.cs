@@ -74,7 +74,8 @@ public sealed class Diagnosis(ClusterCondition cluster)
     private IEnumerable<Finding> SecurityAlarms() =>
         from node in _answering
         from alarm in node.Alarms
-        let kind = alarm.Kind.StartsWith("certificate-", StringComparison.Ordinal) ? FindingKind.Certificate : FindingKind.Security
+        let kind = alarm.Kind.StartsWith("certificate-", StringComparison.Ordinal) ? FindingKind.Certificate
+            : alarm.Kind.EndsWith("-limit", StringComparison.Ordinal) ? FindingKind.LimitReached : FindingKind.Security
         select new Finding(kind, $"{node.Node}: {alarm.Text}");
 
     private IEnumerable<Finding> PlainText() =>

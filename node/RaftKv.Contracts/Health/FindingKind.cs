@@ -149,6 +149,10 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
         "security", "security.md",
         "A node has raised a security alarm, for example about an unprotected port.",
         "The node's log has the same alarm, with its time.");
+    public static readonly FindingKind LimitReached = Warning(
+        "limit-reached", "monitoring.md#at-a-limit",
+        "Clients have reached one of a node's limits within the last minute.",
+        "Reduce the load on the node, or give it more memory.");
     public static readonly FindingKind PlainText = Warning(
         "plain-text", "tls.md#move-a-running-cluster-to-tls",
         "A node with TLS still accepts plaintext.",
@@ -175,7 +179,7 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
         QuotaFull.Remedy);
 
     /// <summary>It names users, addresses or weak spots.</summary>
-    public bool IsForMonitors => this == Certificate || this == Security;
+    public bool IsForMonitors => this == Certificate || this == Security || this == LimitReached;
 
     /// <summary>The explanation in the manual, as Markdown with links relative to docs/operating.</summary>
     internal string Meaning { get; private init; } = "";

@@ -24,7 +24,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
     public CrossShardCalls(Router router, GroupWorker worker, Limits limits)
     {
         _host = new PlanHost(router, worker, limits);
-        _running = new RunningPlans(router.Options);
+        _running = new RunningPlans(router.Options, onRefused: () => router.CallRefusals++);
         _coordinator = new CoordinatorState(_host);
         _resolver = new TxnResolver(_host, _coordinator);
         _reads = new ReadAdmission(_host, () => worker.RoundTripMicros);

@@ -6,7 +6,7 @@ namespace RaftKv.Kv;
 /// Bounds the plans that outlive their calls. A client that cancels a call releases the request's memory, but the plan may keep running.
 /// Its copies of the request are then charged to the pool, so that new requests wait for them. Only STEP may use this class.
 /// </summary>
-internal sealed class RunningPlans(RouterOptions options)
+internal sealed class RunningPlans(RouterOptions options, Action onRefused)
 {
     /// <summary>A plan holds the encoded request, its parsed form, and the parts for the shards.</summary>
     private const int Copies = 3;
@@ -18,6 +18,7 @@ internal sealed class RunningPlans(RouterOptions options)
     public KvResponse? Refusal()
     {
         if (_count < options.MaxCalls) return null;
+        onRefused();
         string detail = $"{_count} cross-shard requests are in flight, the limit is {options.MaxCalls}";
         return KvResponse.Fail(ErrorCode.Overloaded, detail, options.NodeName).Over(options.MaxCalls, _count);
     }

@@ -68,7 +68,7 @@ public sealed class Router : IRouter
         _earlyAnswers = new EarlyAnswers(this, _forwarder, (now, from, answer) => OnPeerAnswer(now, from, answer));
         _capacity = new CapacityWaits(options.NodeName, worker, Resume);
         _deadlines = new CallDeadlines(options.NodeName, Timeouts, Map, _leaders, _leaderless, _forwarder);
-        _active = new ActiveCalls(options, onRemoved: _forwarder.Forget);
+        _active = new ActiveCalls(options, onRemoved: _forwarder.Forget, onRefused: () => CallRefusals++);
     }
 
     public string NodeName => Options.NodeName;
@@ -84,6 +84,9 @@ public sealed class Router : IRouter
     public TableBudget Tables { get; }
 
     public LoadMeter Load { get; }
+
+    /// <summary>How many calls were refused because of <see cref="RouterOptions.MaxCalls"/>. Any thread may read it.</summary>
+    public long CallRefusals { get; internal set; }
 
     /// <summary>
     /// Whether new calls are refused because this node is being removed from the cluster. A write that was still in flight when the removal

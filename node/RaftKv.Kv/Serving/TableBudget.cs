@@ -33,6 +33,10 @@ public sealed class TableBudget(string nodeName, GroupWorker worker, long maxLea
     /// <summary>The size of the undecided parts on this node at the last <see cref="Measure"/>. Any thread may read it.</summary>
     public long PreparedBytes { get; private set; }
 
+    /// <summary>How often <see cref="Measure"/> has found that some user can get no further lease. Any thread may read it.</summary>
+    /// <remarks>A count of refusals would blame the leader's node for a full follower.</remarks>
+    public long LeaseShortages { get; private set; }
+
     public EntryGuard Entries { get; } = new(nodeName);
 
     private IEnumerable<KvStateMachine> Shards => worker.Machines.OfType<KvStateMachine>();
@@ -48,7 +52,9 @@ public sealed class TableBudget(string nodeName, GroupWorker worker, long maxLea
         PreparedBytes = Shards.Sum(static shard => shard.PreparedBytes);
         long free = maxLeases - LeaseRows;
         ulong[] owners = free <= 0 || free > LeaseRows ? [] : OwnersOfAtLeast(free);
-        bool isFull = free <= 0 || owners.Length > 0 || PreparedBytes >= maxPreparedBytes;
+        bool refusesLeases = free <= 0 || owners.Length > 0;
+        if (refusesLeases) LeaseShortages++;
+        bool isFull = refusesLeases || PreparedBytes >= maxPreparedBytes;
         return _full = isFull ? new(nodeName, LeaseRows, maxLeases, owners, PreparedBytes, maxPreparedBytes) : null;
     }
 

@@ -82,8 +82,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _control = new NodeControl(start, _peers, _host, machines, router, _clock, OnState);
         _pumps = new PumpThreads(_host);
         _space = new DiskSpaceWatch(_directory.Path, options.Limits, _host.Worker, loggers.CreateLogger<DiskSpaceWatch>());
-        ConnectionGate gate = new(_files.Connections, TimeProvider.System);
-        start.Alarms.Add(gate.Alarms);
+        ConnectionGate gate = new(_files.Connections);
         _metrics.Watch(_host, node.Log, node.LogDisk, _pumpTelemetry, _rocks, _space, gate);
 
         _services = new NodeServices(start, _peers, _host, _control, _space, _metrics, _exporters, _clock, _stopping.Token);
@@ -94,6 +93,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         };
         _lender.OnCachesChanged = () => _host.Worker.PostCompletion((Action<long>)(_ => ResizeCaches()));
         RegisterServiceMetrics(start, clients);
+        NodeLimits.AddAlarms(start.Alarms, _services, router, gate, clients);
         MemoryMeter memory = new(
             _resources.Memory, _host, router, _peers.Links, _rocks, _pumpTelemetry, gate, clients, () => _services.Watches.Count);
         _metrics.Watch(memory, router.Pool);

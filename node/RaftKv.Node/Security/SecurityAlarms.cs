@@ -13,12 +13,20 @@ internal sealed record SecurityAlarm(string Kind, string Text)
     public const string IssuerAway = "issuer-away";
     public const string AuditLost = "audit-lost";
     public const string EmptyPassword = "empty-password";
+
+    // Diagnosis and alerts.yml recognize the alarms of limits by their suffix.
     public const string ConnectionLimit = "connection-limit";
+    public const string StreamLimit = "stream-limit";
+    public const string CallLimit = "call-limit";
+    public const string ListLimit = "list-limit";
+    public const string WatcherLimit = "watcher-limit";
+    public const string LeaseLimit = "lease-limit";
+    public const string MemoryLimit = "memory-limit";
 
     public static IReadOnlyList<string> Kinds { get; } =
     [
         Unprotected, BrokenCertificate, ExpiringCertificate, FailedLogins, UnconfirmedRights, ExposedKey, IssuerAway, AuditLost,
-        EmptyPassword, ConnectionLimit,
+        EmptyPassword, ConnectionLimit, StreamLimit, CallLimit, ListLimit, WatcherLimit, LeaseLimit, MemoryLimit,
     ];
 }
 

@@ -11,7 +11,8 @@ namespace RaftKv.Node.Services;
 /// A list that has reserved little needs a place to ask the shards. Otherwise a crowd of lists would use up the node's calls, and their
 /// first reads would delay the lists that hold the memory.
 /// </param>
-internal sealed class ListReader(RequestDispatcher dispatcher, Func<KvListPlan> newPlan, Caller caller, SemaphoreSlim places)
+internal sealed class ListReader(
+    RequestDispatcher dispatcher, Func<KvListPlan> newPlan, Caller caller, SemaphoreSlim places, Action onRefused)
 {
     public const long MaxWaitingBytes = 4 * Limits.Mebi;
 
@@ -185,6 +186,7 @@ internal sealed class ListReader(RequestDispatcher dispatcher, Func<KvListPlan> 
         bool needsPlace = caller.Memory!.Bytes <= _memory.Pool.SmallBytes;
         if (needsPlace && !await places.WaitAsync(caller.RemainingMillis / 10 * 9, caller.Gone))
         {
+            onRefused();
             int most = dispatcher.Limits.MaxListsAtOnce;
             string detail = $"the list did not get its turn before its deadline, and maxListsAtOnce is {most}";
             _plan.OnLost(KvResponse.Fail(ErrorCode.Overloaded, detail, dispatcher.NodeName).Over(most, most + 1));

@@ -12,6 +12,10 @@ internal sealed class Lists(RequestDispatcher dispatcher, Access access, ShardRe
 {
     private readonly RangeCounts _counts = new();
     private readonly SemaphoreSlim _places = new(dispatcher.Limits.MaxListsAtOnce);
+    private long _refusals;
+
+    /// <summary>How many lists got no place before their deadline.</summary>
+    public long Refusals => Interlocked.Read(ref _refusals);
 
     /// <summary>Identical large ranges are measured a few at a time. If a crowd shared the processors, all of it would time out.</summary>
     public Turns<object> Measurements { get; } = new(places: Math.Max(1, Environment.ProcessorCount / 2));
@@ -51,6 +55,8 @@ internal sealed class Lists(RequestDispatcher dispatcher, Access access, ShardRe
     {
         access.Check(caller, AccessAction.Use, Footprint.Of(new EtcdRange(query.Start, query.End), KeyUse.Read));
         Caller reader = isPage ? caller : caller.WithoutExpiry;
-        return new ListReader(dispatcher, () => new KvListPlan(query, shards.Map, ListReader.MaxWaitingBytes, isPage), reader, _places);
+        return new ListReader(
+            dispatcher, () => new KvListPlan(query, shards.Map, ListReader.MaxWaitingBytes, isPage), reader, _places,
+            onRefused: () => Interlocked.Increment(ref _refusals));
     }
 }

@@ -9,11 +9,18 @@ internal sealed class WatcherCounts(WatchHub hub, Access access, int maxWatchers
 {
     private readonly Dictionary<ulong, int> _byUser = [];
 
+    /// <summary>How many watches were refused because the node had too many. Any thread may read it.</summary>
+    public long Refusals { get; private set; }
+
     /// <summary>Throws <see cref="ApiException"/> unless there is room for another.</summary>
     public void Admit(Identity identity, EtcdRange keys)
     {
         if (hub.Watchers is var count && count >= maxWatchers)
+        {
+            Refusals++;
             throw new ApiException(ErrorCode.Overloaded, $"this node has {count} watchers, the limit is {maxWatchers}", maxWatchers, count);
+        }
+
         AdmitForUser(identity);
         if (hub.Memory.TryAdmit(keys)) return;
         (long bytes, long limit) = (hub.Memory.KeyBytes + WatchMemory.KeyBytesOf(keys), hub.Memory.KeyBytes);

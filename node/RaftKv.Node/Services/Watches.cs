@@ -14,7 +14,6 @@ internal sealed class Watches
     private readonly Access _access;
     private readonly ShardResolver _shards;
     private readonly WatchHub _hub;
-    private readonly WatcherCounts _counts;
     private readonly Lock _lock = new();
 
     public Watches(RequestDispatcher dispatcher, Access access, ShardResolver shards, Router router, WatchOptions options)
@@ -23,8 +22,10 @@ internal sealed class Watches
         _hub = new WatchHub(
             options, router.Map, router.Pool, (request, hash, timeout, memory, then) => _ = ReadAsync(request, hash, timeout, memory, then),
             later: then => _ = RunAfterAsync(RetryPause, then), soon: then => _ = RunAfterAsync(TimeSpan.Zero, then));
-        _counts = new WatcherCounts(_hub, access, dispatcher.Limits.MaxWatchers);
+        Counts = new WatcherCounts(_hub, access, dispatcher.Limits.MaxWatchers);
     }
+
+    public WatcherCounts Counts { get; }
 
     public int Count => _hub.Watchers;
 
@@ -34,7 +35,7 @@ internal sealed class Watches
 
     /// <summary>Opens a <see cref="WatchStream"/> for the caller.</summary>
     public Subscription Subscribe(Caller caller, ulong owner, bool parsesEvents) =>
-        new(wake => new WatchStream(_hub, wake, owner, parsesEvents), _lock, _counts, _access, caller);
+        new(wake => new WatchStream(_hub, wake, owner, parsesEvents), _lock, Counts, _access, caller);
 
     /// <summary>Opens a stream with the node's permissions. Its events count in the user's share of the pool.</summary>
     public Subscription SubscribeFor(Identity identity) =>
@@ -49,8 +50,8 @@ internal sealed class Watches
         if (identity.Grants?.User.Id is not { } user) return null;
         lock (_lock)
         {
-            _counts.AdmitForUser(identity);
-            _counts.Add(user, 1);
+            Counts.AdmitForUser(identity);
+            Counts.Add(user, 1);
         }
 
         return new Reservation(this, user);
@@ -111,7 +112,7 @@ internal sealed class Watches
     {
         public void Dispose()
         {
-            lock (watches._lock) watches._counts.Add(user, -1);
+            lock (watches._lock) watches.Counts.Add(user, -1);
         }
     }
 }

@@ -1,6 +1,5 @@
 using Microsoft.AspNetCore.Connections;
 using RaftKv.Node.Options;
-using RaftKv.Node.Security;
 
 namespace RaftKv.Node.Sockets;
 
@@ -12,15 +11,12 @@ namespace RaftKv.Node.Sockets;
 /// Connections beyond the limit share a small reserve, because they may be probes. The metrics ports have a second reserve. In a full
 /// reserve, a new connection displaces the oldest one, so idle connections cannot keep a probe out.
 /// </remarks>
-internal sealed class ConnectionGate(int limit, TimeProvider time, int reserve = MemoryPlan.ConnectionsPerReserve)
+internal sealed class ConnectionGate(int limit, int reserve = MemoryPlan.ConnectionsPerReserve)
 {
-    /// <summary>An alarm is logged when it appears, so this is also the least time between two log lines.</summary>
-    private static readonly TimeSpan s_alarmDuration = TimeSpan.FromMinutes(1);
-
     private readonly Lock _lock = new();
     private readonly List<ConnectionContext> _excess = [];
     private readonly List<ConnectionContext> _monitoring = [];
-    private long? _exceededAt;
+    private long _shortages;
     private int _open;
     private long _refused;
 
@@ -38,7 +34,7 @@ internal sealed class ConnectionGate(int limit, TimeProvider time, int reserve =
         {
             ConnectionSlot slot = new(isForMonitoring, isExcess: !isForMonitoring && _open >= limit);
             connection.Features.Set(slot);
-            if (slot.IsExcess) _exceededAt = time.GetTimestamp();
+            if (slot.IsExcess) _shortages++;
             if (ReserveOf(slot) is not { } reserved)
             {
                 _open++;
@@ -63,17 +59,10 @@ internal sealed class ConnectionGate(int limit, TimeProvider time, int reserve =
         }
     }
 
-    /// <summary>A source of <see cref="SecurityAlarms"/>.</summary>
-    public IEnumerable<SecurityAlarm> Alarms()
+    /// <summary>The count grows with each connection beyond the limit, and with each call that finds the limit reached.</summary>
+    public long CountShortages()
     {
-        lock (_lock)
-        {
-            if (_open >= limit) _exceededAt = time.GetTimestamp();
-            if (_exceededAt is not { } at || time.GetElapsedTime(at) >= s_alarmDuration) return [];
-        }
-
-        const string Advice = "look for a client that leaks connections, or raise --max-connections";
-        return [new(SecurityAlarm.ConnectionLimit, $"clients have reached the limit of {limit} connections; {Advice}")];
+        lock (_lock) return _open >= limit ? ++_shortages : _shortages;
     }
 
     private List<ConnectionContext>? ReserveOf(ConnectionSlot slot) =>

@@ -42,7 +42,7 @@ internal static class MetricTable
         "Near `maxUntakenAnswerBytes`, large reads wait. Look for clients that request more data than they read.");
     public static readonly MetricName OpenStreams = Gauge(
         "raftkv.server.streams", "{stream}", "Open HTTP/2 streams, excluding single-key requests on the direct path",
-        "Steady growth means that a client leaks streams. Above 120,000, new streams are rejected.");
+        "Steady growth means that a client leaks streams. Near `maxStreams`, new streams are rejected.");
     public static readonly MetricName SlowClients = Counter(
         "raftkv.server.slow_clients.aborted", "{abort}", "Streams and connections aborted because the client read or sent too slowly",
         "An increase means that a client hangs, or that its network is too slow for its requests.");
@@ -65,7 +65,7 @@ internal static class MetricTable
         "Once `raftkv.leases` exceeds half of this limit, the user with the most leases may be denied new ones.");
 
     public static readonly MetricName SecurityAlarms = Gauge(
-        "raftkv.security.alarms", "{alarm}", "Active security alarms, by kind",
+        "raftkv.security.alarms", "{alarm}", "Active alarms about security and about reached limits, by kind",
         "If this is above 0, `shardctl status` and the log explain what to do.", "raftkv.kind");
     public static readonly MetricName CertificateExpiry = Gauge(
         "raftkv.tls.certificate.remaining", "s", "Time until the port's certificate expires",

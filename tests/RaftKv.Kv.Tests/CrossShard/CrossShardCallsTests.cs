@@ -49,6 +49,7 @@ public sealed class CrossShardCallsTests
         _rig.Tick();
         Assert.InRange(_rig.Host.Router.Pool.UsedBytes, 6_000, 7_000);
         Assert.Equal(ErrorCode.Overloaded, _rig.Offer(write).Ended.Error);
+        Assert.Equal(1, _rig.Host.Router.CallRefusals);
         _rig.Expect(KvOperation.Prepare, 1).Refuse(new Conflict(ConflictKind.Locked));
         _rig.PassBackoff();
         _rig.ExpectNothing();

@@ -101,6 +101,7 @@ public sealed class LocalCallTests
         Assert.All(waiting, call => Assert.Null(call.Response));
         node.After(100_000);
         Assert.Null(node.Put().Response); // There is room again.
+        Assert.Equal(1, node.Router.CallRefusals);
     }
 
     [Fact]

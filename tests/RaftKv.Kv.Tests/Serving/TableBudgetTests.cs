@@ -27,6 +27,18 @@ public sealed class TableBudgetTests
         Assert.Equal(1, GrantAtOnce(Nobody, 40));
     }
 
+    [Theory]
+    [InlineData(Nobody, 15, false)]
+    [InlineData(Nobody, 16, true)]
+    [InlineData(Ann, 7, false)]
+    [InlineData(Ann, 8, true)]
+    public void A_shortage_is_counted_once_somebody_can_get_no_further_lease(ulong user, int leases, bool isShort)
+    {
+        GrantAtOnce(user, leases);
+        _node.Router.Tables.Measure(_node.Now);
+        Assert.Equal(isShort, _node.Router.Tables.LeaseShortages > 0);
+    }
+
     [Fact]
     public void Each_user_leaves_as_much_free_as_it_takes() =>
         Assert.Equal([8, 4, 2, 0], new ulong[] { Ann, Bob, 3, Ann }.Select(user => GrantAtOnce(user, 40)).ToArray());

@@ -16,7 +16,7 @@ public sealed class SharedPortTests
         using CancellationTokenSource closed = new();
         SlowToClose first = new(closed.Token), second = new(closed.Token);
         Backlog backlog = new(first, second, new SlowToClose(CancellationToken.None));
-        SharedPortTransport transport = new(_ => backlog, new ConnectionGate(limit: 0, TimeProvider.System, reserve: 1));
+        SharedPortTransport transport = new(_ => backlog, new ConnectionGate(limit: 0, reserve: 1));
         await using IConnectionListener port = await transport.BindAsync(new SharedPortEndPoint(new(IPAddress.Loopback, 0), false), cancel);
         Assert.Equal((true, false), (first.Aborted.Task.IsCompleted, second.Aborted.Task.IsCompleted));
         await closed.CancelAsync();

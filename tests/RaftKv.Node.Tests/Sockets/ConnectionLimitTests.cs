@@ -2,6 +2,7 @@ using System.Net;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.Time.Testing;
 using RaftKv.Node.Options;
+using RaftKv.Node.Security;
 using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Tests.Sockets;
@@ -13,7 +14,7 @@ public sealed class ConnectionLimitTests
     [Fact]
     public async Task A_connection_displaces_only_the_oldest_of_its_own_reserve()
     {
-        ConnectionGate gate = new(limit: 1, new FakeTimeProvider(), reserve: 1);
+        ConnectionGate gate = new(limit: 1, reserve: 1);
         await using DefaultConnectionContext scrape = new(), client = new(), idle = new(), probe = new(), nextScrape = new();
         Assert.Equal((false, null), Enter(scrape, isForMonitoring: true));
         Assert.Equal((false, null), Enter(client, isForMonitoring: false));
@@ -32,16 +33,19 @@ public sealed class ConnectionLimitTests
     public async Task The_alarm_outlasts_the_shortage_by_a_minute()
     {
         FakeTimeProvider time = new();
-        ConnectionGate gate = new(limit: 1, time);
+        ConnectionGate gate = new(limit: 1);
+        LimitAlarm alarm = new(new(SecurityAlarm.ConnectionLimit, "full"), gate.CountShortages, time);
         await using DefaultConnectionContext client = new();
-        Assert.Empty(gate.Alarms());
+        Assert.Empty(alarm.Look());
         gate.Enter(client, isForMonitoring: false, out _);
-        Assert.Single(gate.Alarms());
+        Assert.Single(alarm.Look());
+        time.Advance(TimeSpan.FromMinutes(2));
+        Assert.Single(alarm.Look());
         gate.Leave(client);
         time.Advance(TimeSpan.FromSeconds(59));
-        Assert.Single(gate.Alarms());
+        Assert.Single(alarm.Look());
         time.Advance(TimeSpan.FromSeconds(1));
-        Assert.Empty(gate.Alarms());
+        Assert.Empty(alarm.Look());
     }
 
     [Fact]

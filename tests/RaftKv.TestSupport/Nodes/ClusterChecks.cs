@@ -8,7 +8,7 @@ namespace RaftKv.TestSupport.Nodes;
 public static class ClusterChecks
 {
     /// <summary>No test can clear these alarms, which end a minute after a burst of wrong passwords or of refusals.</summary>
-    private const string FailedLogins = "failed-logins", AuditLost = "audit-lost";
+    private const string FailedLogins = "failed-logins", AuditLost = "audit-lost", LimitSuffix = "-limit";
 
     /// <summary>These words of <c>why</c> announce a hand-over to the sequencer's node, or of the sequencer itself.</summary>
     internal const string PendingHandOver = "is still to move to";
@@ -48,7 +48,8 @@ public static class ClusterChecks
             [
                 .. status.GetProperty("cluster").GetProperty("alarms").EnumerateArray(),
                 .. status.GetProperty("security").GetProperty("alarms").EnumerateArray()
-                    .Where(one => Text(one, "kind") is not (FailedLogins or AuditLost)),
+                    .Where(one => Text(one, "kind") is not (FailedLogins or AuditLost))
+                    .Where(one => !Text(one, "kind").EndsWith(LimitSuffix, StringComparison.Ordinal)),
             ];
             if (alarms.Length > 0) return $"{node.Name} has the alarm {alarms[0]}";
         }

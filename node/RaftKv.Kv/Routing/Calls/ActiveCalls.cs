@@ -7,7 +7,7 @@ namespace RaftKv.Kv;
 /// Only STEP may use this class, so another thread that completes a call cannot remove it. Completed calls stay here until STEP calls
 /// <see cref="Sweep"/>.
 /// </remarks>
-internal sealed class ActiveCalls(RouterOptions options, Action<KvCall> onRemoved)
+internal sealed class ActiveCalls(RouterOptions options, Action<KvCall> onRemoved, Action onRefused)
 {
     private const int MinSweepCount = 128;
 
@@ -29,6 +29,7 @@ internal sealed class ActiveCalls(RouterOptions options, Action<KvCall> onRemove
     {
         int ignored = call.IsWrite || call.Operation == KvOperation.Get ? _internalReads : 0;
         if (_calls.Count - ignored < options.MaxCalls) return null;
+        onRefused();
         string detail = $"{_calls.Count} requests are under way, the limit is {options.MaxCalls}";
         return KvResponse.Fail(ErrorCode.Overloaded, detail, options.NodeName).Over(options.MaxCalls, _calls.Count);
     }

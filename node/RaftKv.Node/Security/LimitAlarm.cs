@@ -1,0 +1,20 @@
+namespace RaftKv.Node.Security;
+
+/// <summary>Keeps an alarm raised for a minute after clients have reached a limit. Only <see cref="SecurityAlarms"/> calls it.</summary>
+/// <param name="alarm">Its text never changes, because each new text is logged.</param>
+/// <param name="timesReached">A count that grows whenever the limit is reached.</param>
+internal sealed class LimitAlarm(SecurityAlarm alarm, Func<long> timesReached, TimeProvider time)
+{
+    /// <summary>An alarm is logged when it appears, so this is also the least time between two log lines.</summary>
+    private static readonly TimeSpan s_duration = TimeSpan.FromMinutes(1);
+
+    private long _seen;
+    private long? _reachedAt;
+
+    public IEnumerable<SecurityAlarm> Look()
+    {
+        long count = timesReached();
+        if (count != _seen) (_seen, _reachedAt) = (count, time.GetTimestamp());
+        return _reachedAt is { } at && time.GetElapsedTime(at) < s_duration ? [alarm] : [];
+    }
+}
