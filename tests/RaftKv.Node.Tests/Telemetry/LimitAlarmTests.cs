@@ -1,6 +1,5 @@
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Etcd;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Telemetry;
 
@@ -29,6 +28,7 @@ public sealed class LimitAlarmTests
         await ShowsAsync("/metrics", $$"""raftkv_security_alarms{raftkv_kind="{{kind}}"} 1""");
 
         Task ShowsAsync(string path, string text) => Wait.UntilAsync(
-            $"{path} shows {text}", async () => (await node.DoAsync($"GET {path}")).Text.Contains(text, StringComparison.Ordinal));
+            $"{path} shows {text}",
+            async () => (await RawHttp.OnceAsync(node.ClientPort, "GET", path)).Text.Contains(text, StringComparison.Ordinal));
     }
 }
