@@ -12,7 +12,7 @@ public sealed class FullStreamsTests
     private readonly KnownValues _watched = new("watched", 1, 100), _states = new("states", Connections, 100);
     private readonly List<EtcdWatch> _streams = [];
 
-    /// <summary>The second number is the stream limit of release 1.3. Up to five percent of it may be reserved for short calls.</summary>
+    /// <summary>The second number is the stream limit of release 1.3.</summary>
     [Theory, Trait("Stage", "long")]
     [InlineData(512, 2_048)]
     [InlineData(1_024, 5_242)]
@@ -50,7 +50,7 @@ public sealed class FullStreamsTests
             await _watched.PutAsync(elsewhere, 0);
             await tally.AtOnceAsync("event", _streams.Count, i => _watched.ReadEventAsync(_streams[i], 0));
         });
-        Assert.Multiple(tally.AssertNoneFailed, () => Assert.InRange(_streams.Count, releasedStreams * 95 / 100, int.MaxValue));
+        Assert.Multiple(tally.AssertNoneFailed, () => Assert.InRange(_streams.Count, releasedStreams, int.MaxValue));
 
         async Task SmallCallsAsync(string when)
         {

@@ -1,26 +1,24 @@
-using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Etcd;
+using RaftKv.Node.Tests.Memory;
 
 namespace RaftKv.Node.Tests.Telemetry;
 
 public sealed class LimitAlarmTests
 {
     [Theory, Trait("Stage", "long")]
-    [InlineData(1, "watcher-limit")]
-    [InlineData(4_000, "watched-key-limit")]
-    public async Task A_refused_watch_shows_in_the_log_the_status_and_the_metrics(int keyBytes, string kind)
+    [InlineData("watcher-limit")]
+    [InlineData("stream-limit")]
+    public async Task A_refused_watch_shows_in_the_log_the_status_and_the_metrics(string kind)
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1, 1, "--memory-bytes", "256MiB");
         NodeUnderTest node = cluster.Nodes[0];
         using EtcdClient etcd = new(node.Url);
-        using var stream = etcd.Duplex<WatchRequest, WatchResponse>("Watch", "Watch");
-        WatchCreateRequest watch = new() { Key = EtcdClient.Bytes(new('a', keyBytes)), RangeEnd = EtcdClient.Bytes(new('b', keyBytes)) };
-        do
+        using EtcdWatch shared = etcd.Watch();
+        KnownValues keys = new("watched", 1, 100);
+        await Assert.ThrowsAnyAsync<Exception>(async () =>
         {
-            await stream.RequestStream.WriteAsync(new WatchRequest { CreateRequest = watch });
-            Assert.True(await stream.ResponseStream.MoveNext(CancellationToken.None));
-        }
-        while (!stream.ResponseStream.Current.Canceled);
+            while (true) await keys.WatchAsync(kind == "stream-limit" ? etcd.Watch() : shared, 0);
+        });
 
         await node.SaysAsync($"Alarm {kind}: clients have reached the limit of ");
         await ShowsAsync("/v1/status", kind);
