@@ -17,6 +17,9 @@ internal static class NodeLimits
             "look for a client that leaks connections, or raise --max-connections");
         Add(SecurityAlarm.StreamLimit, () => clients.Streams.Refusals, $"{limits.MaxStreams} HTTP/2 streams (maxStreams), or their share",
             $"look for a client that leaks streams, or {MoreMemory}");
+        Add(SecurityAlarm.StreamLimit, () => clients.Anonymous.Refusals,
+            $"{clients.Anonymous.Limit} HTTP/2 streams without a login, or their share",
+            "look for a client that sends many requests before it has authenticated");
         Add(SecurityAlarm.CallLimit, () => router.CallRefusals, $"{limits.MaxCallsAtOnce} requests in flight (maxCallsAtOnce)",
             $"send fewer at once, or {Spread}");
         Add(SecurityAlarm.ListLimit, () => services.Lists.Refusals, $"{limits.MaxListsAtOnce} lists at once (maxListsAtOnce)",

@@ -34,7 +34,12 @@ internal sealed class AnonymousStreams
             long more = (_admitted * weight) - _share.Held;
 
             // A share by itself grants any amount while the budget is nearly unused.
-            if (more > 0 && (more > _share.Budget.Limit / 2 || !_share.TryTake(more))) return false;
+            if (more > 0 && (more > _share.Budget.Limit / 2 || !_share.TryTake(more)))
+            {
+                _share.Budget.OnRefused();
+                return false;
+            }
+
             (_admitted, _weight) = (_admitted + 1, weight);
             Release(); // The client may have reset the stream already.
             return true;
