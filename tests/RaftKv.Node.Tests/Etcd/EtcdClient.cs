@@ -8,7 +8,7 @@ using RaftKv.Contracts.Etcd;
 namespace RaftKv.Node.Tests.Etcd;
 
 /// <summary>Speaks etcd's API to one server. An answer is a text: the message, or the code and text of the error.</summary>
-internal sealed class EtcdClient(Uri url, SslClientAuthenticationOptions tls, params (string Name, string Value)[] metadata) : IDisposable
+internal sealed class EtcdClient(Uri url, HttpMessageHandler handler, params (string Name, string Value)[] metadata) : IDisposable
 {
     public const string Lock = "v3lockpb.Lock";
     public const string Election = "v3electionpb.Election";
@@ -18,8 +18,13 @@ internal sealed class EtcdClient(Uri url, SslClientAuthenticationOptions tls, pa
     {
         MaxReceiveMessageSize = null,
         DisposeHttpClient = true,
-        HttpHandler = new SocketsHttpHandler { EnableMultipleHttp2Connections = true, SslOptions = tls },
+        HttpHandler = handler,
     });
+
+    public EtcdClient(Uri url, SslClientAuthenticationOptions tls, params (string Name, string Value)[] metadata)
+        : this(url, new SocketsHttpHandler { EnableMultipleHttp2Connections = true, SslOptions = tls }, metadata)
+    {
+    }
 
     public EtcdClient(Uri url, params (string Name, string Value)[] metadata)
         : this(url, new SslClientAuthenticationOptions(), metadata)

@@ -62,7 +62,8 @@ internal sealed class Fleet : IAsyncDisposable
     /// <param name="proxyPort">Null connects directly.</param>
     public async Task<EtcdClient> ConnectAsync(TimeSpan deadline, int? proxyPort = null)
     {
-        EtcdClient client = Keep(new EtcdClient(new Uri($"https://127.0.0.1:{proxyPort ?? Port}"), TlsOf(User)) { Timeout = deadline });
+        Uri url = new($"https://127.0.0.1:{proxyPort ?? Port}");
+        EtcdClient client = Keep(new EtcdClient(url, new SingleAttemptHandler(TlsOf(User))) { Timeout = deadline });
         await client.CallAsync<RangeRequest, RangeResponse>("KV", "Range", new() { Key = EtcdClient.Bytes($"{User}/none") });
         return client;
     }

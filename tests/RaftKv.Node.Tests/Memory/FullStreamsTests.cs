@@ -33,7 +33,8 @@ public sealed class FullStreamsTests
             await cluster.WaitLevelAsync();
         });
 
-        EtcdClient[] clients = [.. Enumerable.Range(0, Connections).Select(_ => load.Keep(new EtcdClient(full.Url)))];
+        EtcdClient[] clients =
+            [.. Enumerable.Range(0, Connections).Select(_ => load.Keep(new EtcdClient(full.Url, new SingleAttemptHandler())))];
         await cluster.StepAsync("opening streams", async _ =>
         {
             string refusal = await OpenUntilRefusedAsync(clients);
