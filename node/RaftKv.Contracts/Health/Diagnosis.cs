@@ -75,6 +75,7 @@ public sealed class Diagnosis(ClusterCondition cluster)
         from node in _answering
         from alarm in node.Alarms
         let kind = alarm.Kind.StartsWith("certificate-", StringComparison.Ordinal) ? FindingKind.Certificate
+            : alarm.Kind == "connection-limit" ? FindingKind.Security // Scripts know it under this name.
             : alarm.Kind.EndsWith("-limit", StringComparison.Ordinal) ? FindingKind.LimitReached : FindingKind.Security
         select new Finding(kind, $"{node.Node}: {alarm.Text}");
 

@@ -14,7 +14,7 @@ public sealed class MemoryLender
     private readonly RequestPool _pool;
     private readonly SpareMemory _spare;
     private long _fromCaches, _fromPool, _fromHeap;
-    private long _briefBytes, _lastingPoolBytes;
+    private long _briefBytes, _lastingPoolBytes, _lentSteps;
 
     /// <summary>What loans are guaranteed and have not taken. The pool keeps this much of its half for them.</summary>
     private long _owedBytes;
@@ -34,8 +34,6 @@ public sealed class MemoryLender
 
     private long StepBytes => _spare.CacheBytes / CacheSteps;
 
-    private long LentSteps => StepBytes == 0 ? 0 : (Volatile.Read(ref _fromCaches) + StepBytes - 1) / StepBytes;
-
     /// <summary>Makes a loan that holds nothing yet.</summary>
     /// <param name="isBrief">The loan ends with a call, so others can wait for its bytes.</param>
     /// <param name="guaranteedBytes">The loan can have this much whatever the others hold. It must then last as long as the node.</param>
@@ -46,7 +44,7 @@ public sealed class MemoryLender
     }
 
     /// <summary>Returns what a cache of this full size may take now.</summary>
-    public long Shrink(long cacheBytes) => cacheBytes * (CacheSteps - LentSteps) / CacheSteps;
+    public long Shrink(long cacheBytes) => cacheBytes * (CacheSteps - Volatile.Read(ref _lentSteps)) / CacheSteps;
 
     /// <param name="guaranteed">How many of the bytes are within the loan's guarantee.</param>
     internal bool TryLend(long bytes, long guaranteed, LoanTerms terms)
@@ -57,7 +55,7 @@ public sealed class MemoryLender
             LoanSources sources = terms.Sources;
             long caches = sources.HasFlag(LoanSources.Caches) ? Math.Min(bytes, ((CacheSteps - 1) * StepBytes) - _fromCaches) : 0;
             if (bytes > caches && sources.HasFlag(LoanSources.Pool))
-                pool = _pool.Lend(bytes - caches, _owedBytes - guaranteed, overdraws: guaranteed == bytes);
+                pool = _pool.Lend(bytes - caches, _owedBytes - guaranteed, overdraws: guaranteed == bytes, terms.IsBrief);
             long heap = bytes - caches - pool;
             if (heap == 0 || (sources.HasFlag(LoanSources.IdleHeap) && HasIdleHeap(bytes)))
                 (isLent, haveCachesChanged) = (true, Add(caches, pool, heap, guaranteed, terms));
@@ -75,8 +73,8 @@ public sealed class MemoryLender
         bool haveCachesChanged;
         lock (_lock)
         {
-            // Guaranteed bytes go to the heap last, because it might not lend them again.
-            long rest = bytes - Math.Min(bytes - guaranteed, _fromHeap);
+            // Brief and guaranteed bytes go to the heap last, because waiters and guarantees count on their return to the pool.
+            long rest = terms.IsBrief ? bytes : bytes - Math.Min(bytes - guaranteed, _fromHeap);
             pool = Math.Min(rest, _fromPool);
             long caches = Math.Min(rest - pool, _fromCaches);
             haveCachesChanged = Add(-caches, -pool, caches + pool - bytes, -guaranteed, terms);
@@ -92,12 +90,18 @@ public sealed class MemoryLender
     /// <summary>Returns whether the caches must be resized.</summary>
     private bool Add(long caches, long pool, long heap, long guaranteed, LoanTerms terms)
     {
-        long before = LentSteps;
+        long before = _lentSteps;
         (_fromCaches, _fromPool, _fromHeap) = (_fromCaches + caches, _fromPool + pool, _fromHeap + heap);
         _owedBytes -= guaranteed;
         if (terms.IsBrief) _briefBytes += caches + pool + heap;
-        _lastingPoolBytes = Math.Clamp(_fromPool + _fromHeap - _briefBytes, 0, _fromPool);
-        return LentSteps != before;
+        _lastingPoolBytes = Math.Max(0, _fromPool - _briefBytes);
+        if (StepBytes == 0) return false;
+
+        // Trimming the caches stalls APPLY, so a loan that hovers at a step must not resize them each time. The collector's reserve covers
+        // the sixteenth of a step by which they may lag.
+        long roundedUp = _fromCaches + StepBytes - 1;
+        _lentSteps = Math.Clamp(before, (roundedUp - (StepBytes / 16)) / StepBytes, roundedUp / StepBytes);
+        return _lentSteps != before;
     }
 }
 

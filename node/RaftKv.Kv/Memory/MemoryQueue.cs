@@ -10,8 +10,7 @@ internal sealed class MemoryQueue(int capacity)
 
     public int Count { get; private set; }
 
-    /// <summary>The largest wait since the queue was last empty.</summary>
-    public long LargestBytes { get; private set; }
+    public long LargestBytes => Count == 0 ? 0 : _turns.Max(static waits => waits.Max(static wait => wait.Bytes));
 
     /// <summary>The waits of each owner, beginning with the owner whose turn it is.</summary>
     public IEnumerable<LinkedList<MemoryWait>> Turns => _turns;
@@ -26,7 +25,6 @@ internal sealed class MemoryQueue(int capacity)
         if ((turn?.Value.Count ?? 0) >= capacity - Count) return false;
         turn ??= _byOwner[owner] = _turns.AddLast(new LinkedList<MemoryWait>());
         wait.Reservation.Wait = turn.Value.AddLast(wait);
-        LargestBytes = Math.Max(LargestBytes, wait.Bytes);
         Count++;
         return true;
     }
@@ -37,7 +35,7 @@ internal sealed class MemoryQueue(int capacity)
         LinkedListNode<LinkedList<MemoryWait>> turn = _byOwner[reservation.Owner];
         turn.Value.Remove(wait);
         reservation.Wait = null;
-        if (--Count == 0) LargestBytes = 0;
+        Count--;
         if (endsTurn || turn.Value.Count == 0) _turns.Remove(turn);
         if (turn.Value.Count == 0) _byOwner.Remove(reservation.Owner);
         else if (endsTurn) _turns.AddLast(turn);

@@ -36,7 +36,7 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
     {
         Fits,
 
-        /// <summary>The bytes are lent, so no other reservation can help. All others may pass.</summary>
+        /// <summary>The bytes are lent for long, so no other reservation can help. All others may pass.</summary>
         NeedsLoansToEnd,
 
         /// <summary>The owner has its share, and may not exceed it further. Other owners may pass.</summary>
@@ -49,7 +49,7 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
         UseIsFull,
 
         /// <summary>
-        /// The bytes are held by requests, whose calls may be further back in the queue. All others must be able to pass.
+        /// Requests or brief loans hold the bytes, and their calls may be further back in the queue. All others must be able to pass.
         /// </summary>
         NeedsRequestsToEnd,
 
@@ -158,12 +158,13 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
     /// <summary>Lends as many of the bytes as are free. Half of the shared memory stays, so the largest request still fits.</summary>
     /// <param name="keptBytes">What must remain for other loans.</param>
     /// <param name="overdraws">Lends bytes even if calls hold them, so that further calls wait.</param>
-    internal long Lend(long bytes, long keptBytes, bool overdraws)
+    internal long Lend(long bytes, long keptBytes, bool overdraws, bool isBrief)
     {
         lock (_lock)
         {
             // A watch waits without a deadline, so its bytes must stay attainable.
-            long most = Math.Min((SharedBytes / 2) - keptBytes, SharedBytes - StateOf(MemoryUse.Watches).Queue.LargestBytes) - _lentBytes;
+            long awaited = isBrief ? 0 : StateOf(MemoryUse.Watches).Queue.LargestBytes;
+            long most = Math.Min((SharedBytes / 2) - keptBytes, SharedBytes - awaited) - _lentBytes;
 #if MUTANTS
             if (Mutants.On(Mutant.LoansTakeTheWholePool)) most = SharedBytes;
 #endif
@@ -322,7 +323,7 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
         if (Mutants.On(Mutant.OwnerLeavesNoHeadroom)) headroom = 0;
 #endif
         if (mayExceedShares && !AreSharesBinding && Math.Min(freeAfter, roomAfter) >= headroom) return Fit.Fits;
-        if (use != MemoryUse.Requests && size > LargestOf(use) - _lentBytes) return Fit.NeedsLoansToEnd;
+        if (use != MemoryUse.Requests && size > AttainableOf(use)) return Fit.NeedsLoansToEnd;
         if (isOwnerOver) return Fit.OwnerIsFull;
         if (use == MemoryUse.Requests && roomAfter < 0) return Fit.RequestsAreFull;
         long besideRequests = LargestOf(use) - _lentBytes - StateOf(MemoryUse.Requests).Large.Total;

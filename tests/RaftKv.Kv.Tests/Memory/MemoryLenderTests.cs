@@ -71,6 +71,29 @@ public sealed class MemoryLenderTests
     }
 
     [Fact]
+    public void A_brief_loan_is_repaid_to_the_pool_even_if_others_have_borrowed_heap()
+    {
+        _freeHeap = 9_000;
+        MemoryLoan brief = _pool.Lender.Open(isBrief: true);
+        Assert.True(brief.TryGrowTo(700) && _pool.Lender.Open().TryGrowTo(1_200));
+        brief.Dispose();
+        Assert.Equal(0, _pool.UsedBytes);
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(104)]
+    public void A_small_loan_that_comes_and_goes_does_not_keep_resizing_the_caches(long otherBytes)
+    {
+        Assert.True(_pool.Lender.Open().TryGrowTo(otherBytes));
+        int resizes = 0;
+        _pool.Lender.OnCachesChanged = () => resizes++;
+        for (int i = 0; i < 10; i++)
+            using (MemoryLoan loan = _pool.Lender.Open()) Assert.True(loan.TryGrowTo(5));
+        Assert.InRange(resizes, 0, 1);
+    }
+
+    [Fact]
     public void A_refused_loan_takes_nothing()
     {
         Assert.False(_pool.Lender.Open().TryGrowTo(1_201));
