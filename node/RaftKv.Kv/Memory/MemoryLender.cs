@@ -85,7 +85,7 @@ public sealed class MemoryLender
     }
 
     /// <summary>The pool's free bytes are not idle, because calls may take them at any moment.</summary>
-    private bool HasIdleHeap(long bytes) => _spare.MeasureFreeHeap?.Invoke() - Math.Max(0, _pool.CapacityBytes - _pool.UsedBytes) >= bytes;
+    private bool HasIdleHeap(long bytes) => _spare.HasFreeHeap?.Invoke(bytes + Math.Max(0, _pool.CapacityBytes - _pool.UsedBytes)) == true;
 
     /// <summary>Returns whether the caches must be resized.</summary>
     private bool Add(long caches, long pool, long heap, long guaranteed, LoanTerms terms)
@@ -107,5 +107,5 @@ public sealed class MemoryLender
 
 /// <summary>The memory outside the <see cref="RequestPool"/> that a node can lend.</summary>
 /// <param name="CacheBytes">The full size of the caches that can shrink.</param>
-/// <param name="MeasureFreeHeap">Returns how much of the heap is unused now, less what applying entries may need.</param>
-public readonly record struct SpareMemory(long CacheBytes, Func<long>? MeasureFreeHeap = null);
+/// <param name="HasFreeHeap">Tells whether so much of the heap is unused now, besides what applying entries may need.</param>
+public readonly record struct SpareMemory(long CacheBytes, Func<long, bool>? HasFreeHeap = null);

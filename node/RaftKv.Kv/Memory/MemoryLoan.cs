@@ -11,10 +11,11 @@ public sealed class MemoryLoan : IDisposable
     public long Bytes { get; private set; }
 
     /// <summary>Ensures that the loan has at least this many bytes. If they are not there, nothing changes.</summary>
-    public bool TryGrowTo(long bytes)
+    /// <param name="only">Restricts the loan's sources for this step.</param>
+    public bool TryGrowTo(long bytes, LoanSources only = LoanSources.All)
     {
         if (bytes <= Bytes) return true;
-        if (!_lender.TryLend(bytes - Bytes, GuaranteedOf(bytes - Bytes), _terms)) return false;
+        if (!_lender.TryLend(bytes - Bytes, GuaranteedOf(bytes - Bytes), _terms with { Sources = _terms.Sources & only })) return false;
         Bytes = bytes;
         return true;
     }

@@ -8,7 +8,7 @@ using RaftKv.Node.Web;
 namespace RaftKv.Node.Etcd;
 
 /// <summary>The rows of a Range that sorts or filters. They must all be in memory, but for those that its limit rules out.</summary>
-/// <remarks>Rows beyond half of the pool borrow other memory if they can, so that other reads keep theirs.</remarks>
+/// <remarks>Rows beyond half of the pool borrow from the caches if they can, so that other reads keep theirs.</remarks>
 internal sealed class SortedRows(RangeRequest request, AnswerMemory memory) : IDisposable
 {
     /// <summary>The objects of a parsed row.</summary>
@@ -43,7 +43,8 @@ internal sealed class SortedRows(RangeRequest request, AnswerMemory memory) : ID
         long reservable = memory.MaxBytes - PieceBytes;
         CheckLimit(Math.Max(reservable, s_heapShareBytes.Value));
         _loan.ShrinkTo(ExcessBytes);
-        if (!_loan.TryGrowTo(ExcessBytes)) CheckLimit(reservable + _loan.Bytes);
+        if (!_loan.TryGrowTo(ExcessBytes, LoanSources.Caches) && !_loan.TryGrowTo(_bytes - reservable))
+            CheckLimit(reservable + _loan.Bytes);
         Reserve();
     }
 

@@ -30,7 +30,8 @@ internal static class NodeLimits
             $"{limits.MaxLeasesPerNode} leases (maxLeasesPerNode), or their share",
             $"find the owners with 'shardctl lease list', or {MoreMemory}");
         Add(SecurityAlarm.MemoryLimit, () => router.Pool.Refusals,
-            $"{router.Pool.CapacityBytes} bytes in the request pool, or of the memory that they can borrow",
+            $"memory for requests ({limits.MaxCallBytes} bytes, maxCallBytes), "
+            + $"for responses ({limits.MaxUntakenAnswerBytes} bytes, maxUntakenAnswerBytes) or for borrowing",
             $"look for slow clients, large requests and long watched keys, or {MoreMemory}");
 
         void Add(string kind, Func<long> timesReached, string limit, string advice)

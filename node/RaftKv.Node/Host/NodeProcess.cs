@@ -319,7 +319,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         identity.Name, bootId)
     {
         WallClock = time,
-        Pool = options.Resources.Memory.NewPool(() => ProcessMemory.MeasureFreeHeap(options.Resources)),
+        Pool = options.Resources.Memory.NewPool(new FreeHeap(options.Resources).Has),
         MaxPreparedBytes = options.Resources.Memory.PreparedBytes,
         MaxKeyAheadMillis = options.Limits.MaxIdempotencyKeyAheadMillis,
         MaxCalls = options.Limits.MaxCallsAtOnce,

@@ -164,11 +164,11 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     private double Plenty => Math.Clamp((double)((memoryBytes ?? PlentyBytes) - StartBytes) / (PlentyBytes - StartBytes), 0, 1);
 
     /// <summary>One user may fill half of a queue, and that half has a place for every call.</summary>
-    /// <param name="measureFreeHeap">Returns how much of the heap is unused now. Without it, only the caches and the pool lend.</param>
-    public RequestPool NewPool(Func<long>? measureFreeHeap = null)
+    /// <param name="hasFreeHeap">Tells whether so much of the heap is unused now. Without it, only the caches and the pool lend.</param>
+    public RequestPool NewPool(Func<long, bool>? hasFreeHeap = null)
     {
         long forEntries = SumOf("apply", "large-entry", "pump-queues", "log-entries", "send-queues", "unread-input");
-        SpareMemory spare = new(SumOf("version-cache", "read-caches"), () => (measureFreeHeap?.Invoke() ?? 0) - forEntries);
+        SpareMemory spare = new(SumOf("version-cache", "read-caches"), bytes => hasFreeHeap?.Invoke(bytes + forEntries) == true);
         return new(PoolBytes, maxWaiters: 2 * Calls, spare);
     }
 

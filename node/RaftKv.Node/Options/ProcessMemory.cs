@@ -27,14 +27,6 @@ internal static partial class ProcessMemory
         return options.With(plan);
     }
 
-    /// <summary>Garbage counts as used, because a collection that removed it could pause the node.</summary>
-    public static long MeasureFreeHeap(ResourcePlan plan)
-    {
-        // Under a soft limit, the heap's own limit is higher than the plan's.
-        long planned = plan.Memory.HeapBytes ?? ((plan.MemoryBytes ?? plan.MachineBytes) / 4 * 3);
-        return Math.Min(planned, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes) - GC.GetTotalMemory(forceFullCollection: false);
-    }
-
     /// <summary>Says what the node has found, and what it cannot do with so little.</summary>
     public static void Report(NodeOptions options, ILogger logger)
     {

@@ -5,7 +5,8 @@ public sealed class MemoryLenderTests
     private readonly RequestPool _pool;
     private long _freeHeap;
 
-    public MemoryLenderTests() => _pool = new(1_000, spare: new(CacheBytes: 800, () => _freeHeap)) { SmallCallsBytes = 0, PeersBytes = 0 };
+    public MemoryLenderTests() =>
+        _pool = new(1_000, spare: new(CacheBytes: 800, bytes => bytes <= _freeHeap)) { SmallCallsBytes = 0, PeersBytes = 0 };
 
     [Fact]
     public void The_caches_lend_first_and_are_repaid_last()

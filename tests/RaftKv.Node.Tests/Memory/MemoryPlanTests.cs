@@ -77,7 +77,7 @@ public sealed class MemoryPlanTests
     public void The_heap_never_lends_what_the_largest_entry_and_the_pool_need()
     {
         MemoryPlan plan = new(Limits.Gibi);
-        MemoryLoan loan = plan.NewPool(measureFreeHeap: () => plan.PoolBytes + (220 * Mebi)).Lender.Open(LoanSources.IdleHeap);
+        MemoryLoan loan = plan.NewPool(hasFreeHeap: bytes => bytes <= plan.PoolBytes + (220 * Mebi)).Lender.Open(LoanSources.IdleHeap);
         Assert.False(loan.TryGrowTo((220 * Mebi) - Sum(Limits.Gibi, part => part.Name is "large-entry" or "apply")));
         Assert.True(loan.TryGrowTo(Mebi));
     }

@@ -9,6 +9,16 @@ namespace RaftKv.Node.Tests.Memory;
 public sealed class RangeMemoryTests
 {
     [Fact, Trait("Stage", "long")]
+    public async Task The_smallest_node_sorts_as_much_as_1_3_did_despite_the_garbage_of_earlier_ranges()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1, 8, "--memory-bytes", "256MiB");
+        using EtcdClient etcd = new(cluster.Nodes[0].Url);
+        KnownValues logs = new("logs", 400, 100_000);
+        for (int i = 0; i < logs.Count; i++) await logs.PutAsync(etcd, i);
+        for (int round = 0; round < 6; round++) await logs.ListNewestFirstAsync(etcd);
+    }
+
+    [Fact, Trait("Stage", "long")]
     public async Task A_range_is_charged_once_and_only_for_what_its_client_has_not_taken()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1, 1);

@@ -1,0 +1,33 @@
+namespace RaftKv.Node.Options;
+
+/// <summary>Measures the unused heap for the <see cref="Kv.MemoryLender"/>, which calls it under its lock.</summary>
+/// <remarks>
+/// Garbage counts as used until it is collected. A small heap is collected before a loan is refused. That would pause a larger node for too
+/// long, so its heap is collected in the background, for the client's next attempt.
+/// </remarks>
+internal sealed class FreeHeap(ResourcePlan plan)
+{
+    private const int BackgroundIntervalMillis = 10_000;
+
+    /// <summary>Refused clients must not pause the node for more than a tenth of the time.</summary>
+    private const int RestFactor = 9;
+
+    /// <summary>Under a soft limit, the heap's own limit is higher than the plan's.</summary>
+    private readonly long _limit = Math.Min(
+        plan.Memory.HeapBytes ?? ((plan.MemoryBytes ?? plan.MachineBytes) / 4 * 3), GC.GetGCMemoryInfo().TotalAvailableMemoryBytes);
+    private long _nextCollectionMillis;
+
+    private long FreeBytes => _limit - GC.GetTotalMemory(forceFullCollection: false);
+
+    public bool Has(long bytes)
+    {
+        if (FreeBytes >= bytes) return true;
+        long start = Environment.TickCount64;
+        if (start < _nextCollectionMillis) return false;
+        bool isSmall = plan.MemoryBytes <= ResourcePlan.LoadBytes;
+        GC.Collect(GC.MaxGeneration, GCCollectionMode.Forced, blocking: isSmall);
+        long end = Environment.TickCount64;
+        _nextCollectionMillis = end + (RestFactor * (end - start)) + (isSmall ? 0 : BackgroundIntervalMillis);
+        return FreeBytes >= bytes;
+    }
+}
