@@ -2,7 +2,6 @@ using System.Text;
 using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
-using RaftKv.Node.Options;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Tests.Direct;
 using RaftKv.Node.Tests.Memory;
@@ -42,7 +41,7 @@ public abstract class SlowClientTests(DirectNode node)
             stalled.Ask(Range, Framed(new RangeRequest { Key = key, RangeEnd = end }), AsGrpc),
         ];
         stalled.ReadUntil(() => answers.All(answer => answer.Window == 0));
-        await ExceedShareAsync(stalled);
+        await FillPoolAsync(stalled);
 
         Assert.Equal(200, (await RawHttp.OnceAsync(node.Port, "GET", "/v1/kv/large")).Status);
         stalled.ReadUntil(() => answers.All(answer => answer.HasEnded));
@@ -73,7 +72,7 @@ public abstract class SlowClientTests(DirectNode node)
         for (int i = 0; i < 8; i++) await RawHttp.OnceAsync(node.Port, "PUT", $"/v1/kv/twice{i}", value);
         RangeRequest range = new() { Key = ByteString.CopyFromUtf8("twice"), RangeEnd = ByteString.CopyFromUtf8("twicf"), Limit = limit };
         using RawHttp2 stalled = new(node.Port, streamWindow: 0), client = new(node.Port, streamWindow: 4 * Limits.Mebi);
-        await ExceedShareAsync(stalled);
+        await FillPoolAsync(stalled);
 
         Exchange plain = client.Ask(Range, Framed(range), AsGrpc);
         client.ReadUntil(() => plain.Status == 200);
@@ -143,9 +142,9 @@ public abstract class SlowClientTests(DirectNode node)
         }
     }
 
-    private Task ExceedShareAsync(RawHttp2 stalled)
+    private Task FillPoolAsync(RawHttp2 stalled)
     {
-        for (long asked = 0; asked < ResourcePlan.Unlimited.Memory.PoolBytes / 4; asked += Large.Length) stalled.Ask(GetLarge);
+        for (long asked = 0; asked < Limits.Default.MaxUntakenAnswerBytes; asked += Large.Length) stalled.Ask(GetLarge);
         return AnswerQueueTests.SendUntilReadsWaitAsync(stalled, node.Node);
     }
 }
