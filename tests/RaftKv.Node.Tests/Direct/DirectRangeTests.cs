@@ -2,7 +2,6 @@ using System.Globalization;
 using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
-using RaftKv.Node.Options;
 using RaftKv.Node.Tests.Memory;
 using RaftKv.Node.Tests.Support;
 using static RaftKv.Node.Tests.Direct.DirectNode;
@@ -65,7 +64,7 @@ public sealed class DirectRangeTests(DirectNode node) : IClassFixture<DirectNode
 
         using RawHttp2 client = new(node.Port, streamWindow: 0);
         RangeRequest late = new() { Key = ByteString.CopyFromUtf8("late-"), RangeEnd = ByteString.CopyFromUtf8("late."), Revision = revision };
-        for (long asked = 0; asked < ResourcePlan.Unlimited.Memory.PoolBytes / 4; asked += Large.Length)
+        for (long asked = 0; asked < Limits.Default.MaxUntakenAnswerBytes; asked += Large.Length)
             client.Ask("POST /etcdserverpb.KV/Range", Framed(late), AsGrpc);
         await AnswerQueueTests.SendUntilReadsWaitAsync(client, node.Node);
     }

@@ -86,13 +86,17 @@ public sealed partial class AnswerQueueTests
         (string, string) patient = ("raftkv-timeout", "60000");
         List<Exchange> stalled = [.. Enumerable.Range(0, 200).Select(_ => client.Ask($"GET /v1/kv/{KeyOf(0)}", null, patient))];
         await SendUntilReadsWaitAsync(client, cluster.Nodes[0]);
-        Exchange document = client.Ask("GET /openapi/v1.json", null, patient);
+
+        // The first few documents pass the queue, in the part for small calls.
+        List<Exchange> documents = [.. Enumerable.Range(0, 32).Select(_ => client.Ask("GET /openapi/v1.json", null, patient))];
         Exchange batch = client.Ask("POST /v1/batch", Encoding.ASCII.GetBytes(s_batch));
         client.Widen(Limits.Mebi, batch);
         JsonArray results = JsonNode.Parse(client.Await(batch).Text)!["results"]!.AsArray();
         Assert.Equal(Enumerable.Repeat(429, Keys).Prepend(200), results.Select(static result => (int)result!["status"]!));
-        Assert.Equal(0, document.Status);
+        Exchange? document = documents.FindLast(static one => one.Status == 0);
+        Assert.NotNull(document);
 
+        stalled.AddRange(documents.Except([document]));
         stalled.ForEach(client.Reset);
         client.Widen(Limits.Mebi, document);
         Assert.Equal(200, client.Await(document).Status);
