@@ -14,6 +14,8 @@ public class DirectNode : IAsyncLifetime
 
     internal bool HasDirectPath { get; init; } = true;
 
+    internal long? MemoryBytes { get; init; }
+
     /// <summary>A header that the direct path does not know.</summary>
     internal static (string, string) ByKestrel => ("x-unlisted", "1");
 
@@ -28,6 +30,7 @@ public class DirectNode : IAsyncLifetime
     public async ValueTask InitializeAsync()
     {
         string[] variables = ["DOTNET_PROCESSOR_COUNT=8", $"RAFTKV_DIRECT_PATH={(HasDirectPath ? "true" : "false")}", .. Prepare(_cluster.DirectoryPath)];
+        if (MemoryBytes is { } bytes) variables = [.. variables, $"RAFTKV_MEMORY_BYTES={bytes}"];
         Node.Start(before: ["env", .. variables]);
         await Node.WaitReadyAsync();
         Assert.Equal(200, (await RawHttp.OnceAsync(Port, "PUT", "/v1/kv/large", Large)).Status);
@@ -74,7 +77,7 @@ public class DirectNode : IAsyncLifetime
 }
 
 /// <summary>The same, but connections that are written by hand speak TLS. Only those for readiness and metrics do not.</summary>
-public sealed class DirectTlsNode : DirectNode
+public class DirectTlsNode : DirectNode
 {
     protected override string[] Prepare(string directory)
     {

@@ -2,6 +2,7 @@ using System.Text;
 using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Node.Options;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Tests.Direct;
 using RaftKv.Node.Tests.Memory;
@@ -144,13 +145,24 @@ public abstract class SlowClientTests(DirectNode node)
 
     private Task FillPoolAsync(RawHttp2 stalled)
     {
-        for (long asked = 0; asked < Limits.Default.MaxUntakenAnswerBytes; asked += Large.Length) stalled.Ask(GetLarge);
+        for (long asked = 0; asked < new MemoryPlan(node.MemoryBytes).PoolBytes; asked += Large.Length) stalled.Ask(GetLarge);
         return AnswerQueueTests.SendUntilReadsWaitAsync(stalled, node.Node);
     }
 }
 
-[Collection(nameof(DirectNode))]
-public sealed class SlowClientPlainTests(DirectNode node) : SlowClientTests(node);
+public sealed class SlowClientPlainTests(GibibyteNode node) : SlowClientTests(node), IClassFixture<GibibyteNode>;
 
-[Collection(nameof(DirectTlsNode)), Trait("Stage", "long")]
-public sealed class SlowClientTlsTests(DirectTlsNode node) : SlowClientTests(node);
+[Trait("Stage", "long")]
+public sealed class SlowClientTlsTests(GibibyteTlsNode node) : SlowClientTests(node), IClassFixture<GibibyteTlsNode>;
+
+/// <summary>Without a memory limit, gets could reach their deadline before they had filled the pool.</summary>
+public sealed class GibibyteNode : DirectNode
+{
+    public GibibyteNode() => MemoryBytes = Limits.Gibi;
+}
+
+/// <inheritdoc cref="GibibyteNode"/>
+public sealed class GibibyteTlsNode : DirectTlsNode
+{
+    public GibibyteTlsNode() => MemoryBytes = Limits.Gibi;
+}
