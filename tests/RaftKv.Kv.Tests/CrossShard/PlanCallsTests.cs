@@ -12,7 +12,7 @@ public sealed class PlanCallsTests
     private static readonly KvRequest s_get = new(KvOperation.Get, new byte[1]);
 
     private readonly PlanRig _rig = new();
-    private readonly RequestPool _pool = new(16 * Limits.Mebi);
+    private readonly RequestPool _pool = new(16 * Limits.Mebi) { SmallCallsBytes = 4 * Large }; // No large result passes the queue.
 
     [Fact]
     public void A_plan_that_cannot_grow_releases_its_results_and_reads_again_when_it_has_memory()

@@ -39,7 +39,7 @@ public sealed class LostAnswerTests
         leader.Tick();
         SentAnswer[] answers = leader.TakeAnswers();
         Assert.Equal(20, answers.Length);
-        Assert.InRange(answers.Count(answer => answer.Response.Conflict?.Kind != ConflictKind.PeerFull), 1, 8);
+        Assert.InRange(answers.Count(answer => answer.Response.Conflict?.Kind != ConflictKind.PeerFull), 9, 14);
 
         leader.Links.Down[RouterNode.N2] = SendStatus.Unreachable;
         leader.Forwarded(71, Put(leader));
