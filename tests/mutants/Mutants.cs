@@ -1205,9 +1205,6 @@ public enum Mutant
     /// <summary>A leader refuses a put for a quota without confirming that its replica is current.</summary>
     QuotaRefusesFromStaleState,
 
-    /// <summary>A write that passes its quota check is proposed although its call has been answered as not applied.</summary>
-    QuotaCheckOutlivesItsCall,
-
     /// <summary>A quota is set while a node of an earlier release may be a member.</summary>
     QuotaSetBeforeUpgrade,
 

@@ -59,11 +59,11 @@ public sealed class Router : IRouter
         _worker = worker;
         _leaders = new LeaderSearch(worker, links, Map);
         _leaderless = new LeaderlessShards(worker, Timeouts.LeaderlessGraceMicros);
-        Sequence = new SequenceRouting(options, Timeouts, worker, Map, _leaderless, Route);
+        Sequence = new SequenceRouting(options, Timeouts, worker, Map, _leaderless, Route, (now, write) => Writes.Resume(now, write));
         _runner = new RequestRunner(Serving, Timeouts, Sequence, Tables);
         _ownWrites = new OwnWrites(worker, _leaders);
         _local = new LocalCalls(this, worker, _runner, _leaders, _ownWrites);
-        _forwarder = new Forwarder(options, Timeouts, worker, links, _leaders, _runner, Resume);
+        _forwarder = new Forwarder(options, Timeouts, worker, links, _leaders, Writes, Resume);
         _fromPeers = new ForwardedRequests(this, worker, links, _runner, _leaderless);
         _earlyAnswers = new EarlyAnswers(this, _forwarder, (now, from, answer) => OnPeerAnswer(now, from, answer));
         _capacity = new CapacityWaits(options.NodeName, worker, Resume);
@@ -115,18 +115,20 @@ public sealed class Router : IRouter
     public RaisedAlarms Alarms { get; set; }
 
     /// <inheritdoc cref="QuotaGate.Reached"/>
-    public QuotaSet ReachedQuotas { get => _runner.Quotas.Reached; set => _runner.Quotas.Reached = value; }
+    public QuotaSet ReachedQuotas { get => Writes.Quotas.Reached; set => Writes.Quotas.Reached = value; }
 
     /// <inheritdoc cref="LeaderlessShards.AreAll"/>
     public bool HasNoLeader => _leaderless.AreAll;
 
-    public bool HasCalls => !_active.IsEmpty || _fromPeers.HasOpen || Sequence.Gate.HasCalls || _runner.HoldsWrites;
+    public bool HasCalls => !_active.IsEmpty || _fromPeers.HasOpen || Sequence.Gate.HasCalls || Writes.HoldsWrites;
 
     internal RouterOptions Options { get; }
 
     internal Timeouts Timeouts { get; }
 
     internal ServingContext Serving { get; }
+
+    internal WriteChain Writes => _runner.Writes;
 
     /// <summary>The largest answer that APPLY builds for a write, or null if the answer could not be read afterwards.</summary>
     internal long? MaxInlineAnswerBytes => Sequence.CrossShard is null ? null : Options.MaxInlineAnswerBytes;
@@ -139,7 +141,7 @@ public sealed class Router : IRouter
                 Admit(now, call);
                 break;
             case DiskSpace space:
-                _runner.Space = space;
+                Writes.Space = space;
                 _worker.SetSpareDiskBytes(now, space.FreeBytes - space.FloorBytes);
                 break;
             case Action<long> action:
@@ -213,8 +215,8 @@ public sealed class Router : IRouter
 
     public void OnTurn(long now)
     {
-        // The writes that the runner releases join this turn's request to the sequencer.
-        _runner.OnTurn(now);
+        // The writes that the chain resumes join this turn's request to the sequencer.
+        Writes.OnTurn(now);
         Sequence.OnTurn(now);
         _fromPeers.OnTurn();
     }

@@ -30,15 +30,28 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     public bool MayHaveClaim { get; set; }
 
     /// <summary>Whether the request is a step of a cross-shard transaction.</summary>
-    public bool IsTxnStep { get; set; }
+    public bool IsTxnStep => Operation is KvOperation.Prepare or KvOperation.Finish or KvOperation.Resolve;
 
     /// <summary>Whether the answer must say if this node is congested, because the request counts in its sender's window.</summary>
-    public bool ReportsCongestion { get; set; }
+    public bool ReportsCongestion => IsTxnStep || Operation == KvOperation.Admit;
 
     /// <summary>Whether <see cref="LinkWaits"/> holds the write.</summary>
     public bool AwaitsLinks { get; set; }
 
+    public GroupId Group { get; set; }
+
     public KvOperation Operation { get; set; }
+
+    /// <summary>The request as it will be logged. The <see cref="WriteChain"/> may rewrite it.</summary>
+    public ReadOnlyMemory<byte> Entry { get; set; }
+
+    /// <summary>The highest feature level at which the write may be logged.</summary>
+    public byte Level { get; set; }
+
+    public WriteStage NextStage { get; set; }
+
+    /// <summary>The first revision that the sequencer has reserved for the write, or zero if it has none.</summary>
+    public ulong Revision { get; set; }
 
     /// <summary>
     /// While memory is short, a crowd may be making large reads. All reads of several keys then yield to entries and gets.
@@ -53,6 +66,18 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     public virtual bool IsCurrent => true;
 
     public abstract bool IsWanted { get; }
+
+    /// <summary>Whether a held write must never be appended, because its call has ended or has moved on. Only STEP may read this.</summary>
+    public bool IsAbandoned
+    {
+        get
+        {
+#if MUTANTS
+            if (Mutants.On(Mutant.HeldWriteOutlivesItsCall)) return false;
+#endif
+            return !IsCurrent || (NextStage <= WriteStage.Limits && !IsWanted);
+        }
+    }
 
     /// <summary>The time at which the call fails, on this node's clock.</summary>
     public abstract long DeadlineMicros { get; }
@@ -89,14 +114,14 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     /// <summary>Lets a range read at an exact revision also read the further shards that its request names.</summary>
     public void BeginPiggybacks(long now) => _piggybacks = PiggybackedReads.Begin(now, Context, request);
 
-    /// <summary>Ends the attempt with an error instead of running it.</summary>
+    /// <summary>Ends the attempt with an error instead of running it. An abandoned attempt tells nobody.</summary>
     public void Refuse(KvResponse refusal)
     {
         PendingLeases?.Dispose();
-        OnRefused(refusal);
+        if (!IsAbandoned) OnRefused(refusal);
     }
 
-    /// <summary>Ends a queued write that is no longer <see cref="IsCurrent"/>. Nobody waits for its answer.</summary>
+    /// <summary>Releases what a write has reserved. Nobody waits for its answer.</summary>
     public void Discard() => PendingLeases?.Dispose();
 
     /// <summary>Records the log position of a write that was appended to the Raft log.</summary>

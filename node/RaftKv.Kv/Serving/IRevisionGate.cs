@@ -6,10 +6,10 @@ namespace RaftKv.Kv;
 internal interface IRevisionGate
 {
     /// <summary>
-    /// Queues a write, and appends it once it has its <paramref name="count"/> revisions. Returns false instead if the sequencer has
+    /// Holds a write, and resumes it once it has its <paramref name="count"/> revisions. Returns false instead if the sequencer has
     /// stopped answering.
     /// </summary>
-    bool TryAdd(GroupId group, Attempt attempt, ReadOnlyMemory<byte> request, byte level, uint count);
+    bool TryHold(Attempt write, uint count);
 
     /// <summary>Helps a replica to reach the watermark that a read is waiting for.</summary>
     void Require(long now, RaftGroup replica, KvStateMachine shard, ulong watermark);

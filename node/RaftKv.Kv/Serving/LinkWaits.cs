@@ -10,70 +10,64 @@ namespace RaftKv.Kv;
 /// of its shard, and every read that needs its revision.
 /// </summary>
 /// <remarks>Only the STEP thread may use this class.</remarks>
-internal sealed class LinkWaits(string nodeName, GroupWorker worker)
+internal sealed class LinkWaits(string nodeName, GroupWorker worker, ResumeWrite resume)
 {
     private const string Full = "the network between the shard's leader and its followers is full";
 
-    private readonly List<HeldWrite> _held = [];
+    private readonly List<Place> _places = [];
 
-    public bool IsEmpty => _held.Count == 0;
+    public bool IsEmpty => _places.Count == 0;
 
-    /// <summary>Tiny writes are never held. Nor are lease operations and the steps of transactions, which others wait for.</summary>
-    public bool AppliesTo(KvOperation operation, int bytes) => bytes > worker.Flows.TinyBytes
-        && operation is KvOperation.Put or KvOperation.Batch or KvOperation.Txn or KvOperation.EtcdTxn;
-
-    /// <param name="run">Starts the write when its turn has come.</param>
-    public void Add(long now, GroupId group, Attempt attempt, QuorumWait wait, Func<long, RunStatus> run)
+    /// <summary>Holds the write if it must wait.</summary>
+    public bool TryHold(long now, Attempt write)
     {
-        attempt.AwaitsLinks = true;
-        _held.Add(new HeldWrite(group, now) { Wait = wait, Work = (attempt, run) });
-        wait.Begin(_held[^1]);
+        int bytes = write.Entry.Length;
+        if (!AppliesTo(write.Operation, bytes) || worker.RoutesOf(write.Group).WaitFor(bytes) is not { } wait) return false;
+        write.AwaitsLinks = true;
+        _places.Add(new Place(now, resume) { Wait = wait, Write = write });
+        wait.Begin(_places[^1]);
+        return true;
+    }
+
+    public void Reserve(Attempt write, int bytes)
+    {
+        if (AppliesTo(write.Operation, bytes)) worker.RoutesOf(write.Group).Reserve(bytes);
     }
 
     public void OnTick(long now)
     {
-        foreach (HeldWrite write in _held)
+        foreach (Place place in _places)
         {
-            if (!write.IsWaiting) continue;
-            write.Wait = worker.Find(write.Group) is { Role: Role.Leader } ? write.Wait?.Review() : null;
-            if (write.Wait is null) write.OnTurn(now);
-            else if (now >= Timeouts.EndOfLinkWait(write.HeldAt, write.Work!.Value.Attempt.DeadlineMicros, write.Wait.BacklogMicros))
-                write.TakeWork().Attempt.Refuse(KvResponse.Fail(ErrorCode.Overloaded, Full, nodeName, write.Group));
+            if (place is not { IsWaiting: true, Write: { } write }) continue;
+            place.Wait = worker.Find(write.Group) is { Role: Role.Leader } ? place.Wait?.Review() : null;
+            if (place.Wait is null) place.OnTurn(now);
+            else if (now >= Timeouts.EndOfLinkWait(place.HeldAt, write.DeadlineMicros, place.Wait.BacklogMicros))
+                place.Leave().Refuse(KvResponse.Fail(ErrorCode.Overloaded, Full, nodeName, write.Group));
         }
 
-        _held.RemoveAll(static write => !write.IsWaiting);
+        _places.RemoveAll(static place => !place.IsWaiting);
     }
 
-    private sealed record HeldWrite(GroupId Group, long HeldAt) : IWindowWaiter
+    /// <summary>Tiny writes are never held. Nor are lease operations and the steps of transactions, which others wait for.</summary>
+    private bool AppliesTo(KvOperation operation, int bytes) => bytes > worker.Flows.TinyBytes
+        && operation is KvOperation.Put or KvOperation.Batch or KvOperation.Txn or KvOperation.EtcdTxn;
+
+    private sealed record Place(long HeldAt, ResumeWrite Resume) : IWindowWaiter
     {
         public QuorumWait? Wait { get; set; }
 
         /// <summary>This is null once the write has left, so that its places in other queues do not keep its value in memory.</summary>
-        public (Attempt Attempt, Func<long, RunStatus> Run)? Work { get; set; }
+        public Attempt? Write { get; set; }
 
-        public bool IsWaiting
+        public bool IsWaiting => Write is { IsAbandoned: false };
+
+        public Attempt Leave()
         {
-            get
-            {
-#if MUTANTS
-                if (Mutants.On(Mutant.HeldWriteOutlivesItsCall)) return Work is not null;
-#endif
-                return Work is { Attempt: { IsCurrent: true, IsWanted: true } };
-            }
+            Attempt write = Write!;
+            (Write, write.AwaitsLinks) = (null, false);
+            return write;
         }
 
-        public (Attempt Attempt, Func<long, RunStatus> Run) TakeWork()
-        {
-            var work = Work!.Value;
-            Work = null;
-            work.Attempt.AwaitsLinks = false;
-            return work;
-        }
-
-        public void OnTurn(long now)
-        {
-            var (attempt, run) = TakeWork();
-            if (run(now) is RunStatus.NotHere or RunStatus.HandingOver) attempt.OnSuperseded();
-        }
+        public void OnTurn(long now) => Resume(now, Leave());
     }
 }

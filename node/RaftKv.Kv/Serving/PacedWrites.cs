@@ -10,7 +10,7 @@ namespace RaftKv.Kv;
 /// knows at the deadline that nothing was applied. Writes pass in the order of their deadlines, so a retry keeps its place. Only the STEP
 /// thread may use this class.
 /// </remarks>
-internal sealed class PacedWrites(string nodeName, Timeouts timeouts, GroupWorker worker)
+internal sealed class PacedWrites(string nodeName, Timeouts timeouts, GroupWorker worker, ResumeWrite resume)
 {
     /// <summary>A few writes of up to this size pass in each step without credit, so that locks work beside a bulk load.</summary>
     private const int SmallBytes = Limits.Kibi;
@@ -39,12 +39,12 @@ internal sealed class PacedWrites(string nodeName, Timeouts timeouts, GroupWorke
     }
 
     /// <summary>Holds a write that could not pass, unless its deadline is too near.</summary>
-    public bool TryAdd(long now, GroupId group, Attempt attempt, int bytes, Action<long, KvStateMachine> resume)
+    public bool TryHold(long now, Attempt write)
     {
-        if (timeouts.EndOfHold(now, attempt.DeadlineMicros) is not { } until) return false;
-        Lane lane = _lanes[group];
+        if (timeouts.EndOfHold(now, write.DeadlineMicros) is not { } until) return false;
+        Lane lane = _lanes[write.Group];
         if (lane.Waiting.Count == 0) lane.RefusesAt = until;
-        lane.Waiting.Enqueue(new WaitingWrite(attempt, bytes, resume), attempt.DeadlineMicros);
+        lane.Waiting.Enqueue(write, write.DeadlineMicros);
         return true;
     }
 
@@ -55,7 +55,7 @@ internal sealed class PacedWrites(string nodeName, Timeouts timeouts, GroupWorke
             (GroupId group, Lane lane) = (_lanes.GetKeyAtIndex(i), _lanes.GetValueAtIndex(i));
             KvStateMachine? shard = worker.Find(group) is { Role: Role.Leader } ? worker.MachineOf(group) as KvStateMachine : null;
             if (shard is { MergeStage: MergeStage.Sealed }) shard = null;
-            if (shard is not null) Resume(now, lane, shard);
+            if (shard is not null) SpendCredit(now, lane, shard);
             if (shard is null || now >= lane.RefusesAt) RefuseAll(group, lane);
             if (lane.Waiting.Count > 0) worker.WakeAt(now + PollMicros);
             else if (shard is not { Pace.Steps: > 0 }) _lanes.RemoveAt(i--);
@@ -73,35 +73,27 @@ internal sealed class PacedWrites(string nodeName, Timeouts timeouts, GroupWorke
         return true;
     }
 
-    private void Resume(long now, Lane lane, KvStateMachine shard)
+    private void SpendCredit(long now, Lane lane, KvStateMachine shard)
     {
         lane.Follow(now, shard.Pace);
-        while (lane.Waiting.TryPeek(out WaitingWrite write, out _))
+        while (lane.Waiting.TryPeek(out Attempt? write, out _))
         {
-            if (write.Attempt.IsCurrent && !TryCharge(now, lane, shard.Pace, write.Bytes)) return;
-            lane.Waiting.Dequeue();
-            if (write.Attempt.IsCurrent) write.Resume(now, shard);
-            else write.Attempt.Discard();
+            if (!write.IsAbandoned && !TryCharge(now, lane, shard.Pace, write.Entry.Length)) return;
+            resume(now, lane.Waiting.Dequeue());
         }
     }
 
     private void RefuseAll(GroupId group, Lane lane)
     {
         for (int left = lane.Waiting.Count; left > 0; left--)
-        {
-            Attempt attempt = lane.Waiting.Dequeue().Attempt;
-            if (attempt.IsCurrent) attempt.Refuse(new Conflict(ConflictKind.Sealed).ToResponse(nodeName, group));
-            else attempt.Discard();
-        }
+            lane.Waiting.Dequeue().Refuse(new Conflict(ConflictKind.Sealed).ToResponse(nodeName, group));
     }
-
-    private readonly record struct WaitingWrite(Attempt Attempt, int Bytes, Action<long, KvStateMachine> Resume);
 
     private sealed class Lane
     {
         private long _steps;
 
-        public PriorityQueue<WaitingWrite, long> Waiting { get; } = new();
+        public PriorityQueue<Attempt, long> Waiting { get; } = new();
 
         public long RefusesAt { get; set; }
 

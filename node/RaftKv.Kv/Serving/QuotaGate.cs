@@ -12,7 +12,7 @@ namespace RaftKv.Kv;
 /// A write that passes costs no round trip. A refusal is checked again by a linearizable read, because a new or deposed leader may lack
 /// the key's newest version or the write's idempotency record. Only the STEP thread may use this class. It is on the hot path.
 /// </remarks>
-internal sealed class QuotaGate(ServingContext context)
+internal sealed class QuotaGate(ServingContext context, ResumeWrite resume)
 {
     /// <summary>The quotas that have been reached, each with only the limits that it has reached.</summary>
     public QuotaSet Reached { get; set; } = QuotaSet.Empty;
@@ -20,11 +20,10 @@ internal sealed class QuotaGate(ServingContext context)
     /// <summary>Returns null unless the write must go through <see cref="Hold"/>.</summary>
     public LimitedWrite? LimitedPartOf(ReadOnlyMemory<byte> write) => Reached.Count == 0 ? null : LimitedWrite.Of(KvRequest.Decode(write), Reached);
 
-    /// <param name="run">Starts the write if it passes.</param>
-    public void Hold(long now, GroupId group, LimitedWrite write, Attempt attempt, Func<long, RunStatus> run) =>
-        context.Worker.ReadAsIs(now, group, new HeldWrite(context, write, attempt, run));
+    public void Hold(long now, Attempt attempt, LimitedWrite write) =>
+        context.Worker.ReadAsIs(now, attempt.Group, new Check(context, write, attempt, resume));
 
-    private sealed class HeldWrite(ServingContext context, LimitedWrite write, Attempt attempt, Func<long, RunStatus> run) : IReadOwner
+    private sealed class Check(ServingContext context, LimitedWrite write, Attempt attempt, ResumeWrite resume) : IReadOwner
     {
         private bool _isLinearizable;
 
@@ -42,15 +41,12 @@ internal sealed class QuotaGate(ServingContext context)
 
         private void OnChecked(long now, GroupId group, List<(int Slot, Quota Quota)> refusals, TxnId? writer)
         {
-            bool isWaiting = attempt is { IsCurrent: true, IsWanted: true };
 #if MUTANTS
-            isWaiting |= Mutants.On(Mutant.QuotaCheckOutlivesItsCall);
             _isLinearizable |= Mutants.On(Mutant.QuotaRefusesFromStaleState);
 #endif
-            if (!isWaiting) return;
-            if (refusals.Count == 0)
+            if (refusals.Count == 0 || attempt.IsAbandoned)
             {
-                if (run(now) is RunStatus.NotHere or RunStatus.HandingOver) attempt.OnSuperseded();
+                resume(now, attempt);
             }
             else if (writer is { } holder)
             {

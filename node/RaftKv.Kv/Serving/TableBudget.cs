@@ -61,8 +61,9 @@ public sealed class TableBudget(string nodeName, GroupWorker worker, long maxLea
     public void OnPeerFull(NodeId node, FullTables tables, long untilMicros) => _fullPeers[node] = (tables, untilMicros);
 
     /// <summary>Returns why a leader must not propose this write. If it returns null, the write's rows count until its attempt ends.</summary>
-    internal KvResponse? Admit(long now, GroupId group, KvOperation operation, ReadOnlyMemory<byte> request, Attempt attempt)
+    internal KvResponse? Admit(long now, Attempt attempt)
     {
+        (GroupId group, KvOperation operation, ReadOnlyMemory<byte> request) = (attempt.Group, attempt.Operation, attempt.Entry);
         if (operation is not (KvOperation.Grant or KvOperation.Prepare or KvOperation.Finish)) return null;
         if (operation == KvOperation.Prepare && request.Length > SmallPartBytes && RefusalOfPart(group) is { } overloaded) return overloaded;
         ILeaseCounts shard = ((KvStateMachine)worker.MachineOf(group)!).Leases;

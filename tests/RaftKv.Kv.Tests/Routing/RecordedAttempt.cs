@@ -10,11 +10,11 @@ internal sealed class RecordedAttempt(Router router, byte[] request, long deadli
 
     public bool IsSuperseded { get; private set; }
 
-    public bool IsAbandoned { get; set; }
+    public bool HasLostCaller { get; set; }
 
-    public override bool IsCurrent => !IsAbandoned;
+    public override bool IsCurrent => !HasLostCaller;
 
-    public override bool IsWanted => !IsAbandoned;
+    public override bool IsWanted => !HasLostCaller;
 
     public override long DeadlineMicros => deadlineMicros;
 

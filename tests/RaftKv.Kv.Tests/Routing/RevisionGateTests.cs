@@ -49,7 +49,7 @@ public sealed class RevisionGateTests : ISequencerLink
         RecordedAttempt write = Add(s_first);
         write.PendingLeases = pending.Add(owner: 0, new LeaseUsage(Leases: 1, Rows: 1), untilMicros: long.MaxValue);
         RevisionRequest request = Turn();
-        write.IsAbandoned = true;
+        write.HasLostCaller = true;
         if (isSequencerDown) _gate.OnTick(Now + 1_000_000);
         else Answer(request, 10);
         Assert.Equal(0, pending.Of(owner: 0).AllRows);
@@ -181,7 +181,7 @@ public sealed class RevisionGateTests : ISequencerLink
         RecordedAttempt abandoned = Add(s_first);
         RecordedAttempt next = Add(s_first);
         RevisionRequest request = Turn();
-        abandoned.IsAbandoned = true;
+        abandoned.HasLostCaller = true;
         Answer(request, 10);
         Assert.Equal((false, 11UL), (abandoned.IsAppended, next.Response?.Revision));
     }
@@ -195,7 +195,7 @@ public sealed class RevisionGateTests : ISequencerLink
         _gate.OnTick(Now + 999_999);
         Assert.Null(requested.Response);
         _gate.OnTick(Now + 1_000_000);
-        Assert.False(_gate.TryAdd(s_first, waiting, default, FeatureLevel.Newest, 1));
+        Assert.False(_gate.TryHold(waiting, 1));
         Answer(request, 10);
         Add(s_first);
         Answer(Turn(), 11);
@@ -297,13 +297,15 @@ public sealed class RevisionGateTests : ISequencerLink
 
     private RevisionGate NewGate() => new(
         _shards.Router.Options, new Timeouts(retryMicros: 500_000, leaderlessMicros: 1_000_000, () => _roundTripMicros),
-        _shards.Host.Worker, new KnownWatermarks(new LiveMap(_shards.Map), 1) { Link = this }, (_, read) => _resumed.Add(read));
+        _shards.Host.Worker, new KnownWatermarks(new LiveMap(_shards.Map), 1) { Link = this }, _shards.Router.Writes.Resume,
+        (_, read) => _resumed.Add(read));
 
     private RecordedAttempt Add(GroupId shard, uint count = 1)
     {
         byte[] put = new KvRequest(KvOperation.Put, _shards.KeyIn(shard.Value)).Encode();
-        RecordedAttempt write = new(_shards.Router, put) { KnownVersion = 1 };
-        Assert.True(_gate.TryAdd(shard, write, put, FeatureLevel.Newest, count));
+        RecordedAttempt write = new(_shards.Router, put) { KnownVersion = 1, Group = shard, Entry = put, Level = FeatureLevel.Newest };
+        write.NextStage = WriteStage.Append;
+        Assert.True(_gate.TryHold(write, count));
         return write;
     }
 

@@ -12,12 +12,16 @@ public sealed class PacedWritesTests
     private readonly RouterNode _node = RouterNode.Alone(shards: 2);
     private readonly KvStateMachine _shard;
     private readonly PacedWrites _paced;
-    private readonly List<RecordedAttempt> _resumed = [];
+    private readonly List<Attempt> _resumed = [];
 
     public PacedWritesTests()
     {
         _shard = (KvStateMachine)_node.Host.Worker.MachineOf(new GroupId(1))!;
-        _paced = new PacedWrites("n1", _node.Router.Timeouts, _node.Host.Worker);
+        _paced = new PacedWrites("n1", _node.Router.Timeouts, _node.Host.Worker, (_, write) =>
+        {
+            _resumed.Add(write);
+            return RunStatus.Begun;
+        });
         _shard.Pace.OnExported(0, hasCaughtUp: true);
         Assert.True(Passes(PageBytes));
     }
@@ -55,8 +59,9 @@ public sealed class PacedWritesTests
     private RecordedAttempt Hold(long seconds)
     {
         RecordedAttempt write = new(_node.Router, [], _node.Now + (seconds * 1_000_000)) { KnownVersion = 1 };
+        (write.Group, write.Entry) = (_shard.Group, new byte[PageBytes]);
         Assert.False(Passes(PageBytes));
-        Assert.True(_paced.TryAdd(_node.Now, _shard.Group, write, PageBytes, (_, _) => _resumed.Add(write)));
+        Assert.True(_paced.TryHold(_node.Now, write));
         return write;
     }
 }

@@ -13,7 +13,7 @@ namespace RaftKv.Kv;
 /// </summary>
 /// <remarks>The router owns this class and uses it only on STEP. It is on the hot path.</remarks>
 internal sealed class Forwarder(
-    RouterOptions options, Timeouts timeouts, GroupWorker worker, IPeerLinks links, LeaderSearch leaders, RequestRunner runner,
+    RouterOptions options, Timeouts timeouts, GroupWorker worker, IPeerLinks links, LeaderSearch leaders, WriteChain writes,
     Action<long, KvCall> resume)
 {
     /// <summary>
@@ -215,7 +215,7 @@ internal sealed class Forwarder(
             return KvResponse.Fail(ErrorCode.UpgradeUnfinished, "the shard's leader runs an older release", options.NodeName, call.Group);
         if (call.Info.ForOlderNode is { } rewrite && links.ProtocolOf(node) < Hello.BudgetProtocol) request = rewrite(request);
         if (links.ProtocolOf(node) >= Hello.EtcdProtocol) return null;
-        return runner.AdaptToFirstRelease(ref request, call.Group, "the node that leads the shard");
+        return writes.AdaptToFirstRelease(ref request, call.Group, "the node that leads the shard");
     }
 
     /// <summary>

@@ -9,9 +9,10 @@ namespace RaftKv.Kv;
 /// calls wait here for a round of heartbeats, so that they do not delay the witnessed ones in the <see cref="RevisionGate"/>.
 /// </summary>
 /// <remarks>docs/internals/pair-quorums.md has the argument. Only STEP uses this class. It is on the hot path.</remarks>
-internal sealed class LeadershipProofs(GroupWorker worker)
+/// <param name="onProved">Gets each held call with the term that the heartbeats have proved, or zero if the leadership was lost.</param>
+internal sealed class LeadershipProofs(GroupWorker worker, Action<GateCall, Term> onProved)
 {
-    private List<Action<Term>> _waiting = [];
+    private List<GateCall> _waiting = [];
     private int _rounds;
 
     public bool HasCalls => _waiting.Count > 0 || _rounds > 0;
@@ -27,7 +28,7 @@ internal sealed class LeadershipProofs(GroupWorker worker)
     }
 
     /// <summary>
-    /// Returns the call's <see cref="RevisionRequest.ProvedIn"/>, or null if the call should <see cref="Await"/> a proof first. Zero leaves
+    /// Returns the call's <see cref="RevisionRequest.ProvedIn"/>, or null if the call must be held for a proof first. Zero leaves
     /// the proof to the sequencer.
     /// </summary>
     /// <param name="write">The attempt of a client's write, or null for a read or an expiry.</param>
@@ -46,8 +47,7 @@ internal sealed class LeadershipProofs(GroupWorker worker)
         return write is not null && sequencer.IsConfirmedBy(write.Witness) ? sequencer.Term : null;
     }
 
-    /// <param name="then">Gets the term that the heartbeats have proved, or zero if the leadership was lost.</param>
-    public void Await(Action<Term> then) => _waiting.Add(then);
+    public void Hold(in GateCall call) => _waiting.Add(call);
 
     public void OnTurn(long now)
     {
@@ -59,13 +59,13 @@ internal sealed class LeadershipProofs(GroupWorker worker)
     }
 
     /// <summary>A round ends late in a turn, when the gate has already sent its request. The calls therefore resume in the next.</summary>
-    private void End(List<Action<Term>> calls, Term term) => worker.PostCompletion((Action<long>)(_ =>
+    private void End(List<GateCall> calls, Term term) => worker.PostCompletion((Action<long>)(_ =>
     {
         _rounds--;
-        foreach (Action<Term> then in calls) then(term);
+        foreach (GateCall call in calls) onProved(call, term);
     }));
 
-    private sealed class Round(LeadershipProofs proofs, List<Action<Term>> calls) : IReadOwner
+    private sealed class Round(LeadershipProofs proofs, List<GateCall> calls) : IReadOwner
     {
         public bool IsWanted => true;
 
@@ -81,3 +81,6 @@ internal sealed class LeadershipProofs(GroupWorker worker)
             throw new InvariantViolatedException("a proof of leadership is served as a read");
     }
 }
+
+/// <summary>A write that needs revisions, or a read that needs a read revision. With neither, it is a shard's expiry.</summary>
+internal readonly record struct GateCall(GroupId Group, Attempt? Write, uint Count, KvCall? Read = null);

@@ -7,20 +7,20 @@ namespace RaftKv.Kv;
 
 /// <summary>
 /// Batches this node's requests to the sequencer. Writes of the shards that this node leads wait here for their revisions, and reads wait
-/// for a read revision. The gate appends the writes when the answer arrives. Several requests may be in flight.
+/// for a read revision. The gate resumes them when the answer arrives. Several requests may be in flight.
 /// </summary>
 /// <remarks>
 /// A call that arrives while a request is in flight waits for the next request. Otherwise the call could get a revision that the sequencer
 /// chose before the call began, which would break linearizability. Only STEP uses the gate. It is on the hot path.
 /// </remarks>
 internal sealed class RevisionGate(
-    RouterOptions options, Timeouts timeouts, GroupWorker worker, KnownWatermarks watermarks, Action<long, KvCall> onReadRevision)
+    RouterOptions options, Timeouts timeouts, GroupWorker worker, KnownWatermarks watermarks, ResumeWrite resume,
+    Action<long, KvCall> onReadRevision)
 {
     private static readonly byte[] s_fill = new KvRequest(KvOperation.Fill, default).Encode();
 
     private readonly Dictionary<GroupId, ShardQueue> _shards = [];
     private readonly List<ShardQueue> _waitingShards = [];
-    private readonly LeadershipProofs _proofs = new(worker);
     private List<KvCall> _waitingReads = [];
     private Term _readsProvedIn = RevisionRequest.AnyTerm;
 
@@ -50,9 +50,11 @@ internal sealed class RevisionGate(
     /// </summary>
     public bool IsStalled { get; private set; }
 
-    public bool HasCalls => _waitingShards.Count > 0 || _proofs.HasCalls || (_inFlight.Count > 0 && (!IsStalled || _hasDemand));
+    public bool HasCalls => _waitingShards.Count > 0 || Proofs.HasCalls || (_inFlight.Count > 0 && (!IsStalled || _hasDemand));
 
     public GateCounts Counts { get; } = new();
+
+    private LeadershipProofs Proofs => field ??= new LeadershipProofs(worker, OnProved);
 
     /// <summary>Returns how long this node has been waiting for the sequencer's answer, or zero if it awaits none.</summary>
     public long WaitedMicros(long now) => _inFlight.Count == 0 ? 0 : now - _inFlight[0].FirstSentAt;
@@ -63,10 +65,10 @@ internal sealed class RevisionGate(
     /// <summary>
     /// Queues a write that needs <paramref name="count"/> revisions. Returns false instead if the sequencer has stopped answering.
     /// </summary>
-    public bool TryAdd(GroupId group, Attempt attempt, ReadOnlyMemory<byte> request, byte level, uint count)
+    public bool TryHold(Attempt write, uint count)
     {
         _hasDemand = true;
-        if (!IsStalled) Add(group, new WaitingWrite(attempt, request, level, count));
+        if (!IsStalled) Add(new GateCall(write.Group, write, count));
         return !IsStalled;
     }
 
@@ -80,7 +82,7 @@ internal sealed class RevisionGate(
         if (_shards.GetValueOrDefault(group) is { HasExpiry: true } || IsStalled) return;
         QueueOf(group).HasExpiry = true;
         uint count = ((KvStateMachine)worker.MachineOf(group)!).ExpiryRevisionsAt(timeMillis);
-        Add(group, new WaitingWrite(null, Request: default, Level: 0, count));
+        Add(new GateCall(group, Write: null, count));
     }
 
     /// <summary>
@@ -105,14 +107,13 @@ internal sealed class RevisionGate(
 #if MUTANTS
         if (Mutants.On(Mutant.ReadTakesEarlierQuestion) && _inFlight.Count > 0) _inFlight[^1].Reads.Add(read);
 #endif
-        if (_proofs.ProofOf(write: null) is { } term) AddRead(read, term);
-        else AwaitProof(read);
+        Add(new GateCall { Read = read });
     }
 
     /// <summary>Sends the sequencer one request for all waiting calls, unless they must wait for an earlier answer.</summary>
     public void OnTurn(long now)
     {
-        _proofs.OnTurn(now);
+        Proofs.OnTurn(now);
         if ((_waitingShards.Count == 0 && _waitingReads.Count == 0) || !MayRequest(now)) return;
 #if MUTANTS
         foreach (ShardQueue shard in _waitingShards.Where(static shard => shard is { Spare: > 0, Waiting: [{ Count: 1 }] }).ToList())
@@ -196,20 +197,24 @@ internal sealed class RevisionGate(
         return due <= now;
     }
 
-    private void Add(GroupId group, in WaitingWrite write)
+    private void Add(in GateCall call)
     {
-        if (_proofs.ProofOf(write.Attempt) is { } term) Enqueue(group).Waiting.Add(write with { ProvedIn = term });
-        else AwaitProof(group, write);
+        if (Proofs.ProofOf(call.Write) is { } term) OnProved(call, term);
+        else Proofs.Hold(call);
     }
 
-    private void AwaitProof(GroupId group, WaitingWrite write) => _proofs.Await(term =>
+    private void OnProved(GateCall call, Term term)
     {
-        ShardQueue shard = Enqueue(group);
-        shard.Waiting.Add(write with { ProvedIn = term });
-        if (IsStalled) RefuseAsStalled(shard, shard.Waiting);
-    });
+        if (call.Read is { } read)
+        {
+            AddRead(read, term);
+            return;
+        }
 
-    private void AwaitProof(KvCall read) => _proofs.Await(term => AddRead(read, term));
+        ShardQueue shard = Enqueue(call.Group);
+        shard.Waiting.Add(new WaitingWrite(call.Write, call.Count, IsExpiry: call.Write is null, term));
+        if (IsStalled) RefuseAsStalled(shard, shard.Waiting);
+    }
 
     private void AddRead(KvCall read, Term provedIn)
     {
@@ -267,7 +272,7 @@ internal sealed class RevisionGate(
 
         if (shard.Waiting.Count == 0 && machine.CommittedRevision < watermark && !shard.HasAppended(LeadershipOf(shard.Group), watermark))
         {
-            shard.Waiting.Add(new WaitingWrite(null, s_fill, FeatureLevel.WithBudget, 1) { ProvedIn = RevisionRequest.AnyTerm });
+            shard.Waiting.Add(new WaitingWrite(Attempt: null, Count: 1, IsExpiry: false, RevisionRequest.AnyTerm));
             Counts.Fills++;
         }
 
@@ -318,17 +323,10 @@ internal sealed class RevisionGate(
             return worker.Find(group) is { Role: Role.Leader } && worker.ProposeDeadlines(now, group, revision, write.Count);
         }
 
-        if (write.Attempt is { IsCurrent: false } abandoned)
-        {
-            abandoned.Discard();
-            return false;
-        }
-
-        (ProposeStatus status, LogIndex index, _) = worker.Propose(now, group, write.Level, write.Request, write.Attempt, revision);
-        if (status == ProposeStatus.Appended) write.Attempt?.OnAppended(new Proposal(group, worker.Find(group)!.Replica, index));
-        else if (status != ProposeStatus.Busy) write.Attempt?.OnSuperseded();
-        else write.Attempt?.Refuse(KvResponse.Fail(ErrorCode.Overloaded, RequestRunner.Busy, options.NodeName, group));
-        return status == ProposeStatus.Appended;
+        if (write.Attempt is not { } attempt)
+            return worker.Propose(now, group, FeatureLevel.WithBudget, s_fill, null, revision).Status == ProposeStatus.Appended;
+        attempt.Revision = revision;
+        return resume(now, attempt) == RunStatus.Begun;
     }
 
     private void Stall()
@@ -366,14 +364,8 @@ internal sealed class RevisionGate(
     /// The attempt to notify of the write's outcome. It is null if the leader has created the write itself, either to delete expired keys
     /// or as a no-op that advances the shard's revision.
     /// </param>
-    private readonly record struct WaitingWrite(Attempt? Attempt, ReadOnlyMemory<byte> Request, byte Level, uint Count)
-    {
-        /// <inheritdoc cref="RevisionRequest.ProvedIn"/>
-        public Term ProvedIn { get; init; }
-
-        /// <summary>An Expire is encoded only when it is appended, because it carries the time.</summary>
-        public bool IsExpiry => Attempt is null && Request.IsEmpty;
-    }
+    /// <param name="IsExpiry">An Expire is encoded only when it is appended, because it carries the time.</param>
+    private readonly record struct WaitingWrite(Attempt? Attempt, uint Count, bool IsExpiry, Term ProvedIn);
 
     /// <summary>A request to the sequencer, and the calls that wait for its answer.</summary>
     private sealed class Batch

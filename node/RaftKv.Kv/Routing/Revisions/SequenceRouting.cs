@@ -18,14 +18,15 @@ public sealed class SequenceRouting : IRevisionGate
 
     /// <param name="route">The callback that routes a read again after it has waited for its read revision.</param>
     internal SequenceRouting(
-        RouterOptions options, Timeouts timeouts, GroupWorker worker, LiveMap map, LeaderlessShards leaderless, Action<long, KvCall> route)
+        RouterOptions options, Timeouts timeouts, GroupWorker worker, LiveMap map, LeaderlessShards leaderless, Action<long, KvCall> route,
+        ResumeWrite resume)
     {
         _nodeName = options.NodeName;
         _map = map;
         _route = route;
         _catchUp = new WatermarkCatchUp(worker, timeouts.CatchUpMicros);
         Watermarks = new KnownWatermarks(map, timeouts.WatermarkResendMicros);
-        Gate = new RevisionGate(options, timeouts, worker, Watermarks, OnReadRevision);
+        Gate = new RevisionGate(options, timeouts, worker, Watermarks, resume, OnReadRevision);
         Serializable = new SerializableReads(timeouts, worker, map, this, leaderless);
     }
 
@@ -72,8 +73,7 @@ public sealed class SequenceRouting : IRevisionGate
         foreach (KvCall call in Watermarks.Apply(update)) OnReadRevision(now, call);
     }
 
-    bool IRevisionGate.TryAdd(GroupId group, Attempt attempt, ReadOnlyMemory<byte> request, byte level, uint count) =>
-        Gate.TryAdd(group, attempt, request, level, count);
+    bool IRevisionGate.TryHold(Attempt write, uint count) => Gate.TryHold(write, count);
 
     void IRevisionGate.Require(long now, RaftGroup replica, KvStateMachine shard, ulong watermark)
     {

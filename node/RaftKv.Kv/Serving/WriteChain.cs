@@ -1,0 +1,211 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Takes a write from its arrival at the shard's leader to the log. Each stage passes the write on, refuses it, or holds it in a queue with
+/// its own policy. Every queue hands its writes back through <see cref="Resume"/>.
+/// </summary>
+/// <remarks>Only the STEP thread may use this class. It is on the hot path.</remarks>
+internal sealed class WriteChain
+{
+    private readonly ServingContext _context;
+    private readonly GroupWorker _worker;
+    private readonly Timeouts _timeouts;
+    private readonly IRevisionGate _gate;
+    private readonly TableBudget _tables;
+    private readonly LinkWaits _linkWaits;
+    private readonly PacedWrites _paced;
+    private readonly LockWaits _lockWaits;
+
+    public WriteChain(ServingContext context, Timeouts timeouts, IRevisionGate gate, TableBudget tables)
+    {
+        (_context, _worker, _timeouts, _gate, _tables) = (context, context.Worker, timeouts, gate, tables);
+        Quotas = new QuotaGate(context, Resume);
+        _linkWaits = new LinkWaits(NodeName, _worker, Resume);
+        _paced = new PacedWrites(NodeName, timeouts, _worker, Resume);
+        _lockWaits = new LockWaits(NodeName, timeouts, _worker, Resume);
+    }
+
+    /// <summary>The free space on this node's disk. A leader refuses puts when too little is left.</summary>
+    public DiskSpace Space { get; set; } = DiskSpace.Plenty;
+
+    public QuotaGate Quotas { get; }
+
+    /// <summary>Whether any write waits for a link, a lock or a merge.</summary>
+    public bool HoldsWrites => !_lockWaits.IsEmpty || _paced.HasWaiting || !_linkWaits.IsEmpty;
+
+    private string NodeName => _context.NodeName;
+
+    public void OnTick(long now) => _linkWaits.OnTick(now);
+
+    public void OnTurn(long now)
+    {
+        _paced.OnTurn(now);
+        _lockWaits.OnTurn(now);
+    }
+
+    /// <summary>Runs the write's remaining stages until one of them holds, refuses or appends it. This node must lead its shard.</summary>
+    public RunStatus Run(long now, Attempt write)
+    {
+        KvStateMachine? shard = _worker.MachineOf(write.Group) as KvStateMachine;
+        bool needsRevision = (shard is { IsSequenced: true } && OperationInfo.Of(write.Operation).NeedsRevision)
+            || write.NextStage > WriteStage.Merge;
+        (WriteStage first, int bytes) = (write.NextStage, write.Entry.Length);
+        RunStatus? status = null;
+        while (status is null)
+        {
+            status = write.NextStage++ switch
+            {
+                WriteStage.Quota => HoldForQuotaCheck(now, write),
+                WriteStage.Links => _linkWaits.TryHold(now, write) ? RunStatus.Waiting : null,
+                WriteStage.Limits => Refuse(write, _tables.Admit(now, write) ?? RefusalForSpace(write)),
+                WriteStage.Release => Refuse(write, AdaptToOldestMember(write)),
+                WriteStage.Shard => Refuse(write, RefusalByShard(shard, write)),
+                WriteStage.Merge => needsRevision ? HoldForMerge(now, shard!, write) : null,
+                WriteStage.Locks => needsRevision ? HoldForLock(now, shard!, write) : null,
+                WriteStage.Revision => needsRevision ? HoldForRevision(write) : null,
+                WriteStage.Append => Append(now, write),
+                _ => throw new InvariantViolatedException($"{write.Group}: a write was resumed after its last stage"),
+            };
+        }
+
+        // A write takes its room on the links as soon as it has passed them, so that a burst cannot pass on the same free room.
+        bool hasJustPassedLinks = first <= WriteStage.Limits && write.NextStage > WriteStage.Limits;
+        if (hasJustPassedLinks && status is RunStatus.Begun or RunStatus.Waiting) _linkWaits.Reserve(write, bytes);
+        if (status == RunStatus.HandingOver) write.Discard();
+        return status.Value;
+    }
+
+    /// <summary>
+    /// Runs the next stages of a held write. It discards an abandoned write, whose caller may have been told that nothing was applied. If
+    /// this node no longer takes the shard's writes, the caller is told to retry.
+    /// </summary>
+    public RunStatus Resume(long now, Attempt write)
+    {
+        if (write.IsAbandoned)
+        {
+            write.Discard();
+            return RunStatus.Refused;
+        }
+
+        bool mayRun = write.NextStage > WriteStage.Limits || _worker.Find(write.Group) is { Role: Role.Leader };
+        RunStatus status = mayRun ? Run(now, write) : RunStatus.NotHere;
+        if (status is RunStatus.NotHere or RunStatus.HandingOver) write.OnSuperseded();
+        return status;
+    }
+
+    /// <summary>
+    /// Rewrites a request so that release 1.0 can handle it, or returns an error if that is impossible. That release does not check the
+    /// timestamp in an idempotency key, so this method does.
+    /// </summary>
+    public KvResponse? AdaptToFirstRelease(ref ReadOnlyMemory<byte> request, GroupId group, string oldNode)
+    {
+        if (KvRequest.IsNewerThanFirstRelease(request))
+            return KvResponse.Fail(ErrorCode.UpgradeUnfinished, $"{oldNode} still runs the first release", NodeName, group);
+        request = KvRequest.WithoutNotes(request);
+        return _context.KeyClock.RefusalOf(request) is { } refusal ? refusal with { Group = group } : null;
+    }
+
+    private RunStatus? HoldForQuotaCheck(long now, Attempt write)
+    {
+        if (Quotas.LimitedPartOf(write.Entry) is not { } limited) return null;
+
+        // A held write that meets a transfer is retried at once. Its retry must wait, or it would circle until the transfer ends.
+        if (_worker.TransferTargetOf(write.Group) is not null) return RunStatus.HandingOver;
+        Quotas.Hold(now, write, limited);
+        return RunStatus.Waiting;
+    }
+
+    private KvResponse? RefusalForSpace(Attempt write)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.FullDiskTakesPuts)) return null;
+#endif
+        return Space.TakesPuts || !KvRequest.HasPut(write.Entry) ? null : Space.Refusal(NodeName, write.Group);
+    }
+
+    private KvResponse? AdaptToOldestMember(Attempt write)
+    {
+        // Release 1.0 does not forward the idempotency window that the client chose, so its requests are logged at level 0, which means an
+        // unknown window. At a higher level a missing window means the long default, and a retry could be applied after its real window had
+        // passed.
+        write.Level = Math.Min(_worker.FeatureLevelOf(write.Group), write.Level);
+        ReadOnlyMemory<byte> entry = write.Entry;
+        if (write.Level == FeatureLevel.First)
+        {
+            if (AdaptToFirstRelease(ref entry, write.Group, "a member of the shard") is { } refusal) return refusal;
+            write.Entry = entry;
+        }
+        else if (KvRequest.HasIdempotencyKey(entry.Span) && _context.KeyClock.AheadMillis(entry) is > 0 and var ahead)
+        {
+            write.Entry = KvRequest.WithKeyAhead(entry, ahead);
+        }
+
+        return write.Operation is KvOperation.Merge or KvOperation.KeepRevision && write.Level < OperationInfo.Of(write.Operation).Level
+            ? KvResponse.Fail(ErrorCode.UpgradeUnfinished, "a member of the shard runs an older release", NodeName, write.Group)
+            : null;
+    }
+
+    private KvResponse? RefusalByShard(KvStateMachine? shard, Attempt write)
+    {
+        // The sealed shard would refuse the entry too. But its replica may be deleted first, and leave the write's outcome unknown.
+        if (shard is { MergeStage: MergeStage.Sealed } && !OperationInfo.PassesSeal(write.Operation))
+            return new Conflict(ConflictKind.Sealed).ToResponse(NodeName, write.Group);
+        return shard is null ? null : _tables.Entries.RefusalOf(shard, _worker, write.Entry);
+    }
+
+    private RunStatus? HoldForMerge(long now, KvStateMachine shard, Attempt write)
+    {
+        // A leader takes no proposals during a leadership transfer, so the write would waste its credit and its revision.
+        if (_worker.TransferTargetOf(write.Group) is not null) return RunStatus.HandingOver;
+        if (_paced.TryPass(now, shard, write.Operation, write.Entry.Length)) return null;
+        return _paced.TryHold(now, write) ? RunStatus.Waiting : Refuse(write, ConflictKind.Sealed);
+    }
+
+    private RunStatus? HoldForLock(long now, KvStateMachine shard, Attempt write)
+    {
+        LockClaims claims = _context.Claims;
+        if (write.IsTxnStep && claims.BlockerOf(now, shard, KvRequest.Decode(write.Entry)) is { } blocker)
+            return Refuse(write, ConflictKind.Locked, blocker);
+        write.MayHaveClaim = claims.HasAny(write.Group);
+        long waitsUntil = write.IsTxnStep ? now : now + _timeouts.LockWaitMicros;
+        if (!write.MayHaveClaim || claims.HolderOf(shard, write.Entry, waitsUntil) is not { } holder) return null;
+
+        // The step of a transaction does not wait here, because its coordinator must decide whether to release the locks in other shards.
+        return !write.IsTxnStep && _lockWaits.TryHold(now, write, holder) ? RunStatus.Waiting : Refuse(write, ConflictKind.Locked, holder);
+    }
+
+    private RunStatus? HoldForRevision(Attempt write)
+    {
+        uint count = write.Operation is KvOperation.Batch or KvOperation.Finish ? KvRequest.Decode(write.Entry).RevisionCount : 1;
+        return _gate.TryHold(write, count) ? RunStatus.Waiting : Refuse(write, ConflictKind.NoSequencer);
+    }
+
+    private RunStatus? Append(long now, Attempt write)
+    {
+        GroupId group = write.Group;
+        (ProposeStatus status, LogIndex index, _) = _worker.Propose(now, group, write.Level, write.Entry, write, write.Revision);
+        if (status == ProposeStatus.Appended) write.OnAppended(new Proposal(group, _worker.Find(group)!.Replica, index));
+        return status switch
+        {
+            ProposeStatus.Appended => RunStatus.Begun,
+            ProposeStatus.Busy => Refuse(write, KvResponse.Fail(ErrorCode.Overloaded, RequestRunner.Busy, NodeName, group)),
+            ProposeStatus.NotLeader => RunStatus.HandingOver,
+            _ => throw new InvariantViolatedException($"{group}: a proposal ended with {status}"),
+        };
+    }
+
+    private RunStatus? Refuse(Attempt write, ConflictKind conflict, TxnId holder = default) =>
+        Refuse(write, new Conflict(conflict, holder).ToResponse(NodeName, write.Group));
+
+    /// <summary>Passes the write on if there is no refusal.</summary>
+    private static RunStatus? Refuse(Attempt write, KvResponse? refusal)
+    {
+        if (refusal is null) return null;
+        write.Refuse(refusal);
+        return RunStatus.Refused;
+    }
+}
