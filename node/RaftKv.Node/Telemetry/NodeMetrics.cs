@@ -70,6 +70,8 @@ internal sealed class NodeMetrics : IDisposable
 
     public TrafficCounts Traffic { get; } = new();
 
+    public WaitTotals Waits { get; } = new();
+
     /// <summary>
     /// Adds the metrics that are read only when somebody asks for them. Called once, when everything they read from exists.
     /// </summary>
