@@ -159,6 +159,8 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         _crossShard.OnWoken(now);
     }
 
+    public void BeforeTick(long now, long tickMicros, long lateMicros) => _router.BeforeTick(now, tickMicros, lateMicros);
+
     public void OnTurn(long now)
     {
         _router.OnTurn(now);

@@ -140,6 +140,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
         KvRequest request = KvRequest.Decode(call.Request);
         KvResponse answer;
         _running.Add(call);
+        call.WaitsFor = WaitReason.Admission;
         try
         {
             if (ReadAdmission.AppliesTo(request) && !_reads.TryEnter(call) && !await _reads.WaitAsync(call))
@@ -222,7 +223,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
             catch (PlanFailedException failed) when (failed.Answer.Conflict?.Kind == ConflictKind.Compacted)
             {
                 calls.Release();
-                if (!await calls.BackOffAsync()) return failed.Answer;
+                if (!await calls.BackOffAsync(WaitReason.Revision)) return failed.Answer;
             }
         }
     }

@@ -112,8 +112,9 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
     public void Release(long bytes = long.MaxValue) => _reads?.Memory.Release(bytes);
 
     /// <summary>Waits before a retry, with exponential backoff. Returns false if the plan must stop instead of retrying.</summary>
-    public Pending<bool> BackOffAsync()
+    public Pending<bool> BackOffAsync(WaitReason reason)
     {
+        client?.WaitsFor = reason;
         Pending<bool> mayRetry = new();
         host.Schedule(Math.Min(deadlineMicros, host.Now + _backoff.Micros), () => mayRetry.Complete(!MustStop));
         _backoff.Grow();
@@ -143,8 +144,10 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
         Pending<KvResponse> answer = new();
         PlanReads? reads = request.IsWrite ? null : _reads;
         reads?.OnSent();
+        client?.WaitsFor = WaitReason.Step;
         new InternalCall(host.Worker, request, hash, deadlineMicros, OnAnswer, reads?.Memory)
         {
+            Client = client,
             Memory = reads is null ? null : client!.Memory,
             PlannedVersion = plannedVersion,
             ReadRevision = readRevision,

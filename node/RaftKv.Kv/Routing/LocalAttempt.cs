@@ -18,6 +18,8 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
 
     public override long DeadlineMicros => call.DeadlineMicros;
 
+    public override WaitReason WaitsFor { get => call.WaitsFor; set => call.WaitsFor = value; }
+
     public override long? MaxResultBytes => router.MaxInlineAnswerBytes;
 
     public override void OnAppended(Proposal proposal)

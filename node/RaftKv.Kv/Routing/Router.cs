@@ -45,6 +45,7 @@ public sealed class Router : IRouter
     private readonly CapacityWaits _capacity;
     private readonly CallDeadlines _deadlines;
     private readonly ActiveCalls _active;
+    private readonly WaitSampler _waits;
     private readonly List<KvCall> _pausedBriefly = [];
 
     public Router(RouterOptions options, ShardMap map, GroupWorker worker, IPeerLinks links)
@@ -69,6 +70,7 @@ public sealed class Router : IRouter
         _capacity = new CapacityWaits(options.NodeName, worker, Resume);
         _deadlines = new CallDeadlines(options.NodeName, Timeouts, Map, _leaders, _leaderless, _forwarder);
         _active = new ActiveCalls(options, onRemoved: _forwarder.Forget, onRefused: () => CallRefusals++);
+        _waits = new WaitSampler(options.Waits ?? new(), worker, _forwarder);
     }
 
     public string NodeName => Options.NodeName;
@@ -120,7 +122,7 @@ public sealed class Router : IRouter
     /// <inheritdoc cref="LeaderlessShards.AreAll"/>
     public bool HasNoLeader => _leaderless.AreAll;
 
-    public bool HasCalls => !_active.IsEmpty || _fromPeers.HasOpen || Sequence.Gate.HasCalls || Writes.HoldsWrites;
+    public bool HasCalls => !_active.IsEmpty || !_fromPeers.Open.IsEmpty || Sequence.Gate.HasCalls || Writes.HoldsWrites;
 
     internal RouterOptions Options { get; }
 
@@ -178,6 +180,9 @@ public sealed class Router : IRouter
         }
     }
 
+    public void BeforeTick(long now, long tickMicros, long lateMicros) =>
+        _waits.Sample(now, tickMicros, lateMicros, _active, _fromPeers.Open);
+
     public void OnTick(long now)
     {
         _leaders.OnTick();
@@ -191,7 +196,7 @@ public sealed class Router : IRouter
             call.ImmediateRetries = 0;
             if (call.Plan is { HasLostClient: true })
                 call.TryComplete(KvResponse.Fail(ErrorCode.Deadline, "the client has gone", NodeName));
-            else if (call.WaitReason == RetryReason.NoMemory || call.IsAwaitingMemory) _capacity.OnTick(now, call);
+            else if (call.RetryReason == WaitReason.Memory || call.IsAwaitingMemory) _capacity.OnTick(now, call);
             else if (call.State == CallState.WaitingForMap) OnAnswer(now, call, call.DeferredAnswer!);
             else if (_deadlines.IsDue(now, call)) _deadlines.Expire(now, call, MustAwaitReopening(call));
             else if (Sequence.Serializable.TryGiveUp(now, call) || call.State == CallState.WaitingToRetry) Route(now, call);
@@ -289,7 +294,7 @@ public sealed class Router : IRouter
 #endif
         bool hasTime = now < call.DeadlineMicros;
         if (response.NeededBytes > 0 && !call.IsWrite) _capacity.AwaitMemory(now, call, response.NeededBytes);
-        else if (response.Conflict?.Kind == ConflictKind.PeerFull) CapacityWaits.AwaitPeer(now, call, response);
+        else if (response.Conflict?.Kind == ConflictKind.PeerFull) CapacityWaits.AwaitPeer(now, call, response, WaitReason.PeerFull);
         else if (hasTime && response.Conflict is { } conflict) OnConflict(now, call, response, conflict);
         else if (RequestRunner.IsBusy(response)) OnLeaderBusy(now, call, response);
         else if (Sequence.MustRereadAtRevision(call, response)) RereadAtRevision(now, call);
@@ -310,6 +315,7 @@ public sealed class Router : IRouter
         }
 
         _active.Add(now, call);
+        _waits.OnAdmitted(now, call);
         Route(now, call);
     }
 
@@ -328,7 +334,7 @@ public sealed class Router : IRouter
         call.BeginAttempt(shard);
         if (MustAwaitReopening(call))
         {
-            call.WaitToRetry(RetryReason.Reopening);
+            call.WaitToRetry(WaitReason.Reopening);
             return;
         }
 
@@ -362,7 +368,7 @@ public sealed class Router : IRouter
     private void RetryLocked(long now, KvCall call)
     {
         if (call.DeadlineMicros - now > Timeouts.MinTimeToHoldMicros && call.ImmediateRetries++ == 0) Route(now, call);
-        else PauseBriefly(now, call, RetryReason.Locked);
+        else PauseBriefly(now, call, WaitReason.Locked);
     }
 
     /// <summary>
@@ -373,11 +379,11 @@ public sealed class Router : IRouter
     {
         call.OnConflict(refusal);
         if (now >= Timeouts.EndOfWait(call.AdmittedAt, call.DeadlineMicros)) call.TryComplete(refusal);
-        else if (call.State == CallState.Local) PauseBriefly(now, call, RetryReason.LeaderBusy);
-        else call.WaitToRetry(RetryReason.LeaderBusy);
+        else if (call.State == CallState.Local) PauseBriefly(now, call, WaitReason.LeaderBusy);
+        else call.WaitToRetry(WaitReason.LeaderBusy);
     }
 
-    private void PauseBriefly(long now, KvCall call, RetryReason reason)
+    private void PauseBriefly(long now, KvCall call, WaitReason reason)
     {
         call.WaitToRetry(reason);
         _pausedBriefly.Add(call);
@@ -423,7 +429,7 @@ public sealed class Router : IRouter
         }
         else if (!call.HasReadRevision && OwnWrites.IsTooOld(call, response))
         {
-            call.WaitToRetry(RetryReason.ReplicaLags);
+            call.WaitToRetry(WaitReason.CatchUp);
             if (_ownWrites.TryAskAgain(call, from)) Resume(now, call);
         }
         else
@@ -442,13 +448,13 @@ public sealed class Router : IRouter
     private void OnNotLeader(long now, KvCall call, NodeId from, NodeId hint)
     {
         call.Certainty.OnNotApplied();
-        call.WaitToRetry(RetryReason.NoLeader);
+        call.WaitToRetry(WaitReason.NoLeader);
         if (call.IsStaleRead) return;
         _leaders.OnHint(call.Group, hint);
         bool knowsNewLeader = _leaders.KnownLeaderOf(call.Group) is { } leader && leader != from;
         bool mustPoll = Map.HasController && !_leaders.HasReplica(call.Group);
         if (knowsNewLeader || (mustPoll && call.ImmediateRetries++ < MaxImmediateRetries)) Resume(now, call);
-        else if (mustPoll && now - call.AdmittedAt < YoungCallMicros) PauseBriefly(now, call, RetryReason.NoLeader);
+        else if (mustPoll && now - call.AdmittedAt < YoungCallMicros) PauseBriefly(now, call, WaitReason.NoLeader);
     }
 
     /// <summary>
@@ -470,7 +476,7 @@ public sealed class Router : IRouter
         // A stale read may have met a replica that has not applied a merge yet.
         bool hasLagged = call.IsStaleRead && response.Epoch.Version < call.RoutedVersion;
         if (response.Error is not null && (hasMoved || mayNeedPlan)) RetryNotApplied(now, call);
-        else if (response.Error is not null && hasLagged) PauseBriefly(now, call, RetryReason.ReplicaLags);
+        else if (response.Error is not null && hasLagged) PauseBriefly(now, call, WaitReason.CatchUp);
         else call.TryComplete(response);
     }
 
@@ -486,10 +492,9 @@ public sealed class Router : IRouter
         // A transaction's coordinator must decide whether to wait, because it may hold locks in other shards.
         bool mayWait = call.Operation is not (KvOperation.Prepare or KvOperation.Finish);
         if (kind == ConflictKind.Late && call.ImmediateRetries++ < MaxImmediateRetries) Route(now, call);
-        else if (kind == ConflictKind.Late) call.WaitToRetry(RetryReason.LateRevision);
-        else if (kind == ConflictKind.NoSequencer) call.WaitToRetry(RetryReason.NoSequencer);
+        else if (kind is ConflictKind.Late or ConflictKind.NoSequencer) call.WaitToRetry(WaitReason.Revision);
         else if (kind == ConflictKind.Locked && mayWait) RetryLocked(now, call);
-        else if (kind == ConflictKind.Sealed && mayWait) PauseBriefly(now, call, RetryReason.Merging);
+        else if (kind == ConflictKind.Sealed && mayWait) PauseBriefly(now, call, WaitReason.Merge);
         else if (call is InternalCall) call.TryComplete(response);
         else if (!Map.TryReach(response.Group, response.Epoch)) call.WaitForMap(response);
         else if (!Map.HasOneSequence && kind is ConflictKind.Spread or ConflictKind.NoTicket) call.WaitForMap(response);

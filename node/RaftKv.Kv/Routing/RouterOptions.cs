@@ -10,6 +10,12 @@ public sealed record RouterOptions(string NodeName, ulong BootId)
     /// <summary>The node's memory for calls. The APIs and the watches reserve from the same pool.</summary>
     public RequestPool Pool { get; init; } = new(Limits.Gibi);
 
+    /// <summary>Where the router adds up how long calls wait, if anybody reads that.</summary>
+    public WaitTotals? Waits { get; init; }
+
+    /// <summary>STEP calls this when a request that a peer has forwarded ends after waiting. It must not block.</summary>
+    public Action<CallWaits>? OnForwardWaited { get; init; }
+
     /// <summary>The maximum number of calls in flight. Further calls are refused as overloaded.</summary>
     public int MaxCalls { get; init; } = 65_536;
 

@@ -35,8 +35,8 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     /// <summary>Whether the answer must say if this node is congested, because the request counts in its sender's window.</summary>
     public bool ReportsCongestion => IsTxnStep || Operation == KvOperation.Admit;
 
-    /// <summary>Whether <see cref="LinkWaits"/> holds the write.</summary>
-    public bool AwaitsLinks { get; set; }
+    /// <summary>What holds the attempt. Once a write is appended, its <see cref="Proposal"/> tells more. APPLY sets this too.</summary>
+    public virtual WaitReason WaitsFor { get; set; }
 
     public GroupId Group { get; set; }
 
@@ -140,6 +140,12 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     {
         if (result.Outcome == TransferOutcome.Done) Context.OnTransferred?.Invoke(group, result);
         Complete(AnswersOf(group, result.Term).Describe(result));
+    }
+
+    bool IReadOwner.TryEndAtProof(long now, Term term)
+    {
+        WaitsFor = WaitReason.Apply;
+        return false;
     }
 
     public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease)
@@ -246,11 +252,13 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
         if (!isSequenced) return answers.Serve(state, read, AgeMicros, TimeMillis);
         if (!state.TryBeginRead(ref _point, read, Barrier, KnownVersion, out ReadWait wait))
         {
+            WaitsFor = wait.Part is null ? WaitReason.CatchUp : WaitReason.Locked;
             OnWaiting();
             state.AwaitRead(wait, () => IsWanted, ServeLater(state, group, term));
             return null;
         }
 
+        WaitsFor = WaitReason.Apply;
         try
         {
             KvResponse response = answers.Serve(state, read, AgeMicros, TimeMillis, isExact: Barrier is { IsExact: true });

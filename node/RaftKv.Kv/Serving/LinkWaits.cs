@@ -23,7 +23,6 @@ internal sealed class LinkWaits(string nodeName, GroupWorker worker, ResumeWrite
     {
         int bytes = write.Entry.Length;
         if (!AppliesTo(write.Operation, bytes) || worker.RoutesOf(write.Group).WaitFor(bytes) is not { } wait) return false;
-        write.AwaitsLinks = true;
         _places.Add(new Place(now, resume) { Wait = wait, Write = write });
         wait.Begin(_places[^1]);
         return true;
@@ -64,7 +63,7 @@ internal sealed class LinkWaits(string nodeName, GroupWorker worker, ResumeWrite
         public Attempt Leave()
         {
             Attempt write = Write!;
-            (Write, write.AwaitsLinks) = (null, false);
+            Write = null;
             return write;
         }
 

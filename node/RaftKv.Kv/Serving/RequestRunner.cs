@@ -55,7 +55,7 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
         byte knownLevel = FeatureLevel.Newest)
     {
         RaftGroup? replica = _worker.Find(group);
-        (attempt.Group, attempt.Operation) = (group, operation);
+        (attempt.Group, attempt.Operation, attempt.WaitsFor) = (group, operation, WaitReason.Apply);
         if (operation == KvOperation.EtcdList && attempt.Barrier is { IsExact: true } && HasState(replica))
             attempt.BeginPiggybacks(now);
         if (attempt.Barrier is { } barrier) return TryReadAt(now, replica, barrier.Watermark, attempt);
@@ -76,6 +76,7 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
         }
 
         if (info.Kind == OperationKind.LeaderRead) attempt.TimeMillis = _worker.TimeMillisOf(now, group);
+        attempt.WaitsFor = info.Kind == OperationKind.Handover ? WaitReason.Transfer : WaitReason.ReadIndex;
         bool leads = info.Kind == OperationKind.Handover
             ? _worker.TryTransfer(now, group, new NodeId(KvRequest.NumberOf(KvRequest.Decode(request))), attempt)
             : _worker.TryRead(now, group, attempt, consistency == KvConsistency.Lease);
@@ -90,6 +91,7 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
     {
         if (!HasState(replica)) return RunStatus.NotHere;
         attempt.AgeMicros = _worker.AgeMicros(now, replica!.Group);
+        if (replica.Applied < attempt.MinIndex) attempt.WaitsFor = WaitReason.CatchUp;
         _worker.ReadAsIs(now, replica.Group, attempt, attempt.MinIndex);
         return RunStatus.Begun;
     }

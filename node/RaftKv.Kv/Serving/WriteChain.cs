@@ -60,7 +60,7 @@ internal sealed class WriteChain
             status = write.NextStage++ switch
             {
                 WriteStage.Quota => HoldForQuotaCheck(now, write),
-                WriteStage.Links => _linkWaits.TryHold(now, write) ? RunStatus.Waiting : null,
+                WriteStage.Links => _linkWaits.TryHold(now, write) ? Held(write, WaitReason.LinkFull) : null,
                 WriteStage.Limits => Refuse(write, _tables.Admit(now, write) ?? RefusalForSpace(write)),
                 WriteStage.Release => Refuse(write, AdaptToOldestMember(write)),
                 WriteStage.Shard => Refuse(write, RefusalByShard(shard, write)),
@@ -116,7 +116,7 @@ internal sealed class WriteChain
         // A held write that meets a transfer is retried at once. Its retry must wait, or it would circle until the transfer ends.
         if (_worker.TransferTargetOf(write.Group) is not null) return RunStatus.HandingOver;
         Quotas.Hold(now, write, limited);
-        return RunStatus.Waiting;
+        return Held(write, WaitReason.Quota);
     }
 
     private KvResponse? RefusalForSpace(Attempt write)
@@ -162,7 +162,7 @@ internal sealed class WriteChain
         // A leader takes no proposals during a leadership transfer, so the write would waste its credit and its revision.
         if (_worker.TransferTargetOf(write.Group) is not null) return RunStatus.HandingOver;
         if (_paced.TryPass(now, shard, write.Operation, write.Entry.Length)) return null;
-        return _paced.TryHold(now, write) ? RunStatus.Waiting : Refuse(write, ConflictKind.Sealed);
+        return _paced.TryHold(now, write) ? Held(write, WaitReason.Merge) : Refuse(write, ConflictKind.Sealed);
     }
 
     private RunStatus? HoldForLock(long now, KvStateMachine shard, Attempt write)
@@ -175,18 +175,20 @@ internal sealed class WriteChain
         if (!write.MayHaveClaim || claims.HolderOf(shard, write.Entry, waitsUntil) is not { } holder) return null;
 
         // The step of a transaction does not wait here, because its coordinator must decide whether to release the locks in other shards.
-        return !write.IsTxnStep && _lockWaits.TryHold(now, write, holder) ? RunStatus.Waiting : Refuse(write, ConflictKind.Locked, holder);
+        bool isHeld = !write.IsTxnStep && _lockWaits.TryHold(now, write, holder);
+        return isHeld ? Held(write, WaitReason.Locked) : Refuse(write, ConflictKind.Locked, holder);
     }
 
     private RunStatus? HoldForRevision(Attempt write)
     {
         uint count = write.Operation is KvOperation.Batch or KvOperation.Finish ? KvRequest.Decode(write.Entry).RevisionCount : 1;
-        return _gate.TryHold(write, count) ? RunStatus.Waiting : Refuse(write, ConflictKind.NoSequencer);
+        return _gate.TryHold(write, count) ? Held(write, WaitReason.Revision) : Refuse(write, ConflictKind.NoSequencer);
     }
 
     private RunStatus? Append(long now, Attempt write)
     {
         GroupId group = write.Group;
+        write.WaitsFor = WaitReason.Persist;
         (ProposeStatus status, LogIndex index, _) = _worker.Propose(now, group, write.Level, write.Entry, write, write.Revision);
         if (status == ProposeStatus.Appended) write.OnAppended(new Proposal(group, _worker.Find(group)!.Replica, index));
         return status switch
@@ -196,6 +198,12 @@ internal sealed class WriteChain
             ProposeStatus.NotLeader => RunStatus.HandingOver,
             _ => throw new InvariantViolatedException($"{group}: a proposal ended with {status}"),
         };
+    }
+
+    private static RunStatus Held(Attempt write, WaitReason reason)
+    {
+        write.WaitsFor = reason;
+        return RunStatus.Waiting;
     }
 
     private RunStatus? Refuse(Attempt write, ConflictKind conflict, TxnId holder = default) =>

@@ -8,7 +8,9 @@ public sealed class WaitTotals
 {
     private static readonly string[] s_labels = Array.ConvertAll(Enum.GetNames<WaitReason>(), JsonNamingPolicy.KebabCaseLower.ConvertName);
 
-    private readonly long[] _micros = new long[s_labels.Length];
+    private readonly long[] _micros = new long[Reasons];
+
+    public static int Reasons => s_labels.Length;
 
     /// <summary>The reasons that metrics and charts show.</summary>
     public static ImmutableArray<WaitReason> Reported { get; } = [.. Enum.GetValues<WaitReason>().Except([WaitReason.Forwarded])];

@@ -26,6 +26,10 @@ public interface IRouter
     /// </summary>
     byte[]? RefusalOf(FrameKind kind, ReadOnlyMemory<byte> body);
 
+    /// <summary>Begins the turn of a tick. No event has been handled yet, so the calls stand as they did when the tick was due.</summary>
+    /// <param name="lateMicros">How long ago that was.</param>
+    void BeforeTick(long now, long tickMicros, long lateMicros) { }
+
     /// <summary>Checks deadlines and retries calls, once per tick.</summary>
     void OnTick(long now);
 

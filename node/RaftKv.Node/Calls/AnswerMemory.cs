@@ -113,7 +113,7 @@ internal sealed class AnswerMemory(Caller caller)
     {
         UsedBytes = 0;
         long deadline = (IsStreaming ? caller with { TimeoutMillis = Limits.Default.MaxDeadlineMillis } : caller).Deadline;
-        await Reservation.AcquireAsync(bytes, deadline, caller.Gone);
+        await Reservation.AcquireAsync(bytes, deadline, caller.Waits, caller.Gone);
         _turnEndsAt = BootClock.DeadlineIn(TurnMillis);
     }
 }

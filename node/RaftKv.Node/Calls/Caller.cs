@@ -34,6 +34,9 @@ internal readonly record struct Caller(
     /// <summary>For a step of the node's own: the <see cref="KvRequest.User"/> of the client that it is for.</summary>
     public ulong LeaseUser { get; init; }
 
+    /// <summary>Records where the time of the request goes. Its creator reports a slow request.</summary>
+    public CallWaits? Waits { get; init; }
+
     /// <summary>When a question that is asked now must be answered.</summary>
     public long Deadline => Math.Min(Expiry, BootClock.DeadlineIn(TimeoutMillis));
 

@@ -1,6 +1,7 @@
 using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.Node.Native;
+using RaftKv.Node.Telemetry;
 
 namespace RaftKv.Node.Calls;
 
@@ -20,6 +21,11 @@ internal abstract class DispatchedCall(byte[] request, KvOperation operation, ul
     /// <summary>When the call was made, in µs on the host's clock.</summary>
     public long StartedAt { get; } = BootClock.NowMicros;
 
+    public override long? PostedAt => StartedAt;
+
+    /// <summary>Where the call reports that it was slow. It is null if the call is part of a request that does so.</summary>
+    public SlowCallLog? SlowCalls { get; set; }
+
     /// <summary>When the answer came, on the same clock.</summary>
     public long CompletedAt { get; private set; }
 
@@ -30,7 +36,16 @@ internal abstract class DispatchedCall(byte[] request, KvOperation operation, ul
     {
         CompletedAt = BootClock.NowMicros;
         Standing?.Usage?.OnServed(Request.Length + response.ValueBytes);
+        if (Operation != KvOperation.Changes) ReportTime(response);
         Deliver(response);
+    }
+
+    /// <summary>Queues refuse a call when a tenth of its time is left, and a gRPC client cancels it just before its deadline.</summary>
+    private void ReportTime(KvResponse response)
+    {
+        bool hasMissedDeadline = response.Error is not null && DeadlineMicros - CompletedAt <= (DeadlineMicros - StartedAt) / 10;
+        if (hasMissedDeadline) Waits?.HasMissedDeadline = true;
+        SlowCalls?.OnEnded(Operation, CompletedAt - StartedAt, Waits, hasMissedDeadline);
     }
 
     /// <summary>Must not block: it runs on the STEP or APPLY thread.</summary>

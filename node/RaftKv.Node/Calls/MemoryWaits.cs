@@ -11,7 +11,8 @@ internal static class MemoryWaits
     /// Releases what the reservation holds, and waits for this many bytes. Throws <see cref="ApiException"/> if the queue is full, or when
     /// a tenth of the time is left, so that the client still learns that nothing was applied.
     /// </summary>
-    public static async ValueTask AcquireAsync(this MemoryReservation memory, long bytes, long deadline, CancellationToken gone)
+    public static async ValueTask AcquireAsync(
+        this MemoryReservation memory, long bytes, long deadline, CallWaits? waits, CancellationToken gone)
     {
         memory.ReleaseAll();
         if (memory.TryGrow(bytes)) return;
@@ -21,9 +22,11 @@ internal static class MemoryWaits
         if (grant == MemoryGrant.Queued)
         {
             TimeSpan patience = TimeSpan.FromMilliseconds(Math.Clamp((deadline - BootClock.NowMicros) / 10_000 * 9, 0, int.MaxValue));
-            await granted.Task.WaitAsync(patience, gone).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            Task wait = granted.Task.WaitAsync(patience, gone).TimedAsync(WaitReason.Memory, waits);
+            await wait.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (!memory.TryCancelWait() && memory.Bytes >= bytes) return;
             gone.ThrowIfCancellationRequested();
+            waits?.HasMissedDeadline = true;
         }
 
         throw new ApiException(ErrorCode.Overloaded, memory.Refuse(bytes, grant), memory.Pool.LargestOf(memory.Use), bytes);

@@ -14,6 +14,7 @@ internal sealed class PendingCall : DispatchedCall, IValueTaskSource<KvResponse>
     {
         (Memory, EndsWithoutLeader, NeedsClusterRevision) = (caller.Memory, caller.EndsWithoutLeader, caller.NeedsClusterRevision);
         (Standing, AnswerCopies, ReadsReplicaAsIs) = (caller.Identity.Standing, caller.AnswerCopies, caller.ReadsReplicaAsIs);
+        Waits = caller.Waits;
         if (caller.AbandonsWhenGone || !(IsWrite || IsTransfer))
             _abandonment = caller.Gone.UnsafeRegister(static call => ((PendingCall)call!).Abandon(), this);
     }

@@ -55,6 +55,8 @@ internal sealed class RequestDispatcher(string nodeName, Limits limits, GroupWor
     public T Post<T>(T call)
         where T : DispatchedCall
     {
+        if (call.Waits is null) call.SlowCalls = metrics.SlowCalls;
+
         // The request pool has counted the bytes already.
         if (!worker.TryPost(call, bytes: 0)) call.Refuse(KvResponse.Fail(ErrorCode.Overloaded, "this node has too much waiting", nodeName));
         return call;

@@ -117,9 +117,17 @@ internal sealed class DirectApi(
     public async Task AnswerAsync(
         Identity identity, IMessage rpc, IAnswerWriter answer, MemoryReservation memory, long? clientDeadline, CancellationToken gone)
     {
-        Caller caller = Caller.OfEtcd(identity, clientDeadline, limits, memory, gone);
-        if (rpc is TxnRequest txn) await answer.WriteWholeAsync(await etcd.RunAsync(txn, caller, fence: null), [], gone);
-        else await etcd.SeveralAsync((RangeRequest)rpc, answer, caller);
+        Caller caller = Caller.OfEtcd(identity, clientDeadline, limits, memory, gone) with { Waits = new CallWaits(metrics.Waits) };
+        long startedAt = BootClock.NowMicros;
+        try
+        {
+            if (rpc is TxnRequest txn) await answer.WriteWholeAsync(await etcd.RunAsync(txn, caller, fence: null), [], gone);
+            else await etcd.SeveralAsync((RangeRequest)rpc, answer, caller);
+        }
+        finally
+        {
+            metrics.SlowCalls.OnEnded(Call.EtcdKv, BootClock.NowMicros - startedAt, caller.Waits);
+        }
     }
 
     /// <summary>The last header block of a <see cref="DirectRpc"/> that has failed.</summary>

@@ -57,7 +57,8 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, Caller
     public static EtcdCall Of(HttpContext http, DateTime deadline, Limits limits, CancellationToken gone)
     {
         long? named = deadline == DateTime.MaxValue ? null : BootClock.NowMicros + (long)Math.Max(1, (deadline - DateTime.UtcNow).TotalMicroseconds);
-        return new EtcdCall(http, limits, Caller.OfEtcd(http.Identity(), named, limits, http.AnswerMemory(), gone));
+        Caller caller = Caller.OfEtcd(http.Identity(), named, limits, http.AnswerMemory(), gone) with { Waits = http.Waits() };
+        return new EtcdCall(http, limits, caller);
     }
 
     /// <summary>A call that may go on for long asks this between its steps. Otherwise it would hold up the node's stop.</summary>

@@ -88,7 +88,7 @@ internal sealed class RangeCall(
         CancellationToken noWait = new(canceled: true);
         try
         {
-            return await turns.RunAsync(name, (ulong)startedAt, _ => MeasureAsync(measuring), noWait);
+            return await turns.RunAsync(name, (ulong)startedAt, _ => MeasureAsync(measuring), caller.Waits, noWait);
         }
         catch (OperationCanceledException busy) when (busy.CancellationToken == noWait)
         {
@@ -97,7 +97,7 @@ internal sealed class RangeCall(
             _kept.Clear();
             reader.GiveBack();
             reader.Memory.Trim();
-            return await turns.RunAsync(name, (ulong)startedAt, _ => MeasureAsync(measuring), caller.Gone);
+            return await turns.RunAsync(name, (ulong)startedAt, _ => MeasureAsync(measuring), caller.Waits, caller.Gone);
         }
     }
 

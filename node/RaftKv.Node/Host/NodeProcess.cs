@@ -52,7 +52,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     private readonly ResourcePlan _resources;
     private readonly NodeApis _apis;
     private readonly WebApplication _web;
-    private readonly NodeMetrics _metrics = new();
+    private readonly NodeMetrics _metrics;
     private readonly ClusterClock _clock = new(TimeProvider.System, static () => BootClock.NowMicros);
     private readonly PumpTelemetry _pumpTelemetry;
     private readonly Exporters _exporters;
@@ -69,6 +69,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         (_directory, _rocks, _newShards) = (start.Directory, start.Rocks, start.NewShards);
         (_files, _resources, _logger) = (start.Files, options.Resources, start.Logger);
         _peers = new NodePeers(start, options.ScaledMicros(AwaitPeersMillis));
+        long slowMicros = options.ScaledMicros(SlowCallLog.SlowMillis);
+        _metrics = new NodeMetrics(new SlowCallLog(loggers.CreateLogger<SlowCallLog>(), slowMicros, static () => BootClock.NowMicros));
         _pumpTelemetry = new PumpTelemetry(_metrics, loggers.CreateLogger<PumpTelemetry>());
         _exporters = new(start.Identity.Name, NodeIdentity.FormatId(start.Identity.ClusterId), options.OtlpEndpoint, _metrics.Grpc);
 
@@ -77,7 +79,12 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _shardMachines = CreateShardMachines(start);
         NodeMachines machines = new(start.Stores, _shardMachines);
         _host = MultiRaftHost.Start(hostOptions, node.Recovered, node.Log, machines, _peers.Links, BootClock.NowMicros);
-        Router router = new(RouterOptionsOf(options, start.Identity, start.BootId, _clock.ForKeys), node.Map, _host.Worker, _peers.Links);
+        RouterOptions routerOptions = RouterOptionsOf(options, start.Identity, start.BootId, _clock.ForKeys) with
+        {
+            Waits = _metrics.Waits,
+            OnForwardWaited = _metrics.SlowCalls.OnForwardWaited,
+        };
+        Router router = new(routerOptions, node.Map, _host.Worker, _peers.Links);
         _lender = router.Pool.Lender;
         _control = new NodeControl(start, _peers, _host, machines, router, _clock, OnState);
         _pumps = new PumpThreads(_host);

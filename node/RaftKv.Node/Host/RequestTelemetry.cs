@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
+using RaftKv.Kv;
 using RaftKv.Node.Etcd;
 using RaftKv.Node.Http;
 using RaftKv.Node.Telemetry;
@@ -36,6 +37,7 @@ internal sealed partial class RequestTelemetry(NodeMetrics metrics, ILogger<Requ
     public Request Begin(HttpContext http, in RequestTarget target, Route? route, Call call)
     {
         if (call is Call.EtcdKv or Call.Grpc) metrics.Grpc.Started(http.Request.Path.Value ?? "");
+        http.Features.Set(new CallWaits(metrics.Waits));
         return new(call, Stopwatch.GetTimestamp(), Source.HasListeners() && !call.IsProbe() ? StartSpan(http, target, route, call) : null);
     }
 
@@ -45,6 +47,7 @@ internal sealed partial class RequestTelemetry(NodeMetrics metrics, ILogger<Requ
         int status = isClientGone ? ClientGone : request.Call is Call.EtcdKv or Call.Grpc ? GrpcApi.HttpStatusOf(http) : http.Response.StatusCode;
         TimeSpan elapsed = Stopwatch.GetElapsedTime(request.BeganAt);
         metrics.Requested(request.Call, status, elapsed);
+        metrics.SlowCalls.OnEnded(request.Call, (long)elapsed.TotalMicroseconds, http.Waits()!);
         if (TrafficCounts.IsWrite(request.Call, http.Request.Path.Value) is { } isWrite) metrics.Traffic.Add(isWrite, status, elapsed);
         if (request.Call is Call.EtcdKv or Call.Grpc) metrics.Grpc.Handled(http.Request.Path.Value ?? "", GrpcApi.CodeOf(http), elapsed);
         if (logger.IsEnabled(LogLevel.Debug)) Log(request.Call, http, status, elapsed);

@@ -89,7 +89,7 @@ internal sealed class Locks(
         Footprint keys = Footprint.Of(contender.Queue.Keys, KeyUse.Read | KeyUse.Write) with { Fence = contender.Fence, Leases = [LeaseName.Of(contender.Lease)] };
         contender.User = access.Check(caller, AccessAction.Use, keys);
         if (contender.Queue.Prefix.Length is > ShortNameBytes and var nameBytes && caller.Memory is { } memory)
-            await memory.AcquireAsync(NameCopiesToEnter * nameBytes, caller.Deadline, caller.Gone);
+            await memory.AcquireAsync(NameCopiesToEnter * nameBytes, caller.Deadline, caller.Waits, caller.Gone);
         if (contender.Lease == 0) contender.Lease = (await leases.GrantAsync(caller, 0, contender.Queue.Keys.Hash, DefaultTtlSeconds)).Id;
         ChargeBytes(caller, contender.Queue, contender.Value);
         using HeldRight right = new(access, caller, keys, caller.Gone);
@@ -324,7 +324,8 @@ internal sealed class Locks(
             try
             {
                 if (queue.Prefix.Length <= ShortNameBytes) return await AttemptAsync();
-                return await _withdrawals.RunAsync(queue.Prefix, (ulong)own.CreateRevision, _ => AttemptAsync(), CancellationToken.None);
+                return await _withdrawals.RunAsync(
+                    queue.Prefix, (ulong)own.CreateRevision, _ => AttemptAsync(), waits: null, CancellationToken.None);
             }
             catch (ApiException problem) when (problem.Error.Retryable)
             {

@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using RaftKv.Contracts;
+using RaftKv.Kv;
 using RaftKv.Node.Calls;
 
 namespace RaftKv.Node.Services;
@@ -14,7 +15,7 @@ internal sealed class Turns<TShared>(int places)
     private long _arrivals;
 
     /// <param name="patience">Ends only the wait. A caller that finds a free place runs even if this has fired.</param>
-    public async Task<T> RunAsync<T>(ByteString name, ulong rank, Func<TShared, Task<T>> work, CancellationToken patience)
+    public async Task<T> RunAsync<T>(ByteString name, ulong rank, Func<TShared, Task<T>> work, CallWaits? waits, CancellationToken patience)
     {
         TaskCompletionSource turn = new(TaskCreationOptions.RunContinuationsAsynchronously);
         (ulong, long) position = (rank, Interlocked.Increment(ref _arrivals));
@@ -28,7 +29,7 @@ internal sealed class Turns<TShared>(int places)
 
         try
         {
-            await turn.Task.WaitAsync(patience);
+            if (!turn.Task.IsCompleted) await turn.Task.WaitAsync(patience).TimedAsync(WaitReason.Admission, waits);
             return await work(line.Shared);
         }
         finally
@@ -47,10 +48,11 @@ internal sealed class Turns<TShared>(int places)
         patience.CancelAfter(caller.RemainingMillis);
         try
         {
-            return await RunAsync(name, rank, work, patience.Token);
+            return await RunAsync(name, rank, work, caller.Waits, patience.Token);
         }
         catch (OperationCanceledException)
         {
+            caller.Waits?.HasMissedDeadline |= !caller.Gone.IsCancellationRequested;
             throw new ApiException(ErrorCode.Deadline, $"the timeout expired while {places} earlier calls were {activity}");
         }
     }

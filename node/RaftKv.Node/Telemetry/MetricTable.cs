@@ -28,6 +28,9 @@ internal static class MetricTable
         + "503 and 504 mean that shards have no leader or writes are too slow: check /readyz and the `raftkv.write.*` metrics. "
         + "499 means that the client disconnected.",
         Call, Status);
+    public static readonly MetricName Waits = Counter(
+        "raftkv.wait.time", "s", "Time that calls have waited on this node, by reason; mostly sampled at each tick",
+        "Sum its rate over all nodes. The largest reason says why calls are slow.", "raftkv.reason");
     public static readonly MetricName DirectRequests = Counter(
         "raftkv.server.requests.direct", "{request}", "Key requests served by the direct path, a fast path that bypasses the web framework",
         "If their share is low, make clients reuse connections. Tracing and the debug log level disable the direct path.");
@@ -334,7 +337,7 @@ internal static class MetricTable
         "etcd.disk.backend_commit_duration",
         "The same as `raftkv.write.apply.duration`, which is measured only on leaders and includes no disk sync", AsEtcd);
     public static readonly MetricName EtcdRoundTrip = Seconds(
-        "etcd.network.peer_round_trip_time", "Heartbeat round-trip time by member id; not measured for members running release 1.1",
+        "etcd.network.peer_round_trip_time", "Heartbeat round-trip time by member id",
         "High values mean that the network is slow or one of the two nodes is short of CPU.", Member);
     public static readonly MetricName EtcdSendFailures = Counter(
         "etcd.network.peer_sent_failures", "{frame}", "Heartbeats that could not be sent, by member id",
@@ -426,8 +429,8 @@ internal static class MetricTable
     [
         new(
             "Requests",
-            [Requests, DirectRequests, Connections, ConnectionsRefused, OpenStreams, UntakenBytes, SlowClients, Watchers, WatchHistoryReads,
-                WatchUnsent]),
+            [Requests, Waits, DirectRequests, Connections, ConnectionsRefused, OpenStreams, UntakenBytes, SlowClients, Watchers,
+                WatchHistoryReads, WatchUnsent]),
         new("Leases", [Leases, LeaseLimit]),
         new("Security", [SecurityAlarms, CertificateExpiry, FailedHandshakes, PlainConnections, PlainAllowed]),
         new("Writes, stage by stage", [Write, Persist, Commit, Apply, Reply]),

@@ -48,8 +48,9 @@ internal sealed class NodeMetrics : IDisposable
     private Func<NodeId, ulong> _memberIdOf = static node => node.Value;
     private long _failedHttpWrites;
 
-    public NodeMetrics()
+    public NodeMetrics(SlowCallLog slowCalls)
     {
+        SlowCalls = slowCalls;
         _requests = Histogram(MetricTable.Requests);
         _persist = Histogram(MetricTable.Persist);
         _commit = Histogram(MetricTable.Commit);
@@ -63,6 +64,7 @@ internal sealed class NodeMetrics : IDisposable
         _etcdCommits = Histogram(MetricTable.EtcdCommit);
         _roundTrips = Histogram(MetricTable.EtcdRoundTrip);
         _heartbeatsNotSent = Counter(MetricTable.EtcdSendFailures);
+        _meter.CreateObservableCounter(MetricTable.Waits.Name, SecondsWaited, MetricTable.Waits.Unit, MetricTable.Waits.Description);
         ProcessMetrics.AddTo(_meter);
     }
 
@@ -71,6 +73,8 @@ internal sealed class NodeMetrics : IDisposable
     public TrafficCounts Traffic { get; } = new();
 
     public WaitTotals Waits { get; } = new();
+
+    public SlowCallLog SlowCalls { get; }
 
     /// <summary>
     /// Adds the metrics that are read only when somebody asks for them. Called once, when everything they read from exists.
@@ -255,7 +259,11 @@ internal sealed class NodeMetrics : IDisposable
         _etcdCommits.Record(micros / 1e6);
     }
 
-    public void Replied(long micros) => _reply.Record(micros / 1e6);
+    public void Replied(long micros)
+    {
+        _reply.Record(micros / 1e6);
+        Waits.Add(WaitReason.Reply, micros);
+    }
 
     public void Written(long micros) => _write.Record(micros / 1e6);
 
@@ -273,6 +281,10 @@ internal sealed class NodeMetrics : IDisposable
     public void RoleChanged(string role) => _roleChanges.Add(1, Tag("raftkv.role", role));
 
     public void Dispose() => _meter.Dispose();
+
+    private IEnumerable<Measurement<double>> SecondsWaited() =>
+        from reason in WaitTotals.Reported
+        select new Measurement<double>(Waits.MicrosOf(reason) / 1e6, Tag("raftkv.reason", WaitTotals.LabelOf(reason)));
 
     private void Synced(TimeSpan elapsed)
     {

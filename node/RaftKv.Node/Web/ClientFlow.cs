@@ -32,16 +32,23 @@ internal static class ClientFlow
 
     public static Identity Identity(this HttpContext http) => http.Features.GetRequiredFeature<Identity>();
 
+    /// <summary>Returns zero if the request has no user.</summary>
+    public static ulong UserId(this HttpContext http) => http.Features.Get<Identity>()?.Grants?.User.Id ?? 0;
+
+    /// <inheritdoc cref="Calls.Caller.Waits"/>
+    public static CallWaits? Waits(this HttpContext http) => http.Features.Get<CallWaits>();
+
     /// <summary>Its time begins now, and is that of the header RaftKv-Timeout. Throws <see cref="ApiException"/>.</summary>
     public static Caller Caller(this HttpContext http, Limits limits)
     {
         int timeoutMillis = KvParameters.ReadTimeoutMillis(http.Request.Headers, limits);
-        return new(http.Identity(), timeoutMillis, BootClock.DeadlineIn(timeoutMillis), http.AnswerMemory(), http.RequestAborted);
+        long expiry = BootClock.DeadlineIn(timeoutMillis);
+        return new(http.Identity(), timeoutMillis, expiry, http.AnswerMemory(), http.RequestAborted) { Waits = http.Waits() };
     }
 
     /// <summary>For a call that does not read RaftKv-Timeout.</summary>
     public static Caller UntimedCaller(this HttpContext http, Limits limits) =>
-        new(http.Identity(), limits.DefaultDeadlineMillis, Gone: http.RequestAborted);
+        new(http.Identity(), limits.DefaultDeadlineMillis, Gone: http.RequestAborted) { Waits = http.Waits() };
 
     /// <summary>False: there are too many HTTP/2 streams, and this one was reset as never begun.</summary>
     /// <remarks>Without a filter that counts it, a stream counts until its request ends.</remarks>
@@ -66,7 +73,7 @@ internal static class ClientFlow
     {
         if (!HttpProtocol.IsHttp2(http.Request.Protocol)) return true;
         ConnectionShares shares = http.Features.GetRequiredFeature<ConnectionShares>();
-        if (shares.LongLived.TryAdmit(shares.Streams, shares.OwnerOf(UserIdOf(http))) is not { } place) return Refuse(http, shares.Streams);
+        if (shares.LongLived.TryAdmit(shares.Streams, shares.OwnerOf(http.UserId())) is not { } place) return Refuse(http, shares.Streams);
         http.Response.RegisterForDispose(place);
         return true;
     }
@@ -117,9 +124,7 @@ internal static class ClientFlow
             : default;
 
     private static MemoryReservation OpenAnswer(HttpContext http) =>
-        http.Features.GetRequiredFeature<ConnectionShares>().Open(MemoryUse.Answers, UserIdOf(http));
-
-    private static ulong UserIdOf(HttpContext http) => http.Features.Get<Identity>()?.Grants?.User.Id ?? 0;
+        http.Features.GetRequiredFeature<ConnectionShares>().Open(MemoryUse.Answers, http.UserId());
 
     private static bool Refuse(HttpContext http, StreamShare streams)
     {

@@ -49,7 +49,7 @@ internal sealed class Documents
         if (call is Call.Metrics or Call.Status or Call.Overview or Call.Shards or Call.AdminNodes or Call.AdminShards
             && !http.Request.QueryString.HasValue && await TryShowAtOnceAsync(answer)) return;
         int millis = KvParameters.ReadTimeoutMillis(http.Request.Headers, Limits.Default, ignoresMalformed: true);
-        Caller caller = new(http.Identity(), millis, Memory: http.AnswerMemory(), Gone: http.RequestAborted);
+        Caller caller = new(http.Identity(), millis, Memory: http.AnswerMemory(), Gone: http.RequestAborted) { Waits = http.Waits() };
         TaskScheduler builder = _builders.GetOrAdd(
             call, static _ => new ConcurrentExclusiveSchedulerPair(TaskScheduler.Default, 1, maxItemsPerTask: 1).ExclusiveScheduler);
         await Task.Factory.StartNew(() => AnswerMemory.BuildAsync(caller, BuildAsync), caller.Gone, TaskCreationOptions.None, builder)

@@ -20,8 +20,7 @@ internal sealed class RequestMemory
 
     private RequestMemory(HttpContext http)
     {
-        ulong user = http.Features.Get<Identity>()?.Grants?.User.Id ?? 0;
-        _reservation = http.Features.GetRequiredFeature<ConnectionShares>().Open(MemoryUse.Requests, user);
+        _reservation = http.Features.GetRequiredFeature<ConnectionShares>().Open(MemoryUse.Requests, http.UserId());
         (_http, _isOpenCall) = (http, OpenCall.IsMarked(http));
         http.Features.Set(this);
         http.Pin(_reservation);
@@ -76,7 +75,7 @@ internal sealed class RequestMemory
         input.Add(-covered);
         try
         {
-            await _reservation.AcquireAsync(ChargeOf(size), deadline, gone);
+            await _reservation.AcquireAsync(ChargeOf(size), deadline, _http.Waits(), gone);
         }
         finally
         {

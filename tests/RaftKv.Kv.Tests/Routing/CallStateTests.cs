@@ -71,13 +71,13 @@ public sealed class CallStateTests
         Assert.Throws<InvariantViolatedException>(() => call.Become(CallState.WaitingToRetry));
         call.Become(CallState.Local);
         call.OnReadDropped();
-        Assert.Equal(RetryReason.ReadDropped, call.WaitReason);
+        Assert.Equal(WaitReason.ReadIndex, call.RetryReason);
         call.BeginAttempt(s_shard);
-        Assert.Null(call.WaitReason);
+        Assert.Null(call.RetryReason);
     }
 
     private static void Become(TestCall call, string state) =>
-        call.Become(Enum.Parse<CallState>(state), state == nameof(CallState.WaitingToRetry) ? RetryReason.NoLeader : null);
+        call.Become(Enum.Parse<CallState>(state), state == nameof(CallState.WaitingToRetry) ? WaitReason.NoLeader : null);
 
     private static TestCall NewCall(KvOperation operation) => new(new KvRequest(operation, "k"u8.ToArray()), 1);
 

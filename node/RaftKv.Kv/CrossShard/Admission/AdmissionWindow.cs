@@ -72,6 +72,7 @@ internal sealed class AdmissionWindow(PlanHost host)
     public Pending<KvResponse?> EnterAsync(ShardDescription[] shards, KvCall? client)
     {
         Waiter waiter = new(shards, client, host.Now);
+        client?.WaitsFor = WaitReason.Admission;
         bool mustWait = (client is null ? IsHalfFull : IsFull) || _clients.Count + _background.Count > 0;
         if (mustWait) Enqueue(waiter);
         else Start(waiter);

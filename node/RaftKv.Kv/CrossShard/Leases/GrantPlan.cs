@@ -44,7 +44,7 @@ internal sealed class GrantPlan(PlanCalls calls, CoordinatorState coordinator, K
         foreach (Pending<KvResponse> pending in Array.ConvertAll(shards, shard => calls.Send(SearchIn(shard), shard)))
         {
             KvResponse found = await pending;
-            if (found.IsMisrouted && await calls.BackOffAsync()) return await SearchAsync();
+            if (found.IsMisrouted && await calls.BackOffAsync(WaitReason.ShardMap)) return await SearchAsync();
             if (found.Error == ErrorCode.LeaseNotFound) continue;
             if (found.Error is not null) return found.OutOfTime();
             bool isTaken = LeaseAnswer.Decode(found.Value).Leases.Count > 0;

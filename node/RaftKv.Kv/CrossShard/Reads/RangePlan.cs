@@ -56,7 +56,7 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
             // A client that named no revision must not see a compaction error, so its read restarts at a newer revision.
             bool isOvertaken = request.Revision == 0 && failed.Answer.Error == ErrorCode.RevisionCompacted;
             if (isOvertaken) calls.Release();
-            if (isOvertaken && await calls.BackOffAsync()) return await RunAsync(isStale);
+            if (isOvertaken && await calls.BackOffAsync(WaitReason.Revision)) return await RunAsync(isStale);
 #if MUTANTS
             isOvertaken &= !Mutants.On(Mutant.OvertakenRangeFailsAsCompacted);
 #endif

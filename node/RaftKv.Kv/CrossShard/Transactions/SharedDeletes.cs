@@ -21,6 +21,7 @@ internal sealed class SharedDeletes
         if (!plan.IsPlainDelete) return await plan.RunAsync();
         while (_newest.GetValueOrDefault(call.Request) is { } first && first.Admits(call))
         {
+            call.WaitsFor = WaitReason.Locked;
             if (await first.Answer is { Error: null } done) return done with { Merge = () => WithNothingDeleted(done.Merged()) };
         }
 

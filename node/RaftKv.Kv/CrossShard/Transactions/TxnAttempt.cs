@@ -176,7 +176,7 @@ internal sealed class TxnAttempt(PlanCalls calls, ParsedWrite write, byte[] enco
             KvResponse answer = await (division.Participants.Length > 0 ? calls.Host.Window.Track(shard.Id, sent) : sent);
             bool mayWait = answer.Conflict is { Kind: ConflictKind.Locked, Holder: var holder } && Id.IsOlderThan(holder);
             _hasFailed |= answer.Error is not null && !mayWait;
-            if (!mayWait || _hasFailed || !await calls.BackOffAsync()) return answer;
+            if (!mayWait || _hasFailed || !await calls.BackOffAsync(WaitReason.Locked)) return answer;
         }
     }
 

@@ -62,6 +62,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         {
             if (Divide(calls.Map).Participants.Length > 0)
             {
+                calls.Client?.WaitsFor = WaitReason.Locked;
                 bool hasTurn = await coordinator.Queues.AwaitTurnAsync(ContendedUses(), calls.DeadlineMicros, finished);
                 if (!hasTurn || calls.MustStop) return new Conflict(ConflictKind.Locked).ToResponse(calls.Host.Router.NodeName, default);
             }
@@ -143,7 +144,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
                 bool isRetryable = answer.Conflict is not null || answer.IsMisrouted || isUnknownWithKey;
                 if (!isRetryable || answer.Conflict?.Kind == ConflictKind.NoSequencer) return answer;
                 AdjustNextAttempt(answer, attemptMicros: calls.Host.Now - startedAt);
-                if (!await calls.BackOffAsync() || !await AwaitResolvedAsync()) return answer.OutOfTime();
+                if (!await calls.BackOffAsync(ReasonToRetry(answer)) || !await AwaitResolvedAsync()) return answer.OutOfTime();
             }
 
             _id = _id with { Retries = _id.Retries + 1 };
@@ -181,6 +182,14 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         KvResponse answer = await calls.Send(new Resolution(ResolutionKind.Forget, _id, division.Home.Range.Start));
         return answer.Error is null ? null : TxnAttempt.AsNotApplied(answer);
     }
+
+    private static WaitReason ReasonToRetry(KvResponse failure) => failure switch
+    {
+        { IsMisrouted: true } => WaitReason.ShardMap,
+        { Conflict.Kind: ConflictKind.Sealed } => WaitReason.Merge,
+        { Conflict: null } => WaitReason.NoLeader,
+        _ => WaitReason.Locked,
+    };
 
     private void AdjustNextAttempt(KvResponse failure, long attemptMicros)
     {

@@ -12,7 +12,7 @@ internal enum CallState : byte
     /// <summary>The router is choosing where the next attempt goes. A call starts here and never waits here.</summary>
     Routing,
 
-    /// <summary>The call has met a <see cref="RetryReason"/>. The router retries after a pause, or when it learns of a leader.</summary>
+    /// <summary>The call has met a <see cref="WaitReason"/>. The router retries after a pause, or when it learns of a leader.</summary>
     WaitingToRetry,
 
     /// <summary>The call is a read that waits for the sequencer to supply its read revision.</summary>

@@ -15,11 +15,11 @@ internal sealed class CapacityWaits(string nodeName, GroupWorker worker, Action<
 
     /// <summary>Has the call retried at the next tick, because its attempt was refused before it could take effect.</summary>
     /// <param name="backlogMicros">The time that data takes on the link, if a full link is the reason.</param>
-    public static void AwaitPeer(long now, KvCall call, KvResponse refusal, long backlogMicros = 0)
+    public static void AwaitPeer(long now, KvCall call, KvResponse refusal, WaitReason reason, long backlogMicros = 0)
     {
         refusal = refusal with { Conflict = null };
         call.OnConflict(refusal);
-        if (now < Timeouts.EndOfLinkWait(call.AdmittedAt, call.DeadlineMicros, backlogMicros)) call.WaitToRetry(RetryReason.PeerFull);
+        if (now < Timeouts.EndOfLinkWait(call.AdmittedAt, call.DeadlineMicros, backlogMicros)) call.WaitToRetry(reason);
         else call.TryComplete(refusal);
     }
 
@@ -28,7 +28,7 @@ internal sealed class CapacityWaits(string nodeName, GroupWorker worker, Action<
     {
         if (call.IsCompleted || call.IsAwaitingMemory) return;
         if (call.State == CallState.Local) call.Read.HasTriedFollower = false;
-        call.WaitToRetry(RetryReason.NoMemory);
+        call.WaitToRetry(WaitReason.Memory);
         long needed = call.ChargeFor(valueBytes);
         if (now >= call.DeadlineMicros) call.TryComplete(KvResponse.Fail(ErrorCode.Deadline, TooLate, nodeName, call.Group));
         else if (call.TryReserve(valueBytes)) resume(now, call);

@@ -7,6 +7,9 @@ internal sealed class InternalCall(
     GroupWorker worker, KvRequest request, ulong hash, long deadlineMicros, Action<long, KvResponse> onAnswer, PlanMemory? plan = null)
     : KvCall(request.Encode(), request.Operation, hash, deadlineMicros)
 {
+    /// <summary>The client's call that waits for this one, or null for background work.</summary>
+    public KvCall? Client { get; init; }
+
     internal override PlanMemory? Plan => plan;
 
     public void Post() => worker.PostCompletion(this);

@@ -74,6 +74,12 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>Whether other calls use <see cref="Memory"/> at the same time. This call then never waits for memory.</summary>
     public bool SharesMemory { get; init; }
 
+    /// <summary>Where the call's time went. Unless the caller brings a record, the call gets one when it is found waiting.</summary>
+    public CallWaits? Waits { get; set; }
+
+    /// <summary>When the call entered STEP's inbox, on the clock of its deadline. It is null if the caller has no clock.</summary>
+    public virtual long? PostedAt => null;
+
     public bool IsWrite => Info.IsWrite;
 
     public bool IsTransfer => Operation == KvOperation.Transfer;
@@ -128,8 +134,11 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
 
     internal CallState State { get; private set; }
 
-    /// <summary>Says why the call is waiting to retry, for diagnosis only. It is null in every other state.</summary>
-    internal RetryReason? WaitReason { get; private set; }
+    /// <summary>Says why the call is waiting to retry. It is null in every other state.</summary>
+    internal WaitReason? RetryReason { get; private set; }
+
+    /// <summary>Says what the call's local attempt or its plan is waiting for, for diagnosis only.</summary>
+    internal WaitReason WaitsFor { get; set; }
 
     internal ref WriteCertainty Certainty => ref _certainty;
 
@@ -238,19 +247,19 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     };
 
     /// <summary>Changes the state. An illegal transition is a broken invariant and stops the process.</summary>
-    internal void Become(CallState next, RetryReason? reason = null)
+    internal void Become(CallState next, WaitReason? reason = null)
     {
-        Invariant.Holds(State.CanBecome(next), $"a {Operation} cannot go from {State} to {next} (reason to wait: {reason ?? WaitReason})");
+        Invariant.Holds(State.CanBecome(next), $"a {Operation} cannot go from {State} to {next} (reason to wait: {reason ?? RetryReason})");
         Invariant.Holds(reason.HasValue == (next == CallState.WaitingToRetry));
-        (State, WaitReason) = (next, reason);
+        (State, RetryReason) = (next, reason);
     }
 
-    internal void WaitToRetry(RetryReason reason)
+    internal void WaitToRetry(WaitReason reason)
     {
         Become(CallState.WaitingToRetry, reason);
 
         // The calls of an unavailable shard must not keep their allowances from the calls of other shards.
-        if (reason is RetryReason.NoLeader or RetryReason.LinkDown) _held?.ShrinkTo(0);
+        if (reason is WaitReason.NoLeader or WaitReason.LinkDown) _held?.ShrinkTo(0);
     }
 
     /// <summary>Starts the next attempt. The outcome of the previous one becomes unknown, unless it was proved not to be applied.</summary>
@@ -291,7 +300,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <remarks>If the dropped attempt is an earlier one, the current attempt stays in flight and can still complete the call.</remarks>
     internal void OnReadDropped()
     {
-        if (State is CallState.Local or CallState.Forwarded) WaitToRetry(RetryReason.ReadDropped);
+        if (State is CallState.Local or CallState.Forwarded) WaitToRetry(WaitReason.ReadIndex);
     }
 
     internal void WaitForMap(KvResponse answer)

@@ -48,7 +48,7 @@ internal sealed class ForwardTurns(Action<long, KvCall> resume)
     private void OnTurn(long now, KvCall call, NodeId node)
     {
         _queued.Remove((call, node));
-        if (call.WaitReason != RetryReason.PeerFull) return;
+        if (call.RetryReason is not (WaitReason.LinkFull or WaitReason.PeerFull)) return;
         _current = call;
         resume(now, call);
         _current = null;

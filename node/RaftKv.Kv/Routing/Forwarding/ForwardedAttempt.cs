@@ -38,6 +38,9 @@ internal sealed class ForwardedAttempt(
     /// <summary>Whether the origin retries the request by itself. If not, the answer is kept even while the link is down.</summary>
     public required bool IsRepeatable { get; init; }
 
+    /// <inheritdoc cref="KvCall.Waits"/>
+    public CallWaits? Waits { get; set; }
+
     public bool IsWrite { get; init; }
 
     /// <summary>Where the write's position is reported, or null if the origin should wait for this node's answer.</summary>
@@ -70,7 +73,7 @@ internal sealed class ForwardedAttempt(
             if (Flow is not { } flow) return false;
             if (_isAnswered) return _awaitsTurn || IsAnswerInTransit;
             if (Proposal != default && Context.Worker.Find(Proposal.Group) is not { Role: Role.Leader }) return false;
-            return AwaitsLinks || (IsWrite && (_requestBytes > flow.SmallBytes || Context.Worker.Flows.BacklogMicros > 0));
+            return WaitsFor == WaitReason.LinkFull || (IsWrite && (_requestBytes > flow.SmallBytes || Context.Worker.Flows.BacklogMicros > 0));
         }
     }
 

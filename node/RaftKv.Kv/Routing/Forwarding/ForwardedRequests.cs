@@ -23,16 +23,13 @@ internal sealed class ForwardedRequests(
     /// </summary>
     private const long ReplyKeepMicros = 10_000_000;
 
-    private readonly OpenForwards _open = new(worker);
+    private readonly OpenForwards _open = new(worker, router.Options.OnForwardWaited);
     private readonly WritePositions _positions = new(router.NodeName, worker, links);
     private readonly Dictionary<NodeId, (ulong BootId, ReplayWindow Window)> _origins = [];
     private long _nextDelayNotice;
 
-    /// <summary>
-    /// Whether any forwarded request is open, which means that this node is tracking it until its answer has been sent. Open requests need
-    /// timer ticks, which resend answers and enforce deadlines.
-    /// </summary>
-    public bool HasOpen => !_open.IsEmpty;
+    /// <summary>The requests whose answers have not been sent. They need timer ticks, which resend answers and enforce deadlines.</summary>
+    public OpenForwards Open => _open;
 
     private string NodeName => router.NodeName;
 
@@ -84,6 +81,8 @@ internal sealed class ForwardedRequests(
         ForwardedAttempt attempt = new(router.Serving, links, from, frame.OriginBoot, frame.Number, fits ? encoded : default, deadline)
         {
             KnownVersion = frame.EpochVersion,
+            Group = frame.Group,
+            Operation = request.Operation,
             Barrier = barrier,
             Witness = frame.Witness,
             MaxInlineAnswerBytes = MayDefer(request.Operation, from) ? router.MaxInlineAnswerBytes : null,

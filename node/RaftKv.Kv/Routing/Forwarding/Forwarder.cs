@@ -50,6 +50,14 @@ internal sealed class Forwarder(
 
     public bool AwaitsLiveNode(long now, KvCall call) => TargetOf(call) is { } node && worker.IsAlive(now, node);
 
+    /// <summary>Says what a forwarded call is waiting for, as far as this node can tell.</summary>
+    public WaitReason WaitOf(long now, KvCall call)
+    {
+        if (!_inFlight.TryGetValue(call.ForwardNumber, out InFlight sent) || !worker.IsAlive(now, sent.Node)) return WaitReason.NoLeader;
+        bool isQueued = sent.Position != 0 && worker.Flows.To(sent.Node) is { BacklogMicros: > 0 } flow && flow.IsInTransit(sent.Position);
+        return isQueued ? WaitReason.LinkFull : WaitReason.Forwarded;
+    }
+
     /// <summary>Sends the current attempt to the node most likely to serve it. If none is reachable, the call waits for a leader.</summary>
     public void Forward(long now, KvCall call, ReadBarrier? barrier)
     {
@@ -58,7 +66,7 @@ internal sealed class Forwarder(
         bool hasWaitedLong = now - call.AdmittedAt >= timeouts.LeaderWaitMicros && !hasWaitedForLink;
         if (leaders.NodeToAsk(call, hasWaitedLong) is not var (node, bootId))
         {
-            call.WaitToRetry(RetryReason.NoLeader);
+            call.WaitToRetry(WaitReason.NoLeader);
             return;
         }
 
@@ -230,12 +238,13 @@ internal sealed class Forwarder(
             KvResponse refusal = KvResponse.Fail(ErrorCode.Overloaded, Why, options.NodeName, call.Group);
 
             // A silent peer's backlog says nothing about the call's chances, because another node may soon lead.
-            CapacityWaits.AwaitPeer(now, call, refusal, worker.IsAlive(now, node) ? worker.Flows.To(node)?.BacklogMicros ?? 0 : 0);
+            long backlogMicros = worker.IsAlive(now, node) ? worker.Flows.To(node)?.BacklogMicros ?? 0 : 0;
+            CapacityWaits.AwaitPeer(now, call, refusal, WaitReason.LinkFull, backlogMicros);
             return;
         }
 
         leaders.OnUnreachable(call.Group, node);
-        call.WaitToRetry(RetryReason.LinkDown);
+        call.WaitToRetry(WaitReason.LinkDown);
     }
 
     /// <summary>

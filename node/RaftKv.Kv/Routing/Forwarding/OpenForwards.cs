@@ -11,7 +11,7 @@ namespace RaftKv.Kv;
 /// Two nodes use a separate connection for each direction, so a request can arrive before the connection for its answer is up.
 /// <see cref="ForwardedRequests"/> owns this class and uses it only on STEP. It is on the hot path.
 /// </remarks>
-internal sealed class OpenForwards(GroupWorker worker)
+internal sealed class OpenForwards(GroupWorker worker, Action<CallWaits>? onWaited)
 {
     private const int MinSweepCount = 128;
 
@@ -27,6 +27,8 @@ internal sealed class OpenForwards(GroupWorker worker)
     public bool IsEmpty => _open.Count == 0;
 
     public IEnumerable<ForwardedAttempt> DelayedByLinks => _open.Where(static attempt => attempt.IsDelayedByLinks);
+
+    public List<ForwardedAttempt>.Enumerator GetEnumerator() => _open.GetEnumerator();
 
     public ForwardedAttempt? Find(ulong originBoot, ulong number) => _unrepeatable.GetValueOrDefault((originBoot, number));
 
@@ -57,8 +59,10 @@ internal sealed class OpenForwards(GroupWorker worker)
             bool isOpen = attempt.IsAnswered ? attempt.HasUnsent : !attempt.Proposal.IsLost(worker);
             if (isOpen && now < attempt.DeadlineMicros) return false;
             attempt.End();
+            attempt.Waits?.HasMissedDeadline = isOpen;
             if (attempt.IsAnswerInTransit && now < attempt.DeadlineMicros) return false;
             if (!attempt.IsRepeatable && _unrepeatable.GetValueOrDefault(attempt.Id) == attempt) _unrepeatable.Remove(attempt.Id);
+            if (attempt.Waits is { } waits) onWaited?.Invoke(waits);
             return true;
         });
         _sweepAtCount = Math.Max(MinSweepCount, 2 * _open.Count);

@@ -1,0 +1,39 @@
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Records where the time of one request went, and adds it to the node's totals. All the calls that serve a request share its record. Any
+/// thread may add to it.
+/// </summary>
+public sealed class CallWaits(WaitTotals totals)
+{
+    private int[]? _millis;
+
+    /// <summary>What the request was doing when a tick last found it waiting.</summary>
+    public KvOperation? Operation { get; internal set; }
+
+    /// <summary>The shard that it was waiting for then, unless it was waiting between the steps of a plan.</summary>
+    public GroupId? Shard { get; internal set; }
+
+    public bool HasMissedDeadline { get; set; }
+
+    public long TotalMillis => _millis?.Sum(static millis => (long)millis) ?? 0;
+
+    /// <summary>The waits of a millisecond or more, longest first.</summary>
+    public IEnumerable<(WaitReason Reason, int Millis)> Longest =>
+        from wait in (_millis ?? []).Index()
+        where wait.Item > 0
+        orderby wait.Item descending
+        select ((WaitReason)wait.Index, wait.Item);
+
+    internal long SampledAt { get; set; }
+
+    public void Add(WaitReason reason, long micros)
+    {
+        totals.Add(reason, micros);
+        if (micros < 1_000) return;
+        int[] millis = LazyInitializer.EnsureInitialized(ref _millis, static () => new int[WaitTotals.Reasons]);
+        Interlocked.Add(ref millis[(int)reason], (int)(micros / 1_000));
+    }
+}
