@@ -4,7 +4,10 @@ namespace RaftKv.Kv;
 /// Lends memory to holders that have outgrown their part of the node's plan and cannot wait in a queue, such as open streams. It is
 /// pure but for its lock, and any thread may use it.
 /// </summary>
-/// <remarks>Loans come from the <see cref="LoanSources"/> in their order, and a repayment goes to the last source first.</remarks>
+/// <remarks>
+/// Loans come from the <see cref="LoanSources"/> in their order. A repayment goes to the last source first, except that brief and
+/// guaranteed bytes return to the pool and the caches before the heap.
+/// </remarks>
 public sealed class MemoryLender
 {
     /// <summary>The caches shrink in steps of this fraction, and keep the last step.</summary>

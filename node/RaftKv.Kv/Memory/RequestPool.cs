@@ -19,7 +19,7 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
 {
     private readonly Lock _lock = new();
     private readonly UseState[] _uses = [.. Enum.GetValues<MemoryUse>().Select(_ => new UseState(maxWaiters))];
-    private readonly OwnedBytes _small = new();
+    private readonly OwnerCounts _small = new();
     private MemoryLender? _lender;
     private long _usedBytes;
     private long _lentBytes;
@@ -309,7 +309,7 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
     private Fit FitOf(MemoryReservation reservation, long size, bool mayExceedShares)
     {
         MemoryUse use = reservation.Use;
-        OwnedBytes held = StateOf(use).Large;
+        OwnerCounts held = StateOf(use).Large;
         long own = reservation.IsSmall ? 0 : reservation.Bytes;
         (long others, long shared) = (held.Total - own, SharedBytes - _lentBytes);
         bool isOwnerOver = held.Of(reservation.Owner) - own >= shared / 4;
@@ -401,7 +401,7 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
         public MemoryQueue Queue { get; } = new(maxWaiters);
 
         /// <summary>What the use holds outside the part for small calls.</summary>
-        public OwnedBytes Large { get; } = new();
+        public OwnerCounts Large { get; } = new();
 
         public long Bytes { get; set; }
 

@@ -16,9 +16,6 @@ internal sealed class ClientBudget(RequestPool pool, bool sweepsItself = true)
     /// <summary>During a shortage, no wait lasts longer without progress, however small it is and however busy its connection is.</summary>
     public const int ShortageIdleSeconds = 30;
 
-    /// <summary>During a shortage, a connection may be slow for this long.</summary>
-    public const int ShortageSeconds = ClientPace.MaxSlowSeconds;
-
     private readonly Lock _lock = new();
     private readonly HashSet<ClientWait> _waits = [];
     private long _sweeps;
@@ -59,7 +56,7 @@ internal sealed class ClientBudget(RequestPool pool, bool sweepsItself = true)
             if (isShortage && share.SlowSeconds > 0) heldBySlow += share.Held;
 
             // The smallest slow connections are spared, because ending them would free next to nothing.
-            int patience = isShortage && heldBySlow > pool.CapacityBytes / 32 ? ShortageSeconds : int.MaxValue;
+            int patience = isShortage && heldBySlow > pool.CapacityBytes / 32 ? ClientPace.MaxSlowSeconds : int.MaxValue;
             foreach (ClientWait wait in own)
             {
                 wait.OnSecond();

@@ -38,7 +38,7 @@ internal sealed class ClientBudgets
     /// <summary>Watches the clients whose requests have arrived in part.</summary>
     public ClientBudget Uploads { get; }
 
-    /// <summary>In HTTP/2 streams that Kestrel serves, and direct ranges.</summary>
+    /// <summary>Counts the HTTP/2 streams that Kestrel serves, and the range reads on the direct path.</summary>
     public StreamBudget Streams { get; }
 
     /// <summary>In the weights of <see cref="AnonymousStreams"/>. It leaves most of <see cref="Streams"/> to the users.</summary>

@@ -11,16 +11,15 @@ namespace RaftKv.Node.Sockets;
 internal sealed class InputBudget(long limit, int streamWindowBytes, MemoryLender lender, long guaranteedLoanBytes = 0)
 {
     private readonly Lock _lock = new();
-    private readonly Dictionary<ulong, long> _placesByOwner = [];
+    private readonly OwnerCounts _places = new();
     private readonly MemoryLoan _loan = lender.Open(LoanSources.Caches | LoanSources.Pool, isBrief: true, guaranteedLoanBytes);
-    private long _placesBytes;
     private long _excessBytes;
 
     public int StreamWindowBytes => streamWindowBytes;
 
     public long PlacesLimit => limit / 4 * 3;
 
-    public long PlacesBytes => Volatile.Read(ref _placesBytes);
+    public long PlacesBytes => _places.Total;
 
     public bool IsBorrowing => PlacesBytes > PlacesLimit;
 
@@ -36,9 +35,9 @@ internal sealed class InputBudget(long limit, int streamWindowBytes, MemoryLende
     {
         lock (_lock)
         {
-            long headroom = Math.Min(_placesByOwner.GetValueOrDefault(owner) / 3, HeadroomBytes);
-            if (bytes > 0 && !_loan.TryGrowTo(_placesBytes + bytes + headroom - PlacesLimit)) return false;
-            AddPlace(owner, bytes);
+            long headroom = Math.Min(_places.Of(owner) / 3, HeadroomBytes);
+            if (bytes > 0 && !_loan.TryGrowTo(PlacesBytes + bytes + headroom - PlacesLimit)) return false;
+            _places.Add(owner, bytes);
             return true;
         }
     }
@@ -47,16 +46,10 @@ internal sealed class InputBudget(long limit, int streamWindowBytes, MemoryLende
     {
         lock (_lock)
         {
-            AddPlace(owner, -bytes);
-            _loan.ShrinkTo(_placesBytes + HeadroomBytes - PlacesLimit);
+            _places.Add(owner, -bytes);
+            _loan.ShrinkTo(PlacesBytes + HeadroomBytes - PlacesLimit);
         }
     }
 
     public void AddExcess(long bytes) => Interlocked.Add(ref _excessBytes, bytes);
-
-    private void AddPlace(ulong owner, long bytes)
-    {
-        _placesBytes += bytes;
-        if ((_placesByOwner[owner] = _placesByOwner.GetValueOrDefault(owner) + bytes) == 0) _placesByOwner.Remove(owner);
-    }
 }

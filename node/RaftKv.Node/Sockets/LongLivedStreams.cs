@@ -1,3 +1,5 @@
+using RaftKv.Kv;
+
 namespace RaftKv.Node.Sockets;
 
 /// <summary>Admits the HTTP/2 streams that may stay open for days, such as watches and keep-alives. Thread-safe.</summary>
@@ -8,8 +10,7 @@ namespace RaftKv.Node.Sockets;
 internal sealed class LongLivedStreams(long limit, StreamMemory memory)
 {
     private readonly Lock _lock = new();
-    private readonly Dictionary<ulong, long> _byOwner = [];
-    private long _open;
+    private readonly OwnerCounts _open = new();
 
     /// <summary>The limit for all streams, including those of short calls.</summary>
     public long TotalLimit => limit + (2 * Reserve);
@@ -22,8 +23,8 @@ internal sealed class LongLivedStreams(long limit, StreamMemory memory)
     {
         lock (_lock)
         {
-            long own = _byOwner.GetValueOrDefault(owner);
-            bool hasPlace = (_open < limit || own < limit + Reserve - _open) && connection.Leaves(Reserve);
+            (long all, long own) = (_open.Total, _open.Of(owner));
+            bool hasPlace = (all < limit || own < limit + Reserve - all) && connection.Leaves(Reserve);
 #if MUTANTS
             hasPlace |= Raft.Mutants.On(Raft.Mutant.LongLivedStreamsTakeAllPlaces);
 #endif
@@ -35,9 +36,8 @@ internal sealed class LongLivedStreams(long limit, StreamMemory memory)
 
     private void Add(StreamShare connection, ulong owner, int streams)
     {
-        _open += streams;
+        _open.Add(owner, streams);
         connection.LongLived += streams;
-        if ((_byOwner[owner] = _byOwner.GetValueOrDefault(owner) + streams) == 0) _byOwner.Remove(owner);
     }
 
     private sealed class Place(LongLivedStreams streams, StreamShare connection, ulong owner) : IDisposable

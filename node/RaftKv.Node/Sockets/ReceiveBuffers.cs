@@ -33,14 +33,17 @@ internal sealed class ReceiveBuffers(long limitBytes, TimeProvider time, long ne
 
     private void Check(Share share)
     {
+        // The usual system calls stay outside the lock that all loops share. If another loop shrinks the buffer meanwhile, it is only
+        // overcounted until its next check.
+        bool isUploading = time.GetElapsedTime(share.CheckedAt) < s_uploadPause;
+        share.CheckedAt = time.GetTimestamp();
+        int grownBytes = share.Buffer.MeasureGrowth();
+        bool needsRoom = isUploading && IsFull && share.Buffer.RoundTripMicros >= nearMicros;
         lock (_lock)
         {
-            bool isUploading = time.GetElapsedTime(share.CheckedAt) < s_uploadPause;
-            share.CheckedAt = time.GetTimestamp();
-            int grownBytes = share.Buffer.MeasureGrowth();
             if (isUploading || grownBytes != share.GrownBytes) Count(share, grownBytes);
             if (!isUploading) return;
-            if (IsFull && share.Buffer.RoundTripMicros >= nearMicros) ShrinkIdle();
+            if (needsRoom) ShrinkIdle();
             if (IsFull || !share.Buffer.IsLocked) return;
             share.Buffer.Unlock();
             Count(share, share.Buffer.MeasureGrowth());

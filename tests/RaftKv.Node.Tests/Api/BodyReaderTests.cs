@@ -116,7 +116,7 @@ public sealed class BodyReaderTests
         ArrivingRequest stalled = Begin(Limits.Mebi), waiting = Begin(Limits.Mebi);
         _ = ReadAsync(stalled.Write(8 * Kibi));
         _ = ReadAsync(waiting.Write(8 * Kibi));
-        for (int i = 0; i <= ClientBudget.ShortageSeconds + 1; i++) _node.Uploads.Sweep();
+        for (int i = 0; i <= ClientPace.MaxSlowSeconds + 1; i++) _node.Uploads.Sweep();
         Assert.Equal((true, false), (stalled.IsAborted, waiting.IsAborted));
     }
 

@@ -70,7 +70,7 @@ public sealed class ArrivingMessagesTests
         stalled.AdvanceTo((await stalled.ReadAsync()).Buffer.End);
         _ = stalled.ReadAsync().AsTask();
         _ = Open(Framed(Put(400_000))).ReadAsync().AsTask();
-        for (int i = 0; i <= ClientBudget.ShortageSeconds + 1; i++) _node.Uploads.Sweep();
+        for (int i = 0; i <= ClientPace.MaxSlowSeconds + 1; i++) _node.Uploads.Sweep();
         Assert.Equal(1, _node.Uploads.Ended);
     }
 

@@ -34,7 +34,7 @@ public sealed class ClientBudgetTests
     [Theory]
     [InlineData(10 * Limit, false, ClientBudget.MaxIdleSeconds)]
     [InlineData(Limit / 100, true, ClientBudget.ShortageIdleSeconds)]
-    [InlineData(Limit, true, ClientBudget.ShortageSeconds)]
+    [InlineData(Limit, true, ClientPace.MaxSlowSeconds)]
     public void A_stalled_client_loses_its_memory_sooner_if_others_wait_for_it(int bytes, bool doOthersWait, int seconds)
     {
         if (doOthersWait) QueueACall();
@@ -51,7 +51,7 @@ public sealed class ClientBudgetTests
         QueueACall();
         ClientWait paused = Begin(100);
         ClientWait[] large = [.. Enumerable.Range(0, 9).Select(i => Begin(100_000 + i))];
-        Pass(ClientBudget.ShortageSeconds + 1);
+        Pass(ClientPace.MaxSlowSeconds + 1);
         Assert.Equal(large[4..], large.Where(wait => wait.WasOverdue));
         Assert.Equal((false, 5), (paused.WasOverdue, _budget.Ended));
     }
@@ -82,7 +82,7 @@ public sealed class ClientBudgetTests
     {
         using ClientWait wait = Begin(Limit);
         wait.Share.OnMoved(Limit); // These bytes only fill the socket's buffers.
-        Pass(ClientBudget.ShortageSeconds + 1);
+        Pass(ClientPace.MaxSlowSeconds + 1);
         QueueACall();
         Pass(1);
         Assert.True(wait.WasOverdue);
