@@ -390,7 +390,7 @@ burn_cpu() { while kill -0 $$; do :; done 2>/dev/null; }
 # Each row has a pattern for the beginning of a path, and then the only stages that read such files. All stages read the files that no row
 # matches, apart from the suites and pages that inputs_of leaves out. LongRunTests checks the rows against the project references.
 readonly readers="
-  .github/|tests/deploy/|tests/RaftKv.Benchmarks/|docs/contributing/benchmarks.json
+  .github/|tests/deploy/|tests/RaftKv.Benchmarks/
   node/RaftKv.(Node|Net|Storage|Transport)/|node/console/dist/|shardctl/    ${node_stages[*]} console io-searches mutants dist-test
   node/Clients/RaftKv.(Caching|DataProtection|DistributedLock|Extensions)/  native clusters mutants dist-test
   node/console/(src|tests)/                                                 console

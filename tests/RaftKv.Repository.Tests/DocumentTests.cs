@@ -23,7 +23,7 @@ public sealed partial class DocumentTests
     [Fact]
     public void The_index_of_the_manual_names_every_page_under_docs()
     {
-        string[] rows = [.. Repository.ReadLines(ManualIndex).Where(line => line.StartsWith('|'))];
+        string[] rows = [.. Repository.ReadLines(ManualIndex).Where(line => line.StartsWith('-'))];
         HashSet<string> named = [ManualIndex, .. Links(rows).Select(link => "docs/" + link.Target)];
         ExpectNone(Documents.Where(document => document.StartsWith("docs/", StringComparison.Ordinal)).Except(named));
     }

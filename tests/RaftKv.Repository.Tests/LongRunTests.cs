@@ -61,7 +61,6 @@ public sealed class LongRunTests : IDisposable
         (string File, string Stages)[] edits =
         [
             ("docs/contributing/benchmarks.md", ""),
-            ("docs/contributing/benchmarks.json", ""),
             ("CHANGELOG.md", ""),
             ("tests/RaftKv.Repository.Tests/AuditTests.cs", "searches"),
             ("docs/reference/http-api.md", "native clusters"),
