@@ -102,7 +102,7 @@ etcds_unit_starts_three_nodes() {
   for i in 1 2 3; do
     cp /lib/systemd/system/etcd.service "$units/etcd$i.service"
     mkdir "$units/etcd$i.service.d"
-    { sed -n '/^\[Service\]$/,/^ExecStart=./p' docs/operating/etcd-operators.md; echo StandardOutput=append:/etcd.log; } \
+    { grep -o "'\[Service\]'.*'" docs/operating/from-etcd.md | xargs printf '%s\n'; echo StandardOutput=append:/etcd.log; } \
       >"$units/etcd$i.service.d/override.conf"
     printf 'ETCD_%s\n' "NAME=\"e$i\"" "DATA_DIR=/var/lib/etcd/e$i" "INITIAL_CLUSTER=$members" INITIAL_CLUSTER_STATE=new \
       {LISTEN,INITIAL_ADVERTISE}_PEER_URLS="http://127.0.0.1:238$i" {LISTEN,ADVERTISE}_CLIENT_URLS="http://127.0.0.1:237$i" \

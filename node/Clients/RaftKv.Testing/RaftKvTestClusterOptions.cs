@@ -25,7 +25,7 @@ public sealed record RaftKvTestClusterOptions
     /// </summary>
     public bool UseContainer { get; init; }
 
-    /// <summary>The image for a container, of release 1.4 or later. The default is <c>raftkv:VERSION-dev</c>. It is never pulled.</summary>
+    /// <summary>The image for a container. The default is <c>raftkv:VERSION-dev</c>. It is never pulled.</summary>
     public string? ContainerImage { get; init; }
 
     /// <summary>The program that runs a container. The default is the first of <c>docker</c> and <c>podman</c> that has the image.</summary>

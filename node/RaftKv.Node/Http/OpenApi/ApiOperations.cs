@@ -34,9 +34,7 @@ internal static class ApiOperations
                 Query("limit", Positive, $"The most keys to return. For a page, the default and maximum is {Limits.Default.MaxListKeys}."),
                 Query("cursor", Text, "Continues after the page that returned this cursor. Send the other parameters again as well."),
                 Query("keysOnly", Flag, "Omits the values, which also saves the node from reading them."),
-                Query("withLeases", Flag,
-                    "Adds the field `lease` to each key that is attached to one. The list fails with `unknown-parameter` if a node "
-                    + "before release 1.3 would have to serve a shard."),
+                Query("withLeases", Flag, "Adds the field `lease` to each key that is attached to one."),
                 Query("countOnly", Flag, "Returns only the number of keys. You cannot combine it with `limit` or `cursor`."),
                 Query("revision", """{"type":["integer","string"]}""",
                     "Reads all shards at this revision, or at the latest one if you pass `newest`. The response, or the last line of "

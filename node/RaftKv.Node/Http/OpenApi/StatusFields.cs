@@ -29,7 +29,7 @@ internal static class StatusFields
             new("bootId",
                 "Changes each time the member's process starts. A node knows it only for itself and for nodes that it has "
                 + "communicated with."),
-            new("release", "The member's release, known whenever `bootId` is. Releases up to 1.1 appear as `1.0` or `1.1`."),
+            new("release", "The member's release, known whenever `bootId` is."),
             new("zone", "Present only if the member has a [zone](../operating/nodes.md#zones)."),
         ]),
         new(typeof(StatusJson), "Field of the status",
@@ -151,9 +151,8 @@ internal static class StatusFields
                 + "`anyZone` instead (null without zones), and both as a sentence in `text`."),
             new("nodes",
                 "All members, with null for unknown values. `answers` is false if the member sends neither a response nor heartbeats "
-                + "to the node that you contacted. A member on release 1.1 or older reports only that it is running, so its traffic is "
-                + "not counted. "
-            + "`memory` lists the parts of the member's [memory plan](../operating/memory.md#the-memory-plan)."),
+                + "to the node that you contacted. "
+                + "`memory` lists the parts of the member's [memory plan](../operating/memory.md#the-memory-plan)."),
             new("backup",
                 "The age of the latest [point that you can restore to](../operating/backup.md#check-it), or null if no backup has "
                 + "been reported."),
