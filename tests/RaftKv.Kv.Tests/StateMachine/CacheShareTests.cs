@@ -40,10 +40,10 @@ public sealed class CacheShareTests
     public void The_filters_and_counts_of_ranges_are_given_back()
     {
         using DrivenShard shard = new(shortcutKeys: 1) { Level = FeatureLevel.WithBudget };
-        shard.Machine.ResizeVersionCache(8_000);
+        shard.Machine.ResizeCaches(8_000);
         for (int job = 0; job < 200; job++) shard.Put($"/jobs/{job}/state/a");
         shard.Machine.Flush();
-        shard.Machine.ResizeVersionCache(Limits.Mebi);
+        shard.Machine.ResizeCaches(Limits.Mebi);
         for (int job = 0; job < 200; job++)
         {
             List($"/jobs/{job}/lock/", isCount: false);
@@ -51,8 +51,7 @@ public sealed class CacheShareTests
         }
 
         Assert.InRange(shard.Machine.CachedBytes, 100_000, Limits.Mebi);
-        shard.Machine.ResizeVersionCache(2_000);
-        shard.Machine.FitCaches();
+        shard.Machine.ResizeCaches(2_000);
         Assert.InRange(shard.Machine.CachedBytes, 0, 8_000);
 
         void List(string prefix, bool isCount)

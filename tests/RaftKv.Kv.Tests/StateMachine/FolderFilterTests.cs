@@ -15,7 +15,7 @@ public sealed class FolderFilterTests
         {
             Random random = new(seed);
             using DrivenShard shard = new(shortcutKeys: 1) { Level = FeatureLevel.WithBudget };
-            shard.Machine.ResizeVersionCache(cacheBytes);
+            shard.Machine.ResizeCaches(cacheBytes);
             List<(string Key, ulong Revision)> created = [];
             for (int step = 0; step < 2_000; step++)
             {
@@ -56,7 +56,7 @@ public sealed class FolderFilterTests
     public void Filters_that_are_never_used_again_make_room_for_others()
     {
         using DrivenShard shard = new(shortcutKeys: 1) { Level = FeatureLevel.WithBudget };
-        shard.Machine.ResizeVersionCache(20_000);
+        shard.Machine.ResizeCaches(20_000);
         for (int job = 0; job < 100; job++) KeysIn(shard, $"/jobs/{job}/lock/", revision: 0);
         for (int range = 0; range < 100; range++) KeysIn(shard, $"/locks/{range}/", revision: 0);
         long before = shard.Counted.Reads;

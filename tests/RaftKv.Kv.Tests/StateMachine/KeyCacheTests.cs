@@ -11,11 +11,11 @@ public sealed class KeyCacheTests
         Random random = new(maxBytes);
         KeyCache cache = new(maxBytes);
         Dictionary<int, byte[]> truth = [];
-        int found = 0;
+        int found = 0, bound = maxBytes;
         for (int step = 0; step < 100_000; step++)
         {
-            if (step % 20_000 == 19_999) cache.Resize(random.Next(maxBytes / 4, maxBytes));
-            if (step % 1_000 == 0) cache.Trim();
+            if (step % 20_000 == 19_999) cache.ResizeGradually(bound = random.Next(maxBytes / 4, maxBytes));
+            if (step % 1_000 == 0) cache.Resize(bound);
             int number = random.Next(1 + random.Next(3_000));
             byte[] key = [.. BitConverter.GetBytes(number), .. new byte[number % 30]];
             ReadOnlySpan<byte> data = cache.Get(key);
@@ -52,7 +52,7 @@ public sealed class KeyCacheTests
         int keys = 0;
         for (int shards = 1; shards <= 6; shards++)
         {
-            cache.Resize((1 << 20) / shards);
+            cache.ResizeGradually((1 << 20) / shards);
             for (int i = 0; i < 30_000; i++) cache.Set(BitConverter.GetBytes(keys++), new byte[36]);
         }
 
@@ -68,7 +68,6 @@ public sealed class KeyCacheTests
         for (int eighths = 7; eighths > 1; eighths--)
         {
             cache.Resize(eighths * Eighth);
-            cache.Trim();
             Assert.InRange(cache.Bytes, eighths * Eighth / 2, eighths * Eighth);
             Assert.DoesNotContain(Enumerable.Range(Keys - 1_000, 1_000), key => cache.Get(BitConverter.GetBytes(key)).IsEmpty);
         }

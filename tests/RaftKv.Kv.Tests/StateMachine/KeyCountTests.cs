@@ -16,7 +16,7 @@ public sealed class KeyCountTests
         {
             Random random = new(seed);
             using DrivenShard shard = new(shortcutKeys: 1 + (seed % 2)) { Level = FeatureLevel.WithBudget };
-            shard.Machine.ResizeVersionCache(cacheBytes);
+            shard.Machine.ResizeCaches(cacheBytes);
             shard.Apply<KvApplied>(new KvRequest(KvOperation.Put, KeyOf(0)));
             List<(ulong Revision, HashSet<int> Keys)> states = [(shard.Machine.Meta.Revision, [0])];
             for (int step = 0; step < 600; step++)
@@ -58,7 +58,7 @@ public sealed class KeyCountTests
     public void Blocks_that_exceed_their_memory_are_joined_and_go_on_serving()
     {
         using DrivenShard shard = Filled(keys: 10_000);
-        shard.Machine.ResizeVersionCache(1_000);
+        shard.Machine.ResizeCaches(1_000);
         Count(shard, [], [], revision: 0);
         long before = shard.Counted.Reads;
         Assert.Equal((10_000UL, before), (Count(shard, [], [], revision: 0), shard.Counted.Reads));
@@ -68,7 +68,7 @@ public sealed class KeyCountTests
     public void A_count_with_a_huge_bound_leaves_the_blocks_of_other_counts()
     {
         using DrivenShard shard = Filled(keys: 10_000);
-        shard.Machine.ResizeVersionCache(100_000);
+        shard.Machine.ResizeCaches(100_000);
         Count(shard, KeyOf(0), KeyOf(5_000), revision: 0);
         Assert.Equal(5_000UL, Count(shard, KeyOf(5_000), Entries.Bytes(new string('z', 200_000)), revision: 0));
         long before = shard.Counted.Reads;

@@ -28,7 +28,6 @@ public sealed class RecentWritesTests
         recent.Add(new WriteId(5, 1));
         Assert.True(recent.IsSurelyNew(new WriteId(5, 2)));
         recent.Resize(32);
-        recent.Trim();
         Assert.False(recent.IsSurelyNew(new WriteId(5, 1)));
         Assert.False(recent.IsSurelyNew(new WriteId(5, 2)));
         Assert.True(recent.IsSurelyNew(new WriteId(6, 2)));

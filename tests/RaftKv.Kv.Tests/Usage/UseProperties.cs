@@ -196,7 +196,7 @@ public sealed class UseProperties
                 case < 59: Expire(); break;
                 case < 62: Compact(); break;
                 case < 65: any.Restart(); break;
-                case < 68: any.Machine.ResizeVersionCache(random.Next(3) * 500); break;
+                case < 68: any.Machine.ResizeCaches(random.Next(3) * 500); break;
                 case < 72: _quotas = QuotasOf(s_prefixes.Where(_ => random.Next(3) > 0)); break;
                 case < 86: any.Machine.Quotas.Count(_quotas); break;
                 default: Scan(); break;

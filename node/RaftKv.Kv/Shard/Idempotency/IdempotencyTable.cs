@@ -52,10 +52,7 @@ internal sealed class IdempotencyTable
 
     private ref ShardMeta Meta => ref _shard.Meta;
 
-    /// <summary>From any thread.</summary>
     public void Resize(long cacheBytes) => _recent.Resize(FilterWordsFor(cacheBytes));
-
-    public void TrimFilter() => _recent.Trim();
 
     public ulong TakeHashOfPacked() => _records.TakeHashOfPacked();
 

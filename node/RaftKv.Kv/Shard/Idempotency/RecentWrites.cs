@@ -13,13 +13,12 @@ internal sealed class RecentWrites(int words, ulong forgottenMillis)
     private (ulong[] Bits, ulong LatestMillis) _old = ([], 0);
     private ulong _forgottenMillis = forgottenMillis;
     private int _room;
-    private volatile int _words = words;
+    private int _words = words;
 
-    /// <summary>From any thread. It holds from the next filter on.</summary>
-    public void Resize(int count) => _words = count;
-
-    public void Trim()
+    /// <summary>Sets the number of words of the next filters, and drops the filters that are larger.</summary>
+    public void Resize(int count)
     {
+        _words = count;
         while (Math.Max(_young.Bits.Length, _old.Bits.Length) > _words) ForgetOld();
     }
 

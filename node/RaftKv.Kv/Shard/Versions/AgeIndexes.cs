@@ -23,14 +23,12 @@ internal sealed class AgeIndexes(long cacheBytes, int minKeys)
 
     public long Bytes => _memoryBytes;
 
-    private long MaxBytes => Math.Max(Volatile.Read(ref _cacheBytes) / 2, Limits.Mebi);
+    private long MaxBytes => Math.Max(_cacheBytes / 2, Limits.Mebi);
 
-    /// <summary>From any thread.</summary>
-    public void Resize(long bytes) => Volatile.Write(ref _cacheBytes, bytes);
-
-    public void Trim()
+    public void Resize(long bytes)
     {
-        while (_memoryBytes > MaxBytes) Drop(_byPrefix.Values.MinBy(static kept => kept.UsedAt)!);
+        _cacheBytes = bytes;
+        Trim();
     }
 
     public AgeIndex? Find(in EtcdRange range)
@@ -77,6 +75,11 @@ internal sealed class AgeIndexes(long cacheBytes, int minKeys)
     private Dictionary<byte[], Kept>.AlternateLookup<ReadOnlySpan<byte>> Lookup => _byPrefix.GetAlternateLookup<ReadOnlySpan<byte>>();
 
     private static bool IsPrefix(in EtcdRange range) => range.End is { } end && end.Span.SequenceEqual(EtcdRange.EndOfPrefix(range.Start.Span));
+
+    private void Trim()
+    {
+        while (_memoryBytes > MaxBytes) Drop(_byPrefix.Values.MinBy(static kept => kept.UsedAt)!);
+    }
 
     private void Drop(Kept kept)
     {

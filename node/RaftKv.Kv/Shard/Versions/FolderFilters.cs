@@ -37,12 +37,10 @@ internal sealed class FolderFilters(IOrderedStore store, HeldVersions held, long
 
     public long Bytes => _bytes;
 
-    /// <summary>Any thread may call this.</summary>
-    public void Resize(long bytes) => Volatile.Write(ref _cacheBytes, bytes);
-
-    public void Trim()
+    public void Resize(long bytes)
     {
-        while (_bytes > Volatile.Read(ref _cacheBytes) / 2) Remove(_filters.Count - 1, 1);
+        _cacheBytes = bytes;
+        while (_bytes > _cacheBytes / 2) Remove(_filters.Count - 1, 1);
     }
 
     /// <summary>Returns true if it is certain that no key of the range has a row.</summary>
@@ -69,7 +67,7 @@ internal sealed class FolderFilters(IOrderedStore store, HeldVersions held, long
     {
         if (FolderOf(range.Prefix.Span) is not { IsEmpty: false } folder || ++_misses < minKeys / 8 || !held.IsEmpty) return 0;
         _misses = 0;
-        long maxBytes = Volatile.Read(ref _cacheBytes) / 2;
+        long maxBytes = _cacheBytes / 2;
         _refusals = _bytes < maxBytes ? 0 : _refusals + 1;
         if (_bytes > 2 * maxBytes || _refusals > RefusalsPerFilter * _filters.Count) Remove(0, _filters.Count);
         if (_bytes >= maxBytes) return 0;

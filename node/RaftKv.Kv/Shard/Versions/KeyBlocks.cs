@@ -30,10 +30,13 @@ internal sealed class KeyBlocks(long cacheBytes, int minKeys)
 
     public long Bytes => _bytes;
 
-    private long MaxBytes => Math.Min(Volatile.Read(ref _cacheBytes), 4 * Limits.Mebi);
+    private long MaxBytes => Math.Min(_cacheBytes, 4 * Limits.Mebi);
 
-    /// <summary>Any thread may call this.</summary>
-    public void Resize(long bytes) => Volatile.Write(ref _cacheBytes, bytes);
+    public void Resize(long bytes)
+    {
+        _cacheBytes = bytes;
+        Trim();
+    }
 
     /// <summary>
     /// Adds up the consecutive blocks from <paramref name="start"/> on that lie within the range and hold at the revision. Returns null if
@@ -93,7 +96,9 @@ internal sealed class KeyBlocks(long cacheBytes, int minKeys)
         _blocks[at] = block with { Count = block.Count + (isCreated ? 1 : -1), Changed = Math.Max(block.Changed, revision) };
     }
 
-    public void Trim()
+    public void Clear() => Replace(0, _blocks.Count);
+
+    private void Trim()
     {
         if (_bytes <= MaxBytes) return;
         long goal = MaxBytes / 4 * 3;
@@ -101,8 +106,6 @@ internal sealed class KeyBlocks(long cacheBytes, int minKeys)
         if (_bytes > goal) Clear();
         _blocks.TrimExcess();
     }
-
-    public void Clear() => Replace(0, _blocks.Count);
 
     private static bool AreEqual(ReadOnlySpan<byte> one, ReadOnlySpan<byte> other) => one.SequenceEqual(other);
 

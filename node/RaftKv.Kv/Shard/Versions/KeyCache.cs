@@ -37,13 +37,13 @@ internal sealed class KeyCache(long maxBytes)
     /// <summary>Some key that was set is not here any more.</summary>
     public bool HasForgotten { get; private set; }
 
-    /// <summary>From any thread. A cache that has outgrown it by far begins anew with its next record.</summary>
-    public void Resize(long bytes) => Volatile.Write(ref _maxBytes, bytes);
+    /// <summary>Sets a bound that the cache approaches as records come. If it is far too large, the next record empties it.</summary>
+    public void ResizeGradually(long bound) => _maxBytes = bound;
 
-    /// <summary>Drops the oldest chunks until the cache is within its bound. It reads no records, because millions may go.</summary>
-    public void Trim()
+    /// <summary>Drops the oldest chunks until the cache is within the new bound. It reads no records, because millions may go.</summary>
+    public void Resize(long bound)
     {
-        long bound = Volatile.Read(ref _maxBytes);
+        _maxBytes = bound;
         while (Bytes > bound && _filled.Count > 0)
         {
             long spareSlotBytes = 8L * Math.Max(0, _slots.Length - SlotsFor((int)(_count * bound / Bytes)));

@@ -33,25 +33,22 @@ internal sealed class NewestVersions(long maxBytes, int maxGrowth = NewestVersio
 
     public long Bytes => _versions.Bytes + _values.Bytes;
 
-    /// <summary>From any thread. The cache shrinks as keys come.</summary>
+    private long MaxVersionBytes => Math.Clamp(_wantedBytes, _maxBytes, maxGrowth * _maxBytes);
+
     public void Resize(long bytes)
     {
-        Volatile.Write(ref _maxBytes, bytes);
-        _versions.Resize(Math.Clamp(Volatile.Read(ref _wantedBytes), bytes, maxGrowth * bytes));
+        _maxBytes = bytes;
+        _versions.Resize(MaxVersionBytes);
         _values.Resize(bytes / 2);
-    }
-
-    public void Trim()
-    {
-        _versions.Trim();
-        _values.Trim();
     }
 
     /// <summary>A large store has more keys, and costs more to search. So its versions may take half of its size, in whole MiB.</summary>
     public void OnStoreSize(long storeBytes)
     {
-        Volatile.Write(ref _wantedBytes, storeBytes / 2 / Limits.Mebi * Limits.Mebi);
-        Resize(Volatile.Read(ref _maxBytes));
+        _wantedBytes = storeBytes / 2 / Limits.Mebi * Limits.Mebi;
+
+        // Writes call this often, and trimming a full cache would rehash all its keys each time.
+        _versions.ResizeGradually(MaxVersionBytes);
     }
 
     public bool TryGet(ReadOnlySpan<byte> key, out KeyVersion version)

@@ -21,7 +21,7 @@ internal sealed class Runs(IOrderedStore store, GroupId group, long cacheBytes)
 
     /// <summary>By the low bits of a revision: its higher bits u32 | how far back the version before it is u32. 0 is free.</summary>
     private ulong[] _links = [];
-    private volatile int _wantedLinks = LinksFor(cacheBytes);
+    private int _wantedLinks = LinksFor(cacheBytes);
 
     /// <summary>The change that was looked up last. A read of the past asks for its header, and then for its value.</summary>
     private (ulong Revision, ReadOnlyMemory<byte> Row) _last;
@@ -31,16 +31,10 @@ internal sealed class Runs(IOrderedStore store, GroupId group, long cacheBytes)
 
     public long Bytes => _versions.Bytes + (8L * _links.Length);
 
-    /// <summary>From any thread.</summary>
     public void Resize(long bytes)
     {
         _versions.Resize(bytes);
         _wantedLinks = LinksFor(bytes);
-    }
-
-    public void Trim()
-    {
-        _versions.Trim();
         if (_links.Length > _wantedLinks) _links = [];
     }
 

@@ -62,15 +62,14 @@ internal sealed class VersionStore : IDisposable
     [MemberNotNull(nameof(AgeIndexes), nameof(Blocks), nameof(Scan))]
     public void DropCaches()
     {
-        long cacheBytes = Volatile.Read(ref _cacheBytes);
         _known?.IsClosed = true;
-        _newest = new NewestVersions(cacheBytes, _cacheGrowth);
+        _newest = new NewestVersions(_cacheBytes, _cacheGrowth);
         FitToStore();
         _known = new KnownKeys(_shard, _newest, _held);
         _emptyRanges = new EmptyRanges(_shortcutKeys);
-        AgeIndexes = new AgeIndexes(cacheBytes, _shortcutKeys);
-        Blocks = new KeyBlocks(cacheBytes, _shortcutKeys);
-        _folders = new FolderFilters(_shard.Store, _held, cacheBytes, _shortcutKeys);
+        AgeIndexes = new AgeIndexes(_cacheBytes, _shortcutKeys);
+        Blocks = new KeyBlocks(_cacheBytes, _shortcutKeys);
+        _folders = new FolderFilters(_shard.Store, _held, _cacheBytes, _shortcutKeys);
         Scan = new KeyScan(_shard.Store, _emptyRanges, _folders, _runs);
     }
 
@@ -78,25 +77,15 @@ internal sealed class VersionStore : IDisposable
 
     public void InheritFrom(VersionStore parent) => _known.Parent = parent._known;
 
-    /// <summary>From any thread.</summary>
+    /// <summary>Sets the sizes of the caches, and frees what they hold beyond them.</summary>
     public void Resize(long cacheBytes)
     {
-        Volatile.Write(ref _cacheBytes, cacheBytes);
+        _cacheBytes = cacheBytes;
         _newest.Resize(cacheBytes);
         _runs.Resize(cacheBytes);
         AgeIndexes.Resize(cacheBytes);
         Blocks.Resize(cacheBytes);
         _folders.Resize(cacheBytes);
-    }
-
-    /// <summary>Frees what the caches hold beyond their sizes.</summary>
-    public void TrimCaches()
-    {
-        _newest.Trim();
-        _runs.Trim();
-        AgeIndexes.Trim();
-        Blocks.Trim();
-        _folders.Trim();
     }
 
     /// <summary>Call this now and then while the store grows.</summary>
