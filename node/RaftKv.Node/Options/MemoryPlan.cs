@@ -9,6 +9,10 @@ namespace RaftKv.Node.Options;
 /// Most sizes are given for nodes of 256 MiB, 512 MiB, 1 GiB, 4 GiB and 16 GiB, and grow linearly in between. The last value given also
 /// holds for larger nodes, and for nodes without a limit. MemoryPlanTests adds the parts up, and docs/operating/memory.md names what the
 /// sums leave out. Nothing here decides what an entry does, so the nodes of a cluster may have different plans.
+/// <para>
+/// No limit on clients may be lower than in release 1.3, where most grew in a line from 0 at 256 MiB to their full value at 4 GiB. Values
+/// such as 666.7, 2_000.1 and 12.81 lie just above that line, so that rounding down never yields one less than it did there.
+/// </para>
 /// </remarks>
 /// <param name="memoryBytes">What the whole process may use. Null if there is no limit.</param>
 /// <param name="machineBytes">Bounds the leases of a process that has no limit.</param>
