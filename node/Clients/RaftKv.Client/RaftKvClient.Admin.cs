@@ -1,11 +1,15 @@
 using System.Globalization;
 using System.Text.Json;
+using RaftKv.Contracts.Admin;
 
 namespace RaftKv.Client;
 
-/// <content>Requests to the cluster itself.</content>
+/// <content>Requests to the cluster itself: leader transfers, the use of a prefix, and quotas.</content>
 public sealed partial class RaftKvClient
 {
+    /// <summary>A node sends a scan's first line after 200 ms at the earliest, so every endpoint gets at least this long.</summary>
+    private const long MinScanMicros = 1_000_000;
+
     /// <summary>
     /// Hands a shard's leadership to a node; without a name, to the one that can take over soonest. A lost attempt is repeated only if the
     /// node is named: if it leads already, nothing happens then.
@@ -23,4 +27,58 @@ public sealed partial class RaftKvClient
 
         HttpRequestMessage Request() => JsonRequest(HttpMethod.Post, target, document);
     }
+
+    /// <summary>Adds up the keys under a prefix by folder. The client's timeout applies to each step, and not to the whole scan.</summary>
+    /// <param name="onProgress">Gets the totals so far, up to five times a second.</param>
+    /// <exception cref="RaftKvException">The scan was refused, or has failed.</exception>
+    public async Task<UsageInfo> MeasureUsageAsync(
+        UsageQuery query, Action<UsageProgress>? onProgress = null, CancellationToken cancellation = default)
+    {
+        string target = $"v1/usage?prefix={PercentEncode(query.Prefix.Span)}&separator={PercentEncode(query.Separator.Span)}"
+            + $"&depth={query.Depth}&limit={query.Limit}&sort={(query.SortsByKeys ? "keys" : "bytes")}";
+        RequestPlanOptions plan = _plan with { TimeoutMicros = Math.Max(_plan.TimeoutMicros, _routes.Any.Length * MinScanMicros) };
+        Run run = await RunAsync("admin", RequestKind.Read, Request, cancellation, options: plan).ConfigureAwait(false);
+        using HttpResponseMessage answer = run.Last.Events ?? throw FailureOf(run);
+        RequestError error;
+        try
+        {
+            using UsageStream lines = new(
+                await answer.Content.ReadAsStreamAsync(cancellation).ConfigureAwait(false), TimeSpan.FromMicroseconds(plan.TimeoutMicros),
+                TimeSpan.FromMicroseconds(NowMicros - run.SentAtMicros), _time);
+            return await lines.ReadToEndAsync(run.Last.Endpoint, onProgress, cancellation).ConfigureAwait(false);
+        }
+        catch (JsonException)
+        {
+            error = NotRaftKv(run.Last);
+        }
+        catch (Exception exception) when (exception is IOException || HttpConnections.IsFailure(exception))
+        {
+            cancellation.ThrowIfCancellationRequested();
+            string why = exception is OperationCanceledException ? "the node fell silent" : "the connection was closed";
+            error = new RequestError(RequestError.NoAnswer, 0, $"{why} during the scan", run.Last.Endpoint);
+        }
+
+        throw new RaftKvException(RequestOutcome.Rejected, error);
+
+        EventRequest Request() => new(target, lastEventId: null) { Headers = { Accept = { new("application/x-ndjson") } } };
+    }
+
+    /// <summary>Lists the quotas that the caller may see, in the order of their prefixes. It needs no quorum.</summary>
+    public Task<AdminResult<QuotaInfos>> ListQuotasAsync(CancellationToken cancellation = default) =>
+        AskAsync(RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, "v1/quotas"), AdminJson.Default.QuotaInfos, cancellation);
+
+    /// <summary>Sets the quota of a prefix, and replaces both of its limits. An empty prefix names the quota of all keys.</summary>
+    public Task<AdminResult<OperationInfo>> SetQuotaAsync(
+        ReadOnlyMemory<byte> prefix, QuotaRequest limits, CancellationToken cancellation = default)
+    {
+        byte[] body = JsonSerializer.SerializeToUtf8Bytes(limits, AdminJson.Default.QuotaRequest);
+        return AskAsync(
+            RequestKind.Write, () => JsonRequest(HttpMethod.Put, QuotaPath(prefix), body), AdminJson.Default.OperationInfo, cancellation);
+    }
+
+    /// <summary>Removes the quota of exactly this prefix.</summary>
+    public Task<AdminResult<OperationInfo>> RemoveQuotaAsync(ReadOnlyMemory<byte> prefix, CancellationToken cancellation = default) =>
+        AskAsync(RequestKind.Write, () => Writing(HttpMethod.Delete, QuotaPath(prefix)), AdminJson.Default.OperationInfo, cancellation);
+
+    private static string QuotaPath(ReadOnlyMemory<byte> prefix) => $"v1/quotas?prefix={PercentEncode(prefix.Span)}";
 }

@@ -15,8 +15,23 @@ internal sealed class UsageStream(Stream body, TimeSpan timeout, TimeSpan elapse
     private readonly StreamReader _lines = new(body);
     private TimeSpan _lastStep = elapsed;
 
+    /// <summary>Returns the scan's result, or throws the node's error as a <see cref="RaftKvException"/>.</summary>
+    public async Task<UsageInfo> ReadToEndAsync(ClientEndpoint endpoint, Action<UsageProgress>? onProgress, CancellationToken cancellation)
+    {
+        while (true)
+        {
+            UsageStreamLine? line = await ReadAsync(cancellation).ConfigureAwait(false);
+            if (line?.Usage is { } usage) return usage;
+            if (line?.Error is var (code, status, detail))
+                throw new RaftKvException(RequestOutcome.Rejected, new RequestError(code, status, detail, endpoint));
+            if (line?.Progress is { } progress) onProgress?.Invoke(progress);
+        }
+    }
+
+    public void Dispose() => _lines.Dispose();
+
     /// <summary>Waits for the timeout, and for as long as the node may pause after a step like its last one.</summary>
-    public async Task<UsageStreamLine?> ReadAsync(CancellationToken cancellation)
+    private async Task<UsageStreamLine?> ReadAsync(CancellationToken cancellation)
     {
         long start = time.GetTimestamp();
         using CancellationTokenSource deadline = new(timeout + (UsageProgress.MaxPauseRatio * _lastStep), time);
@@ -25,6 +40,4 @@ internal sealed class UsageStream(Stream body, TimeSpan timeout, TimeSpan elapse
         _lastStep = time.GetElapsedTime(start);
         return JsonSerializer.Deserialize(line, AdminJson.Default.UsageStreamLine);
     }
-
-    public void Dispose() => _lines.Dispose();
 }
