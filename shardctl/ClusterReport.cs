@@ -1,5 +1,4 @@
 using System.Collections.Immutable;
-using System.Diagnostics;
 using RaftKv.Client;
 using RaftKv.Contracts.Admin;
 using RaftKv.Contracts.Health;
@@ -24,20 +23,12 @@ internal static class ClusterReport
     /// <summary>The status is needed most when the controller has no leader, so it does not wait for one.</summary>
     private static readonly TimeSpan ControllerTimeout = TimeSpan.FromMilliseconds(500);
 
-    private static readonly TimeSpan TransferTimeout = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan TransferPollInterval = TimeSpan.FromMilliseconds(100);
-
     /// <summary>The whole status. Throws <see cref="CommandException"/> if no endpoint answers.</summary>
     public static async Task<StatusOutput> LookAsync(
         NodeClient client, IReadOnlyList<ClientEndpoint> endpoints, CancellationToken cancellation)
     {
-        IReadOnlyList<EndpointAnswer> answers = await AskAsync(client, endpoints, cancellation);
-        for (Stopwatch waiting = Stopwatch.StartNew(); MayBeSettling(answers) && waiting.Elapsed < TransferTimeout;)
-        {
-            await Task.Delay(TransferPollInterval, cancellation);
-            answers = await AskAsync(client, endpoints, cancellation);
-        }
-
+        IReadOnlyList<EndpointAnswer> answers =
+            await SettledView.AskAsync(() => AskAsync(client, endpoints, cancellation), MayBeSettling, cancellation);
         ClientEndpoint node = answers.First(answer => answer.Status is not null).Endpoint;
         Task<string[]> quotaWarnings = QuotaWarningsAsync(client, node, cancellation);
         StatusOutput status = await WithOperationsAsync(Compose(answers), client, node, cancellation);

@@ -23,10 +23,6 @@ internal sealed class Overviews(
     /// <summary>After the end of a step the nodes need a moment to close their samples.</summary>
     private const int SettleMillis = 250;
 
-    /// <summary>A routine transfer leaves a shard without a leader for a moment, which is not worth a finding.</summary>
-    private const int TransferMillis = 500;
-    private const int TransferPollMillis = 100;
-
     private static readonly Caller s_self = new(Identity.Node, AnswerMillis);
 
     private readonly Lock _lock = new();
@@ -90,13 +86,8 @@ internal sealed class Overviews(
         NodeJson[] nodes = view.Nodes(s_self).Nodes;
         _rings = nodes.ToDictionary(node => node.Name, node => node.IsSelf ? sampler.Own : _rings.GetValueOrDefault(node.Name) ?? new TrafficRing());
 
-        var (own, members) = await AskAllAsync(nodes, last);
-        long deadline = BootClock.DeadlineIn(TransferMillis);
-        while (OverviewDocuments.MayBeTransferring(controller.State, members) && BootClock.NowMicros < deadline)
-        {
-            await Task.Delay(TransferPollMillis);
-            (own, members) = await AskAllAsync(nodes, last);
-        }
+        var (own, members) = await SettledView.AskAsync(
+            () => AskAllAsync(nodes, last), answers => OverviewDocuments.MayBeTransferring(controller.State, answers.Members));
 
         long? age = backup.AgeMillis;
         long endedMillisAgo = sampler.NowMillis - ((last + 1) * TrafficRing.StepMillis);

@@ -1,0 +1,23 @@
+using System.Diagnostics;
+
+namespace RaftKv.Contracts.Health;
+
+/// <summary>Waits out a routine transfer, which leaves a shard without a leader for a moment and is not worth a finding.</summary>
+internal static class SettledView
+{
+    private static readonly TimeSpan MaxWait = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>Asks the nodes until they have settled or the time is up, and returns their last answers.</summary>
+    public static async Task<T> AskAsync<T>(Func<Task<T>> ask, Func<T, bool> mayBeSettling, CancellationToken cancellation = default)
+    {
+        T answers = await ask().ConfigureAwait(false);
+        for (Stopwatch waiting = Stopwatch.StartNew(); mayBeSettling(answers) && waiting.Elapsed < MaxWait;)
+        {
+            await Task.Delay(PollInterval, cancellation).ConfigureAwait(false);
+            answers = await ask().ConfigureAwait(false);
+        }
+
+        return answers;
+    }
+}
