@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Help;
 using System.CommandLine.Parsing;
+using RaftKv.Contracts;
 
 namespace RaftKv.Shardctl;
 
@@ -13,7 +14,7 @@ internal static class LinuxOnly
         if (line.Action is HelpAction || line.CommandResult.Command is RootCommand) return null;
         string verb = Program.VerbOf(line);
         if (verb == "export" && line.Tokens.Any(token => token is { Type: TokenType.Option, Value: "--data-dir" })) verb += " --data-dir";
-        string image = $"raftkv:{typeof(LinuxOnly).Assembly.GetName().Version!.ToString(3)}-dev";
+        string image = DevelopmentImage.NameFor(typeof(LinuxOnly).Assembly);
         string? instead = verb switch
         {
             "playground" => "run 'docker compose up' in a clone (see docs/start-containers.md)",

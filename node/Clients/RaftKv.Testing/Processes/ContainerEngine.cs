@@ -1,5 +1,6 @@
 using System.ComponentModel;
 using System.Diagnostics;
+using RaftKv.Contracts;
 
 namespace RaftKv.Testing.Processes;
 
@@ -9,7 +10,7 @@ internal sealed record ContainerEngine(string Program, string Image)
     private static readonly string[] s_usualPrograms = ["docker", "podman"];
 
     /// <summary>The image that compose.yaml builds.</summary>
-    public static string UsualImage { get; } = $"raftkv:{typeof(ContainerEngine).Assembly.GetName().Version!.ToString(3)}-dev";
+    public static string UsualImage { get; } = DevelopmentImage.NameFor(typeof(ContainerEngine).Assembly);
 
     /// <summary>Finds the first engine that has the image. It pulls nothing, because a registry's image of that name is not ours.</summary>
     /// <param name="failure">Makes the exception that is thrown if there is none, from an explanation.</param>
