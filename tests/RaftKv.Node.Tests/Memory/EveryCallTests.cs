@@ -17,23 +17,10 @@ public sealed class EveryCallTests
     [Fact]
     public void Every_route_and_RPC_has_a_row()
     {
-        IEnumerable<string> routes =
-            from route in Route.All
-            where !route.Template.Contains("{method}", StringComparison.Ordinal)
-            from method in route.Allow.Split(", ").Except(["HEAD"])
-            select $"{method} {route.Template}";
         IEnumerable<string?> rpcs = RightsTable.EtcdMethods.SelectMany(static rpc => new[] { $"/{rpc.Service}/{rpc.Name}", rpc.JsonPath });
-        IEnumerable<string> others =
-            from service in new[]
-            {
-                Grpc.Health.V1.Health.Descriptor, Grpc.Reflection.V1.ServerReflection.Descriptor,
-                Grpc.Reflection.V1Alpha.ServerReflection.Descriptor,
-            }
-            from method in service.Methods
-            select $"/{service.FullName}/{method.Name}";
         IEnumerable<string> rows = LargeCalls.All(deleted: 1, token: 1)
             .SelectMany(static row => new[] { row.Path, $"{row.Method} {Route.Find(row.Path)!.Template}" });
-        Assert.Empty(routes.Concat(rpcs.OfType<string>()).Concat(others).Except(rows));
+        Assert.Empty(RightsTable.OtherCalls.Concat(rpcs.OfType<string>()).Except(rows));
     }
 
     [Theory, Trait("Stage", "long")]

@@ -3,6 +3,7 @@ using Google.Protobuf;
 using Google.Protobuf.Reflection;
 using RaftKv.Contracts;
 using RaftKv.Node.Etcd;
+using RaftKv.Node.Http;
 
 namespace RaftKv.Node.Tests.Security;
 
@@ -48,6 +49,18 @@ internal static class RightsTable
     public static IReadOnlyList<EtcdMethod> EtcdMethods { get; } = new EtcdMethods(
         Limits.Default, Blank<KvCalls>(), Blank<ClusterCalls>(), Blank<MaintenanceCalls>(), Blank<AuthCalls>(), null!, Blank<LeaseCalls>(),
         Blank<LockCalls>(), Blank<SnapshotCall>(), null!).All;
+
+    /// <summary>The calls besides <see cref="EtcdMethods"/>: each HTTP route with its methods, and gRPC's health and reflection.</summary>
+    public static IReadOnlyList<string> OtherCalls { get; } =
+    [
+        .. from route in Route.All
+           where !route.Template.Contains("{method}", StringComparison.Ordinal)
+           from method in route.Allow.Split(", ").Except(["HEAD"])
+           select $"{method} {route.Template}",
+        .. PathsOf(Grpc.Health.V1.Health.Descriptor),
+        .. PathsOf(Grpc.Reflection.V1.ServerReflection.Descriptor),
+        .. PathsOf(Grpc.Reflection.V1Alpha.ServerReflection.Descriptor),
+    ];
 
     public static RightsRow[] Rows { get; } =
     [
@@ -251,6 +264,9 @@ internal static class RightsTable
         MessageDescriptor type = ((IMessage)Activator.CreateInstance(method.GetType().GenericTypeArguments[0])!).Descriptor;
         return JsonParser.Default.Parse(json, type);
     }
+
+    private static IEnumerable<string> PathsOf(ServiceDescriptor service) =>
+        service.Methods.Select(method => $"/{service.FullName}/{method.Name}");
 
     private static T Blank<T>() => (T)RuntimeHelpers.GetUninitializedObject(typeof(T));
 }

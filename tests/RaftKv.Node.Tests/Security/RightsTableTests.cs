@@ -37,19 +37,10 @@ public sealed class RightsTableTests(GuardedNode node)
     [Fact]
     public void Every_route_and_method_has_a_row()
     {
-        IEnumerable<string> routes =
-            from route in Route.All
-            where !route.Template.Contains("{method}", StringComparison.Ordinal)
-            from method in route.Allow.Split(", ").Except(["HEAD"])
-            select $"{method} {route.Template}";
-        IEnumerable<string> others =
-            from service in new[] { Grpc.Health.V1.Health.Descriptor, Grpc.Reflection.V1.ServerReflection.Descriptor, Grpc.Reflection.V1Alpha.ServerReflection.Descriptor }
-            from method in service.Methods
-            select $"/{service.FullName}/{method.Name}";
         IEnumerable<string> rows = RightsTable.Rows.Select(row => row.Line.Split(' ', '?') is [var method, var path, ..] ? $"{method} {Route.Find(path)!.Template}" : row.Line);
-        Assert.Empty(routes.Concat(RightsTable.EtcdMethods.Select(method => method.Name)).Concat(others).Except(rows));
+        Assert.Empty(RightsTable.OtherCalls.Concat(RightsTable.EtcdMethods.Select(method => method.Name)).Except(rows));
 
-        // A further family of methods needs its own enumeration above.
+        // A further family of methods needs its own enumeration in RightsTable.
         Assert.Equal(
             ["/etcdserverpb.KV/", "/etcdserverpb.", "/grpc.", "/v3lockpb.", "/v3electionpb.", "/v3/", "/v3beta/"],
             Route.All.Where(route => route.Template.EndsWith("{method}", StringComparison.Ordinal)).Select(route => route.Template[..^"{method}".Length]));
