@@ -18,7 +18,7 @@ internal sealed class QuotaAgent(AgentOptions options, GroupWorker worker, Route
     private (NodeId Node, ulong BootId)[] _listeners = [];
     private QuotaSet _quotas = QuotaSet.Empty;
     private volatile QuotaUse[] _uses = [];
-    private bool _hasNews;
+    private bool _haveCountsChanged;
     private ulong _pass;
     private long _passAt = long.MaxValue;
 
@@ -34,11 +34,7 @@ internal sealed class QuotaAgent(AgentOptions options, GroupWorker worker, Route
         Publish();
     }
 
-    public void OnReport(long now, ShardUse report)
-    {
-        _ledger.Add(now, report);
-        _hasNews = true;
-    }
+    public void OnReport(long now, ShardUse report) => _haveCountsChanged |= _ledger.Add(now, report);
 
     public void OnTick(long now, ClusterState state)
     {
@@ -52,7 +48,7 @@ internal sealed class QuotaAgent(AgentOptions options, GroupWorker worker, Route
         }
 
         _counting.OnTick(now);
-        if (_hasNews) Publish();
+        if (_haveCountsChanged) Publish();
     }
 
     /// <summary>A node that has just started, joined or come back into reach needs all reports, and not only those that have changed.</summary>
@@ -77,7 +73,7 @@ internal sealed class QuotaAgent(AgentOptions options, GroupWorker worker, Route
 
     private void Publish()
     {
-        (_uses, _hasNews) = (_ledger.Measure(_quotas), false);
+        (_uses, _haveCountsChanged) = (_ledger.Measure(_quotas), false);
         Quota[] reached = [.. _uses.Select(static use => use.Quota.ReachedBy(use.Used)).OfType<Quota>()];
         if (!reached.SequenceEqual(router.ReachedQuotas.All)) router.ReachedQuotas = new QuotaSet(reached);
     }

@@ -38,7 +38,8 @@ public sealed class QuotaLedger(long trustMicros)
     /// <summary>By quota: the last use that all shards had counted.</summary>
     private Dictionary<ulong, KeyTotals> _lastCounted = [];
 
-    public void Add(long now, ShardUse report)
+    /// <summary>Returns false if the report is outdated or repeats the known counts, so that no use has changed.</summary>
+    public bool Add(long now, ShardUse report)
     {
         HashRange[] replaced = _reports.ContainsKey(report.Hashes) ? [report.Hashes] : [.. _reports.Keys.Where(report.Hashes.Overlaps)];
 #if MUTANTS
@@ -49,7 +50,8 @@ public sealed class QuotaLedger(long trustMicros)
 #if MUTANTS
         isOutdated &= !Mutants.On(Mutant.QuotaTakesOutdatedReport);
 #endif
-        if (isOutdated) return;
+        if (isOutdated) return false;
+        bool isRepeat = _reports.TryGetValue(report.Hashes, out var last) && last.Use.Shares.SequenceEqual(report.Shares);
         foreach (HashRange hashes in replaced)
         {
             _reports.Remove(hashes, out var old);
@@ -58,6 +60,7 @@ public sealed class QuotaLedger(long trustMicros)
 
         _reports[report.Hashes] = (report, now);
         Book(report, sign: 1);
+        return !isRepeat;
     }
 
     /// <summary>Returns the use of each quota, in their order. While a shard counts again, no use falls below its last full count.</summary>

@@ -23,6 +23,20 @@ public sealed class QuotaLedgerTests
     }
 
     [Fact]
+    public void Only_a_report_with_other_counts_or_hashes_is_a_change()
+    {
+        Assert.True(Add(s_lower, index: 1, keys: 3, isCounted: false));
+        Assert.True(Add(s_lower, index: 1, keys: 3));
+        Assert.False(Add(s_lower, index: 3, keys: 3));
+        Assert.False(Add(s_lower, index: 2, keys: 4));
+        Assert.True(Add(s_lower, index: 4, keys: 4));
+        Assert.True(Add(HashRange.Full, index: 5, keys: 4));
+
+        bool Add(HashRange hashes, ulong index, long keys, bool isCounted = true) =>
+            _ledger.Add(0, new ShardUse(hashes, 1, new LogIndex(index), [new QuotaShare(s_quota.Id, new(keys, keys), isCounted)]));
+    }
+
+    [Fact]
     public void No_key_counts_twice_across_a_split_and_a_merge()
     {
         Report(HashRange.Full, keys: 7);
