@@ -262,11 +262,7 @@ internal sealed partial class SimNode
     /// <summary>Each start makes another one.</summary>
     public RequestPool Pool { get; private set; } = new(0);
 
-    public void ResizeCaches(long bytes) => Host?.Worker.PostCompletion((Action<long>)(_ =>
-    {
-        _shards!.VersionCacheBytes = bytes;
-        Host.Worker.FitCaches();
-    }));
+    public void ResizeCaches(long bytes) => Host?.Worker.PostCompletion((Action<long>)(_ => _shards!.ResizeCaches(bytes, Host.Worker)));
 
     /// <summary>Checks that each total that limits the node's work equals its parts.</summary>
     public void CheckAccounts()

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
 
@@ -13,11 +14,11 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
 {
     private long _versionCacheBytes = versionCacheBytes;
 
-    /// <summary>Any thread may set this. Open machines adopt it at the next <see cref="MultiRaft.GroupWorker.FitCaches"/>.</summary>
+    /// <summary>Each shard's share of the caches. Any thread may read it.</summary>
     public long VersionCacheBytes
     {
         get => Volatile.Read(ref _versionCacheBytes);
-        set => Volatile.Write(ref _versionCacheBytes, value);
+        internal set => Volatile.Write(ref _versionCacheBytes, value);
     }
 
     /// <summary>A shard with a large store may take up to this many times its <see cref="VersionCacheBytes"/>.</summary>
@@ -26,6 +27,15 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
     public ValuePlacement Placement { get; init; } = ValuePlacement.Default;
 
     public int ShortcutKeys { get; init; } = KvStateMachine.ShortcutKeys;
+
+    /// <summary>Has APPLY fit the caches of all replicas to the share, if it has changed. Only STEP may call this.</summary>
+    /// <remarks>A new replica needs no call, because APPLY fits its caches when it installs the store.</remarks>
+    public void ResizeCaches(long shareBytes, GroupWorker worker)
+    {
+        if (shareBytes == VersionCacheBytes) return;
+        VersionCacheBytes = shareBytes;
+        worker.FitCaches();
+    }
 
     public IStateMachine Open(GroupId group, ulong generation) => stores.Open(group, generation).GiveTo(store =>
     {

@@ -255,8 +255,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     private int ResizeCaches()
     {
         int shards = _host.Machines.OfType<KvStateMachine>().Count();
-        _shardMachines.VersionCacheBytes = _lender.Shrink(VersionCacheShare(shards));
-        _host.Worker.FitCaches();
+        _shardMachines.ResizeCaches(_lender.Shrink(VersionCacheShare(shards)), _host.Worker);
         return shards;
     }
 

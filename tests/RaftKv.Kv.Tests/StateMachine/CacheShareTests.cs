@@ -30,10 +30,20 @@ public sealed class CacheShareTests
 
         void Resize(long bytes)
         {
-            node.Machines.VersionCacheBytes = bytes;
-            node.Host.Worker.FitCaches();
+            node.Machines.ResizeCaches(bytes, node.Host.Worker);
             node.Settle();
         }
+    }
+
+    [Fact]
+    public void An_unchanged_share_queues_no_work()
+    {
+        RouterNode node = RouterNode.Alone(shards: 2);
+        node.Machines.ResizeCaches(1_000, node.Host.Worker);
+        Assert.True(node.Host.Applier.HasWork);
+        node.Settle();
+        node.Machines.ResizeCaches(1_000, node.Host.Worker);
+        Assert.False(node.Host.Applier.HasWork);
     }
 
     [Fact]
