@@ -67,6 +67,30 @@ public sealed class CostTests : IDisposable
     }
 
     [Fact]
+    public void The_queue_of_a_lock_with_a_long_name_is_scanned_only_once()
+    {
+        LockQueue queue = new(Entries.Bytes(new string('n', 4_000)));
+        for (int lease = 1; lease <= 1_000; lease++) _shard.Put(queue.KeyOf(lease).ToStringUtf8());
+        _shard.Machine.ReadEtcd(queue.Holder());
+        long before = _shard.Counted.Reads;
+        Assert.Equal(queue.KeyOf(1), LockQueue.KeyIn(_shard.Machine.ReadEtcd(queue.Holder()).Response!)!.Key);
+        Assert.Equal(0, _shard.Counted.Reads - before);
+    }
+
+    [Fact]
+    public void A_key_that_equals_the_prefix_of_a_queue_has_its_place_by_age()
+    {
+        List<KeyValue> waiters = [.. Enumerable.Range(1, KvStateMachine.ShortcutKeys).Select(lease => Enter(lease))];
+        _shard.Machine.ReadEtcd(s_queue.Holder());
+        _shard.Put("jobs/");
+        Fence place = new(s_queue.Prefix.Memory, _shard.Machine.Meta.Revision);
+        RangeResponse older = _shard.Machine.ReadEtcd(s_queue.Look(place)).Response!.Responses[0].ResponseRange;
+        Assert.Equal((waiters[^1].Key, true), (older.Kvs.Single().Key, older.More));
+        TxnResponse look = _shard.Machine.ReadEtcd(s_queue.Look(LockQueue.PlaceOf(Enter(100)))).Response!;
+        Assert.Equal(s_queue.Prefix, LockQueue.KeyIn(look)!.Key);
+    }
+
+    [Fact]
     public void Deleted_keys_count_against_the_limit_of_keys_only_before_feature_level_2()
     {
         _shard.Level = FeatureLevel.WithEtcd;

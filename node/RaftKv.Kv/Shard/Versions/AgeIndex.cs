@@ -5,7 +5,8 @@ namespace RaftKv.Kv;
 internal readonly record struct FoundKey(ReadOnlyMemory<byte> Key, KeyVersion Version, int RowBytes = 0);
 
 /// <summary>All keys with a value that begin with one prefix, in the order of their creation. The waiters of a lock are such keys.</summary>
-internal sealed class AgeIndex
+/// <remarks>The prefix is stored only once, so a lock with a long name can have as many waiters here as any other.</remarks>
+internal sealed class AgeIndex(byte[] prefix)
 {
     /// <summary>What a key takes here beside its bytes.</summary>
     private const int KeyOverheadBytes = 240;
@@ -13,6 +14,8 @@ internal sealed class AgeIndex
     private static readonly Comparer<FoundKey> s_byAge = Comparer<FoundKey>.Create(static (left, right) =>
         left.Version.Created.CompareTo(right.Version.Created) is not 0 and var order ? order : left.Key.Span.SequenceCompareTo(right.Key.Span));
 
+    /// <summary>The bytes that are cut from each stored key. The prefix's last byte stays, so that no stored key is empty.</summary>
+    private readonly ReadOnlyMemory<byte> _shared = prefix.AsMemory(0, Math.Max(0, prefix.Length - 1));
     private readonly SortedSet<FoundKey> _byAge = new(s_byAge);
     private readonly Dictionary<byte[], FoundKey> _byKey = new(ByteArrayComparer.Instance);
 
@@ -21,9 +24,10 @@ internal sealed class AgeIndex
     /// <summary>What a scan of all its keys would count as read.</summary>
     public long RowBytes { get; private set; }
 
-    public long MemoryBytes { get; private set; }
+    public long MemoryBytes { get; private set; } = prefix.Length;
 
-    public static long MemoryOf(ReadOnlyMemory<byte> key) => key.Length + KeyOverheadBytes;
+    /// <summary>Returns what <see cref="MemoryBytes"/> would be with these further keys.</summary>
+    public long MemoryWith(List<FoundKey> keys) => MemoryBytes + keys.Sum(key => MemoryOf(key.Key[_shared.Length..]));
 
     /// <summary>A version without a value takes the key out.</summary>
     public void Set(ReadOnlySpan<byte> key, in KeyVersion version, int rowBytes)
@@ -31,6 +35,7 @@ internal sealed class AgeIndex
 #if MUTANTS
         if (Mutants.On(Mutant.AgeIndexKeepsDeletedKey) && !version.HasValue) return;
 #endif
+        key = key[_shared.Length..];
         if (_byKey.GetAlternateLookup<ReadOnlySpan<byte>>().Remove(key, out byte[]? bytes, out FoundKey old))
         {
             _byAge.Remove(old);
@@ -45,7 +50,7 @@ internal sealed class AgeIndex
     }
 
     /// <summary>The oldest and the youngest key.</summary>
-    public List<FoundKey> Ends() => Count == 0 ? [] : [_byAge.Min, _byAge.Max];
+    public List<FoundKey> Ends() => Count == 0 ? [] : [WithPrefix(_byAge.Min), WithPrefix(_byAge.Max)];
 
     /// <summary>
     /// The oldest or youngest keys that were created from <paramref name="first"/> to <paramref name="last"/>, in the order of their
@@ -63,9 +68,13 @@ internal sealed class AgeIndex
         }
 
         taken.Sort(static (left, right) => left.Key.Span.SequenceCompareTo(right.Key.Span));
-        return taken;
+        return taken.ConvertAll(WithPrefix);
 
         // No key is empty, so this is below all that were created then.
         static FoundKey Before(ulong created) => new(default, new KeyVersion(0, false, created, 0, 0));
     }
+
+    private static long MemoryOf(ReadOnlyMemory<byte> stored) => stored.Length + KeyOverheadBytes;
+
+    private FoundKey WithPrefix(FoundKey stored) => stored with { Key = (byte[])[.. _shared.Span, .. stored.Key.Span] };
 }

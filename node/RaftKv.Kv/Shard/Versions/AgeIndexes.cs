@@ -41,8 +41,9 @@ internal sealed class AgeIndexes(long cacheBytes, int minKeys)
     /// <param name="keys">All that the range has now. <see cref="Find"/> has no index for it.</param>
     public void Offer(in EtcdRange range, List<FoundKey> keys)
     {
-        if (keys.Count < minKeys || !IsPrefix(range) || keys.Sum(static key => AgeIndex.MemoryOf(key.Key)) > MaxBytes) return;
+        if (keys.Count < minKeys || !IsPrefix(range)) return;
         Kept kept = new(range.Start.ToArray()) { UsedAt = ++_uses };
+        if (kept.Index.MemoryWith(keys) > MaxBytes) return;
         foreach (FoundKey key in keys) kept.Index.Set(key.Key.Span, key.Version, key.RowBytes);
         _byPrefix.Add(kept.Prefix, kept);
         _memoryBytes += kept.Index.MemoryBytes;
@@ -91,9 +92,9 @@ internal sealed class AgeIndexes(long cacheBytes, int minKeys)
 
     private sealed class Kept(byte[] prefix)
     {
-        public byte[] Prefix => prefix;
+        public byte[] Prefix { get; } = prefix;
 
-        public AgeIndex Index { get; } = new();
+        public AgeIndex Index { get; } = new(prefix);
 
         public long UsedAt { get; set; }
 
