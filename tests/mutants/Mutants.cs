@@ -1049,7 +1049,7 @@ public enum Mutant
     /// <summary>A merging shard takes writes faster than they can be copied.</summary>
     WritersOutrunMerge,
 
-    /// <summary>A write that has waited for a full link is appended although its call has failed meanwhile.</summary>
+    /// <summary>A held write is appended although its call has ended or was retried meanwhile.</summary>
     HeldWriteOutlivesItsCall,
 
     /// <summary>A write that has waited for a full link is appended, but its call still reports it as not applied.</summary>

@@ -63,7 +63,7 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     public long KeysScannedElsewhere => _piggybacks?.ScannedKeys ?? 0;
 
     /// <summary>Whether the call still waits for this attempt, and has not started a later one. Only STEP may read this.</summary>
-    public virtual bool IsCurrent => true;
+    public virtual bool IsCurrent => IsWanted;
 
     public abstract bool IsWanted { get; }
 
@@ -75,7 +75,7 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
 #if MUTANTS
             if (Mutants.On(Mutant.HeldWriteOutlivesItsCall)) return false;
 #endif
-            return !IsCurrent || (NextStage <= WriteStage.Limits && !IsWanted);
+            return !IsCurrent;
         }
     }
 

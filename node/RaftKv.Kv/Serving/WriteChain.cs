@@ -51,8 +51,7 @@ internal sealed class WriteChain
     public RunStatus Run(long now, Attempt write)
     {
         KvStateMachine? shard = _worker.MachineOf(write.Group) as KvStateMachine;
-        bool needsRevision = (shard is { IsSequenced: true } && OperationInfo.Of(write.Operation).NeedsRevision)
-            || write.NextStage > WriteStage.Merge;
+        bool needsRevision = shard is { IsSequenced: true } && OperationInfo.Of(write.Operation).NeedsRevision;
         (WriteStage first, int bytes) = (write.NextStage, write.Entry.Length);
         RunStatus? status = null;
         while (status is null)
@@ -91,8 +90,7 @@ internal sealed class WriteChain
             return RunStatus.Refused;
         }
 
-        bool mayRun = write.NextStage > WriteStage.Limits || _worker.Find(write.Group) is { Role: Role.Leader };
-        RunStatus status = mayRun ? Run(now, write) : RunStatus.NotHere;
+        RunStatus status = _worker.Find(write.Group) is { Role: Role.Leader } ? Run(now, write) : RunStatus.NotHere;
         if (status is RunStatus.NotHere or RunStatus.HandingOver) write.OnSuperseded();
         return status;
     }

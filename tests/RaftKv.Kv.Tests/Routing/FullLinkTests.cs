@@ -18,7 +18,7 @@ public sealed class FullLinkTests
         Assert.Equal(12UL, leader.Group.LastIndex.Value);
         leader.Put();
         Assert.Equal(13UL, leader.Group.LastIndex.Value);
-        ReturnReceipts(leader);
+        leader.ReturnReceipts();
         Assert.Equal(14UL, leader.Group.LastIndex.Value);
     }
 
@@ -31,7 +31,7 @@ public sealed class FullLinkTests
         {
             TestCall put = leader.Put(s_large);
             Assert.Equal(index == 12 ? 1 : 0, leader.Links.Sent.Count(frame => frame.To == RouterNode.N3 && frame.Body.Length > 1_000));
-            ReturnReceipts(leader);
+            leader.ReturnReceipts();
             leader.Receive(Ack(leader, replica: 2, index));
             Assert.Null(put.Ended.Error);
         }
@@ -44,7 +44,7 @@ public sealed class FullLinkTests
         TestCall put = leader.Put(s_large, deadlineMicros: 1_000_000);
         leader.After(900_000);
         Assert.Same(ErrorCode.Overloaded, put.Ended.Error);
-        ReturnReceipts(leader);
+        leader.ReturnReceipts();
         Assert.Equal(12UL, leader.Group.LastIndex.Value);
     }
 
@@ -53,7 +53,7 @@ public sealed class FullLinkTests
     {
         RouterNode leader = LeaderWithFullWindow();
         leader.Put(s_large).TryComplete(KvResponse.Fail(ErrorCode.NoLeader, "nothing was appended"));
-        ReturnReceipts(leader);
+        leader.ReturnReceipts();
         Assert.Equal(12UL, leader.Group.LastIndex.Value);
     }
 
@@ -62,7 +62,7 @@ public sealed class FullLinkTests
     {
         RouterNode leader = LeaderWithFullWindow();
         TestCall put = leader.Put(s_large, deadlineMicros: 1_000_000);
-        ReturnReceipts(leader);
+        leader.ReturnReceipts();
         leader.After(1_000_000);
         Assert.Same(ErrorCode.OutcomeUnknown, put.Ended.Error);
     }
@@ -112,7 +112,7 @@ public sealed class FullLinkTests
         RouterNode leader = WithFlowControl(RouterNode.LeaderOfThree());
         leader.Receive(Ack(leader, replica: 3, index: 11));
         leader.Put(s_large);
-        ReturnReceipts(leader);
+        leader.ReturnReceipts();
         leader.After(3_000_000);
         byte[] heartbeat = [.. BitConverter.GetBytes(RouterNode.BootOf(RouterNode.N3)), .. new byte[13]];
         leader.Deliver(RouterNode.N3, FrameKind.NodeHeartbeat, heartbeat);
@@ -123,7 +123,7 @@ public sealed class FullLinkTests
         leader.Tick();
         Assert.Equal(3_000_000 + RouterNode.TickMicros, leader.Host.Worker.Flows.BacklogMicros);
         Assert.Equal(13UL, leader.Group.LastIndex.Value);
-        ReturnReceipts(leader);
+        leader.ReturnReceipts();
         Assert.Equal(14UL, leader.Group.LastIndex.Value);
     }
 
@@ -151,7 +151,7 @@ public sealed class FullLinkTests
         leader.Receive(leader.From(2, MessageKind.HeartbeatResponse, 6));
         Assert.Equal([PeerChannel.Messages, PeerChannel.Bulk, PeerChannel.Bulk], ChannelsOfAppends());
         leader.After(2 * RouterNode.TickMicros);
-        ReturnReceipts(leader);
+        leader.ReturnReceipts();
         leader.Put();
         Assert.Equal([PeerChannel.Messages], ChannelsOfAppends());
 
@@ -164,7 +164,7 @@ public sealed class FullLinkTests
     public void A_follower_that_acknowledges_only_empty_probes_gets_one_append_at_a_time()
     {
         RouterNode leader = LeaderWithFullWindow();
-        ReturnReceipts(leader);
+        leader.ReturnReceipts();
         leader.Receive(Ack(leader, replica: 2, index: 12) with { Rejected = true, Hint = new LogIndex(11), LogTerm = new Term(6) });
         Assert.True(Assert.Single(leader.TakeRaftMessages()).Entries.IsEmpty);
         leader.Put(s_large);
@@ -188,7 +188,7 @@ public sealed class FullLinkTests
         node.Put();
         Assert.Equal(PeerChannel.Messages, Assert.Single(node.Links.Sent, frame => frame.Kind == FrameKind.Forward).Channel);
         node.After(200_000);
-        ReturnReceipts(node);
+        node.ReturnReceipts();
         Assert.Equal(firstBytes + 1, node.TakeForwards()[0].Request.Length);
     }
 
@@ -202,7 +202,7 @@ public sealed class FullLinkTests
         leader.After(200_000);
         ByteReader notice = ForwardFrame.Open(Assert.Single(leader.Links.Sent, frame => frame.Kind == FrameKind.Delay).Body);
         Assert.Equal([1UL, 2UL], DelayFrame.Read(ref notice).Numbers);
-        ReturnReceipts(leader);
+        leader.ReturnReceipts();
         Assert.Equal(2UL, Assert.Single(leader.TakeAnswers()).Number);
     }
 
@@ -222,10 +222,4 @@ public sealed class FullLinkTests
 
     private static Message Ack(RouterNode leader, ulong replica, ulong index) =>
         leader.From(replica, MessageKind.AppendResponse, 6) with { Index = new LogIndex(index) };
-
-    private static void ReturnReceipts(RouterNode node)
-    {
-        foreach (SentFrame request in node.Links.Take().Where(frame => frame.Kind == FrameKind.ReceiptRequest && frame.To == RouterNode.N2))
-            node.Deliver(RouterNode.N2, FrameKind.Receipt, request.Body);
-    }
 }

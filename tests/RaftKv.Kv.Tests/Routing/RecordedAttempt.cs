@@ -12,13 +12,15 @@ internal sealed class RecordedAttempt(Router router, byte[] request, long deadli
 
     public bool HasLostCaller { get; set; }
 
-    public override bool IsCurrent => !HasLostCaller;
-
     public override bool IsWanted => !HasLostCaller;
 
     public override long DeadlineMicros => deadlineMicros;
 
-    public override void OnSuperseded() => IsSuperseded = true;
+    public override void OnSuperseded()
+    {
+        base.OnSuperseded();
+        IsSuperseded = true;
+    }
 
     public override void OnDropped() => Assert.Fail("Only reads are dropped.");
 

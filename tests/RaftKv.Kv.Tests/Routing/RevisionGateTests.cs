@@ -304,7 +304,7 @@ public sealed class RevisionGateTests : ISequencerLink
     {
         byte[] put = new KvRequest(KvOperation.Put, _shards.KeyIn(shard.Value)).Encode();
         RecordedAttempt write = new(_shards.Router, put) { KnownVersion = 1, Group = shard, Entry = put, Level = FeatureLevel.Newest };
-        write.NextStage = WriteStage.Append;
+        (write.Operation, write.NextStage) = (KvOperation.Put, WriteStage.Append);
         Assert.True(_gate.TryHold(write, count));
         return write;
     }

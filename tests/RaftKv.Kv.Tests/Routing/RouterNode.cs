@@ -18,7 +18,10 @@ internal class RouterNode
     public const long NeverMicros = 3_600_000_000;
     private static readonly GroupId S1 = new(1);
 
-    public RouterNode(ShardMap map, Func<RouterOptions, RouterOptions>? router = null, Func<HostOptions, HostOptions>? host = null, Limits? limits = null)
+    /// <param name="hasGroupZero">Adds a Raft group in the sequencer's place, with the members of shard 1.</param>
+    public RouterNode(
+        ShardMap map, Func<RouterOptions, RouterOptions>? router = null, Func<HostOptions, HostOptions>? host = null, Limits? limits = null,
+        bool hasGroupZero = false)
     {
         Map = map;
         Trace trace = new();
@@ -26,6 +29,7 @@ internal class RouterNode
         MemoryLog log = new(trace);
         SimShardStores stores = new();
         RecoveredLog born = NodeBirth.Run(new DiskIdentity(0xC1, N1, 0xD1, "n1", map.ToFile()), map, log, stores);
+        if (hasGroupZero) born = born with { Groups = [CreateGroupZero(born.Groups[0].CommitPoint, log, stores), .. born.Groups] };
         HostOptions options = new() { Node = N1, BootId = 1, Seed = 1, ElectionTimeoutMicros = NeverMicros };
         Machines = new KvStateMachines(stores, limits ?? Limits.Default, Limits.Mebi, heldBytes: 64 * 1024);
         Host = MultiRaftHost.Start(host?.Invoke(options) ?? options, born, log, Machines, Links, Now);
@@ -56,6 +60,10 @@ internal class RouterNode
     public MultiRaftHost Host { get; }
 
     public Kv.Router Router { get; }
+
+    public bool IsDiskPaused { get; set; }
+
+    public bool IsApplyPaused { get; set; }
 
     public long Now { get; private set; } = 1_000_000;
 
@@ -154,7 +162,7 @@ internal class RouterNode
     public void Settle()
     {
         bool any;
-        do any = Host.Worker.RunOnce(Now) | Host.LogWriter.RunOnce(Now) | Host.Applier.RunOnce();
+        do any = Host.Worker.RunOnce(Now) | (!IsDiskPaused && Host.LogWriter.RunOnce(Now)) | (!IsApplyPaused && Host.Applier.RunOnce());
         while (any);
     }
 
@@ -225,11 +233,20 @@ internal class RouterNode
     }
 
     /// <summary>The same; nothing runs yet.</summary>
-    public void Post(params ReadOnlySpan<Message> messages)
+    public void Post(params ReadOnlySpan<Message> messages) => Post(S1, messages);
+
+    public void Post(GroupId group, params ReadOnlySpan<Message> messages)
     {
         ByteWriter body = new();
-        foreach (ref readonly Message message in messages) RaftMessageCodec.Write(body, S1, message);
+        foreach (ref readonly Message message in messages) RaftMessageCodec.Write(body, group, message);
         Host.Worker.OnFrame(N2, FrameKind.RaftMessages, body.ToArray());
+    }
+
+    /// <summary>n2 confirms all the bulk data that it has been asked about since the last look.</summary>
+    public void ReturnReceipts()
+    {
+        foreach (SentFrame request in Links.Take().Where(frame => frame.Kind == FrameKind.ReceiptRequest && frame.To == N2))
+            Deliver(N2, FrameKind.Receipt, request.Body);
     }
 
     public void Deliver(NodeId from, FrameKind kind, byte[] body)
@@ -276,6 +293,15 @@ internal class RouterNode
 
     /// <summary>What this node's replicas said to others since the last look.</summary>
     public Message[] TakeRaftMessages() => [.. Links.Take().Where(frame => frame.Kind == FrameKind.RaftMessages).SelectMany(frame => Parse(frame.Body))];
+
+    private RecoveredGroup CreateGroupZero(CommitPoint point, MemoryLog log, SimShardStores stores)
+    {
+        using (IOrderedStore store = stores.Create(GroupId.Controller, NodeBirth.FirstGeneration))
+            KvStateMachine.InitialiseStore(store, ShardMeta.AtBirth(Map.Shards[0]), NodeBirth.ConfigurationOf(Map.Shards[0]));
+        RecoveredGroup group = NodeBirth.Record(log, GroupId.Controller, point);
+        log.Commit();
+        return group;
+    }
 
     private static List<Message> Parse(byte[] body)
     {

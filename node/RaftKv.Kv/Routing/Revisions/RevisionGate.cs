@@ -353,8 +353,7 @@ internal sealed class RevisionGate(
         foreach (WaitingWrite write in writes)
         {
             if (write.IsExpiry) shard.HasExpiry = false;
-            else if (write.Attempt is { IsCurrent: true } attempt) notify(attempt);
-            else write.Attempt?.Discard();
+            else if (write.Attempt is { } attempt) notify(attempt);
         }
 
         writes.Clear();
