@@ -488,6 +488,7 @@ public sealed class Router : IRouter
     {
         call.OnConflict(response);
         ConflictKind kind = conflict.Kind;
+        call.Waits?.OnSentBack(kind);
 
         // A transaction's coordinator must decide whether to wait, because it may hold locks in other shards.
         bool mayWait = call.Operation is not (KvOperation.Prepare or KvOperation.Finish);

@@ -20,7 +20,7 @@ internal sealed class WaitSampler(WaitTotals totals, GroupWorker worker, Forward
     /// <summary>No tick sees the calls in STEP's inbox, so that wait is measured.</summary>
     public void OnAdmitted(long now, KvCall call)
     {
-        if (now - call.PostedAt is not (> 0 and long micros) || IsBackground(call.Operation)) return;
+        if (now - call.PostedAt is not (> 0 and long micros) || call.IsBackground) return;
         if (micros < MinRecordedMicros) totals.Add(WaitReason.Step, micros);
         else (call.Waits ??= new(totals)).Add(WaitReason.Step, micros);
     }
@@ -37,20 +37,22 @@ internal sealed class WaitSampler(WaitTotals totals, GroupWorker worker, Forward
             if (call.IsCrossShard) Sample(call);
         foreach (ForwardedAttempt attempt in forwards)
         {
-            if (IsBackground(attempt.Operation) || (attempt.IsAnswered && !attempt.HasUnsent && !attempt.IsAnswerInTransit)) continue;
-            WaitReason reason = attempt.IsAnswered ? WaitReason.LinkFull : ReasonOf(attempt.Proposal) ?? attempt.WaitsFor;
+            if (!ServesClient(attempt.Operation) || (attempt.IsAnswered && !attempt.HasUnsent && !attempt.IsAnswerInTransit)) continue;
+            WaitReason reason = !attempt.IsAnswered ? ReasonOf(attempt.Proposal) ?? attempt.WaitsFor
+                : worker.IsAlive(now, attempt.Origin) ? WaitReason.LinkFull
+                : WaitReason.LinkDown;
             Charge(attempt.Waits ??= new(totals), reason, attempt.Operation, attempt.Group);
         }
     }
 
-    /// <summary>No client's call waits for these. A watch's poll even waits on purpose.</summary>
-    private static bool IsBackground(KvOperation operation) =>
-        operation is KvOperation.Changes or KvOperation.Reach or KvOperation.Resolve or KvOperation.Merge or KvOperation.MergeRead;
+    /// <summary>A forwarded request does not say who waits for it. The reply to an inquiry has no operation.</summary>
+    private static bool ServesClient(KvOperation operation) => operation is not (default(KvOperation) or KvOperation.Changes
+        or KvOperation.Reach or KvOperation.Resolve or KvOperation.KeepRevision or KvOperation.Merge or KvOperation.MergeRead);
 
     private void Sample(KvCall call)
     {
         KvCall? client = call is InternalCall step ? step.Client : call;
-        if (call.IsCompleted || client is not { IsCompleted: false } || IsBackground(client.Operation)) return;
+        if (call.IsCompleted || client is not { IsCompleted: false, IsBackground: false }) return;
         Charge(client.Waits ??= new(totals), ReasonOf(call), client.Operation, call.IsCrossShard ? null : call.Group);
     }
 
@@ -81,6 +83,14 @@ internal sealed class WaitSampler(WaitTotals totals, GroupWorker worker, Forward
         if (replica.Role != Role.Leader && replica.Commit < proposal.Index) return WaitReason.NoLeader;
         if (replica.DurableIndex < proposal.Index) return WaitReason.Persist;
         if (replica.Commit >= proposal.Index) return WaitReason.Apply;
-        return worker.Flows.BacklogMicros > 0 ? WaitReason.LinkFull : WaitReason.Commit;
+        return worker.Flows.BacklogMicros > 0 && NeedsFullLink(replica) ? WaitReason.LinkFull : WaitReason.Commit;
     }
+
+    private bool NeedsFullLink(RaftGroup leader)
+    {
+        ConfigurationHalf members = leader.Configuration.Incoming;
+        return members.Voters.Count(voter => voter.Replica == leader.Replica || HasFreeLink(voter.Node)) < members.Majority;
+    }
+
+    private bool HasFreeLink(NodeId node) => worker.IsAlive(_now, node) && worker.Flows.To(node) is not { BacklogMicros: > 0 };
 }

@@ -36,4 +36,15 @@ public sealed class CallWaits(WaitTotals totals)
         int[] millis = LazyInitializer.EnsureInitialized(ref _millis, static () => new int[WaitTotals.Reasons]);
         Interlocked.Add(ref millis[(int)reason], (int)(micros / 1_000));
     }
+
+    /// <summary>
+    /// Records why the leader has held a forwarded write and sent it back. Each hold is too short for the leader's own log. The totals do
+    /// not change, because the leader has counted the time.
+    /// </summary>
+    internal void OnSentBack(ConflictKind conflict)
+    {
+        if (_millis is not { } millis || conflict is not (ConflictKind.Locked or ConflictKind.Sealed)) return;
+        WaitReason reason = conflict == ConflictKind.Locked ? WaitReason.Locked : WaitReason.Merge;
+        Interlocked.Add(ref millis[(int)reason], Interlocked.Exchange(ref millis[(int)WaitReason.Forwarded], 0));
+    }
 }

@@ -36,7 +36,7 @@ internal abstract class DispatchedCall(byte[] request, KvOperation operation, ul
     {
         CompletedAt = BootClock.NowMicros;
         Standing?.Usage?.OnServed(Request.Length + response.ValueBytes);
-        if (Operation != KvOperation.Changes) ReportTime(response);
+        if (!IsBackground) ReportTime(response);
         Deliver(response);
     }
 

@@ -53,7 +53,7 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
         KvRequest revoke = new LeaseRequest([lease]).As(KvOperation.Revoke) with { Fence = fence };
         ulong user = access.Check(caller, AccessAction.WriteLease, Footprint.Of(revoke));
         if (user != 0) DemandKeys(caller, user, ApiException.ThrowIfFailed(await AskWithKeysAsync(caller, lease)), KeyUse.Delete);
-        KvResponse answer = await dispatcher.AskAsync(Caller.OfNode(caller.Deadline), revoke with { User = user }, lease.Home);
+        KvResponse answer = await dispatcher.AskAsync(caller.AsNode(), revoke with { User = user }, lease.Home);
 
         // A refused or failed revocation has thrown by now, so the pacer still protects its lease.
         renewals.OnAnswered(lease, BootClock.NowMicros, ttlMillis: 0);
@@ -140,7 +140,7 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
         Task<KvResponse> RevokeOneAsync(LeaseName lease)
         {
             KvRequest revoke = new LeaseRequest([lease]).As(KvOperation.Revoke) with { User = owner };
-            return dispatcher.CallAsync(revoke.Encode(), revoke.Operation, lease.Home, caller.WithoutExpiry.Deadline).AsTask();
+            return dispatcher.Begin(caller.WithoutExpiry.AsNode(), revoke.Encode(), revoke.Operation, lease.Home).Completion.AsTask();
         }
     }
 
@@ -160,7 +160,7 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
             byte[] request = list.As(KvOperation.ListLeases).Encode();
             long usedBefore = memory.UsedBytes;
             KvResponse answer = ApiException.ThrowIfFailed(await memory.ReadAsync(paid => dispatcher.BeginPart(
-                Caller.OfNode(caller.Deadline) with { Memory = caller.Memory, AnswerCopies = AnswerCopies },
+                caller.AsNode() with { Memory = caller.Memory, AnswerCopies = AnswerCopies },
                 request, KvOperation.ListLeases, next.Hashes.Start, paid)));
             long pageBytes = memory.UsedBytes - usedBefore;
 

@@ -184,8 +184,9 @@ internal sealed class ListReader(
         IReadOnlyList<KvListPart> parts = _plan.TakeParts(maxRows);
         if (parts.Count == 0) return false;
         bool needsPlace = caller.Memory!.Bytes <= _memory.Pool.SmallBytes;
-        if (needsPlace && !await places.WaitAsync(caller.RemainingMillis / 10 * 9, caller.Gone))
+        if (needsPlace && !await TryTakePlaceAsync())
         {
+            caller.Waits?.HasMissedDeadline = true;
             onRefused();
             int most = dispatcher.Limits.MaxListsAtOnce;
             string detail = $"the list did not get its turn before its deadline, and maxListsAtOnce is {most}";
@@ -208,7 +209,14 @@ internal sealed class ListReader(
         return true;
     }
 
+    private async Task<bool> TryTakePlaceAsync()
+    {
+        Task<bool> place = places.WaitAsync(caller.RemainingMillis / 10 * 9, caller.Gone);
+        if (!place.IsCompleted) await place.TimedAsync(WaitReason.Admission, caller.Waits);
+        return await place;
+    }
+
     /// <summary>The user pays for the listed keys, and not for those that are read ahead. So the calls are the node's own.</summary>
     private PendingCall Begin(byte[] request, KvOperation operation, ulong hash, long prepaidBytes) =>
-        dispatcher.BeginPart(Caller.OfNode(caller.Deadline) with { Memory = caller.Memory }, request, operation, hash, prepaidBytes);
+        dispatcher.BeginPart(caller.AsNode() with { Memory = caller.Memory }, request, operation, hash, prepaidBytes);
 }

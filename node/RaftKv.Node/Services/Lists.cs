@@ -43,7 +43,7 @@ internal sealed class Lists(RequestDispatcher dispatcher, Access access, ShardRe
         if (revision != 0) return query with { Revision = revision };
 
         KvRequest head = ChangesRequest.Head(EtcdRange.OfPrefix(default)).ToRequest();
-        ulong newest = ChangesChunk.Of(await dispatcher.AskAsync(Caller.OfNode(caller.Deadline), head, hash: 0)).Newest;
+        ulong newest = ChangesChunk.Of(await dispatcher.AskAsync(caller.AsNode(), head, hash: 0)).Newest;
 
         // A cluster of release 1.1 is at revision 0 until its first write.
         return newest == 0 ? new KvListQuery(new byte[] { 0 }, new byte[] { 0 }, query.KeysOnly, query.CountOnly) : query with { Revision = newest };

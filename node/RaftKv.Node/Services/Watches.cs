@@ -86,6 +86,7 @@ internal sealed class Watches
                 PrepaidBytes = memory.PrepaidBytes,
                 SharesMemory = true,
             };
+            call.IsBackground = true;
             KvResponse answer = await _dispatcher.Post(call).Completion.AsTask().ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
             lock (_lock) onAnswer(answer);
         }

@@ -38,7 +38,8 @@ internal sealed class ReceiveBuffers(long limitBytes, TimeProvider time, long ne
         bool isUploading = time.GetElapsedTime(share.CheckedAt) < s_uploadPause;
         share.CheckedAt = time.GetTimestamp();
         int grownBytes = share.Buffer.MeasureGrowth();
-        bool needsRoom = isUploading && IsFull && share.Buffer.RoundTripMicros >= nearMicros;
+        bool fillsLimit = GrownBytes + grownBytes - share.GrownBytes >= limitBytes;
+        bool needsRoom = isUploading && fillsLimit && share.Buffer.RoundTripMicros >= nearMicros;
         lock (_lock)
         {
             if (isUploading || grownBytes != share.GrownBytes) Count(share, grownBytes);

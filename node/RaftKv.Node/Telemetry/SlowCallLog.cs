@@ -13,13 +13,14 @@ internal sealed partial class SlowCallLog(ILogger logger, long slowMicros, Func<
 
     public const long PauseMicros = 5_000_000;
 
-    private long _nextLineAt;
+    private long _nextSlowAt;
+    private long _nextShortAt;
     private long _unlogged;
 
     /// <summary>Judges a call to a shard that is a whole request, or is the node's own.</summary>
     public void OnEnded(KvOperation operation, long micros, CallWaits? waits, bool hasMissedDeadline)
     {
-        if ((micros >= slowMicros || hasMissedDeadline) && TryTakeTurn()) Write(NameOf(operation), micros, waits, hasMissedDeadline);
+        if ((micros >= slowMicros || hasMissedDeadline) && TryTakeTurn(micros)) Write(NameOf(operation), micros, waits, hasMissedDeadline);
     }
 
     /// <summary>
@@ -29,7 +30,7 @@ internal sealed partial class SlowCallLog(ILogger logger, long slowMicros, Func<
     public void OnEnded(Call call, long micros, CallWaits waits)
     {
         bool isSlow = micros >= slowMicros && waits.TotalMillis * 1_000 >= micros / 2;
-        if ((isSlow || waits.HasMissedDeadline) && TryTakeTurn())
+        if ((isSlow || waits.HasMissedDeadline) && TryTakeTurn(micros))
             Write(waits.Operation is { } operation ? NameOf(operation) : CallTags.NameOf(call), micros, waits, waits.HasMissedDeadline);
     }
 
@@ -37,16 +38,18 @@ internal sealed partial class SlowCallLog(ILogger logger, long slowMicros, Func<
     public void OnForwardWaited(CallWaits waits)
     {
         long micros = waits.TotalMillis * 1_000;
-        if ((micros >= slowMicros || waits.HasMissedDeadline) && TryTakeTurn())
+        if ((micros >= slowMicros || waits.HasMissedDeadline) && TryTakeTurn(micros))
             Write($"forwarded {NameOf(waits.Operation!.Value)}", micros, waits, waits.HasMissedDeadline);
     }
 
     private static string NameOf(KvOperation operation) => JsonNamingPolicy.KebabCaseLower.ConvertName(operation.ToString());
 
-    private bool TryTakeTurn()
+    /// <summary>Short calls have their own turns, or one client with a tiny timeout would hide all slow calls.</summary>
+    private bool TryTakeTurn(long micros)
     {
-        (long now, long due) = (clock(), Volatile.Read(ref _nextLineAt));
-        if (now >= due && Interlocked.CompareExchange(ref _nextLineAt, now + PauseMicros, due) == due) return true;
+        ref long nextLineAt = ref micros < slowMicros ? ref _nextShortAt : ref _nextSlowAt;
+        (long now, long due) = (clock(), Volatile.Read(ref nextLineAt));
+        if (now >= due && Interlocked.CompareExchange(ref nextLineAt, now + PauseMicros, due) == due) return true;
         Interlocked.Increment(ref _unlogged);
         return false;
     }

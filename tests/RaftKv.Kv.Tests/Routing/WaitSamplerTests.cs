@@ -66,6 +66,17 @@ public sealed class WaitSamplerTests
         Assert.Equal([(WaitReason.Locked, 50)], second.Waits!.Longest);
     }
 
+    [Fact]
+    public void A_forwarded_write_that_its_leader_sends_back_learns_why_it_has_waited()
+    {
+        RouterNode node = RouterNode.FollowerOfN2();
+        node.HearFromN2();
+        TestCall put = node.Put();
+        node.Tick();
+        node.Answered(RouterNode.N2, number: 1, new Conflict(ConflictKind.Locked).ToResponse("n2", put.Group));
+        Assert.Equal([(WaitReason.Locked, 50)], put.Waits!.Longest);
+    }
+
     private static void Tick(RouterNode node, int times)
     {
         node.Settle();

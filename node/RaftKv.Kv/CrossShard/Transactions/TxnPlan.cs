@@ -212,6 +212,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     private async Pending<bool> AwaitResolvedAsync()
     {
         if (_attempt?.Resolving is not { IsCompleted: false } resolving) return !calls.MustStop;
+        calls.Client?.WaitsFor = WaitReason.Locked;
         Pending<bool> isResolved = calls.Host.TimeoutAt(calls.DeadlineMicros);
         resolving.OnCompleted(() => isResolved.Complete(true));
         return await isResolved && !calls.MustStop;

@@ -77,6 +77,9 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>Where the call's time went. Unless the caller brings a record, the call gets one when it is found waiting.</summary>
     public CallWaits? Waits { get; set; }
 
+    /// <summary>Whether the call's waits do not count, because no client is waiting for an answer to it.</summary>
+    public bool IsBackground { get; set; }
+
     /// <summary>When the call entered STEP's inbox, on the clock of its deadline. It is null if the caller has no clock.</summary>
     public virtual long? PostedAt => null;
 
