@@ -1,12 +1,10 @@
-using System.Diagnostics;
-
 namespace RaftKv.Shardctl.Playground;
 
 /// <summary>The command that starts a node with the raftkv-node program at <paramref name="path"/>.</summary>
 internal sealed class NodeProgram(string path, PlaygroundSettings settings, IReadOnlyList<PlaygroundNode> nodes)
 {
     /// <summary>Starts a node. Its output is appended to its log.</summary>
-    public Process Start(PlaygroundNode node, params string[] options)
+    public LoggedProcess Start(PlaygroundNode node, params string[] options)
     {
         PrivateFiles.CreateDirectory(node.Directory);
         return LoggedProcess.Start(node.LogFile, [path, .. Arguments(node), .. Initial(), .. options]);

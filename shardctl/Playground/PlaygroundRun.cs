@@ -35,7 +35,7 @@ internal sealed class PlaygroundRun(
     {
         try
         {
-            foreach (PlaygroundNode node in nodes) _started.Add(StartedNode.Start(program, node));
+            foreach (PlaygroundNode node in nodes) _started.Add(new StartedNode(node, program.Start(node)));
             string starting = $"starting {settings}";
             await screen.WithSpinnerAsync(starting, async say =>
             {
@@ -60,11 +60,7 @@ internal sealed class PlaygroundRun(
         }
     }
 
-    public void Dispose()
-    {
-        foreach (StartedNode started in _started) started.Dispose();
-        _looker.Dispose();
-    }
+    public void Dispose() => _looker.Dispose();
 
     /// <summary>Returns when every node that runs says that it is ready, and every shard that was not restored has taken a write.</summary>
     private async Task WaitUntilReadyAsync(Action<int> onTaken, Action<string> onAbsent, CancellationToken stop)
@@ -120,8 +116,9 @@ internal sealed class PlaygroundRun(
     private void FailIfHopeless()
     {
         StartedNode[] exited = [.. _started.Where(started => started.Exited.IsCompleted)];
-        if (exited.FirstOrDefault(started => started.ExitCode == ExitCode.Usage) is { } refused)
-            throw new CommandException(ExitCode.Usage, $"{refused.Node.Name} did not start: {refused.Complaint ?? $"see {refused.Node.LogFile}"}");
+        if (exited.FirstOrDefault(started => started.Process.ExitCode == ExitCode.Usage) is { } refused)
+            throw new CommandException(
+                ExitCode.Usage, $"{refused.Node.Name} did not start: {refused.Process.Complaint ?? $"see {refused.Node.LogFile}"}");
         if (exited.Length == _started.Count) throw new CommandException(ExitCode.Error, $"no node is left: {exited[0].Node.Name} ended with {exited[0].HowItEnded()}");
     }
 
@@ -219,16 +216,8 @@ internal sealed class PlaygroundRun(
     {
         StartedNode[] running = [.. _started.Where(started => !started.Exited.IsCompleted)];
         if (running.Length > 0) text.Stopping(running.Select(started => started.Node));
-        foreach (StartedNode started in running) started.Stop();
-        Task all = Task.WhenAll(running.Select(started => started.Exited));
-        await Task.WhenAny(all, Task.Delay(StopPatience, hurry));
-        foreach (StartedNode started in running.Where(started => !started.Exited.IsCompleted))
-        {
-            started.Kill();
-            text.Killed(started.Node);
-        }
-
-        await all;
+        bool[] isGraceful = await Task.WhenAll(running.Select(started => started.Process.StopAsync(StopPatience, hurry)));
+        foreach (StartedNode killed in running.Where((_, i) => !isGraceful[i])) text.Killed(killed.Node);
         PlaygroundNode[] others = [.. nodes.Where(node => node.IsLocked())];
         if (others.Length > 0) text.LeftRunning(others);
         if (running.Length > 0) text.Stopped(areAll: others.Length == 0);

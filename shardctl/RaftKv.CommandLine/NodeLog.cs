@@ -1,7 +1,7 @@
 namespace RaftKv.CommandLine;
 
 /// <summary>Reads what raftkv-node has written into the file that its output goes to.</summary>
-public static class NodeLog
+internal static class NodeLog
 {
     private const string Prefix = "raftkv-node: ";
 

@@ -18,7 +18,7 @@ public sealed class HarnessNodeTests : IDisposable
     [Fact]
     public async Task One_that_ended_by_itself_is_a_surprise_also_when_it_is_started_again()
     {
-        using HarnessNode node = Make("exit 3");
+        HarnessNode node = Make("exit 3");
         node.Start();
         await node.WaitForExitAsync();
         await node.KillAsync();
@@ -34,7 +34,7 @@ public sealed class HarnessNodeTests : IDisposable
     [InlineData("kill -KILL $$", null)]
     public async Task An_end_that_a_fault_expects_in_another_way_is_wrong_but_for_a_kill_from_outside(string script, string? wrong)
     {
-        using HarnessNode node = Make(script);
+        HarnessNode node = Make(script);
         node.Start();
         node.MayEnd();
         await node.WaitForExitAsync();

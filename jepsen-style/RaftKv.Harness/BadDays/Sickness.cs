@@ -1,7 +1,5 @@
-using System.Diagnostics;
 using System.Globalization;
 using RaftKv.Bench.Calls;
-using RaftKv.CommandLine.Native;
 using RaftKv.Harness.Cluster;
 using RaftKv.Harness.Failover;
 using RaftKv.Harness.Faults;
@@ -84,7 +82,7 @@ internal sealed class BadLinks(LinkState state, Func<FailoverCluster, HarnessNod
 /// <summary>strace attaches to the running process and delays each of its syncs.</summary>
 internal sealed class SlowSyncs(TimeSpan delay) : LeaderFault
 {
-    private Process? _strace;
+    private LoggedProcess? _strace;
 
     public override Task StrikeAsync(FailoverCluster cluster, HarnessNode leader)
     {
@@ -96,10 +94,8 @@ internal sealed class SlowSyncs(TimeSpan delay) : LeaderFault
 
     public override async Task<FaultBite> HealAsync(FailoverCluster cluster, HarnessNode leader)
     {
-        using Process? strace = _strace;
-        if (strace is null) return FaultBite.Missed(leader.Name);
-        Signals.SendTerminate(strace.Id);
-        await strace.WaitForExitAsync();
+        if (_strace is null) return FaultBite.Missed(leader.Name);
+        await _strace.TerminateAsync();
         IEnumerable<string> syncs = File.Exists(LogOf(leader)) ? File.ReadLines(LogOf(leader)) : [];
         return FaultBite.Of(leader.Name, syncs.Any(line => line.Contains("(DELAYED", StringComparison.Ordinal)));
     }

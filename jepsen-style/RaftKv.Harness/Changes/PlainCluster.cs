@@ -65,7 +65,6 @@ internal sealed class PlainCluster : IAsyncDisposable
         {
             if (node.IsRunning) await node.KillAsync();
             if (Directory.Exists(node.DataDirectory)) Directory.Delete(node.DataDirectory, recursive: true);
-            node.Dispose();
         }
 
         Steering.Dispose();

@@ -1,7 +1,5 @@
-using System.Diagnostics;
 using System.Globalization;
 using RaftKv.Client;
-using RaftKv.CommandLine.Native;
 using RaftKv.Harness.Clients;
 
 namespace RaftKv.Harness.Cluster;
@@ -9,19 +7,16 @@ namespace RaftKv.Harness.Cluster;
 /// <summary>One raftkv-node of the run: its place and its process. Faults end, stop and restart it.</summary>
 /// <param name="command">The whole command line that starts it.</param>
 /// <remarks>Only one fault at a time may handle processes. Other threads may read at any time.</remarks>
-internal sealed class HarnessNode(int index, string name, ClientEndpoint client, string directory, string logFile, string[] command, MadeThings made) : IDisposable
+internal sealed class HarnessNode(
+    int index, string name, ClientEndpoint client, string directory, string logFile, string[] command, MadeThings made)
 {
     /// <summary>How long a node may take until it answers.</summary>
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_patienceToEnd = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(50);
-    private volatile Process? _process;
-    private long _logLengthBefore;
+    private volatile LoggedProcess? _process;
     private string[] _ofNewDisk = [];
     private string[] _untilAdmitted = [];
-
-    /// <summary>Processes of earlier lives. They are kept because another thread may still be reading one.</summary>
-    private readonly List<Process> _former = [];
 
     /// <summary>
     /// The end of the first life that ended by itself. It is kept because a fault may restart the node, and must not hide it.
@@ -42,9 +37,9 @@ internal sealed class HarnessNode(int index, string name, ClientEndpoint client,
     public string LogFile => logFile;
 
     /// <summary>The id of the running process, or of the last one.</summary>
-    public int ProcessId { get; private set; }
+    public int ProcessId => _process?.Id ?? 0;
 
-    public bool IsRunning => _process is { HasExited: false };
+    public bool IsRunning => _process is { ExitCode: null };
 
     /// <summary>Whether the harness has stopped it by SIGSTOP.</summary>
     public bool IsPaused { get; private set; }
@@ -73,24 +68,20 @@ internal sealed class HarnessNode(int index, string name, ClientEndpoint client,
     public void Start(params ReadOnlySpan<string> before)
     {
         System.IO.Directory.CreateDirectory(directory); // The log needs it.
-        if (_process is { } former) _former.Add(former);
         _surprise = Surprise();
         IsMeantToBeDown = false;
         IsPaused = false;
-        _logLengthBefore = NodeLog.LengthOf(logFile);
         Clock?.OnStart();
         string[] joining = Standing == NodeStanding.Joining ? _untilAdmitted : [];
-        Process process = LoggedProcess.Start(logFile, [.. before, .. Clock?.Command ?? [], .. command, .. _ofNewDisk, .. joining]);
-        ProcessId = process.Id;
-        made.AddProcess(process.Id);
+        _process = LoggedProcess.Start(logFile, [.. before, .. Clock?.Command ?? [], .. command, .. _ofNewDisk, .. joining]);
+        made.AddProcess(ProcessId);
         Starts++;
-        _process = process;
     }
 
     /// <summary>Starts a tool that works on the running process. The caller ends the tool.</summary>
-    public Process StartTool(params IEnumerable<string> command)
+    public LoggedProcess StartTool(params IEnumerable<string> command)
     {
-        Process tool = LoggedProcess.Start(Path.Combine(directory, "tool.log"), command);
+        LoggedProcess tool = LoggedProcess.Start(Path.Combine(directory, "tool.log"), command);
         made.AddProcess(tool.Id);
         return tool;
     }
@@ -117,7 +108,7 @@ internal sealed class HarnessNode(int index, string name, ClientEndpoint client,
     public NodeClock? Clock { get; set; }
 
     /// <summary>The exit code of its last life, as in <see cref="NodeExit"/>. Null while it runs.</summary>
-    public int? ExitCode => _process is { HasExited: true } process ? process.ExitCode : null;
+    public int? ExitCode => _process?.ExitCode;
 
     /// <summary>The directory with all of the node's data.</summary>
     public string DataDirectory => Path.Combine(directory, Disk is null ? "data" : "disk/data");
@@ -127,8 +118,7 @@ internal sealed class HarnessNode(int index, string name, ClientEndpoint client,
     {
         _surprise = Surprise();
         IsMeantToBeDown = true;
-        Signals.SendKill(ProcessId);
-        await WaitForExitAsync();
+        await _process!.KillAsync();
         IsPaused = false;
     }
 
@@ -141,23 +131,19 @@ internal sealed class HarnessNode(int index, string name, ClientEndpoint client,
         _surprise = Surprise();
         IsMeantToBeDown = true;
         Resume();
-        Signals.SendTerminate(ProcessId);
-        Task exited = WaitForExitAsync();
-        if (await Task.WhenAny(exited, Task.Delay(patience)) == exited) return _process!.ExitCode;
-        await KillAsync();
-        return -1;
+        return await _process!.StopAsync(patience) ? ExitCode!.Value : -1;
     }
 
     public void Pause()
     {
-        Signals.SendStop(ProcessId);
+        _process!.Pause();
         IsPaused = true;
     }
 
     public void Resume()
     {
         if (!IsPaused) return;
-        Signals.SendContinue(ProcessId);
+        _process!.Resume();
         IsPaused = false;
     }
 
@@ -194,7 +180,7 @@ internal sealed class HarnessNode(int index, string name, ClientEndpoint client,
         return await asker.IsReadyAsync(Client);
     }
 
-    public Task WaitForExitAsync() => _process?.WaitForExitAsync() ?? Task.CompletedTask;
+    public Task WaitForExitAsync() => _process?.Exited ?? Task.CompletedTask;
 
     /// <summary>How it ended without a fault, in this life or an earlier one. Null if it never did.</summary>
     public string? Surprise() => _surprise ?? (IsMeantToBeDown ? null : End());
@@ -211,12 +197,6 @@ internal sealed class HarnessNode(int index, string name, ClientEndpoint client,
         null => null,
         0 or NodeExit.Refused when Standing == NodeStanding.Removed => null,
         > NodeExit.Signal and var code => $"{name} died of signal {code - NodeExit.Signal}",
-        var code => $"{name} ended with exit code {code}: {NodeLog.LastComplaint(logFile, _logLengthBefore) ?? $"see {logFile}"}",
+        var code => $"{name} ended with exit code {code}: {_process!.Complaint ?? $"see {logFile}"}",
     };
-
-    public void Dispose()
-    {
-        foreach (Process former in _former) former.Dispose();
-        _process?.Dispose();
-    }
 }

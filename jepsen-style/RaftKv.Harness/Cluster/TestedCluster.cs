@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using RaftKv.Client;
 using RaftKv.Contracts;
 using RaftKv.Harness.Clients;
@@ -116,7 +115,7 @@ internal sealed class TestedCluster : IAsyncDisposable
         $"{Addresses.DeadEnd(node.Index)}");
 
     /// <summary>Notes a tool's process for <c>jepsen-style clean</c>.</summary>
-    public void Adopt(Process tool) => _made.AddProcess(tool.Id);
+    public void Adopt(LoggedProcess tool) => _made.AddProcess(tool.Id);
 
     public Link LinkBetween(HarnessNode from, HarnessNode to) => _links[from.Index, to.Index];
 
@@ -212,7 +211,6 @@ internal sealed class TestedCluster : IAsyncDisposable
         bool isGone = true;
         foreach (HarnessNode node in Nodes)
         {
-            node.Dispose();
             if (node.Disk is { } disk) isGone &= await TryAsync($"the disk of {node.Name}, {disk.MountPoint},", KeepsData ? disk.MoveOutAsync(Data, Path.Combine(node.Directory, Data)) : disk.DeleteAsync());
         }
 

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Text.Json.Nodes;
 using RaftKv.Checking.Disasters;
 using RaftKv.Checking.Histories;
@@ -18,7 +17,7 @@ internal sealed class Restore(RunPlan plan, Shardctl shardctl) : Disaster(Title,
 {
     public const string Title = "restore";
 
-    private Process? _agent;
+    private LoggedProcess? _agent;
     private int? _changes;
 
     private string Folder => Shardctl.PathOf(RunFiles.Backup);
@@ -38,13 +37,7 @@ internal sealed class Restore(RunPlan plan, Shardctl shardctl) : Disaster(Title,
     }
 
     /// <inheritdoc/>
-    protected override void EndTools()
-    {
-        _agent?.Kill();
-        _agent?.WaitForExit();
-        _agent?.Dispose();
-        _agent = null;
-    }
+    protected override void EndTools() => _agent?.KillAsync().GetAwaiter().GetResult();
 
     /// <inheritdoc/>
     protected override async Task<HarnessNode[]> DoomAsync(FaultScene scene, Steering steering, Recorder recorder, CancellationToken stop)
@@ -97,8 +90,8 @@ internal sealed class Restore(RunPlan plan, Shardctl shardctl) : Disaster(Title,
     }
 
     private Task WaitForAsync(Steering steering, string kind, int count) => steering.WaitAsync($"a {kind} of the backup agent", () =>
-        _agent!.HasExited
-            ? throw new NodeDiedException($"the backup agent ended with exit code {_agent.ExitCode}; see {AgentLog}")
+        _agent!.ExitCode is { } code
+            ? throw new NodeDiedException($"the backup agent ended with exit code {code}; see {AgentLog}")
             : Task.FromResult(Count(kind) >= count));
 
     /// <summary>The agent's events of one kind so far.</summary>

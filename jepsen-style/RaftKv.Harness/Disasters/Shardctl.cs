@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Text.Json.Nodes;
 using RaftKv.Harness.Cluster;
 
@@ -28,7 +27,7 @@ internal sealed class Shardctl(string directory)
     }
 
     /// <summary>The caller ends the process.</summary>
-    public Process Start(string logFile, params string[] arguments) => LoggedProcess.Start(logFile, [_program, .. arguments]);
+    public LoggedProcess Start(string logFile, params string[] arguments) => LoggedProcess.Start(logFile, [_program, .. arguments]);
 
     private static string Find()
     {

@@ -112,11 +112,7 @@ internal sealed class EtcdFailover : FailoverCluster
         await Task.WhenAll(_nodes.Where(node => node.IsRunning).Select(node => node.StopAsync(StopPatience)));
         foreach (PeerProxy proxy in _proxies) await proxy.DisposeAsync();
         foreach (HarnessNode node in _nodes)
-        {
-            node.Dispose();
             if (node.Disk is { } disk) await disk.DeleteAsync();
-        }
-
         _http.Dispose();
         if (Network is not null) await Network.DeleteAsync();
         _made.Forget();

@@ -1,7 +1,5 @@
-using System.Diagnostics;
 using System.Globalization;
 using System.Runtime.InteropServices;
-using RaftKv.CommandLine.Native;
 using RaftKv.Harness.Cluster;
 
 namespace RaftKv.Harness.Faults;
@@ -110,7 +108,9 @@ internal sealed class HungDiskFault() : Fault("hung-disk", FaultTrack.Process, "
         string? wrong;
         node.MayEnd();
         string id = node.ProcessId.ToString(CultureInfo.InvariantCulture);
-        using Process strace = node.StartTool("strace", "-f", "-qq", "-o", Path.Combine(node.Directory, "strace.log"), "-p", id, "-e", "trace=fdatasync", "-e", "inject=fdatasync:delay_enter=3600000000");
+        LoggedProcess strace = node.StartTool(
+            "strace", "-f", "-qq", "-o", Path.Combine(node.Directory, "strace.log"), "-p", id,
+            "-e", "trace=fdatasync", "-e", "inject=fdatasync:delay_enter=3600000000");
         try
         {
             Dictionary<string, TimeSpan> since = [];
@@ -129,8 +129,7 @@ internal sealed class HungDiskFault() : Fault("hung-disk", FaultTrack.Process, "
         }
         finally
         {
-            Signals.SendTerminate(strace.Id);
-            await strace.WaitForExitAsync(CancellationToken.None);
+            await strace.TerminateAsync();
             await node.GoOnAsync();
         }
 

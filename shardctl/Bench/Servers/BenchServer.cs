@@ -2,18 +2,18 @@ using System.Diagnostics;
 using RaftKv.Bench;
 using RaftKv.Bench.Native;
 using RaftKv.Client;
-using RaftKv.CommandLine.Native;
 
 namespace RaftKv.Shardctl.Bench.Servers;
 
 /// <summary>A server that the comparison starts, stops, kills and starts again. It never ends a process that it did not start.</summary>
 /// <param name="http2">Where it speaks HTTP/2, if not at <paramref name="endpoint"/>.</param>
-internal sealed class BenchServer(string name, ClientEndpoint endpoint, string logFile, Func<Process> start, ClientEndpoint? http2 = null) : IAsyncDisposable
+internal sealed class BenchServer(
+    string name, ClientEndpoint endpoint, string logFile, Func<LoggedProcess> start, ClientEndpoint? http2 = null) : IAsyncDisposable
 {
     /// <summary>A server that takes less of a core has no work left from its filling.</summary>
     private const double QuietShare = 0.02;
     private static readonly TimeSpan QuietTime = TimeSpan.FromSeconds(1);
-    private Process? _process;
+    private LoggedProcess? _process;
 
     public string Name => name;
 
@@ -24,29 +24,22 @@ internal sealed class BenchServer(string name, ClientEndpoint endpoint, string l
     /// <summary>Call it only after <see cref="Start"/>.</summary>
     public int ProcessId => _process!.Id;
 
-    public void Start()
-    {
-        _process?.Dispose();
-        _process = start();
-    }
+    public void Start() => _process = start();
 
     /// <summary>Throws <see cref="CommandException"/> when the server has ended by itself.</summary>
     public void FailIfEnded()
     {
-        if (_process is { HasExited: true }) throw new CommandException(ExitCode.Error, $"{name} has ended with exit code {_process.ExitCode}: {LastLine()}");
+        if (_process?.ExitCode is { } code)
+            throw new CommandException(ExitCode.Error, $"{name} has ended with exit code {code}: {LastLine()}");
     }
 
     /// <summary>Ends the process by kill -9, and returns when it is gone.</summary>
-    public async Task KillAsync()
-    {
-        _process!.Kill();
-        await _process.WaitForExitAsync();
-    }
+    public Task KillAsync() => _process?.KillAsync() ?? Task.CompletedTask;
 
     /// <summary>Stops the process until <see cref="Resume"/>.</summary>
-    public void Pause() => Signals.SendStop(ProcessId);
+    public void Pause() => _process!.Pause();
 
-    public void Resume() => Signals.SendContinue(ProcessId);
+    public void Resume() => _process!.Resume();
 
     /// <summary>Returns when the server has come to rest, or after this time.</summary>
     public async Task RestAsync(TimeSpan patience, CancellationToken cancellation)
@@ -61,9 +54,7 @@ internal sealed class BenchServer(string name, ClientEndpoint endpoint, string l
 
     public async ValueTask DisposeAsync()
     {
-        if (_process is null) return;
-        if (!_process.HasExited) await KillAsync();
-        _process.Dispose();
+        await KillAsync();
         _process = null;
     }
 

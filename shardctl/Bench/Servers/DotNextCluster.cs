@@ -60,7 +60,7 @@ internal sealed class DotNextCluster : BenchCluster
         return Path.GetFullPath(Path.Combine(AppContext.BaseDirectory, $"../../DotNextKv/{configuration}/DotNextKv"));
     }
 
-    private static Process Start(string program, PlaygroundNode node, PlaygroundNode[] all, bool isDurable)
+    private static LoggedProcess Start(string program, PlaygroundNode node, PlaygroundNode[] all, bool isDurable)
     {
         Directory.CreateDirectory(node.Directory);
         IEnumerable<PlaygroundNode> ownFirst = [node, .. all.Where(other => other != node)];

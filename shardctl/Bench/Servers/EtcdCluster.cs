@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 using RaftKv.Client;
@@ -54,7 +53,7 @@ internal sealed class EtcdCluster : BenchCluster
     /// <summary>Where a member serves health and metrics. Under TLS that is the spare port above its peer port.</summary>
     private static ClientEndpoint HttpOf(ClientEndpoint client) => client.IsTls ? new ClientEndpoint(client.Host, client.Port + 2) : client;
 
-    private static Process Start(string program, PlaygroundNode node, IReadOnlyList<(string Name, string Address)> cluster)
+    private static LoggedProcess Start(string program, PlaygroundNode node, IReadOnlyList<(string Name, string Address)> cluster)
     {
         Directory.CreateDirectory(node.Directory);
         string[] command = EtcdProgram.Command(

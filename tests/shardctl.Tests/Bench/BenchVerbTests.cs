@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Text.Json;
 using RaftKv.Client;
 using RaftKv.Shardctl.Playground;
@@ -11,19 +10,13 @@ public sealed class BenchVerbTests : IAsyncDisposable
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
     private readonly string _directory = Directory.CreateTempSubdirectory("bench-").FullName;
     private readonly int _port = FreePorts.Block(2);
-    private Process? _server;
+    private LoggedProcess? _server;
 
     private string Endpoint => $"127.0.0.1:{_port}";
 
     public async ValueTask DisposeAsync()
     {
-        if (_server is not null)
-        {
-            if (!_server.HasExited) _server.Kill();
-            await _server.WaitForExitAsync();
-            _server.Dispose();
-        }
-
+        if (_server is not null) await _server.KillAsync();
         Directory.Delete(_directory, recursive: true);
     }
 
