@@ -7,7 +7,8 @@ using RaftKv.Harness.Failover;
 namespace RaftKv.Harness.Changes;
 
 /// <summary>A round in which two large shards merge under a steady rate of puts, from clients that never try again.</summary>
-internal sealed class LargeMerge(ChangesSettings settings, PlainCluster cluster, StepProgress progress, CancellationToken stop)
+internal sealed class LargeMerge(
+    ChangesSettings settings, TestedCluster cluster, Steering steering, StepProgress progress, CancellationToken stop)
 {
     public const int Nodes = 3;
 
@@ -19,14 +20,13 @@ internal sealed class LargeMerge(ChangesSettings settings, PlainCluster cluster,
     /// The time of the warm-up, of the control run, and of the load after the merge, in which the nodes delete the source.
     /// </summary>
     private static readonly TimeSpan s_phase = TimeSpan.FromSeconds(5);
-    private readonly Steering _steering = cluster.Steering;
     private readonly LargeLoad _load = new(Shards * settings.MergeMebibytes);
 
     public async Task<Figure[]> RunAsync()
     {
         progress.Step($"filling {Shards} shards with {settings.MergeMebibytes} MiB each");
         await LoadRun.FillAsync(_load.FillPlan(cluster.Nodes), progress.Detail, stop);
-        await cluster.WaitForQuietAsync();
+        await steering.WaitForQuietAsync(cluster.Nodes);
 
         progress.Step("warming up, and the control run");
         AcknowledgementLog log = new(2, 2);
@@ -39,8 +39,8 @@ internal sealed class LargeMerge(ChangesSettings settings, PlainCluster cluster,
         progress.Step("merging two of them");
         load.CountInto(tally);
         long from = Stopwatch.GetTimestamp();
-        OperationInfo merge = await _steering.AskAsync("a merge", client => client.MergeShardAsync(Source, new MergeRequest()));
-        TimeSpan took = LargeLoad.DurationOf(await _steering.EndOfAsync(merge));
+        OperationInfo merge = await steering.AskAsync("a merge", client => client.MergeShardAsync(Source, new MergeRequest()));
+        TimeSpan took = LargeLoad.DurationOf(await steering.EndOfAsync(merge));
         await load.WaitAsync(s_phase, _ => { }, stop);
         long to = Stopwatch.GetTimestamp();
         await load.StopAsync();

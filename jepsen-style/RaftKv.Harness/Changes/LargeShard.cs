@@ -7,12 +7,12 @@ using RaftKv.Harness.Failover;
 namespace RaftKv.Harness.Changes;
 
 /// <summary>A round with a large shard on three of four nodes. It is rebuilt idle; then moved, rebuilt and split under load.</summary>
-internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster, StepProgress progress, CancellationToken stop)
+internal sealed class LargeShard(
+    ChangesSettings settings, TestedCluster cluster, Steering steering, StepProgress progress, CancellationToken stop)
 {
     public const int Nodes = 4;
     private const ulong Shard = 1;
     private static readonly TimeSpan s_second = TimeSpan.FromSeconds(1);
-    private readonly Steering _steering = cluster.Steering;
     private readonly LargeLoad _load = new(settings.ShardMebibytes);
 
     /// <summary>Each load has its own. With one seed, a later load would begin with the very keys that the nodes have cached.</summary>
@@ -21,18 +21,19 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
     public async Task<Figure[]> RunAsync()
     {
         await FillAsync();
-        await _steering.ConfigureAsync(new ConfigRequest(DownAfterMillis: 4_000));
+        await steering.ConfigureAsync(new ConfigRequest(DownAfterMillis: 4_000));
         progress.Step("rebuilding it while idle");
         double idleRate = await RebuildAsync();
-        await cluster.WaitForQuietAsync(); // A control run that is slowed by the rebuild or by cold caches would flatter every ratio.
+        // A control run that is slowed by the rebuild or by cold caches would flatter every ratio.
+        await steering.WaitForQuietAsync(cluster.Nodes);
         await WatchAsync("warming up", () => Task.FromResult(0.0), settings.Watch);
         Watched move = await WatchAsync("moving it", MoveAsync, s_second);
-        await cluster.WaitForQuietAsync();
+        await steering.WaitForQuietAsync(cluster.Nodes);
         // The longer a run, the worse its worst second. So each change is held against as long a time of the control run.
         Watched control = await WatchAsync("the control run", () => Task.FromResult(0.0), Max(move.Length, settings.Watch));
         OperationInfo repair = await KillFollowerAsync();
         Watched rebuild = await WatchAsync("rebuilding it", () => RateOfAsync(repair), s_second);
-        await cluster.WaitForQuietAsync(); // The new replica may still be applying what it has missed.
+        await steering.WaitForQuietAsync(cluster.Nodes); // The new replica may still be applying what it has missed.
         Watched split = await WatchAsync("splitting it", SplitAsync, settings.Watch);
         return
         [
@@ -59,9 +60,9 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
     {
         progress.Step($"filling a shard with {settings.ShardMebibytes} MiB");
         await LoadRun.FillAsync(_load.FillPlan([await LeaderAsync()]), progress.Detail, stop);
-        await _steering.ConfigureAsync(new ConfigRequest(Replicas: 3));
-        await _steering.AskAsync("copies", client => client.GetShardAsync(Shard), now => now is { Replicas.Count: 3, Operation: null });
-        await cluster.WaitForQuietAsync();
+        await steering.ConfigureAsync(new ConfigRequest(Replicas: 3));
+        await steering.AskAsync("copies", client => client.GetShardAsync(Shard), now => now is { Replicas.Count: 3, Operation: null });
+        await steering.WaitForQuietAsync(cluster.Nodes);
     }
 
     /// <summary>Half of the clients write to each half of the hashes. They leave the large values alone.</summary>
@@ -72,7 +73,7 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
         Tally tally = new();
         LoadPlan plan = _load.PutPlan([await LeaderAsync()], ranges: 2, settings.Clients, settings.Rate) with { Seed = ++_seed };
         await using Load load = Load.Start(plan, log);
-        await _steering.WaitAsync("the first writes", () => Task.FromResult(log.HasSucceededSince([0, 1], 0)));
+        await steering.WaitAsync("the first writes", () => Task.FromResult(log.HasSucceededSince([0, 1], 0)));
         await load.WaitAsync(s_second, _ => { }, stop); // The start of a load is no part of what is watched.
         load.CountInto(tally);
         long from = Stopwatch.GetTimestamp();
@@ -89,16 +90,16 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
     private async Task<double> RebuildAsync()
     {
         double rate = await RateOfAsync(await KillFollowerAsync());
-        await cluster.StartAsync(cluster.Nodes.First(node => !node.IsRunning));
+        await steering.StartAsync(cluster.Nodes.First(node => !node.IsRunning));
         return rate;
     }
 
     /// <summary>Returns the repair as soon as the controller has begun it.</summary>
     private async Task<OperationInfo> KillFollowerAsync()
     {
-        ulong last = (await _steering.AskAsync("the operations", client => client.ListOperationsAsync())).Operations[^1].Id;
+        ulong last = (await steering.AskAsync("the operations", client => client.ListOperationsAsync())).Operations[^1].Id;
         await FollowerOf(await LookAsync()).KillAsync();
-        return (await _steering.AskAsync("a repair", client => client.ListOperationsAsync(), list => list.Operations.Any(IsRepair)))
+        return (await steering.AskAsync("a repair", client => client.ListOperationsAsync(), list => list.Operations.Any(IsRepair)))
             .Operations.First(IsRepair);
 
         bool IsRepair(OperationInfo operation) => operation.Id > last && operation.Shard == Shard;
@@ -108,15 +109,15 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
     {
         ShardInfo shard = await LookAsync();
         MoveRequest move = new(FollowerOf(shard).Name, cluster.Nodes.First(node => !Steering.VotesOn(shard, node)).Name);
-        return await RateOfAsync(await _steering.AskAsync("a move", client => client.MoveShardAsync(Shard, move)));
+        return await RateOfAsync(await steering.AskAsync("a move", client => client.MoveShardAsync(Shard, move)));
     }
 
     private async Task<double> SplitAsync() =>
-        await RateOfAsync(await _steering.AskAsync("a split", client => client.SplitShardAsync(Shard, new SplitRequest(Confirm: true))));
+        await RateOfAsync(await steering.AskAsync("a split", client => client.SplitShardAsync(Shard, new SplitRequest(Confirm: true))));
 
     /// <summary>MB/s of the filled values, from the controller's decision until it has recorded the end.</summary>
     private async Task<double> RateOfAsync(OperationInfo begun) =>
-        _load.FilledBytes / LargeLoad.DurationOf(await _steering.EndOfAsync(begun)).TotalMicroseconds;
+        _load.FilledBytes / LargeLoad.DurationOf(await steering.EndOfAsync(begun)).TotalMicroseconds;
 
     private async Task<HarnessNode> LeaderAsync()
     {
@@ -124,7 +125,7 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
         return cluster.Nodes.First(node => node.Name == shard.Leader);
     }
 
-    private Task<ShardInfo> LookAsync() => _steering.AskAsync("a leader", client => client.GetShardAsync(Shard), now => now.Leader != null);
+    private Task<ShardInfo> LookAsync() => steering.AskAsync("a leader", client => client.GetShardAsync(Shard), now => now.Leader != null);
 
     private HarnessNode FollowerOf(ShardInfo shard) =>
         cluster.Nodes.Last(node => node.Name != shard.Leader && Steering.VotesOn(shard, node));

@@ -9,12 +9,12 @@ namespace RaftKv.Harness.Changes;
 /// One round of planned changes under clients that never try again. Changes come in waves: many small shards are split, moved or handed
 /// over side by side. In each wave a further node, which no client asks, joins, is drained or is removed.
 /// </summary>
-internal sealed class ManyChanges(ChangesSettings settings, PlainCluster cluster, StepProgress progress, CancellationToken stop)
+internal sealed class ManyChanges(
+    ChangesSettings settings, TestedCluster cluster, Steering steering, StepProgress progress, CancellationToken stop)
 {
     public const int Nodes = 5;
     public const int Shards = 48;
     private static readonly string[] s_kinds = ["split", "move", "transfer", "join", "drain", "remove"];
-    private readonly Steering _steering = cluster.Steering;
     private readonly Random _random = new(1);
 
     public async Task<Figure[]> RunAsync()
@@ -52,7 +52,7 @@ internal sealed class ManyChanges(ChangesSettings settings, PlainCluster cluster
     /// <summary>Returns the kinds of the changes that were done. The moves that the controller adds are not counted.</summary>
     private async Task<List<string>> WaveAsync(int wave)
     {
-        ShardInfo[] shards = [.. (await _steering.ShardsAsync()).Where(shard => shard.Leader is not null && shard.Operation is null)];
+        ShardInfo[] shards = [.. (await steering.ShardsAsync()).Where(shard => shard.Leader is not null && shard.Operation is null)];
         _random.Shuffle(shards);
         Task<string?> ofNode = ChangeNodeAsync(wave);
         List<Task<TransferResult>> transfers = [];
@@ -65,9 +65,9 @@ internal sealed class ManyChanges(ChangesSettings settings, PlainCluster cluster
             string to = nodes.First(node => !Steering.VotesOn(shard, node)).Name;
             switch (_random.Next(10))
             {
-                case 0: asked.Add(_steering.Client.SplitShardAsync(shard.Id, new SplitRequest(), stop)); break;
-                case < 6: asked.Add(_steering.Client.MoveShardAsync(shard.Id, new MoveRequest(from, to), stop)); break;
-                default: transfers.Add(_steering.Client.TransferLeaderAsync(shard.Id, to: null, stop)); break;
+                case 0: asked.Add(steering.Client.SplitShardAsync(shard.Id, new SplitRequest(), stop)); break;
+                case < 6: asked.Add(steering.Client.MoveShardAsync(shard.Id, new MoveRequest(from, to), stop)); break;
+                default: transfers.Add(steering.Client.TransferLeaderAsync(shard.Id, to: null, stop)); break;
             }
         }
 
@@ -82,19 +82,19 @@ internal sealed class ManyChanges(ChangesSettings settings, PlainCluster cluster
         switch (wave % 4)
         {
             case 0:
-                await cluster.JoinAsync();
+                await steering.StartAsync(cluster.AddNode());
                 return "join";
             case 1:
                 return null; // It takes replicas.
             case 2:
                 node.Standing = NodeStanding.Leaving;
-                return await KindIfDoneAsync(await _steering.AskAsync("a drain", client => client.DrainNodeAsync(node.Name)));
+                return await KindIfDoneAsync(await steering.AskAsync("a drain", client => client.DrainNodeAsync(node.Name)));
             default:
                 node.Standing = NodeStanding.Removed;
-                return await KindIfDoneAsync((await _steering.Client.RemoveNodeAsync(node.Name, cancellation: stop)).Value);
+                return await KindIfDoneAsync((await steering.Client.RemoveNodeAsync(node.Name, cancellation: stop)).Value);
         }
     }
 
     private async Task<string?> KindIfDoneAsync(OperationInfo? begun) =>
-        begun is not null && await _steering.EndOfAsync(begun) is { State: OperationStates.Done } ? begun.Kind : null;
+        begun is not null && await steering.EndOfAsync(begun) is { State: OperationStates.Done } ? begun.Kind : null;
 }

@@ -13,12 +13,13 @@ internal sealed class ClusterAddresses
     private readonly int[] _peerPorts;
     private readonly int[,] _proxyPorts;
 
-    public ClusterAddresses(int nodes, AddressBlock? block, Func<int> nextPort)
+    public ClusterAddresses(int nodes, AddressBlock? block, Func<int> nextPort, bool hasProxies = true)
     {
         _block = block;
         _clientPorts = [.. Enumerable.Range(0, nodes).Select(_ => nextPort())];
         _peerPorts = [.. Enumerable.Range(0, nodes).Select(_ => nextPort())];
-        _proxyPorts = new int[nodes, nodes];
+        _proxyPorts = hasProxies ? new int[nodes, nodes] : new int[0, 0];
+        if (!hasProxies) return;
         for (int own = 0; own < nodes; own++)
             for (int other = 0; other < nodes; other++) _proxyPorts[own, other] = own == other ? 0 : nextPort();
         for (int node = 0; node < nodes; node++) _proxyPorts[node, node] = nextPort();

@@ -1,3 +1,4 @@
+using RaftKv.Bench.Meters;
 using RaftKv.Client;
 using RaftKv.Contracts.Admin;
 
@@ -8,6 +9,7 @@ namespace RaftKv.Harness.Cluster;
 internal sealed class Steering(IEnumerable<HarnessNode> nodes, TimeSpan grace, CancellationToken stop) : IDisposable
 {
     public const int NotFound = 404;
+    private const long QuietCpuMicros = 200_000;
     private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(200);
     private readonly RaftKvClient[] _clients = [.. nodes.Select(ClientOf)];
     private int _turn;
@@ -82,6 +84,24 @@ internal sealed class Steering(IEnumerable<HarnessNode> nodes, TimeSpan grace, C
         await ConfigureAsync(new ConfigRequest(Balance: false));
         await AskAsync("the end of all operations", client => client.ListOperationsAsync(true), open => open.Operations.Count == 0);
     }
+
+    /// <summary>Starts a node, and waits until it is ready. Throws <see cref="NodeDiedException"/> if it exits instead.</summary>
+    public Task StartAsync(HarnessNode node)
+    {
+        node.Start();
+        return WaitAsync(
+            $"{node.Name} to be ready", () => node.Surprise() is { } end ? throw new NodeDiedException(end) : node.IsReadyAsync());
+    }
+
+    /// <summary>Waits for a second in which the nodes use hardly any processor time.</summary>
+    public Task WaitForQuietAsync(HarnessNode[] watched) => WaitAsync("the end of background work", async () =>
+    {
+        long before = CpuMicros();
+        await Task.Delay(TimeSpan.FromSeconds(1), stop);
+        return CpuMicros() - before < QuietCpuMicros;
+
+        long CpuMicros() => watched.Where(node => node.IsRunning).Sum(node => ProcessFigures.Read(node.ProcessId).CpuMicros);
+    });
 
     public void Dispose()
     {

@@ -1,3 +1,4 @@
+using System.Net;
 using RaftKv.Client;
 using RaftKv.Contracts;
 using RaftKv.Harness.Clients;
@@ -13,10 +14,11 @@ namespace RaftKv.Harness.Cluster;
 /// </summary>
 internal sealed class TestedCluster : IAsyncDisposable
 {
+    /// <summary>The name of the data directory in each node's directory.</summary>
+    public const string Data = "data";
+
     private static readonly TimeSpan StartPatience = TimeSpan.FromSeconds(60);
-    private static readonly TimeSpan StopPatience = TimeSpan.FromSeconds(12);
     private const long ImageBytes = 512L << 20;
-    private const string Data = "data";
     private const string RevisionsFlag = "--revisions";
 
     /// <summary>
@@ -29,19 +31,23 @@ internal sealed class TestedCluster : IAsyncDisposable
     /// <summary>For each node, the proxies through which it connects or is reached.</summary>
     private readonly List<PeerProxy>[] _proxiesOf;
     private readonly MadeThings _made;
+    private readonly string _program;
+    private readonly string _directory;
+    private readonly bool _hasImages;
 
     private TestedCluster(
-        RunPlan plan, string program, string directory, FaultNeeds needs, RunNetwork? network, MadeThings made, bool isDirect)
+        RunPlan plan, string program, string directory, FaultNeeds needs, RunNetwork? network, MadeThings made, bool isDirect, int replicas)
     {
-        (_made, Network) = (made, network);
-        bool hasImages = needs.HasFlag(FaultNeeds.Image);
+        (_made, Network, _program, _directory) = (made, network, program, directory);
+        _hasImages = needs.HasFlag(FaultNeeds.Image);
         int count = plan.Nodes;
-        Addresses = new ClusterAddresses(count, network?.Block, LocalPorts.Next);
-        IEnumerable<string> options = plan.NodeOptions.Concat(SmallDiskOptions.Where(option => hasImages && !plan.NodeOptions.Any(own => own.StartsWith(option[..(option.IndexOf('=', StringComparison.Ordinal) + 1)], StringComparison.Ordinal))));
-        string[] names = [.. Enumerable.Range(1, count).Select(number => $"n{number}")];
+        Addresses = new ClusterAddresses(count, network?.Block, LocalPorts.Next, hasProxies: !isDirect);
+        IEnumerable<string> options = plan.NodeOptions.Concat(SmallDiskOptions.Where(option => _hasImages && !plan.NodeOptions.Any(
+            own => own.StartsWith(option[..(option.IndexOf('=', StringComparison.Ordinal) + 1)], StringComparison.Ordinal))));
+        string[] names = [.. Enumerable.Range(0, count).Select(NameOf)];
         if (plan.Secure || needs.HasFlag(FaultNeeds.Secure))
             Security = new RunSecurity(Path.Combine(directory, "certs"), names.Select((name, node) => (name, Addresses.Client(node).Address)));
-        Replicas = Math.Min(3, count);
+        Replicas = Math.Min(replicas, count);
         HashSet<string> holders = ShardMap.Initial(names, plan.Shards, Replicas).Shards.SelectMany(shard => shard.Replicas).Select(replica => replica.Node).ToHashSet(StringComparer.Ordinal);
         _links = new Link[count, count];
         for (int from = 0; from < count; from++)
@@ -55,7 +61,7 @@ internal sealed class TestedCluster : IAsyncDisposable
             List<string> members = [];
             for (int other = 0; other < count; other++)
             {
-                if (other != own)
+                if (other != own && !isDirect)
                 {
                     (Link Forth, Link Back) links = (_links[own, other], _links[other, own]);
                     PeerProxy proxy = new(Addresses.Proxy(own, other), Addresses.Peer(other), _ => links, hasOurFrames: Security is null);
@@ -67,22 +73,20 @@ internal sealed class TestedCluster : IAsyncDisposable
                 members.Add($"{names[other]}={(other == own || isDirect ? Addresses.Peer(other) : Addresses.Proxy(own, other))}");
             }
 
-            string home = Path.Combine(directory, names[own]);
-            string[] command =
+            Nodes[own] = MakeNode(own, Addresses.Client(own), Addresses.Peer(own),
             [
-                .. network?.Enter(own) ?? [], program, "--name", names[own], "--data-dir", Path.Combine(home, hasImages ? "disk" : "", Data), "--listen-client", $"{Addresses.Client(own)}", "--listen-peer", $"{Addresses.Peer(own)}",
-                "--initial-cluster", string.Join(',', members), "--initial-shards", $"{plan.Shards}", "--replicas", $"{Replicas}", .. options.SelectMany(option => option.Split('=', 2)),
-                .. Security?.OptionsOf(names[own]) ?? [],
-            ];
-            ClientEndpoint client = new($"{Addresses.Client(own).Address}", Addresses.Client(own).Port) { IsTls = Security is not null };
-            Nodes[own] = new HarnessNode(own, names[own], client, home, Path.Combine(home, "node.log"), command, made) { Access = Access };
+                "--initial-cluster", string.Join(',', members), "--initial-shards", $"{plan.Shards}", "--replicas", $"{Replicas}",
+                .. options.SelectMany(option => option.Split('=', 2)),
+            ]);
             Nodes[own].HasReplicas = holders.Contains(names[own]);
-            _proxies.Add(new PeerProxy(Addresses.DeadEnd(own), Addresses.Peer(own), linksOf: _ => null, hasOurFrames: true));
-            if (needs.HasFlag(FaultNeeds.Clock)) Nodes[own].Clock = new NodeClock(Path.Combine(home, "clock"), bendsAll: (own + plan.Seed) % 2 == 0, TimeProvider.System);
+            if (!isDirect) _proxies.Add(new PeerProxy(Addresses.DeadEnd(own), Addresses.Peer(own), linksOf: _ => null, hasOurFrames: true));
+            if (needs.HasFlag(FaultNeeds.Clock))
+                Nodes[own].Clock = new NodeClock(
+                    Path.Combine(Nodes[own].Directory, "clock"), bendsAll: (own + plan.Seed) % 2 == 0, TimeProvider.System);
         }
     }
 
-    public HarnessNode[] Nodes { get; }
+    public HarnessNode[] Nodes { get; private set; }
 
     /// <summary>Null for a cluster without TLS and users.</summary>
     public RunSecurity? Security { get; }
@@ -104,6 +108,9 @@ internal sealed class TestedCluster : IAsyncDisposable
     /// </summary>
     public bool KeepsData { get; set; }
 
+    /// <summary>How long <see cref="DisposeAsync"/> lets a node stop before it kills the node.</summary>
+    public TimeSpan StopTimeout { get; set; } = TimeSpan.FromSeconds(12);
+
     /// <summary>One link for each direction between two nodes.</summary>
     public IReadOnlyList<Link> Links { get; }
 
@@ -113,6 +120,17 @@ internal sealed class TestedCluster : IAsyncDisposable
     public void Join(HarnessNode node) => node.Join(
         string.Join(',', Nodes.Where(other => other != node).Select(other => Addresses.Proxy(node.Index, other.Index))),
         $"{Addresses.DeadEnd(node.Index)}");
+
+    /// <summary>
+    /// Appends a node with a new name and default options to <see cref="Nodes"/>. It joins when the caller starts it. The cluster must be
+    /// direct, and have no TLS, namespaces or disk images.
+    /// </summary>
+    public HarnessNode AddNode()
+    {
+        IPEndPoint client = new(IPAddress.Loopback, LocalPorts.Next()), peer = new(IPAddress.Loopback, LocalPorts.Next());
+        Nodes = [.. Nodes, MakeNode(Nodes.Length, client, peer, ["--join", $"{Addresses.Peer(0)}"])];
+        return Nodes[^1];
+    }
 
     /// <summary>Notes a tool's process for <c>jepsen-style clean</c>.</summary>
     public void Adopt(LoggedProcess tool) => _made.AddProcess(tool.Id);
@@ -154,12 +172,12 @@ internal sealed class TestedCluster : IAsyncDisposable
     /// <param name="isDirect">Whether the nodes connect to each other without the proxies, so that <see cref="Links"/> do nothing.</param>
     public static async Task<TestedCluster> StartAsync(
         RunPlan plan, string program, string directory, FaultNeeds needs, MadeThings made, CancellationToken stop, bool keepsData = false,
-        bool isDirect = false)
+        bool isDirect = false, int replicas = 3)
     {
         RunNetwork? network = needs.HasFlag(FaultNeeds.Namespaces) ? await RunNetwork.ChooseAsync(plan.Nodes) : null;
         if (!plan.HasOneSequence && await KnowsRevisionsAsync(program))
             plan = plan with { NodeOptions = [.. plan.NodeOptions, $"{RevisionsFlag}={plan.Revisions}"] };
-        TestedCluster cluster = new(plan, program, directory, needs, network, made, isDirect) { KeepsData = keepsData };
+        TestedCluster cluster = new(plan, program, directory, needs, network, made, isDirect, replicas) { KeepsData = keepsData };
         try
         {
             if (network is not null) await network.MakeAsync(made);
@@ -206,7 +224,7 @@ internal sealed class TestedCluster : IAsyncDisposable
     /// <summary>What cannot be removed stays, and is noted for <c>jepsen-style clean</c>. The verdict must not wait for it.</summary>
     public async ValueTask DisposeAsync()
     {
-        await Task.WhenAll(Nodes.Where(node => node.IsRunning).Select(node => node.StopAsync(StopPatience)));
+        await Task.WhenAll(Nodes.Where(node => node.IsRunning).Select(node => node.StopAsync(StopTimeout)));
         foreach (PeerProxy proxy in _proxies) await proxy.DisposeAsync();
         bool isGone = true;
         foreach (HarnessNode node in Nodes)
@@ -234,6 +252,20 @@ internal sealed class TestedCluster : IAsyncDisposable
             await Console.Error.WriteLineAsync($"{what} could not be removed, and stays until jepsen-style clean: {exception.Message}");
             return false;
         }
+    }
+
+    private static string NameOf(int index) => $"n{index + 1}";
+
+    private HarnessNode MakeNode(int index, IPEndPoint client, IPEndPoint peer, string[] options)
+    {
+        string name = NameOf(index), home = Path.Combine(_directory, name);
+        string[] command =
+        [
+            .. Network?.Enter(index) ?? [], _program, "--name", name, "--data-dir", Path.Combine(home, _hasImages ? "disk" : "", Data),
+            "--listen-client", $"{client}", "--listen-peer", $"{peer}", .. options, .. Security?.OptionsOf(name) ?? [],
+        ];
+        ClientEndpoint endpoint = new($"{client.Address}", client.Port) { IsTls = Security is not null };
+        return new HarnessNode(index, name, endpoint, home, Path.Combine(home, "node.log"), command, _made) { Access = Access };
     }
 
     private void Seal(HarnessNode node, bool isSealed)

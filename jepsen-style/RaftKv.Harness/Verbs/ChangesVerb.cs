@@ -2,8 +2,10 @@ using System.CommandLine;
 using System.Globalization;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
+using RaftKv.Contracts.Admin;
 using RaftKv.Harness.Changes;
 using RaftKv.Harness.Cluster;
+using RaftKv.Harness.Faults;
 using RaftKv.Harness.Plans;
 using RaftKv.Harness.Runs;
 
@@ -12,6 +14,8 @@ namespace RaftKv.Harness.Verbs;
 /// <summary><c>jepsen-style changes</c>: measures what clients notice of splits, merges, moves and rebuilds.</summary>
 internal static class ChangesVerb
 {
+    private static readonly TimeSpan s_clusterTimeout = TimeSpan.FromMinutes(30);
+
     public static Command Create(Screen screen)
     {
         Option<int?> rounds = RunVerb.Number("--rounds", "Number of rounds, each on new clusters. [default: 3]");
@@ -82,25 +86,45 @@ internal static class ChangesVerb
         async Task MeasureAsync(string name, Func<string, StepProgress, Task<Figure[]>> part) =>
             figures.AddRange(await screen.WithSpinnerAsync(name, spinner => part(name, new StepProgress(screen, spinner))));
 
-        async Task<Figure[]> LargeAsync(string name, StepProgress progress)
-        {
-            await using PlainCluster cluster = new(settings, name, LargeShard.Nodes, shards: 1, replicas: 1, signals.Stop);
-            await cluster.StartAsync();
-            return await new LargeShard(settings, cluster, progress, signals.Stop).RunAsync();
-        }
+        Task<Figure[]> LargeAsync(string name, StepProgress progress) => WithClusterAsync(
+            settings, name, LargeShard.Nodes, shards: 1, replicas: 1,
+            (cluster, steering) => new LargeShard(settings, cluster, steering, progress, signals.Stop).RunAsync(), signals.Stop);
 
-        async Task<Figure[]> ManyAsync(string name, StepProgress progress)
-        {
-            await using PlainCluster cluster = new(settings, name, ManyChanges.Nodes, ManyChanges.Shards, replicas: 3, signals.Stop);
-            await cluster.StartAsync();
-            return await new ManyChanges(settings, cluster, progress, signals.Stop).RunAsync();
-        }
+        Task<Figure[]> ManyAsync(string name, StepProgress progress) => WithClusterAsync(
+            settings, name, ManyChanges.Nodes, ManyChanges.Shards, replicas: 3,
+            (cluster, steering) => new ManyChanges(settings, cluster, steering, progress, signals.Stop).RunAsync(), signals.Stop);
 
-        async Task<Figure[]> MergeAsync(string name, StepProgress progress)
+        Task<Figure[]> MergeAsync(string name, StepProgress progress) => WithClusterAsync(
+            settings, name, LargeMerge.Nodes, LargeMerge.Shards, replicas: 3,
+            (cluster, steering) => new LargeMerge(settings, cluster, steering, progress, signals.Stop).RunAsync(), signals.Stop);
+    }
+
+    /// <summary>
+    /// Measures on a new cluster, and keeps only its logs. The cluster has no proxies, which would compete for the processors, and its
+    /// controller starts nothing but repairs.
+    /// </summary>
+    private static async Task<Figure[]> WithClusterAsync(
+        ChangesSettings settings, string name, int nodes, int shards, int replicas,
+        Func<TestedCluster, Steering, Task<Figure[]>> measure, CancellationToken stop)
+    {
+        DirectoryInfo directory = Directory.CreateDirectory(Path.Combine(settings.Directory, name));
+        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(stop);
+        end.CancelAfter(s_clusterTimeout);
+        try
         {
-            await using PlainCluster cluster = new(settings, name, LargeMerge.Nodes, LargeMerge.Shards, replicas: 3, signals.Stop);
-            await cluster.StartAsync();
-            return await new LargeMerge(settings, cluster, progress, signals.Stop).RunAsync();
+            await using TestedCluster cluster = await TestedCluster.StartAsync(
+                RunPlan.Of("changes") with { Nodes = nodes, Shards = shards }, settings.NodeProgram, directory.FullName, FaultNeeds.Nothing,
+                MadeThings.Begin($"{Environment.ProcessId}-changes"), stop, isDirect: true, replicas: replicas);
+            cluster.StopTimeout = TimeSpan.Zero; // The data is deleted, so the nodes need not flush it.
+            using Steering steering = new(cluster.Nodes, TimeSpan.Zero, end.Token);
+            await steering.ConfigureAsync(new ConfigRequest(MaxShardBytes: 1L << 40, SplitLoad: 1_000_000_000, Balance: false));
+            await steering.SettleAsync();
+            return await measure(cluster, steering);
+        }
+        finally
+        {
+            foreach (DirectoryInfo data in directory.GetDirectories().SelectMany(node => node.GetDirectories(TestedCluster.Data)))
+                data.Delete(recursive: true);
         }
     }
 
