@@ -42,6 +42,31 @@ internal sealed class NodeClients(NodeUnderTest[] nodes, SslClientAuthentication
         return JsonElement.Parse(text);
     }
 
+    /// <summary>Adds root and alice, and returns a token of root.</summary>
+    public async Task<string> EnableAuthenticationAsync(NodeUnderTest node)
+    {
+        await DoAsync(node, "POST /v1/admin/roles", """{"role":"app"}""");
+        foreach (string prefix in (string[])["app/", "{tag"])
+            await DoAsync(node, "POST /v1/admin/roles/app/grant", $$"""{"access":"readwrite","prefix":"{{prefix}}"}""");
+        foreach (var (user, role, password) in (List<(string, string, string)>)[("alice", "app", "secret"), ("root", "root", "other")])
+        {
+            await DoAsync(node, "POST /v1/admin/users", $$"""{"name":"{{user}}","password":"{{password}}"}""");
+            await DoAsync(node, $"POST /v1/admin/users/{user}/grant", $$"""{"role":"{{role}}"}""");
+        }
+
+        await DoAsync(node, "PATCH /v1/admin/auth", """{"enabled":true}""");
+        return (await DoAsync(node, "POST /v1/login", """{"name":"root","password":"other"}""")).GetProperty("token").GetString()!;
+    }
+
+    public async Task<int> SnapshotsAsync(NodeUnderTest node) =>
+        (await DoAsync(node, "GET /v1/status")).GetProperty("snapshots").GetProperty("installed").GetInt32();
+
+    public Task LeadAsync(NodeUnderTest node, int shard) => Wait.UntilAsync(
+        $"{node.Name} leads shard {shard}",
+        async () =>
+            (await AskAsync(node, $"POST /v1/admin/shards/{shard}/transfer-leader", $$"""{"to":"{{node.Name}}"}""")).Status == 200,
+        () => node.Output);
+
     public void Dispose()
     {
         foreach (HttpClient client in _clients.Values) client.Dispose();

@@ -1,25 +1,16 @@
-using System.Diagnostics;
 using System.Text.Json;
 using RaftKv.CommandLine;
-using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.Node.Tests.Cluster;
 using RaftKv.Node.Tests.Support;
-using RaftKv.Raft;
-using RaftKv.Storage;
+using static RaftKv.Node.Tests.Upgrade.UpgradeCluster;
 
 namespace RaftKv.Node.Tests.Upgrade;
 
 /// <summary>What upgrade.md and tls.md of docs/operating promise, with real nodes of earlier releases: <c>make upgrade-test</c>.</summary>
 public sealed class UpgradeTests
 {
-    private const string Release11 = "d19a109";
-    private const string Release12 = "c5daea82";
-    private const string Release13 = "29a749fc";
-    private const string Release14 = "2fd6e368";
     private const int SnapshotEntries = 200;
-
-    private static readonly string[] s_holding = ["env", "RAFTKV_HOLD_UPGRADE=true"];
 
     /// <param name="oldLevel">The newest feature level that the release knows.</param>
     [Theory(Explicit = true)]
@@ -33,35 +24,31 @@ public sealed class UpgradeTests
     public async Task Nodes_of_a_release_are_upgraded_one_by_one_under_load_and_can_go_back_until_the_last(
         string release, byte oldLevel, int shards)
     {
-        (string old, string today) = (await BuildAsync(release), NodeUnderTest.Program);
-        await using TestCluster cluster =
-            TestCluster.Make(3, shards, "--snapshot-entries", $"{SnapshotEntries}", "--catch-up-entries", "100");
+        await using UpgradeCluster cluster =
+            await MakeAsync(release, nodes: 3, shards, "--snapshot-entries", $"{SnapshotEntries}", "--catch-up-entries", "100");
         (NodeUnderTest n1, NodeUnderTest n2, NodeUnderTest n3) = (cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]);
-        foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
-        await cluster.WaitReadyAsync();
-        await n1.ControlledAsync();
-        await ReachesVersionAsync(n1, release);
+        await cluster.StartOldAsync();
 
         // Release 1.1 has neither users nor cross-shard leases.
         bool hasUsers = release != Release11;
         using NodeClients stranger = new(cluster.Nodes);
         using NodeClients root = new(cluster.Nodes, login: hasUsers ? "root:other" : null);
         using NodeClients alice = new(cluster.Nodes, login: hasUsers ? "alice:secret" : null);
-        string? token = hasUsers ? await EnableAuthenticationAsync(stranger, n1) : null;
+        string? token = hasUsers ? await stranger.EnableAuthenticationAsync(n1) : null;
         GrantedLeases leases = new(alice);
         await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(cluster.Nodes, hasRelease11: release == Release11, token: token);
         List<WriteLoad> loads = [];
         await traffic.MoreAsync(50);
         await ActAsUsersAsync();
 
-        await RestartAsync(n1, today, needsSnapshot: true); // From a leader of the old release.
-        await RestartAsync(n2, today);
-        await RestartAsync(n3, old, needsSnapshot: true); // From a leader of today.
-        await RestartAsync(n2, old);
-        await RestartAsync(n1, old, isKilled: true); // The old release replays a log of today.
-        await RestartAsync(n1, today, isKilled: true);
-        await RestartAsync(n2, today);
-        await RestartAsync(n3, today);
+        await RestartAsync(n1, NodeUnderTest.Program, needsSnapshot: true); // From a leader of the old release.
+        await RestartAsync(n2, NodeUnderTest.Program);
+        await RestartAsync(n3, cluster.OldProgram, needsSnapshot: true); // From a leader of today.
+        await RestartAsync(n2, cluster.OldProgram);
+        await RestartAsync(n1, cluster.OldProgram, isKilled: true); // The old release replays a log of today.
+        await RestartAsync(n1, NodeUnderTest.Program, isKilled: true);
+        await RestartAsync(n2, NodeUnderTest.Program);
+        await RestartAsync(n3, NodeUnderTest.Program);
         WriteLoad last = StartLoad(); // A shard reaches the new level with its next entry.
         await traffic.MoreAsync(SnapshotEntries);
         await ActAsUsersAsync();
@@ -75,9 +62,7 @@ public sealed class UpgradeTests
             await root.DoAsync(n1, "PATCH /v1/admin/auth", """{"enabled":false}""");
         }
 
-        await cluster.WaitLevelAsync();
-        await Task.WhenAll(cluster.Nodes.Select(node => node.TerminateAsync()));
-        Assert.All(cluster.Nodes.SelectMany(LevelsOf), level => Assert.Equal(FeatureLevel.Newest, level));
+        Assert.All(await cluster.StopAndReadLevelsAsync(), level => Assert.Equal(FeatureLevel.Newest, level));
 
         WriteLoad StartLoad()
         {
@@ -108,14 +93,16 @@ public sealed class UpgradeTests
             await traffic.MoreAsync(needsSnapshot ? 2 * SnapshotEntries : 10);
             node.Start(program: program);
             await node.WaitReadyAsync();
-            if (needsSnapshot) await Wait.UntilAsync($"{node.Name} has installed a snapshot", async () => await SnapshotsAsync(root, node) > 0);
-            for (int shard = 1; shard <= shards; shard++) await LeadAsync(root, node, shard);
+            if (needsSnapshot)
+                await Wait.UntilAsync($"{node.Name} has installed a snapshot", async () => await root.SnapshotsAsync(node) > 0);
+            for (int shard = 1; shard <= shards; shard++) await root.LeadAsync(node, shard);
             await ActAsUsersAsync();
             await traffic.MoreAsync(30);
             await traffic.ExpectEqualReplicasAsync();
             await load.StopAsync();
             Assert.NotEqual(0, load.Applied);
-            TestContext.Current.TestOutputHelper?.WriteLine($"{node.Name} runs {(program == old ? release : "today's build")}");
+            TestContext.Current.TestOutputHelper?.WriteLine(
+                $"{node.Name} runs {(program == cluster.OldProgram ? release : "today's build")}");
         }
     }
 
@@ -124,12 +111,9 @@ public sealed class UpgradeTests
     [InlineData(4)]
     public async Task Upgraded_nodes_of_release_1_1_adopt_one_sequence_under_load_and_keep_history_etags_watches_and_leases(int shards)
     {
-        string old = await BuildAsync(Release11);
-        await using TestCluster cluster = TestCluster.Make(3, shards);
+        await using UpgradeCluster cluster = await MakeAsync(Release11, nodes: 3, shards);
         (NodeUnderTest n1, NodeUnderTest n2, NodeUnderTest n3) = (cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]);
-        foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
-        await cluster.WaitReadyAsync();
-        await n1.ControlledAsync();
+        await cluster.StartOldAsync();
         OldData data = await OldData.WriteAsync(n1, tag: shards == 1 ? "" : "{old}");
         await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(cluster.Nodes, hasRelease11: true, compacts: false);
         WriteLoad load = new(cluster.Nodes, clients: 2);
@@ -144,7 +128,7 @@ public sealed class UpgradeTests
 
         using ServerEvents watch = await data.WatchAsync(n2);
         await traffic.MoreAsync(20);
-        Task adoption = OneSequence.AdoptAsync(cluster, shards);
+        Task adoption = OneSequence.AdoptAsync(cluster.Inner, shards);
         do await data.WriteWatchedAsync(n3);
         while (!adoption.IsCompleted);
         await adoption;
@@ -159,7 +143,7 @@ public sealed class UpgradeTests
         using (ServerEvents again = await data.WatchAsync(n3)) await data.ExpectWatchedAsync(again);
         await data.ExpectHistoryAndETagsAsync(n1);
         await data.ExpectLeaseToSpreadAndEndAsync(n2);
-        await OneSequence.ExpectCallsOverShardsAsync(cluster);
+        await OneSequence.ExpectCallsOverShardsAsync(cluster.Inner);
     }
 
     [Theory(Explicit = true)]
@@ -172,13 +156,9 @@ public sealed class UpgradeTests
     public async Task A_held_upgrade_survives_load_a_split_and_a_backup_and_is_then_undone_or_finalized(
         string release, string name, byte oldLevel, bool goesBack)
     {
-        string old = await BuildAsync(release);
-        await using TestCluster cluster = TestCluster.Make(3, shards: 2, "--snapshot-entries", $"{SnapshotEntries}");
-        (NodeUnderTest n1, string backups) = (cluster.Nodes[0], Path.Combine(cluster.DirectoryPath, "backups"));
-        foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
-        await cluster.WaitReadyAsync();
-        await n1.ControlledAsync();
-        await ReachesVersionAsync(n1, release);
+        await using UpgradeCluster cluster = await MakeAsync(release, nodes: 3, shards: 2, "--snapshot-entries", $"{SnapshotEntries}");
+        (NodeUnderTest n1, string backups) = (cluster.Nodes[0], cluster.PathOf("backups"));
+        await cluster.StartOldAsync();
         using NodeClients clients = new(cluster.Nodes);
         GrantedLeases leases = new(clients);
         await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(cluster.Nodes, hasRelease11: false, compacts: false);
@@ -187,7 +167,7 @@ public sealed class UpgradeTests
         await RestartAsync(n1, NodeUnderTest.Program);
         Assert.Contains("not known to run the new release: n", (await n1.AskAsync("POST /v1/admin/upgrade/finalize", "{}")).Text,
             StringComparison.Ordinal);
-        foreach (NodeUnderTest node in cluster.Others(n1)) await RestartAsync(node, NodeUnderTest.Program);
+        foreach (NodeUnderTest node in cluster.Nodes[1..]) await RestartAsync(node, NodeUnderTest.Program);
         await ShardctlAsync(n1, "shard", "split", "1", "--wait");
         await ShardctlAsync(n1, "backup", "save", backups);
         await traffic.MoreAsync(2 * SnapshotEntries);
@@ -197,7 +177,7 @@ public sealed class UpgradeTests
 
         if (goesBack)
         {
-            foreach (NodeUnderTest node in cluster.Nodes) await RestartAsync(node, old);
+            foreach (NodeUnderTest node in cluster.Nodes) await RestartAsync(node, cluster.OldProgram);
         }
         else
         {
@@ -213,10 +193,8 @@ public sealed class UpgradeTests
         await Task.WhenAll(load.CheckAsync(cluster.Nodes), last.CheckAsync(cluster.Nodes));
         await leases.EndAllAsync(cluster.Nodes);
         await ShardctlAsync(n1, "backup", "verify", backups);
-        await cluster.WaitLevelAsync();
-        await Task.WhenAll(cluster.Nodes.Select(node => node.TerminateAsync()));
         byte expected = goesBack ? oldLevel : FeatureLevel.Newest;
-        Assert.Equal(Enumerable.Repeat(expected, 9), cluster.Nodes.SelectMany(LevelsOf));
+        Assert.Equal(Enumerable.Repeat(expected, 9), await cluster.StopAndReadLevelsAsync());
 
         async Task RestartAsync(NodeUnderTest node, string program)
         {
@@ -229,12 +207,9 @@ public sealed class UpgradeTests
     [Fact(Explicit = true)]
     public async Task Shards_of_release_1_2_merge_under_load_once_the_last_node_is_upgraded()
     {
-        string old = await BuildAsync(Release12);
-        await using TestCluster cluster = TestCluster.Make(3, shards: 4);
+        await using UpgradeCluster cluster = await MakeAsync(Release12, nodes: 3, shards: 4);
         NodeUnderTest n1 = cluster.Nodes[0];
-        foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
-        await cluster.WaitReadyAsync();
-        await n1.ControlledAsync();
+        await cluster.StartOldAsync();
         OldData data = await OldData.WriteAsync(n1, tag: "");
         WriteLoad load = new(cluster.Nodes, clients: 2);
         foreach (NodeUnderTest node in cluster.Nodes)
@@ -265,24 +240,21 @@ public sealed class UpgradeTests
     [Fact(Explicit = true)]
     public async Task The_features_of_release_1_4_and_expiry_work_throughout_a_held_upgrade_and_its_rollback()
     {
-        (string old, string today) = (await BuildAsync(Release14), NodeUnderTest.Program);
-        await using TestCluster cluster = TestCluster.Make(3, shards: 2);
+        await using UpgradeCluster cluster = await MakeAsync(Release14, nodes: 3, shards: 2);
         NodeUnderTest n1 = cluster.Nodes[0];
-        foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
-        await cluster.WaitReadyAsync();
-        await ReachesVersionAsync(n1, Release14);
+        await cluster.StartOldAsync();
         using NodeClients clients = new(cluster.Nodes);
 
-        await RestartHoldingAsync(today, n1);
+        await RestartHoldingAsync(NodeUnderTest.Program, n1);
         await UseAsync("mixed/");
-        await RestartHoldingAsync(today, cluster.Nodes[1..]);
+        await RestartHoldingAsync(NodeUnderTest.Program, cluster.Nodes[1..]);
         await UseAsync("held/");
-        await RestartHoldingAsync(old, cluster.Nodes);
+        await RestartHoldingAsync(cluster.OldProgram, cluster.Nodes);
         await UseAsync("back/");
 
         async Task UseAsync(string prefix)
         {
-            for (int shard = 0; shard <= 2; shard++) await LeadAsync(clients, n1, shard);
+            for (int shard = 0; shard <= 2; shard++) await clients.LeadAsync(n1, shard);
             await n1.SetQuotaAsync(prefix, """{"maxKeys":100}""");
             await n1.PutAsync($"{prefix}stays");
             for (int i = 0; i < 30; i++) await n1.DoAsync($"PUT /v1/kv/{prefix}{i}?ttl=1", "v");
@@ -302,23 +274,20 @@ public sealed class UpgradeTests
     [InlineData(Release13)]
     public async Task Shards_merge_under_load_throughout_a_held_upgrade_and_its_rollback(string release)
     {
-        (string old, string today) = (await BuildAsync(release), NodeUnderTest.Program);
-        await using TestCluster cluster = TestCluster.Make(3, shards: 6);
+        await using UpgradeCluster cluster = await MakeAsync(release, nodes: 3, shards: 6);
         (NodeUnderTest n1, NodeUnderTest n2, NodeUnderTest n3) = (cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]);
-        foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
-        await cluster.WaitReadyAsync();
-        await ReachesVersionAsync(n1, release);
+        await cluster.StartOldAsync();
         using NodeClients clients = new(cluster.Nodes);
         GrantedLeases leases = new(clients);
         OldData data = await OldData.WriteAsync(n1, tag: "");
         WriteLoad load = new(cluster.Nodes, clients: 2);
 
-        await RestartHoldingAsync(today, n1);
+        await RestartHoldingAsync(NodeUnderTest.Program, n1);
         await MergeAsync(2, targetLeader: n1, sourceLeader: n2);
         await MergeAsync(3, targetLeader: n2, sourceLeader: n1);
-        await RestartHoldingAsync(today, n2, n3);
+        await RestartHoldingAsync(NodeUnderTest.Program, n2, n3);
         await MergeAsync(4, targetLeader: n1, sourceLeader: n2);
-        await RestartHoldingAsync(old, cluster.Nodes);
+        await RestartHoldingAsync(cluster.OldProgram, cluster.Nodes);
         await MergeAsync(5, targetLeader: n1, sourceLeader: n2);
 
         await load.StopAsync();
@@ -331,8 +300,8 @@ public sealed class UpgradeTests
         {
             await leases.ChangeAsync(cluster.Nodes);
             await load.MoreAppliedAsync(30);
-            foreach (int shard in (int[])[0, 1]) await LeadAsync(clients, targetLeader, shard);
-            await LeadAsync(clients, sourceLeader, source);
+            foreach (int shard in (int[])[0, 1]) await clients.LeadAsync(targetLeader, shard);
+            await clients.LeadAsync(sourceLeader, source);
             await Task.WhenAll(HasReportedAsync(targetLeader, 1), HasReportedAsync(sourceLeader, source));
             await MergeTests.CanMergeAsync(n1, source);
             await ShardctlAsync(n1, "shard", "merge", $"{source}", "--wait=60s");
@@ -350,21 +319,18 @@ public sealed class UpgradeTests
     [InlineData(Release13)]
     public async Task A_cluster_that_is_recovered_or_restored_during_a_hold_can_go_back(string release)
     {
-        string old = await BuildAsync(release);
-        await using TestCluster cluster = TestCluster.Make(3, shards: 2);
+        await using UpgradeCluster cluster = await MakeAsync(release, nodes: 3, shards: 2);
         NodeUnderTest n1 = cluster.Nodes[0];
-        (string backups, string plan) = (Path.Combine(cluster.DirectoryPath, "backups"), Path.Combine(cluster.DirectoryPath, "plan.json"));
-        foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
-        await cluster.WaitReadyAsync();
-        await ReachesVersionAsync(n1, release);
+        (string backups, string plan) = (cluster.PathOf("backups"), cluster.PathOf("plan.json"));
+        await cluster.StartOldAsync();
         await RestartHoldingAsync(NodeUnderTest.Program, cluster.Nodes);
         WriteLoad load = new(cluster.Nodes, clients: 2);
         await load.MoreAppliedAsync(30);
         await load.StopAsync();
         await ShardctlAsync(n1, "backup", "save", backups);
-        await cluster.WaitLevelAsync();
+        await cluster.Inner.WaitLevelAsync();
 
-        await Task.WhenAll(cluster.Others(n1).Select(node => node.KillAsync()));
+        await Task.WhenAll(cluster.Nodes[1..].Select(node => node.KillAsync()));
         await Wait.UntilAsync("n1 has lost contact with the others", async () =>
             (await MergeTests.TypeAsync(n1, "recover plan --lost n2,n3")).EndsWith("exit 0", StringComparison.Ordinal));
         await File.WriteAllTextAsync(plan, await ShardctlAsync(n1, "recover", "plan", "--lost", "n2,n3"));
@@ -376,14 +342,14 @@ public sealed class UpgradeTests
         string members = $"{only.Name}=127.0.0.1:{only.PeerPort}";
         await File.WriteAllTextAsync(plan, await ShardctlAsync(only, "restore", "plan", backups, "--initial-cluster", members));
         await ShardctlAsync(only, "restore", "apply", plan, "--name", only.Name, "--data-dir", only.Directory);
-        only.Start(s_holding);
+        only.Start(Holding);
         await GoBackAsync(only);
 
         async Task GoBackAsync(NodeUnderTest node)
         {
             await node.WaitReadyAsync();
             await node.PutAsync("held");
-            await RestartHoldingAsync(old, node);
+            await RestartHoldingAsync(cluster.OldProgram, node);
             await load.CheckAsync([node]);
             await node.DoAsync("DELETE /v1/kv/held");
         }
@@ -392,21 +358,21 @@ public sealed class UpgradeTests
     [Fact(Explicit = true)]
     public async Task The_hold_works_as_its_page_says_on_a_cluster_with_TLS_and_users()
     {
-        string old = await BuildAsync(Release12);
-        await using TestCluster cluster = TestCluster.Make(3, shards: 2);
+        await using UpgradeCluster cluster = await MakeAsync(Release12, nodes: 3, shards: 2);
         (NodeUnderTest[] nodes, NodeUnderTest n1) = (cluster.Nodes, cluster.Nodes[0]);
-        CertificateFolder certs = IssueCertificates(cluster);
+        CertificateFolder certs = cluster.IssueCertificates();
         using NodeClients root = new(nodes, RawSocket.Tls(certs.AuthorityPath, certs.PathOf("root")));
         using NodeClients alice = new(nodes, RawSocket.Tls(certs.AuthorityPath), "alice:secret");
-        await Task.WhenAll(nodes.Select(node => StartAsync(node, old)));
+        await Task.WhenAll(nodes.Select(node => StartAsync(node, cluster.OldProgram)));
         await Wait.UntilAsync("the controller serves", async () => (await root.AskAsync(n1, "GET /v1/admin/nodes")).Status == 200);
-        await EnableAuthenticationAsync(root, n1);
+        await root.EnableAuthenticationAsync(n1);
         await using SteadyClients load = new(nodes, alice.At);
 
-        foreach (string program in (string[])[NodeUnderTest.Program, old, NodeUnderTest.Program])
+        foreach (string program in (string[])[NodeUnderTest.Program, cluster.OldProgram, NodeUnderTest.Program])
         {
             foreach (NodeUnderTest node in nodes) await load.ExcuseAsync(node, () => RestartAsync(node, program));
-            if (program != old) Assert.Contains("the upgrade is held by", await TypeAsync("shardctl status"), StringComparison.Ordinal);
+            if (program != cluster.OldProgram)
+                Assert.Contains("the upgrade is held by", await TypeAsync("shardctl status"), StringComparison.Ordinal);
         }
 
         Assert.Equal(403, (await alice.AskAsync(n1, "POST /v1/admin/upgrade/finalize", "{}")).Status);
@@ -427,7 +393,7 @@ public sealed class UpgradeTests
 
         Task StartAsync(NodeUnderTest node, string program)
         {
-            node.Start(s_holding, [.. node.Arguments, "--tls-dir", certs.PathOf(node.Name)], program);
+            node.Start(Holding, [.. node.Arguments, "--tls-dir", certs.PathOf(node.Name)], program);
             return Wait.UntilAsync($"{node.Name} is ready", async () => (await root.AskAsync(node, "GET /readyz")).Status == 200);
         }
 
@@ -441,16 +407,15 @@ public sealed class UpgradeTests
     [Fact(Explicit = true)]
     public async Task A_backup_through_a_node_of_release_1_2_is_known_to_all_nodes_and_its_destination_to_the_new_one()
     {
-        string old = await BuildAsync(Release12);
-        await using TestCluster cluster = TestCluster.Make(2);
+        await using UpgradeCluster cluster = await MakeAsync(Release12, nodes: 2, shards: 1);
         (NodeUnderTest n1, NodeUnderTest n2) = (cluster.Nodes[0], cluster.Nodes[1]);
-        n1.Start(program: old);
+        n1.Start(program: cluster.OldProgram);
         n2.Start();
-        await cluster.WaitReadyAsync();
+        await cluster.Inner.WaitReadyAsync();
         await n1.ControlledAsync();
         await Programs.RunAsync(
         [
-            ShardctlUnderTest.Program, "backup", "save", Path.Combine(cluster.DirectoryPath, "backups"), "--name", "far",
+            ShardctlUnderTest.Program, "backup", "save", cluster.PathOf("backups"), "--name", "far",
             "--endpoints", $"{n1.Url.Authority},{n2.Url.Authority}",
         ]);
         Assert.Contains("raftkv_backup_destination_age_seconds{raftkv_destination=\"far\"}", (await MetricsText.OfAsync(n2)).Series);
@@ -458,8 +423,8 @@ public sealed class UpgradeTests
 
         // Release 1.2 starts beside the file of destinations.
         await n2.TerminateAsync();
-        n2.Start(program: old);
-        await cluster.WaitReadyAsync();
+        n2.Start(program: cluster.OldProgram);
+        await cluster.Inner.WaitReadyAsync();
         await n1.PutAsync("after");
     }
 
@@ -467,13 +432,10 @@ public sealed class UpgradeTests
     [Fact(Explicit = true)]
     public async Task A_plain_cluster_of_release_1_1_moves_to_TLS_and_authentication_under_load()
     {
-        string old = await BuildAsync(Release11);
-        await using TestCluster cluster = TestCluster.Make(3, shards: 2);
+        await using UpgradeCluster cluster = await MakeAsync(Release11, nodes: 3, shards: 2);
         (NodeUnderTest[] nodes, NodeUnderTest n1) = (cluster.Nodes, cluster.Nodes[0]);
-        CertificateFolder certs = IssueCertificates(cluster);
-        foreach (NodeUnderTest node in nodes) node.Start(program: old);
-        await cluster.WaitReadyAsync();
-        await n1.ControlledAsync();
+        CertificateFolder certs = cluster.IssueCertificates();
+        await cluster.StartOldAsync();
         using NodeClients plain = new(nodes), stranger = new(nodes, RawSocket.Tls(certs.AuthorityPath));
         using NodeClients root = new(nodes, RawSocket.Tls(certs.AuthorityPath, certs.PathOf("root")));
         using NodeClients alice = new(nodes, RawSocket.Tls(certs.AuthorityPath), "alice:secret");
@@ -490,7 +452,7 @@ public sealed class UpgradeTests
         plain.Dispose();
         await UntilAllAsync("no client speaks plain text", security => security.GetProperty("clients").GetProperty("plainConnections").GetInt32() == 0);
 
-        await EnableAuthenticationAsync(root, n1);
+        await root.EnableAuthenticationAsync(n1);
         foreach (NodeUnderTest node in nodes) Assert.Equal(401, (await stranger.AskAsync(node, "GET /v1/kv/app/0-1")).Status);
         await load.MoreAsync();
 
@@ -526,95 +488,5 @@ public sealed class UpgradeTests
             foreach (NodeUnderTest node in nodes)
                 await Wait.UntilAsync(what, async () => holds(security = (await root.DoAsync(node, "GET /v1/status")).GetProperty("security")), () => $"{security}");
         }
-    }
-
-    private static Task<string> ShardctlAsync(NodeUnderTest node, params string[] words) =>
-        Programs.RunAsync(["env", $"SHARDCTL_ENDPOINTS={node.Url.Authority}", ShardctlUnderTest.Program, .. words]);
-
-    private static async Task RestartHoldingAsync(string program, params NodeUnderTest[] nodes)
-    {
-        foreach (NodeUnderTest node in nodes)
-        {
-            await node.TerminateAsync();
-            node.Start(s_holding, program: program);
-            await node.WaitReadyAsync();
-        }
-    }
-
-    /// <summary>A new cluster begins at the version of release 1.2, which can neither compare nor measure a prefix.</summary>
-    private static Task ReachesVersionAsync(NodeUnderTest node, string release) => Wait.UntilAsync(
-        "the cluster has the version of its release",
-        async () => release switch
-        {
-            Release14 => (await node.AskAsync("GET /v1/usage?prefix=none/")).Status == 200,
-            Release13 => (await node.AskAsync("POST /v1/txn", """{"compare":[{"prefix":"none/","count":0}]}""")).Status == 200,
-            _ => true,
-        },
-        () => node.Output);
-
-    private static CertificateFolder IssueCertificates(TestCluster cluster)
-    {
-        CertificateFolder certs = new(Path.Combine(cluster.DirectoryPath, "certs"));
-        certs.AddAuthority();
-        certs.IssueUser("root");
-        foreach (NodeUnderTest node in cluster.Nodes) certs.IssueNode([node.Name], []);
-        return certs;
-    }
-
-    /// <summary>Adds root and alice, and returns a token of root.</summary>
-    private static async Task<string> EnableAuthenticationAsync(NodeClients admin, NodeUnderTest node)
-    {
-        await admin.DoAsync(node, "POST /v1/admin/roles", """{"role":"app"}""");
-        foreach (string prefix in (string[])["app/", "{tag"])
-            await admin.DoAsync(node, "POST /v1/admin/roles/app/grant", $$"""{"access":"readwrite","prefix":"{{prefix}}"}""");
-        foreach (var (user, role, password) in (List<(string, string, string)>)[("alice", "app", "secret"), ("root", "root", "other")])
-        {
-            await admin.DoAsync(node, "POST /v1/admin/users", $$"""{"name":"{{user}}","password":"{{password}}"}""");
-            await admin.DoAsync(node, $"POST /v1/admin/users/{user}/grant", $$"""{"role":"{{role}}"}""");
-        }
-
-        await admin.DoAsync(node, "PATCH /v1/admin/auth", """{"enabled":true}""");
-        return (await admin.DoAsync(node, "POST /v1/login", """{"name":"root","password":"other"}""")).GetProperty("token").GetString()!;
-    }
-
-    private static async Task<int> SnapshotsAsync(NodeClients root, NodeUnderTest node) =>
-        (await root.DoAsync(node, "GET /v1/status")).GetProperty("snapshots").GetProperty("installed").GetInt32();
-
-    private static Task LeadAsync(NodeClients root, NodeUnderTest node, int shard) => Wait.UntilAsync(
-        $"{node.Name} leads shard {shard}",
-        async () =>
-            (await root.AskAsync(node, $"POST /v1/admin/shards/{shard}/transfer-leader", $$"""{"to":"{{node.Name}}"}""")).Status == 200,
-        () => node.Output);
-
-    /// <summary>The feature level in the store of each shard of a node that does not run.</summary>
-    private static List<byte> LevelsOf(NodeUnderTest node)
-    {
-        using RocksEnvironment environment = new(1024 * 1024);
-        List<byte> levels = [];
-        foreach (string shard in Directory.GetDirectories(Path.Combine(node.Directory, "shards")))
-        {
-            GroupId group = new(ulong.Parse(Path.GetFileName(shard)));
-            if (group.IsController) continue;
-
-            // A store is a folder with a number. One that was replaced, or is being received, may lie beside it for a moment.
-            string path = Directory.GetDirectories(shard)
-                .Where(folder => File.Exists(Path.Combine(folder, "CURRENT")) && Path.GetFileName(folder).All(char.IsAsciiDigit))
-                .MaxBy(folder => ulong.Parse(Path.GetFileName(folder)))!;
-            using RocksOrderedStore store = RocksOrderedStore.OpenReadOnly(environment, path);
-            levels.Add(ShardMeta.ReadFrom(store, group).FeatureLevel);
-        }
-
-        Assert.NotEmpty(levels);
-        return levels;
-    }
-
-    private static async Task<string> BuildAsync(string release)
-    {
-        using Process build = Process.Start(
-            new ProcessStartInfo(DocumentExamples.PathOf("build/released-node.sh"), [release]) { RedirectStandardOutput = true })!;
-        string? program = await build.StandardOutput.ReadLineAsync();
-        await build.WaitForExitAsync();
-        Assert.True(build.ExitCode == 0, $"build/released-node.sh {release} has ended with {build.ExitCode}");
-        return program!;
     }
 }
