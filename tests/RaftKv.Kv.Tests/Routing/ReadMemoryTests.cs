@@ -180,9 +180,13 @@ public sealed class ReadMemoryTests
     public void A_full_pool_does_not_refuse_to_keep_the_revision_of_a_waiting_answer()
     {
         RouterNode node = Alone(router: options => options with { Pool = new(Limits.Mebi) { SmallBytes = 0 } });
+        KvResponse written = node.Put().Ended;
         Fill(node, MemoryUse.Peers);
-        node.Forwarded(1, KvRequest.OfNumber(KvOperation.KeepRevision, 1));
-        Assert.NotEqual(ErrorCode.Overloaded, Assert.Single(node.TakeAnswers()).Response.Error);
+        node.Forwarded(1, new KvRequest(KvOperation.Put, s_get.Key));
+        Assert.Equal(ConflictKind.PeerFull, Assert.Single(node.TakeAnswers()).Response.Conflict?.Kind);
+        node.Forwarded(2, KvRequest.OfNumber(KvOperation.KeepRevision, written.Revision));
+        KvResponse kept = Assert.Single(node.TakeAnswers()).Response;
+        Assert.Equal((null, written.Index.Next), (kept.Error, kept.Index));
     }
 
     [Fact]
