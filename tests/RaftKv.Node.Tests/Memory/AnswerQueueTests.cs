@@ -61,28 +61,24 @@ public sealed partial class AnswerQueueTests
     }
 
     /// <summary>The ranges are too large to be kept, so those that wait for their turn must read their first rows again.</summary>
-    [Fact]
-    public async Task Identical_large_ranges_that_take_turns_get_all_their_keys()
+    /// <remarks>On one shard, nothing but these turns counts as a wait for admission.</remarks>
+    [Theory]
+    [InlineData(1)]
+    [InlineData(8)]
+    public async Task Identical_large_ranges_that_take_turns_get_all_their_keys(int shards)
     {
         const int AllKeys = 6 * Keys;
-        await using TestCluster cluster = TestCluster.Make(1, shards: 8, "--memory-bytes", "1GiB");
+        await using TestCluster cluster = TestCluster.Make(1, shards, "--memory-bytes", "1GiB");
         NodeUnderTest node = cluster.Nodes[0];
         node.Start(["env", "DOTNET_PROCESSOR_COUNT=2"]); // With two processors, one range at a time has its turn.
         await node.WaitReadyAsync();
         using EtcdClient etcd = new(node.Url);
         await Task.WhenAll(Enumerable.Range(0, AllKeys).Select(i => etcd.PutAsync(KeyOf(i), valueBytes: 30_000)));
         using RawHttp2 client = new(node.ClientPort, streamWindow: 4 * Limits.Mebi);
-        Exchange[] identical = [.. Enumerable.Range(0, 16).Select(_ => Ask("key."))];
-
-        // These later ranges cover the same keys, but differ in their ends. They wait for no turn, so they overtake most of the others.
-        Exchange[] distinct = [.. Enumerable.Range(0, 5).Select(i => Ask($"key.{i}"))];
-        client.ReadUntil(() => distinct.All(static range => range.Status != 0));
-        Assert.InRange(identical.Count(static range => range.Status != 0), 0, identical.Length / 4);
-        foreach (Exchange range in identical.Concat(distinct))
-            Assert.Equal(Enumerable.Range(0, AllKeys).Select(KeyOf), KeysIn(client.Await(range).Body));
-
-        Exchange Ask(string end) => client.Ask(
-            $"POST {Range}", Framed(new RangeRequest(All()) { RangeEnd = EtcdClient.Bytes(end) }), AsGrpc, ("grpc-timeout", "60S"));
+        Exchange[] ranges =
+            [.. Enumerable.Range(0, 16).Select(_ => client.Ask($"POST {Range}", Framed(All()), AsGrpc, ("grpc-timeout", "60S")))];
+        foreach (Exchange range in ranges) Assert.Equal(Enumerable.Range(0, AllKeys).Select(KeyOf), KeysIn(client.Await(range).Body));
+        Assert.NotEqual(0, (await MetricsText.OfAsync(node))["""raftkv_wait_time_seconds_total{raftkv_reason="admission"}"""]);
     }
 
     [Fact]
