@@ -17,7 +17,7 @@ internal sealed class NodeMonitoring : IAsyncDisposable
     private readonly TrafficSampler _sampler;
 
     public NodeMonitoring(
-        NodeView view, ControllerClient controller, IPeerLinks links, TrafficCounts traffic, DataDirectory directory, Access access,
+        NodeView view, ControllerClient controller, IPeerLinks links, NodeMetrics metrics, DataDirectory directory, Access access,
         TimeProvider time, ILogger logger)
     {
         Links = new MonitoringLinks(links);
@@ -26,7 +26,7 @@ internal sealed class NodeMonitoring : IAsyncDisposable
         _destinationsFile = new("The list of backup destinations", static _ => { }, directory.WriteBackupDestinations, logger);
         Destinations = new(directory.ReadBackupDestinations(), time, Links.TellDestinations, _destinationsFile.OnState);
         view.Backups = () => Destinations.List(Backup.AgeMillis is null ? ReopenedAt(controller.State) : null);
-        _sampler = new TrafficSampler(traffic, controller, TellBackups);
+        _sampler = new TrafficSampler(metrics.Traffic, new WaitDeltas(metrics.Waits), controller, TellBackups);
         Overviews = new Overviews(view, controller, Links, _sampler, Backup, access);
         (Links.Summarize, Links.OnBackup, Links.OnDestinations) = (Overviews.SummarizeAsync, Backup.OnHeard, Destinations.OnHeard);
         _sampler.Start();

@@ -38,7 +38,7 @@ internal sealed class NodeServices
         Locks = new(Transactions, Watches, Leases, access, Shards, Limits, start.Identity.Name, stopping);
 
         // Operators use these services.
-        Monitoring = new(View, controller, peers.Links, metrics.Traffic, start.Directory, access, clock, start.Logger);
+        Monitoring = new(View, controller, peers.Links, metrics, start.Directory, access, clock, start.Logger);
         peers.Monitoring = Monitoring.Links;
         Backups = new(
             start.Identity.ClusterId, dispatcher, access, controller, router.Map, Monitoring.Backup, Monitoring.Destinations, clock);

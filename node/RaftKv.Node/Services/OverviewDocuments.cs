@@ -32,9 +32,10 @@ internal sealed record CertificateJson(string Port, DateTimeOffset Expires);
 
 internal sealed record BackupAgeJson(long AgeMillis);
 
-/// <summary>The whole cluster, oldest first. All arrays have one length; reads, writes and failures are per second.</summary>
+/// <summary>The whole cluster, oldest first. All arrays have one length; reads, writes, failures and waits are per second.</summary>
 internal sealed record TrafficJson(
-    int StepMillis, DateTimeOffset EndsAt, double?[] Reads, double?[] Writes, double?[] Failures, double?[] P50Millis, double?[] P99Millis, long?[] Bytes);
+    int StepMillis, DateTimeOffset EndsAt, double?[] Reads, double?[] Writes, double?[] Failures, double?[] P50Millis, double?[] P99Millis,
+    long?[] Bytes, Dictionary<string, double?[]> Waits);
 
 /// <summary>What the node that gathers has learned of one member.</summary>
 /// <param name="IsHeard">It sends heartbeats.</param>
@@ -125,10 +126,27 @@ internal static class OverviewDocuments
         return new TrafficJson(
             TrafficRing.StepMillis, endsAt, Rate(one => one.Reads), Rate(one => one.Writes), Rate(one => one.Failures),
             [.. latencies.Select(counts => MillisAt(counts, 0.5))], [.. latencies.Select(counts => MillisAt(counts, 0.99))],
-            [.. steps.Select(samples => samples.Max(one => one.Bytes))]);
+            [.. steps.Select(samples => samples.Max(one => one.Bytes))], WaitsOf(steps));
 
         double?[] Rate(Func<TrafficSample, long> count) =>
             [.. steps.Select(samples => samples.Length == 0 ? (double?)null : samples.Sum(count) * 1000.0 / TrafficRing.StepMillis)];
+    }
+
+    /// <summary>Returns the seconds waited per second in each step, for the reasons that occur.</summary>
+    private static Dictionary<string, double?[]> WaitsOf(TrafficSample[][] steps)
+    {
+        SortedDictionary<string, long?[]> sums = new(StringComparer.Ordinal);
+        for (int step = 0; step < steps.Length; step++)
+        {
+            foreach (var (reason, millis) in steps[step].SelectMany(sample => sample.Waits))
+            {
+                if (!sums.TryGetValue(reason, out long?[]? series))
+                    sums[reason] = series = Array.ConvertAll(steps, samples => samples.Length == 0 ? (long?)null : 0);
+                series[step] += millis;
+            }
+        }
+
+        return sums.ToDictionary(sum => sum.Key, sum => Array.ConvertAll(sum.Value, millis => (double?)millis / TrafficRing.StepMillis));
     }
 
     private static long[] LatenciesOf(TrafficSample[] samples)

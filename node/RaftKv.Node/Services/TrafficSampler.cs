@@ -7,7 +7,7 @@ namespace RaftKv.Node.Services;
 
 /// <summary>Closes a sample of this node's traffic at the end of each step.</summary>
 /// <param name="onStep">Is called after each sample.</param>
-internal sealed class TrafficSampler(TrafficCounts counts, ControllerClient controller, Action onStep) : IAsyncDisposable
+internal sealed class TrafficSampler(TrafficCounts counts, WaitDeltas waits, ControllerClient controller, Action onStep) : IAsyncDisposable
 {
     /// <summary>Steps begin together on nodes whose clocks agree. A wall clock that jumps later does not move them.</summary>
     private readonly long _offsetMillis = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() - (BootClock.NowMicros / 1000);
@@ -50,7 +50,8 @@ internal sealed class TrafficSampler(TrafficCounts counts, ControllerClient cont
             await Task.Delay(rest, _stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (_stopping.IsCancellationRequested) return;
             if (controller.Census is var census && !ReferenceEquals(census, _size.Census)) _size = (census, census is null ? null : BytesOf(census));
-            if (NowMillis + EarlyMillis >= (step + 1) * StepMillis) Own.Put(step, counts.TakeSample(_size.Bytes));
+            if (NowMillis + EarlyMillis >= (step + 1) * StepMillis)
+                Own.Put(step, counts.TakeSample(_size.Bytes) with { WaitMillis = waits.Take() });
             onStep();
         }
     }

@@ -2,12 +2,6 @@ using System.Numerics;
 
 namespace RaftKv.Node.Telemetry;
 
-/// <summary>What one node has served in one step of time.</summary>
-/// <param name="Failures">Reads and writes that were answered with 429 or 5xx.</param>
-/// <param name="Latencies">Of reads and writes together: pairs of a bucket of <see cref="TrafficCounts"/> and its count. Null if there were none.</param>
-/// <param name="Bytes">The size of the whole cluster's data. Only the controller's leader knows it.</param>
-internal sealed record TrafficSample(int Reads, int Writes, int Failures, int[]? Latencies, long? Bytes);
-
 /// <summary>Counts the reads and writes of keys by their latency, for the overview.</summary>
 /// <remarks>
 /// Hot path, on any thread: one atomic addition a request. Bucket 0 ends at 32 µs. Each doubling from there has four buckets, so a bucket is

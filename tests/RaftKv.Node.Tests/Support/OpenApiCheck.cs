@@ -61,6 +61,7 @@ internal static class OpenApiCheck
         IEnumerable<string?> misfits = value switch
         {
             JsonArray items => items.Select(item => MisfitOf(schema["items"]!, item)),
+            JsonObject map when schema["additionalProperties"] is JsonObject values => map.Select(one => MisfitOf(values, one.Value)),
             JsonObject members => members
                 .Select(one => schema["properties"]![one.Key] is { } known ? MisfitOf(known, one.Value) : $"{one.Key} is unknown")
                 .Concat(WordsOf(schema["required"]).Where(name => !members.ContainsKey(name)).Select(name => $"{name} is missing")),

@@ -1,3 +1,5 @@
+using System.Text.Json;
+using RaftKv.Kv;
 using RaftKv.Node.Services;
 using RaftKv.Node.Telemetry;
 
@@ -57,6 +59,41 @@ public sealed class TrafficTests
         Assert.InRange(history.P50Millis[0]!.Value, 0.8, 1.25);
         Assert.InRange(history.P99Millis[0]!.Value, 80, 125);
         Assert.Equal([null, null], history.P99Millis[1..]);
+    }
+
+    [Fact]
+    public void A_sample_has_the_reported_waits_that_have_grown_and_rounding_loses_nothing()
+    {
+        WaitTotals totals = new();
+        WaitDeltas deltas = new(totals);
+        totals.Add(WaitReason.LinkFull, 2_600);
+        totals.Add(WaitReason.Forwarded, 9_000);
+        Assert.Equal(KeyValuePair.Create("link-full", 2L), Assert.Single(deltas.Take()!));
+        Assert.Null(deltas.Take());
+        totals.Add(WaitReason.LinkFull, 400);
+        Assert.Equal(KeyValuePair.Create("link-full", 1L), Assert.Single(deltas.Take()!));
+    }
+
+    [Fact]
+    public void The_history_sums_the_waits_of_nodes_of_any_release()
+    {
+        (TrafficRing earlier, TrafficRing same, TrafficRing later) = (new(), new(), new());
+        earlier.Put(Step, Received("""{"Reads":2}"""), null, Received("{}"));
+        same.Put(Step, Received("""{"WaitMillis":{"persist":500}}"""));
+        later.Put(Step, Received("""{"WaitMillis":{"persist":2500,"new-reason":50}}"""));
+
+        Dictionary<string, double?[]> waits = OverviewDocuments.HistoryOf([earlier, same, later], Step, default).Waits;
+        Assert.Equal(["new-reason", "persist"], waits.Keys);
+        Assert.Equal([0, null, 1.5], waits["persist"]);
+        Assert.Equal([0, null, 0.025], waits["new-reason"]);
+        Assert.Same(WaitTotals.LabelOf(WaitReason.Persist), same[Step]!.Waits[0].Key);
+
+        static TrafficSample Received(string json)
+        {
+            TrafficSample sample = JsonSerializer.Deserialize(json, SummaryJson.Default.TrafficSample)!;
+            Assert.Equal(json, JsonSerializer.Serialize(sample, SummaryJson.Default.TrafficSample));
+            return sample;
+        }
     }
 
     [Fact]

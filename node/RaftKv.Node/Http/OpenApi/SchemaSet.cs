@@ -34,6 +34,8 @@ internal sealed class SchemaSet
         if (type == typeof(double)) return new() { ["type"] = "number" };
         if (type == typeof(DateTimeOffset) || type == typeof(DateTime)) return new() { ["type"] = "string", ["format"] = "date-time" };
         if (type.IsValueType) throw new NotSupportedException($"there is no schema for {type}");
+        if (type.GenericTypeArguments is [var key, var value] && key == typeof(string))
+            return new() { ["type"] = "object", ["additionalProperties"] = OfItem(value, isRequest) };
         if ((type.GetElementType() ?? type.GenericTypeArguments.SingleOrDefault()) is { } item)
             return new() { ["type"] = "array", ["items"] = OfItem(item, isRequest) };
 

@@ -180,6 +180,9 @@ internal static class StatusFields
                 "Latency percentiles for reads and writes combined, measured from a request's arrival at a node until the response. "
                 + "They are accurate to within 25%."),
             new("bytes", "The approximate size of the data, counting one replica per shard, as known to the controller's leader."),
+            new("waits",
+                "The estimated seconds that calls waited per second, across all nodes. This object has one array for each "
+                + "[reason](../operating/monitoring.md#why-is-it-slow) that occurred."),
         ]),
     ];
 }

@@ -1,0 +1,21 @@
+using System.Text.Json.Serialization;
+
+namespace RaftKv.Node.Telemetry;
+
+/// <summary>What one node has served in one step of time.</summary>
+/// <param name="Failures">Reads and writes that were answered with 429 or 5xx.</param>
+/// <param name="Latencies">Pairs of a bucket of <see cref="TrafficCounts"/> and its count, or null if there were no requests.</param>
+/// <param name="Bytes">The size of the whole cluster's data. Only the controller's leader knows it.</param>
+internal sealed record TrafficSample(int Reads, int Writes, int Failures, int[]? Latencies, long? Bytes)
+{
+    /// <summary>The milliseconds that calls have waited, by the reason's label. Null if none has, and from releases up to 1.4.</summary>
+    public Dictionary<string, long>? WaitMillis
+    {
+        get => Waits.Length == 0 ? null : new(Waits);
+        init => Waits = value is null ? [] : [.. value.Select(wait => KeyValuePair.Create(WaitDeltas.Shared(wait.Key), wait.Value))];
+    }
+
+    /// <summary>Stores <see cref="WaitMillis"/> in 16 bytes per reason, because a node keeps 300 samples of every member.</summary>
+    [JsonIgnore]
+    public KeyValuePair<string, long>[] Waits { get; private set; } = [];
+}
