@@ -55,6 +55,8 @@ export type Points = (number | null)[];
 export interface History extends Record<"reads" | "writes" | "failures" | "p50Millis" | "p99Millis" | "bytes", Points> {
     stepMillis: number;
     endsAt: string;
+    /** Seconds waited per second, by reason. It is missing if the node has gone back to release 1.4 while this page was open. */
+    waits?: Record<string, Points>;
 }
 
 export interface BackupDestination {

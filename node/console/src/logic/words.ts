@@ -20,13 +20,13 @@ export function verdictOf({ findings, omittedFindings }: Overview): Label {
     return { text: "The cluster is healthy", tone: "good" };
 }
 
-/** The kinds of finding that stop requests, the worst first. */
-const outages = ["no-controller", "no-leader", "sequencer-silent", "alarm", "disk-full"];
+/** The kinds of finding that stop requests, the worst first. A silent node is among them as their usual cause. */
+const outages = ["no-controller", "no-leader", "node-silent", "sequencer-silent", "alarm", "disk-full", "quota-full"];
 
-export const worstFirst = (findings: Finding[]) => [
-    ...outages.flatMap((kind) => findings.filter((finding) => finding.kind === kind)),
-    ...findings.filter((finding) => !outages.includes(finding.kind)),
-];
+const rankOf = ({ kind }: Finding) => (outages.includes(kind) ? outages.indexOf(kind) : outages.length);
+
+export const worstFirst = (findings: Finding[]) =>
+    findings.toSorted((a, b) => Number(b.severity === "problem") - Number(a.severity === "problem") || rankOf(a) - rankOf(b));
 
 /** Names the controller's replica separately, because a node's count of replicas leaves it out. */
 export function replicasOf(replicas: { shard: number }[]): string {

@@ -15,7 +15,6 @@ export interface Line {
 }
 
 interface Props {
-    title: string;
     /** In seconds since 1970, one for each point. */
     times: number[];
     lines: Line[];
@@ -23,6 +22,8 @@ interface Props {
     isBytes?: boolean;
     /** So that one slow request does not flatten all others. */
     isLogarithmic?: boolean;
+    /** Each line is the upper edge of a filled area, which covers the lines before it. */
+    isFilled?: boolean;
 }
 
 const powersOfTwo = Array.from({ length: 60 }, (_, power) => 2 ** power);
@@ -34,17 +35,17 @@ const decadesAround = (min: number | null, max: number | null): [number, number]
     decades.find((decade) => decade > (max ?? 1)) ?? 100_000,
 ];
 
-/** The figures above the lines are the newest ones, or those under the pointer. They are also what a screen reader gets. */
-export function Chart(props: Props) {
+/** Draws the lines and the axes. `onPoint` receives the index of the point under the pointer. */
+export function Plot(props: Props & { onPoint: (index: number | null) => void }) {
     const box = useRef<HTMLDivElement>(null);
     const plot = useRef<uPlot>(null);
-    const [pointed, setPointed] = useState<number | null>(null);
+    const names = props.lines.map((line) => line.name).join();
     const colours = useStore(theme);
 
     useLayoutEffect(() => {
         const element = box.current;
         if (!element) return;
-        const created = new uPlot(optionsOf(props, element, setPointed), [], element);
+        const created = new uPlot(optionsOf(props, element, props.onPoint), [], element);
         const observer = new ResizeObserver(() => created.setSize({ width: element.clientWidth, height: element.clientHeight }));
         observer.observe(element);
         plot.current = created;
@@ -52,9 +53,14 @@ export function Chart(props: Props) {
             observer.disconnect();
             created.destroy();
         };
-    }, [colours]);
-    useLayoutEffect(() => plot.current?.setData([props.times, ...props.lines.map(drawnOf)]), [props.times, colours]);
+    }, [colours, names]);
+    useLayoutEffect(() => plot.current?.setData([props.times, ...props.lines.map(drawnOf)]), [props.times, colours, names]);
+    return <div class="plot" ref={box} aria-hidden="true" />;
+}
 
+/** The figures above the lines are the newest ones, or those under the pointer. They are also what a screen reader gets. */
+export function Chart(props: Props & { title: string }) {
+    const [pointed, setPointed] = useState<number | null>(null);
     const pointedTime = pointed === null ? undefined : props.times[pointed];
     return (
         <section class="card chart" aria-label={props.title}>
@@ -70,7 +76,7 @@ export function Chart(props: Props) {
                     </div>
                 ))}
             </dl>
-            <div class="plot" ref={box} aria-hidden="true" />
+            <Plot {...props} onPoint={setPointed} />
         </section>
     );
 }
@@ -91,7 +97,7 @@ function resolved(element: HTMLElement, property: string): string {
 }
 
 function optionsOf(
-    { lines, format, isBytes, isLogarithmic }: Props,
+    { lines, format, isBytes, isLogarithmic, isFilled }: Props,
     element: HTMLElement,
     onPoint: (index: number | null) => void,
 ): uPlot.Options {
@@ -137,9 +143,9 @@ function optionsOf(
                 const stroke = resolved(element, line.colour);
                 return {
                     stroke,
-                    width: 1.5,
+                    width: isFilled ? 0 : 1.5,
                     points: { show: false, filter: lonePoints, size: 4, fill: stroke },
-                    fill: i === 0 ? `color-mix(in srgb, ${stroke} 8%, transparent)` : undefined,
+                    fill: isFilled ? stroke : i === 0 ? `color-mix(in srgb, ${stroke} 8%, transparent)` : undefined,
                 };
             }),
         ],

@@ -30,7 +30,8 @@ test("another node dies: the page says so, says what to do, and keeps working", 
     await follow(page, "Shards");
     await sees(page, "2 of 3 voters");
     await look(page, "shards-problem");
-    await page.goto("#/nodes/n3");
+    await follow(page, "Overview");
+    await follow(page, "Show n3");
     await sees(page, "Its replicas are rebuilt elsewhere after");
     await press(page, "Remove…");
     await sees(page, /4 replicas.* would be dropped without a successor/);

@@ -191,7 +191,8 @@ test("a user without the permission is told where to begin, and sees no quota of
 });
 
 test("a monitor sees the state of a quota, but not its use", async (page) => {
-    await open(page, "#/keys/quotas", "mona");
+    await open(page, "#/", "mona");
+    await follow(page, "Show the quotas");
     await sees(rowOf(page, "Quotas", "jobs/"), "Nearly full");
     await sees(rowOf(page, "Quotas", "jobs/"), "Limit of 100 keys, use hidden");
     assert.equal(await rowsOf(page, "Quotas").locator(".meter, a").count(), 0);

@@ -1,15 +1,16 @@
-import { useMemo, useState } from "preact/hooks";
+import { useMemo } from "preact/hooks";
 import type { History, Overview } from "../../api/types";
-import { byName, day, duration, latency, plural, rate, size } from "../../logic/format";
+import { byName, day, duration, latency, rate, size } from "../../logic/format";
 import { to } from "../../logic/links";
-import { verdictOf, worstFirst } from "../../logic/words";
+import { verdictOf } from "../../logic/words";
 import { Chart } from "../../parts/Chart";
 import { Loaded } from "../../parts/Loaded";
 import { Card, Heading, Status } from "../../parts/Page";
-import { Pager } from "../../parts/Table";
 import { mayMonitor, session } from "../../state/session";
 import type { Load } from "../../state/useLoad";
 import { Destinations } from "./Destinations";
+import { Findings } from "./Findings";
+import { Waits } from "./Waits";
 
 export const OverviewPage = ({ overview }: { overview: Load<Overview> }) => (
     <Loaded of={overview}>
@@ -42,33 +43,6 @@ function Verdict({ overview, isOld }: { overview: Overview; isOld: boolean }) {
     );
 }
 
-const findingsPerPage = 5;
-
-function Findings({ overview: { findings, omittedFindings } }: { overview: Overview }) {
-    const [wanted, setFirst] = useState(0);
-    const first = wanted < findings.length ? wanted : 0;
-    return (
-        <Card title="What to do">
-            <ul class="list">
-                {worstFirst(findings)
-                    .slice(first, first + findingsPerPage)
-                    .map((finding) => (
-                        <li key={finding.text} class="finding">
-                            <Status text={finding.text} tone={finding.severity} />
-                            <p>{finding.remedy}</p>
-                            {finding.page && <p class="faint">In the manual: {finding.page}</p>}
-                        </li>
-                    ))}
-            </ul>
-            <Pager
-                text={plural(findings.length, "finding") + (omittedFindings > 0 ? `, and ${omittedFindings} more that are not listed` : "")}
-                onPrevious={first > 0 ? () => setFirst(first - findingsPerPage) : null}
-                onNext={first + findingsPerPage < findings.length ? () => setFirst(first + findingsPerPage) : null}
-            />
-        </Card>
-    );
-}
-
 function Charts({ history }: { history: History }) {
     const times = useMemo(
         () => history.reads.map((_, i, all) => (Date.parse(history.endsAt) - (all.length - 1 - i) * history.stepMillis) / 1000),
@@ -86,6 +60,7 @@ function Charts({ history }: { history: History }) {
                     { name: "Failed", colour: "--problem", points: history.failures, isAlarm: true },
                 ]}
             />
+            {history.waits && <Waits history={history} times={times} />}
             <Chart
                 title="Latency"
                 times={times}
