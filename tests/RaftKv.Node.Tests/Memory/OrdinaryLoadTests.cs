@@ -6,6 +6,7 @@ using RaftKv.Bench;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Etcd;
 using RaftKv.Node.Tests.RealPrograms;
+using RaftKv.Node.Tests.Support;
 using Sdk::RaftKv.Client;
 
 namespace RaftKv.Node.Tests.Memory;
