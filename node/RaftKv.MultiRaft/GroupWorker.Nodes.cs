@@ -14,6 +14,10 @@ public sealed partial class GroupWorker
     /// <summary>Whether a node was heard within an election timeout, and its disk works. On the STEP thread.</summary>
     public bool IsAlive(long now, NodeId node) => node == _options.Node || _nodes.IsAlive(now, node);
 
+    /// <summary>Tells whether two heartbeats are missing from a node that has had work since then, and so cannot be quiet.</summary>
+    public bool IsSilent(long now, NodeId node, long busySince) =>
+        now - Math.Max(busySince, _nodes.HeardAt(node)) > 2 * _options.HeartbeatIntervalMicros;
+
     /// <summary>Whether a node has a connection to this one. On the STEP thread.</summary>
     public bool IsConnected(NodeId node) => _nodes.IsConnected(node);
 

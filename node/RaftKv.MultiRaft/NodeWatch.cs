@@ -113,6 +113,8 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
     /// <summary>Whether the node was heard within the timeout and its disk works.</summary>
     public bool IsAlive(long now, NodeId node) => _peers.TryGetValue(node, out Peer? peer) && peer.BootId != 0 && !peer.IsStalled && now < peer.GoneAt && now - peer.HeardAt < timeoutMicros;
 
+    public long HeardAt(NodeId node) => _peers.GetValueOrDefault(node)?.HeardAt ?? 0;
+
     /// <summary>Whether <see cref="Tick"/> has reported the node as gone, and it has not come back since.</summary>
     public bool IsGone(NodeId node) => _peers.TryGetValue(node, out Peer? peer) && (peer.SilentTicks >= 2 || peer.IsLossTold);
 

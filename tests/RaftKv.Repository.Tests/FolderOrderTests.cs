@@ -11,7 +11,8 @@ public sealed partial class FolderOrderTests
     private const string Kv = "node/RaftKv.Kv/";
     private const string Node = "node/RaftKv.Node/";
 
-    private static readonly string[] s_kvFolders = ["Memory", "Requests", "Shard", "Serving", "Routing", "CrossShard", "Watching", "Usage"];
+    private static readonly string[] s_kvFolders =
+        ["Memory", "Requests", "Shard", "Waits", "Serving", "Routing", "CrossShard", "Watching", "Usage"];
     private static readonly string[] s_nodeFolders =
         ["Native", "Options", "Security", "Storage", "Sockets", "Cluster", "Telemetry", "Calls", "Services", "Web", "Etcd", "Http", "Direct", "Host"];
 

@@ -90,7 +90,7 @@ internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunne
             && worker.AgeMicros(now, call.Group) < _timeouts.MaxFollowerAgeMicros;
         if (!isEligible || !worker.TryRead(now, call.Group, attempt)) return false;
         call.Read.HasTriedFollower = true;
-        attempt.WaitsFor = WaitReason.ReadIndex;
+        attempt.WaitsFor = WaitReason.Quorum;
 
         // This node's follower may never serve the read, because it can fall behind or be removed from the shard without knowing it. The
         // attempt therefore gets at most a quarter of the time until the call's deadline, which leaves time for a retry at the leader.

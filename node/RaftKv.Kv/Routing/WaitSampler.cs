@@ -68,7 +68,7 @@ internal sealed class WaitSampler(WaitTotals totals, GroupWorker worker, Forward
     {
         _ when call.IsAwaitingMemory => WaitReason.Memory,
         CallState.WaitingToRetry => call.RetryReason!.Value,
-        CallState.WaitingForRevision => WaitReason.Revision,
+        CallState.WaitingForRevision when call.WaitsFor != WaitReason.Quorum => WaitReason.Revision,
         CallState.WaitingForMap => WaitReason.ShardMap,
         CallState.Forwarded => forwarder.WaitOf(_now, call),
         CallState.Local => ReasonOf(call.Proposal) ?? call.WaitsFor,

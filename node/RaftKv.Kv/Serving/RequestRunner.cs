@@ -76,7 +76,7 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
         }
 
         if (info.Kind == OperationKind.LeaderRead) attempt.TimeMillis = _worker.TimeMillisOf(now, group);
-        attempt.WaitsFor = info.Kind == OperationKind.Handover ? WaitReason.Transfer : WaitReason.ReadIndex;
+        attempt.WaitsFor = info.Kind == OperationKind.Handover ? WaitReason.Transfer : WaitReason.Quorum;
         bool leads = info.Kind == OperationKind.Handover
             ? _worker.TryTransfer(now, group, new NodeId(KvRequest.NumberOf(KvRequest.Decode(request))), attempt)
             : _worker.TryRead(now, group, attempt, consistency == KvConsistency.Lease);

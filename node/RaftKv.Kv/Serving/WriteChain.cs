@@ -180,7 +180,7 @@ internal sealed class WriteChain
     private RunStatus? HoldForRevision(Attempt write)
     {
         uint count = write.Operation is KvOperation.Batch or KvOperation.Finish ? KvRequest.Decode(write.Entry).RevisionCount : 1;
-        return _gate.TryHold(write, count) ? Held(write, WaitReason.Revision) : Refuse(write, ConflictKind.NoSequencer);
+        return _gate.TryHold(write, count) ? RunStatus.Waiting : Refuse(write, ConflictKind.NoSequencer);
     }
 
     private RunStatus? Append(long now, Attempt write)

@@ -45,11 +45,11 @@ public enum WaitReason : byte
     /// <summary>A cross-shard transaction has locked one of the keys, or is ahead in their queue.</summary>
     Locked,
 
-    /// <summary>The call needs a revision from the sequencer, which may first have to prove that it leads.</summary>
+    /// <summary>The call needs a revision from the sequencer.</summary>
     Revision,
 
-    /// <summary>A quorum has yet to confirm the leader for a linearizable read.</summary>
-    ReadIndex,
+    /// <summary>A quorum has yet to confirm that a shard's leader, or the sequencer, still leads.</summary>
+    Quorum,
 
     /// <summary>The replica lacks a write that the read must see.</summary>
     CatchUp,

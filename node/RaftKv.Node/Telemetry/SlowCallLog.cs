@@ -13,8 +13,8 @@ internal sealed partial class SlowCallLog(ILogger logger, long slowMicros, Func<
 
     public const long PauseMicros = 5_000_000;
 
-    private long _nextSlowAt;
-    private long _nextShortAt;
+    private readonly Lock _lock = new();
+    private (long Until, long BelowMicros) _pause;
     private long _unlogged;
 
     /// <summary>Judges a call to a shard that is a whole request, or is the node's own.</summary>
@@ -44,14 +44,17 @@ internal sealed partial class SlowCallLog(ILogger logger, long slowMicros, Func<
 
     private static string NameOf(KvOperation operation) => JsonNamingPolicy.KebabCaseLower.ConvertName(operation.ToString());
 
-    /// <summary>Short calls have their own turns, or one client with a tiny timeout would hide all slow calls.</summary>
+    /// <summary>A call that is four times as slow as the last one ends the pause, so that a tiny timeout cannot hide a stall.</summary>
     private bool TryTakeTurn(long micros)
     {
-        ref long nextLineAt = ref micros < slowMicros ? ref _nextShortAt : ref _nextSlowAt;
-        (long now, long due) = (clock(), Volatile.Read(ref nextLineAt));
-        if (now >= due && Interlocked.CompareExchange(ref nextLineAt, now + PauseMicros, due) == due) return true;
-        Interlocked.Increment(ref _unlogged);
-        return false;
+        long now = clock();
+        lock (_lock)
+        {
+            bool isPaused = now < _pause.Until && micros < _pause.BelowMicros;
+            if (isPaused) Interlocked.Increment(ref _unlogged);
+            else _pause = (now + PauseMicros, Math.Max(slowMicros, 4 * micros));
+            return !isPaused;
+        }
     }
 
     private void Write(string name, long micros, CallWaits? waits, bool hasMissedDeadline)

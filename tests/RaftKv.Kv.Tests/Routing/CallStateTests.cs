@@ -71,7 +71,7 @@ public sealed class CallStateTests
         Assert.Throws<InvariantViolatedException>(() => call.Become(CallState.WaitingToRetry));
         call.Become(CallState.Local);
         call.OnReadDropped();
-        Assert.Equal(WaitReason.ReadIndex, call.RetryReason);
+        Assert.Equal(WaitReason.Quorum, call.RetryReason);
         call.BeginAttempt(s_shard);
         Assert.Null(call.RetryReason);
     }

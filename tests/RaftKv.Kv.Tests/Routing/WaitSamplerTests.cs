@@ -31,7 +31,7 @@ public sealed class WaitSamplerTests
         ulong round = node.TakeRaftMessages().Max(static sent => sent.ReadRound);
         node.Receive(node.From(2, MessageKind.HeartbeatResponse, 6) with { ReadRound = round });
         Tick(node, times: 1);
-        Assert.Equal([(WaitReason.ReadIndex, 100), (WaitReason.Apply, 50)], get.Waits!.Longest);
+        Assert.Equal([(WaitReason.Quorum, 100), (WaitReason.Apply, 50)], get.Waits!.Longest);
     }
 
     [Fact]
@@ -75,6 +75,16 @@ public sealed class WaitSamplerTests
         node.Tick();
         node.Answered(RouterNode.N2, number: 1, new Conflict(ConflictKind.Locked).ToResponse("n2", put.Group));
         Assert.Equal([(WaitReason.Locked, 50)], put.Waits!.Longest);
+    }
+
+    [Fact]
+    public void The_origin_counts_the_wait_for_a_leader_that_has_fallen_silent()
+    {
+        RouterNode node = RouterNode.FollowerOfN2();
+        node.HearFromN2();
+        TestCall put = node.Put();
+        Tick(node, times: 9);
+        Assert.Equal([(WaitReason.NoLeader, 250), (WaitReason.Forwarded, 200)], put.Waits!.Longest);
     }
 
     private static void Tick(RouterNode node, int times)

@@ -85,7 +85,7 @@ public sealed class WriteChainTests
     [InlineData(Hold.Links, WaitReason.LinkFull)]
     [InlineData(Hold.Merge, WaitReason.Merge)]
     [InlineData(Hold.Lock, WaitReason.Locked)]
-    [InlineData(Hold.Proof, WaitReason.Revision)]
+    [InlineData(Hold.Proof, WaitReason.Quorum)]
     [InlineData(Hold.Revision, WaitReason.Revision)]
     public void Each_place_has_its_wait_reason(Hold hold, WaitReason reason)
     {

@@ -39,6 +39,13 @@ public sealed class SlowCallLogTests
         Assert.Equal(["0", "2", "0"], _lines.Select(line => line.Split("; ")[1].Split(' ')[0]));
     }
 
+    [Fact]
+    public void Only_a_much_slower_call_ends_the_pause()
+    {
+        foreach (long millis in (long[])[1, 299, 300, 1_199, 1_200]) _log.OnEnded(KvOperation.Put, millis * 1_000, waits: null, true);
+        Assert.Equal(["1", "300", "1200"], _lines.Select(line => line.Split("after ")[1].Split(' ')[0]));
+    }
+
     [Theory]
     [InlineData(300, "(persist 225 ms, revision 75 ms)")]
     [InlineData(400, "(persist 300 ms, revision 100 ms)")]

@@ -303,7 +303,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <remarks>If the dropped attempt is an earlier one, the current attempt stays in flight and can still complete the call.</remarks>
     internal void OnReadDropped()
     {
-        if (State is CallState.Local or CallState.Forwarded) WaitToRetry(WaitReason.ReadIndex);
+        if (State is CallState.Local or CallState.Forwarded) WaitToRetry(WaitReason.Quorum);
     }
 
     internal void WaitForMap(KvResponse answer)

@@ -55,7 +55,10 @@ internal sealed class Forwarder(
     {
         if (!_inFlight.TryGetValue(call.ForwardNumber, out InFlight sent) || !worker.IsAlive(now, sent.Node)) return WaitReason.NoLeader;
         bool isQueued = sent.Position != 0 && worker.Flows.To(sent.Node) is { BacklogMicros: > 0 } flow && flow.IsInTransit(sent.Position);
-        return isQueued ? WaitReason.LinkFull : WaitReason.Forwarded;
+        if (isQueued) return WaitReason.LinkFull;
+
+        // A paused leader cannot count the calls that wait in its sockets.
+        return worker.IsSilent(now, sent.Node, call.Timer.StartedAt) ? WaitReason.NoLeader : WaitReason.Forwarded;
     }
 
     /// <summary>Sends the current attempt to the node most likely to serve it. If none is reachable, the call waits for a leader.</summary>

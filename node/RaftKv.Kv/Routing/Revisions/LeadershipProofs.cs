@@ -47,7 +47,11 @@ internal sealed class LeadershipProofs(GroupWorker worker, Action<GateCall, Term
         return write is not null && sequencer.IsConfirmedBy(write.Witness) ? sequencer.Term : null;
     }
 
-    public void Hold(in GateCall call) => _waiting.Add(call);
+    public void Hold(in GateCall call)
+    {
+        call.WaitFor(WaitReason.Quorum);
+        _waiting.Add(call);
+    }
 
     public void OnTurn(long now)
     {
@@ -83,4 +87,11 @@ internal sealed class LeadershipProofs(GroupWorker worker, Action<GateCall, Term
 }
 
 /// <summary>A write that needs revisions, or a read that needs a read revision. With neither, it is a shard's expiry.</summary>
-internal readonly record struct GateCall(GroupId Group, Attempt? Write, uint Count, KvCall? Read = null);
+internal readonly record struct GateCall(GroupId Group, Attempt? Write, uint Count, KvCall? Read = null)
+{
+    public void WaitFor(WaitReason reason)
+    {
+        Write?.WaitsFor = reason;
+        Read?.WaitsFor = reason;
+    }
+}

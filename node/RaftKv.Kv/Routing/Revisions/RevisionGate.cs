@@ -205,6 +205,7 @@ internal sealed class RevisionGate(
 
     private void OnProved(GateCall call, Term term)
     {
+        call.WaitFor(WaitReason.Revision);
         if (call.Read is { } read)
         {
             AddRead(read, term);

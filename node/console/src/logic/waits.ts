@@ -19,7 +19,7 @@ export const hints = new Map([
     ["merge", "A merge is holding writes back"],
     ["locked", "A transaction holds the key"],
     ["revision", "Getting a revision from the sequencer"],
-    ["read-index", "Confirming the leader for a read"],
+    ["quorum", "A quorum must confirm the leader"],
     ["catch-up", "The replica is catching up for a read"],
     ["persist", "Writing to the leader's disk"],
     ["commit", "Replicating to the followers' disks"],
