@@ -69,7 +69,7 @@ test("five findings leave the first chart on the screen, stay text, and link to 
     const markup = "<img src=x><a href=#/nodes>n1</a>";
     (await pretend(page)).findings = Object.entries({
         "disk-low": "The disk of n2 is below its floor of 1 GiB; it gets no replicas or leaders, and stops when no byte is left.",
-        "quota-full": `The quotas of '${markup}', '/registry/events/', '/registry/pods/' are full, so puts that add data there are refused.`,
+        "quota-full": `The quotas of '${markup}', '/registry/events/', '/registry/' are full, so puts that add data there are refused.`,
         "old-backup": "The last backup is 3 days old.",
         "mixed-releases": "The nodes run different releases: 1.4.0 on n1; 1.5.0 on n2, n3.",
         "voters-missing": "Shard 3 has 2 of 3 voters.",
