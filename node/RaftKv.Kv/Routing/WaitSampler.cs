@@ -10,8 +10,8 @@ namespace RaftKv.Kv;
 /// <remarks>The router owns this class and uses it only on STEP. No decision depends on it.</remarks>
 internal sealed class WaitSampler(WaitTotals totals, GroupWorker worker, Forwarder forwarder)
 {
-    /// <summary>A shorter time in STEP's inbox does not justify allocating a record for the call.</summary>
-    private const long MinRecordedMicros = 10_000;
+    /// <summary>A shorter wait counts only in the totals. Otherwise a busy node would allocate a record for most calls.</summary>
+    private const long MinRecordedMicros = 50_000;
 
     private long _now;
     private long _tickMicros;
@@ -53,6 +53,16 @@ internal sealed class WaitSampler(WaitTotals totals, GroupWorker worker, Forward
     {
         KvCall? client = call is InternalCall step ? step.Client : call;
         if (call.IsCompleted || client is not { IsCompleted: false, IsBackground: false }) return;
+        bool isYoung = _now - call.AdmittedAt < MinRecordedMicros && _now < call.DeadlineMicros;
+
+        // A plan needs its record from the start, so that its steps count only once.
+        if (isYoung && client is { Waits: null, IsCrossShard: false })
+        {
+            totals.Add(ReasonOf(call), _tickMicros);
+            totals.Add(WaitReason.Step, _lateMicros);
+            return;
+        }
+
         Charge(client.Waits ??= new(totals), ReasonOf(call), client.Operation, call.IsCrossShard ? null : call.Group);
     }
 

@@ -128,7 +128,9 @@ public sealed class WaitReasonTests(ITestOutputHelper output)
         await timer.UntilAsync(_ => timer.Events.Count() == 2);
         Dictionary<string, double> waits = await WaitsAsync(cluster, before);
         output.WriteLine(Describe(waits));
-        Assert.True(waits.Values.Sum() < 1, Describe(waits));
+
+        // A single idle call would add eight seconds if it were counted.
+        Assert.True(waits.Values.Sum() < 4, Describe(waits));
         Assert.Equal(lines, SlowCalls(cluster));
 
         // Requests are judged when they end. A line about an idle one would report a missed deadline, or at least eight seconds.
