@@ -164,13 +164,16 @@ public sealed class WaitReasonTests(ITestOutputHelper output)
     private async Task AssertLargestWaitAsync(string reason, TestCluster cluster, Func<NodeUnderTest, EtcdClient, string, Task> call)
     {
         await cluster.WaitReadyAsync();
+
+        // The first scrape compiles much code, and could time out under the load.
+        Dictionary<string, double> atStart = await WaitsAsync(cluster);
         using CancellationTokenSource stop = new();
         Task[] clients = [.. from node in cluster.Nodes from i in Enumerable.Range(0, ClientsPerNode) select RepeatAsync(node, i)];
         try
         {
             // The first waits are mostly for .NET's compiler.
-            await NextWaitsAsync();
-            Dictionary<string, double> waits = await NextWaitsAsync();
+            await NextWaitsAsync(atStart);
+            Dictionary<string, double> waits = await NextWaitsAsync(await WaitsAsync(cluster));
             output.WriteLine(Describe(waits));
             Assert.Equal(reason, waits.MaxBy(wait => wait.Value).Key);
         }
@@ -188,9 +191,9 @@ public sealed class WaitReasonTests(ITestOutputHelper output)
             while (!stop.IsCancellationRequested) await call(node, client, $"{Secret}-{node.Name}-{number}");
         }
 
-        async Task<Dictionary<string, double>> NextWaitsAsync()
+        async Task<Dictionary<string, double>> NextWaitsAsync(Dictionary<string, double> before)
         {
-            Dictionary<string, double> before = await WaitsAsync(cluster), waits = [];
+            Dictionary<string, double> waits = [];
             using PeriodicTimer pace = new(TimeSpan.FromSeconds(1));
             await Wait.UntilAsync(
                 "five seconds of waits for each client",
