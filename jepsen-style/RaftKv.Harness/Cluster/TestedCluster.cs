@@ -116,7 +116,7 @@ internal sealed class TestedCluster : IAsyncDisposable
 
     public TrackTurns Turns { get; } = new();
 
-    /// <summary>Starts a node whose directory is empty. It joins through its proxies.</summary>
+    /// <summary>Starts a node whose directory is empty. It joins through its proxies, so the cluster must not be direct.</summary>
     public void Join(HarnessNode node) => node.Join(
         string.Join(',', Nodes.Where(other => other != node).Select(other => Addresses.Proxy(node.Index, other.Index))),
         $"{Addresses.DeadEnd(node.Index)}");
@@ -172,7 +172,7 @@ internal sealed class TestedCluster : IAsyncDisposable
     /// <param name="isDirect">Whether the nodes connect to each other without the proxies, so that <see cref="Links"/> do nothing.</param>
     public static async Task<TestedCluster> StartAsync(
         RunPlan plan, string program, string directory, FaultNeeds needs, MadeThings made, CancellationToken stop, bool keepsData = false,
-        bool isDirect = false, int replicas = 3)
+        bool isDirect = false, int replicas = 3, TimeSpan? startTimeout = null)
     {
         RunNetwork? network = needs.HasFlag(FaultNeeds.Namespaces) ? await RunNetwork.ChooseAsync(plan.Nodes) : null;
         if (!plan.HasOneSequence && await KnowsRevisionsAsync(program))
@@ -185,7 +185,7 @@ internal sealed class TestedCluster : IAsyncDisposable
             if (needs.HasFlag(FaultNeeds.Image))
                 foreach (HarnessNode node in cluster.Nodes) node.Disk = await DiskImage.CreateAsync(Path.Combine(directory, $"{node.Name}.img"), Path.Combine(node.Directory, "disk"), ImageBytes, made);
             foreach (HarnessNode node in cluster.Nodes) node.Start();
-            await cluster.WaitUntilReadyAsync(StartPatience, stop);
+            await cluster.WaitUntilReadyAsync(startTimeout ?? StartPatience, stop);
             if (cluster.Security is null) return cluster;
             await cluster.WaitForControllerAsync(stop);
             await cluster.Security.EnableAsync([.. cluster.Nodes.Select(node => node.Client)], stop);
@@ -285,7 +285,8 @@ internal sealed class TestedCluster : IAsyncDisposable
         {
             while (!await asker.IsReadyAsync(node.Client, stop))
             {
-                if (node.Surprise() is { } surprise) throw new NodeDiedException(surprise);
+                foreach (HarnessNode any in Nodes)
+                    if (any.Surprise() is { } surprise) throw new NodeDiedException(surprise);
                 if (Environment.TickCount64 > deadline) throw new NodeDiedException($"{node.Name} is not ready after {patience.TotalSeconds} s; see {node.LogFile}");
                 await Task.Delay(50, stop);
             }

@@ -114,7 +114,8 @@ internal static class ChangesVerb
         {
             await using TestedCluster cluster = await TestedCluster.StartAsync(
                 RunPlan.Of("changes") with { Nodes = nodes, Shards = shards }, settings.NodeProgram, directory.FullName, FaultNeeds.Nothing,
-                MadeThings.Begin($"{Environment.ProcessId}-changes"), stop, isDirect: true, replicas: replicas);
+                MadeThings.Begin($"{Environment.ProcessId}-changes"), stop, isDirect: true, replicas: replicas,
+                startTimeout: s_clusterTimeout);
             cluster.StopTimeout = TimeSpan.Zero; // The data is deleted, so the nodes need not flush it.
             using Steering steering = new(cluster.Nodes, TimeSpan.Zero, end.Token);
             await steering.ConfigureAsync(new ConfigRequest(MaxShardBytes: 1L << 40, SplitLoad: 1_000_000_000, Balance: false));
