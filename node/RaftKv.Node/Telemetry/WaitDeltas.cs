@@ -9,8 +9,8 @@ internal sealed class WaitDeltas(WaitTotals totals)
 
     private readonly long[] _takenMillis = new long[WaitTotals.Reported.Length];
 
-    /// <summary>Returns this process's one instance of the label, unless only a later release knows the reason.</summary>
-    public static string Shared(string label) => s_labels.TryGetValue(label, out string? shared) ? shared : label;
+    /// <summary>Returns this process's one instance of the label. Unknown ones share a label, so a peer cannot add series.</summary>
+    public static string Shared(string label) => s_labels.TryGetValue(label, out string? shared) ? shared : "other";
 
     /// <summary>Returns by how many milliseconds each total has grown since the last call, or null if none has.</summary>
     public Dictionary<string, long>? Take()

@@ -80,12 +80,13 @@ public sealed class TrafficTests
         (TrafficRing earlier, TrafficRing same, TrafficRing later) = (new(), new(), new());
         earlier.Put(Step, Received("""{"Reads":2}"""), null, Received("{}"));
         same.Put(Step, Received("""{"WaitMillis":{"persist":500}}"""));
-        later.Put(Step, Received("""{"WaitMillis":{"persist":2500,"new-reason":50}}"""));
+        const string OfLaterRelease = """{"WaitMillis":{"persist":2500,"new":20,"newer":30,"negative":-9}}""";
+        later.Put(Step, JsonSerializer.Deserialize(OfLaterRelease, SummaryJson.Default.TrafficSample));
 
         Dictionary<string, double?[]> waits = OverviewDocuments.HistoryOf([earlier, same, later], Step, default).Waits;
-        Assert.Equal(["new-reason", "persist"], waits.Keys);
+        Assert.Equal(["other", "persist"], waits.Keys);
         Assert.Equal([0, null, 1.5], waits["persist"]);
-        Assert.Equal([0, null, 0.025], waits["new-reason"]);
+        Assert.Equal([0, null, 0.025], waits["other"]);
         Assert.Same(WaitTotals.LabelOf(WaitReason.Persist), same[Step]!.Waits[0].Key);
 
         static TrafficSample Received(string json)
