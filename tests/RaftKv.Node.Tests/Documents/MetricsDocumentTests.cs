@@ -46,7 +46,8 @@ public sealed partial class MetricsDocumentTests(SingleNode single)
     {
         string[] named = [.. MetricWord().Matches(DocumentExamples.Read("docs/operating/monitoring.md")).Select(word => word.Groups[1].Value)];
         Assert.NotEmpty(named);
-        Assert.Empty(named.Except(All.Select(FamilyOf)));
+        IEnumerable<string> labels = All.SelectMany(metric => metric.Attributes).Select(label => label.Replace('.', '_'));
+        Assert.Empty(named.Except(All.Select(FamilyOf)).Except(labels));
     }
 
     [GeneratedRegex(@"\b((?:raftkv|etcd)_[a-z_]*?[a-z])(?:_count)?\b")]
