@@ -11,7 +11,9 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 out=${OUT:-out/kill-table}
 mkdir -p "$out"
 log=$out/build.log
-dotnet build node/RaftKv.Node --configuration Release --verbosity quiet --property:Mutants=true --property:RestoreLockedMode=true >"$log" 2>&1 || { cat "$log"; echo "0 passed, 1 failed"; exit 1; }
+dotnet build node/RaftKv.Node --configuration Release --verbosity quiet --property:Mutants=true --property:RestoreLockedMode=true \
+  --property:RunAnalyzers=false --property:GenerateDocumentationFile=false >"$log" 2>&1 ||
+  { cat "$log"; echo "0 passed, 1 failed"; exit 1; }
 export RAFTKV_NODE=$PWD/artifacts/mutants/bin/RaftKv.Node/release/RaftKv.Node
 
 passed=0

@@ -1,8 +1,5 @@
 using System.Globalization;
 using RaftKv.Contracts;
-#if MUTANTS
-using RaftKv.Raft;
-#endif
 
 namespace RaftKv.Kv;
 
