@@ -22,7 +22,8 @@ internal sealed class QueueReads(Func<TxnRequest, long, Task<TxnResponse>> read)
     /// <summary>Runs <see cref="LockQueue.Look"/>. The oldest contender goes first, so a crowd does not delay the next holder.</summary>
     /// <param name="patience">Ends the wait for other contenders' reads.</param>
     public Task<TxnResponse> LookAsync(LockQueue queue, Fence place, int timeoutMillis, CancellationToken patience) =>
-        _looks.RunAsync(queue.Prefix, place.Token, _ => read(queue.Look(place), BootClock.DeadlineIn(timeoutMillis)), null, patience);
+        _looks.RunAsync(
+            queue.Prefix, place.Token, _ => read(queue.Look(place), BootClock.DeadlineIn(timeoutMillis)), waits: null, patience);
 
     /// <summary>Runs <see cref="LockQueue.Holder"/>, or shares another call's answer. Throws <see cref="ApiException"/>.</summary>
     public async Task<TxnResponse> HolderAsync(LockQueue queue, long deadline)
