@@ -314,6 +314,9 @@ public enum Mutant
     /// <summary>Two members that are being removed are each released because the other one still votes.</summary>
     LeavingVoterCountsForRelease,
 
+    /// <summary>A silent voter leaves a group, although the quorum then needs a voter that may be wiped.</summary>
+    QuorumLeftToReleasedVoter,
+
     /// <summary>A member is added while nodes of release 1.3 cannot read that state.</summary>
     MemberAddedBeforeUpgrade,
 

@@ -118,7 +118,7 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
         // An only voter has nobody to hand over to. It first makes the learner a voter beside itself.
         if (stage == MoveStage.Swap && (old.IsNone || members.Members.Length == 2)) return Propose(now, move, MemberChange.Promote(target));
         if (members.IsVoter(old) && !CanSpare(now, state, move, group, old, target)) return "enough other voters to be healthy";
-        if (old == group.Replica) return HandOver(now, group, run);
+        if (old == group.Replica) return HandOver(now, state, group, run);
         return Propose(now, move, stage == MoveStage.Swap ? [MemberChange.Promote(target), MemberChange.Remove(old)] : [MemberChange.Remove(old)]);
     }
 
@@ -134,9 +134,14 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
     }
 
     /// <summary>A leader that removed itself could not tell its clients what became of their last writes.</summary>
-    private string HandOver(long now, RaftGroup group, Run run)
+    private string HandOver(long now, ClusterState state, RaftGroup group, Run run)
     {
-        ReplicaId best = group.BestTransferTarget(voter => group.KeepsUp(voter) && !worker.IsDiskFull(group.Configuration.NodeOf(voter)!.Value));
+        NodeId NodeOf(ReplicaId voter) => group.Configuration.NodeOf(voter)!.Value;
+        bool TakesPuts(ReplicaId voter) => group.KeepsUp(voter) && !worker.IsDiskFull(NodeOf(voter));
+        bool Stays(ReplicaId voter) => state.Nodes.GetValueOrDefault(NodeOf(voter))?.State == NodeState.Active;
+
+        ReplicaId best = group.BestTransferTarget(voter => TakesPuts(voter) && Stays(voter));
+        if (best.IsNone) best = group.BestTransferTarget(TakesPuts);
         if (best.IsNone) best = group.BestTransferTarget(group.KeepsUp);
         if (now >= run.RetryAt && group.Configuration.NodeOf(best) is { } successor)
         {

@@ -41,7 +41,8 @@ internal sealed class Placement(Board board, bool ignoresTurns = false)
         Need need = _targets.Find(shard, voter, reason);
 
         // A node that is merely down may come back with its data. These two never will.
-        return need.HasNoTarget && (reason == OperationReason.Damaged || IsGone(voter)) ? new Need(reason, voter) : need;
+        bool isLost = reason == OperationReason.Damaged || (IsGone(voter) && !CoversForReleased(shard, voter));
+        return need.HasNoTarget && isLost ? new Need(reason, voter) : need;
     }
 
     private bool IsInOrder(BoardShard shard)
@@ -143,11 +144,25 @@ internal sealed class Placement(Board board, bool ignoresTurns = false)
     private bool IsSpare(BoardShard shard, BoardNode voter)
     {
         int wanted = Wanted(shard);
-        if (shard.Voters.Length <= wanted) return false;
+        if (shard.Voters.Length <= wanted || CoversForReleased(shard, voter)) return false;
         if (Loss(shard, voter) is not null) return true;
         BoardNode[] healthy = Array.FindAll(shard.Voters, other => other != voter && shard.IsHealthyOn(other));
         return 2 * healthy.Length > shard.Voters.Length - 1
             && (NeedsNoSuccessor(shard, voter) || healthy.Count(other => voter.IsLeaving || !other.IsLeaving) >= wanted);
+    }
+
+    /// <summary>
+    /// Tells whether the quorum would need a released voter without this one. A released voter may be wiped at any moment, so this one
+    /// stays while there is hope that it can vote.
+    /// </summary>
+    private bool CoversForReleased(BoardShard shard, BoardNode voter)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.QuorumLeftToReleasedVoter)) return false;
+#endif
+        int released = shard.Voters.Count(static other => other.Status.Record.IsReleased);
+        return released > 0 && 2 * released >= shard.Voters.Length - 1 && !voter.Status.Record.IsReleased
+            && voter.Status.DamagedMillis(shard.Record) is null && !board.View.IsDead(shard.Status, voter.Id);
     }
 
     private bool NeedsNoSuccessor(BoardShard shard, BoardNode voter) => board.View.State.NeedsNoSuccessor(shard.Record, voter.Id);

@@ -245,6 +245,19 @@ public sealed class MemberTests
     }
 
     [Fact]
+    public void A_silent_member_stays_while_the_quorum_would_need_a_released_one()
+    {
+        _script = new("nodes a b c; shards cab cab; release 1.4");
+        Remove("a");
+        KeepBooksLater();
+        Remove("b");
+        _script.Run("silence b; pass 5; plan");
+        Assert.DoesNotContain(State.Open, open => open.Kind == OperationKind.Move);
+        _script.Run("pass 3600; plan");
+        Assert.Equal(Script.Id("b"), State.OpenOn(new(1))?.From);
+    }
+
+    [Fact]
     public void Nothing_that_release_1_3_cannot_read_is_recorded_before_the_upgrade()
     {
         _script = new("nodes a b c d; shards abc abc; ask remove a");

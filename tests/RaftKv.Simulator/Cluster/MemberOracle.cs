@@ -76,7 +76,11 @@ internal sealed class MemberOracle(World world, SplitMix random)
         ulong disk = node.Facts.DiskId;
         world.After(1 + random.Below(random.Chance(500_000) ? 1_000 : 2_000_000), () =>
         {
-            if (node.Facts.DiskId == disk && !node.IsOutside) node.LeaveDiskBehind();
+            if (node.Facts.DiskId != disk || node.IsOutside) return;
+
+            // A released node may still lead. Wiping it then forces an election, which is a fault.
+            if (world.Options.IsCalm && State.Shards.Keys.Any(shard => world.LeaderOf(shard) == node)) WipeSoon(gone);
+            else node.LeaveDiskBehind();
         });
     }
 }
