@@ -5,7 +5,7 @@ namespace RaftKv.Kv;
 
 /// <summary>
 /// Finds out at each tick what every call is waiting for, and charges the tick's length to that reason. A call that begins and ends between
-/// two ticks therefore costs nothing, and one that is stuck shows while it is stuck. Over many short calls, the samples average out.
+/// two ticks is therefore never visited, and one that is stuck shows while it is stuck. Over many calls, the samples average out.
 /// </summary>
 /// <remarks>The router owns this class and uses it only on STEP. No decision depends on it.</remarks>
 internal sealed class WaitSampler(WaitTotals totals, GroupWorker worker, Forwarder forwarder)

@@ -50,7 +50,7 @@ internal sealed class WriteChain
     /// <summary>Runs the write's remaining stages until one of them holds, refuses or appends it. This node must lead its shard.</summary>
     public RunStatus Run(long now, Attempt write)
     {
-        KvStateMachine? shard = _worker.MachineOf(write.Group) as KvStateMachine;
+        KvStateMachine? shard = write.NextStage == WriteStage.Append ? null : _worker.MachineOf(write.Group) as KvStateMachine;
         bool needsRevision = shard is { IsSequenced: true } && OperationInfo.Of(write.Operation).NeedsRevision;
         (WriteStage first, int bytes) = (write.NextStage, write.Entry.Length);
         RunStatus? status = null;
@@ -186,7 +186,6 @@ internal sealed class WriteChain
     private RunStatus? Append(long now, Attempt write)
     {
         GroupId group = write.Group;
-        write.WaitsFor = WaitReason.Persist;
         (ProposeStatus status, LogIndex index, _) = _worker.Propose(now, group, write.Level, write.Entry, write, write.Revision);
         if (status == ProposeStatus.Appended) write.OnAppended(new Proposal(group, _worker.Find(group)!.Replica, index));
         return status switch

@@ -45,7 +45,7 @@ internal readonly record struct Caller(
     /// <summary>For an answer that may take as long as the client reads.</summary>
     public Caller WithoutExpiry => this with { Expiry = long.MaxValue };
 
-    /// <summary>For a step that the node takes with its own permissions while this caller waits.</summary>
+    /// <summary>Returns the caller of a step that the node takes with its own permissions while this caller waits.</summary>
     public Caller AsNode() => OfNode(Deadline) with { Waits = Waits };
 
     public static Caller OfNode(long deadline) => new(Identity.Node, int.MaxValue, deadline);

@@ -73,7 +73,7 @@ internal sealed class ForwardedAttempt(
             if (Flow is not { } flow) return false;
             if (_isAnswered) return _awaitsTurn || IsAnswerInTransit;
             if (Proposal != default && Context.Worker.Find(Proposal.Group) is not { Role: Role.Leader }) return false;
-            return WaitsFor == WaitReason.LinkFull
+            return NextStage == WriteStage.Links + 1
                 || (IsWrite && (_requestBytes > flow.SmallBytes || Context.Worker.Flows.BacklogMicros > 0));
         }
     }
