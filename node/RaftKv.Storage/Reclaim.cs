@@ -16,15 +16,27 @@ internal sealed unsafe class Reclaim(RocksDatabaseHandle database, Garbage garba
     /// <summary>BottommostLevelCompaction::kForceOptimized: every file once.</summary>
     private const byte RewriteLowestLevel = 3;
 
+    /// <summary>Small files of the lowest level are joined once there are this many.</summary>
+    internal const int FilesPerJoin = 32;
+
     private readonly Lock _gate = new();
     private Task<bool> _last = Task.FromResult(true);
     private long _bypassed;
+
+    /// <summary>The small files that have not been joined yet.</summary>
+    private (int Count, byte[]? FirstKey) _small;
 
     /// <summary>It is asked for and has not begun. It grows to do for all who ask meanwhile.</summary>
     private Compaction? _waiting;
     private bool _isDisposed;
 
     public bool IsIdle => Volatile.Read(ref _last).IsCompleted;
+
+    /// <summary>This is half the size of the files that compactions write.</summary>
+    private long SmallFileBytes => leastBytes / 8;
+
+    /// <summary>A smaller store may consist mostly of history, which is not worth rewriting.</summary>
+    private long LargeStoreBytes => 8 * leastBytes;
 
     /// <summary>The task ends when everything that was written before this call is compacted. False: RocksDB could not do it.</summary>
     public Task<bool> Begin(Compaction wanted)
@@ -43,10 +55,15 @@ internal sealed unsafe class Reclaim(RocksDatabaseHandle database, Garbage garba
     /// Rows went straight to the lowest level. They do not fill the upper ones, where their deletes could wait for ever. So those are
     /// brought down whenever such rows have made a third of the store. Files that no newer row lies among are not rewritten.
     /// </summary>
-    public void OnBypassed(long bytes, long storeBytes)
+    /// <param name="lasting">See <see cref="TableFiles.LastingKeys"/>.</param>
+    public void OnBypassed(long bytes, long storeBytes, KeySpan? lasting)
     {
         lock (_gate)
-            if ((_bypassed += bytes) >= Math.Max(leastBytes, storeBytes / 3) && IsIdle) _ = Begin(new Compaction(Keys: null, RewritesAll: false));
+        {
+            _bypassed += bytes;
+            if (_bypassed >= Math.Max(leastBytes, storeBytes / 3) && IsIdle) _ = Begin(new Compaction(Keys: null, RewritesAll: false));
+            if (lasting is not null && bytes < SmallFileBytes) OnSmallFile(lasting, storeBytes);
+        }
     }
 
     /// <summary>Breaks off a compaction under way, and waits for that.</summary>
@@ -56,6 +73,16 @@ internal sealed unsafe class Reclaim(RocksDatabaseHandle database, Garbage garba
         if (IsIdle) return;
         using (database.Use()) rocksdb_disable_manual_compaction(database.Pointer);
         _last.Wait();
+    }
+
+    /// <summary>RocksDB never joins files that overlap nothing. A large store would have thousands, far more than stay open.</summary>
+    private void OnSmallFile(KeySpan keys, long storeBytes)
+    {
+        byte[] first = _small.FirstKey is { } earlier && earlier.AsSpan().SequenceCompareTo(keys.First) < 0 ? earlier : keys.First;
+        _small = (_small.Count + 1, first);
+        if (_small.Count < FilesPerJoin || storeBytes < LargeStoreBytes || !IsIdle) return;
+        _ = Begin(new Compaction(keys with { First = first }, RewritesAll: true));
+        _small = default;
     }
 
     /// <summary>A failure shows like that of any compaction: see <see cref="RocksOrderedStore.ThrowIfFailed"/>.</summary>

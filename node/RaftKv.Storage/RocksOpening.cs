@@ -21,12 +21,13 @@ internal static unsafe class RocksOpening
 
     /// <summary>Of files, a number that no store comes to.</summary>
     private const int Never = 1_000_000;
-    private const ulong FirstLevelBytes = 256 * 1024 * 1024;
-    private const ulong TableFileBytes = 16 * 1024 * 1024;
-    private const ulong MinTableFileBytes = 4 * 1024 * 1024;
+    private const ulong TableFileBytes = 64 * 1024 * 1024;
 
-    /// <summary>Every flush adds to the manifest, and deleting keys does not shrink it. By default RocksDB rewrites it at 1 GiB.</summary>
-    private const ulong MaxManifestBytes = 64 * 1024 * 1024;
+    /// <summary>A seek reads one block of each level. With RocksDB's factor of ten, a large store has more levels to read.</summary>
+    private const double LevelFactor = 16;
+
+    /// <summary>Every flush adds to the manifest, and every opening replays it. By default RocksDB rewrites it at 1 GiB.</summary>
+    private const uint MaxManifestBytes = 4 * 1024 * 1024;
 
     /// <summary>
     /// Of what one compaction rewrites, and needs room for beside it, above a file or two. By default 1.6 GB: more than the free disk below which a node takes no puts, 1 GiB.
@@ -145,7 +146,7 @@ internal static unsafe class RocksOpening
         rocksdb_options_set_create_if_missing(native, options.CreateIfMissing ? (byte)1 : (byte)0);
         rocksdb_options_set_paranoid_checks(native, 1);
         rocksdb_options_set_max_compaction_bytes(native, (ulong)(options.Scale * MaxCompactionBytes));
-        rocksdb_options_set_max_manifest_file_size(native, (nuint)(options.Scale * MaxManifestBytes));
+        rocksdb_options_set_max_manifest_file_size(native, MaxManifestBytes);
         rocksdb_options_set_max_open_files(native, options.MaxOpenFiles);
         // By default the open files are divided among 64 shares, of two files each. Three of one share then close each other at every read.
         rocksdb_options_set_table_cache_numshardbits(native, 0);
@@ -155,21 +156,21 @@ internal static unsafe class RocksOpening
         ConfigureForManyStores(native);
         NeverStall(native);
         ConfigureTables(native, cache, environment.PacksIndexes);
-        ConfigureLevels(native, compression, options.Scale);
+        ConfigureLevels(native, compression, options);
     }
 
     /// <summary>
     /// Versions are kept, so a compaction mostly copies. With twice the files that RocksDB gathers by default, and none of those compressed, compactions took a
-    /// tenth of the CPU of a put instead of a third. RocksDB also compacts when those files are as large as the first level, so that
-    /// is as large as a busy store's flushes come to.
+    /// tenth of the CPU of a put instead of a third. RocksDB also compacts when those files are as large as the first level.
     /// </summary>
-    private static void ConfigureLevels(Options* native, RocksCompression compression, double scale)
+    private static void ConfigureLevels(Options* native, RocksCompression compression, RocksStoreOptions options)
     {
         rocksdb_options_set_level0_file_num_compaction_trigger(native, FilesBeforeCompaction);
-        rocksdb_options_set_max_bytes_for_level_base(native, (ulong)(scale * FirstLevelBytes));
+        rocksdb_options_set_max_bytes_for_level_base(native, (ulong)options.FirstLevelBytes);
+        rocksdb_options_set_max_bytes_for_level_multiplier(native, LevelFactor);
         // Not the default in 7.8. With fixed sizes the low levels never fill, so deletes that are ingested there are never compacted.
         rocksdb_options_set_level_compaction_dynamic_level_bytes(native, 1);
-        rocksdb_options_set_target_file_size_base(native, Math.Max(MinTableFileBytes, (ulong)(scale * TableFileBytes)));
+        rocksdb_options_set_target_file_size_base(native, (ulong)(options.Scale * TableFileBytes));
         int* levels = stackalloc int[Levels];
         for (int level = 0; level < Levels; level++) levels[level] = level == 0 ? (int)RocksCompression.None : (int)compression;
         rocksdb_options_set_compression_per_level(native, levels, Levels);

@@ -367,7 +367,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         {
             long bypassed = files.Write(full.Merged());
             files.Ingest();
-            if (bypassed > 0) _reclaim.OnBypassed(bypassed, FileBytes);
+            if (bypassed > 0) _reclaim.OnBypassed(bypassed, FileBytes, files.LastingKeys);
         }
 
         lock (_gate) _tables = [_tables[1]];

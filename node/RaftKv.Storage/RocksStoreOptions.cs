@@ -3,17 +3,34 @@ namespace RaftKv.Storage;
 /// <summary>How one shard's store is opened. The defaults suit a node with many stores of which few are busy.</summary>
 public sealed record RocksStoreOptions
 {
+    /// <summary>A smaller first level saves some writes, but gives a store another level sooner, which every seek must read.</summary>
+    private const int FlushesPerFirstLevel = 48;
+
+    private const long MinFirstLevelBytes = 32 * 1024 * 1024;
+
     public static RocksStoreOptions Default { get; } = new();
 
-    /// <summary>Returns the defaults with smaller files and compactions, for a small volume. The scale is above 0 and at most 1.</summary>
+    /// <summary>Returns the defaults with smaller files and compactions, for a small volume. The scale is from 1/16 to 1.</summary>
     public static RocksStoreOptions ScaledBy(double scale) => new()
     {
         FullAtMebibytes = (int)(scale * Default.FullAtMebibytes),
         ReclaimAfterBytes = (long)(scale * Default.ReclaimAfterBytes),
+        FirstLevelBytes = (long)(scale * Default.FirstLevelBytes),
         Scale = scale,
     };
 
-    /// <summary>Multiplies the sizes of RocksDB's levels, files and compactions.</summary>
+    /// <summary>Shrinks the first level if flushes will be small, because each compaction of flushed files rewrites that level.</summary>
+    /// <param name="memtableBytes">The budget that the stores share. The fullest store is flushed, at about twice its share.</param>
+    public RocksStoreOptions FittedTo(long memtableBytes, int stores)
+    {
+        long flushBytes = 2 * memtableBytes / Math.Max(1, stores);
+        return this with { FirstLevelBytes = Math.Min(FirstLevelBytes, Math.Max(MinFirstLevelBytes, FlushesPerFirstLevel * flushBytes)) };
+    }
+
+    /// <summary>The size of the level into which level 0 is compacted.</summary>
+    internal long FirstLevelBytes { get; private init; } = 256 * 1024 * 1024;
+
+    /// <summary>Multiplies the sizes of RocksDB's files and compactions.</summary>
     internal double Scale { get; private init; } = 1;
 
     /// <summary>

@@ -29,6 +29,9 @@ internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string dir
     private TableWriter* _writer;
     private RocksCompression _compression = RocksCompression.None;
 
+    /// <summary>The keys of the file for the lowest level, if its rows are large and so may stay for good. Otherwise null.</summary>
+    public KeySpan? LastingKeys { get; private set; }
+
     /// <summary>Returns the length of the file for the lowest level; 0 if there is none.</summary>
     /// <param name="kinds">At least one, in order.</param>
     public long Write(Run[] kinds)
@@ -43,7 +46,8 @@ internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string dir
         foreach (Row row in rest) bytes += row.Bytes;
         bool isApart = _writer != null && (rest.Length >= ManyRows || bytes >= ManyBytes) && IsAboveAllStored(rest[0].Key);
         if (isApart) Finish();
-        if (isApart && bytes / rest.Length >= LargeRowBytes) _compression = database.Compression;
+        if (isApart && bytes / rest.Length >= LargeRowBytes)
+            (_compression, LastingKeys) = (database.Compression, new KeySpan(rest[0].Key.ToArray(), rest[^1].Key.ToArray()));
         if (isApart && rest[0].Bytes >= HugeRowBytes)
             AddSmallFirstBlock(after: deletes > 0 ? last[deletes - 1].Key : kinds[^2].Rows[^1].Key, before: rest[0].Key);
         Add(rest);

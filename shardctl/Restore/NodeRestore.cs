@@ -22,7 +22,7 @@ internal sealed class NodeRestore
 
     /// <summary>
     /// Rows gather up to so much for each shard, and for all together, and then become a table file. Twice as much is in memory while the
-    /// disk lags. Larger files would gain nothing, because compactions write files of this size too.
+    /// disk lags.
     /// </summary>
     private const long ShardRowBytes = 16L * Limits.Mebi, MaxRowBytes = 64L * Limits.Mebi;
 

@@ -137,7 +137,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         MemoryPlan memory = plan.Memory;
         long memtableBytes = Math.Min(memory.MemtableBytes, options.Disk.MaxMemtableBytes);
         RocksEnvironment rocks = new(memory.BlockCacheBytes, memtableBytes, plan.CompactionThreads) { PacksIndexes = plan.IsScarce };
-        RocksStoreOptions sizes = options.Disk.Stores;
+        RocksStoreOptions sizes = options.Disk.Stores.FittedTo(memtableBytes, files.InitialStores);
         RocksShardStores stores = new(directory.Shards, rocks, sizes with { MaxOpenFiles = files.TableFilesPerStore }, options.Limits);
         NewShards newShards = new(new RocksShardStores(directory.Recovering, rocks, sizes, options.Limits), Limits.Default);
         ILogger<NodeProcess> logger = loggers.CreateLogger<NodeProcess>();

@@ -34,6 +34,12 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
     /// <summary>The smallest number of table files that RocksDB accepts.</summary>
     private const int LeastTableFiles = 20;
 
+    /// <summary>A shard of 10 GiB has about 230 table files.</summary>
+    private const int LargeStoreTableFiles = 256;
+
+    /// <summary>Stores get that many only as far as this many further stores still fit.</summary>
+    private const int LeastLaterStores = 32;
+
     /// <summary>Connections to the peer port that have not said hello yet: TransportOptions.MaxHandshaking.</summary>
     private const int OfStrangers = 64;
 
@@ -46,6 +52,9 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
 
     /// <summary>How many stores the plan has room for, those that moves and splits may bring included.</summary>
     public int Stores { get; init; }
+
+    /// <summary>How many stores the node starts with, not counting that of shard 0.</summary>
+    public int InitialStores { get; init; }
 
     /// <summary>The size up to which the raft log has file descriptors.</summary>
     public long MaxLogBytes(long segmentBytes) => (OfLog(segmentBytes) - SpareSegments + MoreOfLog(Limit, segmentBytes)) * segmentBytes;
@@ -60,10 +69,11 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
         int members = options.InitialCluster?.Count ?? (File.Exists(layout.Peers) ? File.ReadLines(layout.Peers).Count() : 1);
         int taken = JitInfo.GetCompiledMethodCount() > 0 ? MoreOfJit : 0;
         DescriptorPlan plan =
-            WithRoomToGrow(RaiseLimit(), StoresOf(options, layout), members, options.SegmentBytes, options.Limits.MaxConnections, taken);
+            WithRoomToGrow(RaiseLimit(), StoresOf(options, layout), members, options.SegmentBytes, options.Limits.MaxConnections, taken)
+                .ForLargeStores();
 
         // Each open table file keeps a part of its index in memory.
-        int scarce = Math.Min(plan.TableFilesPerStore, RocksStoreOptions.Default.MaxOpenFiles);
+        int scarce = Math.Min(plan.TableFilesPerStore, LargeStoreTableFiles);
         return options.Resources.IsScarce ? plan with { TableFilesPerStore = scarce } : plan;
     }
 
@@ -78,7 +88,16 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
         int each = OfStore + now.TableFilesPerStore + OfPeer;
         int later = (int)(Math.Max(unused / 4, unused - Math.Max(0, now.Connections - LeastConnections)) / each);
         long connections = Math.Min(now.Connections, LeastConnections + unused - ((long)later * each));
-        return now with { Connections = (int)connections, Stores = stores + later };
+        return now with { Connections = (int)connections, Stores = stores + later, InitialStores = stores };
+    }
+
+    /// <summary>Gives each store more table files out of those kept for later stores. The number of stores can still double.</summary>
+    public DescriptorPlan ForLargeStores()
+    {
+        long files = (Stores + 1L) * (OfStore + TableFilesPerStore);
+        int leastStores = InitialStores + Math.Max(InitialStores, LeastLaterStores);
+        int each = (int)Math.Min(LargeStoreTableFiles, (files / (leastStores + 1)) - OfStore);
+        return each > TableFilesPerStore ? this with { TableFilesPerStore = each, Stores = (int)(files / (OfStore + each)) - 1 } : this;
     }
 
     /// <param name="members">The number of members of the cluster, this node included.</param>
@@ -102,7 +121,7 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
         // The connections for probes come out of the spare files, so that they do not raise the limit that a node needs to start.
         long spare = Math.Max(0, limit - least - MoreOfLog(limit, segmentBytes) - MemoryPlan.ReservedConnections - taken);
 
-        // A table file holds 16 MiB. A high limit lets a large store keep more of them open, and still leaves room for about 1,000 stores.
+        // A high limit lets a large store keep more table files open, and still leaves room for about 1,000 stores.
         long mostTableFiles = Math.Clamp(limit / 1_024, RocksStoreOptions.Default.MaxOpenFiles, 1_024);
         int more = (int)Math.Min(mostTableFiles - LeastTableFiles, spare / 2 / open);
         unused = spare - ((long)more * open);

@@ -26,7 +26,8 @@ internal sealed record DiskPlan(long VolumeBytes)
     /// <summary>The default of --min-free-disk-bytes.</summary>
     public long FloorBytes => Math.Min(Limits.Default.MinFreeDiskBytes, PlannedBytes / 4);
 
-    public long MaxMemtableBytes => FloorBytes / 8;
+    /// <summary>On a large volume, the floor is a percentage of its size.</summary>
+    public long MaxMemtableBytes => (Limits.Default with { MinFreeDiskBytes = FloorBytes }).FreeDiskFloorBytes(VolumeBytes) / 8;
 
     public RocksStoreOptions Stores => RocksStoreOptions.ScaledBy(Scale);
 

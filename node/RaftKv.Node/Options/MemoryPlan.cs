@@ -15,7 +15,7 @@ namespace RaftKv.Node.Options;
 /// </para>
 /// </remarks>
 /// <param name="memoryBytes">What the whole process may use. Null if there is no limit.</param>
-/// <param name="machineBytes">Bounds the leases of a process that has no limit.</param>
+/// <param name="machineBytes">Sizes the leases and the stores' memory of a process that has no limit. The default is unknown.</param>
 internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.MaxValue)
 {
     private const long Kibi = Limits.Kibi;
@@ -53,11 +53,13 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     /// <summary>The highest limit on an entry's work that this node can apply.</summary>
     public long EntryBytes => memoryBytes switch { < LoadBytes => 32 * Mebi, < LargestRequestBytes => 64 * Mebi, _ => 256 * Mebi };
 
-    /// <summary>Without a limit the cache stays small, because the memory may be meant for others. The kernel then caches files.</summary>
-    public long BlockCacheBytes => Size(Mebi, 4, 8, 13, 64) + (SpareBytes / 8);
+    public long BlockCacheBytes => Size(Mebi, 4, 8, 13, 64) + (SpareBytesForStores / 8);
 
-    /// <summary>Below 16 MiB, the flushed files are so small that compactions do not keep up with heavy load.</summary>
-    public long MemtableBytes => Size(Mebi, 8, 16, 16, 64);
+    /// <summary>
+    /// Below 16 MiB, the flushed files are so small that compactions do not keep up with heavy load. More than 256 MiB would not fill,
+    /// because the Raft log has the stores flushed before it is cut.
+    /// </summary>
+    public long MemtableBytes => Size(Mebi, 8, 16, 16, 64) + Math.Min(SpareBytesForStores / 32, 192 * Mebi);
 
     /// <summary>The shards share this cache equally. 64 MiB hold a million short keys, and a large limit allows more.</summary>
     public long VersionCacheBytes => Size(Mebi, 1, 4, 12.8, 64) + Math.Min(SpareBytes / 128, 128 * Mebi);
@@ -162,7 +164,10 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     ];
 
     /// <summary>What the limit allows beyond <see cref="PlentyBytes"/>.</summary>
-    private long SpareBytes => Math.Max(0, Math.Min(memoryBytes ?? 0, MaxPlannedBytes) - PlentyBytes);
+    private long SpareBytes => SpareOf(memoryBytes ?? 0);
+
+    /// <summary>Without a limit, only an eighth of the machine's spare memory counts, because it may be meant for others.</summary>
+    private long SpareBytesForStores => memoryBytes is null && machineBytes != long.MaxValue ? SpareOf(machineBytes) / 8 : SpareBytes;
 
     /// <summary>Goes from 0 at <see cref="StartBytes"/> to 1 at <see cref="PlentyBytes"/>.</summary>
     private double Plenty => Math.Clamp((double)((memoryBytes ?? PlentyBytes) - StartBytes) / (PlentyBytes - StartBytes), 0, 1);
@@ -205,6 +210,8 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
             MaxConnections = Math.Min(limits.MaxConnections, Connections),
         };
     }
+
+    private static long SpareOf(long bytes) => Math.Clamp(bytes, PlentyBytes, MaxPlannedBytes) - PlentyBytes;
 
     private long SumOf(params string[] names) => names.Sum(name => Parts.Single(part => part.Name == name).Bytes);
 

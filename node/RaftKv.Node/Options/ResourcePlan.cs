@@ -22,7 +22,7 @@ internal sealed record ResourcePlan(long? MemoryBytes, int Processors)
 
     public static ResourcePlan Unlimited { get; } = new(null, Environment.ProcessorCount);
 
-    /// <summary>The memory of the machine. It bounds the leases of a process that has no limit of its own.</summary>
+    /// <summary>The memory of the machine. It matters only to a process that has no limit of its own.</summary>
     public long MachineBytes { get; init; } = long.MaxValue;
 
     public bool IsScarce => MemoryBytes < PlentyBytes;

@@ -56,6 +56,8 @@ internal static unsafe partial class RocksNative
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_level0_file_num_compaction_trigger(Options* options, int files);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_max_bytes_for_level_base(Options* options, ulong bytes);
     [LibraryImport(Library)]
+    internal static partial void rocksdb_options_set_max_bytes_for_level_multiplier(Options* options, double factor);
+    [LibraryImport(Library)]
     internal static partial void rocksdb_options_set_level_compaction_dynamic_level_bytes(Options* options, byte value);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_target_file_size_base(Options* options, ulong bytes);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_compression_per_level(Options* options, int* levels, nuint count);

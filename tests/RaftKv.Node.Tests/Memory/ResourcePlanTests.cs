@@ -35,6 +35,19 @@ public sealed class ResourcePlanTests
     }
 
     [Theory]
+    [InlineData(1, 64, 16, 13)]
+    [InlineData(8, 64, 192, 576)]
+    [InlineData(64, 64, 256, 7_744)]
+    [InlineData(null, 2, 64, 64)]
+    [InlineData(null, 16, 112, 256)]
+    [InlineData(null, 64, 256, 1_024)]
+    public void Memtables_and_the_block_cache_follow_the_limit_or_else_the_machine(int? limit, int machine, long memtables, long cache)
+    {
+        MemoryPlan plan = new(limit * Limits.Gibi, machine * Limits.Gibi);
+        Assert.Equal((memtables * Mebi, cache * Mebi), (plan.MemtableBytes, plan.BlockCacheBytes));
+    }
+
+    [Theory]
     [InlineData(ResourcePlan.StartBytes, long.MaxValue, 65_536)]
     [InlineData(Limits.Gibi, long.MaxValue, 262_144)]
     [InlineData(null, 8 * Limits.Gibi, 2_097_152)]

@@ -36,6 +36,21 @@ public sealed class DescriptorPlanTests
     }
 
     [Theory]
+    [InlineData(796, 8, 20)]
+    [InlineData(4_096, 8, 128)]
+    [InlineData(20_000, 8, 210)]
+    [InlineData(65_536, 8, 256)]
+    [InlineData(65_536, 200, 128)]
+    [InlineData(1 << 20, 8, 1_024)]
+    public void Large_stores_keep_their_tables_open_at_no_cost_to_clients(long limit, int stores, int tableFiles)
+    {
+        DescriptorPlan before = DescriptorPlan.WithRoomToGrow(limit, stores, members: 3, Segment, maxConnections: 10_000);
+        DescriptorPlan plan = before.ForLargeStores();
+        Assert.Equal((tableFiles, before.Connections), (plan.TableFilesPerStore, plan.Connections));
+        Assert.True((plan.Stores + 1) * (8 + plan.TableFilesPerStore) <= (before.Stores + 1) * (8 + before.TableFilesPerStore));
+    }
+
+    [Theory]
     [InlineData(796, 796)]
     [InlineData(2_000, 1_800)]
     public void The_assemblies_of_a_JIT_build_take_spare_files_and_prevent_no_start(long limit, long likeNative) => Assert.Equal(

@@ -25,6 +25,13 @@ public sealed class SmallVolumeTests
         Assert.Equal(64 * Mebi, plan.Log(64 * Mebi, isSegmentSizeGiven: true).SegmentBytes);
     }
 
+    [Theory]
+    [InlineData(512, 16)]
+    [InlineData(20_480, 128)]
+    [InlineData(102_400, 256)]
+    public void Memtables_take_at_most_an_eighth_of_the_floor(long volume, long memtables) =>
+        Assert.Equal(memtables * Mebi, new DiskPlan(volume * Mebi).MaxMemtableBytes);
+
     [Theory(Explicit = true)] // Long: make faults runs it.
     [InlineData(1)]
     [InlineData(8)]
