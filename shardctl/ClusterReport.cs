@@ -17,8 +17,8 @@ internal static class ClusterReport
     public const string Down = "down";
     public const string Unknown = "unknown";
 
-    /// <summary>The controller advises no merge in a cluster with fewer shards, so it is not asked.</summary>
-    private const int MinShardsForAdvice = 16;
+    /// <summary>The controller has no advice for a cluster's only shard, so it is not asked.</summary>
+    private const int MinShardsForAdvice = 2;
 
     /// <summary>The status is needed most when the controller has no leader, so it does not wait for one.</summary>
     private static readonly TimeSpan ControllerTimeout = TimeSpan.FromMilliseconds(500);

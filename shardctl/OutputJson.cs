@@ -74,7 +74,7 @@ internal sealed record StatusOutput(
 
     public Contracts.Health.FaultTolerance? FaultTolerance { get; init; }
 
-    /// <summary>A suggestion to merge shards, if the controller has one. It is no warning, because nothing is wrong.</summary>
+    /// <summary>The controller's advice on a split or a merge, if it has any. It is no warning, because all shards serve.</summary>
     public string? Advice { get; init; }
 
     internal bool HasTls { get; init; }

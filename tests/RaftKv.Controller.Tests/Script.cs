@@ -61,6 +61,7 @@ internal sealed class Script
             case ["room", var node, var size]: Cluster.Nodes[Id(node)].RoomBytes = long.Parse(size) * Limits.Mebi; break;
             case ["damage", var shard, var node, var age]: Damage(Cluster.Shards[Group(shard)].Record, Id(node), long.Parse(age)); break;
             case ["release", "1.4"]: Cluster.State = Cluster.State with { Version = ClusterState.GatherVersion }; break;
+            case ["release", "1.5"]: Cluster.State = Cluster.State with { Version = ClusterState.LargeShardsVersion }; break;
             case ["sequence"]: Cluster.State = Cluster.State with { Since = 0 }; break;
             case ["quorum-micros", var node, var micros]: Cluster.Nodes[Id(node)].QuorumMicros = long.Parse(micros); break;
             case ["pressure", var node, var kind]: Cluster.Nodes[Id(node)].Pressure = Enum.Parse<Pressure>(kind); break;

@@ -476,6 +476,12 @@ public enum Mutant
     /// <summary>An upgraded cluster takes the entry limit of its smallest node, as a new one does.</summary>
     UpgradeLowersEntryLimit,
 
+    /// <summary>An upgraded or restored cluster takes the shard size of a new one.</summary>
+    UpgradeRaisesShardSize,
+
+    /// <summary>The scheduler splits a shard although the halves may fill a voter's disk.</summary>
+    SplitWithoutRoom,
+
     /// <summary>No leader brings the cluster's entry limit into its shard.</summary>
     EntryLimitStaysInController,
 

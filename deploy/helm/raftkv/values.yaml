@@ -35,6 +35,7 @@ resources:
   limits: { memory: 1Gi }
 
 # The volume of each node. Kubernetes does not allow changing these values after installation.
+# Leave space for a second copy of the largest shard, which can reach 10 GiB.
 storage:
   size: 20Gi
   className: ""

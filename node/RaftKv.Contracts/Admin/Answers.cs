@@ -60,7 +60,7 @@ public sealed record ReplicaInfo(string Node, string ReplicaId, string Role, boo
 
 public sealed record ShardInfos(IReadOnlyList<ShardInfo> Shards)
 {
-    /// <summary>For people: a suggestion to merge shards. Null unless many shards have long been small and idle.</summary>
+    /// <summary>For people: what to do about a split that waits for free space, or about many idle shards. Otherwise null.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string? Advice { get; init; }
 }

@@ -117,6 +117,8 @@ internal sealed class ControllerLeader(
         ClusterChange books = Bookkeeping.Of(view);
         if (upgrade.NextVersion(now, view.State) is var version && version > view.State.Version)
             (books.Version, books.Settings) = (version, entryLimit.SettingsAt(version, view.State));
+        if (upgrade.BeginsWithLargeShards(view.State))
+            books.Settings = (books.Settings ?? view.State.Settings) with { MaxShardBytes = ClusterSettings.DefaultShardBytes };
         if (view.State.IsAdopting) books.Since = TryEndAdoption(now, view.State);
         if (books.IsEmpty) books.Comparisons.AddRange(Verdicts.Of(view));
         if (!books.IsEmpty)

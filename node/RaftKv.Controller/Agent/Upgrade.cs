@@ -37,6 +37,22 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
         return HoldOf(state) is null ? version : state.Version;
     }
 
+    /// <summary>
+    /// Tells whether the next change is a new cluster's first, and should set <see cref="ClusterSettings.DefaultShardBytes"/>. It precedes
+    /// every command. An initial member that has not started yet is no obstacle, because all releases can apply the setting.
+    /// </summary>
+    public bool BeginsWithLargeShards(ClusterState state)
+    {
+        // A restored state has a number. A cluster of release 1.0 has none, but its version is lower.
+        bool isNew = state is { Number: 0, IsBootstrapping: true };
+#if MUTANTS
+        isNew |= Mutants.On(Mutant.UpgradeRaisesShardSize);
+#endif
+        ushort protocol = Admission.ProtocolOf(ClusterState.LargeShardsVersion);
+        return isNew && state.Settings.MaxShardBytes == ClusterSettings.InitialShardBytes && HoldOf(state) is null
+            && !state.Members.Any(node => links.ProtocolOf(node.Id) is > 0 and var spoken && spoken < protocol);
+    }
+
     /// <summary>Returns the nodes that are not known to speak the version's protocol. A node that is down does not count.</summary>
     public string[] Outdated(long now, ClusterState state, byte version) =>
     [

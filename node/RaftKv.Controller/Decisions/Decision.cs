@@ -110,8 +110,7 @@ public sealed partial class Decision
         ShardRecord shard = status.Record;
         ulong id = shard.Id.Value;
         if (shard.Id.IsController) return Refused("shard 0 is the controller, and owns no keys");
-        ulong middle = shard.Range.Start + ((shard.Range.Last - shard.Range.Start) / 2) + 1;
-        if ((command.ByLoad ? LoadCut.Of(status)?.At : command.At ?? middle) is not { } wanted)
+        if ((command.ByLoad ? LoadCut.Of(status)?.At : command.At ?? shard.MiddleCut()) is not { } wanted)
             return Refused($"no cut divides the load of shard {id}: it has none, or that of one key");
 
         ulong at = wanted - (wanted % ShardRecord.CutStep);

@@ -15,6 +15,8 @@ public static class Risks
     {
         CommandKind.Configure => [.. command.Settings.Select(one => OfSetting(view.State, one.Setting, one.Value)).OfType<string>()],
         CommandKind.Drain or CommandKind.Remove when view.State.NodeNamed(command.Node) is { } node => [.. OfEmptying(view, node, command)],
+        CommandKind.Split when view.Shards.GetValueOrDefault(command.Shard) is { } shard && Splits.TooFullFor(view, shard) is { } full =>
+            [$"the split may take another {Size(shard.Bytes)} for a while, which the disk of {full.Name} cannot spare"],
         _ => [],
     };
 

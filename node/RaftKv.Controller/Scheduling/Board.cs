@@ -89,6 +89,7 @@ internal sealed partial class Board
         {
             voter.Splits++;
             voter.Replicas++;
+            voter.RoomBytes -= shard.Bytes;
         }
     }
 

@@ -26,6 +26,18 @@ public static partial class Explanations
         return lines;
     }
 
+    /// <summary>Returns a clause about a split that waits for free space, or else about a merge. Returns null if neither is due.</summary>
+    public static string? Advice(ClusterView view)
+    {
+        IEnumerable<string> waiting =
+            from shard in view.Shards.Values
+            where !view.State.HasOneShard && shard.Report?.LiveBytes > view.State.Settings.MaxShardBytes
+            let full = Splits.TooFullFor(view, shard)
+            where full is not null && view.State.OpenOn(shard.Id) is null
+            select $"the split of shard {shard.Id.Value} waits for free space on {full.Name}; enlarge that disk, or add a node";
+        return waiting.FirstOrDefault() ?? MergeExplanations.Advice(view);
+    }
+
     private static IEnumerable<string> Sequence(ClusterView view, GroupId id)
     {
         if (view.State.IsAdopting && id.IsController) yield return "The shards are adopting one sequence of revisions. That ends when each has had a leader.";

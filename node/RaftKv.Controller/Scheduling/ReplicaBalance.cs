@@ -35,14 +35,15 @@ internal static class ReplicaBalance
     private static double Noise(BoardNode node) => BoardShard.NoiseBytes * Math.Max(1, Math.Sqrt(node.Replicas) / 2) / node.ByteShare;
 
     /// <summary>Why the balance does not make this move; null if it may.</summary>
-    public static string? Obstacle(BoardShard shard, BoardNode from, BoardNode to)
+    /// <param name="pieces">The shard would first be split into this many pieces, of which one moves.</param>
+    public static string? Obstacle(BoardShard shard, BoardNode from, BoardNode to, int pieces = 1)
     {
         if (shard.VotesOn(to)) return "the shard is on both nodes";
         if (!shard.KeepsSpread(from, to.Zone)) return "the shard would be spread over zones less well";
         if (!shard.IsAllHealthy) return "a voter of the shard is not healthy";
         if (!shard.IsFree || shard.Unmet?.Lack == Lack.Turn) return "the shard waits for something else";
         if (shard.OperatorsMove is { } move && (move.To == from.Id || move.From == to.Id)) return "it would take back an operator's move";
-        if (!to.HasRoomFor(2 * shard.Bytes)) return "the target has too little room";
+        if (!to.HasRoomFor(2 * shard.Bytes / pieces)) return "the target has too little room";
         if (to.IsBackedOff) return "a move to the target was undone a moment ago";
         return to.CanReceiveNow && shard.Leader!.Outgoing < BoardNode.MaxOutgoing ? null : "other moves come first";
     }

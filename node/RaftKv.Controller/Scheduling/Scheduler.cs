@@ -25,6 +25,7 @@ public static class Scheduler
         Splits.Plan(board);
         if (!view.State.Settings.Balance) return board;
         ReplicaBalance.Plan(board);
+        Splits.PlanForBalance(board);
         Gathering.Plan(board);
         return board;
     }

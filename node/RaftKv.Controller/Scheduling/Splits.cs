@@ -1,10 +1,16 @@
 namespace RaftKv.Controller;
 
-/// <summary>Splits by size and by load.</summary>
+/// <summary>Splits by size, by load, and for the balance.</summary>
 internal static class Splits
 {
     /// <summary>The split of a larger shard takes enough disk and CPU that a node works on only one at a time.</summary>
     private const long SmallShardBytes = 32 * Limits.Mebi;
+
+    /// <summary>Moves alone can even out a node that has more replicas than this. It also bounds the splits for the balance.</summary>
+    private const int FewReplicas = 4;
+
+    /// <summary>A node lacks its share if it holds less than this fraction of another node's bytes.</summary>
+    private const double LeastShare = 0.75;
 
     public static void Plan(Board board)
     {
@@ -13,24 +19,37 @@ internal static class Splits
             if (Judge(board, shard) is { Obstacle: null } cut) board.Split(shard, cut.At, cut.Reason);
     }
 
+    /// <summary>Halves one shard if no move is left, and the shards are too few and too large to give each node its share.</summary>
+    public static void PlanForBalance(Board board)
+    {
+        ClusterState state = board.View.State;
+        if (state.Version < ClusterState.LargeShardsVersion || state.Settings.MaxShardBytes <= ClusterSettings.InitialShardBytes) return;
+        if (board.Operations.Count > 0 || state.Open.Any(static open => open.IsOnShard)) return;
+
+        long leastBytes = Math.Max(ClusterSettings.InitialShardBytes, state.Settings.MaxShardBytes / 10);
+        IEnumerable<BoardShard> coarse =
+            from node in board.Takers
+            where node is { Replicas: <= FewReplicas, IsInFlux: false }
+            from shard in node.Shards
+            where shard.Bytes > leastBytes && shard.Record.CanCutAt(shard.Record.MiddleCut()) && Obstacle(board, shard) is null
+            where board.Takers.Any(other => NeedsHalf(shard, node, other))
+            select shard;
+
+        // The leader knows the middle of the bytes only near the size limit. Hashes spread keys evenly, so that of the range will do.
+        if (coarse.MaxBy(shard => shard.Bytes) is { } largest) board.Split(largest, largest.Record.MiddleCut(), OperationReason.Balance);
+    }
+
+    /// <summary>Returns a voter that has reported too little free space for the shard's split, or null.</summary>
+    public static NodeStatus? TooFullFor(ClusterView view, ShardStatus shard) =>
+        shard.Record.Voters.Select(voter => view.Nodes[voter.Node])
+            .FirstOrDefault(node => node.IsUp && node.Report!.RoomBytes <= shard.Bytes);
+
     public static bool IsOverLimit(Board board, BoardShard shard) => !shard.IsController && (IsLarge(board, shard) || IsHot(board, shard));
 
     /// <summary>For a free shard that is over a limit.</summary>
     public static Cut Judge(Board board, BoardShard shard)
     {
-        if (board.View.State.HasOneShard) return No("a cluster's only shard is split only by an operator");
-        if (shard.IsFreshlyMerged && shard.LiveBytes / 2 <= board.Settings.MaxShardBytes)
-            return No($"an operator has merged it less than {Phrases.Time(board.PinMillis)} ago");
-        if (shard.Unmet?.Lack == Lack.Turn) return No("a move comes first");
-        if (shard.Voters.Any(voter => voter.Replicas >= BoardNode.MaxReplicas))
-            return No($"one of its nodes has reached the limit of {BoardNode.MaxReplicas} replicas");
-        if (shard.Voters.Any(voter => voter.Splits >= BoardNode.MaxSplits)) return No("one of its nodes is busy with other splits");
-
-        // A shard of twice the limit has waited long enough: its nodes purge more slowly than clients write.
-        bool takesTurns = shard.LiveBytes > SmallShardBytes && shard.LiveBytes / 2 <= board.Settings.MaxShardBytes && !IsHot(board, shard);
-        if (takesTurns && Array.Find(shard.Voters, IsSplitting) is { } busy)
-            return No($"{busy.Name} is still cleaning up after another split");
-
+        if (Obstacle(board, shard) is { } obstacle) return No(obstacle);
         ulong middle = shard.Status.Report!.MiddleHash;
         if (IsLarge(board, shard) && shard.Record.CanCutAt(middle)) return new Cut(middle, OperationReason.Size);
         if (!IsHot(board, shard)) return No("nearly all of its bytes have one hash");
@@ -38,6 +57,36 @@ internal static class Splits
         if (!CanShareLoad(board, shard)) return No("no other node has room to lead one half");
         return new Cut(cut.At, cut.IsolatesHotKey ? OperationReason.HotKey : OperationReason.Load);
     }
+
+    /// <summary>Returns what keeps the shard from any automatic split now, or null.</summary>
+    private static string? Obstacle(Board board, BoardShard shard)
+    {
+        if (board.View.State.HasOneShard) return "a cluster's only shard is split only by an operator";
+        if (shard.IsFreshlyMerged && shard.LiveBytes / 2 <= board.Settings.MaxShardBytes)
+            return $"an operator has merged it less than {Phrases.Time(board.PinMillis)} ago";
+        if (shard.Unmet?.Lack == Lack.Turn) return "a move comes first";
+        if (shard.Voters.Any(voter => voter.Replicas >= BoardNode.MaxReplicas))
+            return $"one of its nodes has reached the limit of {BoardNode.MaxReplicas} replicas";
+        if (shard.Voters.Any(voter => voter.Splits >= BoardNode.MaxSplits)) return "one of its nodes is busy with other splits";
+
+        // A shard of twice the limit has waited long enough: its nodes purge more slowly than clients write.
+        bool takesTurns = shard.LiveBytes > SmallShardBytes && shard.LiveBytes / 2 <= board.Settings.MaxShardBytes && !IsHot(board, shard);
+        if (takesTurns && Array.Find(shard.Voters, IsSplitting) is { } busy)
+            return $"{busy.Name} is still cleaning up after another split";
+
+#if MUTANTS
+        if (Mutants.On(Mutant.SplitWithoutRoom)) return null;
+#endif
+
+        // Each half rewrites the files that both began with, and a file is freed only when both have.
+        return Array.Find(shard.Voters, voter => voter.Status.IsUp && !voter.HasRoomFor(shard.Bytes)) is { } full
+            ? $"it needs {Phrases.Size(shard.Bytes)} of free space on {full.Name}, which can spare "
+                + Phrases.Size(Math.Max(0, full.RoomBytes))
+            : null;
+    }
+
+    private static bool NeedsHalf(BoardShard shard, BoardNode from, BoardNode to) =>
+        !to.IsInFlux && to.ByteLevel < LeastShare * from.ByteLevel && ReplicaBalance.Obstacle(shard, from, to, pieces: 2) is null;
 
     private static bool IsSplitting(BoardNode node) => node.Splits > 0 || node.Status is { IsUp: true, Report.IsPurging: true };
 

@@ -29,8 +29,14 @@ public enum Setting : byte
 /// <param name="Replicas">How many voters each shard should have.</param>
 public sealed record ClusterSettings(int Replicas)
 {
+    /// <summary>The size in the initial state. It cannot change, because nodes of every release compute that state themselves.</summary>
+    public const long InitialShardBytes = Limits.Gibi;
+
+    /// <summary>The size that a new cluster takes with its first change.</summary>
+    public const long DefaultShardBytes = 10 * Limits.Gibi;
+
     /// <summary>A shard with more bytes of live keys and values is split.</summary>
-    public long MaxShardBytes { get; init; } = Limits.Gibi;
+    public long MaxShardBytes { get; init; } = InitialShardBytes;
 
     /// <summary>A shard with more requests a second, for <see cref="Pace.HotMillis"/>, is split.</summary>
     public long SplitLoad { get; init; } = 20_000;

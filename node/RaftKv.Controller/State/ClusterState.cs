@@ -37,6 +37,9 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>From this cluster version on, every node speaks protocol 7, so the formats of release 1.5 may be used.</summary>
     public const byte CountedExpiryVersion = 6;
 
+    /// <summary>From this cluster version on, every node is fit for large shards, and those may split to even out the nodes.</summary>
+    public const byte LargeShardsVersion = CountedExpiryVersion;
+
     public const byte NewestVersion = CountedExpiryVersion;
 
     /// <summary>Operations that have ended are forgotten when so many have ended after them.</summary>

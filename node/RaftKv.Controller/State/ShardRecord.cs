@@ -17,6 +17,9 @@ public sealed record ShardRecord(GroupId Id, HashRange Range, ShardEpoch Epoch, 
 
     public ImmutableArray<Member> Learners => Members.Incoming.Learners;
 
+    /// <summary>Returns the cut that halves the range.</summary>
+    public ulong MiddleCut() => (Range.Start + ((Range.Last - Range.Start) / 2) + 1) / CutStep * CutStep;
+
     public bool IsOn(NodeId node) => !Members.ReplicaOn(node).IsNone;
 
     public bool VotesOn(NodeId node) => Members.IsVoter(Members.ReplicaOn(node));

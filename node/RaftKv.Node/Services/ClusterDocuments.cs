@@ -31,7 +31,7 @@ internal static class ClusterDocuments
     }
 
     public static ShardInfos Shards(ClusterView view) =>
-        new([.. view.Shards.Values.Select(shard => Of(view, shard))]) { Advice = MergeExplanations.Advice(view) };
+        new([.. view.Shards.Values.Select(shard => Of(view, shard))]) { Advice = Explanations.Advice(view) };
 
     public static ShardInfo Shard(GroupId id, ClusterView view) => Of(view, StatusOf(id, view)) with { Why = [.. Explanations.OfShard(view, id)] };
 

@@ -7,6 +7,7 @@ public sealed class RiskTests
 
     [Theory]
     [InlineData(Zones, "set Replicas 1", "all copies of a shard but one are deleted")]
+    [InlineData(Zones + "; shard 1 size 900; room b 800", "split 1", "another 900 MiB for a while, which the disk of b cannot spare")]
     [InlineData(Zones, "set Replicas 2", "needs both voters")]
     [InlineData(Zones, "set MaxShardBytes 4096", "4 KiB is split, and shards merge only by hand. Each GiB of data makes 262144 shards")]
     [InlineData(Three, "set MaxShardBytes 4096", "after the first split by hand, every shard")]
@@ -60,6 +61,7 @@ public sealed class RiskTests
     [Theory]
     [InlineData(Zones, "set Replicas 3")]
     [InlineData(Zones, "set MaxShardBytes 67108864")]
+    [InlineData(Zones + "; shard 1 size 900; room b 901", "split 1")]
     [InlineData(Zones, "drain a")]
     [InlineData(Three, "drain c")]
     [InlineData("nodes a b c d; shards abc abc; silence c", "remove c")]

@@ -19,7 +19,7 @@ public static class PlanChecks
             ShardStatus shard = view.Shards[planned.Shard];
             Invariant.Holds(planned.Epoch == shard.Report?.Epoch);
             Invariant.Holds(planned.From == default || shard.Record.IsOn(planned.From));
-            if (planned.Kind == OperationKind.Split) Invariant.Holds(shard.Record.CanCutAt(planned.At) && !view.State.HasOneShard);
+            if (planned.Kind == OperationKind.Split) CheckSplit(view, shard, planned.At);
             else if (planned.To == default) CheckRemoval(view, shard.Record, planned.From);
             else CheckTarget(view, shard, planned.To, [.. incoming[planned.To]], outgoing[shard.Leader].Count());
         }
@@ -32,6 +32,13 @@ public static class PlanChecks
             Invariant.Holds(view.IsHealthy(shard.Record, move.To));
             Invariant.Holds(view.Nodes[move.To].TakesReplicas);
         }
+    }
+
+    private static void CheckSplit(ClusterView view, ShardStatus shard, ulong at)
+    {
+        Invariant.Holds(shard.Record.CanCutAt(at) && !view.State.HasOneShard);
+        foreach (NodeStatus node in shard.Record.Voters.Select(voter => view.Nodes[voter.Node]))
+            Invariant.Holds(!node.IsUp || node.Report!.RoomBytes > shard.Bytes);
     }
 
     private static void CheckTarget(ClusterView view, ShardStatus shard, NodeId to, ClusterOperation[] incoming, int outgoing)

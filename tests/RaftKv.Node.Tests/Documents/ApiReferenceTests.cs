@@ -104,7 +104,7 @@ public sealed class ApiReferenceTests
         (string initial, string allowed) = setting switch
         {
             Setting.Replicas => (AtBootstrap, range),
-            Setting.MaxShardBytes => (Amount(defaults.MaxShardBytes, unit), range),
+            Setting.MaxShardBytes => ($"{Amount(ClusterSettings.DefaultShardBytes, unit)} in new clusters", range),
             Setting.SplitLoad => (Amount(defaults.SplitLoad, unit), range),
             Setting.DownAfterMillis => (Amount(defaults.DownAfterMillis, unit), range),
             Setting.Balance => (defaults.Balance ? "`on`" : "`off`", "`on`, `off`"),

@@ -175,7 +175,7 @@ internal static class AdminFields
         new(typeof(ShardInfos), "Field of a shard",
         [
             new("advice",
-                "A sentence beside the list of shards, present while the controller [suggests a "
+                "A sentence beside the list of shards, present while the controller has [advice on a split or a "
                 + "merge](../operating/shards.md#advice)."),
         ]),
         new(typeof(ReplicaInfo), "Field of a shard's replica",

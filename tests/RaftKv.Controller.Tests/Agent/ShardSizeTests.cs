@@ -1,0 +1,57 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Controller.Tests;
+
+/// <summary>Only new clusters get shards of 10 GiB.</summary>
+public sealed class ShardSizeTests
+{
+    [Fact]
+    public void A_new_cluster_begins_like_older_releases_and_logs_the_larger_size()
+    {
+        AgentNode node = At(ClusterState.BudgetVersion, number: 0);
+        Assert.Equal(Limits.Gibi, node.Agent.State.Settings.MaxShardBytes);
+        Assert.Equal(10 * Limits.Gibi, SizeAfterAWhile(node));
+    }
+
+    [Fact]
+    public void The_size_does_not_wait_for_an_initial_member_that_starts_late()
+    {
+        AgentNode node = At(ClusterState.BudgetVersion, number: 0);
+        node.Pass(100); // This node has the map of release 1.0, so it needs all handshakes to create shard 0.
+        node.Links.BootIds.Remove(AgentNode.N3);
+        Assert.Equal((10 * Limits.Gibi, ClusterState.BudgetVersion), (SizeAfterAWhile(node), node.Agent.State.Version));
+    }
+
+    [Theory]
+    [InlineData(1, 0)]
+    [InlineData(ClusterState.BudgetVersion, 1)]
+    [InlineData(ClusterState.ClusterTimeVersion, 1)]
+    public void An_upgraded_or_restored_cluster_keeps_its_size(byte version, ulong number)
+    {
+        AgentNode node = At(version, number);
+        Assert.Equal((Limits.Gibi, ClusterState.NewestVersion), (SizeAfterAWhile(node), node.Agent.State.Version));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_cluster_that_begins_held_or_with_an_older_member_keeps_the_older_size(bool isHeld)
+    {
+        AgentNode node = At(ClusterState.BudgetVersion, number: 0);
+        if (isHeld) node.Links.UpgradeHolders.Add(AgentNode.N3);
+        else node.Links.OlderProtocols[AgentNode.N3] = Admission.ProtocolOf(ClusterState.ClusterTimeVersion);
+        Assert.Equal(Limits.Gibi, SizeAfterAWhile(node));
+    }
+
+    private static AgentNode At(byte version, ulong number) => new(first: state => state with { Version = version, Number = number });
+
+    private static long SizeAfterAWhile(AgentNode node)
+    {
+        node.Pass(15_000, () =>
+        {
+            node.HearFromN2();
+            node.AcknowledgeAsN2();
+        });
+        return node.Agent.State.Settings.MaxShardBytes;
+    }
+}
