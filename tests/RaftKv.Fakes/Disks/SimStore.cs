@@ -73,6 +73,18 @@ public sealed class SimShardStores(SplitMix? random = null, int flushChance = 0,
         staged.Finish();
     }
 
+    /// <summary>The write is not synced, so now and then only its beginning replaces the old bytes.</summary>
+    public void WriteCounts(GroupId group, ulong generation, ReadOnlySpan<byte> counts)
+    {
+        SimStore store = _stores[(group.Value, generation)];
+        store.Counts = random?.Chance(100_000) == true && (int)random.Below(counts.Length) is var written
+            ? [.. counts[..written], .. store.Counts.Skip(written)]
+            : counts.ToArray();
+    }
+
+    public byte[] ReadCounts(GroupId group, ulong generation, int maxBytes) =>
+        _stores[(group.Value, generation)].Counts is var counts && counts.Length <= maxBytes ? counts : [];
+
     public void SyncDirectories() { }
 
     /// <summary>Other stores with what is flushed in these.</summary>
@@ -80,7 +92,12 @@ public sealed class SimShardStores(SplitMix? random = null, int flushChance = 0,
     {
         SimShardStores copy = new(random?.Fork(1), flushChance, onWritten);
         foreach (var (key, store) in _stores.Where(pair => !pair.Value.IsStaged))
-            ((SimStore)copy.Create(new GroupId(key.Group), key.Generation)).Fill(store.Flushed.Clone());
+        {
+            SimStore copied = (SimStore)copy.Create(new GroupId(key.Group), key.Generation);
+            copied.Fill(store.Flushed.Clone());
+            copied.Counts = store.Counts;
+        }
+
         return copy;
     }
 
@@ -120,6 +137,9 @@ public sealed class SimStore(SplitMix? random = null, int flushChance = 0, Actio
 
     /// <summary>It is being filled with a snapshot's files, and not a store yet.</summary>
     public bool IsStaged { get; set; }
+
+    /// <summary>The file of saved key counts.</summary>
+    public byte[] Counts { get; set; } = [];
 
     public SortedRows Flushed => _flushed;
 
