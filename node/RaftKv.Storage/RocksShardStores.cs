@@ -6,7 +6,7 @@ using RaftKv.RaftLog.Posix;
 namespace RaftKv.Storage;
 
 /// <summary>The node's shard stores in RocksDB, where <see cref="StoreDirectories"/> says.</summary>
-/// <remarks>Used by one thread at start, and by SNAPSHOT from then on.</remarks>
+/// <remarks>Used by one thread at start and stop, and by SNAPSHOT in between.</remarks>
 public sealed class RocksShardStores(string directory, RocksEnvironment environment, RocksStoreOptions options, Limits limits) : IShardStores
 {
     private readonly HashSet<string> _changed = [];
@@ -66,6 +66,24 @@ public sealed class RocksShardStores(string directory, RocksEnvironment environm
         NoteChange(group);
     }
 
+    /// <inheritdoc/>
+    public void WriteCounts(GroupId group, ulong generation, ReadOnlySpan<byte> counts) =>
+        File.WriteAllBytes(CountsOf(group, generation), counts);
+
+    /// <inheritdoc/>
+    public byte[] ReadCounts(GroupId group, ulong generation, int maxBytes)
+    {
+        try
+        {
+            FileInfo file = new(CountsOf(group, generation));
+            return file.Exists && file.Length <= maxBytes ? File.ReadAllBytes(file.FullName) : [];
+        }
+        catch (Exception fault) when (fault is IOException or UnauthorizedAccessException)
+        {
+            return [];
+        }
+    }
+
     /// <summary>Deletes what a crash left of checkpoints that were being sent.</summary>
     public void DeleteCheckpoints()
     {
@@ -94,6 +112,8 @@ public sealed class RocksShardStores(string directory, RocksEnvironment environm
             if (Directory.Exists(changed)) PosixDisk.SyncDirectory(changed);
         _changed.Clear();
     }
+
+    private string CountsOf(GroupId group, ulong generation) => Path.Combine(_directories.Of(group, generation), "counts");
 
     /// <summary>A shard that has been merged or has moved away leaves no directory.</summary>
     private void DeleteIfEmpty(GroupId group)

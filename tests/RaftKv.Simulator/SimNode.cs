@@ -198,6 +198,7 @@ internal sealed partial class SimNode
         _world.Trace(() => $"{Name} is asked to stop");
         Host!.Worker.PostCompletion((Action<long>)(now => Host.Worker.BeginHandOver(now, () => After(1, () =>
         {
+            CountOracle.CheckAndSave(this);
             Crash(cutPower: false);
             StartAfter(restartAfter);
         }))));
@@ -351,6 +352,9 @@ internal sealed partial class SimNode
         Pumps.Attach();
         if (Storage.FullSince is not null) Storage.ReportFreeSpace();
         _world.Safety.OnRestart(this);
+
+        // Clean stops are rare, so most restarts leave saved counts for the next crash too. The others keep their caches cold.
+        if (_incarnation > 1 && BootId % 8 != 7) CountOracle.CheckAndSave(this);
         LivesOracle.OnStart(votesFrom: Now + (Links.Lives?.AwaitPeersMicros ?? 0));
         _world.Trace(() => $"{Name} starts");
         _world.Network.TellConnections(this, isUp: true);

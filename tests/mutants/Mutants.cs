@@ -548,6 +548,15 @@ public enum Mutant
     /// <summary>After a split, counts still include the keys of the other half.</summary>
     BlocksSurviveSplit,
 
+    /// <summary>Saved counts are loaded although the store has changed since.</summary>
+    SavedCountsOfOtherStateUsed,
+
+    /// <summary>Loaded counts forget when their keys last came or went.</summary>
+    SavedCountsHoldAtAnyRevision,
+
+    /// <summary>The checksum of saved counts does not cover their bytes.</summary>
+    DamagedCountsUsed,
+
     /// <summary>A part that commits late lowers the revision from which the count of a block holds.</summary>
     LateCommitMakesBlockOlder,
 

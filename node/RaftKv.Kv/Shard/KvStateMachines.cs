@@ -45,7 +45,9 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
                 RowLayout.OpenDeadlineTag, RowLayout.RecordTag, RowLayout.RecordDeadlineTag);
         if (Mutants.On(Mutant.ValuesNotInSnapshot) && generation > 1) Forget(store, RowLayout.VersionTag);
 #endif
-        return Over(group, store);
+        KvStateMachine machine = Over(group, generation, store);
+        machine.LoadCounts();
+        return machine;
     });
 
     public IStateMachine MakeChild(IStateMachine parent, in Entry split, ulong generation)
@@ -61,7 +63,7 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
                 Forget(store, RowLayout.OpenDeadlineTag, RowLayout.RecordTag, RowLayout.RecordDeadlineTag);
             if (Mutants.On(Mutant.TtlLostOnSplit)) Forget(store, RowLayout.TtlDeadlineTag);
 #endif
-            KvStateMachine child = Over(group, store);
+            KvStateMachine child = Over(group, generation, store);
             child.BecomeChild((KvStateMachine)parent, entry);
             return child;
         });
@@ -99,11 +101,12 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
         stores.SyncDirectories();
     }
 
-    private KvStateMachine Over(GroupId group, IOrderedStore store) =>
+    private KvStateMachine Over(GroupId group, ulong generation, IOrderedStore store) =>
         new(group, store, limits, VersionCacheBytes, heldBytes, ShortcutKeys, VersionCacheGrowth)
         {
             Placement = Placement,
             CacheShare = () => VersionCacheBytes,
+            SavedCounts = new SavedCounts(stores, group, generation),
         };
 #if MUTANTS
 

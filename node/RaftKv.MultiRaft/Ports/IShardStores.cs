@@ -33,6 +33,15 @@ public interface IShardStores
     /// </summary>
     void SetAside(GroupId group, ulong generation, string reason);
 
+    /// <summary>
+    /// Replaces a store's file of key counts, which no checkpoint includes. The write is neither atomic nor synced.
+    /// Throws <see cref="IOException"/> or <see cref="UnauthorizedAccessException"/>.
+    /// </summary>
+    void WriteCounts(GroupId group, ulong generation, ReadOnlySpan<byte> counts);
+
+    /// <summary>Returns the file of <see cref="WriteCounts"/>, or no bytes if it is missing, unreadable or too large.</summary>
+    byte[] ReadCounts(GroupId group, ulong generation, int maxBytes);
+
     void Delete(GroupId group, ulong generation);
 
     /// <summary>Makes creations and deletions of directories durable.</summary>

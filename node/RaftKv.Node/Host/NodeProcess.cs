@@ -162,7 +162,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
 
     /// <summary>
     /// First gives its leaderships away, while it still serves and forwards. Then stops the parts in the order of the write path, so that
-    /// requests under way are finished. At last flushes the stores.
+    /// requests under way are finished. At last flushes the stores and saves their key counts.
     /// </summary>
     public async ValueTask DisposeAsync()
     {
@@ -181,6 +181,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         await _peers.Keeper.DisposeAsync();
         await _control.Security.DisposeAsync();
         foreach (KvStateMachine machine in _host.Machines.OfType<KvStateMachine>()) FlushUnlessDamaged(machine);
+        foreach (KvStateMachine machine in _host.Machines.OfType<KvStateMachine>()) SaveCounts(machine);
         _exporters.Dispose();
         _metrics.Dispose();
         await _space.DisposeAsync();
@@ -272,6 +273,18 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         }
     }
 
+    private void SaveCounts(KvStateMachine machine)
+    {
+        try
+        {
+            machine.SaveCounts();
+        }
+        catch (Exception fault) when (fault is IOException or UnauthorizedAccessException)
+        {
+            CountsNotSaved(machine.Group.Value, fault.Message);
+        }
+    }
+
     private async Task HandOverAsync()
     {
         TaskCompletionSource done = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -348,6 +361,9 @@ internal sealed partial class NodeProcess : IAsyncDisposable
 
     [LoggerMessage(5, LogLevel.Error, "Shard {Shard}: not flushed, for its store is damaged: {Reason}")]
     private partial void NotFlushed(ulong shard, string reason);
+
+    [LoggerMessage(9, LogLevel.Warning, "Shard {Shard}: its key counts were not saved, so its next count will scan: {Reason}")]
+    private partial void CountsNotSaved(ulong shard, string reason);
 
     [LoggerMessage(
         6, LogLevel.Warning, "This node has {Shards} shards; its {Limit} files were planned for {Planned}: raise ulimit -n, and restart")]

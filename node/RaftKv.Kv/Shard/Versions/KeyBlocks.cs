@@ -16,6 +16,8 @@ internal readonly record struct KeyBlock(byte[] Start, byte[] End, long Count, u
 /// <param name="minKeys">A scan of fewer keys is not worth a block of its own.</param>
 internal sealed class KeyBlocks(long cacheBytes, int minKeys)
 {
+    public const int MaxShardBytes = 4 * Limits.Mebi;
+
     private const int BlockBytes = 96;
 
     /// <summary>To save memory, blocks are joined up to this multiple of <see cref="MaxKeys"/>.</summary>
@@ -30,7 +32,9 @@ internal sealed class KeyBlocks(long cacheBytes, int minKeys)
 
     public long Bytes => _bytes;
 
-    private long MaxBytes => Math.Min(_cacheBytes, 4 * Limits.Mebi);
+    public IReadOnlyList<KeyBlock> All => _blocks;
+
+    private long MaxBytes => Math.Min(_cacheBytes, MaxShardBytes);
 
     public void Resize(long bytes)
     {
@@ -94,6 +98,13 @@ internal sealed class KeyBlocks(long cacheBytes, int minKeys)
         if (Mutants.On(Mutant.LateCommitMakesBlockOlder)) block = block with { Changed = 0 };
 #endif
         _blocks[at] = block with { Count = block.Count + (isCreated ? 1 : -1), Changed = Math.Max(block.Changed, revision) };
+    }
+
+    /// <summary>Replaces all blocks with those of <see cref="SavedCounts"/>.</summary>
+    public void Load(ReadOnlySpan<KeyBlock> saved)
+    {
+        Replace(0, _blocks.Count, saved);
+        Trim();
     }
 
     public void Clear() => Replace(0, _blocks.Count);
