@@ -2,7 +2,7 @@ using RaftKv.Raft;
 
 namespace RaftKv.MultiRaft;
 
-/// <summary>Where APPLY stands still. No shard of the node applies an entry or serves a read meanwhile.</summary>
+/// <summary>Says where APPLY, or a disk read that is made on its behalf, stands still.</summary>
 /// <param name="Index">The entry that it applies. For other work, such as a read, the last entry that the shard has applied.</param>
 /// <param name="SinceMicros">When STEP first saw it there.</param>
 public sealed record ApplyStall(GroupId Group, LogIndex Index, long SinceMicros);
@@ -37,6 +37,9 @@ internal sealed class ApplyWatch(long timeoutMicros)
 
     /// <summary>APPLY has done all that it took from its queue.</summary>
     public void OnIdle() => Volatile.Write(ref _step, Idle);
+
+    /// <summary>Returns for how long the ticks have found the thread at the same piece of work.</summary>
+    public long StillMicros(long now) => now - _seenAt;
 
     /// <summary>Returns whether <see cref="Stall"/> has changed.</summary>
     public bool Tick(long now)

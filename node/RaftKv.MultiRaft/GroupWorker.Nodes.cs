@@ -25,7 +25,7 @@ public sealed partial class GroupWorker
     public IReadOnlyList<GroupId> WithoutRoom => _snapshots.WithoutRoom;
 
     /// <summary>Null unless APPLY stands still. On the STEP thread.</summary>
-    public ApplyStall? ApplyStall => _applier.Watch.Stall;
+    public ApplyStall? ApplyStall => _applier.Watch.Stall ?? Prefetcher.Stall;
 
     /// <summary>Whether another node has said that its disk is below its floor. On the STEP thread.</summary>
     public bool IsDiskFull(NodeId node) => _nodes.IsFull(node);
@@ -79,14 +79,17 @@ public sealed partial class GroupWorker
 
     private void WatchHealth(long now)
     {
-        if (_applier.Watch.Tick(now)) _options.Observer.OnApplyStalled(ApplyStall);
+        ApplyStall? stall = ApplyStall;
+        _applier.Watch.Tick(now);
+        long prefetchLag = Prefetcher.Tick(now);
+        if (stall != ApplyStall) _options.Observer.OnApplyStalled(ApplyStall);
         if (_disk.Tick(now, _logWriter.WritingSince, _logWriter.Syncs)) _options.Observer.OnDiskStalled(_disk.IsStalled);
         bool isStoreFull = false;
         foreach (HostedReplica replica in _replicas.Values) isStoreFull |= replica.Machine.IsFull;
         LocalSigns signs = _disk.Signs with
         {
             IsStoreFull = isStoreFull,
-            ApplyLagMicros = _applier.Lag.Tick(now),
+            ApplyLagMicros = Math.Max(_applier.Lag.Tick(now), prefetchLag),
             LateMicros = now - _nextTick,
         };
         bool hasChanged = _health.Tick(now, signs);

@@ -41,6 +41,9 @@ public sealed record HostOptions
     /// <summary>A write of the log that takes longer ends the process.</summary>
     public long DiskStallExitMicros { get; init; } = 20_000_000;
 
+    /// <summary>The number of disk reads that may run ahead of APPLY at once. Zero turns prefetching off.</summary>
+    public int PrefetchWorkers { get; init; }
+
     /// <summary>APPLY stands still when one entry or read takes longer.</summary>
     public long ApplyStallMicros { get; init; } = 5_000_000;
 

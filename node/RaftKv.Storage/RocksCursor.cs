@@ -14,30 +14,30 @@ namespace RaftKv.Storage;
 /// </remarks>
 internal sealed unsafe class RocksCursor : IOrderedCursor
 {
-    /// <summary>rocksdb_internal_delete_skipped_count.</summary>
-    private const int DeletesSkippedMetric = 11;
-
-    [ThreadStatic]
-    private static PerfContext* t_counters;
-
     private readonly RocksIteratorHandle _iterator;
     private readonly SkippedDeletes? _skipped;
+    private readonly RocksLoader? _probe;
     private readonly string _path;
     private bool _isOnRow;
     private string? _failure;
 
-    public RocksCursor(RocksDatabaseHandle database, string path, ReadOnlySpan<byte> end, bool readsAllOnce = false, SkippedDeletes? skipped = null)
+    /// <param name="probe">If given, the cursor reads no file. It ends at the first uncached block, and tells this loader.</param>
+    public RocksCursor(RocksDatabaseHandle database, string path, ReadOnlySpan<byte> end,
+        bool readsAllOnce = false, SkippedDeletes? skipped = null, RocksLoader? probe = null)
     {
-        _iterator = new RocksIteratorHandle(database, end, readsAllOnce);
-        (_path, _skipped) = (path, skipped);
+        _iterator = new RocksIteratorHandle(database, end, readsAllOnce, isProbe: probe is not null);
+        (_path, _skipped, _probe) = (path, skipped, probe);
     }
+
+    /// <summary>This is null for background scans, whose disk reads delay no call.</summary>
+    public DiskReads? Reads { get; init; }
 
     public bool IsValid
     {
         get
         {
             ThrowIfDisposed();
-            if (_failure is not null) throw RocksError.Failure(_path, "scan", _failure);
+            if (_failure is not null && _probe is null) throw RocksError.Failure(_path, "scan", _failure);
             return _isOnRow;
         }
     }
@@ -68,7 +68,7 @@ internal sealed unsafe class RocksCursor : IOrderedCursor
     {
         ThrowIfDisposed();
         _skipped?.OnSeek(key);
-        ulong before = DeletesSkipped();
+        ulong before = DiskReads.DeletesSkipped;
         fixed (byte* start = key)
             rocksdb_iter_seek(_iterator.Pointer, start, (nuint)key.Length);
         OnMoved(before);
@@ -77,7 +77,7 @@ internal sealed unsafe class RocksCursor : IOrderedCursor
     public void Next()
     {
         RequireRow();
-        ulong before = DeletesSkipped();
+        ulong before = DiskReads.DeletesSkipped;
         rocksdb_iter_next(_iterator.Pointer);
         OnMoved(before);
     }
@@ -94,16 +94,10 @@ internal sealed unsafe class RocksCursor : IOrderedCursor
     {
         _isOnRow = rocksdb_iter_valid(_iterator.Pointer) != 0;
         _failure = _isOnRow ? null : TakeError();
-        if (DeletesSkipped() - skippedBefore is >= SkippedDeletes.LeastOfMove and var count)
+        if (_failure is not null) _probe?.OnMissed();
+        Reads?.AfterRead();
+        if (DiskReads.DeletesSkipped - skippedBefore is >= SkippedDeletes.LeastOfMove and var count)
             _skipped?.OnSkipped((long)count, _isOnRow ? Key : default);
-    }
-
-    /// <summary>By all iterators on this thread.</summary>
-    private static ulong DeletesSkipped()
-    {
-        PerfContext* counters = t_counters;
-        if (counters == null) counters = t_counters = rocksdb_perfcontext_create();
-        return rocksdb_perfcontext_metric(counters, DeletesSkippedMetric);
     }
 
     private string? TakeError()

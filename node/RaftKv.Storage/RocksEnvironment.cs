@@ -39,6 +39,8 @@ public sealed class RocksEnvironment : IDisposable
         Flushes = new FlushThread(() => _open.Select(static open => open.Key));
     }
 
+    internal DiskReads DiskReads { get; } = new();
+
     /// <summary>The file of the RocksDB library in use.</summary>
     public string LibraryName { get; }
 

@@ -30,6 +30,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     private readonly Func<long> _roomBytes;
     private readonly Reclaim _reclaim;
     private readonly MemtableBudget.Account? _memory;
+    private readonly OpenLoaders _loaders = new();
     private readonly int _fullAtMebibytes;
 
     /// <summary>Held during a flush, so that the store is not closed meanwhile.</summary>
@@ -117,10 +118,29 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         lock (_gate)
         {
             Memtable[] tables = OpenTables();
-            RocksCursor files = new(_database, DirectoryPath, end, skipped: skipped);
+            RocksCursor files = new(_database, DirectoryPath, end, skipped: skipped) { Reads = _environment.DiskReads };
             return tables is [{ Runs: [] }] ? files : new MergedCursor(files, tables, bound, skipped);
         }
     }
+
+    public bool IsCold => _environment.DiskReads.AreRecent;
+
+    public IRowLoader? OpenLoader(bool isProbe) => _loaders.TryAdd() ? new RocksLoader(this, _loaders, isProbe) : null;
+
+    /// <summary>A loader needs no consistent view. So it opens the files, which may wait for the disk, outside the lock.</summary>
+    internal IOrderedCursor OpenCursor(ReadOnlySpan<byte> end, RocksLoader loader)
+    {
+        RocksCursor files = new(_database, DirectoryPath, end, probe: loader.IsProbe ? loader : null) { Reads = _environment.DiskReads };
+        lock (_gate) return new MergedCursor(files, _tables, end.ToArray(), skipped: null);
+    }
+
+    /// <inheritdoc cref="IRowLoader.Load"/>
+    internal int? Load(ReadOnlySpan<byte> key, Span<byte> head, RocksLoader loader) =>
+        Find<Span<byte>, int?>(key, head, isPersisted: false, loader.IsProbe ? loader : null, static (value, head) =>
+        {
+            value[..Math.Min(value.Length, head.Length)].CopyTo(head);
+            return value.Length;
+        });
 
     public void Write(WriteBatch batch)
     {
@@ -237,6 +257,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     /// </summary>
     public void Dispose()
     {
+        _loaders.Close();
         _environment.Remove(this);
         _reclaim.Dispose();
         lock (_flush)
@@ -397,9 +418,13 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         return value;
     }
 
-    /// <summary>Pinned, so that a value in the block cache is copied once. Null: there is none.</summary>
     /// <param name="into">Takes the value in place of the result, which is empty then.</param>
-    private byte[]? Find(ReadOnlySpan<byte> key, ByteWriter? into, bool isPersisted)
+    private byte[]? Find(ReadOnlySpan<byte> key, ByteWriter? into, bool isPersisted) => Find(key, into, isPersisted, probe: null, Copy);
+
+    /// <summary>Shows a value to the reader where it lies, so that it is copied only once. Returns null if there is none.</summary>
+    private TResult? Find<TInto, TResult>(
+        ReadOnlySpan<byte> key, TInto into, bool isPersisted, RocksLoader? probe, Func<ReadOnlySpan<byte>, TInto, TResult> read)
+        where TInto : allows ref struct
     {
         using RocksDatabaseHandle.UseScope use = _database.Use();
         if (!isPersisted)
@@ -407,21 +432,24 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
             lock (_gate)
             {
                 for (int i = OpenTables().Length - 1; i >= 0; i--)
-                    if (_tables[i].Find(key) is { } row) return row.IsPut ? Copy(row.Value, into) : null;
+                    if (_tables[i].Find(key) is { } row) return row.IsPut ? read(row.Value, into) : default;
             }
         }
 
         byte* error = null;
         PinnedValue* pinned;
+        ReadOptions* options = probe is null ? _database.ReadNewest : _database.ReadCached;
         fixed (byte* start = key)
-            pinned = rocksdb_get_pinned(_database.Pointer, _database.ReadNewest, start, (nuint)key.Length, &error);
-        RocksError.ThrowIfSet(error, DirectoryPath, "get");
-        if (pinned == null) return null;
+            pinned = rocksdb_get_pinned(_database.Pointer, options, start, (nuint)key.Length, &error);
+        if (!isPersisted) _environment.DiskReads.AfterRead();
+        if (probe is null) RocksError.ThrowIfSet(error, DirectoryPath, "get");
+        else if (RocksError.Take(error) is not null) probe.OnMissed();
+        if (pinned == null) return default;
         try
         {
             nuint length;
             byte* value = rocksdb_pinnableslice_value(pinned, &length);
-            return Copy(new ReadOnlySpan<byte>(value, checked((int)length)), into);
+            return read(new ReadOnlySpan<byte>(value, checked((int)length)), into);
         }
         finally
         {

@@ -12,8 +12,8 @@ public sealed partial class ShardFolderTests
 
     private static readonly string[] s_folders =
     [
-        "Rows", "Batch", "Versions", "Expiry", "Leases", "Writes", "Idempotency", "Transactions", "Parts", "Usage", "History", "Splits",
-        "Merges", "Building", "Check", "",
+        "Rows", "Loads", "Batch", "Versions", "Expiry", "Leases", "Writes", "Idempotency", "Transactions", "Parts", "Usage", "History",
+        "Splits", "Merges", "Prefetch", "Building", "Check", "",
     ];
 
     /// <summary>The code is without comments and strings, because both may name anything.</summary>

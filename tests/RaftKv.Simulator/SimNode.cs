@@ -322,6 +322,7 @@ internal sealed partial class SimNode
             CatchUpEntries = (ulong)world.CatchUpEntries,
             SnapshotChunkBytes = world.SnapshotChunkBytes,
             SnapshotBytesPerSecond = world.SnapshotBytesPerSecond,
+            PrefetchWorkers = ColdBlocks.WorkersOf(world, Index),
             PacedLag = world.PacedLag,
             ManyFollowers = world.ManyFollowers,
             HasLeases = world.HasLeases,

@@ -69,6 +69,9 @@ internal sealed partial record SimOptions
     /// <summary>Rows that gather before they are written to a store; 0 writes with each commit.</summary>
     public int HeldRowBytes { get; private init; }
 
+    /// <summary>See <see cref="ColdBlocks"/>.</summary>
+    public bool HasColdBlocks { get; init; }
+
     public bool ResizesCaches => new SplitMix(Seed).Fork(902).Below(3) == 0 && !IsCounting;
 
     /// <summary>Most simulated values are tiny, so some worlds have sizes to match.</summary>
@@ -256,6 +259,7 @@ internal sealed partial record SimOptions
             MemberChangeMicros = Pick(random, 300_000, 1_000_000, 4_000_000, 15_000_000),
             HibernateAfterMicros = Pick(random, 1, 50_000, 200_000, 1_000_000, 100_000_000),
             VersionCacheBytes = Pick(new SplitMix(seed).Fork(3), 0, 400, 2_000, 1_000_000),
+            HasColdBlocks = new SplitMix(seed).Fork(43).Below(3) == 0,
             HeldRowBytes = Pick(new SplitMix(seed).Fork(4), 0, 300, 2_000, 64 * 1024),
             Placement = new SplitMix(seed).Fork(41).Below(4) switch { 0 => new(0, 0), 1 => new(1_000, 0), _ => ValuePlacement.Default },
             HasPatientCalls = theme is null or SimTheme.Plain && new SplitMix(seed).Fork(8).Below(3) == 0,

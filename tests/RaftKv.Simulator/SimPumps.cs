@@ -52,6 +52,7 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
         Host.LogWriter.OnWork = () => Schedule(Pump.Persist);
         Host.Applier.OnWork = () => Schedule(Pump.Apply);
         Host.Snapshots.OnWork = () => Schedule(Pump.Snapshot);
+        new ColdBlocks(world, node, new SplitMix(node.BootId).Fork(world.Options.Seed)).Attach(Host.Applier.Prefetcher);
     }
 
     public void ScheduleStep() => Schedule(Pump.Step);

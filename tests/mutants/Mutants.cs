@@ -506,6 +506,15 @@ public enum Mutant
     /// <summary>A node that falls behind in applying entries counts as healthy.</summary>
     ApplyLagIsIgnored,
 
+    /// <summary>Entries that need no prefetch are applied before earlier ones that are parked.</summary>
+    WarmEntriesOvertakeParked,
+
+    /// <summary>A read that was prefetched is served although its replica has been removed meanwhile.</summary>
+    PrefetchedReadOfClosedStore,
+
+    /// <summary>A disk read that hangs in a prefetch thread counts neither as lag nor as a stall.</summary>
+    HungPrefetchGoesUnnoticed,
+
     /// <summary>The controller raises the cluster's version although a node holds the upgrade.</summary>
     HeldUpgradeIsFinalized,
 

@@ -1,6 +1,7 @@
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Prefetch;
 
 namespace RaftKv.Controller;
 
@@ -20,6 +21,9 @@ internal sealed class QuotaCounting(GroupWorker worker) : IReadOwner
     private volatile QuotaSet _quotas = QuotaSet.Empty;
     private long _keysLeft;
     private bool _isStepping;
+
+    /// <summary>Whether the rows of the current step are loaded. Only APPLY uses this.</summary>
+    private bool _isPrefetched;
 
     public bool IsBusy => _due.Count > 0;
 
@@ -42,7 +46,11 @@ internal sealed class QuotaCounting(GroupWorker worker) : IReadOwner
 
     public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease)
     {
-        long keys = Math.Max(MinKeysPerStep, ((KvStateMachine)machine).Quotas.Count(_quotas));
+        QuotaMeter meter = ((KvStateMachine)machine).Quotas;
+        _isPrefetched = !_isPrefetched && worker.Prefetcher.Serves(machine)
+            && worker.TryServeAfter(meter.PlanCount(_quotas), PrefetchLane.Scans, this, term);
+        if (_isPrefetched) return;
+        long keys = Math.Max(MinKeysPerStep, meter.Count(_quotas));
         worker.PostCompletion((Action<long>)(now =>
         {
             (_isStepping, _keysLeft) = (false, _keysLeft - keys);

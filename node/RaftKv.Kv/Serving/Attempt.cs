@@ -1,4 +1,5 @@
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Prefetch;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv;
@@ -12,6 +13,8 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
 {
     private ReadPoint _point;
     private PiggybackedReads? _piggybacks;
+    private bool _isPrefetched;
+    private bool _isByLease;
 
     /// <summary>
     /// The shard's version according to the node that routed the request. Each split increments the version, so a replica with a higher one
@@ -152,6 +155,7 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     {
         KvRequest read = KvRequest.Decode(request);
         KvStateMachine state = (KvStateMachine)machine;
+        _isByLease = isByLease;
         KvResponse? response = Context.GaugedReads > 0 ? ServeGauged(state, group, term, read) : ServeOrWait(state, group, term, read);
         if (response is { Error: null } && _piggybacks is not null) response = _piggybacks.AddTo(response, read, Barrier!.Value.At);
         if (response is not null && !TryReserve(response.ValueBytes)) response = Drop(response, read.Operation, response.ValueBytes);
@@ -231,8 +235,8 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     }
 
     /// <summary>
-    /// Serves the read, or returns null if it must wait: for a watched key to change, for the replica to catch up, or for a cross-shard
-    /// transaction to finish. In that case the state machine calls <see cref="Serve"/> again later.
+    /// Serves the read, or returns null if it must wait: for a watched key to change, for the replica to catch up, for a cross-shard
+    /// transaction to finish, or for its rows to be loaded. In that case <see cref="Serve"/> is called again later.
     /// </summary>
     private KvResponse? ServeOrWait(KvStateMachine state, GroupId group, Term term, in KvRequest read)
     {
@@ -241,7 +245,7 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
 
         // A stale list gets the keys out of a replica whose merge or transactions may never end. Its answer names the covered hashes.
         if (read is { Operation: KvOperation.List, Consistency: KvConsistency.Stale })
-            return answers.Serve(state, read, AgeMicros, TimeMillis);
+            return TryPrefetch(state, term, read) ? null : answers.Serve(state, read, AgeMicros, TimeMillis);
         if (state.IsSealed) return answers.Describe(state.Applied, new Conflicted(new Conflict(ConflictKind.Sealed), state.Meta.Epoch));
         bool isSequenced = state.Meta.IsSequenced || Barrier is not null;
 
@@ -249,7 +253,7 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
         // node must route the read again with a newer shard map.
         if (isSequenced && state.Meta.Epoch.Version > KnownVersion && read.Operation != KvOperation.Reach) return answers.AfterSplit(state);
         if (read.Operation == KvOperation.Changes && TryAwaitChange(state, group, term, ChangesRequest.Decode(read.Value))) return null;
-        if (!isSequenced) return answers.Serve(state, read, AgeMicros, TimeMillis);
+        if (!isSequenced) return TryPrefetch(state, term, read) ? null : answers.Serve(state, read, AgeMicros, TimeMillis);
         if (!state.TryBeginRead(ref _point, read, Barrier, KnownVersion, out ReadWait wait))
         {
             WaitsFor = wait.Part is null ? WaitReason.CatchUp : WaitReason.Locked;
@@ -261,6 +265,7 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
         WaitsFor = WaitReason.Apply;
         try
         {
+            if (TryPrefetch(state, term, read)) return null;
             KvResponse response = answers.Serve(state, read, AgeMicros, TimeMillis, isExact: Barrier is { IsExact: true });
             response.LacksReadRevision = Barrier is null;
             return response;
@@ -269,6 +274,17 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
         {
             state.EndRead();
         }
+    }
+
+    /// <summary>A read is prefetched at most once. If its rows have left the caches again by then, APPLY reads them itself.</summary>
+    private bool TryPrefetch(KvStateMachine state, Term term, in KvRequest read)
+    {
+        if (_isPrefetched || !Context.Worker.Prefetcher.Serves(state)) return false;
+        bool isScan = OperationInfo.Scans(read.Operation) || read.Operation == KvOperation.Changes;
+        _isPrefetched = state.Prefetch.Plan(read) is { Count: > 0 } plan
+            && Context.Worker.TryServeAfter(plan, isScan ? PrefetchLane.Scans : PrefetchLane.Keys, this, term, _isByLease);
+        if (_isPrefetched) WaitsFor = WaitReason.DiskRead;
+        return _isPrefetched;
     }
 
     private bool TryAwaitChange(KvStateMachine state, GroupId group, Term term, ChangesRequest changes)

@@ -72,7 +72,11 @@ internal sealed class PiggybackedReads
         try
         {
             ReadPoint point = default;
-            return state.TryBeginRead(ref point, read, barrier, shard.Version, out _) ? state.List(_list, _context.EtcdRows) : null;
+            if (!state.TryBeginRead(ref point, read, barrier, shard.Version, out _)) return null;
+
+            // The sender asks all the missing shards at once, so their rows are then loaded in parallel.
+            bool isOnDisk = _context.Worker.Prefetcher.Serves(state) && state.Prefetch.Plan(_list).Count > 0;
+            return isOnDisk ? null : state.List(_list, _context.EtcdRows);
         }
         catch (StoreDamagedException damage)
         {

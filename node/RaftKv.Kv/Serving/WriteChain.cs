@@ -58,6 +58,7 @@ internal sealed class WriteChain
         {
             status = write.NextStage++ switch
             {
+                WriteStage.Prefetch => HoldForPrefetch(now, shard, write),
                 WriteStage.Quota => HoldForQuotaCheck(now, write),
                 WriteStage.Links => _linkWaits.TryHold(now, write) ? Held(write, WaitReason.LinkFull) : null,
                 WriteStage.Limits => Refuse(write, _tables.Admit(now, write) ?? RefusalForSpace(write)),
@@ -107,11 +108,19 @@ internal sealed class WriteChain
         return _context.KeyClock.RefusalOf(request) is { } refusal ? refusal with { Group = group } : null;
     }
 
+    private RunStatus? HoldForPrefetch(long now, KvStateMachine? shard, Attempt write)
+    {
+        if (shard is null || !_worker.Prefetcher.Serves(shard) || !PrefetchPlanner.ReadsRows(write.Operation)) return null;
+
+        // A held write that meets a transfer is retried at once. Its retry must wait, or it would circle until the transfer ends.
+        if (_worker.TransferTargetOf(write.Group) is not null) return RunStatus.HandingOver;
+        _worker.ReadAsleep(now, write.Group, new WritePrefetch(_context, write, Resume));
+        return RunStatus.Waiting;
+    }
+
     private RunStatus? HoldForQuotaCheck(long now, Attempt write)
     {
         if (Quotas.LimitedPartOf(write.Entry) is not { } limited) return null;
-
-        // A held write that meets a transfer is retried at once. Its retry must wait, or it would circle until the transfer ends.
         if (_worker.TransferTargetOf(write.Group) is not null) return RunStatus.HandingOver;
         Quotas.Hold(now, write, limited);
         return Held(write, WaitReason.Quota);

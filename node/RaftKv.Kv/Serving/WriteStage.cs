@@ -3,6 +3,7 @@ namespace RaftKv.Kv;
 /// <summary>The stages that a write passes at its leader, in order. <see cref="WriteChain"/> runs them.</summary>
 internal enum WriteStage : byte
 {
+    Prefetch,
     Quota,
     Links,
     Limits,

@@ -36,6 +36,9 @@ public enum WaitReason : byte
     /// <summary>The leader's inbox is full, or too much of its log is uncommitted.</summary>
     LeaderBusy,
 
+    /// <summary>The rows that the call needs are being read from the disk.</summary>
+    DiskRead,
+
     /// <summary>The leader is checking the write against a quota that has been reached.</summary>
     Quota,
 

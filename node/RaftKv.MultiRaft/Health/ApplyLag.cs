@@ -9,6 +9,13 @@ internal sealed class ApplyLag
     private long _queued;
     private long _queuedAtLastTick;
     private long _finished;
+    private long _parkedAfter = long.MaxValue;
+
+    /// <summary>The number of items that APPLY has finished or parked. Only APPLY may read it.</summary>
+    public long Finished => _finished;
+
+    /// <summary>Records what <see cref="Finished"/> was when the oldest of the parked items came. That item is still waiting.</summary>
+    public void OnParked(long finished) => Volatile.Write(ref _parkedAfter, finished);
 
     public void OnQueued() => _queued++;
 
@@ -19,7 +26,7 @@ internal sealed class ApplyLag
     {
         if (_queued != _queuedAtLastTick) _ticks.Enqueue((_queued, now));
         _queuedAtLastTick = _queued;
-        long finished = Volatile.Read(ref _finished);
+        long finished = Math.Min(Volatile.Read(ref _finished), Volatile.Read(ref _parkedAfter));
         while (_ticks.TryPeek(out var oldest))
         {
             if (oldest.Queued > finished) return now - oldest.At;

@@ -34,6 +34,13 @@ public interface IOrderedStore : IDisposable
     /// </summary>
     IOrderedCursor OpenCursor(ReadOnlySpan<byte> end = default);
 
+    /// <summary>Whether a read of this node's stores has recently waited for the disk. Any thread may ask, as often as it likes.</summary>
+    bool IsCold => false;
+
+    /// <summary>Returns null if the store is closed, or has no disk. Closing the store stops its loaders, and waits for them.</summary>
+    /// <param name="isProbe">Whether the loader must stop instead of reading a file.</param>
+    IRowLoader? OpenLoader(bool isProbe) => null;
+
     /// <summary>Applies the whole batch atomically: every later read sees all of it, a crash keeps all or nothing.</summary>
     void Write(WriteBatch batch);
 

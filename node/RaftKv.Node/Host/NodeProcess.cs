@@ -322,6 +322,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         MaxInboxBytes = Math.Max(options.Resources.Memory.InboxBytes, options.MaxInflightBytes),
         MaxPersistQueueBytes = Math.Max(options.Resources.Memory.PumpQueueBytes, options.MaxInflightBytes),
         MaxBatchBytes = options.Resources.Memory.LogBatchBytes,
+        PrefetchWorkers = options.Resources.Memory.PrefetchWorkers,
         MaxApplyQueueBytes = options.Resources.Memory.PumpQueueBytes,
         MaxWaitingEntryBytes = options.Resources.Memory.WaitingEntryBytes,
         SnapshotEntries = (ulong)options.SnapshotEntries,

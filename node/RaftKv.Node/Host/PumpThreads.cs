@@ -1,13 +1,14 @@
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Prefetch;
 using RaftKv.Node.Native;
 using RaftKv.Transport;
 
 namespace RaftKv.Node.Host;
 
 /// <summary>
-/// Makes the threads: one each for the pumps STEP, PERSIST and APPLY, and one for snapshots. Consensus never runs on the thread pool, so a
-/// handler that blocks cannot delay a heartbeat.
+/// Makes the threads: one each for the pumps STEP, PERSIST and APPLY, one for snapshots, and those that prefetch. Consensus never runs on
+/// the thread pool, so a handler that blocks cannot delay a heartbeat.
 /// </summary>
 /// <remarks>
 /// STEP never blocks. So a pump or socket loop that has work for it runs it itself when its own <see cref="Turn"/> ends, and saves a switch
@@ -24,6 +25,7 @@ internal sealed class PumpThreads
     private readonly Signal _persist = new();
     private readonly Signal _apply = new();
     private readonly Signal _snapshot = new();
+    private readonly List<Signal> _prefetch = [];
     private readonly Thread[] _threads;
 
     /// <summary>Whoever holds it is "the STEP thread".</summary>
@@ -48,6 +50,7 @@ internal sealed class PumpThreads
             FatalError.GuardedThread("PERSIST", () => Run(Persist, _persist)),
             FatalError.GuardedThread("APPLY", () => Run(host.Applier.RunOnce, _apply)),
             FatalError.GuardedThread("SNAPSHOT", RunSnapshot),
+            .. host.Applier.Prefetcher.Workers.Select(ThreadFor),
         ];
     }
 
@@ -60,11 +63,19 @@ internal sealed class PumpThreads
     public void Stop()
     {
         lock (_stepping) _isStopping = true;
-        foreach (Signal signal in (Signal[])[_step, _persist, _apply, _snapshot]) signal.Set();
+        foreach (Signal signal in (Signal[])[_step, _persist, _apply, _snapshot, .. _prefetch]) signal.Set();
         foreach (Thread thread in _threads) thread.Join();
     }
 
     private static int MillisUntil(long micros) => (int)Math.Clamp((micros - BootClock.NowMicros + 999) / 1000, 1, 1_000);
+
+    private Thread ThreadFor(PrefetchWorker worker)
+    {
+        Signal work = new();
+        _prefetch.Add(work);
+        worker.OnWork = work.Set;
+        return FatalError.GuardedThread("PREFETCH", () => Run(worker.RunOnce, work));
+    }
 
     private void RunStep()
     {

@@ -79,6 +79,9 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     /// <summary>The size of the queue of PERSIST, and again of that of APPLY.</summary>
     public long PumpQueueBytes => Size(Mebi, 2, 4, 6, 16, 32);
 
+    /// <summary>Each worker pins a block of every level of a store while it reads, and a block may hold the largest value.</summary>
+    public int PrefetchWorkers => (int)Size(1, 4, 8, 16, 32);
+
     public long LogBatchBytes => Size(Mebi, 2, 4, 4, 16);
 
     public long WaitingEntryBytes => Size(Mebi, 1, 2, 4, 32, 128);

@@ -10,7 +10,7 @@ internal sealed class MergedCursor : IOrderedCursor
     private readonly Memtable[] _tables;
     private readonly Run[] _runs;
     private readonly byte[] _end;
-    private readonly SkippedDeletes _skipped;
+    private readonly SkippedDeletes? _skipped;
 
     /// <summary>The next row of each run that has one. The last is the lowest key's newest row.</summary>
     private readonly List<(int Run, int Index)> _heads = [];
@@ -21,7 +21,7 @@ internal sealed class MergedCursor : IOrderedCursor
 
     /// <param name="tables">Oldest first. The caller keeps them from being disposed of during this call.</param>
     /// <param name="skipped">That of <paramref name="files"/>.</param>
-    public MergedCursor(IOrderedCursor files, Memtable[] tables, byte[] end, SkippedDeletes skipped)
+    public MergedCursor(IOrderedCursor files, Memtable[] tables, byte[] end, SkippedDeletes? skipped)
     {
         (_files, _tables, _end, _skipped, _runs) = (files, tables, end, skipped, []);
         foreach (Memtable table in tables)
@@ -82,7 +82,7 @@ internal sealed class MergedCursor : IOrderedCursor
             else deletes++;
         }
 
-        if (deletes >= SkippedDeletes.LeastOfMove) _skipped.OnSkipped(deletes, IsValid ? Key : default);
+        if (deletes >= SkippedDeletes.LeastOfMove) _skipped?.OnSkipped(deletes, IsValid ? Key : default);
     }
 
     private void AddHead(int run, int index)

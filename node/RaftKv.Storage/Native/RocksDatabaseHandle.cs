@@ -13,6 +13,9 @@ namespace RaftKv.Storage.Native;
 /// </remarks>
 internal sealed unsafe class RocksDatabaseHandle : SafeHandle
 {
+    /// <summary>The read tier at which a read fails instead of touching a file.</summary>
+    public const int BlockCacheTier = 1;
+
     private readonly RocksCacheHandle _cache;
     private readonly RocksEnvHandle _env;
     private volatile bool _isDisposed;
@@ -26,6 +29,8 @@ internal sealed unsafe class RocksDatabaseHandle : SafeHandle
         _cache = cache;
         _env = env;
         ReadNewest = rocksdb_readoptions_create();
+        ReadCached = rocksdb_readoptions_create();
+        rocksdb_readoptions_set_read_tier(ReadCached, BlockCacheTier);
         WriteWithoutLog = rocksdb_writeoptions_create();
         rocksdb_writeoptions_disable_WAL(WriteWithoutLog, 1);
         SetHandle((nint)db);
@@ -40,6 +45,8 @@ internal sealed unsafe class RocksDatabaseHandle : SafeHandle
     public RocksCompression Compression { get; init; }
 
     public ReadOptions* ReadNewest { get; }
+
+    public ReadOptions* ReadCached { get; }
 
     public WriteOptions* WriteWithoutLog { get; }
 
@@ -77,6 +84,7 @@ internal sealed unsafe class RocksDatabaseHandle : SafeHandle
     {
         rocksdb_close(Pointer);
         rocksdb_readoptions_destroy(ReadNewest);
+        rocksdb_readoptions_destroy(ReadCached);
         rocksdb_writeoptions_destroy(WriteWithoutLog);
         _env.DangerousRelease();
         _cache.DangerousRelease();

@@ -16,11 +16,13 @@ internal sealed unsafe class RocksIteratorHandle : SafeHandle
 
     /// <summary>Opens an iterator over the keys below <paramref name="end"/> (empty: all) as of now.</summary>
     /// <param name="readsAllOnce">It reads large pieces of the files, and leaves nothing in the cache.</param>
-    public RocksIteratorHandle(RocksDatabaseHandle database, ReadOnlySpan<byte> end, bool readsAllOnce) : base(0, ownsHandle: true)
+    public RocksIteratorHandle(RocksDatabaseHandle database, ReadOnlySpan<byte> end, bool readsAllOnce, bool isProbe = false)
+        : base(0, ownsHandle: true)
     {
         database.AddUser(); // throws when disposed, before anything is allocated
         _database = database;
         _options = rocksdb_readoptions_create();
+        if (isProbe) rocksdb_readoptions_set_read_tier(_options, RocksDatabaseHandle.BlockCacheTier);
         if (readsAllOnce)
         {
             rocksdb_readoptions_set_fill_cache(_options, 0);

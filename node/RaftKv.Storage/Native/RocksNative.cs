@@ -95,6 +95,7 @@ internal static unsafe partial class RocksNative
     [LibraryImport(Library)] internal static partial ReadOptions* rocksdb_readoptions_create();
     [LibraryImport(Library)] internal static partial void rocksdb_readoptions_destroy(ReadOptions* options);
     [LibraryImport(Library)] internal static partial void rocksdb_readoptions_set_fill_cache(ReadOptions* options, byte value);
+    [LibraryImport(Library)] internal static partial void rocksdb_readoptions_set_read_tier(ReadOptions* options, int tier);
     [LibraryImport(Library)] internal static partial void rocksdb_readoptions_set_readahead_size(ReadOptions* options, nuint bytes);
     /// <summary>Keeps the pointer: <paramref name="key"/> must stay until the options' iterators are gone.</summary>
     [LibraryImport(Library)] internal static partial void rocksdb_readoptions_set_iterate_upper_bound(ReadOptions* options, byte* key, nuint length);

@@ -18,9 +18,11 @@ public sealed class SimShardStores(SplitMix? random = null, int flushChance = 0,
     /// <summary>Whether flushes hang, so that every store asks its node to take no more writes.</summary>
     public bool IsFull { get; set; }
 
+    public SimPageCache PageCache { get; } = new();
+
     public IOrderedStore Create(GroupId group, ulong generation)
     {
-        SimStore store = new(random, flushChance, group.IsController ? null : onWritten) { Owner = this };
+        SimStore store = new(random, flushChance, group.IsController ? null : onWritten) { Owner = this, PageCache = PageCache };
         if (!_stores.TryAdd((group.Value, generation), store)) throw new StoreFailedException($"{group}/{generation}: exists");
         return store;
     }
@@ -133,6 +135,10 @@ public sealed class SimStore(SplitMix? random = null, int flushChance = 0, Actio
 
     public SimShardStores? Owner { get; init; }
 
+    public SimPageCache PageCache { get; init; } = new();
+
+    public bool IsCold => PageCache.IsCold;
+
     public bool IsFull => Owner is { IsFull: true };
 
     /// <summary>It is being filled with a snapshot's files, and not a store yet.</summary>
@@ -145,6 +151,7 @@ public sealed class SimStore(SplitMix? random = null, int flushChance = 0, Actio
 
     public byte[]? Get(ReadOnlySpan<byte> key)
     {
+        PageCache.OnRead(this, key, isPrefetch: false);
         lock (_gate) return Whole(_rows).Find(key);
     }
 
@@ -154,6 +161,8 @@ public sealed class SimStore(SplitMix? random = null, int flushChance = 0, Actio
     }
 
     public IOrderedCursor OpenCursor(ReadOnlySpan<byte> end = default) => new Cursor(this, end.ToArray());
+
+    public IRowLoader OpenLoader(bool isProbe) => new Loader(this, isProbe);
 
     private SortedRows Whole(SortedRows rows) => IsRotten ? throw new StoreDamagedException("a block's checksum is wrong") : rows;
 
@@ -166,6 +175,7 @@ public sealed class SimStore(SplitMix? random = null, int flushChance = 0, Actio
             _openCursors = 0;
             foreach (WriteBatch.Row row in batch)
             {
+                PageCache.Add(this, row.Key);
                 if (row.IsPut) _rows.Put(row.Key.ToArray(), row.Value.ToArray());
                 else _rows.Remove(row.Key);
             }
@@ -220,6 +230,30 @@ public sealed class SimStore(SplitMix? random = null, int flushChance = 0, Actio
     /// <summary>Closing flushes nothing here, so that nothing depends on it.</summary>
     public void Dispose() { }
 
+    private sealed class Loader(SimStore store, bool isProbe) : IRowLoader
+    {
+        public bool IsStopped { get; private set; }
+
+        public IOrderedCursor OpenCursor(ReadOnlySpan<byte> endKey) => new Cursor(store, endKey.ToArray()) { Loader = this };
+
+        public int? Load(ReadOnlySpan<byte> key, Span<byte> head)
+        {
+            if (!TryRead(key) || store.Whole(store._rows).Find(key) is not { } value) return null;
+            value.AsSpan(0, Math.Min(value.Length, head.Length)).CopyTo(head);
+            return value.Length;
+        }
+
+        public bool TryRead(ReadOnlySpan<byte> row)
+        {
+            if (isProbe) return !(IsStopped |= !store.PageCache.Has(store, row));
+            if (store.PageCache.FailsLoads) throw new StoreFailedException("too many open files");
+            store.PageCache.OnRead(store, row, isPrefetch: true);
+            return true;
+        }
+
+        public void Dispose() { }
+    }
+
     private sealed class Cursor : IOrderedCursor
     {
         private readonly SimStore _store;
@@ -241,15 +275,25 @@ public sealed class SimStore(SplitMix? random = null, int flushChance = 0, Actio
             _position = _view.Count;
         }
 
+        public Loader? Loader { get; init; }
+
         public bool IsValid => _position < _view.Count && (_end.Length == 0 || _view.KeyAt(_position).AsSpan().SequenceCompareTo(_end) < 0);
 
         public ReadOnlySpan<byte> Key => _view.KeyAt(_position);
 
         public ReadOnlySpan<byte> Value => _view.ValueAt(_position);
 
-        public void Seek(ReadOnlySpan<byte> key) => _position = _view.LowerBound(key);
+        public void Seek(ReadOnlySpan<byte> key) => MoveTo(_view.LowerBound(key));
 
-        public void Next() => _position++;
+        public void Next() => MoveTo(_position + 1);
+
+        private void MoveTo(int position)
+        {
+            _position = position;
+            if (!_store.IsCold || !IsValid) return;
+            if (Loader is null) _store.PageCache.OnRead(_store, Key, isPrefetch: false);
+            else if (!Loader.TryRead(Key)) _position = _view.Count;
+        }
 
         public void Dispose()
         {

@@ -28,9 +28,10 @@ internal class RouterNode
         Links = new FakeLinks(trace) { Nodes = [.. map.Shards.SelectMany(shard => shard.Replicas).Select(replica => new NodeId(replica.NodeId)).Distinct().Where(node => node != N1)] };
         MemoryLog log = new(trace);
         SimShardStores stores = new();
+        PageCache = stores.PageCache;
         RecoveredLog born = NodeBirth.Run(new DiskIdentity(0xC1, N1, 0xD1, "n1", map.ToFile()), map, log, stores);
         if (hasGroupZero) born = born with { Groups = [CreateGroupZero(born.Groups[0].CommitPoint, log, stores), .. born.Groups] };
-        HostOptions options = new() { Node = N1, BootId = 1, Seed = 1, ElectionTimeoutMicros = NeverMicros };
+        HostOptions options = new() { Node = N1, BootId = 1, Seed = 1, ElectionTimeoutMicros = NeverMicros, PrefetchWorkers = 1 };
         Machines = new KvStateMachines(stores, limits ?? Limits.Default, Limits.Mebi, heldBytes: 64 * 1024);
         Host = MultiRaftHost.Start(host?.Invoke(options) ?? options, born, log, Machines, Links, Now);
         RouterOptions routerOptions = new("n1", BootId) { WallClock = new NodeClock(this) };
@@ -52,6 +53,8 @@ internal class RouterNode
     public static NodeId N3 { get; } = NodeOf("n3");
 
     public ShardMap Map { get; }
+
+    public SimPageCache PageCache { get; }
 
     public FakeLinks Links { get; }
 
@@ -164,6 +167,12 @@ internal class RouterNode
         bool any;
         do any = Host.Worker.RunOnce(Now) | (!IsDiskPaused && Host.LogWriter.RunOnce(Now)) | (!IsApplyPaused && Host.Applier.RunOnce());
         while (any);
+    }
+
+    /// <summary>Runs the loads that are waiting, and what follows from them.</summary>
+    public void Prefetch()
+    {
+        while (Host.Applier.Prefetcher.Workers[0].RunOnce()) Settle();
     }
 
     public void After(long micros)

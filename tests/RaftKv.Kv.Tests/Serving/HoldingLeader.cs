@@ -9,6 +9,7 @@ namespace RaftKv.Kv.Tests.Serving;
 /// <summary>The places in which a write can wait before the log.</summary>
 public enum Hold
 {
+    Prefetch,
     Quota,
     Links,
     Merge,
@@ -57,6 +58,7 @@ internal sealed class HoldingLeader : RouterNode
         (IsApplyPaused, _sequencer.IsSilent) = (false, false);
         Router.Sequence.Gate.Resend(Now);
         Shard.Pace.Reset();
+        Prefetch();
         byte[] abort = new Resolution(ResolutionKind.Abort, s_holder, Hash: 0).ToRequest().Encode();
         if (_hold == Hold.Lock && Host.Worker.Propose(Now, Group.Group, FeatureLevel.Newest, abort, null).Status == ProposeStatus.Appended)
             last++;
@@ -93,6 +95,13 @@ internal sealed class HoldingLeader : RouterNode
     {
         switch (_hold)
         {
+            case Hold.Prefetch:
+                Shard.ResizeCaches(0);
+                Call(Write with { Value = default });
+                Acknowledge();
+                Shard.Flush();
+                PageCache.Evict();
+                break;
             case Hold.Quota:
                 Put();
                 Acknowledge();

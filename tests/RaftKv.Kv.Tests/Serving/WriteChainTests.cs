@@ -81,6 +81,7 @@ public sealed class WriteChainTests
     });
 
     [Theory]
+    [InlineData(Hold.Prefetch, WaitReason.DiskRead)]
     [InlineData(Hold.Quota, WaitReason.Quota)]
     [InlineData(Hold.Links, WaitReason.LinkFull)]
     [InlineData(Hold.Merge, WaitReason.Merge)]
@@ -95,6 +96,21 @@ public sealed class WriteChainTests
         node.Tick();
         Assert.Equal([(reason, 50)], put.Waits!.Longest);
         Assert.Equal(2 * RouterNode.TickMicros, node.Router.Options.Waits!.MicrosOf(reason));
+    }
+
+    [Fact]
+    public void Calls_that_wait_for_the_disk_hold_up_no_other_write_of_their_shard()
+    {
+        HoldingLeader node = new(Hold.Prefetch);
+        TestCall put = node.Call(node.Write);
+        TestCall get = node.Call(new KvRequest(KvOperation.Get, node.Write.Key, Consistency: KvConsistency.Stale));
+        TestCall other = node.Call(new KvRequest(KvOperation.Put, new byte[] { 0xFF }));
+        node.Acknowledge();
+        Assert.Equal((false, false, true), (put.IsCompleted, get.IsCompleted, other.IsCompleted));
+        Assert.Equal(WaitReason.DiskRead, get.WaitsFor);
+        node.Release();
+        Assert.All([put, get], static call => Assert.True(call.Response is { Error: null, Existed: true }));
+        Assert.Empty(node.PageCache.Missed);
     }
 
     private static int ReleaseAfter(Meanwhile meanwhile, HoldingLeader node)

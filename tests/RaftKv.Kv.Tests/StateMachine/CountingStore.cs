@@ -15,6 +15,10 @@ internal sealed class CountingStore(IOrderedStore store) : IOrderedStore
 
     public StoreSize Size => store.Size;
 
+    public bool IsCold => store.IsCold;
+
+    public IRowLoader? OpenLoader(bool isProbe) => store.OpenLoader(isProbe);
+
     public byte[]? Get(ReadOnlySpan<byte> key)
     {
         Reads++;

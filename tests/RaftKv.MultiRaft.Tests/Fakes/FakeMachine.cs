@@ -1,4 +1,5 @@
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Prefetch;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -58,6 +59,17 @@ internal sealed class FakeMachine(GroupId group, LogIndex applied, Trace trace) 
 
     /// <summary>The checkpoints made, the disposed ones too.</summary>
     public List<FakeCheckpoint> Checkpoints { get; } = [];
+
+    /// <summary>While this is set, the machine is cold. The function gets the number of entries to plan.</summary>
+    public Func<int, PrefetchPlan>? Planner { get; set; }
+
+    public LogIndex LateEntry { get; set; }
+
+    public bool IsCold => Planner is not null;
+
+    public bool IsPlannedLate(in Entry entry) => entry.Index == LateEntry;
+
+    public PrefetchPlan? PlanEntries(ReadOnlySpan<Entry> entries) => Planner?.Invoke(entries.Length);
 
     public void Begin() => _entries = 0;
 

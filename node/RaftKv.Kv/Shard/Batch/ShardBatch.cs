@@ -2,6 +2,7 @@ using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Prefetch;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -125,6 +126,8 @@ internal sealed class ShardBatch
 
     /// <summary>Without the bound, a seek past the tag's last row would step over every deleted row of the next tag.</summary>
     public IOrderedCursor OpenCursor(byte tag) => Store.OpenCursor([(byte)(tag + 1)]);
+
+    public PrefetchPlan NewPlan() => new(Group, Meta.Applied, Store.OpenLoader);
 
     public void SetMerge(MergeRow merge)
     {

@@ -43,6 +43,14 @@ internal sealed class DeadlineRows(ShardBatch shard, byte tag)
         }
     }
 
+    /// <summary>Returns the keys of the stored rows that will have passed at a time. It changes nothing.</summary>
+    public IEnumerable<byte[]> PeekPassed(ulong timeMillis)
+    {
+        if (NextMillis is not { } first || first > timeMillis) yield break;
+        using IOrderedCursor cursor = SeekTo(first);
+        for (; cursor.IsValid && RowLayout.DeadlineOf(cursor.Key, tag) <= timeMillis; cursor.Next()) yield return cursor.Key.ToArray();
+    }
+
     /// <summary>Looks <see cref="NextMillis"/> up. No rows may be held.</summary>
     public void FindNext()
     {

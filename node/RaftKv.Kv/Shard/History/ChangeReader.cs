@@ -1,6 +1,7 @@
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Prefetch;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -45,6 +46,15 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
         shard.WriteHeld();
         ChangesChunk chunk = ReadChanges(asked);
         return chunk.Next == 0 ? Reserve.Find(asked, chunk) ?? chunk : chunk;
+    }
+
+    /// <summary>Plans what <see cref="Read"/> will read.</summary>
+    public void Plan(PrefetchPlan plan, ChangesRequest asked)
+    {
+        if (asked.AsksForLocks || asked.Revision == 0 || asked.Revision < shard.Meta.SweptRevision) return;
+        if (asked.Revision > shard.LastWritten || shard.Meta.Range.Intersect(asked.Hashes) is not { } owned) return;
+        shard.WriteHeld();
+        plan.Add(new ChangesLoad(asked with { Hashes = owned }, shard.Now, KeyReader.MaxListSteps, MaxPassedBytes));
     }
 
     /// <summary>Answers <see cref="ChangesRequest.Locks"/>.</summary>

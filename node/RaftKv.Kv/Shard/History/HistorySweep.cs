@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Prefetch;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
@@ -107,6 +108,15 @@ internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
         if (postpones) PostponeSweep();
         if (compactRevision > Meta.CompactRevision) GiveUp(compactRevision);
         else PutHistory();
+    }
+
+    /// <summary>Plans what a <see cref="Step"/> at this shard time will read.</summary>
+    public void PlanStep(PrefetchPlan plan, ulong timeMillis)
+    {
+        if (!Meta.IsSweeping && !(IsPlanned && Meta.Sweep.NextMillis <= timeMillis)) return;
+        byte[] start = ChangeRow.StartKey(_row, Meta.SweptRevision, Meta.Sweep.Item).ToArray();
+        byte[] end = ChangeRow.StartKey(_row, (Meta.IsSweeping ? Meta.SweepLimit : NextLimit) + 1).ToArray();
+        plan.Add(new WalkLoad(start, end, MaxSweptPerEntry, MaxSweptBytesPerEntry));
     }
 
     /// <summary>Compacts as far as the rule allows, and sweeps what is due. No rows of earlier entries may be held.</summary>

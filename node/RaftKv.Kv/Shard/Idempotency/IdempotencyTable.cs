@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Prefetch;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -119,6 +120,13 @@ internal sealed class IdempotencyTable
         _shard.Pace.OnWritten(_row.Length);
         AddRow(name.Id, name.IsShort, Meta.ShardTimeMillis + KeptMillis(name) + name.KeyAheadMillis);
         return result;
+    }
+
+    /// <summary>Plans the search for the record of a write, unless the write is known to be new.</summary>
+    public void Plan(PrefetchPlan plan, ReadOnlyMemory<byte> key, in KvRequest request, uint item = 0)
+    {
+        WriteId id = NameOf(key, Meta.FeatureLevel, request, item, fingerprint: 0).Id;
+        if (!Meta.IsFirstLevel && !_recent.IsSurelyNew(id)) _records.Plan(plan, id);
     }
 
     public WriteRecord? Find(in WriteId id) => !_recent.IsSurelyNew(id) && _records.Find(id) is { } row ? WriteRecord.Read(row) : null;

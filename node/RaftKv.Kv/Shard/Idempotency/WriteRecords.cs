@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Runtime.InteropServices;
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Prefetch;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
@@ -42,6 +43,12 @@ internal sealed class WriteRecords(IOrderedStore store, WriteBatch batch, ulong 
         for (; pack.Length > HeadBytes && pack.Length >= LengthOf(pack); pack = pack[LengthOf(pack)..])
             records.Add(pack[HeadBytes..LengthOf(pack)].ToArray());
         return pack.IsEmpty && records.Count > 0 ? records : null;
+    }
+
+    public void Plan(PrefetchPlan plan, in WriteId id)
+    {
+        plan.Add(new ExactLoad(KeyOf(id).ToArray()));
+        if (id.KeyMillis != 0 && id.KeyMillis <= _latestMillis) plan.Add(new ExactLoad(KeyOfPack(id.KeyMillis).ToArray()));
     }
 
     public byte[]? Find(in WriteId id)

@@ -189,6 +189,11 @@ internal sealed class LeaseTable : ILeaseCounts
         lock (_lock) return _byDeadline.Take(MaxEndedLeases).TakeWhile(lease => lease.DeadlineMillis <= last).Count();
     }
 
+    /// <summary>Returns the leases that <see cref="TakeDue"/> may end at a time. It changes nothing.</summary>
+    public IEnumerable<long> PeekDue(ulong timeMillis) => _pause.UntilMillis > timeMillis
+        ? []
+        : _byDeadline.Take(MaxEndedLeases).TakeWhile(lease => lease.DeadlineMillis <= timeMillis).Select(static lease => lease.Id);
+
     /// <summary>
     /// The leases that this entry ends, within its revisions and half of its budget, but at least one. The caller removes them.
     /// </summary>

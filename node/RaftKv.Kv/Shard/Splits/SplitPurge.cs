@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft.Prefetch;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -65,6 +66,11 @@ internal sealed class SplitPurge(ShardBatch shard, VersionStore versions)
 #endif
         versions.Blocks.Clear();
         ResumeAt([RowLayout.VersionTag]);
+    }
+
+    public void PlanStep(PrefetchPlan plan)
+    {
+        if (_from is not null) VersionWalk.Plan(plan, _from);
     }
 
     /// <summary>Purges the next rows. No rows of earlier entries may be held.</summary>

@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Prefetch;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
@@ -13,16 +14,19 @@ internal sealed class FolderScan(ShardBatch shard)
     /// <summary>The number of rows that all pages have passed.</summary>
     public long Steps { get; private set; }
 
+    /// <summary>Plans what <see cref="Read"/> will read.</summary>
+    public static void Plan(PrefetchPlan plan, UsageRequest asked) =>
+        plan.Add(new WalkLoad(StartOf(asked, new()).ToArray(), EndOf(asked, new()).ToArray(), KeyReader.MaxListSteps, MaxStoredBytes));
+
     /// <param name="covered">The requested hashes that the shard owns.</param>
     public UsagePage Read(UsageRequest asked, HashRange covered, ulong activity)
     {
         shard.WriteHeld();
         ulong since = asked.Since ?? shard.Meta.Revision;
         (ByteWriter scratch, ByteWriter key, ByteWriter keyRows) = (new(), new(), new());
-        byte[] end = EtcdRange.EndOfPrefix(asked.Rule.Prefix.Span);
-        using IOrderedCursor cursor = shard.Store.OpenCursor(end.Length == 0 ? [RowLayout.VersionTag + 1] : RowLayout.KeyPrefix(scratch, end));
+        using IOrderedCursor cursor = shard.Store.OpenCursor(EndOf(asked, scratch));
         (ReadOnlyMemory<byte> first, ulong revision) = asked.From;
-        cursor.Seek(revision == 0 ? RowLayout.KeyPrefix(scratch, first.Span) : RowLayout.VersionKey(scratch, first.Span, revision));
+        cursor.Seek(StartOf(asked, scratch));
 
         // A page that resumes among the old versions of a key must not take the first of them for the newest.
         if (revision != 0) RowLayout.KeyPrefix(keyRows, first.Span);
@@ -52,6 +56,15 @@ internal sealed class FolderScan(ShardBatch shard)
         UsagePage PageUpTo(UsageCursor? next) =>
             new(covered, since, activity, rows.Finish(), next) { MayLackDeletes = shard.Meta.CompactRevision > asked.Since };
     }
+
+    private static ReadOnlySpan<byte> StartOf(UsageRequest asked, ByteWriter scratch)
+    {
+        (ReadOnlyMemory<byte> first, ulong revision) = asked.From;
+        return revision == 0 ? RowLayout.KeyPrefix(scratch, first.Span) : RowLayout.VersionKey(scratch, first.Span, revision);
+    }
+
+    private static ReadOnlySpan<byte> EndOf(UsageRequest asked, ByteWriter scratch) =>
+        EtcdRange.EndOfPrefix(asked.Rule.Prefix.Span) is [_, ..] end ? RowLayout.KeyPrefix(scratch, end) : [RowLayout.VersionTag + 1];
 
     /// <summary>The row of a run stands for several versions, and has the length of only the last. So the history is an estimate.</summary>
     private FolderTotals TotalsOf(ReadOnlySpan<byte> key, in KeyVersion version, bool isNewest, ulong since)

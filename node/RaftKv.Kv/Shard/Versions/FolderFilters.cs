@@ -65,6 +65,7 @@ internal sealed class FolderFilters(IOrderedStore store, HeldVersions held, long
     /// <summary>A scan has found no row in the range. Returns the work of making a new filter, as a number of small rows.</summary>
     public int OnMiss(in EtcdRange range)
     {
+        if (store.IsCold) return 0; // Nobody has prefetched the rows that a new filter needs.
         if (FolderOf(range.Prefix.Span) is not { IsEmpty: false } folder || ++_misses < minKeys / 8 || !held.IsEmpty) return 0;
         _misses = 0;
         long maxBytes = _cacheBytes / 2;

@@ -65,6 +65,26 @@ internal sealed class KeyBlocks(long cacheBytes, int minKeys)
         return next == first ? null : sum;
     }
 
+    /// <summary>Returns the first stretches of a range that a count at the revision need not scan.</summary>
+    /// <param name="shownKeys">The count begins after this many keys. Blocks are listed one by one until then, and joined later.</param>
+    public List<(byte[] Start, byte[] End)> Known(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end, ulong revision, long shownKeys)
+    {
+        const int MaxStretches = 128;
+        List<(byte[] Start, byte[] End)> known = [];
+        bool joins = false;
+        for (int at = _blocks.IndexFrom(start); at < _blocks.Count && known.Count < MaxStretches && !EndsAfter(_blocks[at], end); at++)
+        {
+            KeyBlock block = _blocks[at];
+            if (block.Changed > revision || start.SequenceCompareTo(block.Start) > 0) continue;
+            if (joins && AreEqual(known[^1].End, block.Start)) known[^1] = (known[^1].Start, block.End);
+            else known.Add((block.Start, block.End));
+            joins = shownKeys <= 0;
+            shownKeys -= block.Count;
+        }
+
+        return known;
+    }
+
     /// <summary>Returns where a scan from <paramref name="start"/> must end, so that it stays within one block or between two.</summary>
     public byte[] EndOfScan(byte[] start, byte[] end)
     {

@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
+using RaftKv.MultiRaft.Prefetch;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -53,11 +54,7 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
         if (Mutants.On(Mutant.ListChunksOfDifferentStates)) revision = shard.Meta.Revision;
 #endif
         shard.WriteHeld();
-
-        // The blocks count all keys of the shard, so they are of no use if some hashes in the range are not wanted.
-        bool wantsAll = covered == shard.Meta.Range || (new EtcdRange(asked.Start, asked.End).Hash is { } hash && covered.Contains(hash));
-        bool countsToEnd = asked.CountsRest || asked is { CountOnly: true, MaxRows: uint.MaxValue };
-        if (!wantsAll || !countsToEnd) return Scan(asked, covered, revision, etcdRows);
+        if (!CountsByBlocks(asked, covered)) return Scan(asked, covered, revision, etcdRows);
         KvListChunk chunk = asked.CountOnly
             ? new(covered, revision, asked.Start, 0, [])
             : Scan(asked with { CountsRest = false }, covered, revision, etcdRows);
@@ -65,6 +62,29 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
         (ulong count, byte[]? next) = _counter.Count(start.ToArray(), asked.End.ToArray(), revision, MaxListSteps);
         return chunk with { Count = chunk.Count + count, Next = next is null ? default(ReadOnlyMemory<byte>?) : next };
     }
+
+    /// <summary>Plans what <see cref="List"/> will read.</summary>
+    public void Plan(PrefetchPlan plan, KvListRequest asked)
+    {
+        if (shard.Meta.Range.Intersect(asked.Range) is not { } covered) return;
+        shard.WriteHeld();
+        uint maxBytes = (uint)Math.Min(uint.MaxValue, (asked.MeasureOnly ? MeasuredChunks : 1L) * asked.MaxBytes);
+        asked = asked with { Range = covered, Revision = asked.Revision == 0 ? shard.Now : asked.Revision, MaxBytes = maxBytes };
+        if (!CountsByBlocks(asked, covered))
+        {
+            versions.Plan(plan, asked, MaxListSteps, counted: []);
+            return;
+        }
+
+        // A count finishes the block in which its steps run out.
+        var counted = versions.Blocks.Known(asked.Start.Span, asked.End.Span, asked.Revision, asked.CountOnly ? 0 : asked.MaxRows);
+        versions.Plan(plan, asked, MaxListSteps + (int)versions.Blocks.MaxKeys, counted);
+    }
+
+    /// <summary>The blocks count all keys of the shard, so they are of no use if some hashes in the range are not wanted.</summary>
+    private bool CountsByBlocks(KvListRequest asked, HashRange covered) =>
+        (asked.CountsRest || asked is { CountOnly: true, MaxRows: uint.MaxValue })
+        && (covered == shard.Meta.Range || (new EtcdRange(asked.Start, asked.End).Hash is { } hash && covered.Contains(hash)));
 
     private KvListChunk Scan(KvListRequest asked, HashRange covered, ulong revision, ByteWriter? etcdRows)
     {

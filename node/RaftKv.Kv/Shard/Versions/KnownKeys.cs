@@ -45,7 +45,7 @@ internal sealed class KnownKeys(ShardBatch shard, NewestVersions newest, HeldVer
         if (Mutants.On(Mutant.UnloadedKeyCountsAsAbsent)) return true;
 #endif
         if (_loadFrom is null || TryInherit(key, out version)) return true;
-        if (_misses++ % MissesPerPiece == 0) LoadKeys();
+        if (!shard.Store.IsCold && _misses++ % MissesPerPiece == 0) LoadKeys();
         return false;
     }
 

@@ -82,6 +82,9 @@ internal sealed class NewestVersions(long maxBytes, int maxGrowth = NewestVersio
         _versions.Set(key, MemoryMarshal.AsBytes(fields));
     }
 
+    public bool HasValueAt(ReadOnlySpan<byte> key, ulong revision) =>
+        _values.Get(key) is { IsEmpty: false } data && MemoryMarshal.Read<ulong>(data) == revision;
+
     /// <summary>Null if it is not here.</summary>
     public byte[]? ValueAt(ReadOnlySpan<byte> key, ulong revision)
     {

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft.Prefetch;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv;
@@ -29,6 +30,17 @@ public sealed class QuotaMeter
     public ShardUse? Report(AppliedMembers shard, LogIndex applied) => _counters is var counters && counters.AreOf(shard.Range, shard.Epoch)
         ? new(counters.Hashes, counters.Version, applied, Array.ConvertAll(counters.All, static counter => counter.ToShare()))
         : null;
+
+    /// <summary>Plans what the next <see cref="Count"/> will read of the first unfinished prefix.</summary>
+    public PrefetchPlan PlanCount(QuotaSet quotas)
+    {
+        Adopt(quotas);
+        PrefetchPlan plan = _shard.NewPlan();
+        if (Array.Find(_counters.All, static counter => counter.Next is not null) is not { } counter) return plan;
+        KvListRequest scan = new(HashRange.Full, counter.Next, counter.End, _shard.Meta.Revision, uint.MaxValue, 0, CountOnly: true);
+        _versions.Plan(plan, scan, KeyReader.MaxListSteps, counted: []);
+        return plan;
+    }
 
     /// <summary>Adopts these quotas, and counts the next keys. Call this between batches.</summary>
     /// <returns>The work done, which is one unit for each row and for each KiB of keys and values.</returns>

@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Prefetch;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
@@ -186,6 +187,27 @@ internal sealed class VersionStore : IDisposable
         found = Seek(cursor, key, revision);
         if (!found.HasValue) return null;
         return Skips(key, found) ? [] : RowLayout.ValueOf(found.IsInRun ? _runs.VersionAt(found.Revision) : cursor.Value).ToArray();
+    }
+
+    /// <summary>Plans what <see cref="Find"/> or <see cref="Read"/> would not find in the shard's caches.</summary>
+    public void Plan(PrefetchPlan plan, ReadOnlySpan<byte> key, ulong revision = 0, bool wantsValue = false)
+    {
+        if (!_shard.Owns(key)) return;
+        if (revision == 0) revision = _shard.Past;
+        if (revision != 0 || !_known.TryGet(key, out KeyVersion newest))
+            plan.Add(new VersionLoad(key.ToArray(), revision, wantsValue));
+        else if (wantsValue && newest.HasValue && !_newest.HasValueAt(key, newest.Revision) && !_held.TryGet(key, out _, out _))
+            plan.Add(new ExactLoad(VersionLoad.RowOfValue(_key, key, newest.Revision, newest.IsInRun).ToArray()));
+    }
+
+    /// <summary>Plans a <see cref="Scan"/>. See <see cref="RangeLoad"/> for the parameters.</summary>
+    public void Plan(PrefetchPlan plan, KvListRequest scan, int maxKeys, IReadOnlyList<(byte[] Start, byte[] End)> counted)
+    {
+        if (_folders.Excludes(new EtcdRange(scan.Start, scan.End))) return;
+        if (counted.Count == 0 && _emptyRanges.From(scan.Start.Span) is { } empty && empty.Since <= scan.Revision
+            && scan.Start.Span.SequenceCompareTo(empty.Start) >= 0)
+            scan = scan with { Start = empty.End };
+        if (!new EtcdRange(scan.Start, scan.End).IsEmpty) plan.Add(new RangeLoad(scan, maxKeys, counted));
     }
 
     /// <summary>The value of a version that was just found; valid until the next write or read.</summary>

@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Prefetch;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
@@ -9,6 +10,9 @@ internal static class VersionWalk
 {
     private const int MaxRows = 1_000;
     private const int MaxBytes = Limits.Mebi;
+
+    /// <summary>Plans what a step will read.</summary>
+    public static void Plan(PrefetchPlan plan, byte[] from) => plan.Add(new WalkLoad(from, [RowLayout.VersionTag + 1], MaxRows, MaxBytes));
 
     /// <summary>Returns the row at which the next step resumes; null after the last.</summary>
     /// <param name="isEntry">The step is work of the entry that is being applied.</param>

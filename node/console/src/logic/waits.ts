@@ -15,6 +15,7 @@ export const hints = new Map([
     ["peer-full", "Another node is short of memory"],
     ["transfer", "The shard is changing its leader"],
     ["leader-busy", "The leader has too many writes"],
+    ["disk-read", "The data is not in memory"],
     ["quota", "Checking a full quota"],
     ["merge", "A merge is holding writes back"],
     ["locked", "A transaction holds the key"],

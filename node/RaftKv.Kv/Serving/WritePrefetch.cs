@@ -1,0 +1,26 @@
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Prefetch;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Holds one write at its leader while the rows that it will read are loaded. In the log, it would delay every later write of its shard,
+/// and every read that needs its revision.
+/// </summary>
+/// <remarks>Only APPLY knows which rows the shard has cached, so the write goes there first, as a read.</remarks>
+internal sealed class WritePrefetch(ServingContext context, Attempt write, ResumeWrite resume) : IReadOwner
+{
+    public bool IsWanted => write.IsWanted;
+
+    public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease)
+    {
+        PrefetchPlan plan = ((KvStateMachine)machine).Prefetch.Plan(KvRequest.Decode(write.Entry));
+        if (plan.Count > 0) write.WaitsFor = WaitReason.DiskRead;
+        if (!context.Worker.Prefetcher.TryBegin(plan, PrefetchLane.Keys, () => IsWanted, Resume)) Resume();
+    }
+
+    public void OnDropped() => write.OnSuperseded();
+
+    private void Resume() => context.Post(now => resume(now, write));
+}

@@ -1,0 +1,40 @@
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Prefetch;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>Loads the version of a key that stood at a revision. Zero means the newest.</summary>
+internal sealed class VersionLoad(byte[] key, ulong revision, bool wantsValue) : RowLoad
+{
+    /// <summary>The part of a change that leads to the one before it fits this many bytes.</summary>
+    private const int ChangeHeadBytes = 32;
+
+    /// <summary>Returns the key of the row that holds the value of a version.</summary>
+    public static ReadOnlySpan<byte> RowOfValue(ByteWriter scratch, scoped ReadOnlySpan<byte> key, ulong revision, bool isInRun) =>
+        isInRun ? ChangeRow.StartKey(scratch, revision) : RowLayout.VersionKey(scratch, key, revision);
+
+    /// <summary>Loads the changes of a run, from its last one back to the one that stood at the revision.</summary>
+    public static void FollowRun(IRowLoader rows, ByteWriter scratch, in KeyVersion last, ulong revision, bool wantsValue)
+    {
+        if (!last.IsInRun || (!wantsValue && last.Revision <= revision)) return;
+        Span<byte> head = stackalloc byte[ChangeHeadBytes];
+        for (ulong at = last.Revision; rows.Load(ChangeRow.StartKey(scratch, at), head) is not null && at > revision;)
+        {
+            ulong before = new ChangeRow(scratch.Written, head).Change!.Value.Superseded;
+            if (before >= at || before < last.RunStart) return;
+            at = before;
+        }
+    }
+
+    protected override void Read(IRowLoader rows, Func<bool> mayStep)
+    {
+        ByteWriter row = new(key.Length + 16);
+        ulong at = revision == 0 ? ulong.MaxValue : revision;
+        using IOrderedCursor cursor = rows.OpenCursor([RowLayout.VersionTag + 1]);
+        cursor.Seek(revision == 0 ? RowLayout.KeyPrefix(row, key) : RowLayout.VersionKey(row, key, revision));
+        if (!cursor.IsValid || !mayStep() || RowLayout.RevisionOf(cursor.Key, RowLayout.KeyPrefix(row, key)) is not { } first) return;
+        KeyVersion found = RowLayout.ReadVersion(first, cursor.Value);
+        FollowRun(rows, row, found, at, wantsValue);
+    }
+}

@@ -1,0 +1,169 @@
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.MultiRaft.Prefetch;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>Predicts which rows a request or an entry will read from the store. A wrong prediction costs only time.</summary>
+/// <remarks>Only APPLY may use this class, between batches. It changes no row.</remarks>
+internal sealed class PrefetchPlanner(
+    ShardBatch shard, VersionStore versions, KeyReader reader, TtlIndex ttls, ShardLeases leases, IdempotencyTable idempotency,
+    HistorySweep history, ChangeReader changes, SplitPurge purge)
+{
+    /// <summary>The ranges of one transaction share these bounds, because its untaken branches would otherwise cost a lot.</summary>
+    private const int MaxTxnRangeKeys = 2_000, MaxTxnRangeBytes = Limits.Mebi;
+
+    /// <summary>Tells whether a write may read rows. Renewals and grants never do, so they never wait for a prefetch.</summary>
+    public static bool ReadsRows(KvOperation write) => write is KvOperation.Put or KvOperation.Delete or KvOperation.Batch
+        or KvOperation.Txn or KvOperation.EtcdTxn or KvOperation.Revoke or KvOperation.Prepare or KvOperation.Finish;
+
+    public PrefetchPlan Plan(in KvRequest request)
+    {
+        PrefetchPlan plan = shard.NewPlan();
+        Add(plan, request, isAnswered: true);
+        return plan;
+    }
+
+    public PrefetchPlan Plan(KvListRequest list)
+    {
+        PrefetchPlan plan = shard.NewPlan();
+        reader.Plan(plan, list);
+        return plan;
+    }
+
+    public PrefetchPlan Plan(ReadOnlySpan<Entry> entries)
+    {
+        PrefetchPlan plan = shard.NewPlan();
+        foreach (ref readonly Entry entry in entries)
+        {
+            if (entry.Kind != EntryKind.Command || entry.FeatureLevel > MultiRaft.FeatureLevel.Newest) continue;
+            KvRequest request = KvRequest.Decode(entry.Payload);
+            if (request.Operation == KvOperation.Expire) AddExpiry(plan, entry, request);
+            else if (ReadsRows(request.Operation)) Add(plan, request, isAnswered: false);
+        }
+
+        return plan;
+    }
+
+    /// <param name="isAnswered">Whether somebody waits for the values that a write returns.</param>
+    private void Add(PrefetchPlan plan, in KvRequest request, bool isAnswered)
+    {
+        if (request.Fence is { Key.IsEmpty: false } fence) versions.Plan(plan, fence.Key.Span);
+        bool hasRecord = !request.IdempotencyKey.IsEmpty;
+        switch (request.Operation)
+        {
+            case KvOperation.Get:
+                versions.Plan(plan, request.Key.Span, request.Revision, wantsValue: true);
+                break;
+            case KvOperation.GetMany:
+                foreach (KvRequest get in KvGets.Decode(request.Value).Gets) Add(plan, get, isAnswered);
+                break;
+            case KvOperation.Put or KvOperation.Delete:
+                versions.Plan(plan, request.Key.Span);
+                if (hasRecord) idempotency.Plan(plan, request.Key, request);
+                break;
+            case KvOperation.Batch:
+                foreach (var (position, item) in KvBatch.Decode(request.Value).Items)
+                {
+                    versions.Plan(plan, item.Key.Span);
+                    if (hasRecord) idempotency.Plan(plan, item.Key, request, position);
+                }
+
+                break;
+            case KvOperation.Txn or KvOperation.ReadTxn:
+                KvTxn txn = KvTxn.Decode(request.Value);
+                AddTxn(plan, [.. txn.Compare.Select(static compare => new TxnRead(compare.Keys)),
+                    .. txn.Operations.Select(step => new TxnRead(new(step.Key, null), isAnswered && step.Operation == KvOperation.Get))]);
+                if (hasRecord) idempotency.Plan(plan, txn.SmallestKey, request);
+                break;
+            case KvOperation.EtcdTxn or KvOperation.EtcdRead:
+                AddTxn(plan, ReadsOf(EtcdTxn.Decode(request.Value), isAnswered));
+                break;
+            case KvOperation.Prepare or KvOperation.Finish or KvOperation.Evaluate:
+                Add(plan, KvRequest.Decode(TxnPart.Decode(request.Value).Request), isAnswered);
+                break;
+            case KvOperation.Revoke:
+                AddKeysOf(plan, LeaseRequest.Decode(request).Leases.Select(static lease => lease.Id));
+                break;
+            case KvOperation.EndLeases:
+                AddKeysOf(plan, LeaseBatch.Decode(request.Value).Leases.Select(static lease => lease.Name.Id));
+                break;
+            case KvOperation.List or KvOperation.EtcdList:
+                reader.Plan(plan, KvListRequest.Decode(request.Value));
+                break;
+            case KvOperation.Changes:
+                changes.Plan(plan, ChangesRequest.Decode(request.Value));
+                break;
+            case KvOperation.Usage:
+                FolderScan.Plan(plan, UsageRequest.Decode(request.Value));
+                break;
+        }
+    }
+
+    private static List<TxnRead> ReadsOf(TxnRequest txn, bool isAnswered)
+    {
+        List<TxnRead> reads = [];
+        foreach (Compare compare in EtcdTxn.Compares(txn))
+        {
+            // A comparison without a key belongs to another shard.
+            if (!compare.Key.IsEmpty)
+                reads.Add(new(EtcdRange.Of(compare.Key, compare.RangeEnd), compare.Target == Compare.Types.CompareTarget.Value));
+        }
+
+        foreach (RequestOp step in EtcdTxn.Operations(txn))
+        {
+            (UsedRange used, RangeRequest? range) = (EtcdTxn.UseOf(step), step.RequestRange);
+
+            // The queue of a lock is served from an index in memory.
+            if (range is { Limit: 1, SortTarget: RangeRequest.Types.SortTarget.Create } && !used.Keys.IsOneKey) continue;
+            bool returnsValue = isAnswered && used.Use.HasFlag(KeyUse.Read) && range is not ({ KeysOnly: true } or { CountOnly: true });
+            reads.Add(new(used.Keys, returnsValue || step.RequestPut is { IgnoreValue: true }, (ulong)Math.Max(0, range?.Revision ?? 0)));
+        }
+
+        return reads;
+    }
+
+    private void AddTxn(PrefetchPlan plan, List<TxnRead> reads)
+    {
+        // A guarded write names its key up to three times. Sorting puts the repetitions behind the read that wants most.
+        reads.Sort(static (left, right) => left.Keys.Start.Span.SequenceCompareTo(right.Keys.Start.Span) is not 0 and var order
+            ? order
+            : right.WantsValue.CompareTo(left.WantsValue));
+        int ranges = reads.Count(static read => !read.Keys.IsOneKey);
+        for (int i = 0; i < reads.Count; i++)
+        {
+            var (keys, wantsValue, revision) = reads[i];
+            if (keys.End is { } end)
+            {
+                ulong at = revision == 0 ? shard.Now : revision;
+                KvListRequest scan = new(shard.Meta.Range, keys.Start, end, at, uint.MaxValue, (uint)(MaxTxnRangeBytes / ranges));
+                versions.Plan(plan, scan with { KeysOnly = !wantsValue }, MaxTxnRangeKeys / ranges, counted: []);
+            }
+            else if (i == 0 || reads[i - 1] is not { Keys.IsOneKey: true } last || last.Revision != revision || !last.Keys.Contains(keys))
+            {
+                versions.Plan(plan, keys.Start.Span, revision, wantsValue);
+            }
+        }
+    }
+
+    private void AddExpiry(PrefetchPlan plan, in Entry entry, in KvRequest request)
+    {
+        ulong timeMillis = Math.Max(shard.Meta.ShardTimeMillis, entry.StampMillis);
+        history.PlanStep(plan, timeMillis);
+        purge.PlanStep(plan);
+        int revisions = !shard.Meta.IsSequenced ? int.MaxValue : entry.RevisionFloor == 0 ? 0 : (int)request.RevisionCount;
+        AddKeysOf(plan, leases.Table.PeekDue(timeMillis).Take(revisions));
+        foreach (byte[] row in ttls.Deadlines.PeekPassed(timeMillis).Take(Math.Min(revisions, DeadlineRows.MaxPerEntry)))
+            versions.Plan(plan, RowLayout.TtlKeyOf(row));
+    }
+
+    /// <summary>APPLY reads the attachments itself. They lie side by side, and only it can tell which of their keys are cached.</summary>
+    private void AddKeysOf(PrefetchPlan plan, IEnumerable<long> ids)
+    {
+        IEnumerable<byte[]> keys = ids.Where(id => leases.Table.Find(id) is { Keys: > 0 }).SelectMany(leases.KeysOf);
+        foreach (byte[] key in keys.Take(PrefetchPlan.MaxLoads)) versions.Plan(plan, key);
+    }
+
+    private readonly record struct TxnRead(EtcdRange Keys, bool WantsValue = false, ulong Revision = 0);
+}

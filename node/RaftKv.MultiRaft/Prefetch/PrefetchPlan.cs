@@ -1,0 +1,37 @@
+using RaftKv.MultiRaft.Ports;
+using RaftKv.Raft;
+
+namespace RaftKv.MultiRaft.Prefetch;
+
+/// <summary>Collects the loads that one request or some entries need from a store. APPLY fills it, and nobody changes it later.</summary>
+/// <param name="openLoader">The store's <see cref="IOrderedStore.OpenLoader"/>, which is all that a load may use of it.</param>
+public sealed class PrefetchPlan(GroupId group, LogIndex applied, Func<bool, IRowLoader?> openLoader)
+{
+    /// <summary>APPLY reads the rest of a larger plan itself.</summary>
+    public const int MaxLoads = 4_096;
+
+    /// <summary>A load of more rows goes to a worker even if all are cached, so that APPLY does not read a long scan twice.</summary>
+    private const int MaxProbedRows = 64;
+
+    /// <summary>After this many probes have missed, the plan's other loads are taken to be cold too.</summary>
+    private const int MaxMissedProbes = 8;
+
+    private readonly List<RowLoad> _loads = [];
+
+    public int Count => _loads.Count;
+
+    internal GroupId Group => group;
+
+    internal LogIndex Applied => applied;
+
+    /// <summary>Adds a load, unless the store's own caches have all its rows.</summary>
+    public void Add(RowLoad load)
+    {
+        int rows = 0;
+        bool isCached = Count < MaxMissedProbes && load.TryRun(openLoader, isProbe: true, () => ++rows <= MaxProbedRows);
+        if (!isCached && Count < MaxLoads) _loads.Add(load);
+    }
+
+    /// <summary>Runs one of the loads. Any thread may call this.</summary>
+    public void Run(int load, Func<bool> mayStep) => _loads[load].TryRun(openLoader, isProbe: false, mayStep);
+}

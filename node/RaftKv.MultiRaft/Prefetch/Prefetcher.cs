@@ -1,0 +1,140 @@
+namespace RaftKv.MultiRaft.Prefetch;
+
+/// <summary>The kinds of prefetch jobs. They take turns, so that none can starve another.</summary>
+public enum PrefetchLane
+{
+    /// <summary>Committed entries are loaded in the order in which they will be applied.</summary>
+    Entries,
+
+    /// <summary>Calls on single keys take turns key by key.</summary>
+    Keys,
+
+    /// <summary>Scans get at most half of the workers.</summary>
+    Scans,
+}
+
+/// <summary>
+/// PREFETCH: reads rows from the disk in parallel and discards them, so that APPLY then finds them in the page cache. It decides nothing,
+/// and a job that fails or is refused costs only time.
+/// </summary>
+/// <remarks>Any thread may use this class. Each of the <see cref="Workers"/> is a pump that needs a thread.</remarks>
+public sealed class Prefetcher
+{
+    /// <summary>With a longer queue APPLY reads for itself, which slows down whoever fills the queue.</summary>
+    internal const int MaxQueuedLoadsPerWorker = 1_024;
+
+    private readonly Lock _lock = new();
+    private readonly Queue<PrefetchJob>[] _lanes = [[], [], []];
+
+    /// <summary>The unfinished jobs of <see cref="PrefetchLane.Keys"/>, oldest first.</summary>
+    private readonly LinkedList<PrefetchJob> _calls = [];
+    private readonly PrefetchWorker[] _workers;
+    private readonly List<PrefetchWorker> _idle;
+    private int _queuedLoads;
+    private int _runningScans;
+    private int _lastLane;
+
+    internal Prefetcher(HostOptions options)
+    {
+        _workers = [.. Enumerable.Range(0, options.PrefetchWorkers).Select(_ => new PrefetchWorker(this, new(options.ApplyStallMicros)))];
+        _idle = [.. _workers];
+    }
+
+    public IReadOnlyList<PrefetchWorker> Workers => _workers;
+
+    /// <summary>Says where a worker hangs, or is null. Only STEP may read this.</summary>
+    internal ApplyStall? Stall { get; private set; }
+
+    /// <summary>Tells whether the work of a replica should be prefetched now. A store that fits the page cache never pays for it.</summary>
+    public bool Serves(Ports.IStateMachine machine) => _workers.Length > 0 && machine.IsCold;
+
+    /// <summary>Queues a plan. Returns false if it has nothing to load, or if the queue is full.</summary>
+    /// <param name="isWanted">Once this returns false, the remaining loads are skipped.</param>
+    /// <param name="onDone">Is called exactly once, on a worker's thread, unless this method returns false.</param>
+    public bool TryBegin(PrefetchPlan? plan, PrefetchLane lane, Func<bool> isWanted, Action onDone)
+    {
+        if (plan is not { Count: > 0 }) return false;
+        List<PrefetchWorker> woken;
+        lock (_lock)
+        {
+            if (_queuedLoads >= MaxQueuedLoadsPerWorker * _workers.Length) return false;
+            PrefetchJob job = new(plan, lane, isWanted, onDone);
+            if (lane == PrefetchLane.Keys) job.Place = _calls.AddLast(job);
+            _lanes[(int)lane].Enqueue(job);
+            _queuedLoads += plan.Count;
+            woken = _idle[Math.Max(0, _idle.Count - plan.Count)..];
+            _idle.RemoveRange(_idle.Count - woken.Count, woken.Count);
+        }
+
+        foreach (PrefetchWorker worker in woken) worker.OnWork();
+        return true;
+    }
+
+    /// <summary>Returns how long the oldest call or the slowest disk read has been waiting, in µs. Only STEP may call this.</summary>
+    internal long Tick(long now)
+    {
+        (long lag, Stall) = (0, null);
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.HungPrefetchGoesUnnoticed)) return 0;
+#endif
+        foreach (PrefetchWorker worker in _workers)
+        {
+            worker.Watch.Tick(now);
+            (lag, Stall) = (Math.Max(lag, worker.Watch.StillMicros(now)), Stall ?? worker.Watch.Stall);
+        }
+
+        lock (_lock)
+        {
+            for (var place = _calls.Last; place is { Value.SeenAt: null }; place = place.Previous) place.Value.SeenAt = now;
+            return Math.Max(lag, now - (_calls.First?.Value.SeenAt ?? now));
+        }
+    }
+
+    /// <summary>Returns the next load. If there is none, the worker will be woken for the next job.</summary>
+    internal (PrefetchJob Job, int Load)? Take(PrefetchWorker worker)
+    {
+        lock (_lock)
+        {
+            _idle.Remove(worker);
+            for (int tried = 0; tried < _lanes.Length; tried++)
+            {
+                Queue<PrefetchJob> lane = _lanes[_lastLane = (_lastLane + 1) % _lanes.Length];
+                if (!lane.TryPeek(out PrefetchJob? job)) continue;
+                if (job.Lane == PrefetchLane.Scans && 2 * _runningScans >= _workers.Length) continue;
+                if (job.Lane == PrefetchLane.Scans) _runningScans++;
+                _queuedLoads--;
+                if (++job.Taken == job.Plan.Count) lane.Dequeue();
+                else if (job.Lane != PrefetchLane.Entries) lane.Enqueue(lane.Dequeue());
+                return (job, job.Taken - 1);
+            }
+
+            _idle.Add(worker);
+            return null;
+        }
+    }
+
+    internal void OnLoaded(PrefetchJob job)
+    {
+        lock (_lock)
+        {
+            if (job.Lane == PrefetchLane.Scans) _runningScans--;
+            if (++job.Finished < job.Plan.Count) return;
+            if (job.Place is { } place) _calls.Remove(place);
+        }
+
+        job.OnDone();
+    }
+}
+
+/// <summary>A plan that is being loaded. The lock of the <see cref="Prefetcher"/> guards what changes.</summary>
+internal sealed record PrefetchJob(PrefetchPlan Plan, PrefetchLane Lane, Func<bool> IsWanted, Action OnDone)
+{
+    public int Taken { get; set; }
+
+    public int Finished { get; set; }
+
+    /// <summary>The time of the first tick that has found the job.</summary>
+    public long? SeenAt { get; set; }
+
+    public LinkedListNode<PrefetchJob>? Place { get; set; }
+}

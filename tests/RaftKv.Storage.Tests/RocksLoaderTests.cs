@@ -1,0 +1,47 @@
+using RaftKv.MultiRaft.Ports;
+
+namespace RaftKv.Storage.Tests;
+
+public sealed class RocksLoaderTests : IDisposable
+{
+    private readonly TemporaryStores _stores = new();
+
+    public void Dispose() => _stores.Dispose();
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_probe_misses_a_row_until_it_was_loaded(bool seeks)
+    {
+        using RocksOrderedStore store = _stores.Open();
+        for (byte key = 0; key < 200; key++) store.Put([1, key], new byte[1_000]);
+        store.Flush();
+        Assert.Equal([(null, true), (null, true), (1_000, false), (1_000, false)], ((bool[])[true, true, false, true]).Select(Read));
+
+        (int? Length, bool IsStopped) Read(bool isProbe)
+        {
+            using IRowLoader rows = store.OpenLoader(isProbe)!;
+            if (!seeks) return (rows.Load([1, 100], []), rows.IsStopped);
+            using IOrderedCursor cursor = rows.OpenCursor([2]);
+            cursor.Seek([1, 100]);
+            return (cursor.IsValid ? cursor.Value.Length : null, rows.IsStopped);
+        }
+    }
+
+    [Fact]
+    public async Task Closing_a_store_stops_its_loaders_and_waits_for_them()
+    {
+        RocksOrderedStore store = _stores.Open();
+        store.Put("a"u8, "value"u8);
+        IRowLoader rows = store.OpenLoader(isProbe: false)!;
+        Thread closer = new(store.Dispose);
+        closer.Start();
+        while (closer.IsAlive && !closer.ThreadState.HasFlag(ThreadState.WaitSleepJoin)) await Task.Yield();
+        byte[] head = new byte[2];
+        Assert.Equal((true, 5), (rows.IsStopped, rows.Load("a"u8, head)));
+        Assert.Equal("va"u8, head);
+        Assert.Null(store.OpenLoader(isProbe: false));
+        rows.Dispose();
+        closer.Join();
+    }
+}
