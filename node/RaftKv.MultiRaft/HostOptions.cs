@@ -97,6 +97,12 @@ public sealed record HostOptions
     /// </summary>
     public long MaxEntriesBehindSnapshots { get; init; } = 4_000_000;
 
+    /// <summary>Groups keep entries for absent voters only while the node's log has at most this many.</summary>
+    public long MaxEntriesForAbsent { get; init; }
+
+    /// <summary>How long groups keep entries for an absent voter if the host has no <see cref="Ports.IClusterKnowledge"/>.</summary>
+    public long DownAfterMicros { get; init; } = 10_000_000;
+
     /// <summary>Applied entries that a compaction leaves for followers a little behind; at most half of those there are.</summary>
     public ulong CatchUpEntries { get; init; } = 10_000;
 

@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
 
 namespace RaftKv.MultiRaft;
@@ -18,12 +19,17 @@ internal sealed class LogCompaction
     /// </summary>
     private const long FlushIntervalMicros = 1_000_000;
 
-    private long _logBytes;
+    private const long SizeIntervalMicros = 1_000_000;
+
+    private (long Bytes, long ValidUntil) _store = (0, long.MinValue);
     private bool _isAsking;
     private bool _givesWay;
     private long _flushBegunAt = long.MinValue / 2;
     private LogIndex _flushed;
     private LogIndex _wanted;
+
+    /// <summary>The approximate size of this group's entries.</summary>
+    public long LogBytes { get; private set; }
 
     /// <summary>When this log was last cut although a follower needed it; 0 if never.</summary>
     public long GaveWayAt { get; private set; }
@@ -34,13 +40,20 @@ internal sealed class LogCompaction
     public void OnSnapshotMade(long bytes) => SnapshotBytes = bytes;
 
     /// <summary>Entries of so many bytes were handed to PERSIST, or found by recovery.</summary>
-    public void OnAppended(long bytes) => _logBytes += bytes;
+    public void OnAppended(long bytes) => LogBytes += bytes;
+
+    /// <summary>Returns a recent size of the replica's store. Asking the store at every tick would cost too much.</summary>
+    public long StoreBytes(long now, IStateMachine machine)
+    {
+        if (now >= _store.ValidUntil) _store = (machine.StoreBytes, now + SizeIntervalMicros);
+        return _store.Bytes;
+    }
 
     /// <summary>About how many bytes of the log stay only because a follower needs them.</summary>
     public long HeldBytes(RaftGroup group)
     {
         ulong held = group.LastIndex.Value - group.CanCutTo().Value;
-        return held == 0 ? 0 : (long)(_logBytes * ((double)held / (group.LastIndex.Value - group.SnapshotIndex.Value)));
+        return held == 0 ? 0 : (long)(LogBytes * ((double)held / (group.LastIndex.Value - group.SnapshotIndex.Value)));
     }
 
     /// <summary>
@@ -49,15 +62,17 @@ internal sealed class LogCompaction
     /// </summary>
     /// <param name="isPinning">The node's log needs the room that this one takes.</param>
     /// <param name="givesWay">So much that the slowest follower is left behind; implies <paramref name="isPinning"/>.</param>
-    public bool TryAsk(long now, RaftGroup group, HostOptions options, bool isPinning, out bool beginFlush, bool givesWay = false)
+    /// <param name="keptForAbsent">This many applied entries stay, even if the log is pinning.</param>
+    public bool TryAsk(
+        long now, RaftGroup group, HostOptions options, bool isPinning, out bool beginFlush, bool givesWay = false, ulong keptForAbsent = 0)
     {
         beginFlush = false;
         if (SnapshotBytes > 0 && !group.IsSendingSnapshot && HeldBytes(group) <= options.SnapshotBytes) SnapshotBytes = 0;
         if (_isAsking || group.IsInstalling) return false;
         isPinning |= givesWay;
         ulong entries = group.Applied.Value - group.SnapshotIndex.Value;
-        if (entries == 0 || (entries <= options.SnapshotEntries && _logBytes <= options.SnapshotBytes && !isPinning)) return false;
-        ulong kept = isPinning ? 0 : Math.Min(options.CatchUpEntries, entries / 2);
+        if (entries == 0 || (entries <= options.SnapshotEntries && LogBytes <= options.SnapshotBytes && !isPinning)) return false;
+        ulong kept = Math.Clamp(keptForAbsent, isPinning ? 0 : Math.Min(options.CatchUpEntries, entries / 2), entries);
         _wanted = LogIndex.Min(new LogIndex(group.Applied.Value - kept), CanCutTo(group, givesWay));
         if (_wanted <= group.SnapshotIndex) return false;
         _givesWay = givesWay;
@@ -80,11 +95,11 @@ internal sealed class LogCompaction
         if (to <= group.SnapshotIndex || group.IsInstalling) return;
         ulong before = group.LastIndex.Value - group.SnapshotIndex.Value;
         group.CompactTo(to);
-        _logBytes = (long)(_logBytes * (double)(group.LastIndex.Value - to.Value) / before);
+        LogBytes = (long)(LogBytes * (double)(group.LastIndex.Value - to.Value) / before);
     }
 
     /// <summary>A snapshot took the log's place.</summary>
-    public void OnInstalled() => _logBytes = 0;
+    public void OnInstalled() => LogBytes = 0;
 
     private static LogIndex CanCutTo(RaftGroup group, bool givesWay)
     {

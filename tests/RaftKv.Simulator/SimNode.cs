@@ -320,6 +320,7 @@ internal sealed partial class SimNode
             MaxBatchBytes = world.MaxUncommittedBytes / 8,
             SnapshotEntries = (ulong)world.SnapshotEntries,
             CatchUpEntries = (ulong)world.CatchUpEntries,
+            MaxEntriesForAbsent = 30L * world.CatchUpEntries,
             SnapshotChunkBytes = world.SnapshotChunkBytes,
             SnapshotBytesPerSecond = world.SnapshotBytesPerSecond,
             PrefetchWorkers = ColdBlocks.WorkersOf(world, Index),

@@ -155,6 +155,15 @@ public enum Mutant
     /// <summary>The log is cut behind a snapshot under way: it is too old when it arrives, again and again.</summary>
     LogCutBehindSnapshot,
 
+    /// <summary>Groups keep entries for a node that has been absent for longer than down-after.</summary>
+    AbsentVoterAwaitedForever,
+
+    /// <summary>Groups keep any amount of entries for an absent voter.</summary>
+    AbsentVoterHoldsUnboundedLog,
+
+    /// <summary>Groups keep entries for an absent voter although the disk is nearly full.</summary>
+    AbsentVoterFillsDisk,
+
     /// <summary>A snapshot that the log already holds empties the log: what was acknowledged behind it is gone.</summary>
     SnapshotEmptiesTheLog,
 

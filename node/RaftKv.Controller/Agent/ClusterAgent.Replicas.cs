@@ -12,6 +12,8 @@ public sealed partial class ClusterAgent
 
     public bool HasRemoved(NodeId node) => _state.Nodes.GetValueOrDefault(node) is { IsGone: true };
 
+    public long DownAfterMicros => _state.Settings.DownAfterMillis * 1000;
+
     /// <inheritdoc/>
     /// <remarks>
     /// A disk that has joined under an old name has no tombstones. The state it was admitted with stands in for them: a leader that

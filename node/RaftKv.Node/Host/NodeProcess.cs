@@ -328,6 +328,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         SnapshotEntries = (ulong)options.SnapshotEntries,
         SnapshotBytes = options.SnapshotBytes,
         CatchUpEntries = (ulong)options.CatchUpEntries,
+        MaxEntriesForAbsent = options.CatchUpEntries < NodeOptions.DefaultCatchUpEntries ? 0 : options.Resources.Memory.EntriesForAbsent,
         // A few of the largest values must always fit. Otherwise they could never be proposed.
         // MaxUnappliedBytes does not shrink: a follower must take all that a leader with more memory has left uncommitted.
         MaxUncommittedBytes = Math.Max(

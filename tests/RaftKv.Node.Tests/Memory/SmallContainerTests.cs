@@ -12,7 +12,8 @@ public sealed class SmallContainerTests
     [Fact, Trait("Stage", "long")]
     public async Task Three_nodes_run_under_load_in_512_MiB_each()
     {
-        await using ContainedCluster cluster = await ContainedCluster.StartAsync(ResourcePlan.LoadBytes, "--snapshot-bytes", "16MiB");
+        await using ContainedCluster cluster =
+            await ContainedCluster.StartAsync(ResourcePlan.LoadBytes, "--snapshot-bytes", "16MiB", "--catch-up-entries", "5000");
         Container away = cluster.Containers[2];
         await away.Node.SaysAsync("supports a max-entry-size of up to 64 MiB");
         Assert.Equal(78 * Limits.Mebi, (await Client.GetJsonAsync(away.Node.Url, "/v1/limits")).GetProperty("maxUntakenAnswerBytes").GetInt64());

@@ -156,7 +156,8 @@ public sealed class UpgradeTests
     public async Task A_held_upgrade_survives_load_a_split_and_a_backup_and_is_then_undone_or_finalized(
         string release, string name, byte oldLevel, bool goesBack)
     {
-        await using UpgradeCluster cluster = await MakeAsync(release, nodes: 3, shards: 2, "--snapshot-entries", $"{SnapshotEntries}");
+        await using UpgradeCluster cluster =
+            await MakeAsync(release, nodes: 3, shards: 2, "--snapshot-entries", $"{SnapshotEntries}", "--catch-up-entries", "100");
         (NodeUnderTest n1, string backups) = (cluster.Nodes[0], cluster.PathOf("backups"));
         await cluster.StartOldAsync();
         using NodeClients clients = new(cluster.Nodes);
