@@ -17,10 +17,12 @@ namespace RaftKv.Raft;
 /// </remarks>
 internal sealed class LogTail
 {
+    private const int FirstSlots = 64;
+
     private readonly List<(LogIndex First, Term Term)> _termRuns;
     private readonly Queue<PersistPromise> _persisting = new();
-    private Entry[] _entries = new Entry[64];
-    private long[] _bytesThrough = new long[64];
+    private Entry[] _entries = new Entry[FirstSlots];
+    private long[] _bytesThrough = new long[FirstSlots];
     private int _head;
     private int _count;
     private long _bytesBefore;
@@ -80,6 +82,9 @@ internal sealed class LogTail
         if (_termRuns.Count > 0) _termRuns[0] = (index.Next, _termRuns[0].Term);
         while (_count > 0 && CacheStart <= index) DropOldestCached();
         CacheStart = LogIndex.Max(CacheStart, index.Next);
+        // A group that has gone idle must not keep the arrays of its busiest moment.
+        if (index == Last && _entries.Length > FirstSlots)
+            (_entries, _bytesThrough, _head) = (new Entry[FirstSlots], new long[FirstSlots], 0);
         // What is covered is as durable as the snapshot: its commit point is persisted before anything behind it.
         Durable = LogIndex.Max(Durable, index);
         Submitted = LogIndex.Max(Submitted, index);

@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Buffers.Binary;
 using RaftKv.MultiRaft.Wire;
 
@@ -19,13 +20,20 @@ public sealed class WriteBatch
     public const byte PutTag = 1;
     private const byte DeleteTag = 2;
 
-    /// <summary>A larger buffer is given back when it is cleared, lest a thousand shards keep their largest each.</summary>
-    private const int MaxRetainedBytes = 1024 * 1024;
+    /// <summary>The largest buffer that a batch keeps when it is cleared. Every shard has a batch.</summary>
+    private const int MaxOwnBytes = 64 * 1024;
+
+    /// <summary>A batch that outgrows its own buffer rents one of this size. Shards apply in turn, so they all get the same one.</summary>
+    private const int RentedBytes = 1024 * 1024;
 
     private const int MaxHeapBytes = 8 * 1024 * 1024;
 
     private byte[] _bytes = new byte[4096];
     private int _length;
+
+    /// <summary>The batch's own buffer, while it uses a larger one.</summary>
+    private byte[]? _own;
+    private byte[]? _rented;
 
     public int Count { get; private set; }
 
@@ -74,13 +82,14 @@ public sealed class WriteBatch
     /// <summary>Makes room at once for rows of about this many bytes, because a batch holds its rows twice while it grows.</summary>
     public void Reserve(long bytes)
     {
-        long needed = Math.Min(_length + bytes + MaxRetainedBytes, Array.MaxLength);
-        if (bytes > MaxRetainedBytes && needed > Buffer.Length) Grow(needed);
+        long needed = Math.Min(_length + bytes + RentedBytes, Array.MaxLength);
+        if (bytes > RentedBytes && needed > Buffer.Length) Grow(needed);
     }
 
     public void Clear()
     {
-        if (_bytes.Length > MaxRetainedBytes) _bytes = new byte[4096];
+        if (_rented is not null) ArrayPool<byte>.Shared.Return(_rented);
+        (_bytes, _own, _rented) = (_own ?? _bytes, null, null);
         Block?.Dispose();
         Block = null;
         _length = 0;
@@ -100,6 +109,16 @@ public sealed class WriteBatch
     private void Grow(long needed)
     {
         int length = ByteWriter.GrownLength(Buffer.Length, needed);
+        if (needed <= MaxOwnBytes) length = Math.Min(length, MaxOwnBytes);
+        else _own ??= _bytes;
+        if (length is > MaxOwnBytes and <= RentedBytes)
+        {
+            _rented = LargeAllocation.Run(RentedBytes, static bytes => ArrayPool<byte>.Shared.Rent(bytes));
+            Bytes.CopyTo(_rented);
+            _bytes = _rented;
+            return;
+        }
+
         if (length <= MaxHeapBytes)
         {
             ByteWriter.Resize(ref _bytes, length);

@@ -1,5 +1,6 @@
 using System.Text;
 using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv.Tests.StateMachine;
@@ -59,6 +60,34 @@ public sealed class HeldRowsTests : IDisposable
         Assert.Equal(new LogIndex(10), StoredApplied());
         machine.Flush();
         Assert.Equal(new LogIndex(11), machine.FlushedApplied);
+    }
+
+    [Fact]
+    public void Shards_share_the_buffers_of_large_batches()
+    {
+        byte[] value = new byte[100];
+        AllocatedByNewShard();
+        Assert.InRange(AllocatedByNewShard(), 0, 130 * Limits.Kibi);
+
+        long AllocatedByNewShard()
+        {
+            WriteBatch batch = new();
+            HeldVersions held = new(batch);
+            byte[] key = new byte[sizeof(int)];
+            long before = GC.GetAllocatedBytesForCurrentThread();
+            for (int round = 0; round < 3; round++, held.Clear(), batch.Clear())
+            {
+                for (int i = 0; i < 8_000; i++)
+                {
+                    BitConverter.TryWriteBytes(key, i % 5_000);
+                    Assert.True(held.TryGet(key, out KeyVersion found, out _) ? (int)found.Revision == i - 5_000 : i < 5_000);
+                    int at = batch.Put([], key, value);
+                    held.Add(at..(at + key.Length), new KeyVersion((ulong)i, false, 0, 0, 0), at..at);
+                }
+            }
+
+            return GC.GetAllocatedBytesForCurrentThread() - before;
+        }
     }
 
     private KvStateMachine Machine(long versionCacheBytes = 0, int heldBytes = 64 * 1024)

@@ -1,53 +1,71 @@
+using System.Buffers;
+using System.Numerics;
 using RaftKv.MultiRaft.Ports;
 
 namespace RaftKv.Kv;
 
 /// <summary>The newest version of each key among the rows that are held back from the store. Owned by APPLY. Hot path.</summary>
-/// <remarks>Most are never asked for, so they are indexed only when one is.</remarks>
+/// <remarks>Most are never asked for, so they are indexed only when one is. The arrays are rented, so that shards share them.</remarks>
 internal sealed class HeldVersions(WriteBatch batch)
 {
-    /// <summary>Room for more versions is given back, lest each shard keep that of its largest entry.</summary>
-    private const int MaxRetained = 16_384;
+    private const int MinLength = 32;
 
-    private readonly List<(Range Key, KeyVersion Version, Range Value)> _all = [];
-    private readonly Dictionary<Range, int> _newest = new(new KeysInBatch(batch));
+    /// <summary>Longer arrays are left to the garbage collector, because the pool would keep them.</summary>
+    private const int MaxPooledLength = 32_768;
+
+    private (Range Key, KeyVersion Version, Range Value)[] _all = [];
+
+    /// <summary>A hash table with linear probing, at most half full. A slot has a position in <see cref="_all"/> plus one, or 0.</summary>
+    private int[] _slots = [];
+    private int _count;
     private int _indexed;
 
-    public bool IsEmpty => _all.Count == 0;
+    public bool IsEmpty => _count == 0;
 
     /// <summary>The ranges are in the batch: of the user's key and value.</summary>
-    public void Add(Range key, in KeyVersion version, Range value) => _all.Add((key, version, value));
+    public void Add(Range key, in KeyVersion version, Range value)
+    {
+        if (_count == _all.Length) Resize(ref _all, Math.Max(MinLength, 2 * _count), kept: _count);
+        _all[_count++] = (key, version, value);
+    }
 
     public bool TryGet(ReadOnlySpan<byte> key, out KeyVersion version, out ReadOnlySpan<byte> value)
     {
-        for (; _indexed < _all.Count; _indexed++) _newest[_all[_indexed].Key] = _indexed;
-        bool isHeld = _newest.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(key, out int index);
-        version = isHeld ? _all[index].Version : default;
-        value = isHeld ? batch.Bytes[_all[index].Value] : default;
-        return isHeld;
+        if (_slots.Length < 2 * _count)
+        {
+            Resize(ref _slots, 4 * _all.Length);
+            Array.Clear(_slots);
+            _indexed = 0;
+        }
+
+        for (; _indexed < _count; _indexed++) SlotOf(batch.Bytes[_all[_indexed].Key]) = _indexed + 1;
+        int index = IsEmpty ? -1 : SlotOf(key) - 1;
+        version = index >= 0 ? _all[index].Version : default;
+        value = index >= 0 ? batch.Bytes[_all[index].Value] : default;
+        return index >= 0;
     }
 
     public void Clear()
     {
-        _all.Clear();
-        _newest.Clear();
-        _indexed = 0;
-        if (_all.Capacity <= MaxRetained) return;
-        _all.TrimExcess();
-        _newest.TrimExcess();
+        Resize(ref _all, 0);
+        Resize(ref _slots, 0);
+        (_count, _indexed) = (0, 0);
     }
 
-    /// <summary>Compares keys where they lie, so that the index copies none.</summary>
-    private sealed class KeysInBatch(WriteBatch batch) : IEqualityComparer<Range>, IAlternateEqualityComparer<ReadOnlySpan<byte>, Range>
+    private static void Resize<T>(ref T[] array, int length, int kept = 0)
     {
-        public bool Equals(Range x, Range y) => Equals(batch.Bytes[x], y);
+        T[] old = array;
+        array = ArrayPool<T>.Shared.Rent(length);
+        old.AsSpan(0, kept).CopyTo(array);
+        if (old.Length is > 0 and <= MaxPooledLength) ArrayPool<T>.Shared.Return(old);
+    }
 
-        public int GetHashCode(Range obj) => GetHashCode(batch.Bytes[obj]);
-
-        public bool Equals(ReadOnlySpan<byte> alternate, Range other) => alternate.SequenceEqual(batch.Bytes[other]);
-
-        public int GetHashCode(ReadOnlySpan<byte> alternate) => ByteArrayComparer.Instance.GetHashCode(alternate);
-
-        public Range Create(ReadOnlySpan<byte> alternate) => throw new NotSupportedException("only a key in the batch has a range");
+    /// <summary>Returns the key's slot, or the free one that it would take.</summary>
+    private ref int SlotOf(ReadOnlySpan<byte> key)
+    {
+        int mask = (1 << BitOperations.Log2((uint)_slots.Length)) - 1;
+        int at = ByteArrayComparer.Instance.GetHashCode(key) & mask;
+        while (_slots[at] != 0 && !key.SequenceEqual(batch.Bytes[_all[_slots[at] - 1].Key])) at = (at + 1) & mask;
+        return ref _slots[at];
     }
 }
