@@ -151,7 +151,7 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
         "The node's log has the same alarm, with its time.");
     public static readonly FindingKind LimitReached = Warning(
         "limit-reached", "monitoring.md#at-a-limit",
-        "Clients have reached one of a node's limits within the last minute.",
+        "Clients have reached one of a node's limits within the last minute, or it has too many replicas for its memory.",
         "Reduce the load on the node, or give it more memory.");
     public static readonly FindingKind PlainText = Warning(
         "plain-text", "tls.md#move-a-running-cluster-to-tls",

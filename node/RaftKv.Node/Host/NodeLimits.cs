@@ -40,4 +40,12 @@ internal static class NodeLimits
             alarms.Add(new LimitAlarm(alarm, timesReached, TimeProvider.System).Look);
         }
     }
+
+    /// <summary>Returns an alarm while the node has more replicas than its memory plan allows for.</summary>
+    public static IEnumerable<SecurityAlarm> AlarmsOfReplicas(int replicas, long planned)
+    {
+        if (replicas <= planned) yield break;
+        yield return new(SecurityAlarm.MemoryLimit, $"the node has {replicas} replicas, but memory for only {planned}; "
+            + "give it more memory, add nodes, or raise max-shard-size and merge shards");
+    }
 }

@@ -104,6 +104,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         MemoryMeter memory = new(
             _resources.Memory, _host, router, _peers.Links, _rocks, _pumpTelemetry, gate, clients, () => _services.Watches.Count);
         _metrics.Watch(memory, router.Pool);
+        start.Alarms.Add(() => NodeLimits.AlarmsOfReplicas(memory.CountReplicas(), _resources.Memory.Replicas));
         _services.Monitoring.Overviews.Memory = memory;
 
         _apis = new NodeApis(start, _peers, _control, _services, _metrics, _clock, _stopping.Token);

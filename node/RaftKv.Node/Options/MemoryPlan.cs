@@ -130,6 +130,9 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     /// <summary>A list makes a call for each shard.</summary>
     public int Calls => (int)Size(1, 8_192, 8_192, 13_108, 65_536);
 
+    /// <summary>The allowances of this many replicas take an eighth of the memory. A node with more raises an alarm.</summary>
+    public long Replicas => (memoryBytes ?? machineBytes) / 8 / SumOf("replicas", "stores");
+
     public IReadOnlyList<MemoryPart> Parts =>
     [
         new("request-pool", PoolBytes, "requests, responses and watch events", "calls wait"),

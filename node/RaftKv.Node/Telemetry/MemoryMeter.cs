@@ -18,13 +18,18 @@ internal sealed class MemoryMeter(
 {
     public MemoryPartJson[] Read()
     {
-        GroupCounts groups = pumps.Groups;
-        int replicas = groups.AwakeLeaders + groups.AsleepLeaders + groups.AwakeFollowers + groups.AsleepFollowers + groups.Candidates;
+        int replicas = CountReplicas();
         return
         [
             .. from part in plan.Parts
                select new MemoryPartJson(part.Name, plan.TotalOf(part, replicas, links.Nodes.Count), UseOf(part), PeakOf(part)),
         ];
+    }
+
+    public int CountReplicas()
+    {
+        GroupCounts groups = pumps.Groups;
+        return groups.AwakeLeaders + groups.AsleepLeaders + groups.AwakeFollowers + groups.AsleepFollowers + groups.Candidates;
     }
 
     private long? UseOf(MemoryPart part) => part.Name switch

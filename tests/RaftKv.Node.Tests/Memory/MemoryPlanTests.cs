@@ -1,6 +1,7 @@
 using System.Globalization;
 using RaftKv.Contracts;
 using RaftKv.Kv;
+using RaftKv.Node.Host;
 using RaftKv.Node.Options;
 
 namespace RaftKv.Node.Tests.Memory;
@@ -50,6 +51,12 @@ public sealed class MemoryPlanTests
         Assert.True(plan.NewPool().Open(MemoryUse.Answers, owner: 1).TryGrow(128 * Mebi));
         Assert.InRange(Limits.MaxValueBytesCeiling, 0, plan.NewPool().PeersBytes);
     }
+
+    [Theory]
+    [InlineData(341, 0)]
+    [InlineData(342, 1)]
+    public void Replicas_that_outgrow_the_plan_raise_an_alarm(int replicas, int alarms) =>
+        Assert.Equal(alarms, NodeLimits.AlarmsOfReplicas(replicas, new MemoryPlan(Limits.Gibi).Replicas).Count());
 
     [Fact]
     public void Limits_are_no_lower_than_in_1_3() => Assert.All(Sizes, bytes =>
