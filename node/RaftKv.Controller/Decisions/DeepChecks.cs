@@ -34,14 +34,15 @@ public static class DeepChecks
     {
         long day = view.Pace.DayMillis;
         bool isSettled = view.Shards[GroupId.Controller].LedMillis >= day / 24;
-        foreach (ShardStatus shard in view.Shards.Values)
-        {
-            DeepCheck? last = view.State.Comparisons.GetValueOrDefault(shard.Id)?.Deep;
-            bool isDue = last is null ? isSettled : Math.Abs(view.WallMillis - last.AtMillis) >= day;
-            if (isDue && !shard.Id.IsController && shard.Report is not null) return view.State.ComparisonOf(shard.Id);
-        }
-
-        return null;
+        IEnumerable<Comparison> due =
+            from shard in view.Shards.Values
+            where !shard.Id.IsController && shard.Report is not null
+            let last = view.State.Comparisons.GetValueOrDefault(shard.Id)?.Deep
+            let age = last is null ? long.MaxValue : Math.Abs(view.WallMillis - last.AtMillis)
+            where last is null ? isSettled : age >= day
+            orderby age descending // A large cluster needs more than a day for all its shards.
+            select view.State.ComparisonOf(shard.Id);
+        return due.FirstOrDefault();
     }
 
     /// <summary>It waits for every replica that reads. One that has not begun, or has crashed, gets <see cref="Pace.SettleMillis"/>.</summary>

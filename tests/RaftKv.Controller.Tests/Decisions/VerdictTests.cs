@@ -104,6 +104,16 @@ public sealed class VerdictTests
         Assert.Equal(DeepState.Running, Found.Deep!.State);
     }
 
+    [Fact]
+    public void The_shard_with_the_oldest_deep_check_is_read_first()
+    {
+        Comparison older = new(new GroupId(2)) { Deep = new(1, DeepState.Equal, _view.WallMillis) };
+        Commit(new ClusterChange(0) { Comparisons = [older, new(S1) { Deep = new(2, DeepState.Equal, _view.WallMillis + 1) }] });
+        _view = _view with { WallMillis = _view.WallMillis + (2 * _view.Pace.DayMillis) };
+        Assert.True(Decide());
+        Assert.Equal(DeepState.Running, _view.State.ComparisonOf(older.Shard).Deep!.State);
+    }
+
     private bool Report(string hashes, bool areOld = false)
     {
         SetReports(hashes, (report, replica, hash) => report with { Checks = [new ReplicaCheck(S1, replica, new LogIndex(20), hash, areOld)] });
