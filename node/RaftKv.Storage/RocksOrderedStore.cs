@@ -251,6 +251,17 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         }
     }
 
+    /// <inheritdoc/>
+    public long? MeasureRawBytes()
+    {
+        long inMemory = Size.MemoryBytes; // This comes first, so that a flush cannot hide rows.
+        string[] cells = _database.Text("rocksdb.aggregated-table-properties\0"u8)?.Split([';', '='], StringSplitOptions.TrimEntries) ?? [];
+        return inMemory + ValueOf("raw key size") + ValueOf("raw value size");
+
+        long? ValueOf(string name) =>
+            Array.IndexOf(cells, name) is >= 0 and var at ? long.Parse(cells[at + 1], CultureInfo.InvariantCulture) : null;
+    }
+
     /// <summary>
     /// Flushes and closes the store, but does not report whether that worked: whoever relies on
     /// what was written calls <see cref="Flush"/> first.

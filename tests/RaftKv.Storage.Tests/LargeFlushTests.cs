@@ -206,6 +206,16 @@ public sealed class LargeFlushTests : IDisposable
     }
 
     [Fact]
+    public void The_raw_size_counts_rows_in_files_and_in_memory()
+    {
+        using RocksOrderedStore store = _stores.Open();
+        store.Put([2], new byte[3_000_000]);
+        Flush(store, 1);
+        store.Put([3], new byte[500_000]);
+        Assert.InRange(store.MeasureRawBytes() ?? 0, 3_500_000, 4_000_000);
+    }
+
+    [Fact]
     public void Rows_count_as_live_before_they_are_compacted()
     {
         using RocksOrderedStore store = _stores.Open();

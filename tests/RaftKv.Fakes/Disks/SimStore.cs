@@ -210,6 +210,8 @@ public sealed class SimStore(SplitMix? random = null, int flushChance = 0, Actio
 
     public void ThrowIfFailed() { }
 
+    public long? MeasureRawBytes() => Size.MemoryBytes;
+
     public StoreSize Size
     {
         get
