@@ -28,6 +28,13 @@ internal sealed class ShardSizes(GroupWorker worker)
 
         _counting = null;
         if (!counting.Count.IsDone) return;
+        if (counting.Count.BoundBytes is { } bound)
+        {
+            counting.Into.GoneBytes = counting.WrittenBytes - bound;
+            if (counting.Into.Counted.LiveBytes > bound) counting.Into.Counted = default;
+            return;
+        }
+
         ulong middle = counting.Count.Middle();
         counting.Into.Counted = (counting.Count.Bytes, middle - (middle % ShardRecord.CutStep), counting.WrittenBytes);
     }
@@ -41,8 +48,9 @@ internal sealed class ShardSizes(GroupWorker worker)
         // Live bytes grow by no more than what is written.
         long limit = state.Settings.MaxShardBytes;
         long written = (long)machine.CommittedBytes - known.Counted.WrittenBytes;
-        if (_counting is null && !state.HasOneShard && known.Counted.LiveBytes + written > limit && written > limit / 16)
-            _counting = new Counting(report.Id, known, new LiveBytesCount(machine.Members.Range), (long)machine.CommittedBytes);
+        long maxLiveBytes = Math.Min(known.Counted.LiveBytes + written, (long)machine.CommittedBytes - known.GoneBytes);
+        if (_counting is null && !state.HasOneShard && maxLiveBytes > limit && written > limit / 16)
+            _counting = new Counting(report.Id, known, new LiveBytesCount(machine.Members.Range, limit), (long)machine.CommittedBytes);
         return report with { Bytes = known.Bytes, LiveBytes = known.Counted.LiveBytes, MiddleHash = known.Counted.Middle };
     }
 
@@ -51,6 +59,9 @@ internal sealed class ShardSizes(GroupWorker worker)
         public long Reports { get; set; }
 
         public long Bytes { get; set; }
+
+        /// <summary>At least this many of the bytes that were ever written are no longer in the store.</summary>
+        public long GoneBytes { get; set; }
 
         public (long LiveBytes, ulong Middle, long WrittenBytes) Counted { get; set; }
     }

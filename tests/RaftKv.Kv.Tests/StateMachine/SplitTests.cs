@@ -90,6 +90,18 @@ public sealed class SplitTests : IDisposable
     }
 
     [Fact]
+    public void Live_bytes_are_not_counted_while_the_whole_store_is_below_the_limit()
+    {
+        KvStateMachine machine = Filled(1);
+        long live = Count(machine).Bytes;
+        LiveBytesCount below = new(machine.Meta.Range, Limits.Gibi), above = new(machine.Meta.Range, live - 1);
+        machine.CountOn(below);
+        machine.CountOn(above);
+        Assert.True(below is { IsDone: true, Bytes: 0 } && below.BoundBytes >= live);
+        Assert.True(above is { BoundBytes: null, Bytes: > 0 });
+    }
+
+    [Fact]
     public void Live_bytes_leave_out_history_and_the_other_half_and_have_a_middle_unless_one_key_has_most()
     {
         KvStateMachine machine = Filled(1);

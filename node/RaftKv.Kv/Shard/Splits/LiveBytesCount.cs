@@ -7,7 +7,8 @@ namespace RaftKv.Kv;
 /// A walk over a shard that adds up its live keys and values, by hash. The store's own size will not do: it holds history, and after a
 /// split the other half. Writes go on meanwhile, so the sum is an estimate. Used by one thread at a time.
 /// </summary>
-public sealed class LiveBytesCount(HashRange range)
+/// <param name="limitBytes">The walk is skipped if all rows of the store together are smaller than this.</param>
+public sealed class LiveBytesCount(HashRange range, long limitBytes = 0)
 {
     private const int Buckets = 1024;
 
@@ -19,6 +20,9 @@ public sealed class LiveBytesCount(HashRange range)
     private byte[]? _next = [RowLayout.VersionTag];
 
     public long Bytes { get; private set; }
+
+    /// <summary>An upper bound on the live bytes if the walk was skipped, and null otherwise.</summary>
+    public long? BoundBytes { get; private set; }
 
     public bool IsDone => _next is null;
 
@@ -40,6 +44,12 @@ public sealed class LiveBytesCount(HashRange range)
     internal void Step(ShardBatch shard)
     {
         shard.WriteHeld();
+        if (_next is [RowLayout.VersionTag] && shard.Store.MeasureRawBytes() is { } rawBytes && rawBytes < limitBytes)
+        {
+            (BoundBytes, _next) = (rawBytes, null);
+            return;
+        }
+
         _next = VersionWalk.Step(shard, _next!, isEntry: false, (key, row) =>
         {
             if (key.SequenceEqual(_lastKey.Written)) return; // An older version.
