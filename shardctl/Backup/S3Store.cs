@@ -9,6 +9,7 @@ using Amazon.Runtime;
 using Amazon.S3;
 using Amazon.S3.Model;
 using RaftKv.Backup;
+using RaftKv.Shardctl.Restore;
 
 namespace RaftKv.Shardctl.Backup;
 
@@ -46,6 +47,9 @@ internal sealed class S3Store : IBackupStore
     }
 
     public S3Retries Retries { get; }
+
+    /// <summary>Larger parts, except the first, are gathered in a temporary file.</summary>
+    public long MaxPartBytesInMemory { get; set; } = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 2;
 
     public static bool IsForbidden(IOException failure) => failure.InnerException is AmazonServiceException { StatusCode: HttpStatusCode.Forbidden };
 
@@ -175,8 +179,8 @@ internal sealed class S3Store : IBackupStore
     /// <summary>A file of less than one part is put at once. A larger one needs its name when its first part is full.</summary>
     private sealed class Upload(S3Store store, Func<string> chooseName) : IBackupUpload
     {
-        private readonly MemoryStream _part = new();
         private readonly List<PartETag> _sent = [];
+        private Stream _part = new MemoryStream();
         private string? _id;
 
         private string Name => field ??= chooseName();
@@ -234,14 +238,20 @@ internal sealed class S3Store : IBackupStore
         /// <summary>The buffer grows in powers of two, so that it never becomes larger than a part.</summary>
         private void Append(ReadOnlySpan<byte> bytes)
         {
-            _part.Capacity = Math.Max(_part.Capacity, (int)BitOperations.RoundUpToPowerOf2((uint)(_part.Length + bytes.Length)));
+            if (_part is MemoryStream memory)
+                memory.Capacity = Math.Max(memory.Capacity, (int)BitOperations.RoundUpToPowerOf2((uint)(_part.Length + bytes.Length)));
             _part.Write(bytes);
         }
 
-        private MemoryStream Content() => new(_part.GetBuffer(), 0, (int)_part.Length, writable: false);
+        private Stream Content()
+        {
+            if (_part is MemoryStream memory) return new MemoryStream(memory.GetBuffer(), 0, (int)memory.Length, writable: false);
+            _part.Position = 0;
+            return _part;
+        }
 
         [SuppressMessage("Security", "CA5351", Justification = "Buckets with Object Lock require Content-MD5. It protects no secret.")]
-        private string Digest() => Convert.ToBase64String(MD5.HashData(_part.GetBuffer().AsSpan(0, (int)_part.Length)));
+        private string Digest() => Convert.ToBase64String(MD5.HashData(Content()));
 
         private Task<PutObjectResponse> PutAsync() => store._client.PutObjectAsync(
             new() { BucketName = store._bucket, Key = Key, InputStream = Content(), MD5Digest = Digest(), UseChunkEncoding = false });
@@ -252,18 +262,21 @@ internal sealed class S3Store : IBackupStore
         private void SendPart()
         {
             _id ??= store.Call(Name, () => store._client.InitiateMultipartUploadAsync(store._bucket, Key)).UploadId;
+            string digest = Digest();
             UploadPartResponse sent = store.Call(Name, () => store._client.UploadPartAsync(new()
             {
                 BucketName = store._bucket,
                 Key = Key,
                 UploadId = _id,
                 PartNumber = _sent.Count + 1,
+                MD5Digest = digest,
                 InputStream = Content(),
-                MD5Digest = Digest(),
                 UseChunkEncoding = false,
             }));
             _sent.Add(new PartETag(_sent.Count + 1, sent.ETag));
             _part.SetLength(0);
+            if (_part is MemoryStream && PartBytes(_sent.Count) > store.MaxPartBytesInMemory)
+                _part = RestoreSources.NewScratch(Path.GetTempPath());
         }
     }
 }

@@ -16,10 +16,13 @@ public sealed class S3StoreTests : IAsyncLifetime
 
     public async ValueTask InitializeAsync() => _s3 = await FakeS3.StartAsync();
 
-    [Fact]
-    public void Parts_have_a_digest_and_equal_sizes_and_outlast_throttling()
+    [Theory]
+    [InlineData(long.MaxValue)]
+    [InlineData(0)]
+    public void Parts_have_a_digest_and_equal_sizes_and_outlast_throttling(long maxBytesInMemory)
     {
         using S3Store store = NewStore();
+        store.MaxPartBytesInMemory = maxBytesInMemory;
         byte[] content = RandomNumberGenerator.GetBytes((32 * Limits.Mebi) + 5);
         int refusals = 2;
         _s3.Rule = request => request.Query.GetValueOrDefault("partNumber") == "3" && refusals-- > 0 ? new(503, "SlowDown") : null;
