@@ -10,6 +10,7 @@ public sealed class MemoryLog(Trace trace) : IRaftLog
     private readonly SortedDictionary<GroupId, List<Entry>> _durable = [];
     private readonly Dictionary<GroupId, CommitPoint> _points = [];
     private readonly List<Action> _added = [];
+    private readonly Dictionary<GroupId, HardState> _hardStates = [];
 
     public LogUsage Usage { get; set; } = new(0, 1L << 30);
 
@@ -32,7 +33,7 @@ public sealed class MemoryLog(Trace trace) : IRaftLog
     public void AddHardState(GroupId group, ReplicaId replica, HardState hardState)
     {
         trace.Add($"{group}/{replica} hard state {hardState}");
-        _added.Add(() => DurableHardState = hardState);
+        _added.Add(() => DurableHardState = _hardStates[group] = hardState);
     }
 
     public void AddEntries(GroupId group, ReplicaId replica, ReadOnlySpan<Entry> entries)
@@ -94,7 +95,8 @@ public sealed class MemoryLog(Trace trace) : IRaftLog
         List<(LogIndex First, Term Term)> runs = [];
         foreach (Entry entry in log)
             if (runs.Count == 0 || runs[^1].Term != entry.Term) runs.Add((entry.Index, entry.Term));
-        return new RecoveredGroup(born.Group, point, DurableHardState ?? born.HardState, runs, log.Count == 0 ? point.Index : log[^1].Index);
+        HardState hardState = _hardStates.GetValueOrDefault(born.Group, born.HardState);
+        return new RecoveredGroup(born.Group, point, hardState, runs, log.Count == 0 ? point.Index : log[^1].Index);
     }
 
     /// <summary>Puts entries there as if they had been committed long ago.</summary>
