@@ -1,6 +1,7 @@
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Prefetch;
 
 namespace RaftKv.Controller;
 
@@ -50,7 +51,7 @@ internal sealed class ShardSizes(GroupWorker worker)
         long written = (long)machine.CommittedBytes - known.Counted.WrittenBytes;
         long maxLiveBytes = Math.Min(known.Counted.LiveBytes + written, (long)machine.CommittedBytes - known.GoneBytes);
         if (_counting is null && !state.HasOneShard && maxLiveBytes > limit && written > limit / 16)
-            _counting = new Counting(report.Id, known, new LiveBytesCount(machine.Members.Range, limit), (long)machine.CommittedBytes);
+            _counting = new(worker, report.Id, known, new LiveBytesCount(machine.Members.Range, limit), (long)machine.CommittedBytes);
         return report with { Bytes = known.Bytes, LiveBytes = known.Counted.LiveBytes, MiddleHash = known.Counted.Middle };
     }
 
@@ -67,9 +68,10 @@ internal sealed class ShardSizes(GroupWorker worker)
     }
 
     /// <summary>The count belongs to APPLY while a step is asked for, and to STEP otherwise.</summary>
-    private sealed record Counting(GroupId Shard, Known Into, LiveBytesCount Count, long WrittenBytes) : IReadOwner
+    private sealed record Counting(GroupWorker Worker, GroupId Shard, Known Into, LiveBytesCount Count, long WrittenBytes) : IReadOwner
     {
         private volatile bool _isAsked;
+        private bool _isPrefetched;
 
         public bool IsAsked
         {
@@ -81,7 +83,11 @@ internal sealed class ShardSizes(GroupWorker worker)
 
         public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease)
         {
-            ((KvStateMachine)machine).CountOn(Count);
+            KvStateMachine shard = (KvStateMachine)machine;
+            _isPrefetched = !_isPrefetched && Worker.Prefetcher.Serves(shard)
+                && Worker.TryServeAfter(shard.PlanCount(Count), PrefetchLane.Scans, this, term);
+            if (_isPrefetched) return;
+            shard.CountOn(Count);
             IsAsked = false;
         }
 

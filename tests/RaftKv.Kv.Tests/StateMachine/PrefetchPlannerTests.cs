@@ -94,10 +94,12 @@ public sealed class PrefetchPlannerTests : IDisposable
     }
 
     [Fact]
-    public void Counts_of_quotas()
+    public void Counts_of_quotas_and_sizes()
     {
         QuotaSet quotas = new([new Quota(ByteString.Empty, MaxKeys: 1)]);
         AssertPredicts(() => Machine.Quotas.PlanCount(quotas), () => Machine.Quotas.Count(quotas));
+        LiveBytesCount size = new(HashRange.Full, limitBytes: 1);
+        AssertPredicts(() => Machine.PlanCount(size), () => Machine.CountOn(size));
     }
 
     [Fact]

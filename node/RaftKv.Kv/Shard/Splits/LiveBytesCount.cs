@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft.Prefetch;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
@@ -38,6 +39,13 @@ public sealed class LiveBytesCount(HashRange range, long limitBytes = 0)
         }
 
         return best.Smaller >= Bytes / 10 ? best.At : 0;
+    }
+
+    internal PrefetchPlan PlanStep(ShardBatch shard)
+    {
+        PrefetchPlan plan = shard.NewPlan();
+        VersionWalk.Plan(plan, _next!);
+        return plan;
     }
 
     /// <summary>Counts the next rows, between batches.</summary>
