@@ -54,6 +54,15 @@ internal static class BenchCompareVerb
         BenchVerb.Whole("--node-percent", "CPU limit per node in 'scale-out', in percent of a core.", 15);
     private static readonly Option<int> s_largeMebibytes =
         BenchVerb.Whole("--large-mib", "MiB of values in the 'large' benchmark.", 10_240);
+    private static readonly Option<string> s_largeStore = new Option<string>("--large-store")
+    {
+        Description = "Make 'large' measure one node with 1 GiB of memory and a slow disk. Its store is kept in this directory.",
+        HelpName = "DIR",
+    }.AsPath();
+    private static readonly Option<string> s_largePhases = BenchVerb.Text(
+        "--large-phases", $"The phases to run on that store: {string.Join(", ", LargeStoreSuite.Phases)}.", "PHASE,...", "count,cold");
+    private static readonly Option<int> s_largeFillMemory =
+        BenchVerb.Whole("--large-fill-memory-gib", "The node's memory while it fills that store.", 1);
     private static readonly Option<double> s_scale = new("--scale")
     {
         Description = $"Multiplier of up to {CompareSettings.MaxScale} for the keys or revisions in 'queue', 'ranges', 'catch-up', "
@@ -72,7 +81,8 @@ internal static class BenchCompareVerb
 
     private static readonly Option<int> s_nodes =
         BenchVerb.Whole("--nodes", "Number of servers of each system in 'latency'.", BenchCluster.Members);
-    private static readonly Option<int> s_shards = BenchVerb.Whole("--shards", "Number of RaftKv's shards in 'latency'.", 8);
+    private static readonly Option<int> s_shards =
+        BenchVerb.Whole("--shards", "Number of RaftKv's shards in 'latency', and in a new --large-store.", 8);
     private static readonly Option<bool> s_noKeyed = new("--no-keyed") { Description = "Skip the runs with idempotency keys in 'puts'." };
     private static readonly Option<double> s_firstWarmUp =
         BenchVerb.Seconds(
@@ -108,7 +118,7 @@ internal static class BenchCompareVerb
             s_benches, s_peer, s_etcd, s_directory, s_rounds, s_seconds, s_warmUp, s_firstWarmUp, s_clients, s_connections, s_noKeyed,
             s_charts, s_loadedKeys, s_kills, s_idleSeconds, s_allocationSeconds,
             s_prefixKeys, s_memoryKeys, s_watchers, s_idleWatchers, s_leases, s_scale, s_nodePercent, s_largeMebibytes,
-            s_roundTrip, s_nodes, s_shards, s_seed, GlobalOptions.Output,
+            s_largeStore, s_largePhases, s_largeFillMemory, s_roundTrip, s_nodes, s_shards, s_seed, GlobalOptions.Output,
         };
         command.SetAction((result, _) => BenchVerb.RunUntilStoppedAsync(
             stop => RunAsync(result.Screen, result, stop), "stopped; what was started has been ended, and its data deleted"));
@@ -183,6 +193,16 @@ internal static class BenchCompareVerb
 
     private static CompareSettings SettingsOf(ParseResult result, string directory)
     {
+        string[] phases = result.GetValue(s_largePhases)!.Split(',');
+        if (phases.Except(LargeStoreSuite.Phases).FirstOrDefault() is { } bad)
+            throw new CommandException(ExitCode.Usage, $"--large-phases {bad}: must be one of {string.Join(", ", LargeStoreSuite.Phases)}");
+        string? store = result.GetValue(s_largeStore);
+        foreach (Option option in (Option[])[s_largePhases, s_largeFillMemory])
+        {
+            if (store is null && result.GetResult(option) is { Implicit: false })
+                throw new CommandException(ExitCode.Usage, $"{option.Name} needs --large-store");
+        }
+
         return new CompareSettings(
             AtLeastOne(s_rounds), BenchVerb.DurationOf(result, s_seconds), BenchVerb.WarmUpOf(result, s_warmUp), AtLeastOne(s_kills),
             BenchVerb.DurationOf(result, s_idleSeconds), BenchVerb.DurationOf(result, s_allocationSeconds),
@@ -199,7 +219,8 @@ internal static class BenchCompareVerb
             result.GetResult(s_roundTrip) is { Implicit: false }
                 ? TimeSpan.FromMilliseconds(Within(s_roundTrip, 0, MaxRoundTripMillis))
                 : null,
-            Within(s_nodes, BenchCluster.Members, PlaygroundSettings.MaxNodes), Within(s_shards, 1, PlaygroundSettings.MaxShards));
+            Within(s_nodes, BenchCluster.Members, PlaygroundSettings.MaxNodes), Within(s_shards, 1, PlaygroundSettings.MaxShards),
+            store is null ? null : new LargeStore(Path.GetFullPath(store), AtLeastOne(s_largeFillMemory)), phases);
 
         int AtLeastOne(Option<int> option) => result.GetValue(option) is > 0 and var number ? number : throw new CommandException(ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be at least 1");
         int Keys(Option<int> option) => Within(option, 1, LoadPlan.MaxKeys);

@@ -1,4 +1,5 @@
 using RaftKv.Shardctl.Bench.Servers;
+using RaftKv.Shardctl.Bench.Suites;
 
 namespace RaftKv.Shardctl.Bench;
 
@@ -20,12 +21,12 @@ namespace RaftKv.Shardctl.Bench;
 /// <param name="LargeMebibytes">The live values of the large store.</param>
 /// <param name="RoundTrip">The delay on the links between servers, there and back. Null leaves it to each bench.</param>
 /// <param name="Nodes">How many servers each system has in the bench of latency.</param>
-/// <param name="Shards">How many shards RaftKv has in the bench of latency.</param>
+/// <param name="Shards">How many shards RaftKv has in the bench of latency, and in a new <paramref name="LargeStore"/>.</param>
 internal sealed record CompareSettings(
     int Rounds, TimeSpan Duration, TimeSpan WarmUp, int Kills, TimeSpan IdleTime, TimeSpan AllocationTime, int PrefixKeys, int MemoryKeys,
     int Watchers, int IdleWatchers, int Leases, int Seed, string Directory, string NodeProgram, Peer? Peer,
     TimeSpan FirstWarmUp, int LoadedKeys, LoadChoice Choice, double Scale, int NodePercent, int LargeMebibytes,
-    TimeSpan? RoundTrip, int Nodes, int Shards)
+    TimeSpan? RoundTrip, int Nodes, int Shards, LargeStore? LargeStore, IReadOnlyList<string> LargePhases)
 {
     public const string RaftKv = "raftkv";
 

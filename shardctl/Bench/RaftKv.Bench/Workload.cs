@@ -95,7 +95,8 @@ internal sealed class RandomWorkload : Workload
 }
 
 /// <summary>Writes every key once, and repeats what fails until it succeeds.</summary>
-internal sealed class FillWorkload(LoadPlan plan) : Workload
+/// <param name="putOf">Makes the put for a number. The default puts a random value under a key of <see cref="KeySpace"/>.</param>
+internal sealed class FillWorkload(LoadPlan plan, Func<int, Operation>? putOf = null) : Workload
 {
     private readonly Random _random = new(plan.Seed);
     private readonly ValueSource _values = new(plan.ValueBytes, new Random(plan.Seed));
@@ -117,7 +118,7 @@ internal sealed class FillWorkload(LoadPlan plan) : Workload
 
         _underWay[client] = number;
         KeySpace.Write(_key, number);
-        operation = new Operation { Key = _key, Value = _values.Next(_random) };
+        operation = putOf is null ? new Operation { Key = _key, Value = _values.Next(_random) } : putOf(number);
         return true;
     }
 

@@ -36,6 +36,9 @@ internal sealed class BenchServer(
     /// <summary>Ends the process by kill -9, and returns when it is gone.</summary>
     public Task KillAsync() => _process?.KillAsync() ?? Task.CompletedTask;
 
+    /// <summary>Sends SIGTERM, and returns when the process is gone.</summary>
+    public Task TerminateAsync() => _process!.TerminateAsync();
+
     /// <summary>Stops the process until <see cref="Resume"/>.</summary>
     public void Pause() => _process!.Pause();
 

@@ -35,6 +35,12 @@ internal static class LargeSuite
 
     public static async Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
+        if (settings.LargeStore is not null)
+        {
+            using SlowDisk disk = new();
+            return await new LargeStoreSuite(settings, disk, progress, cancellation).RunAsync();
+        }
+
         (long needed, long free) = (DiskFactor * settings.LargeMebibytes, new DriveInfo(settings.Directory).AvailableFreeSpace / Mebi);
         if (free < needed)
             throw new CommandException(ExitCode.Usage, $"--large-mib {settings.LargeMebibytes}: needs {needed} MiB of disk, and {free} are free");

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using RaftKv.Bench.Streams;
 
 namespace RaftKv.Bench.Calls;
 
@@ -17,11 +18,30 @@ public sealed class CallLog
 
     public TimeSpan Now => Stopwatch.GetElapsedTime(_start);
 
+    public LoggedCall[] All => Where(_ => true);
+
+    /// <summary>Starts the calls in turn at a fixed rate until a task ends, and returns them once all have ended.</summary>
+    public static async Task<LoggedCall[]> PaceAsync(
+        (CallKind Kind, Func<Task> Call)[] calls, double perSecond, Task until, CancellationToken stop)
+    {
+        CallLog log = new();
+        List<Task> started = [];
+        using CancellationTokenSource end = new();
+        Task pacing = FixedRate.RunAsync(perSecond, long.MaxValue, step => Start(calls[step % calls.Length]), end.Token);
+        await until.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await end.CancelAsync();
+        await pacing;
+        await Task.WhenAll([until, .. started]);
+        return log.All;
+
+        void Start((CallKind Kind, Func<Task> Call) next) => started.Add(log.RecordAsync(next.Kind, next.Call, stop));
+    }
+
     /// <summary>Makes one call and returns whether it succeeded. A call that <paramref name="stop"/> cancels is not recorded.</summary>
     public Task<bool> CallAsync(EtcdCaller caller, CallKind kind, CancellationToken stop) =>
         RecordAsync(kind, () => caller.CallAsync(kind, stop), stop);
 
-    internal async Task<bool> RecordAsync(CallKind kind, Func<Task> call, CancellationToken stop)
+    public async Task<bool> RecordAsync(CallKind kind, Func<Task> call, CancellationToken stop)
     {
         TimeSpan began = Now;
         string? failure = null;

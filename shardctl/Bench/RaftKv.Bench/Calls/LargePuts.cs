@@ -25,7 +25,7 @@ public sealed class LargePuts(IReadOnlyList<ClientEndpoint> servers, int clients
                 if (!isDone) await Task.Delay(Crowd.Backoff, stop);
             }
         }));
-        return log.BegunIn(TimeSpan.Zero, TimeSpan.MaxValue);
+        return log.All;
     }
 
     private async Task PutAsync(GrpcConnection connection, int number, CancellationToken stop)
