@@ -138,7 +138,7 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
     {
         NodeId NodeOf(ReplicaId voter) => group.Configuration.NodeOf(voter)!.Value;
         bool TakesPuts(ReplicaId voter) => group.KeepsUp(voter) && !worker.IsDiskFull(NodeOf(voter));
-        bool Stays(ReplicaId voter) => state.Nodes.GetValueOrDefault(NodeOf(voter))?.State == NodeState.Active;
+        bool Stays(ReplicaId voter) => state.Nodes.GetValueOrDefault(NodeOf(voter))?.State != NodeState.Removing;
 
         ReplicaId best = group.BestTransferTarget(voter => TakesPuts(voter) && Stays(voter));
         if (best.IsNone) best = group.BestTransferTarget(TakesPuts);

@@ -1,7 +1,6 @@
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.MultiRaft.Prefetch;
 
 namespace RaftKv.Controller;
 
@@ -85,7 +84,7 @@ internal sealed class ShardSizes(GroupWorker worker)
         {
             KvStateMachine shard = (KvStateMachine)machine;
             _isPrefetched = !_isPrefetched && Worker.Prefetcher.Serves(shard)
-                && Worker.TryServeAfter(shard.PlanCount(Count), PrefetchLane.Scans, this, term);
+                && Worker.TryServeAfter(shard.PlanCount(Count), this, term);
             if (_isPrefetched) return;
             shard.CountOn(Count);
             IsAsked = false;

@@ -1,7 +1,6 @@
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.MultiRaft.Prefetch;
 
 namespace RaftKv.Controller;
 
@@ -48,7 +47,7 @@ internal sealed class QuotaCounting(GroupWorker worker) : IReadOwner
     {
         QuotaMeter meter = ((KvStateMachine)machine).Quotas;
         _isPrefetched = !_isPrefetched && worker.Prefetcher.Serves(machine)
-            && worker.TryServeAfter(meter.PlanCount(_quotas), PrefetchLane.Scans, this, term);
+            && worker.TryServeAfter(meter.PlanCount(_quotas), this, term);
         if (_isPrefetched) return;
         long keys = Math.Max(MinKeysPerStep, meter.Count(_quotas));
         worker.PostCompletion((Action<long>)(now =>

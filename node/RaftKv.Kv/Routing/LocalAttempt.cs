@@ -51,6 +51,8 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
 
     protected override void OnWaiting() => call.Read.HasWaitedInReplica = true;
 
+    protected override void OnPrefetching() => (call.Read.HasWaitedInReplica, call.Read.IsPrefetched) = (false, true);
+
     protected override void OnRefused(KvResponse refusal)
     {
         if (refusal.Conflict is null && !RequestRunner.IsBusy(refusal)) call.TryComplete(refusal);

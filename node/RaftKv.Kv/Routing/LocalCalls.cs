@@ -41,9 +41,9 @@ internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunne
     {
         if (call.State != CallState.Local || call.Read.HasWaitedInReplica || worker.Find(call.Group) is not { } replica) return false;
 
-        // A follower's short timeout is meant for a replica that lags. This scan may only be waiting behind other scans.
-        bool isScan = call.HasReadRevision && OperationInfo.Scans(call.Operation);
-        if (isScan && !worker.Health.IsDegraded && now - call.Timer.StartedAt < _timeouts.QueuedScanMicros) return true;
+        // A follower's short timeout is meant for a replica that lags. This read may only be waiting for the disk, or behind scans.
+        bool isQueued = call.HasReadRevision && (call.Read.IsPrefetched || OperationInfo.Scans(call.Operation));
+        if (isQueued && !worker.Health.IsDegraded && now - call.Timer.StartedAt < _timeouts.QueuedScanMicros) return true;
         return call.IsStaleRead ? replica.Applied >= call.Read.MinIndex : replica.Role == Role.Leader && !call.Proposal.IsLost(worker);
     }
 

@@ -1,5 +1,4 @@
 using RaftKv.MultiRaft.Ports;
-using RaftKv.MultiRaft.Prefetch;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv;
@@ -181,6 +180,11 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     {
     }
 
+    /// <summary>Notifies the subclass that the read waits for nothing but the disk.</summary>
+    protected virtual void OnPrefetching()
+    {
+    }
+
     /// <summary>Without the gauge, a crowd of large reads would keep APPLY busy for seconds with answers that it then drops.</summary>
     private KvResponse? ServeGauged(KvStateMachine state, GroupId group, Term term, in KvRequest read)
     {
@@ -280,11 +284,11 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     private bool TryPrefetch(KvStateMachine state, Term term, in KvRequest read)
     {
         if (_isPrefetched || !Context.Worker.Prefetcher.Serves(state)) return false;
-        bool isScan = OperationInfo.Scans(read.Operation) || read.Operation == KvOperation.Changes;
-        _isPrefetched = state.Prefetch.Plan(read) is { Count: > 0 } plan
-            && Context.Worker.TryServeAfter(plan, isScan ? PrefetchLane.Scans : PrefetchLane.Keys, this, term, _isByLease);
-        if (_isPrefetched) WaitsFor = WaitReason.DiskRead;
-        return _isPrefetched;
+        _isPrefetched = state.Prefetch.Plan(read) is { Count: > 0 } plan && Context.Worker.TryServeAfter(plan, this, term, _isByLease);
+        if (!_isPrefetched) return false;
+        WaitsFor = WaitReason.DiskRead;
+        OnPrefetching();
+        return true;
     }
 
     private bool TryAwaitChange(KvStateMachine state, GroupId group, Term term, ChangesRequest changes)

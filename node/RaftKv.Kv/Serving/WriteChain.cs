@@ -114,6 +114,9 @@ internal sealed class WriteChain
 
         // A held write that meets a transfer is retried at once. Its retry must wait, or it would circle until the transfer ends.
         if (_worker.TransferTargetOf(write.Group) is not null) return RunStatus.HandingOver;
+
+        // A refused write is retried often, and planning each retry would only add to APPLY's backlog.
+        if (_worker.IsBusy(write.Group)) return RefuseAsBusy(write);
         _worker.ReadAsleep(now, write.Group, new WritePrefetch(_context, write, Resume));
         return RunStatus.Waiting;
     }
@@ -200,7 +203,7 @@ internal sealed class WriteChain
         return status switch
         {
             ProposeStatus.Appended => RunStatus.Begun,
-            ProposeStatus.Busy => Refuse(write, KvResponse.Fail(ErrorCode.Overloaded, RequestRunner.Busy, NodeName, group)),
+            ProposeStatus.Busy => RefuseAsBusy(write),
             ProposeStatus.NotLeader => RunStatus.HandingOver,
             _ => throw new InvariantViolatedException($"{group}: a proposal ended with {status}"),
         };
@@ -211,6 +214,9 @@ internal sealed class WriteChain
         write.WaitsFor = reason;
         return RunStatus.Waiting;
     }
+
+    private RunStatus? RefuseAsBusy(Attempt write) =>
+        Refuse(write, KvResponse.Fail(ErrorCode.Overloaded, RequestRunner.Busy, NodeName, write.Group));
 
     private RunStatus? Refuse(Attempt write, ConflictKind conflict, TxnId holder = default) =>
         Refuse(write, new Conflict(conflict, holder).ToResponse(NodeName, write.Group));

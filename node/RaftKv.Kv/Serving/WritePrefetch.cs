@@ -17,7 +17,7 @@ internal sealed class WritePrefetch(ServingContext context, Attempt write, Resum
     {
         PrefetchPlan plan = ((KvStateMachine)machine).Prefetch.Plan(KvRequest.Decode(write.Entry));
         if (plan.Count > 0) write.WaitsFor = WaitReason.DiskRead;
-        if (!context.Worker.Prefetcher.TryBegin(plan, PrefetchLane.Keys, () => IsWanted, Resume)) Resume();
+        if (!context.Worker.Prefetcher.TryBegin(plan, plan.Lane, () => IsWanted, Resume)) Resume();
     }
 
     public void OnDropped() => write.OnSuperseded();

@@ -3,20 +3,27 @@ using RaftKv.Raft;
 
 namespace RaftKv.MultiRaft.Prefetch;
 
-/// <summary>Collects the loads that one request or some entries need from a store. APPLY fills it, and nobody changes it later.</summary>
+/// <summary>Collects the loads that one request or some entries need from a store. APPLY fills it before any load runs.</summary>
 /// <param name="openLoader">The store's <see cref="IOrderedStore.OpenLoader"/>, which is all that a load may use of it.</param>
 public sealed class PrefetchPlan(GroupId group, LogIndex applied, Func<bool, IRowLoader?> openLoader)
 {
     /// <summary>APPLY reads the rest of a larger plan itself.</summary>
     public const int MaxLoads = 4_096;
 
-    /// <summary>A load of more rows goes to a worker even if all are cached, so that APPLY does not read a long scan twice.</summary>
-    private const int MaxProbedRows = 64;
+    /// <summary>A scan of more rows goes to a worker even if all are cached, so that APPLY does not read it twice.</summary>
+    private const int MaxProbedRows = 256;
 
     /// <summary>After this many probes have missed, the plan's other loads are taken to be cold too.</summary>
     private const int MaxMissedProbes = 8;
 
     private readonly List<RowLoad> _loads = [];
+    private long _loadedBytes;
+
+    /// <summary>Once values of this size are loaded, the other loads are skipped. They would only push the first ones out again.</summary>
+    public long MaxBytes { get; set; } = 16 * 1024 * 1024;
+
+    /// <summary>The lane that a call with this plan waits in.</summary>
+    public PrefetchLane Lane => _loads.Exists(static load => load.IsScan) ? PrefetchLane.Scans : PrefetchLane.Keys;
 
     public int Count => _loads.Count;
 
@@ -28,10 +35,15 @@ public sealed class PrefetchPlan(GroupId group, LogIndex applied, Func<bool, IRo
     public void Add(RowLoad load)
     {
         int rows = 0;
-        bool isCached = Count < MaxMissedProbes && load.TryRun(openLoader, isProbe: true, () => ++rows <= MaxProbedRows);
+        bool isCached = Count < MaxMissedProbes
+            && load.Run(openLoader, isProbe: true, () => !load.IsScan || ++rows <= MaxProbedRows) is not null;
         if (!isCached && Count < MaxLoads) _loads.Add(load);
     }
 
     /// <summary>Runs one of the loads. Any thread may call this.</summary>
-    public void Run(int load, Func<bool> mayStep) => _loads[load].TryRun(openLoader, isProbe: false, mayStep);
+    public void Run(int load, Func<bool> mayStep)
+    {
+        if (Volatile.Read(ref _loadedBytes) <= MaxBytes)
+            Interlocked.Add(ref _loadedBytes, _loads[load].Run(openLoader, isProbe: false, mayStep) ?? 0);
+    }
 }

@@ -87,6 +87,23 @@ public sealed class PrefetchPlannerTests : IDisposable
     }
 
     [Fact]
+    public void A_batch_of_gets_loads_little_more_than_fits_its_answer()
+    {
+        KvGets gets = new(10_000, [.. Enumerable.Range(500, 500).Select(static key => new KvRequest(KvOperation.Get, KeyOf(2 * key)))]);
+        Assert.Equal(10, AssertPredicts(new KvRequest(KvOperation.GetMany, default, gets.Encode()), () => Machine.Get(KeyOf(1_008))));
+    }
+
+    [Fact]
+    public void Ranges_wait_among_the_scans_but_a_watch_that_keeps_up_does_not()
+    {
+        Cache.Evict();
+        ChangesRequest watch = new(HashRange.Full, EtcdRange.OfPrefix(default), Machine.Meta.Revision, 1_000);
+        KvRequest delete = new(KvOperation.EtcdTxn, default, new TxnRequest { Success = { Etcd.Delete("k", "l") } }.ToByteArray());
+        KvRequest[] calls = [delete, (watch with { Revision = 1 }).ToRequest(), watch.ToRequest()];
+        Assert.Equal([PrefetchLane.Scans, PrefetchLane.Scans, PrefetchLane.Keys], calls.Select(call => Machine.Prefetch.Plan(call).Lane));
+    }
+
+    [Fact]
     public void Usage()
     {
         UsageRequest usage = new(new(default, Entries.Bytes("/"), 1), HashRange.Full, new(KeyOf(5)), null, Limits.Mebi);

@@ -163,7 +163,7 @@ public sealed class PrefetchTests : IDisposable
 
     private sealed class NoLoad : RowLoad
     {
-        protected override void Read(IRowLoader rows, Func<bool> mayStep) { }
+        protected override long Read(IRowLoader rows, Func<bool> mayStep) => 0;
     }
 
     private sealed class ColdRead(Applier applier) : IReadOwner
@@ -174,7 +174,7 @@ public sealed class PrefetchTests : IDisposable
 
         public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease)
         {
-            if (Served++ == 0) Assert.True(applier.TryServeAfter(PlanOf(1), PrefetchLane.Keys, new(default, term, this)));
+            if (Served++ == 0) Assert.True(applier.TryServeAfter(PlanOf(1), new(default, term, this)));
         }
 
         public void OnDropped() { }

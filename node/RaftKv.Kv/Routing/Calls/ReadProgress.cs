@@ -29,6 +29,9 @@ internal struct ReadProgress
     /// </summary>
     public bool HasWaitedInReplica { get; set; }
 
+    /// <summary>Whether the local replica has begun to load the read's rows from its disk. APPLY sets this.</summary>
+    public bool IsPrefetched { get; set; }
+
     /// <summary>
     /// Whether the read must be retried with a read revision from the sequencer. For example, the client may have asked for a revision that
     /// the shard has not reached. The shard alone cannot tell whether that revision exists, because another shard may have written it.

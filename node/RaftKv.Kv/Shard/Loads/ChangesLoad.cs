@@ -10,7 +10,10 @@ namespace RaftKv.Kv;
 /// <param name="maxPassedBytes">The most bytes of unwanted values to step over.</param>
 internal sealed class ChangesLoad(ChangesRequest asked, ulong lastRevision, int maxChanges, long maxPassedBytes) : RowLoad
 {
-    protected override void Read(IRowLoader rows, Func<bool> mayStep)
+    /// <summary>A watch that keeps up must not wait behind lists.</summary>
+    public override bool IsScan => asked.Revision + (ulong)maxChanges < lastRevision;
+
+    protected override long Read(IRowLoader rows, Func<bool> mayStep)
     {
         ByteWriter scratch = new();
         using IOrderedCursor cursor = rows.OpenCursor([RowLayout.ChangeTag + 1]);
@@ -18,7 +21,7 @@ internal sealed class ChangesLoad(ChangesRequest asked, ulong lastRevision, int 
         for (long changes = 0, bytes = 0, passed = 0; cursor.IsValid && mayStep(); changes++, cursor.Next())
         {
             ChangeRow row = new(cursor.Key, cursor.Value);
-            if (row.Revision > lastRevision || changes >= maxChanges || bytes > asked.MaxBytes || passed >= maxPassedBytes) return;
+            if (row.Revision > lastRevision || changes >= maxChanges || bytes > asked.MaxBytes || passed >= maxPassedBytes) break;
             if (!asked.Keys.Contains(row.Key) || asked.Only?.Contains(row.Key) == false || !asked.Hashes.Contains(KeyHash.Of(row.Key)))
             {
                 passed += row.HasVersion ? row.Version.Length : 0;
@@ -29,6 +32,8 @@ internal sealed class ChangesLoad(ChangesRequest asked, ulong lastRevision, int 
             if (asked.WantsPrevious && row.Change is { Superseded: not 0 } change)
                 bytes += Load(row.Key, change.Superseded, isInRun: change.SupersededRun != 0);
         }
+
+        return 0;
 
         int Load(ReadOnlySpan<byte> key, ulong revision, bool isInRun) =>
             key.Length + (rows.Load(VersionLoad.RowOfValue(scratch, key, revision, isInRun), []) ?? 0);

@@ -14,13 +14,16 @@ internal sealed class RangeLoad(KvListRequest asked, int maxKeys, IReadOnlyList<
     /// <summary>A scan steps over this many versions of a key before it seeks past the others.</summary>
     private const int MaxVersionSteps = 8;
 
-    protected override void Read(IRowLoader rows, Func<bool> mayStep)
+    public override bool IsScan => true;
+
+    protected override long Read(IRowLoader rows, Func<bool> mayStep)
     {
         (ByteWriter row, ByteWriter key) = (new(), new());
         using IOrderedCursor cursor =
             rows.OpenCursor(asked.End.IsEmpty ? [RowLayout.VersionTag + 1] : RowLayout.KeyPrefix(row, asked.End.Span));
         byte[]? rest = asked is { CountOnly: true, MaxRows: uint.MaxValue } ? asked.Start.ToArray() : Show();
         if (rest is not null) Count(rest);
+        return 0;
 
         // This returns the key at which the count begins, or null if the chunk ends without one.
         byte[]? Show()

@@ -27,14 +27,15 @@ internal sealed class VersionLoad(byte[] key, ulong revision, bool wantsValue) :
         }
     }
 
-    protected override void Read(IRowLoader rows, Func<bool> mayStep)
+    protected override long Read(IRowLoader rows, Func<bool> mayStep)
     {
         ByteWriter row = new(key.Length + 16);
         ulong at = revision == 0 ? ulong.MaxValue : revision;
         using IOrderedCursor cursor = rows.OpenCursor([RowLayout.VersionTag + 1]);
         cursor.Seek(revision == 0 ? RowLayout.KeyPrefix(row, key) : RowLayout.VersionKey(row, key, revision));
-        if (!cursor.IsValid || !mayStep() || RowLayout.RevisionOf(cursor.Key, RowLayout.KeyPrefix(row, key)) is not { } first) return;
+        if (!cursor.IsValid || !mayStep() || RowLayout.RevisionOf(cursor.Key, RowLayout.KeyPrefix(row, key)) is not { } first) return 0;
         KeyVersion found = RowLayout.ReadVersion(first, cursor.Value);
         FollowRun(rows, row, found, at, wantsValue);
+        return wantsValue || !found.IsInRun ? found.ValueBytes : 0;
     }
 }

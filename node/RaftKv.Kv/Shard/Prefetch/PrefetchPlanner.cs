@@ -57,7 +57,9 @@ internal sealed class PrefetchPlanner(
                 versions.Plan(plan, request.Key.Span, request.Revision, wantsValue: true);
                 break;
             case KvOperation.GetMany:
-                foreach (KvRequest get in KvGets.Decode(request.Value).Gets) Add(plan, get, isAnswered);
+                KvGets gets = KvGets.Decode(request.Value);
+                plan.MaxBytes = gets.MaxValueBytes;
+                foreach (KvRequest get in gets.Gets) Add(plan, get, isAnswered);
                 break;
             case KvOperation.Put or KvOperation.Delete:
                 versions.Plan(plan, request.Key.Span);
@@ -75,13 +77,14 @@ internal sealed class PrefetchPlanner(
                 KvTxn txn = KvTxn.Decode(request.Value);
                 AddTxn(plan, [.. txn.Compare.Select(static compare => new TxnRead(compare.Keys)),
                     .. txn.Operations.Select(step => new TxnRead(new(step.Key, null), isAnswered && step.Operation == KvOperation.Get))]);
-                if (hasRecord) idempotency.Plan(plan, txn.SmallestKey, request);
+                if (hasRecord && txn.Keys.Any()) idempotency.Plan(plan, txn.SmallestKey, request);
                 break;
             case KvOperation.EtcdTxn or KvOperation.EtcdRead:
                 AddTxn(plan, ReadsOf(EtcdTxn.Decode(request.Value), isAnswered));
                 break;
             case KvOperation.Prepare or KvOperation.Finish or KvOperation.Evaluate:
-                Add(plan, KvRequest.Decode(TxnPart.Decode(request.Value).Request), isAnswered);
+                KvRequest part = KvRequest.Decode(TxnPart.Decode(request.Value).Request);
+                Add(plan, hasRecord ? part with { IdempotencyKey = request.IdempotencyKey } : part, isAnswered);
                 break;
             case KvOperation.Revoke:
                 AddKeysOf(plan, LeaseRequest.Decode(request).Leases.Select(static lease => lease.Id));
