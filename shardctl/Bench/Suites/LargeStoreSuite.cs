@@ -2,6 +2,7 @@ using System.Diagnostics;
 using RaftKv.Bench;
 using RaftKv.Bench.Calls;
 using RaftKv.Bench.Costs;
+using RaftKv.Bench.Meters;
 using RaftKv.Contracts;
 using RaftKv.Shardctl.Bench.Backups;
 using RaftKv.Shardctl.Bench.Servers;
@@ -92,10 +93,10 @@ internal sealed class LargeStoreSuite(CompareSettings settings, SlowDisk disk, S
         await node.StartAsync(cancellation);
 
         // One call could not count a very large store before its deadline.
-        foreach (char digit in "0123456789abcdef")
+        for (int digit = 0; digit < 16; digit++)
         {
-            progress.Step($"counting the keys that begin with {digit}");
-            await keys.CountAsync($"{digit}");
+            progress.Step($"counting part {digit + 1} of 16");
+            await keys.CountAsync($"{digit:x}");
         }
 
         _findings.Add(Findings.None("error of the count", await keys.CountAsync() - Keys));
@@ -148,7 +149,9 @@ internal sealed class LargeStoreSuite(CompareSettings settings, SlowDisk disk, S
             disk.TakeCounts();
             LoggedCall[] alone = await PaceAsync(hot, HotPerSecond);
             Add("disk reads/s without cold calls", disk.TakeCounts().DiskReads / settings.Duration.TotalSeconds);
+            long busy = MachineCpu.BusyMicros();
             LoggedCall[][] beside = await Task.WhenAll(PaceAsync(hot, HotPerSecond), PaceAsync(cold, ColdPerSecond));
+            Add("the machine's busy cores beside cold calls", (MachineCpu.BusyMicros() - busy) / settings.Duration.TotalMicroseconds);
             failures += Failures([.. alone, .. beside[0], .. beside[1]]);
             foreach ((CallKind kind, _) in hot)
             {

@@ -62,6 +62,21 @@ public sealed class ComparisonTests : IDisposable
         Assert.Empty(Directory.GetFileSystemEntries(_directory));
     }
 
+    [Fact, Trait("Stage", "long")]
+    public async Task A_later_run_grows_a_large_store_and_finds_every_key()
+    {
+        Prerequisites.Program("gcc", "gcc");
+        string store = Path.Combine(_directory, "store");
+        using Process first = Start("large", "--large-store", store, "--large-phases", "fill", "--large-mib", "100");
+        Assert.Equal(ExitCode.Ok, await EndAsync(first));
+        using Process second = Start("large", "--large-store", store, "--large-phases", "fill,count", "--large-mib", "101");
+        Task<string> output = second.StandardOutput.ReadToEndAsync();
+        await LineAsync(second, "from 100 to 101 MiB");
+        Assert.Equal(ExitCode.Ok, await EndAsync(second));
+        Assert.Contains("reached: error of the count after a restart", await output, StringComparison.Ordinal);
+        Assert.Equal(store, Assert.Single(Directory.GetFileSystemEntries(_directory)));
+    }
+
     /// <summary>As in make bench, the ordinary shardctl finds the programs of shardctl/Bench/ClientLoad/build.sh beside it.</summary>
     [Fact, Trait("Stage", "long")]
     public async Task The_client_bench_compares_three_client_libraries()
