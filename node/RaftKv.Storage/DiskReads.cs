@@ -12,6 +12,10 @@ internal sealed unsafe partial class DiskReads
 {
     private const long ColdMillis = 10_000;
 
+    /// <summary>One wait for a disk costs about as much as this many needless reads from the page cache.</summary>
+    private const long CreditPerDiskRead = 128;
+    private const long MaxCredit = 64 * CreditPerDiskRead;
+
     /// <summary>rocksdb_block_read_count and rocksdb_internal_delete_skipped_count.</summary>
     private const int FileReadsMetric = 2, DeletesSkippedMetric = 11;
 
@@ -26,17 +30,35 @@ internal sealed unsafe partial class DiskReads
 
     private long _coldUntil;
 
+    /// <summary>The number of reads from the page cache after which the stores count as warm. A lost update does no harm.</summary>
+    private long _credit;
+
     /// <summary>The number of deletes that all iterators of this thread have stepped over.</summary>
     public static ulong DeletesSkipped => Metric(DeletesSkippedMetric);
 
-    /// <summary>Whether a read has gone to the disk within the last ten seconds.</summary>
-    public bool AreRecent => Volatile.Read(ref _coldUntil) is not 0 and var until && Environment.TickCount64 < until;
+    /// <summary>Whether more than a few stray reads go to the disk, and the last of them did so within ten seconds.</summary>
+    public bool AreFrequent => Volatile.Read(ref _credit) > 0 && Environment.TickCount64 < Volatile.Read(ref _coldUntil);
 
     /// <summary>Call this after each lookup, and after each move of an iterator.</summary>
     public void AfterRead()
     {
         ulong fileReads = Metric(FileReadsMetric);
         if (fileReads != t_seen.FileReads) AfterFileRead(fileReads);
+    }
+
+    /// <param name="inputBlocks">What these reads have fetched from the disk, in units of 512 bytes.</param>
+    internal void Count(long fileReads, long inputBlocks)
+    {
+        long credit = Volatile.Read(ref _credit);
+        if (inputBlocks == 0)
+        {
+            if (credit > 0) Volatile.Write(ref _credit, Math.Max(0, credit - fileReads));
+            return;
+        }
+
+        // A scan finds most blocks in the page cache only because the kernel has read ahead, so the bytes earn credit too.
+        Volatile.Write(ref _coldUntil, Environment.TickCount64 + ColdMillis);
+        Volatile.Write(ref _credit, Math.Min(MaxCredit, credit + CreditPerDiskRead + (inputBlocks / 2)));
     }
 
     private static ulong Metric(int metric)
@@ -53,7 +75,7 @@ internal sealed unsafe partial class DiskReads
     {
         long* usage = stackalloc long[UsageFields];
         long inputBlocks = GetUsage(OfThread, usage) == 0 ? usage[InputBlocksField] : 0;
-        if (inputBlocks != t_seen.InputBlocks) Volatile.Write(ref _coldUntil, Environment.TickCount64 + ColdMillis);
+        Count((long)(fileReads - t_seen.FileReads), inputBlocks - t_seen.InputBlocks);
         t_seen = (fileReads, inputBlocks);
     }
 }

@@ -123,7 +123,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         }
     }
 
-    public bool IsCold => _environment.DiskReads.AreRecent;
+    public bool IsCold => _environment.DiskReads.AreFrequent;
 
     public IRowLoader? OpenLoader(bool isProbe) => _loaders.TryAdd() ? new RocksLoader(this, _loaders, isProbe) : null;
 

@@ -28,6 +28,23 @@ public sealed class RocksLoaderTests : IDisposable
         }
     }
 
+    [Theory]
+    [InlineData(50, 8, 1.0)]
+    [InlineData(256, 1_024, 1.0)]
+    [InlineData(10_000, 8, 0.01)]
+    public void Only_frequent_or_large_disk_reads_keep_a_node_prefetching(int cachedReads, int inputBlocks, double share)
+    {
+        (DiskReads reads, int cold) = (new(), 0);
+        Assert.False(reads.AreFrequent);
+        for (int read = 0; read < 100_000; read++)
+        {
+            reads.Count(fileReads: 1, read % cachedReads == 0 ? inputBlocks : 0);
+            if (reads.AreFrequent) cold++;
+        }
+
+        Assert.Equal(share, cold / 100_000.0, precision: 2);
+    }
+
     [Fact]
     public async Task Closing_a_store_stops_its_loaders_and_waits_for_them()
     {

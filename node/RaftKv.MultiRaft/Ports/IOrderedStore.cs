@@ -34,7 +34,7 @@ public interface IOrderedStore : IDisposable
     /// </summary>
     IOrderedCursor OpenCursor(ReadOnlySpan<byte> end = default);
 
-    /// <summary>Whether a read of this node's stores has recently waited for the disk. Any thread may ask, as often as it likes.</summary>
+    /// <summary>Whether reads of this node's stores often wait for the disk. Any thread may ask, as often as it likes.</summary>
     bool IsCold => false;
 
     /// <summary>Returns null if the store is closed, or has no disk. Closing the store stops its loaders, and waits for them.</summary>
