@@ -14,9 +14,7 @@ namespace RaftKv.RaftLog;
 /// <param name="writeSequence">The last write sequence used.</param>
 internal sealed class GroupLog(GroupId group, ulong writeSequence = 0)
 {
-    private const int RetainedEntries = 512;
-
-    private readonly List<EntryPlace> _entries = [];
+    private readonly EntryPlaces _entries = new();
 
     /// <summary>How many of the entries lie in which segment; none with 0.</summary>
     private readonly List<(Segment Segment, int Entries)> _shares = [];
@@ -48,9 +46,6 @@ internal sealed class GroupLog(GroupId group, ulong writeSequence = 0)
 
     public ulong TakeWriteSequence() => ++WriteSequence;
 
-    /// <summary>Before that many entries are added one by one.</summary>
-    public void EnsureRoomFor(int entries) => _entries.EnsureCapacity(entries);
-
     public void SetHardState(HardState hardState, in RecordPlace place)
     {
         HardState = hardState;
@@ -64,12 +59,7 @@ internal sealed class GroupLog(GroupId group, ulong writeSequence = 0)
     public void SetCommitPoint(CommitPoint point, bool keepsLogBehind, in RecordPlace place)
     {
         Invariant.Holds(!keepsLogBehind || LeadsTo(point.Index, point.Term), $"{Group}: commit point {point.Index}/{point.Term} keeps what is behind it, but the log from {First} to {Last} does not hold it");
-        int before = _entries.Count;
         Drop(0, keepsLogBehind ? (int)(point.Index.Value + 1 - First.Value) : _entries.Count);
-
-        // A busy group will need as many places again. One that is idle, or was long only for a follower, gives them back.
-        int needed = Math.Max(RetainedEntries, _entries.Count == 0 ? 0 : before);
-        if (before > 0 && _entries.Capacity > 3 * needed) _entries.Capacity = needed;
         CommitPoint = point;
         CommitPointPlace = Replaced(CommitPointPlace, place);
     }
@@ -78,7 +68,6 @@ internal sealed class GroupLog(GroupId group, ulong writeSequence = 0)
     public void SetTombstone(ReplicaId replica, in RecordPlace place)
     {
         Drop(0, _entries.Count);
-        _entries.TrimExcess();
         if (HardStatePlace is { } hardState) hardState.Segment.LiveBytes -= hardState.Bytes;
         if (CommitPointPlace is { } point) point.Segment.LiveBytes -= point.Bytes;
         (HardState, HardStatePlace, CommitPoint, CommitPointPlace) = (default, null, null, null);

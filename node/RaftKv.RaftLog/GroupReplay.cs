@@ -83,9 +83,7 @@ internal sealed class GroupReplay(GroupId group)
             if (record.Place.WriteSequence == _pointSequence) log.SetCommitPoint(_point!, keepsLogBehind: false, record.Place);
         }
 
-        ReadOnlySpan<GatheredRecord> live = LiveEntries();
-        log.EnsureRoomFor(live.Length);
-        foreach (ref readonly GatheredRecord entry in live)
+        foreach (ref readonly GatheredRecord entry in LiveEntries())
         {
             if (_point is null) throw Corrupt(entry, $"entry {entry.Index} of a group without a commit point: synced log was lost");
             if (!log.TrySetEntry(entry.Index, entry.Term, entry.IsConfiguration, entry.Place)) throw Corrupt(entry, $"entry {entry.Index} does not follow {log.Last}: synced log was lost");
