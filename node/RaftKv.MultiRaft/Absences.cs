@@ -18,6 +18,9 @@ internal sealed class Absences(NodeWatch nodes, HostOptions options)
 
     public bool IsEmpty => _awaited.Count == 0;
 
+    /// <summary>This exceeds the gap between an idle peer's heartbeats, but ends before the leaders stop keeping entries for it.</summary>
+    private long SilenceMicros => (options.QuietHeartbeatMicros + options.ElectionTimeoutMicros) / 2;
+
     /// <param name="downAfterMicros">A peer that is absent for this long is no longer awaited.</param>
     /// <param name="hasLongLog">At the first tick, this means that the node may have kept entries for a peer before its restart.</param>
     public void Tick(long now, long downAfterMicros, bool hasLongLog)
@@ -30,9 +33,7 @@ internal sealed class Absences(NodeWatch nodes, HostOptions options)
         foreach (NodeId node in nodes.Nodes)
         {
             var (since, until) = _peers.GetValueOrDefault(node, (null, _awaitsAllUntil.Value));
-
-            // An absence must be noticed before the leaders stop keeping entries, which they do after a whole timeout.
-            bool isPresent = nodes.MayLead(now, node) && now - nodes.HeardAt(node) < options.ElectionTimeoutMicros / 2;
+            bool isPresent = nodes.MayLead(now, node) && now - nodes.HeardAt(node) < SilenceMicros;
             if (isPresent && since is { } left) until = Math.Max(until, now + Math.Min(CatchUpFactor * (now - left), downAfterMicros));
             since = isPresent ? null : since ?? now;
             _peers[node] = (since, until);

@@ -93,11 +93,11 @@ public sealed record HostOptions
     public long SnapshotBytes { get; init; } = 64 * 1024 * 1024;
 
     /// <summary>
-    /// A log with more entries gets no extra room for large snapshots. Its index takes 48 bytes of memory for each entry.
+    /// A log with more entries gets no extra room for large snapshots. Its index takes 32 bytes of memory for each entry.
     /// </summary>
     public long MaxEntriesBehindSnapshots { get; init; } = 4_000_000;
 
-    /// <summary>Groups keep entries for absent voters only while the node's log has at most this many.</summary>
+    /// <summary>All groups together keep up to this many entries for absent voters.</summary>
     public long MaxEntriesForAbsent { get; init; }
 
     /// <summary>How long groups keep entries for an absent voter if the host has no <see cref="Ports.IClusterKnowledge"/>.</summary>

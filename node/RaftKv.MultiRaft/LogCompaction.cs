@@ -56,6 +56,11 @@ internal sealed class LogCompaction
         return held == 0 ? 0 : (long)(LogBytes * ((double)held / (group.LastIndex.Value - group.SnapshotIndex.Value)));
     }
 
+    /// <summary>Tells whether the log would be cut if no other replica needed it.</summary>
+    public bool IsDue(RaftGroup group, HostOptions options, bool isPinning) =>
+        group.Applied.Value - group.SnapshotIndex.Value is > 0 and var entries
+        && (isPinning || entries > options.SnapshotEntries || LogBytes > options.SnapshotBytes);
+
     /// <summary>
     /// Whether to ask APPLY how far the store is flushed, and (<paramref name="beginFlush"/>) to have it flushed. Until
     /// <see cref="OnFlushed"/> it is not asked again.
@@ -70,8 +75,8 @@ internal sealed class LogCompaction
         if (SnapshotBytes > 0 && !group.IsSendingSnapshot && HeldBytes(group) <= options.SnapshotBytes) SnapshotBytes = 0;
         if (_isAsking || group.IsInstalling) return false;
         isPinning |= givesWay;
+        if (!IsDue(group, options, isPinning)) return false;
         ulong entries = group.Applied.Value - group.SnapshotIndex.Value;
-        if (entries == 0 || (entries <= options.SnapshotEntries && LogBytes <= options.SnapshotBytes && !isPinning)) return false;
         ulong kept = Math.Clamp(keptForAbsent, isPinning ? 0 : Math.Min(options.CatchUpEntries, entries / 2), entries);
         _wanted = LogIndex.Min(new LogIndex(group.Applied.Value - kept), CanCutTo(group, givesWay));
         if (_wanted <= group.SnapshotIndex) return false;

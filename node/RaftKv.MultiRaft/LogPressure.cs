@@ -16,7 +16,7 @@ namespace RaftKv.MultiRaft;
 /// have the room to themselves until they have caught up.
 /// </para>
 /// <para>
-/// Groups also keep their newest entries for absent voters, but only while all logs together stay within that limit.
+/// Groups also keep their newest entries for absent voters, and trim them when all logs together near that limit.
 /// </para>
 /// </remarks>
 internal sealed class LogPressure(IRaftLog log, Absences absences, HostOptions options)
@@ -51,7 +51,7 @@ internal sealed class LogPressure(IRaftLog log, Absences absences, HostOptions o
         _pinning = usage.Bytes > usage.BudgetBytes / (RoomBytes < 0 ? FullDiskShare : 2) ? log.PinningOldest : [];
         _givesWay = usage.Bytes > usage.MaxHeldBytes(snapshotBytes: 0) ? WhoGivesWay(replicas, usage) : null;
         absences.Tick(now, downAfterMicros, hasLongLog: usage.Bytes > usage.BudgetBytes / LongLogShare);
-        _shareForAbsent = absences.IsEmpty ? null : ShareForAbsent(replicas, usage);
+        _shareForAbsent = absences.IsEmpty || options.MaxEntriesForAbsent == 0 ? null : ShareForAbsent(replicas, usage);
     }
 
     /// <summary>The group's old entries keep the node's log from being freed.</summary>
@@ -82,13 +82,14 @@ internal sealed class LogPressure(IRaftLog log, Absences absences, HostOptions o
             (bytes, entries, groups) = (bytes + replica.Compaction.LogBytes, entries + EntriesOf(replica), groups + 1);
         (long maxBytes, long maxEntries) = (usage.MaxHeldBytes(snapshotBytes: 0), options.MaxEntriesForAbsent);
 
-        // The absence of a peer must not bring this node's disk to its floor.
-        bool isDiskShort = RoomBytes < usage.Bytes;
+        // The absence of a peer must not bring this node's disk to its floor. Nor may the log's files reach twice the limit,
+        // which they could because the groups only estimate their sizes.
+        bool isDiskShort = usage.Bytes > Math.Min(RoomBytes, maxBytes * (1 + TrimmedPart));
 #if MUTANTS
         if (Mutants.On(Mutant.AbsentVoterHoldsUnboundedLog)) (maxBytes, maxEntries) = (long.MaxValue, long.MaxValue);
         if (Mutants.On(Mutant.AbsentVoterFillsDisk)) isDiskShort = false;
 #endif
-        return isDiskShort || bytes > maxBytes || entries > maxEntries ? null : (ShareOf(bytes, maxBytes), ShareOf(entries, maxEntries));
+        return isDiskShort ? null : (ShareOf(bytes, maxBytes), ShareOf(entries, maxEntries));
 
         long ShareOf(long sum, long max) => sum > max * TrimmedPart ? (long)(max * TrimmedPart / groups) : long.MaxValue;
     }

@@ -57,7 +57,9 @@ internal sealed class FakeMachine(GroupId group, LogIndex applied, Trace trace) 
     /// <summary>The size of a checkpoint's file of rows.</summary>
     public int RowBytes { get; set; } = FakeCheckpoint.UsualRowBytes;
 
-    public long StoreBytes { get; set; } = long.MaxValue;
+    public Func<long> MeasureStore { get; set; } = static () => long.MaxValue;
+
+    public long StoreBytes => MeasureStore();
 
     /// <summary>The checkpoints made, the disposed ones too.</summary>
     public List<FakeCheckpoint> Checkpoints { get; } = [];

@@ -72,7 +72,7 @@ public sealed class AbsenceTests
         LogUsage small = new(100 * s_entryBytes, 100 * s_entryBytes);
         if (limit == "budget") _network.One.Log.Usage = small;
         if (limit == "free space") _network.One.Log.Usage = small with { FreeBytes = 300 * s_entryBytes };
-        if (limit == "store") _network.One.Machine.StoreBytes = 80 * s_entryBytes;
+        if (limit == "store") _network.One.Machine.MeasureStore = static () => 80 * s_entryBytes;
         CutOffSecond();
         _network.Fill(group: 2, entries: 10);
         Write(seconds: 9, entriesPerTick: 2);
@@ -90,6 +90,50 @@ public sealed class AbsenceTests
         _network.One.Host.Worker.SetSpareDiskBytes(_network.Now, 599_999);
         Write(seconds: 1, entriesPerTick: 0);
         Assert.Equal(0, Length(_network.One));
+    }
+
+    [Fact]
+    public void Logs_with_too_many_entries_still_keep_their_share()
+    {
+        CutOffSecond();
+        Write(seconds: 1);
+        _network.Fill(group: 2, entries: 2 * MaxEntries);
+        Write(seconds: 1);
+        Assert.Equal(40, Length(_network.One));
+        Assert.InRange(Length(_network.One, group: 2), MaxEntries / 2, MaxEntries - 40);
+    }
+
+    [Fact]
+    public void Nothing_is_kept_once_the_files_of_the_log_near_four_times_its_budget()
+    {
+        CutOffSecond();
+        _network.One.Log.Usage = new LogUsage(3_700_000, 1_000_000);
+        Write(seconds: 3);
+        Assert.Equal(60, Length(_network.One));
+        _network.One.Log.Usage = new LogUsage(3_800_000, 1_000_000);
+        Write(seconds: 1, entriesPerTick: 0);
+        Assert.Equal(0, Length(_network.One));
+    }
+
+    [Fact]
+    public void A_store_is_not_measured_unless_a_cut_is_due()
+    {
+        int measurements = 0;
+        _network.One.Machine.MeasureStore = () => ++measurements;
+        CutOffSecond();
+        Write(seconds: 3, entriesPerTick: 0);
+        Assert.Equal(0, measurements);
+    }
+
+    [Fact]
+    public void An_idle_peer_whose_heartbeat_is_a_little_late_is_not_absent()
+    {
+        int measurements = 0;
+        _network.Two.Machine.MeasureStore = () => ++measurements;
+        Write(seconds: 1);
+        _network.Pass(TestNetwork.Options.QuietHeartbeatMicros + 50_000);
+        Write(seconds: 1);
+        Assert.Equal(0, measurements); // A replica measures its store only while it awaits a voter.
     }
 
     private static int Length(HostUnderTest host, ulong group = 1) =>
