@@ -13,8 +13,18 @@ internal sealed class ShardSizes(GroupWorker worker)
     /// <summary>The store of a shard that sleeps changes only by compactions, so it is asked for one report in so many.</summary>
     private const int ReportsPerLookAsleep = 30;
 
+    /// <summary>A shard is measured again only after this part of its limit was written.</summary>
+    private const int WrittenShare = 16;
+
     private readonly Dictionary<GroupId, Known> _known = [];
     private Counting? _counting;
+
+    /// <summary>
+    /// A smaller store is not scanned. The margin keeps one near the limit from being measured again and again. Small shards are always
+    /// scanned, because their history alone could make them seem too large to merge.
+    /// </summary>
+    public static long UncountedBytes(ClusterState state) =>
+        state.HasLargeShards() ? state.Settings.MaxShardBytes / WrittenShare * (WrittenShare - 1) : 0;
 
     public void OnTick(long now)
     {
@@ -49,8 +59,8 @@ internal sealed class ShardSizes(GroupWorker worker)
         long limit = state.Settings.MaxShardBytes;
         long written = (long)machine.CommittedBytes - known.Counted.WrittenBytes;
         long maxLiveBytes = Math.Min(known.Counted.LiveBytes + written, (long)machine.CommittedBytes - known.GoneBytes);
-        if (_counting is null && !state.HasOneShard && maxLiveBytes > limit && written > limit / 16)
-            _counting = new(worker, report.Id, known, new LiveBytesCount(machine.Members.Range, limit), (long)machine.CommittedBytes);
+        if (_counting is null && !state.HasOneShard && maxLiveBytes > limit && written > limit / WrittenShare)
+            _counting = new(worker, report.Id, known, new(machine.Members.Range, UncountedBytes(state)), (long)machine.CommittedBytes);
         return report with { Bytes = known.Bytes, LiveBytes = known.Counted.LiveBytes, MiddleHash = known.Counted.Middle };
     }
 

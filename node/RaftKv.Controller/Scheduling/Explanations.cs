@@ -31,7 +31,8 @@ public static partial class Explanations
     {
         IEnumerable<string> waiting =
             from shard in view.Shards.Values
-            where !view.State.HasOneShard && shard.Report?.LiveBytes > view.State.Settings.MaxShardBytes
+            where !view.State.HasOneShard && view.State.HasLargeShards() && !shard.Id.IsController
+            where shard.Report?.LiveBytes > view.State.Settings.MaxShardBytes || shard.HotMillis >= view.Pace.HotMillis
             let full = Splits.TooFullFor(view, shard)
             where full is not null && view.State.OpenOn(shard.Id) is null
             select $"the split of shard {shard.Id.Value} waits for free space on {full.Name}; enlarge that disk, or add a node";

@@ -23,8 +23,7 @@ internal static class Splits
     public static void PlanForBalance(Board board)
     {
         ClusterState state = board.View.State;
-        if (state.Version < ClusterState.LargeShardsVersion || state.Settings.MaxShardBytes <= ClusterSettings.InitialShardBytes) return;
-        if (board.Operations.Count > 0 || state.Open.Any(static open => open.IsOnShard)) return;
+        if (!state.HasLargeShards() || board.Operations.Count > 0 || state.Open.Any(static open => open.IsOnShard)) return;
 
         long leastBytes = Math.Max(ClusterSettings.InitialShardBytes, state.Settings.MaxShardBytes / 10);
         IEnumerable<BoardShard> coarse =
@@ -77,6 +76,8 @@ internal static class Splits
 #if MUTANTS
         if (Mutants.On(Mutant.SplitWithoutRoom)) return null;
 #endif
+
+        if (!board.View.State.HasLargeShards()) return null;
 
         // Each half rewrites the files that both began with, and a file is freed only when both have.
         return Array.Find(shard.Voters, voter => voter.Status.IsUp && !voter.HasRoomFor(shard.Bytes)) is { } full

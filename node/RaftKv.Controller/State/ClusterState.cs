@@ -199,6 +199,9 @@ public sealed record ClusterState(ClusterSettings Settings)
     public bool IsSetAside(ShardRecord shard, NodeId node) =>
         Comparisons.GetValueOrDefault(shard.Id) is { SetAside.Count: > 0 } found && found.SetAside.Contains(shard.Members.ReplicaOn(node));
 
+    /// <summary>Tells whether the rules for large shards apply. Other clusters split and merge as in release 1.4.</summary>
+    public bool HasLargeShards() => Version >= LargeShardsVersion && Settings.MaxShardBytes > ClusterSettings.InitialShardBytes;
+
     public NodeRecord? NodeNamed(string name) => Nodes.Values.FirstOrDefault(node => node.Name == name);
 
     /// <summary>The node's name, or its id if this state does not know it.</summary>

@@ -21,11 +21,31 @@ public sealed class LargeShardTests
     }
 
     [Theory]
-    [InlineData("room c 5000", 1)]
-    [InlineData("room c 7000", 2)]
+    [InlineData("room c 50000", 1)]
+    [InlineData("room c 70000", 2)]
     [InlineData("room c 0; silence c", 2)]
-    public void Each_split_needs_its_own_space_on_the_voters_that_are_up(string setup, int splits) =>
-        Assert.Equal(splits, PlannedSplits(new Script($"nodes a b c; shards abc abc bca; shard 1,2 size 3000; {setup}")).Length);
+    public void Each_split_needs_its_own_space_on_the_voters_that_are_up(string setup, int splits)
+    {
+        Script script = new($"nodes a b c; shards abc abc bca; {Large}; shard 1,2 size 30000; {setup}");
+        Assert.Equal(splits, PlannedSplits(script).Length);
+    }
+
+    [Theory]
+    [InlineData("release 1.5")]
+    [InlineData($"{Large}; release 1.4")]
+    public void A_split_does_not_wait_with_the_older_shard_size_or_during_an_upgrade(string setup)
+    {
+        Script script = new($"nodes a b c; shards abc abc bca; {setup}; shard 2 size 11264; room c 9216");
+        Assert.Single(PlannedSplits(script));
+        Assert.Null(Explanations.Advice(script.Cluster.View()));
+    }
+
+    [Fact]
+    public void A_split_by_load_that_waits_for_free_space_says_so()
+    {
+        Script script = new($"nodes a b c; shards abc abc bca; {Large}; shard 2 size 900; room c 800; shard 2 load 30000; rounds 70");
+        Assert.StartsWith("the split of shard 2 waits", Explanations.Advice(script.Cluster.View()), StringComparison.Ordinal);
+    }
 
     [Theory]
     [InlineData(2, 4)]
@@ -62,6 +82,12 @@ public sealed class LargeShardTests
         Script script = new($"nodes a b c d e f g; shards abcde abc def; {Large}; shard 1,2 size 9000; {setup}");
         Assert.Equal(splits, PlannedSplits(script).Length);
     }
+
+    [Theory]
+    [InlineData("release 1.5", 0)]
+    [InlineData(Large, 9_600)]
+    public void Only_large_shards_well_below_their_limit_go_uncounted(string setup, long size) =>
+        Assert.Equal(size * Limits.Mebi, ShardSizes.UncountedBytes(new Script($"nodes a b c; shards abc abc; {setup}").Cluster.State));
 
     private static ClusterOperation[] PlannedSplits(Script script) =>
         [.. Scheduler.Plan(script.Cluster.View(), seed: 1).Operations.Where(planned => planned.Kind == OperationKind.Split)];

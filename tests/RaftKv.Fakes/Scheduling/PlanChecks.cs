@@ -38,7 +38,7 @@ public static class PlanChecks
     {
         Invariant.Holds(shard.Record.CanCutAt(at) && !view.State.HasOneShard);
         foreach (NodeStatus node in shard.Record.Voters.Select(voter => view.Nodes[voter.Node]))
-            Invariant.Holds(!node.IsUp || node.Report!.RoomBytes > shard.Bytes);
+            Invariant.Holds(!view.State.HasLargeShards() || !node.IsUp || node.Report!.RoomBytes > shard.Bytes);
     }
 
     private static void CheckTarget(ClusterView view, ShardStatus shard, NodeId to, ClusterOperation[] incoming, int outgoing)

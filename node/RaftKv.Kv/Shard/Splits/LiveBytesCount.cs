@@ -52,7 +52,7 @@ public sealed class LiveBytesCount(HashRange range, long limitBytes = 0)
     internal void Step(ShardBatch shard)
     {
         shard.WriteHeld();
-        if (_next is [RowLayout.VersionTag] && shard.Store.MeasureRawBytes() is { } rawBytes && rawBytes < limitBytes)
+        if (limitBytes > 0 && _next is [RowLayout.VersionTag] && shard.Store.MeasureRawBytes() is { } rawBytes && rawBytes < limitBytes)
         {
             (BoundBytes, _next) = (rawBytes, null);
             return;
