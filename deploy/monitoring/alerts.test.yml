@@ -453,7 +453,7 @@ tests:
           - exp_labels: { severity: ticket, job: raftkv, instance: n1 }
             exp_annotations:
               summary: the Raft log of n1 does not shrink
-              description: "It cannot be compacted, because another node is catching up or some shards have no quorum."
+              description: "It cannot be compacted, because another node is absent or catching up, or some shards have no quorum."
               runbook: docs/operating/monitoring.md#signs-of-trouble
   - name: SnapshotWaits
     interval: 1m

@@ -228,7 +228,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "the Raft log of {{ $labels.instance }} does not shrink"
-          description: "It cannot be compacted, because another node is catching up or some shards have no quorum."
+          description: "It cannot be compacted, because another node is absent or catching up, or some shards have no quorum."
           runbook: docs/operating/monitoring.md#signs-of-trouble
       - alert: SnapshotWaits
         expr: raftkv_snapshots_waiting > 0

@@ -16,6 +16,7 @@ public sealed class RocksEnvironment : IDisposable
 {
     private const long DefaultMemtableBytes = 64 * 1024 * 1024;
     private readonly ConcurrentDictionary<RocksOrderedStore, bool> _open = new();
+    private readonly long _memtableBytes;
     private volatile bool _isDisposed;
 
     /// <summary>Loads the library; throws <see cref="RocksDbUnavailableException"/> when there is none that will do.</summary>
@@ -35,6 +36,7 @@ public sealed class RocksEnvironment : IDisposable
         LibraryName = RocksDbLibrary.Probe();
         Cache = new RocksCacheHandle((nuint)blockCacheBytes);
         Env = new RocksEnvHandle(compactionThreads, flushThreads);
+        _memtableBytes = memtableBytes;
         Memtables = new MemtableBudget(memtableBytes, RocksStoreOptions.Default.WriteBufferBytes);
         Flushes = new FlushThread(() => _open.Select(static open => open.Key));
     }
@@ -88,6 +90,9 @@ public sealed class RocksEnvironment : IDisposable
             if (!await store.DefragmentAsync().WaitAsync(cancellation)) failed ??= store.DirectoryPath;
         return failed;
     }
+
+    /// <summary>Fits the options to the stores that are open now, which joins and splits add after the start.</summary>
+    internal RocksStoreOptions Fit(RocksStoreOptions options) => options.FittedTo(_memtableBytes, _open.Count);
 
     internal void Add(RocksOrderedStore store) => _open.TryAdd(store, true);
 

@@ -19,7 +19,7 @@ public sealed class RocksShardStores(string directory, RocksEnvironment environm
     /// <summary>The free space above the disk's floor. It is negative below the floor.</summary>
     public long RoomBytes => _disk.AvailableFreeSpace - limits.FreeDiskFloorBytes(_disk.TotalSize);
 
-    private RocksStoreOptions Options => options with { RoomBytes = () => RoomBytes };
+    private RocksStoreOptions Options => environment.Fit(options) with { RoomBytes = () => RoomBytes };
 
     /// <inheritdoc/>
     public long RoomToReplace(GroupId group)

@@ -1,4 +1,7 @@
 using System.Security.Cryptography;
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.Raft;
 
 namespace RaftKv.Storage.Tests;
 
@@ -20,11 +23,21 @@ public sealed class LargeStoreTests : IDisposable
     {
         RocksStoreOptions options = RocksStoreOptions.ScaledBy(scale).FittedTo(memtables * Mebi, stores);
         using RocksOrderedStore store = _stores.Open(options: options with { CreateIfMissing = true });
-        string[] set = [.. Directory.GetFiles(store.DirectoryPath, "OPTIONS-*").SelectMany(File.ReadLines).Select(line => line.Trim())];
+        string[] set = OptionsOf(store);
         Assert.Contains($"max_bytes_for_level_base={level * Mebi}", set);
         Assert.Contains("max_bytes_for_level_multiplier=16.000000", set);
         Assert.Contains($"target_file_size_base={table * Mebi}", set);
         Assert.Contains($"max_manifest_file_size={4 * Mebi}", set);
+    }
+
+    [Fact]
+    public void A_store_that_arrives_later_is_fitted_to_those_that_are_open()
+    {
+        using RocksEnvironment environment = new(blockCacheBytes: Mebi, memtableBytes: Mebi);
+        RocksShardStores stores = new(_stores.PathOf(""), environment, RocksStoreOptions.Default, Limits.Default);
+        using IOrderedStore controller = stores.Create(new GroupId(0), 1), first = stores.Create(new GroupId(1), 1);
+        using var second = (RocksOrderedStore)stores.Create(new GroupId(2), 1);
+        Assert.Contains($"max_bytes_for_level_base={48 * Mebi}", OptionsOf(second));
     }
 
     /// <summary>The store counts as large from eight times <paramref name="reclaimMebibytes"/> on, and grows to 48 MiB.</summary>
@@ -49,4 +62,7 @@ public sealed class LargeStoreTests : IDisposable
         int files = Directory.GetFiles(store.DirectoryPath, "*.sst").Length;
         Assert.True(joins ? files < Reclaim.FilesPerJoin : files >= Flushes, $"{files} files");
     }
+
+    private static string[] OptionsOf(RocksOrderedStore store) =>
+        [.. Directory.GetFiles(store.DirectoryPath, "OPTIONS-*").SelectMany(File.ReadLines).Select(line => line.Trim())];
 }

@@ -79,7 +79,8 @@ internal sealed partial class EtcdImport(NodeOptions options, BoundPorts ports, 
         Directory.CreateDirectory(built.Log);
         Directory.CreateDirectory(built.Shards);
         MemoryPlan memory = options.Resources.Memory;
-        using RocksEnvironment rocks = new(memory.BlockCacheBytes, Math.Min(memory.MemtableBytes, options.Disk.MaxMemtableBytes));
+        long memtableBytes = Math.Min(memory.MemtableBytes, options.Disk.MaxMemtableBytes(options.Limits));
+        using RocksEnvironment rocks = new(memory.BlockCacheBytes, memtableBytes);
         RaftLogOptions sizes = options.Disk.Log(options.SegmentBytes, options.IsGiven(OptionTable.SegmentBytes));
         using SegmentedRaftLog log = SegmentedRaftLog.Open(PosixDisk.OpenDirectory(built.Log), sizes, NodeBoot.RandomId(), out _);
         RocksShardStores stores = new(built.Shards, rocks, options.Disk.Stores, Limits.Default);

@@ -136,7 +136,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     {
         ResourcePlan plan = options.Resources;
         MemoryPlan memory = plan.Memory;
-        long memtableBytes = Math.Min(memory.MemtableBytes, options.Disk.MaxMemtableBytes);
+        long memtableBytes = Math.Min(memory.MemtableBytes, options.Disk.MaxMemtableBytes(options.Limits));
         RocksEnvironment rocks = new(memory.BlockCacheBytes, memtableBytes, plan.CompactionThreads) { PacksIndexes = plan.IsScarce };
         RocksStoreOptions sizes = options.Disk.Stores.FittedTo(memtableBytes, files.InitialStores);
         RocksShardStores stores = new(directory.Shards, rocks, sizes with { MaxOpenFiles = files.TableFilesPerStore }, options.Limits);
@@ -329,7 +329,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         SnapshotEntries = (ulong)options.SnapshotEntries,
         SnapshotBytes = options.SnapshotBytes,
         CatchUpEntries = (ulong)options.CatchUpEntries,
-        MaxEntriesForAbsent = options.CatchUpEntries < NodeOptions.DefaultCatchUpEntries ? 0 : options.Resources.Memory.EntriesForAbsent,
+        MaxEntriesForAbsent = options.CatchUpEntries == 0 ? 0 : options.Resources.Memory.EntriesForAbsent,
         // A few of the largest values must always fit. Otherwise they could never be proposed.
         // MaxUnappliedBytes does not shrink: a follower must take all that a leader with more memory has left uncommitted.
         MaxUncommittedBytes = Math.Max(

@@ -37,9 +37,6 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
     /// <summary>A shard of 10 GiB has about 230 table files.</summary>
     private const int LargeStoreTableFiles = 256;
 
-    /// <summary>Stores get that many only as far as this many further stores still fit.</summary>
-    private const int LeastLaterStores = 32;
-
     /// <summary>Connections to the peer port that have not said hello yet: TransportOptions.MaxHandshaking.</summary>
     private const int OfStrangers = 64;
 
@@ -69,13 +66,14 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
         int members = options.InitialCluster?.Count ?? (File.Exists(layout.Peers) ? File.ReadLines(layout.Peers).Count() : 1);
         int taken = JitInfo.GetCompiledMethodCount() > 0 ? MoreOfJit : 0;
         DescriptorPlan plan =
-            WithRoomToGrow(RaiseLimit(), StoresOf(options, layout), members, options.SegmentBytes, options.Limits.MaxConnections, taken)
-                .ForLargeStores();
-
-        // Each open table file keeps a part of its index in memory.
-        int scarce = Math.Min(plan.TableFilesPerStore, LargeStoreTableFiles);
-        return options.Resources.IsScarce ? plan with { TableFilesPerStore = scarce } : plan;
+            WithRoomToGrow(RaiseLimit(), StoresOf(options, layout), members, options.SegmentBytes, options.Limits.MaxConnections, taken);
+        return plan with { TableFilesPerStore = Math.Min(plan.TableFilesPerStore, MaxTableFiles(options.Resources)) };
     }
+
+    /// <summary>Each open table file keeps a part of its index in memory.</summary>
+    public static int MaxTableFiles(ResourcePlan resources) =>
+        resources.MemoryBytes < Limits.Gibi ? RocksStoreOptions.Default.MaxOpenFiles
+        : resources.IsScarce ? LargeStoreTableFiles : int.MaxValue;
 
     /// <summary>
     /// Also keeps files for stores that come later, each with all its table files and one more peer: what the clients do not need, and at
@@ -89,15 +87,6 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
         int later = (int)(Math.Max(unused / 4, unused - Math.Max(0, now.Connections - LeastConnections)) / each);
         long connections = Math.Min(now.Connections, LeastConnections + unused - ((long)later * each));
         return now with { Connections = (int)connections, Stores = stores + later, InitialStores = stores };
-    }
-
-    /// <summary>Gives each store more table files out of those kept for later stores. The number of stores can still double.</summary>
-    public DescriptorPlan ForLargeStores()
-    {
-        long files = (Stores + 1L) * (OfStore + TableFilesPerStore);
-        int leastStores = InitialStores + Math.Max(InitialStores, LeastLaterStores);
-        int each = (int)Math.Min(LargeStoreTableFiles, (files / (leastStores + 1)) - OfStore);
-        return each > TableFilesPerStore ? this with { TableFilesPerStore = each, Stores = (int)(files / (OfStore + each)) - 1 } : this;
     }
 
     /// <param name="members">The number of members of the cluster, this node included.</param>

@@ -21,13 +21,12 @@ internal sealed record DiskPlan(long VolumeBytes)
 
     private const int ZeroStepBytes = 64 * Limits.Kibi;
 
+    private const long UsualMemtableBytes = 64L * Limits.Mebi;
+
     public static DiskPlan FullSize { get; } = new(FullSizeBytes);
 
     /// <summary>The default of --min-free-disk-bytes.</summary>
     public long FloorBytes => Math.Min(Limits.Default.MinFreeDiskBytes, PlannedBytes / 4);
-
-    /// <summary>On a large volume, the floor is a percentage of its size.</summary>
-    public long MaxMemtableBytes => (Limits.Default with { MinFreeDiskBytes = FloorBytes }).FreeDiskFloorBytes(VolumeBytes) / 8;
 
     public RocksStoreOptions Stores => RocksStoreOptions.ScaledBy(Scale);
 
@@ -40,6 +39,10 @@ internal sealed record DiskPlan(long VolumeBytes)
         !Directory.Exists(directory) && Path.GetDirectoryName(directory) is { } parent
             ? Of(parent)
             : new(new DriveInfo(directory).TotalSize);
+
+    /// <summary>Memtables exceed their usual size only as far as the floor in these limits holds them.</summary>
+    public long MaxMemtableBytes(Limits limits) =>
+        Math.Max(Math.Min(FloorBytes / 8, UsualMemtableBytes), Math.Min(limits.FreeDiskFloorBytes(VolumeBytes), VolumeBytes / 4) / 8);
 
     /// <summary>Returns the sizes of the log. It never has more segments than on a large volume, so it needs no more open files.</summary>
     public RaftLogOptions Log(long segmentBytes, bool isSegmentSizeGiven)

@@ -86,8 +86,8 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
 
     public long WaitingEntryBytes => Size(Mebi, 1, 2, 4, 32, 128);
 
-    /// <summary>The Raft log grows up to this many entries while a peer is absent. Its index takes 48 to 96 bytes for each.</summary>
-    public long EntriesForAbsent => Size(1_000, 250, 750, 1_500, 6_000);
+    /// <summary>The Raft log grows up to this many entries while a peer is absent. Their index fits the heap beside all parts.</summary>
+    public long EntriesForAbsent => Size(1_000, 200, 750, 1_500, 6_000);
 
     /// <summary>The size of the send queues of all peers together.</summary>
     public long SendQueueBytes => Size(Mebi, 2, 6, 6, 32, 128);

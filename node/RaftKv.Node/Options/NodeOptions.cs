@@ -23,8 +23,6 @@ internal sealed record ClusterMember(string Name, string Host, int Port)
 /// <summary>All options of a node, after they were checked. Null means that an option was not given.</summary>
 internal sealed record NodeOptions
 {
-    public const long DefaultCatchUpEntries = 10_000;
-
     public required string Name { get; init; }
 
     /// <summary>The options as they were typed, by name. Some are secrets.</summary>
@@ -178,7 +176,7 @@ internal sealed record NodeOptions
     /// <summary>
     /// How many applied entries a cut leaves for followers that are a little behind. It never leaves more than half of them.
     /// </summary>
-    public long CatchUpEntries { get; init; } = DefaultCatchUpEntries;
+    public long CatchUpEntries { get; init; } = 10_000;
 
     public Limits Limits { get; init; } = Limits.Default;
 

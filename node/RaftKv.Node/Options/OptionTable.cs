@@ -238,9 +238,9 @@ internal static class OptionTable
     public static readonly OptionName SnapshotBytes = OptionName.Number(
         "snapshot-bytes", "BYTES", 64 * Mebi, 64 * Kibi, 1024 * Gibi, "Compact a shard's Raft log when it exceeds this size.");
     public static readonly OptionName CatchUpEntries = OptionName.Number(
-        "catch-up-entries", "N", NodeOptions.DefaultCatchUpEntries, 0, 1_000_000_000,
+        "catch-up-entries", "N", 10_000, 0, 1_000_000_000,
         "The number of entries to keep when compacting a Raft log, so that slightly lagging followers do not need a snapshot. "
-        + "At most half of the entries are kept. A value below the default also stops the node from keeping entries for absent nodes.");
+        + "At most half of the entries are kept. A value of 0 also stops the node from keeping entries for absent nodes.");
     public static readonly OptionName MaxValueBytes = OptionName.Number(
         "max-value-bytes", "BYTES", Limits.Default.MaxValueBytes, 1, Limits.MaxValueBytesCeiling,
         "The largest value that a client can store. Like all sizes, it accepts a unit, as in 2MiB.");

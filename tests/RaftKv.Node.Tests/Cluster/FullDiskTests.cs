@@ -94,7 +94,7 @@ public sealed class FullDiskTests
     [Fact(Explicit = true)]
     public async Task A_snapshot_that_would_leave_less_than_the_floor_waits_until_there_is_room()
     {
-        await using TestCluster cluster = TestCluster.Make(3, 1, [.. s_options, "--snapshot-entries", "200", "--catch-up-entries", "20"]);
+        await using TestCluster cluster = TestCluster.Make(3, 1, [.. s_options, "--snapshot-entries", "200", "--catch-up-entries", "0"]);
         NodeUnderTest full = cluster.Nodes[0];
         using SmallDisk disk = new(full.Directory, mebibytes: 96);
         await using NodeUnderTest endedBeforeUnmount = full;

@@ -5,7 +5,7 @@ namespace RaftKv.Node.Tests.Cluster;
 /// <summary>Logs that are cut under load on real disks, and a node that comes back too late for them.</summary>
 public sealed class SnapshotTests
 {
-    private static readonly string[] s_smallLogs = ["--snapshot-entries", "200", "--catch-up-entries", "20", "--segment-bytes", "1048576"];
+    private static readonly string[] s_smallLogs = ["--snapshot-entries", "200", "--catch-up-entries", "0", "--segment-bytes", "1048576"];
 
     [Fact(Explicit = true)]
     public async Task A_node_that_comes_back_after_the_log_was_cut_gets_a_snapshot_and_serves_everything()

@@ -39,6 +39,13 @@ public sealed class MemoryPlanTests
         Sizes, bytes => AssertFitsHeap(bytes, Sum(bytes, part => !part.IsNative) - (Sum(bytes, IsPerClient) / 10 * 9)));
 
     [Fact]
+    public void The_index_of_a_log_kept_for_an_absent_node_fits_the_heap_beside_the_parts() => Assert.All(Sizes, bytes =>
+    {
+        long unused = Math.Min(Sum(bytes, part => part.Name == "large-entry"), Sum(bytes, IsPerClient) / 10 * 9);
+        Assert.InRange(Sum(bytes, part => !part.IsNative) - unused + (32 * new MemoryPlan(bytes).EntriesForAbsent), 0, HeapOf(bytes));
+    });
+
+    [Fact]
     public void From_4_GiB_on_all_parts_fit_the_heap_at_once() => Assert.All(
         Sizes.Where(bytes => bytes >= ResourcePlan.PlentyBytes), bytes => AssertFitsHeap(bytes, Sum(bytes, part => !part.IsNative)));
 

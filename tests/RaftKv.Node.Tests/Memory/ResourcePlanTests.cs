@@ -18,7 +18,8 @@ public sealed class ResourcePlanTests
         Assert.Equal(Limits.Default, plan.Memory.Fit(Limits.Default));
         Assert.Null(plan.Memory.HeapBytes);
         HostOptions host = HostOf(plan);
-        Assert.Equal(new HostOptions { Node = host.Node, BootId = host.BootId, Seed = host.Seed, Clock = host.Clock }, host);
+        HostOptions plain = new() { Node = host.Node, BootId = host.BootId, Seed = host.Seed, Clock = host.Clock };
+        Assert.Equal(plain with { PrefetchWorkers = 32, MaxEntriesForAbsent = 6_000_000 }, host);
     }
 
     [Theory]
@@ -33,6 +34,12 @@ public sealed class ResourcePlanTests
             (blockMebibytes, versionMebibytes, threads),
             (plan.Memory.BlockCacheBytes / Mebi, plan.Memory.VersionCacheBytes / Mebi, plan.CompactionThreads));
     }
+
+    [Theory]
+    [InlineData("5000", 1_500_000)]
+    [InlineData("0", 0)]
+    public void Only_zero_catch_up_entries_keep_no_log_for_absent_nodes(string entries, long kept) =>
+        Assert.Equal(kept, HostOf(new ResourcePlan(Limits.Gibi, 1), "--catch-up-entries", entries).MaxEntriesForAbsent);
 
     [Theory]
     [InlineData(1, 64, 16, 13)]

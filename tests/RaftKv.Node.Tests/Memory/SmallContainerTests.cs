@@ -9,11 +9,13 @@ namespace RaftKv.Node.Tests.Memory;
 /// <summary>Nodes in small control groups refuse what is too much for them, and never run out of memory.</summary>
 public sealed class SmallContainerTests
 {
-    [Fact, Trait("Stage", "long")]
-    public async Task Three_nodes_run_under_load_in_512_MiB_each()
+    [Theory, Trait("Stage", "long")]
+    [InlineData(0)]
+    [InlineData(10_000)]
+    public async Task Three_nodes_run_under_load_in_512_MiB_each(int keptEntries)
     {
         await using ContainedCluster cluster =
-            await ContainedCluster.StartAsync(ResourcePlan.LoadBytes, "--snapshot-bytes", "16MiB", "--catch-up-entries", "5000");
+            await ContainedCluster.StartAsync(ResourcePlan.LoadBytes, "--snapshot-bytes", "16MiB", "--catch-up-entries", $"{keptEntries}");
         Container away = cluster.Containers[2];
         await away.Node.SaysAsync("supports a max-entry-size of up to 64 MiB");
         Assert.Equal(78 * Limits.Mebi, (await Client.GetJsonAsync(away.Node.Url, "/v1/limits")).GetProperty("maxUntakenAnswerBytes").GetInt64());
@@ -31,12 +33,12 @@ public sealed class SmallContainerTests
         await away.KillAsync();
         await cluster.StepAsync("one node is away", cancel => two.LargePutsAsync(64, 384, cancel));
         away.Start();
-        await cluster.StepAsync("it catches up by snapshots", async cancel =>
+        await cluster.StepAsync("it catches up", async cancel =>
         {
             await Task.WhenAll(two.LargePutsAsync(16, 128, cancel), two.SmallAsync(2_000, cancel));
             await cluster.WaitLevelAsync();
         });
-        Assert.NotEqual(0, (await MetricsText.OfAsync(away.Node))["raftkv_snapshots_installed_total"]);
+        if (keptEntries == 0) Assert.NotEqual(0, (await MetricsText.OfAsync(away.Node))["raftkv_snapshots_installed_total"]);
 
         await cluster.StepAsync("everything at once", async cancel =>
         {

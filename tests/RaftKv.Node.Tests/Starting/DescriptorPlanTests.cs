@@ -36,18 +36,15 @@ public sealed class DescriptorPlanTests
     }
 
     [Theory]
-    [InlineData(796, 8, 20)]
-    [InlineData(4_096, 8, 128)]
-    [InlineData(20_000, 8, 210)]
-    [InlineData(65_536, 8, 256)]
-    [InlineData(65_536, 200, 128)]
-    [InlineData(1 << 20, 8, 1_024)]
-    public void Large_stores_keep_their_tables_open_at_no_cost_to_clients(long limit, int stores, int tableFiles)
+    [InlineData(65_536, 4_096, 128)]
+    [InlineData(262_144, 256, 128)]
+    [InlineData(262_144, 1_024, 256)]
+    [InlineData(1 << 20, 1_024, 256)]
+    [InlineData(1 << 20, 4_096, 1_024)]
+    public void Stores_keep_more_tables_open_only_with_a_high_limit_and_enough_memory(long limit, long mebibytes, int tableFiles)
     {
-        DescriptorPlan before = DescriptorPlan.WithRoomToGrow(limit, stores, members: 3, Segment, maxConnections: 10_000);
-        DescriptorPlan plan = before.ForLargeStores();
-        Assert.Equal((tableFiles, before.Connections), (plan.TableFilesPerStore, plan.Connections));
-        Assert.True((plan.Stores + 1) * (8 + plan.TableFilesPerStore) <= (before.Stores + 1) * (8 + before.TableFilesPerStore));
+        DescriptorPlan plan = DescriptorPlan.WithRoomToGrow(limit, stores: 8, members: 3, Segment, maxConnections: 10_000);
+        Assert.Equal(tableFiles, Math.Min(plan.TableFilesPerStore, DescriptorPlan.MaxTableFiles(new(mebibytes << 20, Processors: 1))));
     }
 
     [Theory]

@@ -43,6 +43,7 @@ public sealed class OptionTests : IDisposable
     {
         DiskIdentity identity = new(1, new NodeId(2), 3, "n1", default);
         HostOptions plain = new() { Node = identity.Node, BootId = 4, Seed = 0, MaxInFlightBytes = 100_000 };
+        plain = plain with { PrefetchWorkers = 32, MaxEntriesForAbsent = 6_000_000 };
         RouterOptions router = new("n1", 4) { WallClock = TimeProvider.System };
         NodeOptions options = Parse([.. s_least, "--max-inflight-bytes", "100000"])!;
         Assert.Equal(plain, NodeProcess.HostOptionsOf(options, identity, 4) with { Seed = 0, Clock = plain.Clock });

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Security.Cryptography;
+using RaftKv.Contracts;
 using RaftKv.Node.Options;
 using RaftKv.Node.Tests.Support;
 using RaftKv.RaftLog;
@@ -26,11 +27,15 @@ public sealed class SmallVolumeTests
     }
 
     [Theory]
-    [InlineData(512, 16)]
-    [InlineData(20_480, 128)]
-    [InlineData(102_400, 256)]
-    public void Memtables_take_at_most_an_eighth_of_the_floor(long volume, long memtables) =>
-        Assert.Equal(memtables * Mebi, new DiskPlan(volume * Mebi).MaxMemtableBytes);
+    [InlineData(512, 0, 16)]
+    [InlineData(512, 256, 16)]
+    [InlineData(102_400, 100, 64)]
+    [InlineData(102_400, 1_024, 128)]
+    public void Memtables_grow_to_at_most_an_eighth_of_the_floor(long volume, long floor, long memtables)
+    {
+        Limits limits = Limits.Default with { MinFreeDiskBytes = floor * Mebi, MinFreeDiskPercent = 0 };
+        Assert.Equal(memtables * Mebi, new DiskPlan(volume * Mebi).MaxMemtableBytes(limits));
+    }
 
     [Theory(Explicit = true)] // Long: make faults runs it.
     [InlineData(1)]

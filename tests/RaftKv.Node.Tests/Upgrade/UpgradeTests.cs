@@ -25,7 +25,7 @@ public sealed class UpgradeTests
         string release, byte oldLevel, int shards)
     {
         await using UpgradeCluster cluster =
-            await MakeAsync(release, nodes: 3, shards, "--snapshot-entries", $"{SnapshotEntries}", "--catch-up-entries", "100");
+            await MakeAsync(release, nodes: 3, shards, "--snapshot-entries", $"{SnapshotEntries}", "--catch-up-entries", "0");
         (NodeUnderTest n1, NodeUnderTest n2, NodeUnderTest n3) = (cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]);
         await cluster.StartOldAsync();
 
@@ -157,7 +157,7 @@ public sealed class UpgradeTests
         string release, string name, byte oldLevel, bool goesBack)
     {
         await using UpgradeCluster cluster =
-            await MakeAsync(release, nodes: 3, shards: 2, "--snapshot-entries", $"{SnapshotEntries}", "--catch-up-entries", "100");
+            await MakeAsync(release, nodes: 3, shards: 2, "--snapshot-entries", $"{SnapshotEntries}", "--catch-up-entries", "0");
         (NodeUnderTest n1, string backups) = (cluster.Nodes[0], cluster.PathOf("backups"));
         await cluster.StartOldAsync();
         using NodeClients clients = new(cluster.Nodes);
