@@ -34,6 +34,9 @@ internal sealed class FollowerRoute(PeerFlows flows, PeerFlow flow, HostedReplic
 
     public long ReservedBytes => _reservedBytes;
 
+    /// <inheritdoc cref="RaftGroup.CatchUpBytesTo"/>
+    public long? CatchUpBytes => IsLeading && replica.Damage is null ? replica.Group.CatchUpBytesTo(flow.Node) : null;
+
     public bool IsInTransit => flow.IsInTransit(_position);
 
     public int MaxProbeBytes => flow.SmallBytes;
@@ -63,6 +66,10 @@ internal sealed class FollowerRoute(PeerFlows flows, PeerFlow flow, HostedReplic
     public int ReserveRead(long entries, bool hasInFlight, bool isCatchUp)
     {
         int maxBytes = (int)Math.Min(Math.Min(flow.Window.Bytes / 2, flow.MaxTurnBytes), RaftOptions.DefaultLogReadBytes);
+
+        // Only its own acknowledgement wakes a group, and a turn that it left unused would block a part of the link's window.
+        maxBytes = (int)Math.Min(maxBytes, flow.CatchUp.AllowanceOf(this, mayWait: hasInFlight && _reservedBytes == 0));
+        if (maxBytes == 0) return 0;
         long expected = Math.Max(_entryBytes, Math.Min(entries * _entryBytes, maxBytes));
         if ((_isDraining && hasInFlight) || !TryTakeTurn(isCatchUp ? TrafficClass.CatchUp : TrafficClass.Entries, expected)) return 0;
         _place = null;

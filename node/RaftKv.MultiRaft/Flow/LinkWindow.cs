@@ -32,6 +32,9 @@ internal sealed class LinkWindow
     /// <summary>The time that a receipt should take when the window is full.</summary>
     public long TargetMicros => (RoundTrips * (_roundTripMicros ?? 0)) + QueueMicros;
 
+    /// <summary>The part of the window that covers the round trips.</summary>
+    public long DistanceBytes => Bytes * (TargetMicros - QueueMicros) / TargetMicros;
+
     public void OnRoundTrip(long micros, bool isBusy) =>
         _roundTripMicros = isBusy && _roundTripMicros is { } known ? Math.Min(micros, known + MaxRiseMicros) : micros;
 

@@ -34,6 +34,7 @@ public sealed class PeerFlow
     {
         (Node, _options, _links, _wake) = (node, options, links, wake);
         Window = new LinkWindow(minBytes: 8L * SmallBytes, maxBytes: options.MaxInboxBytes / 2);
+        CatchUp = new CatchUpWindow(options, Window);
         Connections = new ConnectionMonitor(node, options, links);
     }
 
@@ -46,6 +47,8 @@ public sealed class PeerFlow
     public long BacklogMicros { get; private set; }
 
     internal LinkWindow Window { get; }
+
+    internal CatchUpWindow CatchUp { get; }
 
     internal ConnectionMonitor Connections { get; }
 
@@ -121,6 +124,7 @@ public sealed class PeerFlow
     internal void OnTick(long now)
     {
         _queue.Sweep();
+        CatchUp.OnTick();
         if (_bulk.Bytes == 0 && now - _bulk.MovedAt >= IdleMicros + Window.TargetMicros) Window.Reset();
         long delay = Math.Max(Window.DelayMicros, _bulk.AwaitsReceipt ? now - _bulk.MovedAt : 0);
         BacklogMicros = delay > Window.TargetMicros / 2 ? delay : 0;

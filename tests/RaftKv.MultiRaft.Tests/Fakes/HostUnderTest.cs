@@ -34,6 +34,8 @@ internal sealed class HostUnderTest : IPeerLinks
 
     public bool IsRunning { get; private set; }
 
+    public bool IsApplyPaused { get; set; }
+
     public RaftGroup Group => GroupOf(1);
 
     /// <summary>The live state machine of group 1.</summary>
@@ -57,7 +59,7 @@ internal sealed class HostUnderTest : IPeerLinks
 
     public bool Persist() => Host.LogWriter.RunOnce(_network.Now);
 
-    public bool Apply() => Host.Applier.RunOnce();
+    public bool Apply() => !IsApplyPaused && Host.Applier.RunOnce();
 
     public bool Snapshots() => Host.Snapshots.RunOnce(_network.Now);
 
@@ -87,6 +89,8 @@ internal sealed class HostUnderTest : IPeerLinks
     public void SendBulk(NodeId to, ReadOnlySpan<byte> frame) => _network.Send(Id, to, frame.ToArray(), isBulk: true);
 
     public IReadOnlyCollection<NodeId> Nodes => [Id == Some.Node(1) ? Some.Node(2) : Some.Node(1)];
+
+    public bool HasFlowControl(NodeId node) => _network.HasFlowControl && Nodes.Contains(node);
 
     public ulong BootIdOf(NodeId node) => 1;
 

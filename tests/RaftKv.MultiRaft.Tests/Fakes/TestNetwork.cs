@@ -32,6 +32,9 @@ internal sealed class TestNetwork
 
     public long Now { get; private set; } = 1_000_000;
 
+    /// <summary>Whether nodes 1 and 2 exchange receipts.</summary>
+    public bool HasFlowControl { get; init; }
+
     public List<FrameOnItsWay> InFlight { get; } = [];
 
     /// <summary>Frames that never arrive.</summary>
@@ -57,10 +60,12 @@ internal sealed class TestNetwork
     }
 
     /// <summary>Node 1 commits and applies so many entries in a group.</summary>
-    public void Fill(ulong group, int entries)
+    public void Fill(ulong group, int entries, int bytes = 3)
     {
         for (int i = 0; i < entries; i++)
-            One.OnStep(now => Assert.Equal(ProposeStatus.Appended, One.Host.Worker.Propose(now, new GroupId(group), 0, new byte[3], new FakeOwner("filler", new Trace())).Status));
+            One.OnStep(now => Assert.Equal(
+                ProposeStatus.Appended,
+                One.Host.Worker.Propose(now, new GroupId(group), 0, new byte[bytes], new FakeOwner("filler", new Trace())).Status));
         Settle();
     }
 
