@@ -13,6 +13,8 @@ internal sealed class ColdBlocks(World world, SimNode node, SplitMix random)
 
     public static int WorkersOf(SimOptions options, int nodeIndex) => options.HasColdBlocks && nodeIndex > 0 ? 16 : 0;
 
+    public static bool HasLateLoads(SimOptions options) => options.HasColdBlocks && options.FaultWeights[(int)Fault.SlowDisk] > 0;
+
     /// <summary>Takes over the workers of a process that has just started.</summary>
     public void Attach(Prefetcher prefetcher)
     {
@@ -30,7 +32,7 @@ internal sealed class ColdBlocks(World world, SimNode node, SplitMix random)
 
     private void Take(PrefetchWorker worker)
     {
-        bool isLate = !world.HasNoFaults && world.Options.FaultWeights[(int)Fault.SlowDisk] > 0 && random.Chance(10_000);
+        bool isLate = !world.HasNoFaults && HasLateLoads(world.Options) && random.Chance(10_000);
         if (worker.TryTake()) node.After(1 + random.Below(isLate ? 3_000_000 : 2_000), () => Run(worker));
     }
 

@@ -331,6 +331,9 @@ internal sealed partial class SimNode
             ClusterClock = new ClusterClock(new WallClock(_world, Clock), () => Now),
             Lives = Links.Lives,
         };
+
+        // A few parked entries then fill APPLY's queue, so that appends are held or dropped.
+        if (ColdBlocks.HasLateLoads(world) && BootId % 2 == 0) options = options with { MaxApplyQueueBytes = 1_000 };
         _shards = new KvStateMachines(
             Storage.Stores, World.Limits with { MaxEntryBytes = world.MaxEntryBytes }, world.VersionCacheBytes, world.HeldRowBytes)
         {
