@@ -85,7 +85,7 @@ public sealed partial class GroupWorker
         if (stall != ApplyStall) _options.Observer.OnApplyStalled(ApplyStall);
         if (_disk.Tick(now, _logWriter.WritingSince, _logWriter.Syncs)) _options.Observer.OnDiskStalled(_disk.IsStalled);
         bool isStoreFull = false;
-        foreach (HostedReplica replica in _replicas.Values) isStoreFull |= replica.Machine.IsFull;
+        foreach (HostedReplica replica in _replicas.Values) isStoreFull |= replica.Machine.IsFull || replica.Machine.IsThrottled;
         LocalSigns signs = _disk.Signs with
         {
             IsStoreFull = isStoreFull,

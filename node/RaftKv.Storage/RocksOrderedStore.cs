@@ -21,9 +21,6 @@ namespace RaftKv.Storage;
 /// </remarks>
 public sealed unsafe class RocksOrderedStore : IOrderedStore
 {
-    /// <summary>Where RocksDB would stop writes by default. Each read looks into every one of these files.</summary>
-    private const int FullAtFiles = 36;
-
     private readonly RocksEnvironment _environment;
     private readonly RocksDatabaseHandle _database;
     private readonly Garbage _garbage;
@@ -31,7 +28,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     private readonly Reclaim _reclaim;
     private readonly MemtableBudget.Account? _memory;
     private readonly OpenLoaders _loaders = new();
-    private readonly int _fullAtMebibytes;
+    private readonly WriteThrottle _throttle;
 
     /// <summary>Held during a flush, so that the store is not closed meanwhile.</summary>
     private readonly Lock _flush = new();
@@ -47,7 +44,6 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     private volatile Task _reclaimed = Task.CompletedTask;
     private volatile bool _isReclaimDeferred;
     private bool _isFlushAsked;
-    private bool _hasManyFiles;
 
     /// <param name="options">None: it is only read.</param>
     private RocksOrderedStore(RocksEnvironment environment, RocksDatabaseHandle database, string path, RocksStoreOptions? options)
@@ -57,7 +53,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         DirectoryPath = path;
         _memory = options is null ? null : environment.Memtables.Open(AskForFlushUnlessClosed, options.WriteBufferBytes);
         options ??= RocksStoreOptions.Default;
-        _fullAtMebibytes = options.FullAtMebibytes;
+        _throttle = new WriteThrottle(options.FullAtMebibytes);
         _roomBytes = options.RoomBytes;
         _garbage = new Garbage(new StoredRows(database, () => FileBytes), options.LeastGarbageBytes);
         _reclaim = new Reclaim(database, _garbage, FlushUnlessFailed, () => BackgroundFailures, options.ReclaimAfterBytes);
@@ -147,12 +143,15 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         ThrowIfFailed();
         if (_memory is null) throw RocksError.Failure(DirectoryPath, "write", "it is open for reading only");
         lock (_gate) OpenTables()[^1].Add(batch);
+        _throttle.OnWritten(batch.Bytes.Length);
         _memory.OnWritten(Memtable.BytesOf(batch));
     }
 
     /// <inheritdoc/>
     /// <remarks>Also true when flushes of the node's stores do not keep up.</remarks>
-    public bool IsFull => Volatile.Read(ref _hasManyFiles) || _environment.Memtables.IsFull;
+    public bool IsFull => _throttle.RefusesWrites || _environment.Memtables.IsFull;
+
+    public bool IsThrottled => _throttle.IsThrottled;
 
     /// <inheritdoc/>
     public void BeginFlush()
@@ -326,26 +325,22 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     /// <summary>For tests: no other thread flushes while this is held.</summary>
     internal Lock FlushLock => _flush;
 
-    /// <summary>
-    /// Counts the files that are not compacted. On the <see cref="FlushThread"/>. Returns <see cref="IsFull"/> as far as this store is
-    /// concerned.
-    /// </summary>
+    /// <summary>Counts the uncompacted files, and returns <see cref="IsThrottled"/>. The <see cref="FlushThread"/> calls this.</summary>
     internal bool LookWhetherFull()
     {
-        bool isFull = false;
+        (int Files, long Mebibytes) level = default;
         try
         {
-            var (files, mebibytes) = LevelZero();
             // Nobody writes to a full store. One that has failed would therefore never say so.
-            isFull = (files >= FullAtFiles || mebibytes >= _fullAtMebibytes) && !HasFailed();
+            if (!HasFailed()) level = LevelZero();
         }
         catch (ObjectDisposedException)
         {
             // Closed meanwhile.
         }
 
-        Volatile.Write(ref _hasManyFiles, isFull);
-        return isFull;
+        _throttle.OnLook(Environment.TickCount64, level.Files, level.Mebibytes);
+        return IsThrottled;
     }
 
     /// <summary>Whether it takes no more writes; see <see cref="ThrowIfFailed"/>.</summary>

@@ -43,7 +43,7 @@ public sealed record RocksStoreOptions
     public int WriteBufferBytes { get; init; } = 48 * 1024 * 1024;
 
     /// <summary>
-    /// With so much in level 0 the store is full. One compaction rewrites all of that and the next level, and should fit the disk's floor.
+    /// With so much in level 0 writes slow down. One compaction rewrites all of that and the next level, and should fit the disk's floor.
     /// </summary>
     internal int FullAtMebibytes { get; init; } = 576;
 

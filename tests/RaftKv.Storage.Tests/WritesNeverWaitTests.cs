@@ -52,7 +52,7 @@ public sealed unsafe class WritesNeverWaitTests : IDisposable
     {
         using RocksOrderedStore store = _stores.Open();
         SetCompactionThreads(0);
-        for (int file = 0; file < 40; file++)
+        for (int file = 0; file < 60; file++)
         {
             store.Put([1], BitConverter.GetBytes(file));
             store.Flush();
@@ -65,6 +65,27 @@ public sealed unsafe class WritesNeverWaitTests : IDisposable
         store.Put([1], [2]);
         store.Flush();
         Assert.True(SpinWait.SpinUntil(() => !store.IsFull, TimeSpan.FromMinutes(1)), "it stays full");
+    }
+
+    [Theory]
+    [InlineData(35, 575, 100_000, 1_200)]
+    [InlineData(36, 0, 100_000, 313)]
+    [InlineData(0, 576, 100_000, 313)]
+    [InlineData(55, 647, 100_000_000, 55)]
+    [InlineData(56, 0, 1, 0)]
+    [InlineData(0, 648, 1, 0)]
+    public void A_store_that_lags_takes_a_trickle_of_writes_before_it_takes_none(int files, int mebibytes, int bytes, int perMinute)
+    {
+        (WriteThrottle throttle, int writes) = (new(576), 0);
+        for (long millis = 0; millis < 60_000; millis += 50)
+        {
+            throttle.OnLook(millis, files, mebibytes);
+            if (throttle.RefusesWrites) continue;
+            throttle.OnWritten(bytes);
+            writes++;
+        }
+
+        Assert.Equal(perMinute, writes);
     }
 
     /// <summary>
@@ -103,7 +124,7 @@ public sealed unsafe class WritesNeverWaitTests : IDisposable
     {
         using RocksOrderedStore store = _stores.Open();
         SetCompactionThreads(0);
-        for (int file = 0; file < 40; file++)
+        for (int file = 0; file < 60; file++)
         {
             store.Put([1], BitConverter.GetBytes(file));
             store.Flush();

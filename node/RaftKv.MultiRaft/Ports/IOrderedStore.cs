@@ -74,6 +74,9 @@ public interface IOrderedStore : IDisposable
     /// </summary>
     bool IsFull => false;
 
+    /// <summary>Whether compactions lag so far that the store is full after every few writes. Any thread may ask.</summary>
+    bool IsThrottled => false;
+
     /// <summary>The flushed state as files; what is not flushed yet is not in it. May be called beside writes.</summary>
     ICheckpoint CreateCheckpoint();
 
