@@ -8,7 +8,7 @@ namespace RaftKv.Storage;
 /// Linux counts the blocks that each thread fetches from storage. Unlike a timer, that count does not take a lack of CPU time for a slow
 /// disk. It costs a system call, so it is read only after RocksDB has read a file.
 /// </remarks>
-internal sealed unsafe partial class DiskReads
+public sealed unsafe partial class DiskReads
 {
     private const long ColdMillis = 10_000;
 
@@ -19,14 +19,17 @@ internal sealed unsafe partial class DiskReads
     /// <summary>rocksdb_block_read_count and rocksdb_internal_delete_skipped_count.</summary>
     private const int FileReadsMetric = 2, DeletesSkippedMetric = 11;
 
-    /// <summary>RUSAGE_THREAD, the number of longs in a struct rusage, and the position of its ru_inblock.</summary>
-    private const int OfThread = 1, UsageFields = 18, InputBlocksField = 11;
+    /// <summary>RUSAGE_THREAD, the number of longs in a struct rusage, and the positions of ru_majflt and ru_inblock.</summary>
+    private const int OfThread = 1, UsageFields = 18, MajorFaultsField = 9, InputBlocksField = 11;
 
     [ThreadStatic]
     private static PerfContext* t_counters;
 
     [ThreadStatic]
-    private static (ulong FileReads, long InputBlocks) t_seen;
+    private static (ulong FileReads, long InputBlocks, long MajorFaults) t_seen;
+
+    [ThreadStatic]
+    private static bool t_isWatched;
 
     private long _coldUntil;
 
@@ -34,14 +37,18 @@ internal sealed unsafe partial class DiskReads
     private long _credit;
 
     /// <summary>The number of deletes that all iterators of this thread have stepped over.</summary>
-    public static ulong DeletesSkipped => Metric(DeletesSkippedMetric);
+    internal static ulong DeletesSkipped => Metric(DeletesSkippedMetric);
 
     /// <summary>Whether more than a few stray reads go to the disk, and the last of them did so within ten seconds.</summary>
-    public bool AreFrequent => Volatile.Read(ref _credit) > 0 && Environment.TickCount64 < Volatile.Read(ref _coldUntil);
+    internal bool AreFrequent => Volatile.Read(ref _credit) > 0 && Environment.TickCount64 < Volatile.Read(ref _coldUntil);
+
+    /// <summary>Counts the calling thread's reads from now on. A thread that opens or flushes stores also reads other files.</summary>
+    public static void WatchThisThread() => t_isWatched = true;
 
     /// <summary>Call this after each lookup, and after each move of an iterator.</summary>
-    public void AfterRead()
+    internal void AfterRead()
     {
+        if (!t_isWatched) return;
         ulong fileReads = Metric(FileReadsMetric);
         if (fileReads != t_seen.FileReads) AfterFileRead(fileReads);
     }
@@ -74,8 +81,11 @@ internal sealed unsafe partial class DiskReads
     private void AfterFileRead(ulong fileReads)
     {
         long* usage = stackalloc long[UsageFields];
-        long inputBlocks = GetUsage(OfThread, usage) == 0 ? usage[InputBlocksField] : 0;
-        Count((long)(fileReads - t_seen.FileReads), inputBlocks - t_seen.InputBlocks);
-        t_seen = (fileReads, inputBlocks);
+        if (GetUsage(OfThread, usage) != 0) return;
+
+        // A page fault reads the program's code, and says nothing about the stores.
+        long inputBlocks = usage[MajorFaultsField] == t_seen.MajorFaults ? usage[InputBlocksField] - t_seen.InputBlocks : 0;
+        Count((long)(fileReads - t_seen.FileReads), inputBlocks);
+        t_seen = (fileReads, usage[InputBlocksField], usage[MajorFaultsField]);
     }
 }

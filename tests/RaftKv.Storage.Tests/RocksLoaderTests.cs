@@ -17,6 +17,7 @@ public sealed class RocksLoaderTests : IDisposable
         for (byte key = 0; key < 200; key++) store.Put([1, key], new byte[1_000]);
         store.Flush();
         Assert.Equal([(null, true), (null, true), (1_000, false), (1_000, false)], ((bool[])[true, true, false, true]).Select(Read));
+        Assert.False(store.IsCold, "the flush has read its file back from the disk, but no call has waited for that");
 
         (int? Length, bool IsStopped) Read(bool isProbe)
         {

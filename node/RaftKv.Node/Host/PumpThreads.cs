@@ -2,6 +2,7 @@ using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Prefetch;
 using RaftKv.Node.Native;
+using RaftKv.Storage;
 using RaftKv.Transport;
 
 namespace RaftKv.Node.Host;
@@ -123,6 +124,7 @@ internal sealed class PumpThreads
 
     private void Run(Func<bool> pump, Signal work)
     {
+        DiskReads.WatchThisThread();
         Turn.Adopt();
         while (!_isStopping)
         {
