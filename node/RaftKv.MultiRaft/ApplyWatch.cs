@@ -41,19 +41,12 @@ internal sealed class ApplyWatch(long timeoutMicros)
     /// <summary>Returns for how long the ticks have found the thread at the same piece of work.</summary>
     public long StillMicros(long now) => now - _seenAt;
 
-    /// <summary>Returns whether <see cref="Stall"/> has changed.</summary>
-    public bool Tick(long now)
+    /// <summary>Updates <see cref="Stall"/>.</summary>
+    public void Tick(long now)
     {
         long step = Volatile.Read(ref _step);
-        if (step == Idle || step != _seenStep)
-        {
-            bool wasStalled = Stall is not null;
-            (_seenStep, _seenAt, _lateTicks, Stall) = (step, now, 0, null);
-            return wasStalled;
-        }
-
-        if (Stall is not null || now - _seenAt < timeoutMicros || ++_lateTicks < 2) return false;
-        Stall = new ApplyStall(new GroupId(_group), new LogIndex(_index), _seenAt);
-        return true;
+        if (step == Idle || step != _seenStep) (_seenStep, _seenAt, _lateTicks, Stall) = (step, now, 0, null);
+        else if (Stall is null && now - _seenAt >= timeoutMicros && ++_lateTicks >= 2)
+            Stall = new ApplyStall(new GroupId(_group), new LogIndex(_index), _seenAt);
     }
 }

@@ -62,7 +62,7 @@ internal sealed class FlushThread : IDisposable
         for (long looked = Stopwatch.GetTimestamp(); !_queue.IsCompleted;)
         {
             if (_queue.TryTake(out RocksOrderedStore? store, _full.Count > 0 ? s_lookAgain : s_garbageInterval)) Flush(store);
-            _full.RemoveAll(full => !full.LookWhetherFull());
+            _full.RemoveAll(full => !full.UpdateThrottle());
             if (Stopwatch.GetElapsedTime(looked) < s_garbageInterval - s_lookAgain) continue;
             foreach (RocksOrderedStore open in _open()) open.LookForGarbage();
             looked = Stopwatch.GetTimestamp();

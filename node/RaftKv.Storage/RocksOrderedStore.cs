@@ -326,7 +326,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     internal Lock FlushLock => _flush;
 
     /// <summary>Counts the uncompacted files, and returns <see cref="IsThrottled"/>. The <see cref="FlushThread"/> calls this.</summary>
-    internal bool LookWhetherFull()
+    internal bool UpdateThrottle()
     {
         (int Files, long Mebibytes) level = default;
         try

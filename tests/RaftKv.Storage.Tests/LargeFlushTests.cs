@@ -197,12 +197,12 @@ public sealed class LargeFlushTests : IDisposable
         using RocksOrderedStore store = _stores.Open(options: new() { CreateIfMissing = true, FullAtMebibytes = 2 });
         for (int flush = 0; flush < 3; flush++) // The first goes to the lowest level.
         {
-            Assert.False(store.LookWhetherFull());
+            Assert.False(store.UpdateThrottle());
             store.Put([1], new byte[1024 * 1024]);
             store.Flush();
         }
 
-        Assert.True(store.LookWhetherFull());
+        Assert.True(store.UpdateThrottle());
     }
 
     [Fact]

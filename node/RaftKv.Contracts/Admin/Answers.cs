@@ -60,7 +60,7 @@ public sealed record ReplicaInfo(string Node, string ReplicaId, string Role, boo
 
 public sealed record ShardInfos(IReadOnlyList<ShardInfo> Shards)
 {
-    /// <summary>For people: what to do about a split that waits for free space, or about many idle shards. Otherwise null.</summary>
+    /// <summary>Tells the operator what to do about a split that lacks space or about many idle shards. It is usually null.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string? Advice { get; init; }
 }

@@ -26,13 +26,13 @@ public sealed class ApplyWatchTests
     }
 
     [Fact]
-    public void The_beginning_and_the_end_of_a_stall_are_told_once()
+    public void A_stall_begins_at_the_second_late_tick_and_ends_with_the_next_step()
     {
         _watch.OnStep(Shard, new LogIndex(7));
-        Assert.Equal([false, false, true, false], ((long[])[1, 5_000_001, 5_050_001, 5_100_001]).Select(_watch.Tick));
+        Assert.Equal([false, false, true, true], ((long[])[1, 5_000_001, 5_050_001, 5_100_001]).Select(IsStalledAt));
         Assert.Equal(new ApplyStall(Shard, new LogIndex(7), 1), _watch.Stall);
         _watch.OnStep(Shard, new LogIndex(7));
-        Assert.Equal([true, false], ((long[])[5_150_001, 5_200_001]).Select(_watch.Tick));
+        Assert.Equal([false, false], ((long[])[5_150_001, 5_200_001]).Select(IsStalledAt));
     }
 
     [Fact]
@@ -42,7 +42,7 @@ public sealed class ApplyWatchTests
         {
             if (second < 30) _watch.OnStep(Shard, new LogIndex(7)); // Reads, say.
             else _watch.OnIdle();
-            Assert.False(_watch.Tick(second * 1_000_000));
+            Assert.False(IsStalledAt(second * 1_000_000));
         }
     }
 
@@ -50,9 +50,9 @@ public sealed class ApplyWatchTests
     public void A_process_that_was_paused_does_not_stand_still()
     {
         _watch.OnStep(Shard, new LogIndex(7));
-        Assert.Equal([false, false], ((long[])[1, 60_000_000]).Select(_watch.Tick));
+        Assert.Equal([false, false], ((long[])[1, 60_000_000]).Select(IsStalledAt));
         _watch.OnIdle();
-        Assert.False(_watch.Tick(60_050_000));
+        Assert.False(IsStalledAt(60_050_000));
     }
 
     /// <summary>Runs STEP alone.</summary>
@@ -60,5 +60,11 @@ public sealed class ApplyWatchTests
     {
         for (long end = host.Now + micros; host.Now < end; host.Step()) host.After(HostFixture.Options.TickMicros);
         return host.Worker.ApplyStall;
+    }
+
+    private bool IsStalledAt(long now)
+    {
+        _watch.Tick(now);
+        return _watch.Stall is not null;
     }
 }
