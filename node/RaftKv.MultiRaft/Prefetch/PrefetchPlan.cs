@@ -23,7 +23,7 @@ public sealed class PrefetchPlan(GroupId group, LogIndex applied, Func<bool, IRo
     public long MaxBytes { get; set; } = 16 * 1024 * 1024;
 
     /// <summary>The lane that a call with this plan waits in.</summary>
-    public PrefetchLane Lane => _loads.Exists(static load => load.IsScan) ? PrefetchLane.Scans : PrefetchLane.Keys;
+    public PrefetchLane Lane => _loads.Find(static load => load.Lane != PrefetchLane.Keys)?.Lane ?? PrefetchLane.Keys;
 
     public int Count => _loads.Count;
 
@@ -36,7 +36,7 @@ public sealed class PrefetchPlan(GroupId group, LogIndex applied, Func<bool, IRo
     {
         int rows = 0;
         bool isCached = Count < MaxMissedProbes
-            && load.Run(openLoader, isProbe: true, () => !load.IsScan || ++rows <= MaxProbedRows) is not null;
+            && load.Run(openLoader, isProbe: true, () => load.Lane == PrefetchLane.Keys || ++rows <= MaxProbedRows) is not null;
         if (!isCached && Count < MaxLoads) _loads.Add(load);
     }
 
@@ -46,4 +46,6 @@ public sealed class PrefetchPlan(GroupId group, LogIndex applied, Func<bool, IRo
         if (Volatile.Read(ref _loadedBytes) <= MaxBytes)
             Interlocked.Add(ref _loadedBytes, _loads[load].Run(openLoader, isProbe: false, mayStep) ?? 0);
     }
+
+    internal PrefetchLane LaneOf(int load) => _loads[load].Lane;
 }

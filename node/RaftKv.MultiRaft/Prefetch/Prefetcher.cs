@@ -9,6 +9,9 @@ public enum PrefetchLane
     /// <summary>Calls on single keys take turns key by key.</summary>
     Keys,
 
+    /// <summary>Watches that keep up must not wait behind lists. Their loads can be long too, so they get a quarter at most.</summary>
+    Watches,
+
     /// <summary>Scans get at most half of the workers.</summary>
     Scans,
 }
@@ -24,14 +27,14 @@ public sealed class Prefetcher
     internal const int MaxQueuedLoadsPerWorker = 1_024;
 
     private readonly Lock _lock = new();
-    private readonly Queue<PrefetchJob>[] _lanes = [[], [], []];
+    private readonly Queue<PrefetchJob>[] _lanes = [[], [], [], []];
+    private readonly int[] _running = new int[4];
 
     /// <summary>The unfinished jobs of <see cref="PrefetchLane.Keys"/>, oldest first.</summary>
     private readonly LinkedList<PrefetchJob> _calls = [];
     private readonly PrefetchWorker[] _workers;
     private readonly List<PrefetchWorker> _idle;
     private int _queuedLoads;
-    private int _runningScans;
     private int _lastLane;
 
     internal Prefetcher(HostOptions options)
@@ -100,11 +103,14 @@ public sealed class Prefetcher
             {
                 Queue<PrefetchJob> lane = _lanes[_lastLane = (_lastLane + 1) % _lanes.Length];
                 if (!lane.TryPeek(out PrefetchJob? job)) continue;
-                if (job.Lane == PrefetchLane.Scans && 2 * _runningScans >= _workers.Length) continue;
-                if (job.Lane == PrefetchLane.Scans) _runningScans++;
+                int share = job.Lane switch { PrefetchLane.Scans => 2, PrefetchLane.Watches => 4, _ => 1 };
+                if (share * _running[_lastLane] >= _workers.Length) continue;
+                _running[_lastLane]++;
                 _queuedLoads--;
+
+                // The keys of a transaction with a range keep its turn, or each of them would wait for all other scans.
                 if (++job.Taken == job.Plan.Count) lane.Dequeue();
-                else if (job.Lane != PrefetchLane.Entries) lane.Enqueue(lane.Dequeue());
+                else if (job.Plan.LaneOf(job.Taken - 1) == job.Lane) lane.Enqueue(lane.Dequeue());
                 return (job, job.Taken - 1);
             }
 
@@ -117,7 +123,7 @@ public sealed class Prefetcher
     {
         lock (_lock)
         {
-            if (job.Lane == PrefetchLane.Scans) _runningScans--;
+            _running[(int)job.Lane]--;
             if (++job.Finished < job.Plan.Count) return;
             if (job.Place is { } place) _calls.Remove(place);
         }

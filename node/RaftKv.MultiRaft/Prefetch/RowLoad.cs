@@ -5,8 +5,8 @@ namespace RaftKv.MultiRaft.Prefetch;
 /// <summary>Reads the rows of one key or one scan, and discards them. It is immutable, and touches nothing but the store.</summary>
 public abstract class RowLoad
 {
-    /// <summary>Whether the load may keep a worker for long.</summary>
-    public virtual bool IsScan => false;
+    /// <summary>A load that may keep a worker for long must name another lane.</summary>
+    public virtual PrefetchLane Lane => PrefetchLane.Keys;
 
     /// <summary>Runs the load, and returns null unless it has reached its end. APPLY will meet any error again, and handle it.</summary>
     /// <param name="mayStep">Is asked before each row, and returns false to end the load.</param>

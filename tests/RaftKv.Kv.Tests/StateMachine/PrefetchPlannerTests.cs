@@ -100,7 +100,7 @@ public sealed class PrefetchPlannerTests : IDisposable
         ChangesRequest watch = new(HashRange.Full, EtcdRange.OfPrefix(default), Machine.Meta.Revision, 1_000);
         KvRequest delete = new(KvOperation.EtcdTxn, default, new TxnRequest { Success = { Etcd.Delete("k", "l") } }.ToByteArray());
         KvRequest[] calls = [delete, (watch with { Revision = 1 }).ToRequest(), watch.ToRequest()];
-        Assert.Equal([PrefetchLane.Scans, PrefetchLane.Scans, PrefetchLane.Keys], calls.Select(call => Machine.Prefetch.Plan(call).Lane));
+        Assert.Equal([PrefetchLane.Scans, PrefetchLane.Scans, PrefetchLane.Watches], calls.Select(call => Machine.Prefetch.Plan(call).Lane));
     }
 
     [Fact]

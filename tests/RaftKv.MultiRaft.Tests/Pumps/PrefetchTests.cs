@@ -108,6 +108,23 @@ public sealed class PrefetchTests : IDisposable
     }
 
     [Fact]
+    public void Watches_and_scans_together_leave_a_worker_to_keys()
+    {
+        Begin("watches", 10, PrefetchLane.Watches);
+        Begin("scans", 10, PrefetchLane.Scans);
+        Assert.Equal([true, true, true, false], Workers.Select(static worker => worker.TryTake()));
+    }
+
+    [Fact]
+    public void The_keys_of_a_call_among_the_scans_need_only_one_turn()
+    {
+        Begin("transaction", 2, PrefetchLane.Scans);
+        Begin("list", 1, PrefetchLane.Scans);
+        Assert.Empty(Run(Workers[0]));
+        Assert.Equal(["transaction"], Run(Workers[0]));
+    }
+
+    [Fact]
     public void With_a_full_queue_entries_are_applied_without_a_prefetch()
     {
         Begin("crowd", Workers.Count * Prefetcher.MaxQueuedLoadsPerWorker, PrefetchLane.Keys);

@@ -10,8 +10,7 @@ namespace RaftKv.Kv;
 /// <param name="maxPassedBytes">The most bytes of unwanted values to step over.</param>
 internal sealed class ChangesLoad(ChangesRequest asked, ulong lastRevision, int maxChanges, long maxPassedBytes) : RowLoad
 {
-    /// <summary>A watch that keeps up must not wait behind lists.</summary>
-    public override bool IsScan => asked.Revision + (ulong)maxChanges < lastRevision;
+    public override PrefetchLane Lane => asked.Revision + (ulong)maxChanges < lastRevision ? PrefetchLane.Scans : PrefetchLane.Watches;
 
     protected override long Read(IRowLoader rows, Func<bool> mayStep)
     {

@@ -14,7 +14,7 @@ internal sealed class RangeLoad(KvListRequest asked, int maxKeys, IReadOnlyList<
     /// <summary>A scan steps over this many versions of a key before it seeks past the others.</summary>
     private const int MaxVersionSteps = 8;
 
-    public override bool IsScan => true;
+    public override PrefetchLane Lane => PrefetchLane.Scans;
 
     protected override long Read(IRowLoader rows, Func<bool> mayStep)
     {

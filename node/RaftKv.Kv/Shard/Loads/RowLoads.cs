@@ -12,7 +12,7 @@ internal sealed class ExactLoad(byte[] rowKey) : RowLoad
 /// <summary>Loads consecutive rows, until it has passed this many rows or bytes of values.</summary>
 internal sealed class WalkLoad(byte[] start, byte[] end, int maxRows, long maxBytes) : RowLoad
 {
-    public override bool IsScan => true;
+    public override PrefetchLane Lane => PrefetchLane.Scans;
 
     protected override long Read(IRowLoader rows, Func<bool> mayStep)
     {
