@@ -68,7 +68,8 @@ internal sealed class FollowerRoute(PeerFlows flows, PeerFlow flow, HostedReplic
         int maxBytes = (int)Math.Min(Math.Min(flow.Window.Bytes / 2, flow.MaxTurnBytes), RaftOptions.DefaultLogReadBytes);
 
         // Only its own acknowledgement wakes a group, and a turn that it left unused would block a part of the link's window.
-        maxBytes = (int)Math.Min(maxBytes, flow.CatchUp.AllowanceOf(this, mayWait: hasInFlight && _reservedBytes == 0));
+        long allowance = flow.CatchUp.AllowanceOf(this, mayWait: hasInFlight && _reservedBytes == 0);
+        if (allowance < maxBytes && !replica.Group.NeedsForQuorum(flow.Node)) maxBytes = (int)allowance;
         if (maxBytes == 0) return 0;
         long expected = Math.Max(_entryBytes, Math.Min(entries * _entryBytes, maxBytes));
         if ((_isDraining && hasInFlight) || !TryTakeTurn(isCatchUp ? TrafficClass.CatchUp : TrafficClass.Entries, expected)) return 0;

@@ -47,6 +47,16 @@ public sealed class BusyFollowerTests
         Assert.Empty(network.SnapshotFrames);
     }
 
+    [Fact]
+    public void Groups_whose_quorum_needs_the_follower_do_not_wait_for_each_other()
+    {
+        TestNetwork network = AfterAbsence();
+        network.Loses = static frame => frame.To == Some.Node(3);
+        network.Pass(2_000_000);
+        Assert.All(Enumerable.Range(1, Groups), group =>
+            Assert.InRange(network.One.GroupOf((ulong)group).CatchUpBytesTo(network.Two.Id) ?? 0, Mebi, MissedBytes));
+    }
+
     [Theory]
     [InlineData(false, 14UL)]
     [InlineData(true, 11UL)]
