@@ -119,6 +119,7 @@ internal sealed class ControllerLeader(
             (books.Version, books.Settings) = (version, entryLimit.SettingsAt(version, view.State));
         if (upgrade.BeginsWithLargeShards(view.State))
             books.Settings = (books.Settings ?? view.State.Settings) with { MaxShardBytes = ClusterSettings.DefaultShardBytes };
+        if (Upgrade.InheritsShardSize(view.State, version)) books.Settings = view.State.Settings with { IsShardSizeInherited = true };
         if (view.State.IsAdopting) books.Since = TryEndAdoption(now, view.State);
         if (books.IsEmpty) books.Comparisons.AddRange(Verdicts.Of(view));
         if (!books.IsEmpty)

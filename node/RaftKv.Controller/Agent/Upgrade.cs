@@ -53,6 +53,11 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
             && !state.Members.Any(node => links.ProtocolOf(node.Id) is > 0 and var spoken && spoken < protocol);
     }
 
+    /// <summary>Tells whether the next version would otherwise change how a cluster of an earlier release splits and merges.</summary>
+    public static bool InheritsShardSize(ClusterState state, byte nextVersion) =>
+        state is { IsBootstrapping: false, Version: < ClusterState.LargeShardsVersion } && nextVersion >= ClusterState.LargeShardsVersion
+        && state.Settings.MaxShardBytes > ClusterSettings.InitialShardBytes;
+
     /// <summary>Returns the nodes that are not known to speak the version's protocol. A node that is down does not count.</summary>
     public string[] Outdated(long now, ClusterState state, byte version) =>
     [

@@ -38,6 +38,9 @@ public sealed record ClusterSettings(int Replicas)
     /// <summary>A shard with more bytes of live keys and values is split.</summary>
     public long MaxShardBytes { get; init; } = InitialShardBytes;
 
+    /// <summary>Whether a large size was chosen under an earlier release, whose rules then hold until it is set again.</summary>
+    public bool IsShardSizeInherited { get; init; }
+
     /// <summary>A shard with more requests a second, for <see cref="Pace.HotMillis"/>, is split.</summary>
     public long SplitLoad { get; init; } = 20_000;
 
@@ -91,7 +94,7 @@ public sealed record ClusterSettings(int Replicas)
     public ClusterSettings With(Setting setting, long value) => setting switch
     {
         Setting.Replicas => this with { Replicas = (int)value },
-        Setting.MaxShardBytes => this with { MaxShardBytes = value },
+        Setting.MaxShardBytes => this with { MaxShardBytes = value, IsShardSizeInherited = false },
         Setting.SplitLoad => this with { SplitLoad = value },
         Setting.DownAfterMillis => this with { DownAfterMillis = value },
         Setting.Balance => this with { Balance = value != 0 },

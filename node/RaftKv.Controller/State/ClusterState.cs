@@ -200,7 +200,8 @@ public sealed record ClusterState(ClusterSettings Settings)
         Comparisons.GetValueOrDefault(shard.Id) is { SetAside.Count: > 0 } found && found.SetAside.Contains(shard.Members.ReplicaOn(node));
 
     /// <summary>Tells whether the rules for large shards apply. Other clusters split and merge as in release 1.4.</summary>
-    public bool HasLargeShards() => Version >= LargeShardsVersion && Settings.MaxShardBytes > ClusterSettings.InitialShardBytes;
+    public bool HasLargeShards() =>
+        Version >= LargeShardsVersion && Settings is { MaxShardBytes: > ClusterSettings.InitialShardBytes, IsShardSizeInherited: false };
 
     public NodeRecord? NodeNamed(string name) => Nodes.Values.FirstOrDefault(node => node.Name == name);
 

@@ -14,7 +14,7 @@ namespace RaftKv.Controller;
 ///                      | list of <see cref="Quota"/>
 ///            format + 64: the unstarted members (list of <see cref="MemberEntry"/>) follow the operations
 /// state:     the change that makes it of nothing, with its number as the basis | last operation id u64 | last shard id u64
-/// settings:  replicas u32 | max shard bytes u64 | split load u64 | down after ms u64 | balance u8
+/// settings:  replicas u32 | max shard bytes u64 | split load u64 | down after ms u64 | flags u8: 1 balance, 2 inherited size
 /// node:      facts | state u8 | joined at u64 | flags u8 | <see cref="MemberEntry"/>, if it has one
 ///            flags: 1 has moved, 2 is lost, 4 is released, 8 has a member entry, 16 is catching up
 /// facts:     name (text) | disk id u64 | peer address (text) | client url (text) | zone (text) | capacity u64 | election priority u8
@@ -214,16 +214,21 @@ public static class StateCodec
         writer.I64(settings.MaxShardBytes);
         writer.I64(settings.SplitLoad);
         writer.I64(settings.DownAfterMillis);
-        writer.Flag(settings.Balance);
+        writer.U8((byte)((settings.Balance ? 1 : 0) | (settings.IsShardSizeInherited ? 2 : 0)));
     }
 
-    private static ClusterSettings ReadSettings(ref ByteReader reader) => new((int)reader.U32())
+    private static ClusterSettings ReadSettings(ref ByteReader reader)
     {
-        MaxShardBytes = reader.I64(),
-        SplitLoad = reader.I64(),
-        DownAfterMillis = reader.I64(),
-        Balance = reader.Flag(),
-    };
+        ClusterSettings settings = new((int)reader.U32())
+        {
+            MaxShardBytes = reader.I64(),
+            SplitLoad = reader.I64(),
+            DownAfterMillis = reader.I64(),
+        };
+        byte flags = reader.U8();
+        if (flags > 3) throw new MalformedException($"settings with the flags {flags}");
+        return settings with { Balance = (flags & 1) != 0, IsShardSizeInherited = (flags & 2) != 0 };
+    }
 
     private static void Write(ByteWriter writer, NodeRecord node)
     {

@@ -11,6 +11,19 @@ public sealed class ShardSizeTests
         AgentNode node = At(ClusterState.BudgetVersion, number: 0);
         Assert.Equal(Limits.Gibi, node.Agent.State.Settings.MaxShardBytes);
         Assert.Equal(10 * Limits.Gibi, SizeAfterAWhile(node));
+        Assert.True(node.Agent.State.HasLargeShards());
+    }
+
+    [Fact]
+    public void A_large_size_of_an_earlier_release_keeps_its_rules_until_it_is_set_again()
+    {
+        const long Size = 4L * Limits.Gibi;
+        AgentNode node = new(first: static state =>
+            state with { Version = ClusterState.ClusterTimeVersion, Number = 1, Settings = state.Settings with { MaxShardBytes = Size } });
+        Assert.Equal((Size, ClusterState.NewestVersion), (SizeAfterAWhile(node), node.Agent.State.Version));
+        ClusterState upgraded = node.Agent.State;
+        Assert.False(upgraded.HasLargeShards());
+        Assert.True((upgraded with { Settings = upgraded.Settings.With(Setting.MaxShardBytes, Size) }).HasLargeShards());
     }
 
     [Fact]
