@@ -7,6 +7,7 @@ internal sealed class History(World world, LogEntry first)
 {
     private readonly List<(int Shard, int Term, LogEntry Log)> _elections = [], _commits = [];
     private readonly List<(int Shard, int Revision, LogEntry State)> _reads = [];
+    private readonly Dictionary<(int Shard, int Term), int> _leaders = [];
     private readonly int[] _newestTerms = new int[World.Shards];
     private int _steps, _returned;
 
@@ -35,10 +36,24 @@ internal sealed class History(World world, LogEntry first)
     public void OnElected(Member leader)
     {
         world.Trace?.Add($"{world.Now}: node {leader.Id} leads shard {leader.Shard} in term {leader.Term}, after {leader.Last}");
-        Require(!_elections.Exists(one => one.Shard == leader.Shard && one.Term == leader.Term), "a term has two leaders");
+        Require(_leaders.TryAdd((leader.Shard, leader.Term), leader.Id), "a term has two leaders");
         _elections.Add((leader.Shard, leader.Term, leader.Last));
         _newestTerms[leader.Shard] = Math.Max(_newestTerms[leader.Shard], leader.Term);
     }
+
+    public void OnFollowerCommits(Member follower, LogEntry entry)
+    {
+        if (entry.Index <= Committed[follower.Shard].Index) return;
+        world.Reach(Reached.FollowerCommitsFirst);
+        if (entry.Voters.Majority <= 2) return;
+        world.Reach(Reached.FirstAmongMany);
+        if (IsDeposed(follower)) world.Reach(Reached.FirstAmongManyAfterElection);
+        if (world.Nodes.Select(node => node.Members[follower.Shard].Last).Any(log => log.Holds(entry) && log.Voters != entry.Voters))
+            world.Reach(Reached.FirstAmongManyWhileVotersChange);
+    }
+
+    public void OnLeaderHint(int shard, int term, int node) =>
+        Require(_leaders[(shard, term)] == node, "an origin takes a follower for the leader");
 
     public void OnCommitted(Member member)
     {

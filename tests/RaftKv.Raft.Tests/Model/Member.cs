@@ -25,6 +25,11 @@ internal sealed class Member(World world, Node node, int shard, Stored disk)
     public bool Leads => Leader == Id;
     public bool IsSettled => Leads && Committed.Term == Term;
 
+    /// <summary>What the replicas had acknowledged when this one last led. Only a planted error uses it.</summary>
+    public int[] EarlierMatch { get; } = new int[World.MaxNodes];
+
+    public int MatchOf(int other) => _match[other];
+
     /// <summary>Sends a frame of this term. It waits for the disk if it promises something, or if the term is not durable.</summary>
     public void Send(int to, Action<Member> handle, bool promises = false)
     {
@@ -62,6 +67,7 @@ internal sealed class Member(World world, Node node, int shard, Stored disk)
             votes |= 1 << voter;
             if (Term != term || Last != last || Leader >= 0 || (votes >> Id & 1) == 0 || !Last.Voters.IsQuorum(votes)) return;
             Leader = Id;
+            _match.CopyTo(EarlierMatch, 0);
             Array.Clear(_match);
             Array.Fill(Sent, Last.Index);
             world.History.OnElected(this);
@@ -115,7 +121,7 @@ internal sealed class Member(World world, Node node, int shard, Stored disk)
 
     private void EnterTerm(int term)
     {
-        (Term, _vote, Leader, Pair) = (term, -1, -1, new PairRules(world, this));
+        (Term, _vote, Leader, Pair) = (term, -1, -1, Pair.ForNextTerm());
         Sync(null);
     }
 

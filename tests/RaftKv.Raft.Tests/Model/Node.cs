@@ -5,6 +5,12 @@ internal sealed class Node
 {
     private readonly World _world;
 
+    /// <summary>The forwarded steps by their numbers, which begin again after a restart. An answered one is null.</summary>
+    private readonly List<Forward?> _forwards = [];
+
+    /// <summary>For each shard, the highest index of this node's answered writes.</summary>
+    private readonly int[] _written = new int[World.Shards];
+
     public Node(World world, int id, IEnumerable<Stored> disks)
     {
         (_world, Id, Sequencing) = (world, id, new Sequencing(world, this));
@@ -65,24 +71,66 @@ internal sealed class Node
         return true;
     });
 
-    /// <summary>Sends a step to its shard's leader. The answer comes from this node's own replica or from that leader.</summary>
+    /// <summary>
+    /// Sends a step to its shard's leader. That leader answers, and so does either this node's own replica or a neighbour's. Zone labels
+    /// may be wrong, so any node can be the neighbour.
+    /// </summary>
     private void Submit(Step step, Witness witness, Action<LogEntry> then)
     {
-        bool isAnswered = false;
-        Send(Members[step.Shard].Leader, leader => leader.Propose(step, witness, entry =>
+        var (number, shard, target) = (_forwards.Count, step.Shard, Members[step.Shard].Leader);
+        _forwards.Add(new Forward(step, target, then));
+        Send(target, leader => leader.Propose(step, witness, entry =>
         {
-            leader.Reply(this, () => WhenApplied(step.Shard, entry.Index, entry.Term, Answer));
-            leader.WhenApplied(step.Shard, entry.Index, entry.Term, applied => leader.Reply(this, () => Answer(applied)));
+            Position position = new(shard, entry.Index, entry.Term);
+            if (_world.Chance(50)) leader.Send(_world.AnyOther(Id), neighbour => neighbour.AnswerFor(this, number, position));
+            else leader.Reply(this, () => WhenApplied(position, Variant.AnswersReplacedEntry, applied => OnAnswer(number, Id, applied)));
+            leader.WhenApplied(
+                position, Variant.AnswersReplacedEntry, applied => leader.Reply(this, () => OnAnswer(number, target, applied)));
         }));
-
-        void Answer(LogEntry applied)
-        {
-            if (isAnswered || applied.Step is null) return;
-            isAnswered = true;
-            History.OnAnswered(step, applied);
-            then(applied);
-        }
     }
+
+    /// <summary>Answers another node's write from this node's replica. The origin's object stands for its boot id.</summary>
+    private void AnswerFor(Node origin, int number, Position position)
+    {
+        if (_world.Has(Variant.NeighbourAnswersFromOtherShard)) position = position with { Shard = 1 };
+        LogEntry held = Members[position.Shard].Last.At(position.Index);
+        if (_world.Has(Variant.NeighbourAnswersBeforeCommit) && (held.Index, held.Term) == (position.Index, position.Term)) Answer(held);
+        else WhenApplied(position, Variant.NeighbourAnswersReplacedEntry, Answer);
+
+        void Answer(LogEntry applied) => Send(origin.Id, receiver =>
+        {
+            if (receiver == origin || _world.Has(Variant.NeighbourAnswersLaterBoot)) receiver.OnAnswer(number, Id, applied);
+            else _world.Reach(Reached.AnswerForEarlierBoot);
+        });
+    }
+
+    private void OnAnswer(int number, int from, LogEntry applied)
+    {
+        if (applied.Step is null || _forwards.ElementAtOrDefault(number) is not var (step, target, then)) return;
+        _forwards[number] = null;
+        History.OnAnswered(step, applied);
+        bool isFromNeighbour = from != Id && from != target;
+        History.OnLeaderHint(step.Shard, applied.Term, isFromNeighbour && _world.Has(Variant.NeighbourBecomesLeaderHint) ? from : target);
+        if (!isFromNeighbour || !_world.Has(Variant.StaleReadIgnoresNeighbour))
+            _written[step.Shard] = Math.Max(_written[step.Shard], applied.Index);
+        if (isFromNeighbour)
+        {
+            if (_world.Nodes[target].Members[step.Shard].Committed.Index < applied.Index) _world.Reach(Reached.NeighbourAheadOfLeader);
+            ReadStale(target, step.Shard, applied);
+        }
+
+        then(applied);
+    }
+
+    /// <summary>Even the leader may lack a write that a neighbour has answered, so the origin discards a state that is too old.</summary>
+    private void ReadStale(int target, int shard, LogEntry written) => Send(target, replica =>
+    {
+        LogEntry state = replica.Members[shard].Committed;
+        replica.Reply(this, () =>
+        {
+            if (state.Index >= _written[shard]) History.Require(state.Holds(written), "a stale read misses a write of its own node");
+        });
+    });
 
     private void Propose(Step step, Witness witness, Action<LogEntry> onAppended)
     {
@@ -97,14 +145,19 @@ internal sealed class Node
         });
     }
 
-    private void WhenApplied(int shard, int index, int term, Action<LogEntry> then)
+    private void WhenApplied(Position position, Variant ignoresTerm, Action<LogEntry> then)
     {
+        var (shard, index, term) = position;
         Member member = Members[shard];
         When(member, () => member.Committed.Index >= index, () =>
         {
             LogEntry applied = member.Committed.At(index);
-            if (applied.Term == term || (!member.Leads && _world.Has(Variant.AnswersReplacedEntry))) then(applied);
+            if (applied.Term == term || (!member.Leads && _world.Has(ignoresTerm))) then(applied);
             else _world.Reach(Reached.ReplacedEntry);
         });
     }
+
+    private sealed record Forward(Step Step, int Target, Action<LogEntry> Then);
+
+    private readonly record struct Position(int Shard, int Index, int Term);
 }

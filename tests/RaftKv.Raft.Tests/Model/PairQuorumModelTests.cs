@@ -17,7 +17,8 @@ public sealed class PairQuorumModelTests
     public void The_invariants_hold_and_deposed_sequencers_answer_and_followers_commit_first()
     {
         long[] reached = Search(Variant.Protocol, Effort.Of(1_200));
-        Assert.All([Reached.DeposedWithProof, Reached.FollowerCommitsFirst], state => Assert.True(reached[(int)state] >= 10, $"{state}"));
+        Reached[] states = [Reached.DeposedWithProof, Reached.FollowerCommitsFirst, Reached.FirstAmongMany, Reached.NeighbourAheadOfLeader];
+        Assert.All(states, state => Assert.True(reached[(int)state] >= 10, $"{state}"));
     }
 
     // MODEL_SEEDS=1000000 searches for longer.

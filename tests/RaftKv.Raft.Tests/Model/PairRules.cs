@@ -14,6 +14,8 @@ internal sealed class PairRules(World world, Member self)
 
     public bool IsWitness(int other) => FormsQuorum(other, Variant.LearnerWitness, Variant.WitnessOfFive, Variant.JointWitness);
 
+    public PairRules ForNextTerm() => new(world, self) { _heard = (0, world.Has(Variant.NoticeOutlivesTerm) ? _heard.Synced : 0) };
+
     public void OnChanged()
     {
         if (self.Leads) SendNotices();
@@ -43,7 +45,10 @@ internal sealed class PairRules(World world, Member self)
     }
 
     /// <summary>The pair rule. Each of the three planted errors drops one of its conditions.</summary>
-    private bool FormsQuorum(int other, Variant learner, Variant five, Variant joint)
+    private bool FormsQuorum(int other, Variant learner, Variant five, Variant joint) =>
+        AreStableVoters(other, learner, joint) && (self.Last.Voters.Majority <= 2 || world.Has(five));
+
+    private bool AreStableVoters(int other, Variant learner, Variant joint)
     {
         Voters voters = self.Last.Voters;
         bool isCommitted = voters.Index <= self.Committed.Index || world.Has(Variant.UncommittedPair);
@@ -51,7 +56,6 @@ internal sealed class PairRules(World world, Member self)
         Voters incoming = new(voters.Incoming);
         return (other != self.Id || world.Has(Variant.OwnWitness))
             && ((isCommitted && isSimple) || world.Has(joint))
-            && (voters.Majority <= 2 || world.Has(five))
             && incoming.Has(self.Id) && (incoming.Has(other) || world.Has(learner));
     }
 
@@ -60,13 +64,31 @@ internal sealed class PairRules(World world, Member self)
         int durable = world.Has(Variant.LeaderCountsUnsynced) ? self.Last.Index : self.Durable;
         foreach (int to in world.Others(self.Id))
         {
-            bool isPair = self.Shard != 0 && FormsQuorum(to, Variant.LearnerCommits, Variant.OneOfFiveCommits, Variant.JointCommits);
-            (int Commit, int Synced) notice = (self.Committed.Index, isPair ? Math.Min(durable, self.Sent[to]) : 0);
+            bool mayCommit = self.Shard != 0 && AreStableVoters(to, Variant.LearnerCommits, Variant.JointCommits);
+            int synced = mayCommit ? Math.Min(durable, self.Sent[to]) : 0;
+            while (synced > self.Committed.Index && !CompletesQuorum(to, synced)) synced--;
+            (int Commit, int Synced) notice = (self.Committed.Index, synced);
             if (notice == _told[to]) continue;
             _told[to] = notice;
-            _announced = Math.Max(_announced, notice.Synced);
+            if (self.Last.Voters.Majority <= 2 || !world.Has(Variant.ReadIndexCoversOnlyPairs)) _announced = Math.Max(_announced, synced);
             Notify(to, notice.Commit, notice.Synced);
         }
+    }
+
+    /// <summary>Tells whether the leader, this follower and the other voters that have acknowledged the index are a majority.</summary>
+    private bool CompletesQuorum(int follower, int index)
+    {
+        Voters voters = new(self.Last.Voters.Incoming);
+        int holders = 2;
+        foreach (int other in world.Others(self.Id))
+        {
+            if (other == follower && !world.Has(Variant.FollowerCountsTwice)) continue;
+            if (!voters.Has(other) && !world.Has(Variant.LearnerCountsAsThird)) continue;
+            int held = world.Has(Variant.SentCountsAsSynced) ? self.Sent[other] : self.MatchOf(other);
+            if (held >= index || (world.Has(Variant.MatchOutlivesTerm) && self.EarlierMatch[other] >= index)) holders++;
+        }
+
+        return holders >= voters.Majority || world.Has(Variant.OneOfFiveCommits);
     }
 
     private void Notify(int to, int commit, int synced) => self.Send(to, follower => follower.Pair.Hear(commit, synced));
@@ -79,7 +101,7 @@ internal sealed class PairRules(World world, Member self)
         int index = Math.Min(_heard.Synced, world.Has(Variant.FollowerCountsUnsynced) ? self.Last.Index : self.Durable);
         if (index <= self.Committed.Index) return;
         if (self.Last.At(index).Term != self.Term && !(world.Has(Variant.OlderTermCommits) && index <= Matched)) return;
-        if (index > world.History.Committed[self.Shard].Index) world.Reach(Reached.FollowerCommitsFirst);
+        world.History.OnFollowerCommits(self, self.Last.At(index));
         self.CommitTo(index);
     }
 

@@ -14,5 +14,12 @@ public enum Variant
 
     // Planted errors in the follower's commit.
     LeaderCountsUnsynced, FollowerCountsUnsynced, OlderTermCommits, LearnerCommits, OneOfFiveCommits, JointCommits,
-    ReadIndexStaysAtCommit, ReadIndexProvesCommit, AnswersReplacedEntry, NoticeCommitsOtherTerm,
+    ReadIndexStaysAtCommit, ReadIndexProvesCommit, AnswersReplacedEntry, NoticeCommitsOtherTerm, NoticeOutlivesTerm,
+
+    // Planted errors that need more than three voters.
+    FollowerCountsTwice, LearnerCountsAsThird, SentCountsAsSynced, MatchOutlivesTerm, ReadIndexCoversOnlyPairs,
+
+    // Planted errors in a follower's answer to another node's write.
+    NeighbourAnswersReplacedEntry, NeighbourAnswersBeforeCommit, NeighbourAnswersFromOtherShard, NeighbourAnswersLaterBoot,
+    NeighbourBecomesLeaderHint, StaleReadIgnoresNeighbour,
 }

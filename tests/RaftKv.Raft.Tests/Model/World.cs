@@ -5,12 +5,13 @@ internal enum Reached
 {
     Write, Transaction, ReadAtIndex, ReadAtRevision, Transfer, VotersChanged, RestartLosesEntries, LateEntry, ReplacedEntry,
     FollowerCommitsFirst, ReadIndexAboveCommit, DeposedLeaderGivesReadIndex, DeposedWithProof, DeposedWithoutProof,
+    FirstAmongMany, FirstAmongManyAfterElection, FirstAmongManyWhileVotersChange, NeighbourAheadOfLeader, AnswerForEarlierBoot,
 }
 
 /// <summary>One seeded run of shard 0 and two data shards, with calls and faults. Time only orders the events; no rule reads it.</summary>
 internal sealed class World
 {
-    public const int MaxNodes = 5, Shards = 3, CallChannel = Shards;
+    public const int MaxNodes = 7, Shards = 3, CallChannel = Shards;
 
     private readonly PriorityQueue<Action, long> _events = new();
     private readonly Variant _variant;
@@ -33,6 +34,7 @@ internal sealed class World
         _isCalm = seed % 2 == 0;
         if (_isCalm) (_lossPercent, _slowPercent, _syncTime) = (0, 1, 2);
         var (nodes, voters) = Any((3, 0b111), (4, 0b111), (5, 0b111), (5, 0b11111));
+        if (!_isCalm && _faultyShard != 0 && Chance(40)) (nodes, voters) = Any((5, 0b1111), (6, 0b11111), (7, 0b11111), (7, 0b1111111));
         LogEntry first = new(null, 0) { Voters = new Voters(voters) };
         History = new History(this, first);
         Nodes =
@@ -54,6 +56,10 @@ internal sealed class World
     public void Reach(Reached state) => _reached[(int)state]++;
 
     public int[] Others(int node) => _others[node];
+
+    public int AnyOther(int node) => Any(Others(node));
+
+    public bool Chance(int percent) => Random.Next(100) < percent;
 
     public int SyncTime() => Delay(_syncTime, _slowPercent);
 
@@ -118,12 +124,12 @@ internal sealed class World
         switch (Random.Next(10))
         {
             case 0: Restart(Any(Nodes)); break;
-            case 1: leader.Transfer(Any(Others(leader.Id))); break;
+            case 1: leader.Transfer(AnyOther(leader.Id)); break;
             case 2: _sides[Random.Next(_sides.Length)] = Any(0, 0, 1 << Any(Nodes).Id); break;
             case 3: Array.Clear(_sides); break;
             case 4 or 5:
                 if (Chance(50)) After(Any(0, 0, 3, 20), () => Depose(leader));
-                int voters = SomeNodes(Math.Min(Nodes.Length, Any(1, 2, 3, 3, 3, 3, 4, 5)));
+                int voters = SomeNodes(Math.Min(Nodes.Length, Nodes.Length > 5 ? Random.Next(3, 8) : Any(1, 2, 3, 3, 3, 3, 4, 5)));
                 Nodes[leader.Id].After(1, () => leader.ChangeVoters(voters));
                 break;
             case 6:
@@ -147,7 +153,7 @@ internal sealed class World
     {
         int side = 1 << leader.Id | (Chance(30) ? 0 : 1 << Any(Nodes).Id);
         _sides[leader.Shard] = side;
-        Trace?.Add($"{Now}: shard {leader.Shard} is cut between the nodes {side:b5} and the others");
+        Trace?.Add($"{Now}: shard {leader.Shard} is cut between the nodes {side:b7} and the others");
         for (int calls = Random.Next(6); calls > 0; calls--) Call();
         Node rival = Any(Array.FindAll(Nodes, node => (side >> node.Id & 1) == 0));
         rival.After(Random.Next(10), rival.Members[leader.Shard].Campaign);
@@ -170,8 +176,6 @@ internal sealed class World
     }
 
     private int Delay(int usual, int slowPercent) => 1 + Random.Next(Chance(slowPercent) ? 80 : usual);
-
-    private bool Chance(int percent) => Random.Next(100) < percent;
 
     private T Any<T>(params ReadOnlySpan<T> choices) => choices[Random.Next(choices.Length)];
 }
