@@ -27,6 +27,16 @@ internal static class Quorum
         return configuration.IsJoint ? Math.Min(incoming, AgreedIn(configuration.Outgoing.Voters, valueOf)) : incoming;
     }
 
+    /// <summary>Returns the largest value that a majority of one half has reached as soon as <paramref name="voter"/> has.</summary>
+    public static ulong AgreedWith(ConfigurationHalf half, ReplicaId voter, Func<ReplicaId, ulong> valueOf)
+    {
+        ImmutableArray<Member> voters = half.Voters;
+        Span<ulong> values = voters.Length <= 16 ? stackalloc ulong[voters.Length] : new ulong[voters.Length];
+        for (int i = 0; i < values.Length; i++) values[i] = voters[i].Replica == voter ? ulong.MaxValue : valueOf(voters[i].Replica);
+        values.Sort();
+        return values[^half.Majority];
+    }
+
     /// <summary>The election's outcome. <paramref name="voteOf"/>: true granted, false rejected, null not answered.</summary>
     public static VoteResult Count(Configuration configuration, Func<ReplicaId, bool?> voteOf)
     {

@@ -1160,7 +1160,7 @@ public enum Mutant
     /// <summary>A leader and one follower count as a quorum while the voters are changing.</summary>
     PairCountsInJointConfiguration,
 
-    /// <summary>A leader and one follower count as a quorum of five voters.</summary>
+    /// <summary>One witness confirms a leader of five voters.</summary>
     PairCountsAmongFiveVoters,
 
     /// <summary>A leader and a learner count as a quorum.</summary>
@@ -1195,6 +1195,15 @@ public enum Mutant
 
     /// <summary>A leader tells its followers that it has synced entries that it has only sent.</summary>
     LeaderAnnouncesUnsyncedEntries,
+
+    /// <summary>Among five voters, a commit notice counts its addressee's own acknowledgement as that of a third voter.</summary>
+    NoticeCountsFollowerTwice,
+
+    /// <summary>Among five voters, a commit notice counts a learner's acknowledgement as that of a third voter.</summary>
+    NoticeCountsLearner,
+
+    /// <summary>Among five voters, a commit notice counts the entries that a third voter was only sent.</summary>
+    NoticeCountsSentEntries,
 
     /// <summary>A follower commits an older term's entry because it and the leader hold it (Raft paper, figure 8).</summary>
     FollowerCommitsOlderTerm,

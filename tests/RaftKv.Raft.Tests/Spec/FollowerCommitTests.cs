@@ -1,6 +1,6 @@
 namespace RaftKv.Raft.Tests.Spec;
 
-/// <summary>Among three voters, a follower commits what both it and its leader have synced. See docs/internals/pair-quorums.md.</summary>
+/// <summary>A follower commits an entry when its own sync completes a quorum. See docs/internals/pair-quorums.md.</summary>
 public sealed class FollowerCommitTests
 {
     [Fact]
@@ -18,11 +18,61 @@ public sealed class FollowerCommitTests
     }
 
     [Theory]
-    [InlineData(5, false)]
-    [InlineData(3, true)]
-    public void Nothing_is_announced_among_five_voters_or_with_lease_reads(int voters, bool hasLeases)
+    [InlineData(4, 2)]
+    [InlineData(5, 2)]
+    [InlineData(6, 3)]
+    [InlineData(7, 3)]
+    public void An_entry_is_announced_to_the_voters_that_would_complete_its_quorum(int voters, int holders)
     {
-        Replica leader = Replica.LeadingOf(Some.Voters(voters), options => options with { HasLeases = hasLeases });
+        Replica leader = Leading(Some.Voters(voters));
+        leader.Propose("x");
+        for (ulong from = 2; from <= (ulong)holders; from++)
+        {
+            Assert.DoesNotContain(leader.TakeSent(), IsNotice);
+            Assert.Equal(11UL, leader.Group.ReadFloor.Value);
+            leader.Receive(Some.Ack(from, 1, 6, 12));
+        }
+
+        Assert.Equal(
+            Enumerable.Range(holders + 1, voters - holders).Select(to => $"r1>r{to} CommitNotice t6 commit 11 synced 12"),
+            leader.TakeSent().Select(message => message.ToString()));
+        Assert.Equal((11UL, 12UL), (leader.Commit, leader.Group.ReadFloor.Value));
+    }
+
+    [Fact]
+    public void Each_of_four_followers_gets_one_notice_for_an_entry()
+    {
+        Replica leader = Leading(Some.Voters(5));
+        for (int i = 0; i < 3; i++) leader.Propose("x");
+        for (ulong from = 2; from <= 5; from++)
+            for (ulong index = 12; index <= 14; index++) leader.Receive(Some.Ack(from, 1, 6, index));
+        Assert.Equal([3, 3, 3, 3], leader.TakeSent().Where(IsNotice).CountBy(notice => notice.To).Select(count => count.Value));
+    }
+
+    [Fact]
+    public void A_learner_neither_counts_nor_commits_among_five_voters()
+    {
+        Replica leader = Leading(Some.Of([1, 2, 3, 4, 5], 6, 7));
+        leader.Propose("x");
+        Assert.Empty(leader.Answer(Some.Ack(6, 1, 6, 12)));
+        Assert.Equal([3UL, 4UL, 5UL], leader.Answer(Some.Ack(2, 1, 6, 12)).Select(notice => notice.To.Value));
+    }
+
+    [Fact]
+    public void A_change_of_voters_stops_announcements_but_reads_still_cover_the_earlier_ones()
+    {
+        Replica leader = Leading(Some.Of([1, 2, 3, 4, 5], 6));
+        leader.Propose("x");
+        leader.Receive(Some.Ack(2, 1, 6, 12));
+        leader.Change(MemberChange.Promote(new ReplicaId(6)), MemberChange.Remove(new ReplicaId(5)));
+        Assert.Empty(leader.Answer(Some.Ack(2, 1, 6, 13)));
+        Assert.Equal((11UL, 12UL), (leader.Commit, leader.Group.ReadFloor.Value));
+    }
+
+    [Fact]
+    public void Nothing_is_announced_with_lease_reads()
+    {
+        Replica leader = Replica.LeadingOf(Some.Voters(3), options => options with { HasLeases = true });
         leader.Group.CountsPairs = true;
         leader.Propose("x");
         Assert.DoesNotContain(leader.TakeSent(), IsNotice);
@@ -106,6 +156,21 @@ public sealed class FollowerCommitTests
         cluster[1].Restart();
         cluster.Run(5_000);
         Assert.Equal(new Term(6), cluster[3].Group.TermAt(new LogIndex(12)));
+    }
+
+    [Fact]
+    public void An_entry_that_one_of_five_voters_has_committed_survives_the_loss_of_that_voter_and_the_leader()
+    {
+        Cluster cluster = Cluster.Led(5);
+        cluster[1].Group.CountsPairs = true;
+        cluster[1].Propose("x");
+        cluster.Deliver(message => message.To == cluster[2].Id || message.From == cluster[2].Id || message.To == cluster[3].Id);
+        Assert.Equal((11UL, 11UL, 12UL), (cluster[1].Commit, cluster[2].Commit, cluster[3].Commit));
+        cluster.Drop();
+        cluster.Isolate(1);
+        cluster.Isolate(3);
+        cluster.Run(10_000);
+        Assert.Equal(new Term(6), cluster[5].Group.TermAt(new LogIndex(12)));
     }
 
     private static bool IsNotice(Message message) => message.Kind == MessageKind.CommitNotice;
