@@ -6,7 +6,10 @@ public sealed class PairQuorumModelTests
     private const int MaxSeedsForAnError = 20_000;
 
     private static readonly Variant[] s_rareErrors =
-        [Variant.EarlyWitnessForFinish, Variant.LocalWriteJoinsWitnessedRequest, Variant.JointWitness, Variant.ReadIndexForAnyAsker];
+    [
+        Variant.EarlyWitnessForFinish, Variant.LocalWriteJoinsWitnessedRequest, Variant.JointWitness, Variant.ReadIndexForAnyAsker,
+        Variant.NoticeOutlivesTerm, Variant.MatchOutlivesTerm,
+    ];
 
     public static TheoryData<Variant> RareErrors => [.. s_rareErrors];
 

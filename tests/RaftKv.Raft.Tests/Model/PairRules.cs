@@ -71,6 +71,7 @@ internal sealed class PairRules(World world, Member self)
             if (notice == _told[to]) continue;
             _told[to] = notice;
             if (self.Last.Voters.Majority <= 2 || !world.Has(Variant.ReadIndexCoversOnlyPairs)) _announced = Math.Max(_announced, synced);
+            if (synced > notice.Commit && self.Last.Voters.Majority > 2) world.OnAnnouncing(self);
             Notify(to, notice.Commit, notice.Synced);
         }
     }

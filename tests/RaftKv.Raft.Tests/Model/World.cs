@@ -26,6 +26,9 @@ internal sealed class World
     private readonly bool _isCalm;
     private int _scheduled;
 
+    /// <summary>All frames that leave at this time are slow.</summary>
+    private int _slowAt = -1;
+
     public World(int seed, Variant variant, long[] reached)
     {
         (Random, _variant, _reached) = (new Random(seed), variant, reached);
@@ -71,8 +74,21 @@ internal sealed class World
     public void Send(int from, int to, int channel, Action<Node> handle)
     {
         if (((_sides[channel] >> from ^ _sides[channel] >> to) & 1) == 1 || Chance(_lossPercent)) return;
-        int slowPercent = channel == CallChannel ? _slowCallPercent : _slowPercent;
+        int slowPercent = Now == _slowAt ? 100 : channel == CallChannel ? _slowCallPercent : _slowPercent;
         for (int copies = Chance(3) ? 2 : 1; copies > 0; copies--) After(Delay(3, slowPercent), () => handle(Nodes[to]));
+    }
+
+    /// <summary>Sometimes delays a leader's notices, and replaces it or its voters meanwhile. Random faults rarely hit then.</summary>
+    public void OnAnnouncing(Member leader)
+    {
+        if (_isCalm || !Chance(3)) return;
+        _slowAt = Now;
+        Nodes[leader.Id].After(1, () =>
+        {
+            if (Chance(50)) leader.ChangeVoters(SomeVoters());
+            if (Chance(30)) leader.Transfer(AnyOther(leader.Id));
+            if (Chance(70)) Depose(leader);
+        });
     }
 
     /// <summary>Returns the invariant that the run broke, or null.</summary>
@@ -129,8 +145,7 @@ internal sealed class World
             case 3: Array.Clear(_sides); break;
             case 4 or 5:
                 if (Chance(50)) After(Any(0, 0, 3, 20), () => Depose(leader));
-                int voters = SomeNodes(Math.Min(Nodes.Length, Nodes.Length > 5 ? Random.Next(3, 8) : Any(1, 2, 3, 3, 3, 3, 4, 5)));
-                Nodes[leader.Id].After(1, () => leader.ChangeVoters(voters));
+                Nodes[leader.Id].After(1, () => leader.ChangeVoters(SomeVoters()));
                 break;
             case 6:
                 // The leader and a follower crash close together, which loses what both had not synced.
@@ -167,6 +182,8 @@ internal sealed class World
     }
 
     private Member Newest(int shard) => Nodes.Select(node => node.Members[shard]).MaxBy(member => (member.Term, member.Leads))!;
+
+    private int SomeVoters() => SomeNodes(Math.Min(Nodes.Length, Nodes.Length > 5 ? Random.Next(3, 8) : Any(1, 2, 3, 3, 3, 3, 4, 5)));
 
     private int SomeNodes(int count)
     {
