@@ -63,6 +63,7 @@ public sealed class BadInputTests : IDisposable
     [InlineData("{", "plan.json: line 1, byte 1: this is no JSON")]
     [InlineData("""{"workload":"set","faults":"kill"}""", "'faults' has a value of the wrong kind")]
     [InlineData("""{"workload":"set","faultSeconds":99}""", "faultSeconds (--fault-time) 99: must be from 0.1 to 60")]
+    [InlineData("""{"workload":"set","zones":4}""", "zones 4: must be from 0 to 3")]
     [InlineData("""{"workload":"set","node":3}""", "there is no member 'node'")]
     [InlineData("""{"nodes":3}""", "the member 'workload' is missing")]
     [InlineData("null", "null is no plan")]

@@ -7,8 +7,12 @@ internal readonly record struct FrameOnItsWay(byte[] Bytes, long DueMillis);
 /// <summary>
 /// The frames of one node on their way to another. It covers all connections between the two, whichever node opened them. Thread-safe.
 /// </summary>
-internal sealed class Link(int seed)
+/// <param name="isFar">Whether the nodes are in different zones.</param>
+internal sealed class Link(int seed, bool isFar = false)
 {
+    /// <summary>The delay between zones. It lets followers commit and answer before their leaders, and does not count as a fault.</summary>
+    public const int FarMillis = 10;
+
     /// <summary>Old frames. One of them is chosen when an old frame is to be repeated.</summary>
     private const int Remembered = 256;
     private readonly Lock _lock = new();
@@ -134,7 +138,7 @@ internal sealed class Link(int seed)
         double delay = _state.Delay.TotalMilliseconds + (_random.NextDouble() * _state.Jitter.TotalMilliseconds);
         if (_state.BytesPerSecond > 0) delay += 1000.0 * bytes / _state.BytesPerSecond;
         if (delay > 0) Counters.Delay();
-        return Environment.TickCount64 + (long)delay;
+        return Environment.TickCount64 + (long)delay + (isFar ? FarMillis : 0);
     }
 
     private void Remember(byte[] frame)

@@ -36,7 +36,7 @@ internal sealed class TestedCluster : IAsyncDisposable
     private readonly bool _hasImages;
 
     private TestedCluster(
-        RunPlan plan, string program, string directory, FaultNeeds needs, RunNetwork? network, MadeThings made, bool isDirect, int replicas)
+        RunPlan plan, string program, string directory, FaultNeeds needs, RunNetwork? network, MadeThings made, bool isDirect)
     {
         (_made, Network, _program, _directory) = (made, network, program, directory);
         _hasImages = needs.HasFlag(FaultNeeds.Image);
@@ -47,11 +47,12 @@ internal sealed class TestedCluster : IAsyncDisposable
         string[] names = [.. Enumerable.Range(0, count).Select(NameOf)];
         if (plan.Secure || needs.HasFlag(FaultNeeds.Secure))
             Security = new RunSecurity(Path.Combine(directory, "certs"), names.Select((name, node) => (name, Addresses.Client(node).Address)));
-        Replicas = Math.Min(replicas, count);
+        Replicas = Math.Min(plan.Replicas, count);
         HashSet<string> holders = ShardMap.Initial(names, plan.Shards, Replicas).Shards.SelectMany(shard => shard.Replicas).Select(replica => replica.Node).ToHashSet(StringComparer.Ordinal);
         _links = new Link[count, count];
         for (int from = 0; from < count; from++)
-            for (int to = 0; to < count; to++) _links[from, to] = new Link(Seeds.Of(plan.Seed, from, to));
+            for (int to = 0; to < count; to++)
+                _links[from, to] = new Link(Seeds.Of(plan.Seed, from, to), isFar: plan.ZoneOf(from) != plan.ZoneOf(to));
         Links = [.. Enumerable.Range(0, count * count).Where(i => i / count != i % count).Select(i => _links[i / count, i % count])];
 
         Nodes = new HarnessNode[count];
@@ -76,6 +77,7 @@ internal sealed class TestedCluster : IAsyncDisposable
             Nodes[own] = MakeNode(own, Addresses.Client(own), Addresses.Peer(own),
             [
                 "--initial-cluster", string.Join(',', members), "--initial-shards", $"{plan.Shards}", "--replicas", $"{Replicas}",
+                .. plan.ZoneOf(own) is { } zone ? ["--zone", zone] : (string[])[],
                 .. options.SelectMany(option => option.Split('=', 2)),
             ]);
             Nodes[own].HasReplicas = holders.Contains(names[own]);
@@ -172,12 +174,12 @@ internal sealed class TestedCluster : IAsyncDisposable
     /// <param name="isDirect">Whether the nodes connect to each other without the proxies, so that <see cref="Links"/> do nothing.</param>
     public static async Task<TestedCluster> StartAsync(
         RunPlan plan, string program, string directory, FaultNeeds needs, MadeThings made, CancellationToken stop, bool keepsData = false,
-        bool isDirect = false, int replicas = 3, TimeSpan? startTimeout = null)
+        bool isDirect = false, TimeSpan? startTimeout = null)
     {
         RunNetwork? network = needs.HasFlag(FaultNeeds.Namespaces) ? await RunNetwork.ChooseAsync(plan.Nodes) : null;
         if (!plan.HasOneSequence && await KnowsRevisionsAsync(program))
             plan = plan with { NodeOptions = [.. plan.NodeOptions, $"{RevisionsFlag}={plan.Revisions}"] };
-        TestedCluster cluster = new(plan, program, directory, needs, network, made, isDirect, replicas) { KeepsData = keepsData };
+        TestedCluster cluster = new(plan, program, directory, needs, network, made, isDirect) { KeepsData = keepsData };
         try
         {
             if (network is not null) await network.MakeAsync(made);

@@ -19,10 +19,12 @@ namespace RaftKv.Harness.Plans;
 /// <param name="FaultSeconds">How long each fault is active. Null: some seconds, at random.</param>
 /// <param name="Revisions"><c>cluster</c> or <c>shard</c>. Plans from before the setting lack it, and mean <c>shard</c>.</param>
 /// <param name="Secure">TLS on both ports, and clients that are a user, even if no fault needs it.</param>
+/// <param name="Replicas">The replicas of each shard, if there are that many nodes.</param>
+/// <param name="Zones">The nodes take this many zone labels in turn, and links between zones are slow. With 0 they have no labels.</param>
 internal sealed record RunPlan(
     string Workload, int Nodes = 3, int Shards = 4, ImmutableArray<string> Faults = default, double Seconds = 60, double Rate = 300, int Concurrency = 10, int Seed = 1,
     int TimeoutMillis = 2_000, ImmutableArray<string> NodeOptions = default, bool Namespaces = false, double? FaultSeconds = null,
-    string Revisions = RunPlan.OwnRevisions, bool Secure = false)
+    string Revisions = RunPlan.OwnRevisions, bool Secure = false, int Replicas = 3, int Zones = 0)
 {
     public const string SharedRevisions = "cluster";
     public const string OwnRevisions = "shard";
@@ -54,6 +56,8 @@ internal sealed record RunPlan(
         }
     }
 
+    public string? ZoneOf(int node) => Zones == 0 ? null : $"z{(node % Zones) + 1}";
+
     public RunPlan Complete() => this with { Faults = Faults.IsDefault ? [] : Faults, NodeOptions = NodeOptions.IsDefault ? [] : NodeOptions };
 
     /// <summary>Throws <see cref="CommandException"/> that names the first member out of its range.</summary>
@@ -61,6 +65,8 @@ internal sealed record RunPlan(
     {
         Bounds.Check("nodes", Nodes, 1, MaxNodes);
         Bounds.Check("shards", Shards, 1, MaxShards);
+        Bounds.Check("replicas", Replicas, 1, MaxNodes);
+        Bounds.Check("zones", Zones, 0, Nodes);
         Bounds.Check("concurrency", Concurrency, 1, MaxConcurrency);
         Bounds.Check("rate", Rate, 1, 1_000_000);
         Bounds.Check("seconds (--time)", Seconds, 1, 7 * 24 * 3600);
@@ -75,6 +81,8 @@ internal sealed record RunPlan(
     public string CommandLine()
     {
         List<string> words = ["bin/jepsen-style run", Workload, $"--nodes {Nodes}", $"--shards {Shards}", $"--revisions {Revisions}"];
+        if (Replicas != 3) words.Add($"--replicas {Replicas}");
+        if (Zones > 0) words.Add($"--zones {Zones}");
         if (!Faults.IsEmpty) words.Add($"--faults {string.Join(',', Faults)}");
         words.Add(FormattableString.Invariant($"--time {Seconds}s --rate {Rate} --concurrency {Concurrency} --seed {Seed}"));
         if (TimeoutMillis != 2_000) words.Add(FormattableString.Invariant($"--timeout-ms {TimeoutMillis}"));

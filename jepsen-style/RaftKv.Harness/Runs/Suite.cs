@@ -29,7 +29,7 @@ internal sealed partial class SuiteJson : JsonSerializerContext;
 /// <summary>Many runs, one after the other. Finished runs are stored, so that a suite that was stopped goes on where it was.</summary>
 internal static class Suite
 {
-    /// <summary>Every workload once, each with faults of its own, a cluster that changes, a secure one, and the disasters. It takes some 15 minutes.</summary>
+    /// <summary>Runs every workload once with its own faults, and then changes, TLS, zones and disasters, in some 17 minutes.</summary>
     public static IReadOnlyList<(string Name, RunPlan Plan)> Tour(int seed)
     {
         string[][] faults =
@@ -49,8 +49,20 @@ internal static class Suite
         return
         [
             .. WorkloadCatalog.All.Select((row, i) => (row.Name, PlanOf(row.Name, i))), ("register under changes", changes), ("register, secure", secure),
+            ("register in zones", InZones("register", replicas: 3)), ("append, five voters", InZones("append", replicas: 5)),
             ("bank, majority lost", DisasterOf("bank", LostMajority.Title)), ("register, restored", DisasterOf("register", Restore.Title)),
         ];
+
+        // Every node lacks a shard that the other node of its zone holds.
+        RunPlan InZones(string workload, int replicas) => RunPlan.Of(workload) with
+        {
+            Nodes = 6,
+            Shards = 6,
+            Replicas = replicas,
+            Zones = 3,
+            Faults = ["kill-leader", "kill", "isolate-leader", "reorder", "move"],
+            Seed = seed,
+        };
 
         RunPlan DisasterOf(string workload, string name) =>
             RunPlan.Of(workload) with { Faults = [name, "split", "merge", "kill"], Seconds = 20, Seed = seed };

@@ -113,8 +113,8 @@ internal static class ChangesVerb
         try
         {
             await using TestedCluster cluster = await TestedCluster.StartAsync(
-                RunPlan.Of("changes") with { Nodes = nodes, Shards = shards }, settings.NodeProgram, directory.FullName, FaultNeeds.Nothing,
-                MadeThings.Begin($"{Environment.ProcessId}-changes"), stop, isDirect: true, replicas: replicas,
+                RunPlan.Of("changes") with { Nodes = nodes, Shards = shards, Replicas = replicas }, settings.NodeProgram,
+                directory.FullName, FaultNeeds.Nothing, MadeThings.Begin($"{Environment.ProcessId}-changes"), stop, isDirect: true,
                 startTimeout: s_clusterTimeout);
             cluster.StopTimeout = TimeSpan.Zero; // The data is deleted, so the nodes need not flush it.
             using Steering steering = new(cluster.Nodes, TimeSpan.Zero, end.Token);

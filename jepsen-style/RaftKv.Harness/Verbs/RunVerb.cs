@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Globalization;
+using RaftKv.Harness.Cluster;
 using RaftKv.Harness.Plans;
 using RaftKv.Harness.Reports;
 using RaftKv.Harness.Runs;
@@ -19,6 +20,8 @@ internal static class RunVerb
             new("workload|plan.json") { Description = "A workload name from 'jepsen-style list', or a file with a complete plan." };
         Option<int?> nodes = Number("--nodes", $"Number of nodes. [default: {s_defaults.Nodes}]");
         Option<int?> shards = Number("--shards", $"Number of shards. [default: {s_defaults.Shards}]");
+        Option<int?> replicas = Number("--replicas", $"Number of replicas of each shard. [default: {s_defaults.Replicas}]");
+        Option<int?> zones = Number("--zones", $"Number of zones, which are {Link.FarMillis} ms apart. [default: no zones]");
         Option<string?> revisions = new("--revisions")
         {
             Description = $"The cluster's revision mode. With 'cluster', requests can span shards. [default: {s_defaults.Revisions}]",
@@ -71,7 +74,7 @@ internal static class RunVerb
         Option<bool> keep = new("--keep") { Description = "Keep the nodes' data even if the run is valid." };
         Command command = new("run", "Start a cluster, run a workload while injecting faults, and check every response.")
         {
-            what, nodes, shards, revisions, faults, time, faultTime, rate, concurrency, seed, timeout,
+            what, nodes, shards, replicas, zones, revisions, faults, time, faultTime, rate, concurrency, seed, timeout,
             nodeOptions, namespaces, secure, output, keep,
         };
         command.SetAction(async (result, _) =>
@@ -81,6 +84,8 @@ internal static class RunVerb
             {
                 Nodes = result.GetValue(nodes) ?? plan.Nodes,
                 Shards = result.GetValue(shards) ?? plan.Shards,
+                Replicas = result.GetValue(replicas) ?? plan.Replicas,
+                Zones = result.GetValue(zones) ?? plan.Zones,
                 Revisions = result.GetValue(revisions) ?? plan.Revisions,
                 Faults = result.GetValue(faults) is { } names ? [.. names.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries).Distinct().Where(name => name != NoFaults)] : plan.Faults,
                 Seconds = result.GetValue(time) ?? plan.Seconds,

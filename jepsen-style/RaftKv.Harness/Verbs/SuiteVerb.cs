@@ -18,7 +18,7 @@ internal static class SuiteVerb
     {
         Option<int> seed = Seed();
         Option<string> output = Output("out/tour");
-        Command command = new("tour", "Run every workload once under the main faults. Takes about 15 minutes.") { seed, output };
+        Command command = new("tour", "Run every workload once under the main faults. Takes about 17 minutes.") { seed, output };
         command.SetAction((result, _) => RunAsync(screen, Suite.Tour(result.GetValue(seed)), result.GetValue(output)!, resumes: false));
         return command;
     }
