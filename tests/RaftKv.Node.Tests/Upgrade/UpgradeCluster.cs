@@ -29,9 +29,10 @@ internal sealed class UpgradeCluster(string release, string oldProgram, TestClus
         new(release, await BuildAsync(release), TestCluster.Make(nodes, shards, options));
 
     /// <summary>Starts all nodes with the earlier release, and waits until the cluster has all features of that release.</summary>
-    public async Task StartOldAsync()
+    /// <param name="argumentsOf">Returns the arguments for the node with that index, instead of the usual ones.</param>
+    public async Task StartOldAsync(Func<int, string[]>? argumentsOf = null)
     {
-        foreach (NodeUnderTest node in Nodes) node.Start(program: oldProgram);
+        for (int i = 0; i < Nodes.Length; i++) Nodes[i].Start(arguments: argumentsOf?.Invoke(i), program: oldProgram);
         await cluster.WaitReadyAsync();
         await Nodes[0].ControlledAsync();
         await ReachesVersionAsync(Nodes[0]);

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using RaftKv.Bench;
 using RaftKv.CommandLine;
 using RaftKv.MultiRaft;
 using RaftKv.Node.Tests.Cluster;
@@ -203,6 +204,68 @@ public sealed class UpgradeTests
             await RestartHoldingAsync(program, node);
             await leases.ChangeAsync(cluster.Nodes);
         }
+    }
+
+    /// <summary>
+    /// Every node lacks a shard that the other node of its zone holds. The zones are far apart, so followers commit and answer well before
+    /// their leaders. See docs/internals/pair-quorums.md.
+    /// </summary>
+    [Theory(Explicit = true)]
+    [InlineData(3)]
+    [InlineData(5)]
+    public async Task Six_nodes_of_release_1_4_in_three_zones_show_every_answered_write_throughout_an_upgrade(int replicas)
+    {
+        await using UpgradeCluster cluster = await MakeAsync(Release14, nodes: 6, shards: 6, "--replicas", $"{replicas}");
+        NodeUnderTest[] nodes = cluster.Nodes;
+        using DelayProxy far = new(nodes.Select(node => node.PeerPort), roundTrip: TimeSpan.FromMilliseconds(40));
+        await cluster.StartOldAsync(InZone);
+        using NodeClients clients = new(nodes);
+        await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(nodes, hasRelease11: false, compacts: false);
+        WriteLoad load = new(nodes, clients: nodes.Length);
+        int written = 0;
+
+        for (int i = 0; i < nodes.Length; i++) await RestartAsync(i, NodeUnderTest.Program);
+        await RestartAsync(0, cluster.OldProgram);
+        await RestartAsync(0, NodeUnderTest.Program);
+        await ShardctlAsync(nodes[0], "upgrade", "finalize");
+        await WriteAndReadAsync();
+        await RestartAsync(1, NodeUnderTest.Program); // By now followers answer their neighbours' writes.
+
+        await load.StopAsync();
+        await traffic.CheckAsync();
+        await load.CheckAsync(nodes);
+
+        string[] InZone(int own)
+        {
+            string[] arguments = [.. nodes[own].Arguments, "--zone", $"z{own % 3}"];
+            arguments[Array.IndexOf(arguments, "--initial-cluster") + 1] =
+                string.Join(',', nodes.Select((node, i) => $"{node.Name}=127.0.0.1:{(i % 3 == own % 3 ? node.PeerPort : far.Ports[i])}"));
+            return arguments;
+        }
+
+        // The node then leads a shard, so that each build leads followers of the other.
+        async Task RestartAsync(int index, string program)
+        {
+            NodeUnderTest node = nodes[index];
+            await (index % 2 == 0 ? node.TerminateAsync() : node.KillAsync());
+            node.Start(Holding, InZone(index), program);
+            await node.WaitReadyAsync();
+            await clients.LeadAsync(node, shard: index + 1);
+            await traffic.MoreAsync(10);
+            await WriteAndReadAsync();
+        }
+
+        // The reads reach the leader's node before the acknowledgement of the follower that has answered.
+        Task WriteAndReadAsync() => Task.WhenAll(nodes.Select(async origin =>
+        {
+            for (int i = 0; i < 12; i++)
+            {
+                string path = $"/v1/kv/zoned/{Interlocked.Increment(ref written)}";
+                await clients.DoAsync(origin, $"PUT {path}", "1");
+                Task stale = clients.DoAsync(origin, $"GET {path}?consistency=stale");
+                await Task.WhenAll([stale, .. nodes.Select(node => clients.DoAsync(node, $"GET {path}"))]);
+            }
+        }));
     }
 
     [Fact(Explicit = true)]
