@@ -64,6 +64,7 @@ internal sealed class Script
             case ["release", "1.5"]: Cluster.State = Cluster.State with { Version = ClusterState.LargeShardsVersion }; break;
             case ["sequence"]: Cluster.State = Cluster.State with { Since = 0 }; break;
             case ["quorum-micros", var node, var micros]: Cluster.Nodes[Id(node)].QuorumMicros = long.Parse(micros); break;
+            case ["neighbour-micros", var node, var micros]: Cluster.Nodes[Id(node)].NeighbourMicros = long.Parse(micros); break;
             case ["pressure", var node, var kind]: Cluster.Nodes[Id(node)].Pressure = Enum.Parse<Pressure>(kind); break;
             case ["degrade", var node]: Cluster.Nodes[Id(node)].Health = new(MultiRaft.Health.HealthCause.SlowLog); break;
             case ["rounds", var count]: return Rounds(int.Parse(count));

@@ -15,6 +15,12 @@ internal sealed class LeadershipReporter(AgentOptions options, GroupWorker worke
     public static long? QuorumOf(long?[] peers) =>
         peers.Length == 0 ? 0 : peers.Where(static micros => micros is not null).Order().ElementAtOrDefault((peers.Length - 1) / 2);
 
+    /// <inheritdoc cref="LeadershipReport.NeighbourMicros"/>
+    public static long? NeighbourOf(ClusterState state, long?[] peers) =>
+        state.Version >= ClusterState.ZoneGatherVersion && state.Settings.Replicas > 3 && peers.Length >= 3
+            ? peers.Where(static micros => micros is not null).Order().ElementAtOrDefault((peers.Length - 3) / 2)
+            : null;
+
     /// <summary>Whether every quorum needs a full link. One full link never counts, because that peer may be slow or catching up.</summary>
     public static bool BlockQuorum(int fullLinks, int voters) => fullLinks >= Math.Max(2, (voters + 1) / 2);
 
@@ -31,7 +37,7 @@ internal sealed class LeadershipReporter(AgentOptions options, GroupWorker worke
         _tickAt = now;
         _micros.Total += elapsed;
         if (worker.IsCongested) _micros.Congested += elapsed;
-        if (worker.Flows.BacklogMicros > 0 && HasFullLinks(now, state.Shards[GroupId.Controller])) _micros.FullLinks += elapsed;
+        if (worker.Flows.BacklogMicros > 0 && HasFullLinks(now, state)) _micros.FullLinks += elapsed;
         if (_micros.Total < options.RoundMicros) return;
 
         _pressure = 2 * _micros.FullLinks >= _micros.Total ? Pressure.FullLinks
@@ -42,13 +48,18 @@ internal sealed class LeadershipReporter(AgentOptions options, GroupWorker worke
         bool HasEnded(GroupId shard) => now >= _pins[shard].Until || worker.Find(shard)?.Term > _pins[shard].Term;
     }
 
-    public LeadershipReport? Report(ClusterState state) => state.Version < ClusterState.GatherVersion
-        ? null
-        : new(QuorumMicros(state), _pressure, [.. _pins.Select(static pair => new LeaderPin(pair.Key, pair.Value.Term))]);
+    public LeadershipReport? Report(ClusterState state)
+    {
+        if (state.Version < ClusterState.GatherVersion) return null;
+        LeadershipReport report = new(null, _pressure, [.. _pins.Select(static pair => new LeaderPin(pair.Key, pair.Value.Term))]);
+        if (Seat.ShardOf(state) is not { } seat || !state.Shards[seat].VotesOn(options.Own.Id)) return report;
+        long?[] peers = [.. PeersIn(state.Shards[seat]).Select(worker.ShortestRoundTripTo)];
+        return report with { QuorumMicros = QuorumOf(peers), NeighbourMicros = NeighbourOf(state, peers) };
+    }
 
-    private long? QuorumMicros(ClusterState state) => Seat.ShardOf(state) is { } seat && state.Shards[seat].VotesOn(options.Own.Id)
-        ? QuorumOf([.. PeersIn(state.Shards[seat]).Select(worker.ShortestRoundTripTo)])
-        : null;
+    /// <summary>The shards that gather in a zone replicate over other links than shard 0 does.</summary>
+    private bool HasFullLinks(long now, ClusterState state) =>
+        state.Shards.Values.Any(shard => worker.Find(shard.Id) is { Role: Role.Leader } && HasFullLinks(now, shard));
 
     private bool HasFullLinks(long now, ShardRecord shard) => BlockQuorum(
         PeersIn(shard).Count(peer => worker.IsAlive(now, peer) && worker.Flows.To(peer)?.BacklogMicros > 0), shard.Voters.Length);

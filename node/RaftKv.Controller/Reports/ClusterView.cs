@@ -21,6 +21,8 @@ public sealed record NodeStatus(NodeRecord Record, NodeHealth Health, long Silen
 
     public string Name => Record.Name;
 
+    public string Zone => Record.Facts.Zone;
+
     public bool IsUp => Health == NodeHealth.Up;
 
     public bool TakesReplicas => IsUp && Record.State == NodeState.Active;
@@ -76,6 +78,16 @@ public sealed record ClusterView(
 
     /// <summary>How many voters a shard should have among the nodes that are left.</summary>
     public int WantedVoters(GroupId shard) => State.WantedVoters(shard, shard.IsController ? CanVoteInController : null);
+
+    /// <summary>Returns the sequencer's zone if it has a voter of every shard, and the sequencer's node does not. Otherwise null.</summary>
+    public string? GatheringZone()
+    {
+        NodeId sequencer = Shards[GroupId.Controller].Leader;
+        string zone = Nodes.GetValueOrDefault(sequencer)?.Zone ?? "";
+        if (zone.Length == 0 || State.Version < ClusterState.ZoneGatherVersion) return null;
+        if (Shards.Values.All(shard => shard.Record.VotesOn(sequencer))) return null;
+        return Shards.Values.All(shard => shard.Record.Voters.Any(voter => Nodes[voter.Node].Zone == zone)) ? zone : null;
+    }
 
     /// <summary>Whether a shard's member on that node can vote and store.</summary>
     public bool IsHealthy(ShardRecord shard, NodeId node) =>

@@ -6,7 +6,7 @@ public sealed record LoadSpread(Pressure Cause, long Load);
 
 /// <summary>Decides when load spreads the leaders, and when they may gather again. docs/internals/scheduler.md has the rules.</summary>
 /// <remarks>
-/// Spreading relieves the pressure, so its absence does not show that one node could lead all shards again. The load must have fallen too.
+/// Spreading relieves the pressure, so its absence does not show that the leaders could gather again. The load must have fallen too.
 /// Owned by one <see cref="ReportBook"/>, so a new leader of the controller starts without this memory.
 /// </remarks>
 public sealed class LeaderPressure
@@ -32,14 +32,17 @@ public sealed class LeaderPressure
     /// <summary>Leaders gather again after this time without pressure, whatever the load is.</summary>
     public static long RetryMillis(Pace pace) => 3_600 * pace.RoundMillis;
 
-    /// <summary>Returns the pressure that the latest reports show.</summary>
+    /// <summary>Returns the pressure that the latest reports show on the nodes where the leaders gather.</summary>
     public static Pressure Of(ClusterView view)
     {
-        NodeStatus? sequencer = view.Nodes.GetValueOrDefault(view.Shards[GroupId.Controller].Leader);
-        if (sequencer?.Report?.Leadership is { Pressure: not Pressure.None and var reported }) return reported;
+        var (sequencer, zone) = (view.Shards[GroupId.Controller].Leader, view.GatheringZone());
+        NodeStatus[] nodes = [.. view.Nodes.Values.Where(node => node.Id == sequencer || (node.TakesReplicas && node.Zone == zone))];
+        foreach (NodeStatus node in nodes)
+            if (node.Report?.Leadership is { Pressure: not Pressure.None and var reported }) return reported;
+
         long limit = view.State.Settings.SplitLoad;
-        if (view.Shards.Values.Sum(static shard => shard.Loads.Sum(static load => load.Writes)) > WritesFactor * limit)
-            return Pressure.Writes;
+        long writes = view.Shards.Values.Sum(static shard => shard.Loads.Sum(static load => load.Writes));
+        if (writes / Math.Max(1, nodes.Length) > WritesFactor * limit) return Pressure.Writes;
         return view.Shards.Values.Any(shard => shard.Load > limit) ? Pressure.HotShard : Pressure.None;
     }
 

@@ -1,6 +1,6 @@
 namespace RaftKv.Controller;
 
-/// <summary>Why one node should not lead all shards. The numbers are on the wire.</summary>
+/// <summary>Why one node or zone should not lead all shards. The numbers are on the wire.</summary>
 public enum Pressure : byte
 {
     None,
@@ -11,7 +11,7 @@ public enum Pressure : byte
     /// <summary>The node cannot reach a quorum without a link that has a backlog.</summary>
     FullLinks,
 
-    /// <summary>The cluster's writes exceed <see cref="LeaderPressure.WritesFactor"/> times split-load.</summary>
+    /// <summary>The writes per leading node exceed <see cref="LeaderPressure.WritesFactor"/> times split-load.</summary>
     Writes,
 
     /// <summary>One shard exceeds split-load.</summary>
@@ -24,4 +24,11 @@ public readonly record struct LeaderPin(GroupId Shard, Term Term);
 /// <summary>What a node tells the controller so that it can place leaders.</summary>
 /// <param name="QuorumMicros">The shortest round trip to a quorum of the <see cref="Seat"/>'s shard. Null if it is not known.</param>
 /// <param name="Pressure">What the node has suffered from for most of the last round.</param>
-public sealed record LeadershipReport(long? QuorumMicros, Pressure Pressure, IReadOnlyList<LeaderPin> Pins);
+public sealed record LeadershipReport(long? QuorumMicros, Pressure Pressure, IReadOnlyList<LeaderPin> Pins)
+{
+    /// <summary>
+    /// The shortest round trip to a quorum less one voter. A leader waits this long before any other follower can commit by itself.
+    /// Null if it is not known, or if shards have at most three voters.
+    /// </summary>
+    public long? NeighbourMicros { get; init; }
+}

@@ -13,12 +13,13 @@ namespace RaftKv.Controller;
 ///         | list of (shard u64 | replica u64 | damaged ms u64) | shards without room (list of u64)
 ///         | only with flag 8: health verdict
 ///         | only with flag 32: quorum round trip µs (optional u64) | pressure u8 | list of pins (shard u64 | term u64)
+///         | only with flags 32 and 64: neighbour round trip µs u64
 ///         | only with flag 2: list of (shard u64 | transaction id | ms u64 | shard u64)
 ///         | only with flag 4: list of (shard u64 | replica u64 | index u64 | hash u64 | is old u8) | deep, optional
 /// deep:   id u64 | replica u64 | index u64 | bytes u64 | expected bytes u64 | hash (optional u64)
 /// flags:  1 closed; 4 has checks, from cluster version 3 on; 2 has stuck transactions, which only a cluster with one sequence can have;
 ///         8 is not healthy, from cluster version 4 on; 16 is purging, which older releases ignore;
-///         32 has a leadership report, from cluster version 5 on
+///         32 has a leadership report, from cluster version 5 on; 64 has a neighbour round trip, from cluster version 6 on
 /// shard:  id u64 | term u64 | epoch | configuration | bytes u64 | live bytes u64 | middle hash u64 | list of (node u64 | lag u64) | text
 /// load:   shard u64 | reads u64 | writes u64 | list of (hash u64 | key (block) | reads u64 | writes u64)
 /// </code>
@@ -31,6 +32,7 @@ internal static class ReportCodec
     private const byte HealthFlag = 8;
     private const byte PurgingFlag = 16;
     private const byte LeadershipFlag = 32;
+    private const byte NeighbourFlag = 64;
 
     public static void Write(ByteWriter writer, Census census)
     {
@@ -59,6 +61,7 @@ internal static class ReportCodec
         bool hasChecks = report.Checks.Count > 0 || report.Deep is not null;
         int flags = (report.HasClosed ? ClosedFlag : 0) | (report.Stuck.Count > 0 ? StuckFlag : 0) | (hasChecks ? ChecksFlag : 0);
         if (report.Leadership is not null) flags |= LeadershipFlag;
+        if (report.Leadership?.NeighbourMicros is not null) flags |= NeighbourFlag;
         writer.U8((byte)(flags | (report.Health.IsHealthy ? 0 : HealthFlag) | (report.IsPurging ? PurgingFlag : 0)));
         writer.List(report.Led, Write);
         writer.List(report.Loads, Write);
@@ -96,7 +99,7 @@ internal static class ReportCodec
             Damaged = reader.List(static (ref from) => new DamagedReplica(from.Group(), new ReplicaId(from.U64()), from.I64())),
             WithoutRoom = reader.List(Fields.Group),
             Health = (flags & HealthFlag) == 0 ? default : HealthVerdict.Read(ref reader),
-            Leadership = (flags & LeadershipFlag) == 0 ? null : ReadLeadership(ref reader),
+            Leadership = (flags & LeadershipFlag) == 0 ? null : ReadLeadership(ref reader, flags),
             Stuck = (flags & StuckFlag) == 0 ? [] : reader.List(static (ref from) => new StuckTxn(from.Group(), TxnId.Read(ref from), from.I64(), from.Group())),
             Checks = (flags & ChecksFlag) == 0 ? [] : reader.List(ReadCheck),
             Deep = (flags & ChecksFlag) == 0 ? null : reader.Optional(ReadDeep),
@@ -112,10 +115,14 @@ internal static class ReportCodec
         writer.OptionalU64((ulong?)report.QuorumMicros);
         writer.U8((byte)report.Pressure);
         writer.List(report.Pins, Write);
+        if (report.NeighbourMicros is { } micros) writer.I64(micros);
     }
 
-    private static LeadershipReport ReadLeadership(ref ByteReader reader) =>
-        new((long?)reader.OptionalU64(), reader.OneOf<Pressure>(), reader.List(ReadPin));
+    private static LeadershipReport ReadLeadership(ref ByteReader reader, byte flags) =>
+        new((long?)reader.OptionalU64(), reader.OneOf<Pressure>(), reader.List(ReadPin))
+        {
+            NeighbourMicros = (flags & NeighbourFlag) == 0 ? null : reader.I64(),
+        };
 
     private static ReplicaCheck ReadCheck(ref ByteReader reader) =>
         new(reader.Group(), new ReplicaId(reader.U64()), new LogIndex(reader.U64()), reader.U64(), reader.Flag());

@@ -9,6 +9,7 @@ internal sealed partial class Board
     public Board(ClusterView view, ulong seed)
     {
         View = view;
+        GatheringZone = view.GatheringZone();
         Random = new SplitMix(seed);
         Nodes = ShuffledNodes();
         Takers = Array.FindAll(Nodes, node => node.TakesReplicas);

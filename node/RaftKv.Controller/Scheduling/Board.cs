@@ -19,6 +19,9 @@ internal sealed partial class Board
     /// <summary>By id.</summary>
     public BoardShard[] Shards { get; }
 
+    /// <inheritdoc cref="ClusterView.GatheringZone"/>
+    public string? GatheringZone { get; }
+
     public SplitMix Random { get; }
 
     public List<ClusterOperation> Operations { get; } = [];

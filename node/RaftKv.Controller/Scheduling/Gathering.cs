@@ -1,6 +1,6 @@
 namespace RaftKv.Controller;
 
-/// <summary>Whether the leaders gather on the sequencer's node, or why they do not.</summary>
+/// <summary>Whether the leaders gather on the sequencer's node or in its zone, or why they do not.</summary>
 internal enum Layout : byte
 {
     /// <summary>The policy is not in force, or several shards count their own revisions.</summary>
@@ -14,7 +14,7 @@ internal enum Layout : byte
     BetterSeat,
     UnfitSequencer,
 
-    /// <summary>The sequencer's node does not vote in every shard.</summary>
+    /// <summary>Neither the sequencer's node nor its zone votes in every shard.</summary>
     MissingReplicas,
     SpreadByLoad,
 
@@ -24,8 +24,9 @@ internal enum Layout : byte
 }
 
 /// <summary>
-/// Keeps all leaders on the sequencer's node, where they get revisions without a round trip. Where that is impossible or too much for one
-/// node, it leaves them to <see cref="Leaders.PlanBalance"/>. docs/internals/scheduler.md has the rules.
+/// Keeps all leaders on the sequencer's node, where they get revisions without a round trip. If that node lacks a shard, its zone takes
+/// its place. Where that too is impossible, or the load is too high, the leaders are left to <see cref="Leaders.PlanBalance"/>.
+/// docs/internals/scheduler.md has the rules.
 /// </summary>
 internal static class Gathering
 {
@@ -36,6 +37,7 @@ internal static class Gathering
             case Layout.Gathered:
                 Gather(board);
                 Leaders.PlanPriority(board, static shard => !shard.Status.IsPinned);
+                if (board.GatheringZone is not null) Leaders.PlanLoadAndCount(board, (shard, to) => MayBalance(board, shard, to));
                 break;
             case Layout.OneShard:
                 Seat.TryMove(board, board.Shards[^1]);
@@ -60,14 +62,17 @@ internal static class Gathering
         if (controller.Leader is not { } sequencer) return Layout.NoSequencer;
         if (Seat.BetterVoter(controller) is not null) return Layout.BetterSeat;
         if (Leaders.Unfitness(controller, sequencer) is not null) return Layout.UnfitSequencer;
-        if (!Array.TrueForAll(board.Shards, shard => shard.VotesOn(sequencer))) return Layout.MissingReplicas;
+        if (board.GatheringZone is null && !Array.TrueForAll(board.Shards, shard => shard.VotesOn(sequencer)))
+            return Layout.MissingReplicas;
         if (board.View.Spread is not null) return Layout.SpreadByLoad;
         return LeaderPressure.Of(board.View) == Pressure.None ? Layout.Gathered : Layout.UnderPressure;
     }
 
-    /// <summary>Whether the shard's leadership should go to the sequencer's node, now or when it has settled.</summary>
-    public static bool IsAway(BoardShard shard, BoardNode sequencer) =>
-        shard.Leader is { } leader && leader != sequencer && !shard.Status.IsPinned && Leaders.MayLead(shard, sequencer);
+    /// <summary>Returns the node that gathers the shard's leadership, now or when that has settled. Null if it stays.</summary>
+    public static BoardNode? TargetOf(Board board, BoardShard shard) =>
+        shard.Leader is not { } leader || Gathers(board, leader) || shard.Status.IsPinned
+            ? null
+            : shard.Voters.Where(voter => Gathers(board, voter) && Leaders.MayLead(shard, voter)).MinBy(static voter => voter.Leaders);
 
     /// <summary>
     /// Returns how long a leader stays before it is gathered. The wait is short only while the sequencer is new, because a hand-over that
@@ -83,8 +88,14 @@ internal static class Gathering
         long waitMillis = WaitMillis(board);
         foreach (BoardShard shard in board.Shards)
         {
-            if (shard.IsFree && shard.Status.LedMillis >= waitMillis && IsAway(shard, controller.Leader!))
-                board.TryHandOver(shard, controller.Leader!);
+            if (shard.IsFree && shard.Status.LedMillis >= waitMillis && TargetOf(board, shard) is { } to) board.TryHandOver(shard, to);
         }
     }
+
+    private static bool Gathers(Board board, BoardNode node) =>
+        board.GatheringZone is { } zone ? node.Status.Zone == zone : node == board.Shard(GroupId.Controller).Leader;
+
+    /// <summary>Leaders are balanced inside the zone. Those that cannot gather are balanced outside it.</summary>
+    private static bool MayBalance(Board board, BoardShard shard, BoardNode to) =>
+        !shard.Status.IsPinned && (Gathers(board, shard.Leader!) ? Gathers(board, to) : TargetOf(board, shard) is null);
 }

@@ -12,23 +12,30 @@ internal static class LeaderExplanations
         if (view.State.Since is null) return [];
         BoardShard controller = board.Shard(GroupId.Controller);
         BoardNode? sequencer = controller.Leader;
-        string notGathered = $"Leaders do not gather on the sequencer's node {sequencer?.Name}";
+        string? zone = board.GatheringZone;
+        string notGathered = $"Leaders do not gather {Place(zone)} {zone ?? sequencer?.Name}";
         return Gathering.LayoutOf(board) switch
         {
+            Layout.Gathered when zone is not null =>
+                [$"Where they can, leaders join the sequencer in zone {zone} to save round trips. Heavy load spreads them."],
             Layout.Gathered =>
                 [$"Where they can, leaders join the sequencer on {sequencer!.Name} to save round trips. Heavy load spreads them."],
             Layout.NoSequencer => ["Leaders stay where they are until the sequencer's node has reported."],
             Layout.BetterSeat => [$"{notGathered}, because the sequencer will move to {Seat.BetterVoter(controller)!.Name}."],
+            Layout.UnfitSequencer when zone is not null =>
+                [$"{notGathered}, because node {sequencer!.Name} should not lead: {Leaders.Unfitness(controller, sequencer)}."],
             Layout.UnfitSequencer => [$"{notGathered}, because {Leaders.Unfitness(controller, sequencer!)}."],
+            Layout.MissingReplicas when view.State.Version >= ClusterState.ZoneGatherVersion =>
+                [$"{notGathered}, because that node is not a voter of every shard. They would gather in its --zone if that held them all."],
             Layout.MissingReplicas => [$"{notGathered}, because that node is not a voter of every shard."],
             Layout.UnderPressure =>
             [
-                $"{notGathered} now, because of {Words(LeaderPressure.Of(view))}. "
+                $"{notGathered} now, because of {Words(LeaderPressure.Of(view), zone)}. "
                     + $"They are spread if that lasts for {Time(LeaderPressure.SpreadAfterMillis(view.Pace))}.",
             ],
             Layout.SpreadByLoad =>
             [
-                $"Leaders were spread at {view.Spread!.Load} requests/s, because of {Words(view.Spread.Cause)}. "
+                $"Leaders were spread at {view.Spread!.Load} requests/s, because of {Words(view.Spread.Cause, zone)}. "
                     + $"They gather again after {Time(LeaderPressure.QuietMillis(view.Pace))} below half of that load, "
                     + $"or after {Time(LeaderPressure.RetryMillis(view.Pace))} without pressure.",
             ],
@@ -45,8 +52,10 @@ internal static class LeaderExplanations
         if (layout is not (Layout.Balanced or Layout.OneShard or Layout.NoSequencer))
             yield return $"{Tenure(controller)} {OfSeat(board, controller)}";
         foreach (string line in OfCluster(board)) yield return line;
-        if (layout == Layout.Gathered && board.Shards.Count(shard => Gathering.IsAway(shard, controller.Leader!)) is > 0 and var away)
-            yield return $"The leadership of {Count(away, "shard")} is still to move to {controller.Leader!.Name}.";
+        if (layout != Layout.Gathered) yield break;
+        string target = board.GatheringZone is { } zone ? $"zone {zone}" : controller.Leader!.Name;
+        if (board.Shards.Count(shard => Gathering.TargetOf(board, shard) is not null) is > 0 and var away)
+            yield return $"The leadership of {Count(away, "shard")} is still to move to {target}.";
     }
 
     /// <summary>The shard must own keys, and have a leader.</summary>
@@ -69,10 +78,9 @@ internal static class LeaderExplanations
 
     private static string OfGathered(Board board, BoardShard shard)
     {
-        BoardNode sequencer = board.Shard(GroupId.Controller).Leader!;
         if (shard.Status.IsPinned) return Pinned(board);
-        if (!Gathering.IsAway(shard, sequencer)) return "";
-        return $"The leadership is still to move to {sequencer.Name}. A leader first stays for {Time(Gathering.WaitMillis(board))}.";
+        if (Gathering.TargetOf(board, shard) is not { } to) return "";
+        return $"The leadership is still to move to {to.Name}. A leader first stays for {Time(Gathering.WaitMillis(board))}.";
     }
 
     private static string OfSeat(Board board, BoardShard shard)
@@ -92,14 +100,17 @@ internal static class LeaderExplanations
         return $"{reason} The leadership is still to move to {better.Name}. A leader first stays for {Time(board.View.Pace.SettleMillis)}.";
     }
 
-    private static string RoundTrip(BoardNode node) => $"{Seat.QuorumMicros(node) / 1000.0:0.##} ms";
+    private static string RoundTrip(BoardNode node) => $"{Seat.QuorumMicros(node) / 1000.0:0.##} ms"
+        + (Seat.NeighbourMicros(node) is { } micros ? $" (one voter fewer in {micros / 1000.0:0.##} ms)" : "");
+
+    private static string Place(string? zone) => zone is null ? "on the sequencer's node" : "in the sequencer's zone";
 
     /// <summary>Follows "because of".</summary>
-    private static string Words(Pressure pressure) => pressure switch
+    private static string Words(Pressure pressure, string? zone) => pressure switch
     {
-        Pressure.FullLinks => "full links from the sequencer's node",
-        Pressure.Writes => $"writes above {LeaderPressure.WritesFactor} times split-load",
+        Pressure.FullLinks => $"full links from the sequencer's {(zone is null ? "node" : "zone")}",
+        Pressure.Writes => $"writes above {LeaderPressure.WritesFactor} times split-load{(zone is null ? "" : " per node of the zone")}",
         Pressure.HotShard => "a shard above split-load",
-        _ => "congestion on the sequencer's node",
+        _ => $"congestion {Place(zone)}",
     };
 }

@@ -31,16 +31,22 @@ internal static class Leaders
 
     public static void PlanBalance(Board board)
     {
-        if (board.Takers.Length == 0) return;
         PlanPriority(board, static _ => true);
+        PlanLoadAndCount(board, static (_, _) => true);
+    }
+
+    public static void PlanLoadAndCount(Board board, Func<BoardShard, BoardNode, bool> mayMove)
+    {
+        if (board.Takers.Length == 0) return;
 
         // Only a node that is clearly above the lowest can gain. In a steady cluster this spares the look at every shard.
         double notable = NotableLoad(board);
         long leastLoad = board.Takers.Min(node => node.Load);
         Pass(board, from => from.Load - leastLoad > LoadMargin(board, from, from.PeakLoad),
-            (shard, to) => shard.Load >= notable && EvensLoad(board, shard, to), ByLoad);
+            (shard, to) => shard.Load >= notable && EvensLoad(board, shard, to) && mayMove(shard, to), ByLoad);
         int fewest = board.Takers.Min(node => node.Leaders);
-        Pass(board, from => LeadsMoreThan(from, fewest), (shard, to) => EvensCount(board, shard, to, notable), ByCount);
+        Pass(board, from => LeadsMoreThan(from, fewest),
+            (shard, to) => EvensCount(board, shard, to, notable) && mayMove(shard, to), ByCount);
     }
 
     public static bool IsSettled(Board board, BoardShard shard) => shard.Status.LedMillis >= board.View.Pace.SettleMillis;

@@ -11,13 +11,15 @@ internal static class Seat
 
     public static long? QuorumMicros(BoardNode node) => node.Status.Report?.Leadership?.QuorumMicros;
 
+    public static long? NeighbourMicros(BoardNode node) => node.Status.Report?.Leadership?.NeighbourMicros;
+
     /// <summary>Returns the voter that should lead instead, or null. The shard must have a leader.</summary>
     public static BoardNode? BetterVoter(BoardShard shard)
     {
         if (shard.Status.IsPinned) return null;
         BoardNode leader = shard.Leader!;
         BoardNode? nearest = shard.Voters.Where(voter => voter != leader && Leaders.MayLead(shard, voter))
-            .MinBy(static voter => QuorumMicros(voter) ?? long.MaxValue);
+            .MinBy(voter => Distance(voter, leader) ?? long.MaxValue);
         return nearest is not null && (!Leaders.MayLead(shard, leader) || IsClearlyNearer(nearest, leader)) ? nearest : null;
     }
 
@@ -29,5 +31,12 @@ internal static class Seat
     }
 
     private static bool IsClearlyNearer(BoardNode node, BoardNode leader) =>
-        QuorumMicros(leader) is { } present && present - QuorumMicros(node) >= Math.Max(MinGainMicros, present / 3);
+        Distance(leader, leader) is { } present && present - Distance(node, leader) >= Math.Max(MinGainMicros, present / 3);
+
+    /// <summary>
+    /// Adds the round trip to the neighbours if the leader reports one, so that all voters are measured alike. A sum breaks ties, and
+    /// cannot send the leadership in a circle as two separate comparisons with margins could.
+    /// </summary>
+    private static long? Distance(BoardNode node, BoardNode leader) =>
+        QuorumMicros(node) + (NeighbourMicros(leader) is null ? 0 : NeighbourMicros(node));
 }

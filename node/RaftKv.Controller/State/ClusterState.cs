@@ -28,6 +28,9 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>From this cluster version on, <c>leaders</c> applies, and nodes send a <see cref="LeadershipReport"/>.</summary>
     public const byte GatherVersion = ClusterTimeVersion;
 
+    /// <summary>From this cluster version on, leaders may gather in a zone, and nodes report how near their neighbours are.</summary>
+    public const byte ZoneGatherVersion = CountedExpiryVersion;
+
     /// <summary>From this cluster version on, the state may have a <see cref="MemberEntry"/>, a learner or a released node.</summary>
     public const byte MembersVersion = ClusterTimeVersion;
 

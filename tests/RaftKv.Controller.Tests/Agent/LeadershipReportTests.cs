@@ -17,6 +17,19 @@ public sealed class LeadershipReportTests
     }
 
     [Theory]
+    [InlineData(ClusterState.ZoneGatherVersion, 5, 5L)]
+    [InlineData(ClusterState.ZoneGatherVersion, 3, null)]
+    [InlineData(ClusterState.GatherVersion, 5, null)]
+    public void Neighbours_are_reported_for_more_than_three_replicas_once_the_upgrade_is_final(byte version, int replicas, long? expected)
+    {
+        long? micros = LeadershipReporter.NeighbourOf(new(new ClusterSettings(replicas)) { Version = version }, [90, null, 5, 80]);
+        ByteWriter writer = new();
+        ReportCodec.Write(writer, Samples.Report with { Leadership = new(80, Pressure.None, []) { NeighbourMicros = micros } });
+        ByteReader reader = new(writer.ToArray());
+        Assert.Equal(expected, ReportCodec.ReadReport(ref reader).Leadership!.NeighbourMicros);
+    }
+
+    [Theory]
     [InlineData(1, 2, false)]
     [InlineData(1, 3, false)]
     [InlineData(2, 3, true)]

@@ -103,11 +103,53 @@ public sealed class SchedulerProperties
     public void The_setting_spread_plans_what_release_1_3_planned() => ForSeeds(seed =>
     {
         ModelCluster cluster = WithSequencer(Draw(seed, areNodesEqual: false), LeaderPolicy.Spread);
+        cluster.State = cluster.State with { Version = ClusterState.GatherVersion };
         for (int step = 0; step < 20; step++)
         {
             ClusterView view = cluster.View();
             ClusterState old = view.State with { Version = ClusterState.UniqueLeasesVersion };
             Plan before = Scheduler.Plan(view with { State = old }, old.Number);
+            Assert.Equal(before.Leaders, new ModelRun(cluster).Step().Leaders);
+        }
+    });
+
+    [Fact]
+    public void Leaders_rest_in_one_zone_and_are_spread_from_congestion_on_any_of_its_nodes_until_the_load_falls() => ForSeeds(seed =>
+    {
+        ModelCluster cluster = DrawLabelled(seed, node => $"z{node % 3}");
+        string zone = Assert.Single(SettledZones());
+        Congest(node => node.Facts.Zone != zone);
+        Assert.Equal(zone, Assert.Single(SettledZones()));
+        Congest(node => node.Facts.Zone == zone);
+        Assert.Equal(3, SettledZones().Length);
+
+        foreach (ModelNode node in cluster.Nodes.Values) node.Pressure = Pressure.None;
+        Assert.Equal(3, SettledZones().Length);
+        foreach (ModelShard shard in cluster.DataShards) shard.Load /= 3;
+        Assert.Equal(zone, Assert.Single(SettledZones()));
+
+        void Congest(Func<ModelNode, bool> among) =>
+            cluster.Nodes.Values.Where(among).MinBy(_ => cluster.Random.Next())!.Pressure = Pressure.Congestion;
+
+        string[] SettledZones()
+        {
+            ModelRun run = new(cluster, noiseOneIn: 1);
+            for (long millis = 0; millis <= LeaderPressure.QuietMillis(Pace.Default); millis += ModelRun.StepMillis) run.Step();
+            Assert.True(run.TrySettle(MaxSteps));
+            return [.. cluster.Shards.Values.Select(shard => cluster.Nodes[shard.Leader].Facts.Zone).Distinct()];
+        }
+    });
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Leaders_do_not_gather_in_a_zone_if_no_nodes_share_a_label(bool hasLabels) => ForSeeds(seed =>
+    {
+        ModelCluster cluster = DrawLabelled(seed, node => hasLabels ? $"z{node}" : "");
+        for (int step = 0; step < 20; step++)
+        {
+            ClusterView view = cluster.View();
+            Plan before = Scheduler.Plan(view with { State = view.State with { Version = ClusterState.GatherVersion } }, view.State.Number);
             Assert.Equal(before.Leaders, new ModelRun(cluster).Step().Leaders);
         }
     });
@@ -137,9 +179,26 @@ public sealed class SchedulerProperties
     private static ModelCluster WithSequencer(ModelCluster cluster, LeaderPolicy policy)
     {
         ClusterState state = cluster.State;
-        cluster.State = state with { Version = ClusterState.GatherVersion, Since = 0, Settings = state.Settings with { Leaders = policy } };
-        foreach (ModelNode node in cluster.Nodes.Values) node.QuorumMicros = cluster.Random.Below(10_000);
+        cluster.State = state with { Version = ClusterState.NewestVersion, Since = 0, Settings = state.Settings with { Leaders = policy } };
+        foreach (ModelNode node in cluster.Nodes.Values)
+        {
+            node.QuorumMicros = cluster.Random.Below(10_000);
+            if (state.Settings.Replicas > 3) node.NeighbourMicros = cluster.Random.Below(node.QuorumMicros.Value + 1);
+        }
+
         return cluster;
+    }
+
+    /// <summary>Draws 6 to 15 equal nodes with a sequencer and a light load.</summary>
+    private static ModelCluster DrawLabelled(ulong seed, Func<int, string> zoneOf)
+    {
+        SplitMix random = new(seed);
+        int nodes = 6 + (int)random.Below(10);
+        ModelCluster cluster = new(replicas: nodes >= 9 && random.Chance(500_000) ? 5 : 3, random.Next());
+        for (int i = 0; i < nodes; i++) cluster.AddNode(new NodeFacts($"n{i}") { Zone = zoneOf(i) });
+        cluster.FoundAtRandom(shards: 4 * nodes, voters: 3);
+        foreach (ModelShard shard in cluster.DataShards) shard.Load = 100 + random.Below(1_000);
+        return WithSequencer(cluster, LeaderPolicy.Gather);
     }
 
     private static ModelCluster Draw(ulong seed, bool areNodesEqual)

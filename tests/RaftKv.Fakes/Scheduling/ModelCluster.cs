@@ -81,7 +81,7 @@ public sealed class ModelCluster(int replicas, ulong seed)
                 HasClosed = true,
                 Health = node.Health,
                 IsPurging = node.IsPurging,
-                Leadership = new(node.QuorumMicros, node.Pressure, []),
+                Leadership = new(node.QuorumMicros, node.Pressure, []) { NeighbourMicros = node.NeighbourMicros },
             };
             view.Nodes.Add(record.Id, new NodeStatus(record, health, silent ?? 0, report));
         }

@@ -19,6 +19,8 @@ public sealed class ModelNode(NodeFacts facts)
 
     public long? QuorumMicros { get; set; }
 
+    public long? NeighbourMicros { get; set; }
+
     public Pressure Pressure { get; set; }
 
     public long RoomBytes { get; set; } = long.MaxValue;
