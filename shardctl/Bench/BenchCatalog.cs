@@ -47,7 +47,9 @@ internal static class BenchCatalog
             HasPeer: true, (settings, progress, stop) => KubernetesSuite.RunAsync(settings, progress, isSecure: false, stop)),
         new(PagesSuite.Name, "A list of 1,000,000 keys at one revision in pages of 500, compared with 100,000 keys, on one shard and on 8.",
             HasPeer: false, PagesSuite.RunAsync),
-        new(KillsSuite.OfSequencer, "How long writes to all shards stop after kill -9 of the sequencer's node, --kills times.",
+        new(KillsSuite.OfSequencer,
+            "How long writes to all shards stop after kill -9 of the sequencer's node, --kills times."
+            + " With --zones, its whole zone is killed.",
             HasPeer: false, KillsSuite.RunSequencerAsync),
         new(IdleSuite.Name, "The CPU and memory of a new cluster with 64 shards and no clients.",
             HasPeer: true, IdleSuite.RunAsync),
@@ -87,8 +89,12 @@ internal static class BenchCatalog
             HasPeer: true, LatencySuite.RunAsync, BaselineSuite.WhyWrong, IsUsual: false),
         new(ScaleOutSuite.Name,
             "Puts on nine nodes, compared with three. Each node gets two shards, --clients clients (default 64) and --node-percent "
-            + "percent of a core. Needs root.",
+            + $"percent of a core. Needs root. If {BaselineSuite.Variable} is set, nine nodes of that executable replace the three.",
             HasPeer: false, ScaleOutSuite.RunAsync, ScaleOutSuite.WhyMissing, IsUsual: false),
+        new(ScaleMixSuite.Name,
+            "The busiest node's CPU time per call on nine nodes, compared with three. 48 callers mix 45% conditional puts of 2 KB, 50% "
+            + "gets and 5% lists of ten keys, and three nodes watch all keys.",
+            HasPeer: false, ScaleMixSuite.RunAsync, IsUsual: false),
         new(LargeSuite.Name,
             "Puts, pages, watch latency and memory with --large-mib MiB of 4 KiB values, compared with a tenth as much. Needs five "
             + "times that much free disk space.",

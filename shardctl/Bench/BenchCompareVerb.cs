@@ -80,9 +80,11 @@ internal static class BenchCompareVerb
     };
 
     private static readonly Option<int> s_nodes =
-        BenchVerb.Whole("--nodes", "Number of servers of each system in 'latency'.", BenchCluster.Members);
+        BenchVerb.Whole("--nodes", "Number of servers of each system in 'latency' and 'sequencer-kills'.", BenchCluster.Members);
+    private static readonly Option<bool> s_zones =
+        new("--zones") { Description = "Label RaftKv's nodes with three zones in turn. This changes no link's delay." };
     private static readonly Option<int> s_shards =
-        BenchVerb.Whole("--shards", "Number of RaftKv's shards in 'latency', and in a new --large-store.", 8);
+        BenchVerb.Whole("--shards", "Number of RaftKv's shards in 'latency' and 'sequencer-kills', and in a new --large-store.", 8);
     private static readonly Option<bool> s_noKeyed = new("--no-keyed") { Description = "Skip the runs with idempotency keys in 'puts'." };
     private static readonly Option<double> s_firstWarmUp =
         BenchVerb.Seconds(
@@ -118,7 +120,7 @@ internal static class BenchCompareVerb
             s_benches, s_peer, s_etcd, s_directory, s_rounds, s_seconds, s_warmUp, s_firstWarmUp, s_clients, s_connections, s_noKeyed,
             s_charts, s_loadedKeys, s_kills, s_idleSeconds, s_allocationSeconds,
             s_prefixKeys, s_memoryKeys, s_watchers, s_idleWatchers, s_leases, s_scale, s_nodePercent, s_largeMebibytes,
-            s_largeStore, s_largePhases, s_largeFillMemory, s_roundTrip, s_nodes, s_shards, s_seed, GlobalOptions.Output,
+            s_largeStore, s_largePhases, s_largeFillMemory, s_roundTrip, s_nodes, s_zones, s_shards, s_seed, GlobalOptions.Output,
         };
         command.SetAction((result, _) => BenchVerb.RunUntilStoppedAsync(
             stop => RunAsync(result.Screen, result, stop), "stopped; what was started has been ended, and its data deleted"));
@@ -219,7 +221,8 @@ internal static class BenchCompareVerb
             result.GetResult(s_roundTrip) is { Implicit: false }
                 ? TimeSpan.FromMilliseconds(Within(s_roundTrip, 0, MaxRoundTripMillis))
                 : null,
-            Within(s_nodes, BenchCluster.Members, PlaygroundSettings.MaxNodes), Within(s_shards, 1, PlaygroundSettings.MaxShards),
+            Within(s_nodes, BenchCluster.Members, PlaygroundSettings.MaxNodes),
+            Zones: result.GetValue(s_zones) ? BenchCluster.Members : 0, Within(s_shards, 1, PlaygroundSettings.MaxShards),
             store is null ? null : new LargeStore(Path.GetFullPath(store), AtLeastOne(s_largeFillMemory)), phases);
 
         int AtLeastOne(Option<int> option) => result.GetValue(option) is > 0 and var number ? number : throw new CommandException(ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be at least 1");

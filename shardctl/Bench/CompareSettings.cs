@@ -20,18 +20,22 @@ namespace RaftKv.Shardctl.Bench;
 /// <param name="NodePercent">The share of a core that each node has when nodes stand for machines.</param>
 /// <param name="LargeMebibytes">The live values of the large store.</param>
 /// <param name="RoundTrip">The delay on the links between servers, there and back. Null leaves it to each bench.</param>
-/// <param name="Nodes">How many servers each system has in the bench of latency.</param>
-/// <param name="Shards">How many shards RaftKv has in the bench of latency, and in a new <paramref name="LargeStore"/>.</param>
+/// <param name="Nodes">How many servers each system has in the benches of latency and of the sequencer's kills.</param>
+/// <param name="Zones">How many zone labels RaftKv's nodes share, or 0.</param>
+/// <param name="Shards">How many shards RaftKv has in those two benches, and in a new <paramref name="LargeStore"/>.</param>
 internal sealed record CompareSettings(
     int Rounds, TimeSpan Duration, TimeSpan WarmUp, int Kills, TimeSpan IdleTime, TimeSpan AllocationTime, int PrefixKeys, int MemoryKeys,
     int Watchers, int IdleWatchers, int Leases, int Seed, string Directory, string NodeProgram, Peer? Peer,
     TimeSpan FirstWarmUp, int LoadedKeys, LoadChoice Choice, double Scale, int NodePercent, int LargeMebibytes,
-    TimeSpan? RoundTrip, int Nodes, int Shards, LargeStore? LargeStore, IReadOnlyList<string> LargePhases)
+    TimeSpan? RoundTrip, int Nodes, int Zones, int Shards, LargeStore? LargeStore, IReadOnlyList<string> LargePhases)
 {
     public const string RaftKv = "raftkv";
 
     /// <summary>Beyond this, the values of the bench of ranges would not fit RaftKv's default history.</summary>
     public const int MaxScale = 10;
+
+    /// <summary>Follows "nodes" in a title.</summary>
+    public string InZones => Zones == 0 ? "" : $" in {Zones} zones";
 
     private TimeSpan Delay => RoundTrip ?? TimeSpan.Zero;
 
@@ -43,7 +47,10 @@ internal sealed record CompareSettings(
 
     /// <param name="name">The cluster's name in the tables; unique.</param>
     public RaftKvCluster NewRaftKv(int shards, string name = RaftKv, int members = BenchCluster.Members, params string[] options) =>
-        new(name, NodeProgram, Path.Combine(Directory, name.Replace(' ', '-')), shards, members, root: null, Delay, options);
+        new(name, NodeProgram, Path.Combine(Directory, name.Replace(' ', '-')), shards, members, root: null, Delay, options)
+        {
+            Zones = Zones,
+        };
 
     public BenchCluster? NewPeer() => Peer?.NewCluster(Path.Combine(Directory, Peer.Name), Delay);
 
@@ -59,7 +66,7 @@ internal sealed record CompareSettings(
     public RaftKvCluster NewSecureRaftKv(int shards)
     {
         string directory = Path.Combine(Directory, RaftKv);
-        return new(RaftKv, NodeProgram, directory, shards, root: BenchCluster.Certify(directory), roundTrip: Delay);
+        return new(RaftKv, NodeProgram, directory, shards, root: BenchCluster.Certify(directory), roundTrip: Delay) { Zones = Zones };
     }
 
     /// <summary>With TLS on both ports. Null unless the peer is etcd.</summary>

@@ -130,6 +130,9 @@ internal abstract class BenchCluster(string name, string directory, ClientTls? r
     public virtual async Task<ShardLeader[]> LookForLeadersAsync(CancellationToken cancellation) =>
         await LookForLeaderAsync(cancellation) is { } leader ? [new ShardLeader(1, leader.Name)] : [];
 
+    public async Task<int> CountLeadingNodesAsync(CancellationToken cancellation) =>
+        (await LookForLeadersAsync(cancellation)).DistinctBy(leader => leader.Node).Count();
+
     /// <summary>Waits until every server says that it is ready, and the cluster takes writes.</summary>
     public async Task WaitReadyAsync(CancellationToken cancellation)
     {

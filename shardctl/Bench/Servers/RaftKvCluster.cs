@@ -29,7 +29,11 @@ internal sealed class RaftKvCluster : BenchCluster
         PlaygroundNode[] nodes = Delayed(PlaygroundNode.All(_settings, directory), roundTrip);
         NodeProgram starter = new(program, _settings, nodes);
         Nodes = nodes;
-        Servers = [.. nodes.Select(node => new BenchServer(node.Name, node.Client, node.LogFile, () => starter.Start(node, options)))];
+        Servers =
+        [
+            .. nodes.Select(node => new BenchServer(node.Name, node.Client, node.LogFile,
+                () => starter.Start(node, Zones == 0 ? options : [.. options, "--zone", ZoneOf(node.Name)]))),
+        ];
         Meter = new RaftKvMeter(_client, [.. nodes.Select(node => node.Client)]);
         Map = _settings.InitialMap();
         _shard = Map.Shards[0].Id;
@@ -41,23 +45,31 @@ internal sealed class RaftKvCluster : BenchCluster
 
     public ShardMap Map { get; }
 
+    /// <summary>How many zone labels the nodes share. With 0 they have none.</summary>
+    public int Zones { get; init; }
+
     /// <summary>The ports and directories of the servers.</summary>
     public IReadOnlyList<PlaygroundNode> Nodes { get; }
 
     protected override bool PlacesLeaders => Map.Shards.Length > 1;
 
+    /// <summary>Zones alternate in the order of the names, as the initial map's replicas do. An unlabelled node is its own zone.</summary>
+    public string ZoneOf(string node) =>
+        Zones == 0 ? node : $"z{Nodes.Count(other => string.CompareOrdinal(other.Name, node) < 0) % Zones}";
+
     /// <summary>The shards that a server says it leads.</summary>
     public async Task<IReadOnlyList<ulong>> ShardsLedByAsync(BenchServer server, CancellationToken cancellation) =>
         [.. (await _client.StatusAsync(server.Endpoint, cancellation)).Groups.Where(group => group.IsLeader).Select(group => group.Shard)];
 
-    /// <summary>The leader of shard 0, once all servers name the same.</summary>
+    /// <summary>The leader of shard 0, once the servers agree on it. Those without a replica of it name none.</summary>
     public async Task<BenchServer> SequencerAsync(CancellationToken cancellation)
     {
         await AwaitStableLeadersAsync(cancellation);
         return await SettledAsync("sequencer", null, async limit =>
         {
             NodeStatus[] all = await StatusesAsync(limit);
-            return Servers.FirstOrDefault(server => all.All(status => status.Sequence?.Sequencer == server.Name));
+            string[] named = [.. all.Select(status => status.Sequence?.Sequencer).OfType<string>()];
+            return named.Length < Math.Min(Members, all.Length) ? null : Servers.FirstOrDefault(server => named.All(server.Name.Equals));
         }, cancellation);
     }
 

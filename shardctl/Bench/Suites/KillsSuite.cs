@@ -45,26 +45,35 @@ internal static class KillsSuite
     public static async Task<BenchOutput> RunSequencerAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
         KillsOutput kills = await RunRaftKvAsync(killsSequencer: true, settings, progress, cancellation);
+        var (victim, goal) = settings.Zones == 0 ? ("node", MaxMedianMillisOfSequencer) : ("zone", MaxMedianMillis);
         return new BenchOutput(
-            OfSequencer, $"kill -9 of the sequencer's node under load, {settings.Kills} times: longest gap of any shard's writes",
-            [Findings.AtMost("median gap, ms", kills.LongestGapMillis?.Median, MaxMedianMillisOfSequencer)], Kills: [kills]);
+            OfSequencer, $"kill -9 of the sequencer's {victim} under load, {settings.Kills} times: longest gap of any shard's writes",
+            [Findings.AtMost("median gap, ms", kills.LongestGapMillis?.Median, goal)], Kills: [kills]);
     }
 
     private static async Task<KillsOutput> RunRaftKvAsync(
         bool killsSequencer, CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
-        await using RaftKvCluster cluster = settings.NewRaftKv(Shards);
+        await using RaftKvCluster cluster =
+            killsSequencer ? settings.NewRaftKv(settings.Shards, members: settings.Nodes) : settings.NewRaftKv(Shards);
         ulong[] shards = [.. cluster.Map.Shards.Select(shard => shard.Id)];
-        LoadPlan plan = Loads.Own(LoadProtocol.RaftKvHttp1, Clients);
-        plan = plan with { Lanes = KeySpace.LanesOf(cluster.Map, shards, plan.Keys) };
+        LoadPlan plan = Loads.Own(LoadProtocol.RaftKvHttp1, Math.Max(Clients, shards.Length));
+
+        // In other clusters than the usual one, all clients of a shard may be connected to the nodes that are killed.
+        bool roams = shards.Length != Shards || cluster.Servers.Count != BenchCluster.Members;
+        plan = plan with { Lanes = KeySpace.LanesOf(cluster.Map, shards, plan.Keys), Roams = roams };
         return await RunAsync(cluster, plan, killsSequencer ? SequencerAsync : LeaderAsync, settings, progress, cancellation);
 
-        async Task<Victim> SequencerAsync() => new(await cluster.SequencerAsync(cancellation), [.. Enumerable.Range(0, Shards)]);
+        async Task<Victim> SequencerAsync()
+        {
+            string zone = cluster.ZoneOf((await cluster.SequencerAsync(cancellation)).Name);
+            return new([.. cluster.Servers.Where(server => cluster.ZoneOf(server.Name) == zone)], [.. Enumerable.Range(0, shards.Length)]);
+        }
 
         async Task<Victim> LeaderAsync()
         {
             BenchServer leader = await cluster.LeaderAsync(cancellation);
-            return new(leader, [.. (await cluster.ShardsLedByAsync(leader, cancellation)).Select(shard => Array.IndexOf(shards, shard))]);
+            return new([leader], [.. (await cluster.ShardsLedByAsync(leader, cancellation)).Select(shard => Array.IndexOf(shards, shard))]);
         }
     }
 
@@ -72,7 +81,8 @@ internal static class KillsSuite
     {
         await using BenchCluster cluster = settings.NewPeer()!;
         LoadPlan plan = Loads.Own(cluster.OwnProtocol, Clients);
-        return await RunAsync(cluster, plan, async () => new(await cluster.LeaderAsync(cancellation), [0]), settings, progress, cancellation);
+        return await RunAsync(
+            cluster, plan, async () => new([await cluster.LeaderAsync(cancellation)], [0]), settings, progress, cancellation);
     }
 
     private static async Task<KillsOutput> RunAsync(
@@ -89,12 +99,12 @@ internal static class KillsSuite
         {
             progress.Step($"{cluster.Name}: kill {millis.Count + 1} of {settings.Kills}");
             await load.WaitAsync(LoadBefore, _ => { }, cancellation);
-            (BenchServer leader, int[] led) = await choose();
+            (BenchServer[] victims, int[] led) = await choose();
             if (led.Length == 0) continue; // It has just lost its leadership.
             gaps.Reset();
-            await leader.KillAsync();
+            await Task.WhenAll(victims.Select(server => server.KillAsync()));
             millis.Add(LoadOutput.Round((await WatchAsync(load, gaps, led, cancellation)).TotalMilliseconds));
-            leader.Start();
+            foreach (BenchServer server in victims) server.Start();
             await cluster.WaitReadyAsync(cancellation);
         }
 
@@ -112,6 +122,6 @@ internal static class KillsSuite
         return Stopwatch.GetElapsedTime(0, gaps.Longest(lanes, Stopwatch.GetTimestamp()));
     }
 
-    /// <param name="Lanes">Those whose writes need the server.</param>
-    private sealed record Victim(BenchServer Server, int[] Lanes);
+    /// <param name="Lanes">Those whose writes need the servers.</param>
+    private sealed record Victim(BenchServer[] Servers, int[] Lanes);
 }

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using RaftKv.Bench;
 using RaftKv.Shardctl.Bench.Servers;
 
 namespace RaftKv.Shardctl.Bench.Suites;
@@ -23,18 +24,21 @@ internal static class ScaleOutSuite
     public static string? WhyMissing() =>
         !Environment.IsPrivilegedProcess ? "scale-out needs root, to put each node into a control group"
         : GroupTree.Of(GroupController.Cpu) is null ? "scale-out needs control groups with the controller cpu, and none are mounted"
-        : null;
+        : BaselineSuite.WhyWrong();
 
     public static async Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
-        await using RaftKvCluster few = NewCluster(3), many = NewCluster(9);
+        CompareSettings? baseline = BaselineSuite.SettingsOf(settings);
+        await using RaftKvCluster other = baseline?.NewRaftKv(9 * ShardsOfNode, BaselineSuite.Name, 9) ?? NewCluster(3);
+        await using RaftKvCluster many = NewCluster(9);
+        BenchRounds rounds = new(settings, progress, cancellation);
+        Dictionary<int, int> leadingBySeed = [];
         List<(ControlGroup Group, BenchServer Server)> groups = [];
         try
         {
-            foreach (BenchServer server in few.Servers.Concat(many.Servers)) groups.Add((NewGroup(groups.Count), server));
-            BenchRounds rounds = new(settings, progress, cancellation);
-            await rounds.StartAsync(many, few);
-            BenchCase[] all = SideBySide.Pair(CasesOf(few), CasesOf(many));
+            foreach (BenchServer server in other.Servers.Concat(many.Servers)) groups.Add((NewGroup(groups.Count), server));
+            await rounds.StartAsync(many, other);
+            BenchCase[] all = SideBySide.Pair(CasesOf(other), CasesOf(many));
             foreach ((ControlGroup group, BenchServer server) in groups)
             {
                 group.LimitCpu(settings.NodePercent, PeriodMicros);
@@ -43,7 +47,9 @@ internal static class ScaleOutSuite
 
             ImmutableArray<CaseOutput> cases = await rounds.RunAsync(all);
             string title = $"puts to nodes with {settings.NodePercent} % of a core and {ShardsOfNode} shards each, clients at all nodes";
-            return new BenchOutput(Name, title, Findings.Throughputs(cases, Goal), cases, Figures: [.. cases.Select(ShareUsed)]);
+            return new BenchOutput(
+                Name, title + settings.InZones, Findings.Throughputs(cases, baseline is null ? Goal : 1), cases,
+                Figures: [.. cases.Select(ShareUsed), .. cases.Select(LeadingNodes)]);
         }
         finally
         {
@@ -56,7 +62,17 @@ internal static class ScaleOutSuite
             from one in Loads.Of(
                 cluster, settings.Choice.Shapes(ClientsOfNode).Select(shape => shape with { Clients = shape.Clients * cluster.Servers.Count }),
                 ConnectionsOfNode * cluster.Servers.Count)
-            select one with { IsSpread = true };
+            select one with { IsSpread = true, Run = plan => MeasureAsync(cluster, plan) };
+
+        async Task<LoadResult> MeasureAsync(BenchCluster cluster, LoadPlan plan)
+        {
+            LoadResult result = await rounds.RunAsync(cluster, plan);
+            leadingBySeed[plan.Seed] = await cluster.CountLeadingNodesAsync(cancellation);
+            return result;
+        }
+
+        FigureOutput LeadingNodes(CaseOutput one) =>
+            new($"{one.Load}: nodes that lead", one.System, SpreadOutput.Of(one.Rounds, load => leadingBySeed[load.Seed]));
     }
 
     /// <summary>Far below the share, something other than the nodes' processors is the limit.</summary>

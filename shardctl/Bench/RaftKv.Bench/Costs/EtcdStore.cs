@@ -4,6 +4,7 @@ using Google.Protobuf;
 using RaftKv.Bench.Streams;
 using RaftKv.Client;
 using RaftKv.Contracts.Etcd;
+using Compare = RaftKv.Contracts.Etcd.Compare;
 
 namespace RaftKv.Bench.Costs;
 
@@ -37,6 +38,21 @@ public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellat
 
     public Task PutAsync(string prefix, int number, int valueBytes) =>
         CallAsync(Kv + "Put", Put(prefix, number, valueBytes), PutResponse.Parser);
+
+    /// <summary>Puts a key that must have last changed at this revision, as Kubernetes does. Returns the new revision.</summary>
+    public async Task<long> PutGuardedAsync(string prefix, int number, int valueBytes, long revision)
+    {
+        PutRequest put = Put(prefix, number, valueBytes);
+        TxnRequest request = new()
+        {
+            Compare = { new Compare { Key = put.Key, Target = Compare.Types.CompareTarget.Mod, ModRevision = revision } },
+            Success = { new RequestOp { RequestPut = put } },
+            Failure = { new RequestOp { RequestRange = new RangeRequest { Key = put.Key } } },
+        };
+        TxnResponse answer = await CallAsync(Kv + "Txn", request, TxnResponse.Parser);
+        Expect("failed guards", 0, answer.Succeeded ? 0 : 1);
+        return answer.Header.Revision;
+    }
 
     /// <summary>Puts random values, many in a transaction.</summary>
     public Task PutInBulkAsync(string prefix, int first, int keys, int valueBytes = 0)
