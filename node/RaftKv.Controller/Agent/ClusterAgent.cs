@@ -306,6 +306,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         _router.IsReopening &= !Mutants.On(Mutant.ServedBeforeReopening);
 #endif
         _router.Map.Since = state.Since;
+        _router.Map.Zones = new ZoneLabels(_options.Own.Id, state.Members.ToDictionary(node => node.Id, node => node.Facts.Zone));
 
         // A node that saw the first split before the end of the adoption would take the two shards to count by themselves.
         _router.UpdateMap(

@@ -185,7 +185,7 @@ public sealed class Router : IRouter
 
     public void OnTick(long now)
     {
-        _leaders.OnTick();
+        _leaders.OnTick(now);
         _leaderless.OnTick(now);
         _fromPeers.OnTick(now);
         Sequence.OnTick(now);
@@ -253,6 +253,9 @@ public sealed class Router : IRouter
     /// no unfinished transactions, so this lets the running ones drain.
     /// </summary>
     public void HoldOffTransactions(GroupId shard, long untilMicros) => Serving.Claims.Close(shard, untilMicros);
+
+    /// <inheritdoc cref="LeaderSearch.NeighbourOf"/>
+    internal NodeId? NeighbourOf(GroupId group) => _leaders.NeighbourOf(group);
 
     /// <summary>
     /// Retries a write whose local attempt will never be applied, for example because a new leader has overwritten its log entry. If the
@@ -398,6 +401,7 @@ public sealed class Router : IRouter
         const string Lost = "the replica that appended the write has lost track of it";
         if (call.IsLongPoll || _local.IsInProgress(now, call) || _forwarder.IsDelayedByLinks(now, call)) return;
         _forwarder.ForgetHint(now, call);
+        _forwarder.AvoidNeighbour(now, call);
         bool mayRepeat = call.IsRepeatable;
 #if MUTANTS
         mayRepeat |= Mutants.On(Mutant.UnkeyedWriteRepeated);
@@ -423,7 +427,14 @@ public sealed class Router : IRouter
         // An older peer knows no allowance, so its answer is dropped here if it does not fit.
         if (!call.IsWrite && !call.TryReserve(response.ValueBytes))
             response = KvResponse.Needing(response.ValueBytes, response.Node, response.Group);
-        if (response.Error == ErrorCode.NoLeader && response.Conflict is null)
+        bool isNotThere = response.Error == ErrorCode.NoLeader && response.Conflict is null;
+        if (call.Read.IsAtNeighbour && (isNotThere || response.Error == ErrorCode.Overloaded) && response.NeededBytes == 0)
+        {
+            // A neighbour that has lost its replica or is full says nothing about the leader.
+            _leaders.Avoid(from, now + Timeouts.NeighbourPauseMicros);
+            Route(now, call);
+        }
+        else if (isNotThere)
         {
             OnNotLeader(now, call, from, response.LeaderHint);
         }

@@ -37,6 +37,15 @@ internal sealed class Timeouts(long retryMicros, long leaderlessMicros, Func<lon
     /// <summary>A follower gets only this long to reach a read revision, because it may lag and the leader can serve the read.</summary>
     public long FollowerAttemptMicros => retryMicros / 10;
 
+    /// <summary>A follower elsewhere in the zone gets longer, so that a wait for a transaction's commit is not taken for lag.</summary>
+    public long NeighbourAttemptMicros => FollowerAttemptMicros + (2 * roundTripMicros());
+
+    /// <summary>A read needs this much time left to try a neighbour, so that the leader can still serve it afterwards.</summary>
+    public long MinTimeForNeighbourMicros => 4 * NeighbourAttemptMicros;
+
+    /// <summary>After a neighbour has failed a read, this node's reads go elsewhere for this long.</summary>
+    public long NeighbourPauseMicros => 2 * retryMicros;
+
     /// <summary>A scan is not repeated elsewhere for this long, because it may only be queued behind other scans.</summary>
     public long QueuedScanMicros => retryMicros;
 

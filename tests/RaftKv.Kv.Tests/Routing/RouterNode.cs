@@ -132,6 +132,10 @@ internal class RouterNode
         foreach (NodeId node in nodes) Links.BootIds[node] = BootOf(node);
     }
 
+    /// <summary>Gives n1, n2 and so on these zone labels.</summary>
+    public void Label(params string[] zones) =>
+        Router.Map.Zones = new ZoneLabels(N1, zones.Index().ToDictionary(zone => NodeOf($"n{zone.Index + 1}"), zone => zone.Item));
+
     /// <summary>Makes all shards, which this node must lead, take their revisions from a sequencer that answers at once.</summary>
     public InstantSequencer AdoptSequencer()
     {

@@ -83,7 +83,7 @@ internal sealed class ShardPages(PlanCalls calls, ulong readRevision)
         // A request of its own makes a lagging replica catch up.
         GroupId group = new(shard.Id);
         if (calls.Host.Worker.MachineOf(group) is KvStateMachine local) return local.CommittedRevision >= WatermarkOf(shard) ? 0 : null;
-        if (calls.Host.Router.LeaderHintOf(group) is { } leader) return leader.Value;
+        if ((calls.Host.Router.NeighbourOf(group) ?? calls.Host.Router.LeaderHintOf(group)) is { } node) return node.Value;
         return shard.Replicas.Aggregate(0UL, static (nodes, replica) => nodes ^ replica.NodeId);
     }
 

@@ -27,7 +27,7 @@ internal sealed class CapacityWaits(string nodeName, GroupWorker worker, Action<
     public void AwaitMemory(long now, KvCall call, long valueBytes)
     {
         if (call.IsCompleted || call.IsAwaitingMemory) return;
-        if (call.State == CallState.Local) call.Read.HasTriedFollower = false;
+        if (call.State == CallState.Local || call.Read.IsAtNeighbour) call.Read.HasTriedFollower = false;
         call.WaitToRetry(WaitReason.Memory);
         long needed = call.ChargeFor(valueBytes);
         if (now >= call.DeadlineMicros) call.TryComplete(KvResponse.Fail(ErrorCode.Deadline, TooLate, nodeName, call.Group));

@@ -18,9 +18,12 @@ internal struct ReadProgress
     public bool WasAnsweredTooOld { get; set; }
 
     /// <summary>
-    /// Whether the read has been tried on this node's follower replica. It is tried there once; a retry goes to another node.
+    /// Whether the read has been tried on a follower of this node or its zone. It is tried there once; a retry goes to another node.
     /// </summary>
     public bool HasTriedFollower { get; set; }
+
+    /// <summary>Whether the current attempt was sent to a replica because that replica is in this node's zone.</summary>
+    public bool IsAtNeighbour { get; set; }
 
     /// <summary>
     /// Whether the read has had to wait for the local replica to catch up or for a cross-shard transaction to finish. A replica silently

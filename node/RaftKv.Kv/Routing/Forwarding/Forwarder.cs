@@ -64,6 +64,8 @@ internal sealed class Forwarder(
     /// <summary>Sends the current attempt to the node most likely to serve it. If none is reachable, the call waits for a leader.</summary>
     public void Forward(long now, KvCall call, ReadBarrier? barrier)
     {
+        if (TryAskNeighbour(now, call, barrier)) return;
+
         // A long wait for a full link is no sign that the shard has moved.
         bool hasWaitedForLink = worker.Flows.BacklogMicros > 0 && call.LastConflict?.Error == ErrorCode.Overloaded;
         bool hasWaitedLong = now - call.AdmittedAt >= timeouts.LeaderWaitMicros && !hasWaitedForLink;
@@ -73,48 +75,8 @@ internal sealed class Forwarder(
             return;
         }
 
-        PeerFlow? flow = worker.Flows.To(node);
-        bool mustWait = flow is null
-            ? call.Request.Length > options.Pool.SmallBytes && links.IsCrowded(node) && !KvRequest.Decode(call.Request).IsCompletion
-            : !_turns.TryPass(now, call, flow);
-        if (mustWait)
-        {
-            OnNotSent(now, call, node, SendStatus.Full);
-            return;
-        }
-
-        ReadOnlyMemory<byte> request = call.Request;
-        bool mayPiggyback = call is { Operation: KvOperation.EtcdList, IsExact: true };
-        if (mayPiggyback && links.ProtocolOf(node) < Hello.UniqueLeasesProtocol) request = KvListRequest.WithoutPiggybacks(request);
-        request = barrier?.Wrap(request) ?? request;
-        if (AdaptToReleaseOf(node, call, ref request) is { } refusal)
-        {
-            call.TryComplete(refusal);
-            return;
-        }
-
-        ulong remainingMicros = (ulong)Math.Max(0, call.DeadlineMicros - now);
-        long? allowance = _allowances.Reserve(call);
-        ForwardFrame frame = new(options.BootId, bootId, ++_lastNumber, Hops: 1, remainingMicros, call.Group, call.RoutedVersion, request)
-        {
-            AuthRevision = call.AuthRevision!.Value,
-            AllowanceBytes = links.ProtocolOf(node) >= Hello.AllowanceProtocol ? allowance : null,
-            Witness = call.Info.NeedsRevision && links.ProtocolOf(node) >= Hello.PairProtocol ? worker.SequencerWitness : default,
-        };
-        ReadOnlySpan<byte> bytes = frame.ToFrame().Written;
-        long position = 0;
-        SendStatus status = flow is null ? links.Send(node, bytes) : flow.Send(bytes, out position);
-        if (status != SendStatus.Queued)
-        {
-            OnNotSent(now, call, node, status);
-            return;
-        }
-
-        _inFlight.Add(frame.Number, new InFlight(call, node, bootId, position));
-        call.ForwardNumber = frame.Number;
-        call.Timer.Start(now, node);
-        call.OnSent();
-        call.Become(CallState.Forwarded);
+        SendStatus status = Send(now, call, barrier, node, bootId);
+        if (status != SendStatus.Queued) OnNotSent(now, call, node, status);
     }
 
     /// <summary>Returns the call that awaits this answer, or null if the answer is a duplicate or of no use any more.</summary>
@@ -165,6 +127,12 @@ internal sealed class Forwarder(
         Forget(call);
     }
 
+    /// <summary>Avoids the node for a while if the attempt that has timed out was sent to a neighbour.</summary>
+    public void AvoidNeighbour(long now, KvCall call)
+    {
+        if (call.Read.IsAtNeighbour && TargetOf(call) is { } node) leaders.Avoid(node, now + timeouts.NeighbourPauseMicros);
+    }
+
     /// <summary>Stops waiting for the call's forwarded attempt, if it has one. A later answer to that attempt is ignored.</summary>
     public void Forget(KvCall call)
     {
@@ -206,6 +174,58 @@ internal sealed class Forwarder(
         if (!IsTargetGone(now, sent)) Inquire(now, sent);
         else if (call.IsTransfer) Fail(call, ErrorCode.TransferUnknown, OfTransfer);
         else Fail(call, ErrorCode.OutcomeUnknown, OfWrite);
+    }
+
+    /// <summary>Gives a replica in this node's zone one short attempt at a read. Returns false if the read must go elsewhere.</summary>
+    private bool TryAskNeighbour(long now, KvCall call, ReadBarrier? barrier)
+    {
+        if (!call.SuitsFollower || call.Read.HasTriedFollower || leaders.NeighbourOf(call.Group) is not { } node) return false;
+        if (!call.IsLongPoll && call.DeadlineMicros - now < timeouts.MinTimeForNeighbourMicros) return false;
+        call.Read.HasTriedFollower = true;
+        call.Read.IsAtNeighbour = Send(now, call, barrier, node, links.BootIdOf(node)) == SendStatus.Queued;
+        if (call.Read.IsAtNeighbour) call.Timer.ShortenTo(timeouts.NeighbourAttemptMicros);
+        else leaders.Avoid(node, now + timeouts.NeighbourPauseMicros);
+        return call.Read.IsAtNeighbour;
+    }
+
+    /// <summary>Sends the current attempt. If the node's release cannot serve the call, the call fails and counts as queued.</summary>
+    private SendStatus Send(long now, KvCall call, ReadBarrier? barrier, NodeId node, ulong bootId)
+    {
+        PeerFlow? flow = worker.Flows.To(node);
+        bool mustWait = flow is null
+            ? call.Request.Length > options.Pool.SmallBytes && links.IsCrowded(node) && !KvRequest.Decode(call.Request).IsCompletion
+            : !_turns.TryPass(now, call, flow);
+        if (mustWait) return SendStatus.Full;
+
+        ReadOnlyMemory<byte> request = call.Request;
+        bool mayPiggyback = call is { Operation: KvOperation.EtcdList, IsExact: true };
+        if (mayPiggyback && links.ProtocolOf(node) < Hello.UniqueLeasesProtocol) request = KvListRequest.WithoutPiggybacks(request);
+        request = barrier?.Wrap(request) ?? request;
+        if (AdaptToReleaseOf(node, call, ref request) is { } refusal)
+        {
+            call.TryComplete(refusal);
+            return SendStatus.Queued;
+        }
+
+        ulong remainingMicros = (ulong)Math.Max(0, call.DeadlineMicros - now);
+        long? allowance = _allowances.Reserve(call);
+        ForwardFrame frame = new(options.BootId, bootId, ++_lastNumber, Hops: 1, remainingMicros, call.Group, call.RoutedVersion, request)
+        {
+            AuthRevision = call.AuthRevision!.Value,
+            AllowanceBytes = links.ProtocolOf(node) >= Hello.AllowanceProtocol ? allowance : null,
+            Witness = call.Info.NeedsRevision && links.ProtocolOf(node) >= Hello.PairProtocol ? worker.SequencerWitness : default,
+        };
+        ReadOnlySpan<byte> bytes = frame.ToFrame().Written;
+        long position = 0;
+        SendStatus status = flow is null ? links.Send(node, bytes) : flow.Send(bytes, out position);
+        if (status != SendStatus.Queued) return status;
+
+        _inFlight.Add(frame.Number, new InFlight(call, node, bootId, position));
+        call.ForwardNumber = frame.Number;
+        call.Timer.Start(now, node);
+        call.OnSent();
+        call.Become(CallState.Forwarded);
+        return status;
     }
 
     /// <summary>

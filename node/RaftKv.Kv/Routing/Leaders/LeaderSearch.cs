@@ -7,7 +7,7 @@ namespace RaftKv.Kv;
 
 /// <summary>
 /// Chooses the node to forward a call to. It prefers the leader that the local replica knows, then the leader hint from earlier answers,
-/// and otherwise tries the known nodes in turn.
+/// and otherwise tries the known nodes in turn. A read that any replica may serve first tries a neighbour, a replica in this node's zone.
 /// </summary>
 /// <remarks>The router owns this class and uses it only on STEP.</remarks>
 internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap map)
@@ -16,6 +16,9 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
 
     /// <summary>The nodes whose link has been found down since the last tick.</summary>
     private readonly HashSet<NodeId> _unreachable = [];
+
+    /// <summary>The neighbours that have failed to serve a read in time, and until when each is avoided.</summary>
+    private readonly Dictionary<NodeId, long> _avoidedUntil = [];
     private uint _nextProbe;
 
     /// <summary>Returns the group's leader according to the answers to forwarded calls, or null if they have named none.</summary>
@@ -45,7 +48,9 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
         // A watch or range scan fetches its data in several reads. Only the first is linearizable, and the rest are stale reads that any
         // replica may serve. Those prefer the cached leader, because it has just answered the first read and is likely to be up.
         bool followsRead = call is { Attempts: 1, Operation: KvOperation.Changes or KvOperation.EtcdList };
-        NodeId? last = followsRead || call.Read.WasAnsweredTooOld ? HintOf(call.Group) : null;
+        bool prefersLeader = followsRead || call.Read.WasAnsweredTooOld
+            || (call is { IsStaleRead: true, Attempts: 1 } && IsLedNearby(call.Group));
+        NodeId? last = prefersLeader ? HintOf(call.Group) : null;
         NodeId? node = call.IsStaleRead ? last ?? AnyOtherNode(call.Group, hasWaitedLong) : LeaderNodeOf(call.Group, hasWaitedLong);
 
         // No leader is known, but a read with a read revision can be served by any follower that has reached the shard's watermark.
@@ -55,6 +60,22 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
         return boot == 0 ? null : (asked, boot);
     }
 
+    /// <summary>Returns a sound voter of the shard in this node's zone, or null if there is none or the leader is as near.</summary>
+    public NodeId? NeighbourOf(GroupId group)
+    {
+        if (IsLedNearby(group) || map.Current.ById(group.Value) is not { } shard) return null;
+        foreach (ShardReplica replica in shard.Replicas)
+        {
+            NodeId node = new(replica.NodeId);
+            if (replica.Role == ReplicaRole.Voter && map.Zones.IsNeighbour(node) && IsSound(node) && links.BootIdOf(node) != 0) return node;
+        }
+
+        return null;
+    }
+
+    /// <summary>Keeps reads away from a neighbour, so that they do not each wait for it and then run twice.</summary>
+    public void Avoid(NodeId neighbour, long untilMicros) => _avoidedUntil[neighbour] = untilMicros;
+
     /// <summary>Tells whether this node knows a leader of the group, either from its own replica or from another node's answer.</summary>
     public bool HasLeader(GroupId group) => worker.LeaderNodeOf(group) is not null || _hints.ContainsKey(group);
 
@@ -62,9 +83,11 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
     /// Forgets the cached leaders on impaired nodes, because leaders leave such a node, and calls to it may be slow or lost. A leader stays
     /// cached if its shard has no sound replica to ask instead.
     /// </summary>
-    public void OnTick()
+    public void OnTick(long now)
     {
         _unreachable.Clear();
+        foreach ((NodeId node, long until) in _avoidedUntil)
+            if (now >= until) _avoidedUntil.Remove(node);
         foreach ((GroupId group, NodeId hint) in _hints)
             if (worker.IsImpaired(hint) && Array.Exists(MembersOf(group), IsSound)) _hints.Remove(group);
     }
@@ -114,6 +137,8 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
         else if (hasRun && call is { IsStaleRead: false, HasReadRevision: false }) OnHint(call.Group, from);
     }
 
+    private bool IsLedNearby(GroupId group) => (KnownLeaderOf(group) ?? HintOf(group)) is { } leader && map.Zones.IsNeighbour(leader);
+
     private NodeId? LeaderNodeOf(GroupId group, bool hasWaitedLong)
     {
         if (KnownLeaderOf(group) is { } known) return known;
@@ -151,5 +176,5 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
     }
 
     /// <summary>A node that has been down since this one started has never reported its health, but is no better for that.</summary>
-    private bool IsSound(NodeId node) => !worker.IsImpaired(node) && !worker.IsSilent(node);
+    private bool IsSound(NodeId node) => !worker.IsImpaired(node) && !worker.IsSilent(node) && !_avoidedUntil.ContainsKey(node);
 }

@@ -19,6 +19,8 @@ public sealed class LiveMap(ShardMap initial)
     /// <summary>The current immutable map. Read it once per decision, because STEP may replace it at any time.</summary>
     public ShardMap Current => _current;
 
+    public ZoneLabels Zones { get; set; } = ZoneLabels.None;
+
     /// <summary>
     /// The revision at which the cluster switched from per-shard revision counters to the sequencer, or null if it has not switched. Set
     /// this property before calling <see cref="Update"/>, so that a thread that sees the new shard map also sees the new value.

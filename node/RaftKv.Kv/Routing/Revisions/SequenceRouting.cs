@@ -78,13 +78,14 @@ public sealed class SequenceRouting : IRevisionGate
     void IRevisionGate.Require(long now, RaftGroup replica, KvStateMachine shard, ulong watermark)
     {
         if (replica.Role == Role.Leader) Gate.Require(replica, watermark);
-        else _catchUp.CatchUp(now, shard, watermark);
+        else _catchUp.Require(now, replica, shard, watermark);
     }
 
     internal void OnTick(long now)
     {
         Gate.OnTick(now);
         Watermarks.OnTick();
+        _catchUp.OnTick(now);
     }
 
     internal void OnTurn(long now)

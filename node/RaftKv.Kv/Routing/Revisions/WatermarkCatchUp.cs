@@ -5,7 +5,7 @@ namespace RaftKv.Kv;
 
 /// <summary>
 /// Speeds up reads that wait for a follower on this node to reach its shard's watermark. This class asks the shard's leader for its commit
-/// index, which the follower would otherwise learn only from the next append or heartbeat.
+/// index, unless a commit notice is on its way.
 /// </summary>
 /// <remarks>
 /// If the watermark's revision was reserved but never written, the request also makes the leader append a no-op write, so that the reads do
@@ -19,7 +19,25 @@ internal sealed class WatermarkCatchUp(GroupWorker worker, long timeoutMicros)
     /// </summary>
     private readonly Dictionary<GroupId, ulong> _wanted = [];
 
-    public void CatchUp(long now, KvStateMachine follower, ulong watermark)
+    /// <summary>The watermarks that a commit notice should bring. If it is lost, the leader is asked at the next tick.</summary>
+    private readonly Dictionary<GroupId, ulong> _expected = [];
+
+    public void Require(long now, RaftGroup replica, KvStateMachine follower, ulong watermark)
+    {
+        // Only an entry in the log shows that the reservation was used. Leaders before release 1.4 send no commit notices.
+        bool isOnItsWay = worker.CountsPairs && replica.PendingRevisionFloor >= watermark;
+        if (isOnItsWay) _expected[replica.Group] = Math.Max(_expected.GetValueOrDefault(replica.Group), watermark);
+        else CatchUp(now, follower, watermark);
+    }
+
+    public void OnTick(long now)
+    {
+        foreach ((GroupId group, ulong watermark) in _expected)
+            if (worker.MachineOf(group) is KvStateMachine shard && shard.CommittedRevision < watermark) CatchUp(now, shard, watermark);
+        _expected.Clear();
+    }
+
+    private void CatchUp(long now, KvStateMachine follower, ulong watermark)
     {
         GroupId group = follower.Group;
         bool isInFlight = _wanted.TryGetValue(group, out ulong wanted);

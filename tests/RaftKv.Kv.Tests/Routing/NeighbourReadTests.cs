@@ -1,0 +1,125 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.Raft;
+using static RaftKv.Kv.Tests.Routing.RouterNode;
+
+namespace RaftKv.Kv.Tests.Routing;
+
+/// <summary>This node lacks shard 2. Its neighbour n3 follows n2, which is in another zone.</summary>
+public sealed class NeighbourReadTests
+{
+    private readonly RouterNode _node = WithoutShard2(N2, N3);
+
+    public NeighbourReadTests()
+    {
+        Place(new ShardReplica(1, "n2"));
+        _node.Put(shard: 2);
+        _node.Answered(N2, Sent().Number, new KvResponse { Node = "n2", Index = new LogIndex(20) });
+        Place(new ShardReplica(1, "n2"), new ShardReplica(2, "n3"));
+        _node.Label("a", "b", "a");
+    }
+
+    [Fact]
+    public void The_neighbour_serves_a_read_at_a_revision_and_does_not_become_the_leader_hint()
+    {
+        ExpectServedBy(N3, Read());
+        ExpectServedBy(N2, _node.Get(shard: 2));
+    }
+
+    [Theory]
+    [InlineData("", "b", ""), InlineData("a", "b", "c"), InlineData("a", "a", "a")]
+    public void The_leader_serves_the_read_unless_a_follower_is_nearer(string own, string leader, string follower)
+    {
+        _node.Label(own, leader, follower);
+        ExpectServedBy(N2, Read());
+    }
+
+    [Fact]
+    public void A_learner_is_not_asked()
+    {
+        Place(new ShardReplica(1, "n2"), new ShardReplica(2, "n3", ReplicaRole.Learner));
+        ExpectServedBy(N2, Read());
+    }
+
+    [Fact]
+    public void A_read_without_time_for_a_second_attempt_goes_to_the_leader() => ExpectServedBy(N2, Read(2 * TickMicros));
+
+    [Fact]
+    public void A_frozen_neighbour_delays_one_read_by_a_tick_and_is_then_avoided_for_a_second()
+    {
+        TestCall read = Read();
+        Assert.Equal(N3, Sent().To);
+        _node.Tick();
+        ExpectServedBy(N2, read);
+        ExpectServedBy(N2, Read());
+        _node.After(1_000_000);
+        ExpectServedBy(N3, Read());
+    }
+
+    [Theory]
+    [InlineData(SendStatus.Unreachable), InlineData(SendStatus.Full)]
+    public void A_neighbour_whose_link_takes_nothing_delays_no_read(SendStatus status)
+    {
+        _node.Links.Down[N3] = status;
+        ExpectServedBy(N2, Read());
+        ExpectServedBy(N2, Poll());
+    }
+
+    [Theory]
+    [InlineData(false, false), InlineData(false, true), InlineData(true, false), InlineData(true, true)]
+    public void A_call_leaves_a_neighbour_at_once_that_is_full_or_has_lost_its_replica(bool isPoll, bool isFull)
+    {
+        TestCall call = isPoll ? Poll() : Read();
+        _node.Answered(N3, Sent().Number, KvResponse.Fail(isFull ? ErrorCode.Overloaded : ErrorCode.NoLeader, "refused", "n3"));
+        ExpectServedBy(N2, call);
+        Assert.Equal(N2, _node.Router.LeaderHintOf(new GroupId(2)));
+    }
+
+    [Fact]
+    public void A_poll_waits_at_the_neighbour()
+    {
+        TestCall poll = Poll();
+        _node.After(900_000);
+        ExpectServedBy(N3, poll);
+    }
+
+    [Fact]
+    public void A_stale_read_leaves_a_neighbour_that_lacks_this_nodes_write()
+    {
+        TestCall read = _node.Call(new KvRequest(KvOperation.Get, _node.KeyIn(2), Consistency: KvConsistency.Stale));
+        SentForward first = Sent();
+        Assert.Equal(N3, first.To);
+        _node.Answered(N3, first.Number, new KvResponse { Node = "n3", Index = new LogIndex(19) });
+        ExpectServedBy(N2, read);
+    }
+
+    private TestCall Read(long deadlineMicros = 5_000_000) =>
+        Start(new TestCall(new KvRequest(KvOperation.Get, _node.KeyIn(2)), _node.Now + deadlineMicros) { ReadRevision = 5 });
+
+    private TestCall Poll()
+    {
+        ChangesRequest changes = new(_node.Map.ById(2)!.Range, default, 5, 1_000) { Waits = true };
+        return Start(new TestCall(changes.ToRequest(), _node.Now + 1_000_000, changes.Hashes.Start));
+    }
+
+    private TestCall Start(TestCall call)
+    {
+        _node.Host.Worker.PostCompletion(call);
+        _node.Settle();
+        return call;
+    }
+
+    private SentForward Sent() => Assert.Single(_node.TakeForwards());
+
+    private void ExpectServedBy(NodeId node, TestCall call)
+    {
+        SentForward forward = Sent();
+        Assert.Equal(node, forward.To);
+        _node.Answered(node, forward.Number, new KvResponse { Index = new LogIndex(20) });
+        Assert.Null(call.Ended.Error);
+    }
+
+    private void Place(params ShardReplica[] replicas) => _node.Router.UpdateMap(
+        _node.Map.Shards.Select(shard => shard.Id == 2 ? new ShardDescription(2, shard.Range, shard.Epoch, [.. replicas]) : shard),
+        new Dictionary<GroupId, ShardSplit>());
+}
