@@ -52,6 +52,9 @@ public static class FeatureLevel
     /// <summary>Nodes that know this level can add up their keys by folder. No entry depends on that.</summary>
     public const byte WithUsage = WithClusterTime;
     public const byte WithCountedExpiry = 5;
+
+    /// <summary>From this level on, a follower may answer the writes of other nodes in its zone.</summary>
+    public const byte WithNeighbourAnswers = WithCountedExpiry;
     public const byte Newest = WithCountedExpiry;
 
     /// <summary>The newest level that a node of this protocol knows.</summary>

@@ -1217,6 +1217,18 @@ public enum Mutant
     /// <summary>A write is answered with the result of the entry that has replaced it.</summary>
     AnswerForReplacedEntry,
 
+    /// <summary>A follower answers its neighbour's write with the result of a later term's entry at that index.</summary>
+    NeighbourAnswersReplacedEntry,
+
+    /// <summary>A follower addresses its answer to a neighbour's new process, whose calls reuse the numbers of the old one.</summary>
+    NeighbourAnswersLaterLife,
+
+    /// <summary>A node takes the follower that has answered its write for the leader.</summary>
+    NeighbourBecomesLeaderHint,
+
+    /// <summary>A leader asks followers to answer their neighbours while nodes may still run release 1.4.</summary>
+    NeighbourAnswersBeforeUpgrade,
+
     /// <summary>Only the innermost quota of a key counts it and limits it.</summary>
     OuterQuotaIgnored,
 

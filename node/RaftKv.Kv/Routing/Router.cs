@@ -42,6 +42,7 @@ public sealed class Router : IRouter
     private readonly Forwarder _forwarder;
     private readonly ForwardedRequests _fromPeers;
     private readonly EarlyAnswers _earlyAnswers;
+    private readonly NeighbourAnswers _neighbourAnswers;
     private readonly CapacityWaits _capacity;
     private readonly CallDeadlines _deadlines;
     private readonly ActiveCalls _active;
@@ -67,6 +68,7 @@ public sealed class Router : IRouter
         _forwarder = new Forwarder(options, Timeouts, worker, links, _leaders, Writes, Resume);
         _fromPeers = new ForwardedRequests(this, worker, links, _runner, _leaderless);
         _earlyAnswers = new EarlyAnswers(this, _forwarder, (now, from, answer) => OnPeerAnswer(now, from, answer));
+        _neighbourAnswers = new NeighbourAnswers(Serving, links);
         _capacity = new CapacityWaits(options.NodeName, worker, Resume);
         _deadlines = new CallDeadlines(options.NodeName, Timeouts, Map, _leaders, _leaderless, _forwarder);
         _active = new ActiveCalls(options, onRemoved: _forwarder.Forget, onRefused: () => CallRefusals++);
@@ -162,6 +164,7 @@ public sealed class Router : IRouter
         else if (kind == FrameKind.Answer) OnPeerAnswer(now, from, AnswerFrame.Read(ref reader));
         else if (kind == FrameKind.Delay) _forwarder.OnDelay(now, DelayFrame.Read(ref reader));
         else if (kind == FrameKind.Positions) _earlyAnswers.OnPositions(now, from, PositionsFrame.Read(ref reader));
+        else if (kind == FrameKind.NeighbourPositions) _neighbourAnswers.OnPositions(now, from, NeighbourPositionsFrame.Read(ref reader));
         else throw new MalformedException($"frame kind {(byte)kind}");
     }
 
@@ -420,7 +423,10 @@ public sealed class Router : IRouter
 
     private void OnPeerAnswer(long now, NodeId from, in AnswerFrame answer)
     {
-        if (_forwarder.TakeCallOf(now, answer) is not { } call) return;
+        if (_forwarder.TakeCallOf(now, answer) is not var (call, target)) return;
+#if MUTANTS
+        if (Mutants.On(Mutant.NeighbourBecomesLeaderHint)) target = from;
+#endif
         KvResponse response = answer.Response.AsAnswerTo(call.Operation);
         Sequence.Serializable.OnAnswer(response);
 
@@ -446,7 +452,7 @@ public sealed class Router : IRouter
         else
         {
             if (call.IsWrite) _ownWrites.Of(call.Group).OnAnswered(response);
-            _leaders.OnAnswered(call, from, response);
+            _leaders.OnAnswered(call, target, response);
             bool isLostTransfer = call.IsTransfer && response.Error == ErrorCode.OutcomeUnknown;
             OnAnswer(now, call, isLostTransfer ? response with { Error = ErrorCode.TransferUnknown } : response);
         }

@@ -56,6 +56,9 @@ public enum FrameKind : byte
 
     /// <summary>Says where a leader has appended forwarded writes. Since protocol 6.</summary>
     Positions = 17,
+
+    /// <summary>Says where a leader has appended the writes of other nodes in the receiver's zone. Since protocol 7.</summary>
+    NeighbourPositions = 18,
 }
 
 /// <summary>What a connection between two nodes is for. The numbers are on the wire.</summary>

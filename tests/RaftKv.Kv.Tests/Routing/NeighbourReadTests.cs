@@ -93,6 +93,41 @@ public sealed class NeighbourReadTests
         ExpectServedBy(N2, read);
     }
 
+    [Fact]
+    public void A_neighbour_that_answers_a_write_does_not_become_the_leader_hint()
+    {
+        TestCall put = _node.Put(shard: 2);
+        _node.Answered(N3, Sent().Number, new KvResponse { Node = "n2" });
+        Assert.Null(put.Ended.Error);
+        Assert.Equal(N2, _node.Router.LeaderHintOf(new GroupId(2)));
+    }
+
+    [Fact]
+    public void A_neighbours_answer_to_an_attempt_that_has_timed_out_completes_the_call()
+    {
+        _node.Links.BootIds.Remove(N3);
+        ulong home = _node.Map.ById(2)!.Range.Start;
+        TestCall renewal = Start(new(new LeaseRequest([LeaseName.Make(home, 7)]).As(KvOperation.Renew), _node.Now + 5_000_000, home));
+        ulong first = Sent().Number;
+        _node.After(_node.Router.Options.RetryMicros);
+        Assert.NotEqual(first, Sent().Number);
+        _node.Answered(N3, first, new KvResponse { Node = "n2" });
+        Assert.Null(renewal.Ended.Error);
+        Assert.Equal(N2, _node.Router.LeaderHintOf(new GroupId(2)));
+    }
+
+    [Fact]
+    public void A_stale_read_sees_a_write_that_the_neighbour_has_answered_before_the_leader_has_applied_it()
+    {
+        _node.Put(shard: 2);
+        _node.Answered(N3, Sent().Number, new KvResponse { Node = "n2", Index = new LogIndex(21) });
+        _node.Links.Down[N3] = SendStatus.Unreachable;
+        TestCall read = _node.Call(new KvRequest(KvOperation.Get, _node.KeyIn(2), Consistency: KvConsistency.Stale));
+        _node.Answered(N2, Sent().Number, new KvResponse { Index = new LogIndex(20) });
+        _node.Answered(N2, Sent().Number, new KvResponse { Index = new LogIndex(21) });
+        Assert.Equal(21UL, read.Ended.Index.Value);
+    }
+
     private TestCall Read(long deadlineMicros = 5_000_000) =>
         Start(new TestCall(new KvRequest(KvOperation.Get, _node.KeyIn(2)), _node.Now + deadlineMicros) { ReadRevision = 5 });
 

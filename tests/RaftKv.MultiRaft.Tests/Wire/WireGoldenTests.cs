@@ -30,7 +30,7 @@ public sealed class WireGoldenTests
         FrameKind[] later =
         [
             FrameKind.Control, FrameKind.Exchange, FrameKind.Inquiry, FrameKind.Monitoring,
-            FrameKind.ReceiptRequest, FrameKind.Receipt, FrameKind.Delay, FrameKind.Positions,
+            FrameKind.ReceiptRequest, FrameKind.Receipt, FrameKind.Delay, FrameKind.Positions, FrameKind.NeighbourPositions,
         ];
         Assert.Equal(Enum.GetValues<FrameKind>().Except(later).Select(kind => $"frame {kind}").Order(StringComparer.Ordinal), GoldenHex.Load(File).Keys.Where(name => name.StartsWith("frame ", StringComparison.Ordinal)).Order(StringComparer.Ordinal));
     }

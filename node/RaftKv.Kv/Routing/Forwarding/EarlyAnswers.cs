@@ -23,7 +23,7 @@ internal sealed class EarlyAnswers(Router router, Forwarder forwarder, Action<lo
     }
 
     /// <summary>The leader explains other refusals, because it may first have to record a claim on locked keys.</summary>
-    private static bool IsFinal(KvResponse answer) => answer.Error is null || answer.Error == ErrorCode.PreconditionFailed;
+    public static bool IsFinal(ErrorCode? error) => error is null || error == ErrorCode.PreconditionFailed;
 
     private long? MaxResultBytes => router.MaxInlineAnswerBytes;
 
@@ -32,7 +32,7 @@ internal sealed class EarlyAnswers(Router router, Forwarder forwarder, Action<lo
         if (forwarder.CallOf(write.Number, write.Leader) is not { } call) return;
         ShardAnswers answers = new(router.Serving, call.Request, group, term) { NodeName = write.LeaderName };
         KvResponse answer = answers.Describe(index, result);
-        if (IsFinal(answer)) onAnswer(now, write.Leader, new AnswerFrame(router.Options.BootId, write.Number, answer));
+        if (IsFinal(answer.Error)) onAnswer(now, write.Leader, new AnswerFrame(router.Options.BootId, write.Number, answer));
     });
 
     /// <summary>This object holds no request, because the leader's answer may end the call long before a slow replica applies it.</summary>

@@ -236,3 +236,48 @@ internal readonly record struct PositionsFrame(ulong OriginBoot, string Leader, 
         return frame;
     }
 }
+
+/// <summary>Says where a leader has appended a write whose origin has no replica of the shard.</summary>
+internal readonly record struct NeighbourPosition(NodeId Origin, ulong OriginBoot, ulong Number, GroupId Group, LogIndex Index, Term Term);
+
+/// <summary>Asks a follower to answer the writes of other nodes in its zone when it applies them.</summary>
+/// <param name="Leader">The sender's name, which the answers carry.</param>
+/// <remarks>
+/// <code>
+/// format u8 (1) | leader (text) | (origin u64 | origin boot u64 | number u64 | group u64 | index u64 | term u64)…
+/// </code>
+/// </remarks>
+internal readonly record struct NeighbourPositionsFrame(string Leader, List<NeighbourPosition> Positions)
+{
+    /// <summary>Encodes this message as a complete peer frame.</summary>
+    public ByteWriter ToFrame()
+    {
+        ByteWriter frame = ForwardFrame.Begin(FrameKind.NeighbourPositions, 32 + Leader.Length + (48 * Positions.Count));
+        frame.Text(Leader);
+        foreach (var (origin, originBoot, number, group, index, term) in Positions)
+        {
+            frame.U64(origin.Value);
+            frame.U64(originBoot);
+            frame.U64(number);
+            frame.U64(group.Value);
+            frame.U64(index.Value);
+            frame.U64(term.Value);
+        }
+
+        PeerFrame.Finish(frame);
+        return frame;
+    }
+
+    /// <inheritdoc cref="AnswerFrame.Read"/>
+    public static NeighbourPositionsFrame Read(ref ByteReader reader)
+    {
+        NeighbourPositionsFrame frame = new(reader.Text(), []);
+        while (reader.Remaining > 0)
+        {
+            frame.Positions.Add(new NeighbourPosition(
+                new(reader.U64()), reader.U64(), reader.U64(), new(reader.U64()), new(reader.U64()), new(reader.U64())));
+        }
+
+        return frame;
+    }
+}

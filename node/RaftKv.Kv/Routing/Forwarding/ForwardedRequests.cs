@@ -24,7 +24,7 @@ internal sealed class ForwardedRequests(
     private const long ReplyKeepMicros = 10_000_000;
 
     private readonly OpenForwards _open = new(worker, router.Options.OnForwardWaited);
-    private readonly WritePositions _positions = new(router.NodeName, worker, links);
+    private readonly WritePositions _positions = new(router.NodeName, worker, links, router.Map);
     private readonly Dictionary<NodeId, (ulong BootId, ReplayWindow Window)> _origins = [];
     private long _nextDelayNotice;
 

@@ -79,17 +79,20 @@ internal sealed class Forwarder(
         if (status != SendStatus.Queued) OnNotSent(now, call, node, status);
     }
 
-    /// <summary>Returns the call that awaits this answer, or null if the answer is a duplicate or of no use any more.</summary>
-    public KvCall? TakeCallOf(long now, in AnswerFrame answer)
+    /// <summary>
+    /// Returns the call that awaits this answer, and the node that the attempt was sent to. A neighbour may have answered for that node.
+    /// Returns null if the answer is a duplicate or of no use any more.
+    /// </summary>
+    public (KvCall Call, NodeId Target)? TakeCallOf(long now, in AnswerFrame answer)
     {
         if (answer.OriginBoot != options.BootId) return null;
-        if (_overdue.Remove(answer.Number, out Overdue late)) return late.IsEndedBy(answer.Response) ? late.Call : null;
+        if (_overdue.Remove(answer.Number, out Overdue late)) return late.IsEndedBy(answer.Response) ? (late.Call, late.Node) : null;
         if (!_inFlight.Remove(answer.Number, out InFlight sent)) return null;
         sent.Call.ForwardNumber = 0;
         _allowances.OnAnswer(sent.Call.Operation, answer.Response);
         bool isRefused = answer.Response.Conflict?.Kind == ConflictKind.PeerFull || RequestRunner.IsBusy(answer.Response);
         if (isRefused && worker.Flows.To(sent.Node) is { } flow) _turns.OnRefused(now, sent.Call, flow);
-        return sent.Call;
+        return (sent.Call, sent.Node);
     }
 
     public void OnDelay(long now, in DelayFrame delay)
@@ -122,8 +125,8 @@ internal sealed class Forwarder(
     /// </summary>
     public void KeepOverdue(KvCall call)
     {
-        if (call is { ForwardNumber: not 0, Operation: not KvOperation.Prepare })
-            _overdue.Add(call.ForwardNumber, new Overdue(call, call.Group, call.RoutedVersion, call.ReadRevision));
+        if (call.Operation != KvOperation.Prepare && TargetOf(call) is { } node)
+            _overdue.Add(call.ForwardNumber, new Overdue(call, node, call.Group, call.RoutedVersion, call.ReadRevision));
         Forget(call);
     }
 
@@ -293,7 +296,7 @@ internal sealed class Forwarder(
     private void Fail(KvCall call, ErrorCode error, string detail) =>
         call.TryComplete(KvResponse.Fail(error, detail, options.NodeName, call.Group));
 
-    private readonly record struct Overdue(KvCall Call, GroupId Group, ulong RoutedVersion, ulong ReadRevision)
+    private readonly record struct Overdue(KvCall Call, NodeId Node, GroupId Group, ulong RoutedVersion, ulong ReadRevision)
     {
         /// <summary>
         /// Only a success counts, because an error says nothing about the later attempts. The call must also still ask the same shard for

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
@@ -7,22 +8,25 @@ namespace RaftKv.Kv;
 
 /// <summary>
 /// Tells other nodes where this leader has appended their forwarded writes, in one frame for each node and turn.
-/// <see cref="EarlyAnswers"/> is the receiving side.
+/// <see cref="EarlyAnswers"/> and <see cref="NeighbourAnswers"/> are the receiving side.
 /// </summary>
 /// <remarks>Only STEP uses this class. It is on the hot path.</remarks>
-internal sealed class WritePositions(string nodeName, GroupWorker worker, IPeerLinks links)
+internal sealed class WritePositions(string nodeName, GroupWorker worker, IPeerLinks links, LiveMap map)
 {
     private readonly List<(NodeId Origin, PositionsFrame Frame)> _unsent = [];
+    private readonly Dictionary<NodeId, List<NeighbourPosition>> _unsentToNeighbours = [];
 
-    /// <summary>Adds a write that has just been appended, if its origin's replica will commit it sooner than this leader.</summary>
+    /// <summary>Adds a write that has just been appended, if a follower at or near its origin will commit it before this leader.</summary>
     public void Add(NodeId origin, ulong originBoot, ulong number, Proposal proposal)
     {
         // Callers that did not wait for a congested leader would let its backlog grow.
         if (worker.IsCongested) return;
         RaftGroup leader = worker.Find(proposal.Group)!;
         ReplicaId follower = leader.Configuration.ReplicaOn(origin);
-        if (!leader.SharesCommitWith(follower) || !leader.IsInStep(follower) || links.ProtocolOf(origin) < Hello.PairProtocol) return;
-        FrameFor(origin, originBoot).Positions.Add(new WritePosition(number, proposal.Index, leader.Term));
+        if (follower.IsNone)
+            AddForNeighbour(leader, new NeighbourPosition(origin, originBoot, number, proposal.Group, proposal.Index, leader.Term));
+        else if (CommitsSooner(leader, follower) && links.ProtocolOf(origin) >= Hello.PairProtocol)
+            FrameFor(origin, originBoot).Positions.Add(new WritePosition(number, proposal.Index, leader.Term));
     }
 
     /// <summary>A frame that is lost costs only time, because this leader answers too.</summary>
@@ -30,6 +34,28 @@ internal sealed class WritePositions(string nodeName, GroupWorker worker, IPeerL
     {
         foreach (var (origin, frame) in _unsent) links.Send(origin, frame.ToFrame().Written);
         _unsent.Clear();
+        foreach (var (neighbour, positions) in _unsentToNeighbours)
+            links.Send(neighbour, new NeighbourPositionsFrame(nodeName, positions).ToFrame().Written);
+        _unsentToNeighbours.Clear();
+    }
+
+    private static bool CommitsSooner(RaftGroup leader, ReplicaId follower) =>
+        leader.SharesCommitWith(follower) && leader.IsInStep(follower);
+
+    private void AddForNeighbour(RaftGroup leader, in NeighbourPosition position)
+    {
+        // The level rises only when no node can go back to release 1.4, which would take the answering follower for the leader.
+        bool isUnderstood = worker.FeatureLevelOf(leader.Group) >= FeatureLevel.WithNeighbourAnswers;
+#if MUTANTS
+        isUnderstood |= Mutants.On(Mutant.NeighbourAnswersBeforeUpgrade);
+#endif
+        if (!isUnderstood || map.Zones.IsNeighbour(position.Origin)) return;
+        foreach (Member member in leader.Configuration.Members)
+        {
+            if (!map.Zones.AreNeighbours(position.Origin, member.Node) || !CommitsSooner(leader, member.Replica)) continue;
+            (CollectionsMarshal.GetValueRefOrAddDefault(_unsentToNeighbours, member.Node, out _) ??= []).Add(position);
+            return;
+        }
     }
 
     private PositionsFrame FrameFor(NodeId origin, ulong originBoot)

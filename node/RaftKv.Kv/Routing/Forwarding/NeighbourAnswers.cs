@@ -1,0 +1,64 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Answers the writes of other nodes in this zone as soon as the follower here has applied them. The leader answers too, so this class may
+/// leave out any answer. See docs/internals/write-path.md.
+/// </summary>
+/// <remarks>STEP receives the positions, and APPLY sends the answers. This class is on the hot path.</remarks>
+internal sealed class NeighbourAnswers(ServingContext context, IPeerLinks links)
+{
+    /// <summary>A larger answer is not worth building and sending twice.</summary>
+    private const int MaxAnswerBytes = 4 * Limits.Kibi;
+
+    public void OnPositions(long now, NodeId leader, in NeighbourPositionsFrame frame)
+    {
+        foreach (NeighbourPosition position in frame.Positions)
+        {
+            if (context.Worker.LeaderNodeOf(position.Group) != leader) continue;
+            Term term = position.Term;
+#if MUTANTS
+            if (Mutants.On(Mutant.NeighbourAnswersReplacedEntry)) term = context.Worker.Find(position.Group)!.Term;
+#endif
+            context.Worker.AwaitEntry(now, position.Group, position.Index, term, new AwaitedWrite(this, frame.Leader, position));
+        }
+    }
+
+    /// <summary>Tells whether the result is a whole answer. The text of a refusal may need the request, which is not kept here.</summary>
+    private static bool IsWhole(object? result) => result switch
+    {
+        KvApplied applied => EarlyAnswers.IsFinal(applied.Error),
+        KvApplied[] items => Array.TrueForAll(items, static item => EarlyAnswers.IsFinal(item.Error)),
+        KvTxnApplied { Error: null, Deferred: not { IsNeeded: true } } => true,
+        EtcdApplied { Error: null, Deferred: not { IsNeeded: true } } => true,
+        StepApplied step => IsWhole(step.Result),
+        _ => false,
+    };
+
+    private void OnApplied(string leader, in NeighbourPosition write, object? result)
+    {
+        ulong originBoot = write.OriginBoot;
+#if MUTANTS
+        if (Mutants.On(Mutant.NeighbourAnswersLaterLife)) originBoot = links.BootIdOf(write.Origin);
+#endif
+        if (!IsWhole(result) || context.Worker.Flows.To(write.Origin) is not { } flow || links.IsCrowded(write.Origin)) return;
+        ShardAnswers answers = new(context, request: default, write.Group, write.Term) { NodeName = leader };
+        ReadOnlySpan<byte> frame = new AnswerFrame(originBoot, write.Number, answers.Describe(write.Index, result)).ToFrame().Written;
+        if (frame.Length <= MaxAnswerBytes && flow.MaySend(frame.Length)) flow.Send(frame, out _);
+    }
+
+    private sealed class AwaitedWrite(NeighbourAnswers answers, string leader, NeighbourPosition position) : IProposalOwner
+    {
+        public long? MaxResultBytes => MaxAnswerBytes;
+
+        public void OnApplied(GroupId group, LogIndex index, Term term, object? result) => answers.OnApplied(leader, position, result);
+
+        public void OnSuperseded()
+        {
+            // This replica may only have learned the position too late, so it must not say that the write has failed.
+        }
+    }
+}
