@@ -18,7 +18,7 @@ public sealed class CallCostTests
     [InlineData(8, true, "0 0 1 1 1 2 1 1 2 2", "0 0 1 1 1 2 1 1 2 2")]
     public void An_idle_cluster_needs_exactly_these_round_trips_and_syncs(int shards, bool countsSyncs, string atLeader, string elsewhere)
     {
-        CallCosts costs = new(nodes: 3, shards, countsSyncs, isBusy: false);
+        CallCosts costs = new(new(Nodes: 3, shards), countsSyncs, isBusy: false);
         double[][] counts = [.. s_kinds.Select(costs.Count)];
         IEnumerable<string> byNode = Enumerable.Range(0, 3).Select(node => string.Join(' ', counts.Select(at => Whole(at[node]))));
         Assert.Equal([atLeader, elsewhere, elsewhere], byNode);
@@ -28,7 +28,24 @@ public sealed class CallCostTests
     public void Beside_other_writers_the_mean_of_all_nodes_stays_below_these_round_trips()
     {
         double[] limits = [1.4, 1.6, 1.7, 1.7, 1.9, 3.0, 1.2, 1.2, 3.3, 3.6];
-        CallCosts costs = new(nodes: 3, shards: 8, delaysSyncs: false, isBusy: true);
+        CallCosts costs = new(new(Nodes: 3, Shards: 8), delaysSyncs: false, isBusy: true);
+        Assert.All(s_kinds, kind => Assert.InRange(costs.Count(kind).Average(), 1, limits[(int)kind]));
+    }
+
+    [Theory]
+    [InlineData(9, 3), InlineData(5, 5)]
+    public void An_idle_cluster_in_three_zones_stays_below_these_round_trips(int nodes, int replicas) =>
+        ExpectInZones(nodes, replicas, isBusy: false, [1.8, 1.8, 2.1, 2.1, 2.1, 3.2, 1.1, 1.1, 3.2, 3.2]);
+
+    [Theory, Trait("Stage", "long")]
+    [InlineData(9, 3, new[] { 2.0, 2.2, 2.3, 2.3, 2.5, 3.6, 1.2, 1.2, 3.8, 4.1 })]
+    [InlineData(5, 5, new[] { 2.0, 2.2, 2.3, 2.3, 2.5, 3.3, 1.2, 1.2, 3.6, 3.6 })]
+    public void Beside_other_writers_a_cluster_in_three_zones_stays_below_these_round_trips(int nodes, int replicas, double[] limits) =>
+        ExpectInZones(nodes, replicas, isBusy: true, limits);
+
+    private static void ExpectInZones(int nodes, int replicas, bool isBusy, double[] limits)
+    {
+        CallCosts costs = new(new(nodes, Shards: 8, replicas, Zones: 3), delaysSyncs: false, isBusy);
         Assert.All(s_kinds, kind => Assert.InRange(costs.Count(kind).Average(), 1, limits[(int)kind]));
     }
 

@@ -30,6 +30,17 @@ public sealed class ThemeTests
         foreach (SimOptions world in worlds) Check(theme, world.Seed);
     }
 
+    [Fact]
+    public void Worlds_with_zones_reach_the_answers_of_neighbours_and_follower_commits_among_many_voters()
+    {
+        SimOptions[] worlds = [.. Enumerable.Range(1, 500).Select(seed => SimOptions.Draw((ulong)seed, 6_000_000, SimTheme.Zones))];
+        ZoneCounts counts = Run(replicas: 4) + Run(replicas: 5);
+        Assert.True(counts is { Reads: > 0, Writes: > 0, CommitsAmongFour: > 0, CommitsAmongFive: > 0 }, $"{counts}");
+
+        ZoneCounts Run(int replicas) =>
+            new World(worlds.First(one => one is { IsCalm: true, Nodes: 6, Spares: 0 } && one.Replicas == replicas), null).Run().Zones;
+    }
+
     private static void Check(string theme, ulong seed)
     {
         (SimResult? result, Exception? failure) = Runs.TryRun(seed, seconds: 12, null, Enum.Parse<SimTheme>(theme));

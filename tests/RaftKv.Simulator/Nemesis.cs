@@ -147,6 +147,9 @@ internal sealed class Nemesis(World world, SplitMix random)
             foreach (SimNode peer in world.Nodes.Where(peer => peer != node)) network.Silence(node, peer, PeerChannel.Bulk);
         switch (fault)
         {
+            case Fault.PartitionHalves or Fault.IsolateNode when world.Options.HasNearZones && random.Chance(300_000):
+                IsolateZoneOf(node);
+                break;
             case Fault.IsolateNode: Isolate(node.Index); break;
             case Fault.IsolateLeader: Isolate((Leader() ?? node).Index); break;
             case Fault.IsolateSlowLeader:
@@ -185,6 +188,13 @@ internal sealed class Nemesis(World world, SplitMix random)
     {
         for (int other = 0; other < world.Nodes.Count; other++)
             if (other != node) CutBoth(node, other);
+    }
+
+    private void IsolateZoneOf(SimNode node)
+    {
+        ILookup<bool, int> byNearness = world.Nodes.ToLookup(other => world.Options.AreNear(node, other), other => other.Index);
+        foreach (int inside in byNearness[true])
+            foreach (int outside in byNearness[false]) CutBoth(inside, outside);
     }
 
     private void CutBoth(int left, int right)

@@ -25,8 +25,14 @@ fingerprints.SetAction(result =>
     Runs.PrintFingerprints(result.GetValue(start), result.GetValue(seeds), result.GetValue(seconds), result.GetValue(theme)));
 Option<int> nodes = new("--nodes") { Description = "The number of nodes", DefaultValueFactory = _ => 3 };
 Option<int> shards = new("--shards") { Description = "The number of shards", DefaultValueFactory = _ => 8 };
-Command costs = new("costs", "Print the round trips and syncs that each kind of call waits for at each node") { nodes, shards };
-costs.SetAction(result => CallCosts.Print(result.GetValue(nodes), result.GetValue(shards), Console.Out));
+Option<int> replicas = new("--replicas") { Description = "The number of replicas of a shard", DefaultValueFactory = _ => 3 };
+Option<int> zones = new("--zones") { Description = "The number of zones; links within a zone take almost no time" };
+Command costs = new("costs", "Print the round trips and syncs that each kind of call waits for at each node")
+{
+    nodes, shards, replicas, zones,
+};
+costs.SetAction(result => CallCosts.Print(
+    new(result.GetValue(nodes), result.GetValue(shards), result.GetValue(replicas), result.GetValue(zones)), Console.Out));
 Command extraThemes = new("extra-themes", "Print the themes that the test runs ask for, because no seed draws them");
 extraThemes.SetAction(_ => Console.WriteLine(string.Join('\n', SimThemes.Extra)));
 return new RootCommand("RaftKv's deterministic simulator: whole nodes under faults, one seed one run")

@@ -145,6 +145,7 @@ internal sealed class SimTotals
     private long _etcdAnswers;
     private (long Refused, long Harmless) _rot;
     private PlannedOutcomes _planned;
+    private ZoneCounts _zones;
     private OperationCounts _controller;
     private CoordinationCounts _coordination;
 
@@ -157,6 +158,7 @@ internal sealed class SimTotals
         _sleeps += result.Sleeps;
         _changes += result.MemberChanges;
         _faults += result.Faults;
+        _zones += result.Zones;
         _planned += result.Planned;
         _controller += result.Controller;
         _coordination += result.Coordination;
@@ -171,5 +173,5 @@ internal sealed class SimTotals
 
     public override string ToString() =>
         $"{_operations} operations, {_messages} messages, {_elections} elections, {_snapshots} snapshots, {_sleeps} sleeps, {_changes} member changes, {_past.Read} reads of the past and {_past.Compacted} of what was compacted, {_staleReads} stale reads, {_etcdAnswers} answers of etcd's API, {_planned}, {_rot.Refused} rotten logs refused and {_rot.Harmless} harmless, {_controller}, {_coordination}, "
-        + $"{_memoryWaits} waits for memory, {_quotaRefusals} refusals by quotas, {_prefetches} prefetches, {_faults} faults";
+        + $"{_memoryWaits} waits for memory, {_quotaRefusals} refusals by quotas, {_prefetches} prefetches, {_zones}, {_faults} faults";
 }

@@ -156,6 +156,7 @@ internal sealed class SafetyOracle(World world)
             isHeld |= world.Cluster?.Newest.HasRetired(group.Group) == true;
             Invariant.Holds(isHeld, $"{group.Group} at {index}: {node.Name} has committed {term}, which no majority of disks of {group.Configuration} holds");
             committed.Add((term, group.Term));
+            world.Zones.OnFirstCommit(group);
         }
 
         _checkedCommit[key] = LogIndex.Max(from, group.Commit);

@@ -88,6 +88,7 @@ internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
             while (PeerFrame.TryRead(ref bytes, out FrameKind kind, out byte[] body))
             {
                 world.Cluster?.OnFrame(from, node, kind);
+                world.Zones.OnFrame(from, node, kind, body);
                 node.Host!.Worker.OnFrame(from.Id, kind, body);
             }
         }
@@ -111,6 +112,7 @@ internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
     {
         FrameKind kind = (FrameKind)frame[8];
         bool isUnderstood = HasFlowControl(to) || (kind < FrameKind.ReceiptRequest && PeerFrame.ChannelOf(kind) == channel);
+        isUnderstood &= kind != FrameKind.NeighbourPositions || ProtocolOf(to) >= Hello.CountedExpiryProtocol;
         Invariant.Holds(isUnderstood, $"{node.Name} sends an older release a frame of kind {kind} on the channel {channel}");
         if (node.LivesOracle.PutBack is not null) return SendStatus.Unreachable;
         byte[] bytes = frame.ToArray();

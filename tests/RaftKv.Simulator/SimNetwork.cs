@@ -171,7 +171,9 @@ internal sealed class SimNetwork(World world, SplitMix random)
         Connection connection = ConnectionOf(from, to, channel);
         if (connection.IsSilent) return;
         SimOptions options = world.Options;
-        long delay = options.NetworkBaseMicros + random.Below(options.NetworkSpreadMicros) + _extraMicros[from.Index, to.Index];
+        int nearness = options.AreNear(from, to) ? 100 : 1;
+        long baseMicros = Math.Max(2, options.NetworkBaseMicros / nearness);
+        long delay = baseMicros + (random.Below(options.NetworkSpreadMicros) / nearness) + _extraMicros[from.Index, to.Index];
         // One in a thousand is late by up to two seconds.
         if (!world.IsQuiet && options is { IsCalm: false, HasLateFrames: true } && random.Chance(1_000)) delay += random.Below(2_000_000);
 
@@ -179,7 +181,7 @@ internal sealed class SimNetwork(World world, SplitMix random)
         if (options is { NetworkSpreadMicros: 1, HasLateFrames: false })
         {
             // Only each channel keeps its order. A frame on either may overtake those on the other.
-            if (channel == PeerChannel.Bulk) delay += random.Below(options.NetworkBaseMicros) - (options.NetworkBaseMicros / 2);
+            if (channel == PeerChannel.Bulk) delay += random.Below(baseMicros) - (baseMicros / 2);
             ref long last = ref _lastArrival[from.Index, to.Index, (int)channel];
             delay = (last = Math.Max(world.Now + delay, last + 1)) - world.Now;
         }

@@ -205,6 +205,7 @@ internal sealed partial record SimOptions
         if (theme == SimTheme.ThinLinks) return DrawThinLinks(seed);
         if (theme == SimTheme.Installers) return DrawInstallers(seed, durationMicros);
         if (theme == SimTheme.Quotas) return DrawQuotas(seed, durationMicros);
+        if (theme == SimTheme.Zones) return DrawZones(seed, durationMicros);
         if (theme == SimTheme.Crowds) return DrawCrowd(seed);
         if (theme == SimTheme.GrayFailures) return DrawGrayFailure(seed, durationMicros);
         if (theme == SimTheme.Backups) return WithBackups(seed, durationMicros);
@@ -291,19 +292,22 @@ internal sealed partial record SimOptions
         if (theme is null && crossShard == SimTheme.CrossShard && kinds.Below(3) == 0) crossShard = SimTheme.Rights;
         SimTheme? changes = crossShard switch { null => theme, SimTheme.CalmSequence => SimTheme.PlannedChanges, _ => null };
         world = world.WithController(changes, new SplitMix(seed).Fork(18));
-        return crossShard is { } kind ? world.WithSequence(kind, sequence) : world;
+        if (crossShard is { } kind) world = world.WithSequence(kind, sequence);
+        return theme is null && world is { Zones: > 0, Replicas: > 1 } ? world.WithZones() : world;
     }
 
     /// <summary>Returns a world without clients and faults, in which only the links take time. See <see cref="CallCosts"/>.</summary>
-    public static SimOptions ForCounting(int nodes, int shards, long roundTripMicros) => new()
+    public static SimOptions ForCounting(CountedCluster cluster, long roundTripMicros) => new()
     {
         Seed = 2,
-        Nodes = nodes,
-        Shards = shards,
-        Replicas = 3,
-        Settings = new Controller.ClusterSettings(3) { Balance = false, Revisions = null },
-        HasSequence = shards > 1,
-        FirstScope = shards > 1 ? Contracts.RevisionScope.Cluster : null,
+        Nodes = cluster.Nodes,
+        Shards = cluster.Shards,
+        Replicas = cluster.Replicas,
+        Zones = cluster.Zones,
+        HasNearZones = cluster.Zones > 0,
+        Settings = new Controller.ClusterSettings(cluster.Replicas) { Balance = false, Revisions = null },
+        HasSequence = cluster.Shards > 1,
+        FirstScope = cluster.Shards > 1 ? Contracts.RevisionScope.Cluster : null,
         IsCalm = true,
         IsCounting = true,
         HasLateFrames = false,
@@ -336,6 +340,7 @@ internal sealed partial record SimOptions
         (HasTinyPool ? "tiny pools; " : "") +
         (HasTinyLinkWindows ? "tiny link windows; " : "") +
         (HasThinLinks ? "thin links; " : "") +
+        (HasNearZones ? $"short links within zones, labels {string.Join(',', Enumerable.Range(0, Nodes).Select(LabelOf))}; " : "") +
         (HasUsers ? "users; " : "") +
         (HasWrongClocks ? "wrong wall clocks; " : "") +
         (GrayFault is null ? "" : $"{GrayFault} stays; ") +

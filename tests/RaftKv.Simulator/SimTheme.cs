@@ -108,6 +108,9 @@ internal enum SimTheme
 
     /// <summary>Only asked for: <see cref="QuotaOracle"/> sets quotas on the keys of all clients, and measures their use.</summary>
     Quotas,
+
+    /// <summary>Five or six nodes stand in zones, and shards have three to five replicas. One in seven drawn worlds is like this.</summary>
+    Zones,
 }
 
 internal static class SimThemes

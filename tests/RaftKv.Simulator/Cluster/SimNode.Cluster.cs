@@ -19,8 +19,9 @@ internal sealed partial class SimNode
     /// <summary>It has not joined yet, or was removed.</summary>
     public bool IsOutside { get; private set; }
 
-    public NodeFacts Facts =>
-        new(Name, Storage.DiskId, $"{Name}:1") { Zone = _world.Options.Zones == 0 ? "" : $"z{Index % _world.Options.Zones}" };
+    public NodeFacts Facts => new(Name, Storage.DiskId, $"{Name}:1") { Zone = Label };
+
+    public string Label => field ??= _world.Options.LabelOf(Index);
 
     /// <summary>The newest state that it has; null if its release or its world has no controller.</summary>
     public ClusterState? Known => IsOfFirstRelease ? null : IsRunning ? _agent?.State : _saved;

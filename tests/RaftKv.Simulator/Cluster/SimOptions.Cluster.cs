@@ -18,6 +18,12 @@ internal sealed partial record SimOptions
 
     public int Zones { get; private init; }
 
+    /// <summary>Whether frames within a zone take a hundredth of the usual time. Otherwise the zones are only labels.</summary>
+    public bool HasNearZones { get; private init; }
+
+    /// <summary>The chance that a node has no zone label, or that of another zone.</summary>
+    public int BadLabelChance { get; private init; }
+
     public int RoundMillis { get; private init; }
 
     /// <summary>How often an administrator gives a command.</summary>
@@ -64,6 +70,45 @@ internal sealed partial record SimOptions
 
     /// <summary>See <see cref="BackupClient"/>.</summary>
     public bool HasBackups { get; private init; }
+
+    public bool AreNear(SimNode one, SimNode other) => HasNearZones && one.Index % Zones == other.Index % Zones;
+
+    public string LabelOf(int node)
+    {
+        if (Zones == 0) return "";
+        SplitMix random = new SplitMix(Seed).Fork(980 + (ulong)node);
+        if (!random.Chance(BadLabelChance)) return $"z{node % Zones}";
+        return random.Below(2) == 0 ? "" : $"z{(node + 1) % Zones}";
+    }
+
+    private static SimOptions DrawZones(ulong seed, long durationMicros)
+    {
+        SimTheme[] themes =
+        [
+            SimTheme.CrossShard, SimTheme.Coordinators, SimTheme.CalmSequence, SimTheme.Controller, SimTheme.Coordinators, SimTheme.Rights,
+            SimTheme.FirstSplit, SimTheme.Adoption,
+        ];
+        SimOptions world = Draw(seed, durationMicros, themes[seed % (ulong)themes.Length]).WithZones();
+        return world.HasSequence && seed % 5 == 0 ? world.WithMerges() : world;
+    }
+
+    /// <summary>Every shard leaves out a node, which then relies on its neighbours.</summary>
+    private SimOptions WithZones()
+    {
+        SplitMix random = new SplitMix(Seed).Fork(979);
+        int replicas = Pick(random, 3, 3, 4, 5);
+        int nodes = Math.Max(replicas + 1, Pick(random, 5, 5, 6));
+        return this with
+        {
+            Nodes = nodes,
+            Spares = Math.Min(Spares, nodes - replicas - 1),
+            Replicas = replicas,
+            Settings = Settings! with { Replicas = replicas },
+            Zones = Pick(random, 2, 3, 3),
+            HasNearZones = true,
+            BadLabelChance = Pick(random, 0, 0, 300_000),
+        };
+    }
 
     private static SimOptions WithBackups(ulong seed, long durationMicros)
     {
