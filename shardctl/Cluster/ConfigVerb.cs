@@ -11,11 +11,13 @@ internal static class ConfigVerb
     public const string Pairs = "name=value";
 
     private const string UntilCompact = "until-compact", Duration = "a duration";
+    private const long EveryNode = Controller.ClusterSettings.EveryNode;
 
     private static readonly Setting[] s_settings =
     [
-        new("replicas", "voters of each shard", "a whole number",
-            config => $"{config.Replicas}", Count, (request, value) => request with { Replicas = value }),
+        new("replicas", "voters of each shard", "a whole number, or all",
+            config => config.AllReplicas == true ? "all" : $"{config.Replicas}", text => text == "all" ? EveryNode : Count(text),
+            (request, value) => value == EveryNode ? request with { AllReplicas = true } : request with { Replicas = value }),
         new("max-shard-size", "a shard with more live data is split", "a size such as 512MiB or 1GiB",
             config => Quantity.Bytes.Format(config.MaxShardBytes), Quantity.Bytes.TryParse,
             (request, value) => request with { MaxShardBytes = value }),
@@ -55,7 +57,7 @@ internal static class ConfigVerb
         Argument<string?> name = new("name") { Description = "Print only this setting's value.", Arity = ArgumentArity.ZeroOrOne };
         Argument<string[]> pairs = new(Pairs)
         {
-            Description = "Settings such as 'replicas=3', 'max-shard-size=1GiB', 'split-load=20000', 'down-after=5m', 'balance=on|off', "
+            Description = "Settings such as 'replicas=3|all', 'max-shard-size=1GiB', 'split-load=20000', 'down-after=5m', 'balance=on|off', "
                 + "'leaders=gather|spread', 'history=10m|until-compact', 'history-revisions=10000', 'history-size=1GiB', "
                 + "'max-entry-size=256MiB' or 'revisions=cluster|shard'.",
             Arity = ArgumentArity.OneOrMore,

@@ -482,6 +482,9 @@ public enum Mutant
     /// <summary>The entry limit can be set while nodes may still go back to release 1.3.</summary>
     EntryLimitSetBeforeUpgrade,
 
+    /// <summary>An operator's number of replicas is stored as such while nodes may still go back to release 1.4.</summary>
+    ReplicasFixedBeforeUpgrade,
+
     /// <summary>An upgraded cluster takes the entry limit of its smallest node, as a new one does.</summary>
     UpgradeLowersEntryLimit,
 

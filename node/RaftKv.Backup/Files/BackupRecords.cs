@@ -19,7 +19,7 @@ namespace RaftKv.Backup;
 /// 7 settings     1 replicas | 2 max shard bytes | 3 split load | 4 down after ms | 5 balance | 6 history ms (0: not set)
 ///                | 7 history revisions | 8 history bytes | 9 the setting `revisions` + 1 (0: not set) | 10 the scope in force
 ///                | 11 lease reads | 12 lease election µs | 13 fence floor | 14 entry limit (0: the default)
-///                | 15 unless both have their default: leaders u8 | list of <see cref="Quota"/>
+///                | 15 unless all have their default: leaders u8 | list of <see cref="Quota"/> | all replicas u8, if it is set
 /// </code>
 /// </remarks>
 public static class BackupRecords
@@ -154,10 +154,11 @@ public static class BackupRecords
     /// <summary>These settings share the last field, because earlier releases refuse a field number above 15.</summary>
     private static byte[] LastSettingsOf(ClusterSettings settings)
     {
-        if (settings is { Leaders: LeaderPolicy.Gather, Quotas.Count: 0 }) return [];
+        if (settings is { Leaders: LeaderPolicy.Gather, Quotas.Count: 0, AllReplicas: null }) return [];
         ByteWriter writer = new();
         writer.U8((byte)settings.Leaders);
         settings.Quotas.Write(writer);
+        if (settings.AllReplicas is { } isAll) writer.Flag(isAll);
         return writer.ToArray();
     }
 
@@ -175,6 +176,7 @@ public static class BackupRecords
             EntryLimit = field[14] == 0 ? EntryLimit.Default : EntryLimit.Checked((long)field[14]),
             Leaders = lastSettings.IsEmpty ? LeaderPolicy.Gather : last.OneOf<LeaderPolicy>(),
             Quotas = lastSettings.IsEmpty ? QuotaSet.Empty : QuotaSet.Read(ref last),
+            AllReplicas = last.Remaining > 0 ? last.Flag() : null,
         };
         return new SourceCluster(settings, AccessState.Empty)
         {

@@ -29,12 +29,16 @@ public sealed record NewCluster(ulong Id, IReadOnlyList<string> Names, int Shard
         const ulong Number = 1;
         ClusterSettings settings = source.Cluster.Settings;
         ulong longestTtl = source.Leases.Select(static lease => lease.TtlMillis).DefaultIfEmpty().Max();
+
+        // A restore to one node must not fix replicas at 1, or the members that join later would get no copies.
+        int chosen = settings.AllReplicas == true ? Math.Min(Names.Count, ClusterSettings.MaxReplicas) : settings.Replicas;
         return ClusterState.Initial(MapFor(source.Cluster), Names) with
         {
             Number = Number,
             Settings = settings with
             {
                 Replicas = Replicas,
+                AllReplicas = Replicas >= chosen ? settings.AllReplicas : null,
                 Revisions = source.Cluster.Revisions,
                 History = settings.History is { } rule ? rule with { Number = Number } : null,
                 EntryLimit = settings.EntryLimit with { Number = settings.EntryLimit.Bytes == Kv.EntryLimit.MaxBytes ? 0 : Number },

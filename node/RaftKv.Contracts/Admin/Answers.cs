@@ -77,6 +77,10 @@ public sealed record HotKeys(IReadOnlyList<HotKey> Keys);
 /// <param name="SplitLoad">Requests a second.</param>
 public sealed record ClusterConfig(int Replicas, long MaxShardBytes, long SplitLoad, long DownAfterMillis, bool Balance)
 {
+    /// <summary>Whether an operator has set <c>replicas</c> to <c>all</c> or to a number. If null, the nodes' options decide.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public bool? AllReplicas { get; init; }
+
     /// <summary>For how long superseded versions are kept; 0: until a client compacts. Nodes before release 1.2 do not say, nor the next two.</summary>
     public long? HistoryMillis { get; init; }
 

@@ -28,6 +28,9 @@ public sealed record ConfigRequest(
     long? Replicas = null, long? MaxShardBytes = null, long? SplitLoad = null, long? DownAfterMillis = null, bool? Balance = null)
     : ChangeRequest
 {
+    /// <summary>True gives every node a replica of each shard, whatever <see cref="Replicas"/> is. It needs release 1.5.</summary>
+    public bool? AllReplicas { get; init; }
+
     public long? HistoryMillis { get; init; }
 
     public long? HistoryRevisions { get; init; }

@@ -23,7 +23,7 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
             "calls with fewer round trips", "leaders that stay with the sequencer", "etcd's member add, promote and update",
             "quotas and shardctl du",
         ]),
-        (ClusterState.CountedExpiryVersion, "1.5", ["expiry that uses fewer revisions"]),
+        (ClusterState.CountedExpiryVersion, "1.5", ["expiry that uses fewer revisions", "a replicas setting that overrides --replicas"]),
     ];
 
     /// <summary>Returns the newest version that every node knows, or the current one while a node holds the upgrade.</summary>

@@ -56,7 +56,10 @@ public enum CommandKind : byte
 /// </remarks>
 public sealed record Command(CommandKind Kind)
 {
-    /// <summary>Drain, Undrain, Remove: the node's name. Move: from where.</summary>
+    /// <summary>
+    /// Drain, Undrain, Remove: the node's name. Move: from where. Configure: the starting node whose options ask for the settings, or empty
+    /// if an operator does.
+    /// </summary>
     public string Node { get; init; } = "";
 
     /// <summary>Move, NoteTransfer.</summary>
@@ -77,6 +80,7 @@ public sealed record Command(CommandKind Kind)
     /// <summary>
     /// The sender runs with <c>--replicas all</c>, so a command that changes the number of active nodes changes the setting
     /// <c>replicas</c> with it. Release 1.3 does that only for a removal, and release 1.2 never does.
+    /// <see cref="ClusterSettings.AllReplicas"/> overrides this.
     /// </summary>
     public bool ReplicatesEverywhere { get; init; }
 

@@ -16,7 +16,8 @@ public sealed partial class Decision
         _view = view;
         _requestId = requestId;
         Change = new ClusterChange(view.State.Number);
-        Result = Decide(command, outdated ?? []);
+        bool isEverywhere = State.Settings.ReplicatesEverywhere(command.ReplicatesEverywhere);
+        Result = Decide(command with { ReplicatesEverywhere = isEverywhere }, outdated ?? []);
     }
 
     /// <summary>Empty if the command is refused, or has nothing left to do.</summary>
@@ -47,7 +48,7 @@ public sealed partial class Decision
             CommandKind.Split => OnShard(command, shard => Split(shard, command)),
             CommandKind.Merge => OnShard(command, shard => RefusalOfMerging(outdated) ?? Merge(shard)),
             CommandKind.MergeDown => MergeDownTo(command.ShardCount, outdated),
-            CommandKind.Configure => Configure(command.Settings, command.IsConfirmed),
+            CommandKind.Configure => Configure(command.Settings, command.IsConfirmed, isByOperator: command.Node.Length == 0),
             CommandKind.RaiseAlarm or CommandKind.DisarmAlarm when command.Alarm is { } alarm =>
                 SetAlarm(alarm, isRaised: command.Kind == CommandKind.RaiseAlarm),
             CommandKind.SetQuota or CommandKind.RemoveQuota => QuotaChanges.RefusalOf(State, command) ?? ChangeQuota(command),
@@ -167,19 +168,26 @@ public sealed partial class Decision
             : $"shard {shard.Id.Value} has no quorum: {healthy} of its {shard.Voters.Length} voters are healthy";
     }
 
-    private CommandResult Configure(IReadOnlyList<(Setting Setting, long Value)> values, bool isConfirmed)
+    private CommandResult Configure(IReadOnlyList<(Setting Setting, long Value)> values, bool isConfirmed, bool isByOperator)
     {
         ClusterSettings settings = State.Settings;
         List<string> notes = [];
         foreach (var (setting, value) in values)
         {
             var (name, min, max, unit) = ClusterSettings.Describe(setting);
-            if ((value < min || value > max) && (setting, value) != (Setting.HistoryMillis, 0))
+            bool isAll = (setting, value) == (Setting.Replicas, ClusterSettings.EveryNode);
+            if ((value < min || value > max) && (setting, value) != (Setting.HistoryMillis, 0) && !isAll)
                 return new(ErrorCode.BadArgument, $"{name} is {value}{unit}, and must be {min} to {max}{unit}");
             if (State.Version < ClusterSettings.VersionOf(setting))
                 return CommandResult.TooEarly(State, $"not every node is known to run a release with the setting {name}");
+            if (isAll && !State.CanStoreAllReplicas())
+                return CommandResult.TooEarly(State, "replicas=all can be set once the upgrade to 1.5 is final");
+            if (setting == Setting.Replicas && !isByOperator && settings.AllReplicas == false)
+                return Refused($"an operator has set replicas={settings.Replicas}");
 
-            settings = settings.With(setting, value);
+            if (setting == Setting.Replicas && isByOperator && State.CanStoreAllReplicas())
+                settings = settings with { AllReplicas = isAll };
+            settings = settings.With(setting, isAll ? Math.Max(settings.Replicas, Math.Min(State.ActiveNodes, max)) : value);
             notes.Add($"{name}={TextOf(setting, value)}");
         }
 
@@ -206,6 +214,7 @@ public sealed partial class Decision
     private static string TextOf(Setting setting, long value) => setting switch
     {
         Setting.MaxShardBytes or Setting.HistoryBytes or Setting.EntryBytes => Phrases.Size(value),
+        Setting.Replicas when value == ClusterSettings.EveryNode => "all",
         Setting.HistoryMillis when value == 0 => "until-compact",
         Setting.DownAfterMillis or Setting.HistoryMillis => Phrases.Time(value),
         Setting.Balance => value == 0 ? "off" : "on",

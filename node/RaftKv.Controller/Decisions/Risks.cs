@@ -13,12 +13,23 @@ public static class Risks
     /// <summary>Sentences without their first capital and full stop. They are the same just before and just after the command.</summary>
     public static IReadOnlyList<string> Of(ClusterView view, Command command) => command.Kind switch
     {
-        CommandKind.Configure => [.. command.Settings.Select(one => OfSetting(view.State, one.Setting, one.Value)).OfType<string>()],
+        CommandKind.Configure => [.. OfSettings(view.State, command)],
         CommandKind.Drain or CommandKind.Remove when view.State.NodeNamed(command.Node) is { } node => [.. OfEmptying(view, node, command)],
         CommandKind.Split when view.Shards.GetValueOrDefault(command.Shard) is { } shard && Splits.TooFullFor(view, shard) is { } full =>
             [$"the split may take another {Size(shard.Bytes)} for a while, which the disk of {full.Name} cannot spare"],
         _ => [],
     };
+
+    private static IEnumerable<string> OfSettings(ClusterState state, Command command)
+    {
+        foreach (var (setting, value) in command.Settings)
+        {
+            if (OfSetting(state, setting, value) is { } risk) yield return risk;
+            if (setting != Setting.Replicas || !command.ReplicatesEverywhere || state.CanStoreAllReplicas()) continue;
+            yield return $"a node that starts with etcd's flags or --replicas all can undo replicas={value}. Set it again once "
+                + (state.IsBootstrapping ? "all initial members have started" : "the upgrade to 1.5 is final");
+        }
+    }
 
     private static string? OfSetting(ClusterState state, Setting setting, long value)
     {
@@ -39,7 +50,8 @@ public static class Risks
 
     private static IEnumerable<string> OfEmptying(ClusterView view, NodeRecord node, Command command)
     {
-        bool isRemoval = command.Kind == CommandKind.Remove, lowersReplicas = isRemoval && command.ReplicatesEverywhere;
+        bool isRemoval = command.Kind == CommandKind.Remove;
+        bool lowersReplicas = isRemoval && view.State.Settings.ReplicatesEverywhere(command.ReplicatesEverywhere);
         int replicas = view.State.ReplicasWithout(node.Id, lowersReplicas);
         NodeFacts[] staying = [.. view.State.StayingWithout(node.Id).Select(one => one.Facts)];
         string shardsHave = $"without {node.Name}, shards have";

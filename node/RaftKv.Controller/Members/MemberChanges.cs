@@ -25,7 +25,7 @@ public sealed class MemberChanges(ClusterView view, ClusterChange change, Func<s
     /// <summary>Makes the setting <c>replicas</c> cover one more active node.</summary>
     internal static void RaiseReplicas(ClusterState state, ClusterChange change)
     {
-        int replicas = (int)Math.Min(state.ActiveNodes + 1, ClusterSettings.Describe(Setting.Replicas).Max);
+        int replicas = Math.Min(state.ActiveNodes + 1, ClusterSettings.MaxReplicas);
         if (replicas > state.Settings.Replicas) change.Settings = state.Settings with { Replicas = replicas };
     }
 

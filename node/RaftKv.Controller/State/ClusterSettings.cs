@@ -5,6 +5,7 @@ namespace RaftKv.Controller;
 /// <summary>What an operator can change while the cluster runs. The numbers are on the wire.</summary>
 public enum Setting : byte
 {
+    /// <summary>A number, or <see cref="ClusterSettings.EveryNode"/>.</summary>
     Replicas,
     MaxShardBytes,
     SplitLoad,
@@ -34,6 +35,17 @@ public sealed record ClusterSettings(int Replicas)
 
     /// <summary>The size that a new cluster takes with its first change.</summary>
     public const long DefaultShardBytes = 10 * Limits.Gibi;
+
+    /// <summary>The value of <see cref="Setting.Replicas"/> that stands for <c>all</c> in a command.</summary>
+    public const long EveryNode = long.MaxValue;
+
+    public const int MaxReplicas = 9;
+
+    /// <summary>
+    /// Whether an operator has set <c>replicas</c> to <c>all</c> or to a number. While it is null, each node's <c>--replicas</c> decides
+    /// whether <see cref="Replicas"/> follows the number of nodes.
+    /// </summary>
+    public bool? AllReplicas { get; init; }
 
     /// <summary>A shard with more bytes of live keys and values is split.</summary>
     public long MaxShardBytes { get; init; } = InitialShardBytes;
@@ -66,7 +78,7 @@ public sealed record ClusterSettings(int Replicas)
     /// <summary>A setting's name for operators, and its limits, both included.</summary>
     public static (string Name, long Min, long Max, string Unit) Describe(Setting setting) => setting switch
     {
-        Setting.Replicas => ("replicas", 1, 9, ""),
+        Setting.Replicas => ("replicas", 1, MaxReplicas, ""),
         Setting.MaxShardBytes => ("max-shard-size", 4 * Limits.Kibi, 1024L * Limits.Gibi, " bytes"),
         Setting.SplitLoad => ("split-load", 10, 1_000_000_000, " requests/s"),
         Setting.DownAfterMillis => ("down-after", 1_000, 365 * 86_400_000L, " ms"),
@@ -90,6 +102,10 @@ public sealed record ClusterSettings(int Replicas)
         if (setting == Setting.Leaders) return ClusterState.GatherVersion;
         return setting >= Setting.HistoryMillis ? ClusterState.BudgetVersion : ClusterState.ControlledVersion;
     }
+
+    /// <summary>Tells whether <see cref="Replicas"/> follows the number of nodes.</summary>
+    /// <param name="byOption">Whether the node that asks runs with <c>--replicas all</c>.</param>
+    public bool ReplicatesEverywhere(bool byOption) => AllReplicas ?? byOption;
 
     public ClusterSettings With(Setting setting, long value) => setting switch
     {

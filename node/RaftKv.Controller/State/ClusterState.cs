@@ -43,6 +43,9 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>From this cluster version on, every node is fit for large shards, and those may split to even out the nodes.</summary>
     public const byte LargeShardsVersion = CountedExpiryVersion;
 
+    /// <summary>From this cluster version on, the state may have <see cref="ClusterSettings.AllReplicas"/> and a split-up.</summary>
+    public const byte GrowthVersion = CountedExpiryVersion;
+
     public const byte NewestVersion = CountedExpiryVersion;
 
     /// <summary>Operations that have ended are forgotten when so many have ended after them.</summary>
@@ -186,6 +189,15 @@ public sealed record ClusterState(ClusterSettings Settings)
 
     internal IEnumerable<NodeRecord> StayingWithout(NodeId leaving) =>
         Nodes.Values.Where(node => node.Id != leaving && node.State == NodeState.Active);
+
+    /// <summary>Tells whether <see cref="ClusterSettings.AllReplicas"/> may be set. A restored cluster can have it at once.</summary>
+    internal bool CanStoreAllReplicas()
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.ReplicasFixedBeforeUpgrade)) return true;
+#endif
+        return Version >= GrowthVersion || Settings.AllReplicas is not null;
+    }
 
     /// <summary>Returns the setting <c>replicas</c> after a node's removal, which lowers it under <c>--replicas all</c>.</summary>
     internal int ReplicasWithout(NodeId leaving, bool lowersReplicas) =>

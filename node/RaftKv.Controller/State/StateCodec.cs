@@ -12,6 +12,7 @@ namespace RaftKv.Controller;
 ///            format 4, only if it has one of these: the same | <see cref="Reopening"/> (optional) | list of <see cref="Comparison"/>
 ///            format 5, only if one of these is not the default: the same | the settings' <see cref="EntryLimit"/> | leaders u8
 ///                      | list of <see cref="Quota"/>
+///            format 6, only if the settings have it: the same | all replicas u8
 ///            format + 64: the unstarted members (list of <see cref="MemberEntry"/>) follow the operations
 /// state:     the change that makes it of nothing, with its number as the basis | last operation id u64 | last shard id u64
 /// settings:  replicas u32 | max shard bytes u64 | split load u64 | down after ms u64 | flags u8: 1 balance, 2 inherited size
@@ -32,6 +33,7 @@ public static class StateCodec
     private const byte SequenceFormat = 3;
     private const byte RecoveryFormat = 4;
     private const byte EntryLimitFormat = 5;
+    private const byte ReplicasFormat = 6;
 
     /// <summary>Entries that begin with 128 or more are of other kinds: see <see cref="ControllerMachine"/>.</summary>
     private const byte UnstartedFlag = 64;
@@ -64,12 +66,14 @@ public static class StateCodec
 
     public static void Write(ByteWriter writer, ClusterChange change)
     {
+        bool? allReplicas = change.Settings?.AllReplicas;
         bool hasLimit = change.Settings is { } set
-            && (set.EntryLimit != EntryLimit.Default || set.Leaders != LeaderPolicy.Gather || set.Quotas.Count > 0);
+            && (allReplicas is not null || set.EntryLimit != EntryLimit.Default || set.Leaders != LeaderPolicy.Gather || set.Quotas.Count > 0);
         bool hasRecovery = hasLimit || change.Reopening is not null || change.Comparisons.Count > 0;
         bool hasSequence = hasRecovery || change.Since is not null || change.Settings?.Revisions is not null;
         bool isExtended = hasSequence || change.Alarms is not null || change.Settings?.History is not null;
-        byte format = hasLimit ? EntryLimitFormat
+        byte format = allReplicas is not null ? ReplicasFormat
+            : hasLimit ? EntryLimitFormat
             : hasRecovery ? RecoveryFormat
             : hasSequence ? SequenceFormat
             : isExtended ? ExtendedFormat : Format;
@@ -94,14 +98,15 @@ public static class StateCodec
         writer.Raw(change.Settings!.EntryLimit.Encode());
         writer.U8((byte)change.Settings.Leaders);
         change.Settings.Quotas.Write(writer);
+        if (allReplicas is { } isAll) writer.Flag(isAll);
     }
 
     public static ClusterChange ReadChange(ref ByteReader reader)
     {
         byte first = reader.U8();
         int format = first & ~UnstartedFlag;
-        if (format is < Format or > EntryLimitFormat)
-            throw new MalformedException($"cluster state of format {first}, this build knows {Format} to {EntryLimitFormat}");
+        if (format is < Format or > ReplicasFormat)
+            throw new MalformedException($"cluster state of format {first}, this build knows {Format} to {ReplicasFormat}");
         ClusterChange change = new(reader.U64())
         {
             Version = reader.U8(),
@@ -134,6 +139,7 @@ public static class StateCodec
             EntryLimit = EntryLimit.Read(ref reader),
             Leaders = reader.OneOf<LeaderPolicy>(),
             Quotas = QuotaSet.Read(ref reader),
+            AllReplicas = format == ReplicasFormat ? reader.Flag() : null,
         };
         return change;
     }

@@ -22,7 +22,8 @@ internal sealed partial class StartSettings(NodeOptions options, ControllerClien
             // Another starting node may overwrite either. Only the replicas are set again, because all nodes agree on their number.
             List<(Setting, long)> settings = [.. isHistorySet ? [] : HistoryFor(controller.State), .. ReplicasFor(controller.State)];
             if (settings.Count == 0) return;
-            CommandResult result = await controller.AskAsync(new Command(CommandKind.Configure) { Settings = settings }, TimeoutMillis);
+            Command configure = new(CommandKind.Configure) { Settings = settings, Node = options.Name };
+            CommandResult result = await controller.AskAsync(configure, TimeoutMillis);
             if (result is not { Error: null, Operation.Note: var note }) continue;
             isHistorySet = true;
             Applied(note);
@@ -41,9 +42,9 @@ internal sealed partial class StartSettings(NodeOptions options, ControllerClien
 
     private IEnumerable<(Setting, long)> ReplicasFor(ClusterState state)
     {
-        long nodes = Math.Min(
-            state.Members.Count(static node => node.State == NodeState.Active), ClusterSettings.Describe(Setting.Replicas).Max);
-        if (options.ReplicatesEverywhere && nodes > state.Settings.Replicas) yield return (Setting.Replicas, nodes);
+        int nodes = Math.Min(state.ActiveNodes, ClusterSettings.MaxReplicas);
+        if (state.Settings.ReplicatesEverywhere(options.ReplicatesEverywhere) && nodes > state.Settings.Replicas)
+            yield return (Setting.Replicas, nodes);
     }
 
     [LoggerMessage(1, LogLevel.Information, "This node's options have changed the cluster's settings: {Settings}")]

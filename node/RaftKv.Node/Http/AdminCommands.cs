@@ -81,7 +81,8 @@ internal static class AdminCommands
     private static Command Configure(ConfigRequest config)
     {
         List<(Setting, long)> settings = [];
-        if (config.Replicas is { } replicas) settings.Add((Setting.Replicas, replicas));
+        if (config.AllReplicas == true) settings.Add((Setting.Replicas, ClusterSettings.EveryNode));
+        else if (config.Replicas is { } replicas) settings.Add((Setting.Replicas, replicas));
         if (config.MaxShardBytes is { } bytes) settings.Add((Setting.MaxShardBytes, bytes));
         if (config.SplitLoad is { } load) settings.Add((Setting.SplitLoad, load));
         if (config.DownAfterMillis is { } millis) settings.Add((Setting.DownAfterMillis, millis));

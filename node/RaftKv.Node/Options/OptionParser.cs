@@ -133,8 +133,8 @@ internal static class OptionParser
                 OptionTable.InitialCluster, $"this node, {name}, is not among them; to add it to a running cluster, use --join");
         if (founders is not null && ContradictionIn(founders, options) is { } other) throw read.Wrong(OptionTable.AdvertisePeer, other);
         if (options.InitialCluster is { } others && SwappedPortsIn(others, options) is { } swap) throw new OptionException(swap);
-        long everywhere = Math.Min(options.InitialCluster?.Count ?? 1, ClusterSettings.Describe(Setting.Replicas).Max);
-        if (options.ReplicatesEverywhere) return options with { Replicas = (int)everywhere };
+        int everywhere = Math.Min(options.InitialCluster?.Count ?? 1, ClusterSettings.MaxReplicas);
+        if (options.ReplicatesEverywhere) return options with { Replicas = everywhere };
         return options with { Replicas = (int?)read.Number(OptionTable.Replicas, 1, founders?.Count ?? int.MaxValue) };
     }
 

@@ -10,7 +10,7 @@ using RaftKv.Raft;
 namespace RaftKv.Node.Services;
 
 /// <summary>Shows what the controller knows, and changes the cluster. Every method throws <see cref="ApiException"/>.</summary>
-/// <param name="replicatesEverywhere">Whether the setting <c>replicas</c> follows the number of nodes.</param>
+/// <param name="replicatesEverywhere">Whether this node runs with <c>--replicas all</c>.</param>
 internal sealed class Administration(
     ControllerClient controller, RequestDispatcher dispatcher, Access access, LiveMap map, bool replicatesEverywhere)
 {
@@ -91,14 +91,13 @@ internal sealed class Administration(
         int leftMillis = caller.RemainingMillis;
         if (command.Settings.Any(one => one.Setting >= Setting.HistoryMillis) && !await IsUpgradedAsync(leftMillis, needsAnswer: true))
             throw new ApiException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with the settings of history");
-        if (command.Kind is CommandKind.Remove or CommandKind.Undrain or CommandKind.Cancel)
-            command = command with { ReplicatesEverywhere = replicatesEverywhere };
+        command = command with { ReplicatesEverywhere = replicatesEverywhere };
         if (command.Kind == CommandKind.Trust) await ExpectComparingAsync(leftMillis);
 
         // A controller of an older release drops a command that it does not know, and would seem to be down.
         ulong? oldestRevision = null;
         if (command.Kind is CommandKind.Finalize or CommandKind.Merge or CommandKind.MergeDown
-            || command.Settings.Any(one => one.Setting is Setting.EntryBytes or Setting.Leaders))
+            || command.Settings.Any(one => one is (Setting.EntryBytes or Setting.Leaders, _) or (_, ClusterSettings.EveryNode)))
         {
             ClusterView before = await ViewAsync(caller);
             string[] outdated = await controller.OutdatedNodesAsync(command.Kind);

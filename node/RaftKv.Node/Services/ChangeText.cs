@@ -41,6 +41,7 @@ internal static class ChangeText
 
     private static string Of(Setting setting, long value) => $"{ClusterSettings.Describe(setting).Name}=" + setting switch
     {
+        Setting.Replicas when value == ClusterSettings.EveryNode => "all",
         Setting.Balance => value == 0 ? "off" : "on",
         Setting.Revisions => RevisionScopes.WordOf((RevisionScope)value),
         Setting.Leaders => LeaderPolicies.WordOf((LeaderPolicy)value),

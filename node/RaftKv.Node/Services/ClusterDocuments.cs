@@ -56,6 +56,7 @@ internal static class ClusterDocuments
             HistoryMillis = history.Millis == Kv.HistoryRule.UntilCompact ? 0 : history.Millis,
             HistoryRevisions = history.Revisions,
             MaxHistoryBytes = history.Bytes,
+            AllReplicas = settings.AllReplicas,
             MaxEntryBytes = settings.EntryLimit.Bytes,
             Leaders = LeaderPolicies.WordOf(settings.Leaders),
             Revisions = RevisionScopes.WordOf(view.State.Revisions),

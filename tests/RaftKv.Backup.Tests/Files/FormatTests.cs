@@ -81,6 +81,21 @@ public sealed partial class FormatTests
         Assert.Equal(LeaderPolicy.Spread, restored.Settings.Leaders);
     }
 
+    [Theory]
+    [InlineData(null, 3, null)]
+    [InlineData(false, 3, false)]
+    [InlineData(false, 1, null)]
+    [InlineData(true, 4, true)]
+    [InlineData(true, 3, null)]
+    public void An_operators_choice_of_replicas_is_restored_unless_the_plan_has_fewer(bool? isAll, int planned, bool? restored)
+    {
+        MultiRaft.Wire.ByteWriter records = new();
+        BackupRecords.Write(records, new BackupNote.Settings(Settings with { Settings = new(3) { AllReplicas = isAll } }));
+        var read = (BackupNote.Settings)BackupRecords.NotesOf(records.WrittenMemory).Single();
+        ListedSource source = new() { Settings = read.Cluster.Settings };
+        Assert.Equal(restored, new NewCluster(1, ["n1", "n2", "n3", "n4"], 1, planned, 1).StateFor(source).Settings.AllReplicas);
+    }
+
     [Fact]
     public void Quotas_travel_into_the_restored_cluster_in_a_field_that_earlier_releases_skip()
     {

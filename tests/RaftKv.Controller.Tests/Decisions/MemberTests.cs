@@ -7,11 +7,15 @@ public sealed class MemberTests
 {
     private const string Url = "https://z:2380";
     private static readonly NodeFacts s_joiner = new("z", DiskId: 9, "z:2380");
+    private static readonly Command s_all = new(CommandKind.Configure) { Settings = [(Setting.Replicas, ClusterSettings.EveryNode)] };
+    private static readonly Command s_restart = new(CommandKind.Configure) { Settings = [(Setting.Replicas, 4)], Node = "d" };
     private Script _script = new("nodes a; shards a a*2; release 1.4; ask set Replicas 1");
 
     private ClusterState State => _script.Cluster.State;
 
     private string Listed => string.Concat(MemberList.Of(State).Select(static node => node.Name).Order(StringComparer.Ordinal));
+
+    private (int, bool?) Replicas => (Reloaded().Settings.Replicas, Reloaded().Settings.AllReplicas);
 
     private bool IsLearner => Reloaded().Nodes[s_joiner.Id].IsLearner;
 
@@ -268,6 +272,59 @@ public sealed class MemberTests
         Assert.Equal("abcd", Listed);
         Start();
         Assert.False(IsLearner);
+    }
+
+    [Fact]
+    public void A_fixed_number_of_replicas_survives_a_restart_a_join_a_promotion_and_an_undrain()
+    {
+        _script = new("nodes a b c d; shards abc abc; release 1.5; ask set Replicas 3");
+        Assert.Equal("an operator has set replicas=3", _script.Ask(s_restart).Detail);
+        Start(joiner: new("y", DiskId: 8, "y:2380"));
+        Ask(CommandKind.AddMember, new(7, Url, true));
+        Start();
+        Assert.Null(Ask(CommandKind.PromoteMember, new(7)).Error);
+        _script.Run("ask drain d");
+        Assert.Null(_script.Ask(new(CommandKind.Undrain) { Node = "d", ReplicatesEverywhere = true }).Error);
+        Assert.Equal((3, false), Replicas);
+        Assert.False(IsLearner);
+    }
+
+    /// <summary>No join would raise the number again.</summary>
+    [Fact]
+    public void A_removal_does_not_lower_a_fixed_number_of_replicas()
+    {
+        _script = new("nodes a b c; shards abc abc; release 1.5; ask set Replicas 3");
+        Assert.Contains("needs 3 nodes", Ask(CommandKind.RemoveMember, new(NodeIdentity.IdOf("c"))).Detail);
+        _script.Run("silence c; pass 10");
+        Remove("c");
+        Assert.Equal((3, false), Replicas);
+    }
+
+    [Fact]
+    public void With_replicas_set_to_all_the_number_follows_the_nodes_whatever_their_options_are()
+    {
+        _script = new("nodes a b c d; shards abc abc; release 1.5; ask set Replicas 3");
+        Assert.Equal("replicas=all", _script.Ask(s_all).Operation!.Note);
+        Assert.Equal((4, true), Replicas);
+        Start(replicatesEverywhere: false);
+        Assert.Equal((5, true), Replicas);
+        _script.Run("ask remove d");
+        Assert.Equal((4, true), Replicas);
+    }
+
+    [Fact]
+    public void A_number_of_replicas_from_before_the_upgrade_is_not_fixed()
+    {
+        _script = new("nodes a b c d; shards abc abc; release 1.4; ask set Replicas 3");
+        Assert.Equal((3, null), Replicas);
+        Assert.Same(ErrorCode.UpgradeUnfinished, _script.Ask(s_all).Error);
+        Command three = Script.Parse(["set", "Replicas", "3"]) with { ReplicatesEverywhere = true };
+        Assert.Contains("can undo replicas=3", Assert.Single(Risks.Of(_script.Cluster.View(), three)));
+
+        _script.Run("release 1.5");
+        Assert.Empty(Risks.Of(_script.Cluster.View(), three));
+        _script.Ask(s_restart);
+        Assert.Equal((4, null), Replicas);
     }
 
     private CommandResult Ask(CommandKind kind, MemberEntry member) =>

@@ -103,7 +103,7 @@ public sealed class ApiReferenceTests
         string range = $"{Amount(min, unit)} to {Amount(max, unit)}";
         (string initial, string allowed) = setting switch
         {
-            Setting.Replicas => (AtBootstrap, range),
+            Setting.Replicas => (AtBootstrap, $"{range}, or `all`"),
             Setting.MaxShardBytes => ($"{Amount(ClusterSettings.DefaultShardBytes, unit)} in new clusters", range),
             Setting.SplitLoad => (Amount(defaults.SplitLoad, unit), range),
             Setting.DownAfterMillis => (Amount(defaults.DownAfterMillis, unit), range),

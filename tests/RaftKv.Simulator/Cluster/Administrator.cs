@@ -85,6 +85,8 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
                 To = Any([.. State.Members.Where(node => !shard.IsOn(node.Id))])?.Name ?? "nobody",
             },
             < 10 when State.Shards.Count <= MaxShards && !WouldPartUntagged => Split(shard),
+            10 when world.Options.ChangesMembers && world.Options.Seed % 4 == 1 && State.Version >= ClusterState.GrowthVersion =>
+                new Command(CommandKind.Configure) { Settings = [(Setting.Replicas, world.Options.Replicas)] },
             _ when world.Options.ChangesMembers => null,
             < 14 => new Command(CommandKind.Cancel) { OperationId = Any(State.Open)?.Id ?? State.LastOperationId + 1 },
             < 15 => Empty(),

@@ -32,6 +32,8 @@ internal sealed class MemberOracle(World world, SplitMix random)
 
     public void Check(ClusterState before, ClusterState after)
     {
+        if (after.Settings.AllReplicas == false)
+            Invariant.Holds(after.Settings.Replicas == world.Options.Replicas, $"replicas has become {after.Settings.Replicas}");
         foreach (NodeRecord node in MemberList.Of(after).Where(static node => node.JoinedAt > 0))
         {
             NodeRecord? known = before.Nodes.GetValueOrDefault(node.Id);
@@ -41,7 +43,8 @@ internal sealed class MemberOracle(World world, SplitMix random)
             Invariant.Holds(!isUnpromoted || !after.Uses(node.Id), $"{node.Name} gets replicas without a promotion");
             if (node.State != NodeState.Active || node.IsLearner || !_votingDisks.Add(node.Facts.DiskId)) continue;
             bool votes = after.Shards.Values.All(shard => shard.VotesOn(node.Id));
-            bool isNeeded = world.Options.ReplicatesEverywhere || after.Settings.Replicas >= after.ActiveNodes;
+            bool isNeeded = after.Settings.ReplicatesEverywhere(world.Options.ReplicatesEverywhere)
+                || after.Settings.Replicas >= after.ActiveNodes;
             Invariant.Holds(votes || !isNeeded, $"{node.Name} is listed as a voter too early");
         }
 

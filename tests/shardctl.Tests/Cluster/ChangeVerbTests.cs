@@ -24,6 +24,7 @@ public sealed class ChangeVerbTests
     [InlineData("config set replicas=0 balance=off split-load=50", "PATCH config {'replicas':0,'splitLoad':50,'balance':false}")]
     [InlineData("config set max-shard-size=1.5g down-after=1h30m", "PATCH config {'maxShardBytes':1610612736,'downAfterMillis':5400000}")]
     [InlineData("config set leaders=spread", "PATCH config {'leaders':'spread'}")]
+    [InlineData("config set replicas=all", "PATCH config {'allReplicas':true}")]
     [InlineData("config set max-entry-size=64MiB", "PATCH config {'maxEntryBytes':67108864}")]
     [InlineData("config set max-shard-size=2MB --dry-run", "PATCH config {'maxShardBytes':2000000,'dryRun':true}")]
     public async Task A_command_line_becomes_one_call(string line, string call)

@@ -9,8 +9,10 @@ internal static class AdminFields
     /// <summary>The cluster settings, in the order of <see cref="Controller.Setting"/>.</summary>
     public static readonly ApiField[] Settings =
     [
-        new("replicas",
-            "The replication factor: the number of voting replicas of each shard. You cannot raise it above the number of nodes."),
+        new("replicas, allReplicas",
+            "The [number of voting replicas](../operating/shards.md#replicas) of each shard. You cannot raise it above the number of "
+            + "nodes. In JSON, `all` is `\"allReplicas\":true`, which overrides `replicas`. Responses have `allReplicas` once you have set "
+            + "either."),
         new("maxShardBytes", "A shard splits when its current keys and values exceed this size."),
         new("splitLoad", "A shard splits when it gets more than this many requests per second for a minute."),
         new("downAfterMillis",
