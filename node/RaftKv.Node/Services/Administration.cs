@@ -75,7 +75,7 @@ internal sealed class Administration(
     public Task<TransferJson> PlanTransferAsync(Caller caller, GroupId id, string? to) =>
         OperateAsync(caller, ChangeText.OfTransfer(id.Value, to, isDryRun: true), () => JudgeTransferAsync(caller, id, to));
 
-    /// <summary>Hands all shards to one node, and the sequencer too if that node can take it. False: it is no voter.</summary>
+    /// <summary>Hands a node the shards in which it votes, and the sequencer too if it can take that. False: it can lead nothing.</summary>
     public Task<bool> TryTransferAllAsync(Caller caller, ulong memberId) => OperateAsync(
         caller, $"transfer the leadership of all shards to member {memberId:x}", () => TrySubmitTransfersAsync(caller, memberId),
         errorOf: static isMember => isMember ? null : ErrorCode.NoSuchNode);
@@ -204,15 +204,19 @@ internal sealed class Administration(
     {
         ClusterState state = controller.State;
         if (MemberList.Find(state, memberId) is not { Id: var to, IsLearner: false }) return false;
-        foreach (ShardDescription shard in map.Current.Shards) await dispatcher.AskAsync(caller, KvRequest.TransferTo(to), shard.Range.Start);
+
+        // The map may know of a split before the state does, so ranges are compared instead of IDs.
+        ShardRecord[] held = [.. state.Shards.Values.Where(shard => !shard.Id.IsController && shard.VotesOn(to))];
+        foreach (ShardDescription shard in map.Current.Shards.Where(shard => held.Any(one => one.Range.Contains(shard.Range.Start))))
+            await dispatcher.AskAsync(caller, KvRequest.TransferTo(to), shard.Range.Start);
         bool canBeSequencer = state.Since is not null && state.Shards[GroupId.Controller].VotesOn(to);
-        if (!canBeSequencer) return true;
+        if (!canBeSequencer) return held.Length > 0;
         try
         {
             Caller briefly = caller with { Expiry = Math.Min(caller.Expiry, BootClock.DeadlineIn(SequencerMoveMillis)) };
             await MoveControllerLeaderAsync(briefly, state.NameOf(to));
         }
-        catch (ApiException)
+        catch (ApiException) when (held.Length > 0)
         {
             // The shards have moved, which is all that the call promises. The controller may be holding an election just now.
         }

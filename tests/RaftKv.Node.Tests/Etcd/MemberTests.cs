@@ -87,6 +87,21 @@ public sealed class MemberTests
         }
     }
 
+    [Fact, Trait("Stage", "long")]
+    public async Task MoveLeader_moves_the_shards_that_its_target_holds()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(3, 3, "--replicas", "2");
+        await cluster.SettledAsync();
+        using EtcdClient client = new(cluster.Nodes[0].Url);
+        foreach (NodeUnderTest node in cluster.Nodes)
+        {
+            MoveLeaderRequest move = new() { TargetID = Contracts.NodeIdentity.IdOf(node.Name) };
+            await client.CallAsync<MoveLeaderRequest, MoveLeaderResponse>("Maintenance", "MoveLeader", move);
+            var groups = (await Client.GetJsonAsync(node.Url, "/v1/status")).GetProperty("groups").EnumerateArray();
+            Assert.Equal([node.Name, node.Name], groups.Select(group => group.GetProperty("leader").GetString()));
+        }
+    }
+
     private static async Task ExpectOwnWritesAsync(EtcdClient client)
     {
         for (int i = 0; i < 20; i++)
