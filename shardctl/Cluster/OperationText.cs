@@ -25,7 +25,7 @@ internal static class OperationText
             _ => $"would cancel operation {plan.Id}: {What(plan)}",
         });
         DrawRemaining(screen, plan);
-        if (plan.State == OperationStates.Planned) DrawMerge(screen, plan);
+        if (plan.State == OperationStates.Planned) DrawWork(screen, plan);
         foreach (string warning in plan.Warnings ?? []) screen.Line($"Warning: {warning}", "yellow");
         screen.Line(DryRunNote, "grey");
     }
@@ -38,7 +38,7 @@ internal static class OperationText
     {
         if (operation.State == OperationStates.Done) return "";
         if (operation.Remaining is { } remaining) return ProgressOfDrain(remaining);
-        string? step = operation.Note ?? ProgressOfMerge(operation) ?? operation.Stage switch
+        string? step = operation.Note ?? ProgressOfResizing(operation) ?? operation.Stage switch
         {
             "add-learner" => "step 1 of 4, add a replica",
             "catch-up" => "step 2 of 4, copy the data",
@@ -49,16 +49,16 @@ internal static class OperationText
         return string.Join("; ", new[] { step, operation.WaitsFor is null ? null : $"waits for {operation.WaitsFor}" }.OfType<string>());
     }
 
-    private static string? ProgressOfMerge(OperationInfo operation) => operation switch
+    private static string? ProgressOfResizing(OperationInfo operation) => operation switch
     {
-        { ShardCount: { } count } => $"the cluster has {count} shards",
+        { ShardCount: { } count } => $"the cluster has {Count(count, "shard")}",
         { Bytes: { } bytes } => $"the absorbed shard takes about {StatusVerb.Size(bytes)}",
         _ => null,
     };
 
     private static string ProgressOfDrain(IReadOnlyList<RemainingReplica> remaining)
     {
-        string left = $"{remaining.Count} {(remaining.Count == 1 ? "replica" : "replicas")} left";
+        string left = $"{Count(remaining.Count, "replica")} left";
         RemainingReplica? stuck = remaining.FirstOrDefault(replica => replica is { To: null, WaitsFor: not null });
         return stuck is null ? left : $"{left}; shard {stuck.Shard} waits for {stuck.WaitsFor}";
     }
@@ -70,6 +70,7 @@ internal static class OperationText
         { Kind: "move" } => $"move shard {operation.Shard} from {operation.From} to {operation.To}",
         { Kind: "split", Child: null } => $"split shard {operation.Shard} at {StatusVerb.Short(operation.At!)}",
         { Kind: "split" } => $"split shard {operation.Shard} at {StatusVerb.Short(operation.At!)}, making shard {operation.Child}",
+        { Kind: "split-up" } => $"split up to {operation.UpTo} shards",
         { Kind: "merge" } => $"merge shard {operation.Source} into shard {operation.Shard}",
         { Kind: "merge-down" } => $"merge down to {operation.DownTo} shards",
         { Kind: "transfer" } => $"hand shard {operation.Shard} to {operation.To}",
@@ -77,13 +78,13 @@ internal static class OperationText
         _ => $"{operation.Kind} {operation.Node}",
     };
 
-    private static void DrawMerge(Screen screen, OperationInfo plan)
+    private static void DrawWork(Screen screen, OperationInfo plan)
     {
         if (plan.Bytes is { } bytes) screen.Line($"Shard {plan.Source} holds about {StatusVerb.Size(bytes)}, which would be copied.");
         if (plan.OldestRevision is { } oldest) screen.Line($"The oldest readable revision of the merged shard would be {oldest}.");
         if (plan.ShardCount is not { } count) return;
-        int merges = count - plan.DownTo!.Value;
-        screen.Line($"The cluster has {count} shards, so this takes {merges} {(merges == 1 ? "merge" : "merges")}.");
+        string steps = plan.UpTo is { } goal ? Count(goal - count, "split") : Count(count - plan.DownTo!.Value, "merge");
+        screen.Line($"The cluster has {Count(count, "shard")}, so this takes {steps}.");
         if (plan.WaitsFor is { } awaited) screen.Line($"It would wait for {awaited}.");
     }
 
@@ -103,6 +104,8 @@ internal static class OperationText
         operation.EndedAt is { } ended ? StatusVerb.Duration(Math.Max(0, (long)(ended - operation.StartedAt).TotalMilliseconds)) : "-",
         Progress(operation),
     ];
+
+    private static string Count(int number, string noun) => $"{number} {noun}{(number == 1 ? "" : "s")}";
 
     private static string ColourOf(OperationInfo operation) =>
         operation.State switch { OperationStates.Done => "green", OperationStates.Running => "cyan", _ => "yellow" };

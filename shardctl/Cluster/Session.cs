@@ -53,11 +53,16 @@ internal sealed class Session(Screen screen, ParseResult line) : IDisposable
         if (outcome == RequestOutcome.Unknown)
             return new(ExitCode.OutcomeUnknown, $"{verb}: outcome unknown ({error}); look at 'shardctl {look}' before you repeat it");
 
-        // Release 1.2 takes the word merge in /v1/admin/shards/merge for a shard's id, and answers that it cannot be posted to.
-        if (verb == "shard merge" && (error.Code == ErrorCode.NoSuchRoute.Code || error.Status == 405))
-            return new(ExitCode.Unhealthy, $"{verb}: {error.Endpoint} runs a release without merges; upgrade all nodes first");
-        if (verb == "upgrade finalize") feature = "--hold-upgrade";
-        return error.Code == ErrorCode.NoSuchRoute.Code
+        // An older release takes the last word of /v1/admin/shards/merge or /split for a shard's id, which cannot be posted to.
+        bool isTakenForShard = error.Status == 405 && verb is "shard merge" or "shard split";
+        feature = verb switch
+        {
+            "shard merge" => "merges",
+            "shard split" when isTakenForShard => "--up-to",
+            "upgrade finalize" => "--hold-upgrade",
+            _ => feature,
+        };
+        return isTakenForShard || error.Code == ErrorCode.NoSuchRoute.Code
             ? new(ExitCode.Unhealthy, $"{verb}: {error.Endpoint} runs a release without {feature}; upgrade all nodes first")
             : Outcomes.Failure(outcome, error, verb, Endpoints);
     }

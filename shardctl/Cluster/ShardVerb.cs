@@ -34,13 +34,18 @@ internal static class ShardVerb
         {
             shard, at, byLoad, confirm,
         };
+        Option<int?> upTo = AddCount(command, shard, "--up-to", "Split shards as evenly as possible, until there are this many.");
         command.Validators.Add(line =>
         {
             if (line.GetResult(at) is not null && line.GetValue(byLoad)) line.AddError("--at and --by-load both say where to cut.");
+            else if (line.GetResult(upTo) is not null && (line.GetResult(at) is not null || line.GetValue(byLoad)))
+                line.AddError("--up-to chooses its own cuts, so it takes neither --at nor --by-load.");
         });
         return Change.Verb(command, (session, isDryRun) =>
         {
             ParseResult line = session.Line;
+            if (line.GetValue(upTo) is { } count)
+                return session.Client.SplitShardsAsync(new SplitUpRequest(count, line.GetValue(confirm)) { DryRun = isDryRun });
             SplitRequest split = new(line.GetValue(at), line.GetValue(byLoad), line.GetValue(confirm)) { DryRun = isDryRun };
             return session.Client.SplitShardAsync(line.GetValue(shard), split);
         });
@@ -49,22 +54,12 @@ internal static class ShardVerb
     private static Command CreateMerge()
     {
         Argument<ulong> shard = Subjects.Shard();
-        shard.Arity = ArgumentArity.ZeroOrOne;
-        Option<int?> downTo = new("--down-to")
-        {
-            Description = "Merge neighbouring shards, the narrowest first, until this many are left. The minimum is 2.",
-            HelpName = "COUNT",
-            CustomParser = ShardCount,
-        };
         Command command = new("merge", "Merge a shard into its lower neighbour. The first shard absorbs its upper neighbour instead.")
         {
-            shard, downTo,
+            shard,
         };
-        command.Validators.Add(line =>
-        {
-            bool hasShard = line.GetResult(shard) is { Tokens.Count: > 0 };
-            if (hasShard == (line.GetResult(downTo) is not null)) line.AddError("Give either a shard or --down-to.");
-        });
+        Option<int?> downTo = AddCount(
+            command, shard, "--down-to", "Merge neighbouring shards, the narrowest first, until this many are left. The minimum is 2.");
         return Change.Verb(command, (session, isDryRun) => session.Line.GetValue(downTo) is { } count
             ? session.Client.MergeShardsAsync(new MergeDownRequest(count) { DryRun = isDryRun })
             : session.Client.MergeShardAsync(session.Line.GetValue(shard), new MergeRequest { DryRun = isDryRun }));
@@ -83,12 +78,26 @@ internal static class ShardVerb
         });
     }
 
-    private static int? ShardCount(ArgumentResult argument)
+    /// <summary>Adds an option that names a number of shards to reach, and that takes the place of the shard.</summary>
+    private static Option<int?> AddCount(Command command, Argument<ulong> shard, string name, string description)
+    {
+        Option<int?> count = new(name) { Description = description, HelpName = "COUNT", CustomParser = given => ShardCount(name, given) };
+        shard.Arity = ArgumentArity.ZeroOrOne;
+        command.Options.Add(count);
+        command.Validators.Add(line =>
+        {
+            bool hasShard = line.GetResult(shard) is { Tokens.Count: > 0 };
+            if (hasShard == (line.GetResult(count) is not null)) line.AddError($"Give either a shard or {name}.");
+        });
+        return count;
+    }
+
+    private static int? ShardCount(string name, ArgumentResult argument)
     {
         const int Min = Controller.ClusterState.MinShardsAfterMerge;
         string text = argument.Tokens[0].Value;
         if (int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int count) && count >= Min) return count;
-        argument.AddError($"--down-to {text}: must be a number of shards, and at least {Min}.");
+        argument.AddError($"{name} {text}: must be a number of shards, and at least {Min}.");
         return null;
     }
 

@@ -38,6 +38,7 @@ internal sealed class Script
             ByLoad = rest is ["by-load"],
             IsConfirmed = rest is ["confirm"],
         },
+        ["split-up", var count, .. var rest] => new(CommandKind.SplitUp) { ShardCount = int.Parse(count), IsConfirmed = rest is [_] },
         ["merge", var shard] => new(CommandKind.Merge) { Shard = Group(shard) },
         ["merge-down", var count] => new(CommandKind.MergeDown) { ShardCount = int.Parse(count) },
         ["set", var name, var value] => new(CommandKind.Configure) { Settings = [(Enum.Parse<Setting>(name), long.Parse(value))] },

@@ -485,6 +485,9 @@ public enum Mutant
     /// <summary>An operator's number of replicas is stored as such while nodes may still go back to release 1.4.</summary>
     ReplicasFixedBeforeUpgrade,
 
+    /// <summary>A split-up is recorded while nodes may still go back to release 1.4.</summary>
+    SplitUpBeforeUpgrade,
+
     /// <summary>An upgraded cluster takes the entry limit of its smallest node, as a new one does.</summary>
     UpgradeLowersEntryLimit,
 

@@ -17,6 +17,7 @@ namespace RaftKv.Client;
 [JsonSerializable(typeof(OperationInfos))]
 [JsonSerializable(typeof(ChangeRequest))]
 [JsonSerializable(typeof(SplitRequest))]
+[JsonSerializable(typeof(SplitUpRequest))]
 [JsonSerializable(typeof(MergeRequest))]
 [JsonSerializable(typeof(MergeDownRequest))]
 [JsonSerializable(typeof(MoveRequest))]

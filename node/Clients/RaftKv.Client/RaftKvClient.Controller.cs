@@ -63,6 +63,10 @@ public sealed partial class RaftKvClient
     public Task<AdminResult<OperationInfo>> SplitShardAsync(ulong shard, SplitRequest split, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Post, $"shards/{shard}/split", split, AdminJson.Default.SplitRequest, cancellation);
 
+    /// <summary>Starts to split shards up to a given number. Use <see cref="GetOperationAsync"/> to follow the progress.</summary>
+    public Task<AdminResult<OperationInfo>> SplitShardsAsync(SplitUpRequest split, CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Post, "shards/split", split, AdminJson.Default.SplitUpRequest, cancellation);
+
     /// <summary>Starts to merge a shard with its neighbour. Use <see cref="GetOperationAsync"/> to follow the progress.</summary>
     public Task<AdminResult<OperationInfo>> MergeShardAsync(ulong shard, MergeRequest merge, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Post, $"shards/{shard}/merge", merge, AdminJson.Default.MergeRequest, cancellation);

@@ -102,7 +102,7 @@ public sealed record ClusterConfig(int Replicas, long MaxShardBytes, long SplitL
 
 /// <summary>One change of the cluster.</summary>
 /// <param name="Id">Counts from 1. It is 0 for an operation that a dry run has only planned.</param>
-/// <param name="Kind">move, split, merge, merge-down, drain, remove, join, undrain, configure or transfer.</param>
+/// <param name="Kind">move, split, split-up, merge, merge-down, drain, remove, join, undrain, configure or transfer.</param>
 /// <param name="State">One of <see cref="OperationStates"/>.</param>
 /// <param name="Reason">operator, or why the controller began it.</param>
 /// <param name="Node">The node that is drained, removed, admitted or undrained.</param>
@@ -138,7 +138,11 @@ public sealed record OperationInfo(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public int? DownTo { get; init; }
 
-    /// <summary>The current number of shards, without shard 0, while a merge-down is open or planned.</summary>
+    /// <summary>The number of shards that a split-up is to reach.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public int? UpTo { get; init; }
+
+    /// <summary>The current number of shards, without shard 0, while a merge-down or split-up is open or planned.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public int? ShardCount { get; init; }
 

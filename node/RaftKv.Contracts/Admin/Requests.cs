@@ -13,6 +13,11 @@ public record ChangeRequest
 /// <param name="Confirm">Split even the cluster's only shard. Without it, the refusal says what that changes.</param>
 public sealed record SplitRequest(string? At = null, bool ByLoad = false, bool Confirm = false) : ChangeRequest;
 
+/// <summary>Splits shards, as evenly as their boundaries allow, until there are <paramref name="UpTo"/>. It needs release 1.5.</summary>
+/// <param name="UpTo">At least the current number. Shard 0 does not count.</param>
+/// <param name="Confirm">Split even the cluster's only shard. Without it, the refusal says what that changes.</param>
+public sealed record SplitUpRequest(int UpTo, bool Confirm = false) : ChangeRequest;
+
 /// <summary>Merges a shard into its lower neighbour. The first shard has none, and absorbs its upper neighbour instead.</summary>
 public sealed record MergeRequest : ChangeRequest;
 

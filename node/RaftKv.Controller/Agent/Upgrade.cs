@@ -23,7 +23,10 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
             "calls with fewer round trips", "leaders that stay with the sequencer", "etcd's member add, promote and update",
             "quotas and shardctl du",
         ]),
-        (ClusterState.CountedExpiryVersion, "1.5", ["expiry that uses fewer revisions", "a replicas setting that overrides --replicas"]),
+        (ClusterState.CountedExpiryVersion, "1.5",
+        [
+            "expiry that uses fewer revisions", "a replicas setting that overrides --replicas", "shard split --up-to",
+        ]),
     ];
 
     /// <summary>Returns the newest version that every node knows, or the current one while a node holds the upgrade.</summary>

@@ -30,6 +30,8 @@ public static class Bookkeeping
                 OperationKind.Split => FollowSplit(view, operation, change),
                 OperationKind.Merge => Merges.Follow(view, operation, change),
                 OperationKind.MergeDown => MergeDown.Follow(view, operation, change),
+                OperationKind.SplitUp =>
+                    view.State.DataShards < operation.ShardCount ? operation : operation with { State = OperationState.Done },
                 OperationKind.Drain or OperationKind.Remove => FollowDrain(view, operation, change),
                 _ => throw new InvariantViolatedException($"operation {operation.Id} is an open {operation.Kind}"),
             };

@@ -47,6 +47,9 @@ public enum CommandKind : byte
     /// <summary>This kind and the next one have a <see cref="Command.Quota"/>, and need a controller of release 1.4.</summary>
     SetQuota,
     RemoveQuota,
+
+    /// <summary>Splits shards until there are <see cref="Command.ShardCount"/>. It needs a controller of release 1.5.</summary>
+    SplitUp,
 }
 
 /// <summary>What an operator or a new node asks of the controller. Each kind reads only the members that name it.</summary>
@@ -96,7 +99,7 @@ public sealed record Command(CommandKind Kind)
     /// <summary>RaiseAlarm, DisarmAlarm.</summary>
     public Alarm? Alarm { get; init; }
 
-    /// <summary>MergeDown.</summary>
+    /// <summary>MergeDown, SplitUp.</summary>
     public int ShardCount { get; init; }
 
     public MemberEntry? Member { get; init; }
@@ -106,6 +109,8 @@ public sealed record Command(CommandKind Kind)
     private bool HasMember => Kind is >= CommandKind.AddMember and <= CommandKind.RemoveMember;
 
     private bool IsAboutNodes => HasMember || Kind is CommandKind.Join or CommandKind.Undrain or CommandKind.Remove or CommandKind.Cancel;
+
+    private bool HasShardCount => Kind is CommandKind.MergeDown or CommandKind.SplitUp;
 
     private bool HasQuota => Kind is CommandKind.SetQuota or CommandKind.RemoveQuota;
 
@@ -131,14 +136,14 @@ public sealed record Command(CommandKind Kind)
         if (HasMember) MemberEntry.Write(writer, Member!);
         if (HasQuota) Kv.Quota.Write(writer, Quota!);
         if (HasAlarm) Alarm.Write(writer, Alarm!);
-        if (Kind == CommandKind.MergeDown) writer.U32((uint)ShardCount);
+        if (HasShardCount) writer.U32((uint)ShardCount);
     }
 
     internal static Command Read(ref ByteReader reader)
     {
         Command command = ReadCommon(ref reader);
         if (command.IsAboutNodes) command = command with { ReplicatesEverywhere = command.IsConfirmed, IsConfirmed = false };
-        if (command.Kind == CommandKind.MergeDown) return command with { ShardCount = (int)reader.U32() };
+        if (command.HasShardCount) return command with { ShardCount = (int)reader.U32() };
         if (command.HasMember) return command with { Member = MemberEntry.Read(ref reader) };
         if (command.HasQuota) return command with { Quota = Kv.Quota.Read(ref reader) };
         return command.HasAlarm ? command with { Alarm = Alarm.Read(ref reader) } : command;

@@ -46,6 +46,7 @@ public sealed partial class Decision
             CommandKind.Remove => OnNode(command.Node, node => Remove(node, ReasonToRemove(node), command.ReplicatesEverywhere)),
             CommandKind.Move => OnNode(command.Node, from => OnNode(command.To, to => OnShard(command, shard => Move(shard, from, to)))),
             CommandKind.Split => OnShard(command, shard => Split(shard, command)),
+            CommandKind.SplitUp => SplitUpTo(command.ShardCount, command.IsConfirmed),
             CommandKind.Merge => OnShard(command, shard => RefusalOfMerging(outdated) ?? Merge(shard)),
             CommandKind.MergeDown => MergeDownTo(command.ShardCount, outdated),
             CommandKind.Configure => Configure(command.Settings, command.IsConfirmed, isByOperator: command.Node.Length == 0),
@@ -117,9 +118,33 @@ public sealed partial class Decision
         ulong at = wanted - (wanted % ShardRecord.CutStep);
         if (!shard.CanCutAt(at)) return Refused($"the cut {at:x16} is not inside {shard.Range} of shard {id}; cuts are multiples of 2^24");
         if (LostQuorum(shard) is { } lost) return Refused(lost);
+        return BeginSplitting(ClusterOperation.Split(shard, at, OperationReason.Operator), command.IsConfirmed);
+    }
+
+    /// <summary>The same request finds its open operation, and succeeds if the goal is reached, so a script can repeat it.</summary>
+    private CommandResult SplitUpTo(int count, bool isConfirmed)
+    {
+        if (count is < 2 or > SplitUp.MaxShards)
+            return new(ErrorCode.BadArgument, $"the number of shards is {count}, and must be 2 to {SplitUp.MaxShards}");
+        bool isUpgraded = State.Version >= ClusterState.GrowthVersion;
+#if MUTANTS
+        isUpgraded |= Mutants.On(Mutant.SplitUpBeforeUpgrade);
+#endif
+        if (!isUpgraded) return CommandResult.TooEarly(State, "shards can be split up to a number once the upgrade to 1.5 is final");
+        if (State.OpenResizing() is { } first)
+            return first.Kind == OperationKind.SplitUp && first.ShardCount == count ? Accepted(first) : BusyResizing(first);
+        if (State.Open.FirstOrDefault(static open => open.Kind == OperationKind.Merge) is { } merge)
+            return new(ErrorCode.ShardBusy, $"shard {merge.Source.Value} is being merged by operation {merge.Id}", merge);
+        if (count < State.DataShards)
+            return Refused($"the cluster has {State.DataShards} shards; to get fewer, run: shardctl shard merge --down-to {count}");
+        return BeginSplitting(new ClusterOperation(OperationKind.SplitUp, OperationReason.Operator) { ShardCount = count }, isConfirmed);
+    }
+
+    private CommandResult BeginSplitting(ClusterOperation planned, bool isConfirmed)
+    {
         bool adopts = State is { HasOneShard: true, Revisions: RevisionScope.Cluster, Version: >= ClusterState.BudgetVersion };
-        if (adopts && command.IsConfirmed) Change.Settings = State.Settings with { Revisions = RevisionScope.Cluster };
-        if (!State.HasOneShard || command.IsConfirmed) return Begin(ClusterOperation.Split(shard, at, OperationReason.Operator));
+        if (adopts && isConfirmed) Change.Settings = State.Settings with { Revisions = RevisionScope.Cluster };
+        if (!State.HasOneShard || isConfirmed) return Begin(planned);
         if (adopts) return Refused($"this is the only shard, and a split cannot be undone. Afterwards {WithOneSequence}. Confirm it with --confirm");
         return Refused("this is the only shard, and a split cannot be undone. Afterwards transactions and etcd's Range, DeleteRange and "
             + "Txn work only on one key or on keys with the same {tag}, and etcd's Compact and HashKV end. Watches of ranges, "
@@ -127,9 +152,13 @@ public sealed partial class Decision
     }
 
     private CommandResult? RefusalOfMerging(string[] outdated) =>
-        State.Open.FirstOrDefault(static open => open.Kind == OperationKind.MergeDown) is { } first
-            ? new(ErrorCode.ShardBusy, $"operation {first.Id} is merging the shards down to {first.ShardCount}", first)
-            : Merges.RefusalOf(State, outdated);
+        State.OpenResizing() is { } first ? BusyResizing(first) : Merges.RefusalOf(State, outdated);
+
+    private static CommandResult BusyResizing(ClusterOperation open)
+    {
+        string doing = open.Kind == OperationKind.SplitUp ? "splitting the shards up" : "merging the shards down";
+        return new(ErrorCode.ShardBusy, $"operation {open.Id} is {doing} to {open.ShardCount}", open);
+    }
 
     /// <summary>A shard merges into its lower neighbour. The first shard has none, and absorbs its upper one.</summary>
     private CommandResult Merge(ShardStatus named)
@@ -208,6 +237,7 @@ public sealed partial class Decision
             return Refused("revisions is cluster, and the shards have begun to share one sequence: there is no way back");
         if (State.Open.FirstOrDefault(static open => open.Kind == OperationKind.Split) is { } split)
             return new(ErrorCode.ShardBusy, $"shard {split.Shard.Value} is being split by operation {split.Id}", split);
+        if (State.OpenResizing() is { } resizing) return BusyResizing(resizing);
         return State.HasOneShard || isConfirmed || scope == RevisionScope.Shard ? null : Refused($"revisions=cluster cannot be undone. Afterwards {WithOneSequence}. Confirm it with --confirm");
     }
 
@@ -285,7 +315,7 @@ public sealed partial class Decision
         if (State.Nodes.GetValueOrDefault(operation.From) is { IsLost: true } lost && !operation.IsOnShard) return RefusedAsLost(lost);
 
         const string Note = "cancelled by an operator";
-        if (operation.Kind == OperationKind.MergeDown)
+        if (operation.HasShardCount())
         {
             var merges = State.Open.Where(open => MergeDown.IsPartOf(operation, open) && open.State == OperationState.Running);
             Change.Operations.AddRange(merges.Select(static merge => merge with { State = OperationState.Cancelling, Note = Note }));

@@ -10,6 +10,8 @@ public static class Risks
 
     private const long LowSplitLoad = 1_000;
 
+    private const double EvenEnough = 1.1;
+
     /// <summary>Sentences without their first capital and full stop. They are the same just before and just after the command.</summary>
     public static IReadOnlyList<string> Of(ClusterView view, Command command) => command.Kind switch
     {
@@ -17,6 +19,8 @@ public static class Risks
         CommandKind.Drain or CommandKind.Remove when view.State.NodeNamed(command.Node) is { } node => [.. OfEmptying(view, node, command)],
         CommandKind.Split when view.Shards.GetValueOrDefault(command.Shard) is { } shard && Splits.TooFullFor(view, shard) is { } full =>
             [$"the split may take another {Size(shard.Bytes)} for a while, which the disk of {full.Name} cannot spare"],
+        CommandKind.SplitUp when SplitUp.Unevenness(view.State, command.ShardCount) is > EvenEnough and var ratio =>
+            [$"splits keep the existing boundaries, so the widest shard will be {(ratio - 1) * 100:F0}% wider than the narrowest"],
         _ => [],
     };
 

@@ -61,7 +61,7 @@ public static class MergeExplanations
 
     private static bool MayAdviseMerge(ClusterView view) =>
         view.IdleShards.Count >= 2 * FewShards && Merges.RefusalOf(view.State, outdated: []) is null
-        && !view.State.Open.Any(static open => open.Kind is OperationKind.Merge or OperationKind.MergeDown);
+        && !view.State.Open.Any(static open => open.Kind == OperationKind.Merge || open.HasShardCount());
 
     /// <summary>Returns the idle shards whose lower neighbour is idle too.</summary>
     private static IEnumerable<ShardStatus> IdleSources(ClusterView view, ShardStatus[] inOrder) =>

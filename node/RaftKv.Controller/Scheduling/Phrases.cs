@@ -50,6 +50,7 @@ internal static class Phrases
     {
         OperationReason.Operator => "an operator asked for it",
         OperationReason.MergeDown => "an operator asked for fewer shards",
+        OperationReason.SplitUp => "an operator asked for more shards",
         OperationReason.Down => $"{from} is down",
         OperationReason.Damaged => $"its store on {from} is damaged",
         OperationReason.Drain => $"{from} is draining",

@@ -1,6 +1,6 @@
 namespace RaftKv.Controller;
 
-/// <summary>Splits by size, by load, and for the balance.</summary>
+/// <summary>Splits toward a number of shards, by size, by load, and for the balance.</summary>
 internal static class Splits
 {
     /// <summary>The split of a larger shard takes enough disk and CPU that a node works on only one at a time.</summary>
@@ -14,6 +14,15 @@ internal static class Splits
 
     public static void Plan(Board board)
     {
+        if (board.View.State.OpenResizing() is { Kind: OperationKind.SplitUp } goal)
+        {
+            foreach (var (id, at) in SplitUp.NextCuts(board.View.State, goal.ShardCount))
+            {
+                BoardShard shard = board.Shard(id);
+                if (shard.IsFree && Obstacle(board, shard, isRequested: true) is null) board.Split(shard, at, OperationReason.SplitUp);
+            }
+        }
+
         // The few hot shards go first. Many large ones could keep them waiting for long.
         foreach (BoardShard shard in board.Shards.Where(shard => shard.IsFree && IsOverLimit(board, shard)).OrderByDescending(s => s.Load))
             if (Judge(board, shard) is { Obstacle: null } cut) board.Split(shard, cut.At, cut.Reason);
@@ -57,11 +66,12 @@ internal static class Splits
         return new Cut(cut.At, cut.IsolatesHotKey ? OperationReason.HotKey : OperationReason.Load);
     }
 
-    /// <summary>Returns what keeps the shard from any automatic split now, or null.</summary>
-    private static string? Obstacle(Board board, BoardShard shard)
+    /// <summary>Returns what keeps the shard from any scheduled split now, or null.</summary>
+    /// <param name="isRequested">Whether an operator has asked for more shards.</param>
+    public static string? Obstacle(Board board, BoardShard shard, bool isRequested = false)
     {
-        if (board.View.State.HasOneShard) return "a cluster's only shard is split only by an operator";
-        if (shard.IsFreshlyMerged && shard.LiveBytes / 2 <= board.Settings.MaxShardBytes)
+        if (!isRequested && board.View.State.HasOneShard) return "a cluster's only shard is split only by an operator";
+        if (!isRequested && shard.IsFreshlyMerged && shard.LiveBytes / 2 <= board.Settings.MaxShardBytes)
             return $"an operator has merged it less than {Phrases.Time(board.PinMillis)} ago";
         if (shard.Unmet?.Lack == Lack.Turn) return "a move comes first";
         if (shard.Voters.Any(voter => voter.Replicas >= BoardNode.MaxReplicas))
@@ -69,7 +79,8 @@ internal static class Splits
         if (shard.Voters.Any(voter => voter.Splits >= BoardNode.MaxSplits)) return "one of its nodes is busy with other splits";
 
         // A shard of twice the limit has waited long enough: its nodes purge more slowly than clients write.
-        bool takesTurns = shard.LiveBytes > SmallShardBytes && shard.LiveBytes / 2 <= board.Settings.MaxShardBytes && !IsHot(board, shard);
+        long bytes = isRequested ? Merges.BytesOf(shard.Status) : shard.LiveBytes;
+        bool takesTurns = bytes > SmallShardBytes && shard.LiveBytes / 2 <= board.Settings.MaxShardBytes && !IsHot(board, shard);
         if (takesTurns && Array.Find(shard.Voters, IsSplitting) is { } busy)
             return $"{busy.Name} is still cleaning up after another split";
 
@@ -77,7 +88,7 @@ internal static class Splits
         if (Mutants.On(Mutant.SplitWithoutRoom)) return null;
 #endif
 
-        if (!board.View.State.HasLargeShards()) return null;
+        if (!isRequested && !board.View.State.HasLargeShards()) return null;
 
         // Each half rewrites the files that both began with, and a file is freed only when both have.
         return Array.Find(shard.Voters, voter => voter.Status.IsUp && !voter.HasRoomFor(shard.Bytes)) is { } full

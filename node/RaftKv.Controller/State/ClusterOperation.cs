@@ -30,6 +30,9 @@ public enum OperationKind : byte
 
     /// <summary>Shards merge until <c>ShardCount</c> are left, by merges that are operations of their own.</summary>
     MergeDown,
+
+    /// <summary>Shards split until there are <c>ShardCount</c>, by splits that are operations of their own. It needs version 6.</summary>
+    SplitUp,
 }
 
 /// <summary>Why an operation was begun. The numbers are in log entries.</summary>
@@ -60,6 +63,9 @@ public enum OperationReason : byte
 
     /// <summary>An operator has asked for fewer shards.</summary>
     MergeDown,
+
+    /// <summary>An operator has asked for more shards.</summary>
+    SplitUp,
 }
 
 /// <summary>The numbers are in log entries.</summary>
@@ -123,6 +129,8 @@ public sealed record ClusterOperation(OperationKind Kind, OperationReason Reason
 
     /// <summary>A shard has at most one such operation open.</summary>
     public bool IsOnShard => Kind is OperationKind.Move or OperationKind.Split or OperationKind.Merge;
+
+    public bool HasShardCount() => Kind is OperationKind.MergeDown or OperationKind.SplitUp;
 
     public bool Occupies(GroupId shard) => IsOnShard && (Shard == shard || (Kind == OperationKind.Merge && Source == shard));
 

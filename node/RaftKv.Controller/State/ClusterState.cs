@@ -206,6 +206,9 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>Tells whether a shard has a replica on the node, or may be about to get one there.</summary>
     public bool Uses(NodeId node) => Shards.Values.Any(shard => shard.IsOn(node)) || Open.Any(move => move.To == node);
 
+    /// <summary>Returns the open merge-down or split-up. There is at most one.</summary>
+    internal ClusterOperation? OpenResizing() => Open.FirstOrDefault(static open => open.HasShardCount());
+
     public Comparison ComparisonOf(GroupId shard) => Comparisons.GetValueOrDefault(shard) ?? new Comparison(shard);
 
     public bool IsDisputed(GroupId shard) => Comparisons.GetValueOrDefault(shard) is { IsDisputed: true };

@@ -21,7 +21,8 @@ namespace RaftKv.Controller;
 /// facts:     name (text) | disk id u64 | peer address (text) | client url (text) | zone (text) | capacity u64 | election priority u8
 /// shard:     id u64 | start u64 | end u64 | epoch 2 × u64 | configuration | keyspace u32 | node left last u64
 /// operation: kind u8 | reason u8 | id u64 | state u8 | shard u64 | epoch 2 × u64 | from u64 | to u64 | at u64 | child u64 | note (text)
-///            | request id u64 | started ms u64 | ended ms u64 | of a merge: source u64 | its epoch | of a merge down: shard count u32
+///            | request id u64 | started ms u64 | ended ms u64 | of a merge: source u64 | its epoch
+///            | of a merge-down or split-up: shard count u32
 /// </code>
 /// </remarks>
 public static class StateCodec
@@ -184,7 +185,7 @@ public static class StateCodec
         writer.U64(operation.RequestId);
         writer.I64(operation.StartedMillis);
         writer.I64(operation.EndedMillis);
-        if (operation.Kind == OperationKind.MergeDown) writer.U32((uint)operation.ShardCount);
+        if (operation.HasShardCount()) writer.U32((uint)operation.ShardCount);
         if (operation.Kind != OperationKind.Merge) return;
         writer.U64(operation.Source.Value);
         writer.Epoch(operation.SourceEpoch);
@@ -193,7 +194,7 @@ public static class StateCodec
     internal static ClusterOperation ReadOperation(ref ByteReader reader) => ReadCommon(ref reader) switch
     {
         { Kind: OperationKind.Merge } merge => merge with { Source = reader.Group(), SourceEpoch = reader.Epoch() },
-        { Kind: OperationKind.MergeDown } mergeDown => mergeDown with { ShardCount = (int)reader.U32() },
+        var resizing when resizing.HasShardCount() => resizing with { ShardCount = (int)reader.U32() },
         var other => other,
     };
 

@@ -35,6 +35,7 @@ internal sealed partial class StateKeeper : IAsyncDisposable
             OperationKind.Move when operation.To == default => $"drop the replica of shard {shard} on {from}",
             OperationKind.Move => $"move shard {shard} from {from} to {to}",
             OperationKind.Split => $"split shard {operation.Child.Value} off shard {shard} at {operation.At:x16}",
+            OperationKind.SplitUp => $"split up to {operation.ShardCount} shards",
             OperationKind.Merge => $"merge shard {operation.Source.Value} into shard {shard}",
             OperationKind.MergeDown => $"merge down to {operation.ShardCount} shards",
             OperationKind.Drain => $"drain {from}",

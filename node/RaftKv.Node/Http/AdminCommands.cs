@@ -22,6 +22,8 @@ internal static class AdminCommands
             Call.Undrain => Read(body, json.ChangeRequest, _ => new(CommandKind.Undrain) { Node = NodeName(subject) }),
             Call.Remove => Read(body, json.ChangeRequest, _ => new(CommandKind.Remove) { Node = NodeName(subject) }),
             Call.Split => Read(body, json.SplitRequest, split => Split(ShardId(subject), split)),
+            Call.SplitUp =>
+                Read(body, json.SplitUpRequest, split => new(CommandKind.SplitUp) { ShardCount = split.UpTo, IsConfirmed = split.Confirm }),
             Call.Merge => Read(body, json.MergeRequest, _ => new(CommandKind.Merge) { Shard = ShardId(subject) }),
             Call.MergeDown => Read(body, json.MergeDownRequest, MergeDown),
             Call.Move => Read(body, json.MoveRequest, move => Move(ShardId(subject), move)),

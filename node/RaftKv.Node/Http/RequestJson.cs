@@ -52,6 +52,7 @@ internal sealed record GrantJson([property: Required] long? Ttl, string? Tag);
 [JsonSerializable(typeof(ForgetRequestJson))]
 [JsonSerializable(typeof(ChangeRequest))]
 [JsonSerializable(typeof(SplitRequest))]
+[JsonSerializable(typeof(SplitUpRequest))]
 [JsonSerializable(typeof(MergeRequest))]
 [JsonSerializable(typeof(MergeDownRequest))]
 [JsonSerializable(typeof(MoveRequest))]

@@ -45,6 +45,7 @@ internal sealed class Route
         Admin("nodes/{name}/undrain", ("POST", Call.Undrain)),
         Admin("nodes/{name}/remove", ("POST", Call.Remove)),
         Admin("shards", ("GET", Call.AdminShards)),
+        Admin("shards/split", ("POST", Call.SplitUp)),
         Admin("shards/merge", ("POST", Call.MergeDown)),
         Admin("shards/{id}", ("GET", Call.AdminShard)),
         Admin("shards/{id}/split", ("POST", Call.Split)),

@@ -13,6 +13,7 @@ internal static class ChangeText
         CommandKind.Move => $"move shard {command.Shard.Value} from {command.Node} to {command.To}",
         CommandKind.Split when command.At is { } at => $"split shard {command.Shard.Value} at {HashRange.FormatBound(at)}",
         CommandKind.Split => $"split shard {command.Shard.Value}{(command.ByLoad ? " by load" : "")}",
+        CommandKind.SplitUp => $"split up to {command.ShardCount} shards",
         CommandKind.Merge => $"merge shard {command.Shard.Value}",
         CommandKind.MergeDown => $"merge down to {command.ShardCount} shards",
         CommandKind.Configure => $"set {string.Join(", ", command.Settings.Select(static one => Of(one.Setting, one.Value)))}",

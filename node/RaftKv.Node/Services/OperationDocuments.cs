@@ -30,6 +30,8 @@ internal static class OperationDocuments
         if (!operation.IsOpen) return recorded;
         if (operation.Kind == OperationKind.MergeDown)
             return recorded with { ShardCount = view.State.DataShards, WaitsFor = MergeExplanations.AwaitedByMergeDown(view, operation) };
+        if (operation.Kind == OperationKind.SplitUp)
+            return recorded with { ShardCount = view.State.DataShards, WaitsFor = SplitUp.Awaited(view, operation.ShardCount) };
         if (!operation.IsOnShard)
         {
             NodeState state = operation.Kind == OperationKind.Remove ? NodeState.Removing : NodeState.Draining;
@@ -65,6 +67,7 @@ internal static class OperationDocuments
         {
             Source = operation.Kind == OperationKind.Merge ? operation.Source.Value : null,
             DownTo = operation.Kind == OperationKind.MergeDown ? operation.ShardCount : null,
+            UpTo = operation.Kind == OperationKind.SplitUp ? operation.ShardCount : null,
         };
     }
 

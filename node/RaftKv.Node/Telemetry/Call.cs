@@ -55,6 +55,7 @@ internal enum Call
     Undrain,
     Remove,
     Split,
+    SplitUp,
     Merge,
     MergeDown,
     Move,

@@ -36,7 +36,8 @@ public static class PlanChecks
 
     private static void CheckSplit(ClusterView view, ShardStatus shard, ulong at)
     {
-        Invariant.Holds(shard.Record.CanCutAt(at) && !view.State.HasOneShard);
+        Invariant.Holds(shard.Record.CanCutAt(at));
+        Invariant.Holds(!view.State.HasOneShard || view.State.Open.Any(static open => open.Kind == OperationKind.SplitUp));
         foreach (NodeStatus node in shard.Record.Voters.Select(voter => view.Nodes[voter.Node]))
             Invariant.Holds(!view.State.HasLargeShards() || !node.IsUp || node.Report!.RoomBytes > shard.Bytes);
     }

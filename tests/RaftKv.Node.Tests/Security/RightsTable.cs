@@ -176,6 +176,7 @@ internal static class RightsTable
         new(Need.Operator, "POST /v1/admin/nodes/n9/undrain", "{}") { Status = 404 },
         new(Need.Operator, "POST /v1/admin/nodes/n9/remove", "{}") { Status = 404 },
         new(Need.Operator, "POST /v1/admin/shards/9/merge", "{}") { Status = 404 },
+        new(Need.Operator, "POST /v1/admin/shards/split", "{'upTo':99,'confirm':true,'dryRun':true}"),
         new(Need.Operator, "POST /v1/admin/shards/merge", "{'downTo':99}") { Status = 409 },
         new(Need.Operator, "POST /v1/admin/shards/1/split", "{'confirm':true}") { Harmless = "{'confirm':true,'dryRun':true}" },
         new(Need.Monitor, "GET /v1/admin/shards/1/check"),

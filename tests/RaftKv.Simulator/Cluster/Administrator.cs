@@ -84,6 +84,8 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
                 Node = State.NameOf(Any(shard.Voters).Node),
                 To = Any([.. State.Members.Where(node => !shard.IsOn(node.Id))])?.Name ?? "nobody",
             },
+            9 when world.Options.Seed % 4 == 1 && State.Version >= ClusterState.GrowthVersion && State.Shards.Count < MaxShards
+                && !WouldPartUntagged => new Command(CommandKind.SplitUp) { ShardCount = State.DataShards + 2, IsConfirmed = true },
             < 10 when State.Shards.Count <= MaxShards && !WouldPartUntagged => Split(shard),
             10 when world.Options.ChangesMembers && world.Options.Seed % 4 == 1 && State.Version >= ClusterState.GrowthVersion =>
                 new Command(CommandKind.Configure) { Settings = [(Setting.Replicas, world.Options.Replicas)] },

@@ -73,6 +73,10 @@ internal static class AdminFields
             new("downTo",
                 "The number of shards to keep, not counting the controller. It must be at least 2, and less than the current number."),
         ]),
+        new(typeof(SplitUpRequest), "Field of a change request",
+        [
+            new("upTo", "The number of shards to reach, not counting the controller: 2 to 4095, and at least the current number."),
+        ]),
         new(typeof(SplitRequest), "Field of a change request",
         [
             new("at",
@@ -93,14 +97,15 @@ internal static class AdminFields
         [
             new("id", "The operation's ID. IDs start at 1 and are never reused. An operation that a dry run has planned has ID 0."),
             new("kind",
-                "The type of change. `move`, `split`, `merge`, `merge-down`, `drain` and `remove` run in the background. `join`, "
+                "The type of change. `move`, `split`, `split-up`, `merge`, `merge-down`, `drain` and `remove` run in the background. `join`, "
                 + "`undrain`, `configure` and `transfer` are complete as soon as they are recorded."),
             new("state",
                 "`running`, `cancelling`, `done` or `undone` (rolled back), or `planned` in a dry run. A move or merge that you "
                 + "cancel too late ends as `done`."),
             new("reason",
                 "`operator` if a user requested the change. Otherwise, why the controller started it: `down`, `damaged`, `drain`, "
-                + "`too-few-replicas`, `too-many-replicas`, `zone`, `balance`, `size`, `load`, `hot-key`, `new-disk` or `merge-down`."),
+                + "`too-few-replicas`, `too-many-replicas`, `zone`, `balance`, `size`, `load`, `hot-key`, `new-disk`, `split-up` or "
+                + "`merge-down`."),
             new("node", "The node affected by a drain, undrain, removal or join."),
             new("shard", "The shard that is moved, split or given a new leader. For a merge, it is the shard that remains."),
             new("from", "The source node of a move. A move without it only adds a replica."),
@@ -113,9 +118,9 @@ internal static class AdminFields
             new("oldestRevision",
                 "Only in the response to a merge or its dry run: the oldest revision that the merged shard will serve, unless "
                 + "compaction advances first."),
-            new("downTo, shardCount",
-                "Only for a `merge-down`: the number of shards to keep and, until it ends, the current number. Its merges are "
-                + "separate operations with the reason `merge-down`."),
+            new("upTo, downTo, shardCount",
+                "Only for a `split-up` or `merge-down`: the number of shards to reach and, until it ends, the current number. Its "
+                + "splits or merges are separate operations, which have its kind as their reason."),
             new("note", "Human-readable text that says why the operation was rolled back, or which settings it changed."),
             new("warnings",
                 "Human-readable warnings if the change makes the cluster less safe. The field appears only in the response to the "

@@ -166,6 +166,10 @@ internal static class ApiOperations
         Of<ShardInfo>("GET /v1/admin/shards/{id}", "getShard",
             "Returns one shard, and explains the controller's placement decisions.", ShardId),
         Order<SplitRequest>("POST /v1/admin/shards/{id}/split", "splitShard", "Splits the shard in two.", ShardId),
+        Of<OperationInfo>("POST /v1/admin/shards/split", "splitShards", "Splits shards evenly until there are the given number.") with
+        {
+            Request = Json<SplitUpRequest>(),
+        },
         Order<MergeRequest>("POST /v1/admin/shards/{id}/merge", "mergeShard",
             "[Merges](../operating/shards.md#merges) the shard into its lower neighbour. The first shard absorbs its upper neighbour "
             + "instead.",

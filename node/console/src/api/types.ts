@@ -139,6 +139,7 @@ export interface Operation {
     bytes?: number;
     oldestRevision?: number;
     downTo?: number;
+    upTo?: number;
     shardCount?: number;
     note: string | null;
     warnings?: string[];

@@ -45,13 +45,15 @@ export function nodeStateOf(member: Member | undefined, node: AdminNode | undefi
     return node.replicas === 0 && !node.isController ? { text: "Drained", tone: "plain" } : { text: "Draining", tone: "changing" };
 }
 
-export function titleOf({ kind, node, shard, from, to, child, source, downTo, note }: Operation): string {
+export function titleOf({ kind, node, shard, from, to, child, source, downTo, upTo, note }: Operation): string {
     switch (kind) {
         case "move":
             if (from && to) return `Move shard ${shard} from ${from} to ${to}`;
             return to ? `Copy shard ${shard} to ${to}` : `Drop shard ${shard} from ${from}`;
         case "split":
             return child === null ? `Split shard ${shard}` : `Split shard ${shard} into ${shard} and ${child}`;
+        case "split-up":
+            return `Split up to ${upTo} shards`;
         case "merge":
             return `Merge shard ${source} into shard ${shard}`;
         case "merge-down":
@@ -87,6 +89,7 @@ const reasons: Record<string, string> = {
     "hot-key": "One key is busy",
     "new-disk": "A node has a new disk",
     "merge-down": "An operator asked for fewer shards",
+    "split-up": "An operator asked for more shards",
 };
 
 export const reasonOf = (operation: Operation) => reasons[operation.reason] ?? operation.reason;
@@ -110,6 +113,7 @@ export const effectsOfCancel: Record<string, string> = {
     move: "the shard stays where it was. A move that has come too far ends all the same.",
     merge: "both shards stay. A merge that has come too far ends all the same.",
     "merge-down": "its open merges are cancelled, and no others begin. Shards that have merged stay merged.",
+    "split-up": "its open splits finish, and no others begin.",
     drain: afterEmptying,
     remove: afterEmptying,
 };
@@ -117,9 +121,10 @@ export const effectsOfCancel: Record<string, string> = {
 export const canCancel = (operation: Operation) => operation.state === "running" && operation.kind in effectsOfCancel;
 
 /** How much a running operation without stages has left to do. */
-export function workOf({ remaining, shardCount, downTo, bytes }: Operation): string {
+export function workOf({ remaining, shardCount, downTo, upTo, bytes }: Operation): string {
     if (remaining) return `${replicasOf(remaining)} to go`;
     if (shardCount !== undefined && downTo !== undefined) return `${plural(Math.max(0, shardCount - downTo), "merge")} to go`;
+    if (shardCount !== undefined && upTo !== undefined) return `${plural(Math.max(0, upTo - shardCount), "split")} to go`;
     return bytes === undefined ? "Running" : `Copying about ${size(bytes)}`;
 }
 

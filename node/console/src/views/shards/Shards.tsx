@@ -65,7 +65,7 @@ export function Shards() {
                         <Placement shards={shards} nodes={nodes} />
                         <UnderWay
                             title="Splits, merges and moves"
-                            operations={operations.filter(({ shard, downTo }) => shard !== null || downTo)}
+                            operations={operations.filter(({ shard, downTo, upTo }) => shard !== null || downTo || upTo)}
                         />
                     </>
                 )}

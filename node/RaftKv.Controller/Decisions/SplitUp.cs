@@ -1,0 +1,71 @@
+namespace RaftKv.Controller;
+
+/// <summary>Chooses the cuts of an operation that raises the number of shards. <see cref="Splits"/> begins them. Pure.</summary>
+/// <remarks>The plan is derived from the ranges each time, so it follows other splits, and needs no state besides the goal.</remarks>
+public static class SplitUp
+{
+    /// <summary>A split leaves both halves on the same nodes, so those must be able to hold all shards and the controller.</summary>
+    public const int MaxShards = BoardNode.MaxReplicas - 1;
+
+    /// <summary>Completes "waits for" for an open or planned split-up. Returns null if its next split can begin.</summary>
+    public static string? Awaited(ClusterView view, int count)
+    {
+        if (view.State.Open.FirstOrDefault(static open => open.Kind == OperationKind.Split) is { } split)
+            return $"shard {split.Shard.Value} to split (operation {split.Id})";
+        Board board = new(view, seed: 0);
+        new Placement(board).Plan();
+        string?[] waits = [.. NextCuts(view.State, count).Select(cut => AwaitedBy(board, board.Shard(cut.Shard)))];
+        return waits.Contains(null) ? null : waits.FirstOrDefault();
+    }
+
+    /// <summary>Returns the next cut of each shard that must split, and is not splitting yet. Each cut halves a shard's parts.</summary>
+    internal static IEnumerable<(GroupId Shard, ulong At)> NextCuts(ClusterState state, int count) =>
+        from piece in Apportion(state, count)
+        where piece.Parts > 1 && !piece.IsPending
+        let offset = (ulong)(piece.Width * (uint)(piece.Parts / 2) / (uint)piece.Parts)
+        select (piece.Shard.Id, (piece.Shard.Range.Start + offset) / ShardRecord.CutStep * ShardRecord.CutStep);
+
+    /// <summary>Returns the width of the widest resulting shard, divided by that of the narrowest.</summary>
+    internal static double Unevenness(ClusterState state, int count)
+    {
+        List<Piece> pieces = Apportion(state, count);
+        return pieces.Max(static piece => piece.PartWidth) / pieces.Min(static piece => piece.PartWidth);
+    }
+
+    private static string? AwaitedBy(Board board, BoardShard shard)
+    {
+        string? obstacle = shard.IsFree ? Splits.Obstacle(board, shard, isRequested: true) : $"it waits for {Phrases.Awaited(shard)}";
+        return obstacle is null ? null : $"shard {shard.Record.Id.Value}: {obstacle}";
+    }
+
+    /// <summary>Gives each further part to the shard whose parts are widest, which minimizes the widest result.</summary>
+    private static List<Piece> Apportion(ClusterState state, int count)
+    {
+        List<Piece> pieces = [.. state.Shards.Values.Where(static shard => !shard.Id.IsController).SelectMany(PiecesOf)];
+        PriorityQueue<int, (double, int)> widest = new(pieces.Select(static (piece, at) => (at, (-piece.PartWidth, at))));
+        for (int parts = pieces.Count; parts < count; parts++)
+        {
+            int at = widest.Dequeue();
+            pieces[at] = pieces[at] with { Parts = pieces[at].Parts + 1 };
+            widest.Enqueue(at, (-pieces[at].PartWidth, at));
+        }
+
+        return pieces;
+
+        Piece[] PiecesOf(ShardRecord shard)
+        {
+            if (state.OpenOn(shard.Id) is not { Kind: OperationKind.Split } split) return [new(shard, IsPending: false)];
+            var (parent, child) = shard.Split(split.At, split.Child);
+            return [new(parent, IsPending: true), new(child, IsPending: true)];
+        }
+    }
+
+    /// <param name="IsPending">Whether the shard is one half of an open split.</param>
+    /// <param name="Parts">The number of shards that it is to become.</param>
+    private sealed record Piece(ShardRecord Shard, bool IsPending, int Parts = 1)
+    {
+        public UInt128 Width => (UInt128)(Shard.Range.Last - Shard.Range.Start) + 1;
+
+        public double PartWidth => (double)Width / Parts;
+    }
+}
