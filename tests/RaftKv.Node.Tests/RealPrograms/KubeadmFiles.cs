@@ -19,9 +19,10 @@ internal sealed class KubeadmFiles(string directory)
     /// <summary>For etcdctl and <c>shardctl etcd</c>.</summary>
     public string[] ToolOptions => [$"--cacert={Authority}", $"--cert={Client}.crt", $"--key={Client}.key"];
 
-    private string Authority => $"{directory}/etcd/ca.crt";
+    public string Authority => $"{directory}/etcd/ca.crt";
 
-    private string Client => $"{directory}/apiserver-etcd-client";
+    /// <summary>The path of the client's certificate and key, without their extensions.</summary>
+    public string Client => $"{directory}/apiserver-etcd-client";
 
     public static async Task<KubeadmFiles> MakeAsync(Scenario scenario)
     {

@@ -150,6 +150,33 @@ public sealed class KubernetesTests : RealProgramTest
     }
 
     [Fact(Explicit = true)]
+    public async Task The_API_server_lists_nothing_again_while_three_swapped_members_grow_to_six()
+    {
+        ControlPlane kubernetes = new(Scenario);
+        KubeadmFiles tls = await KubeadmFiles.MakeAsync(Scenario);
+        MovingStore store = new(Scenario, tls);
+        await store.StartEtcdAsync();
+        await store.MoveToRaftKvAsync();
+        using HttpClient api = await kubernetes.StartApiServerAsync(store.Urls, tls, compactEvery: "0");
+        JsonNode counter = await api.JsonAsync($"POST {ConfigMaps}", """{"metadata":{"name":"counter"},"data":{"n":"0"}}""");
+        int count = 0, last = int.MaxValue;
+        Task<List<int>> watched = WatchAsync(api, (string)counter["metadata"]!["resourceVersion"]!, () => last);
+        string[] before = await CacheFillsAsync(api);
+
+        Task growing = store.GrowAsync();
+        while (!growing.IsCompleted) await CountToAsync(api, count += LastCount);
+        await growing;
+        last = count + 1;
+        await CountToAsync(api, last);
+        await Scenario.UntilAsync("the watch has come to the last count", () => Task.FromResult(watched.IsCompleted));
+        Assert.Equal(Enumerable.Range(1, last), await watched);
+        await Scenario.UntilAsync("every cache watches RaftKv", async () => await store.WatchersAsync() >= before.Length);
+        await api.JsonAsync($"GET {Pods}");
+        Assert.NotEmpty(before);
+        Assert.Subset((await CacheFillsAsync(api)).ToHashSet(), before.ToHashSet());
+    }
+
+    [Fact(Explicit = true)]
     public async Task A_flood_of_events_stops_at_its_quota_while_pods_and_node_leases_are_still_written()
     {
         const string Events = "/api/v1/namespaces/default/events", Leases = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Security.Cryptography;
+using System.Text.Json.Nodes;
 using Google.Protobuf;
 using Grpc.Core;
 using RaftKv.Contracts.Etcd;
@@ -10,14 +11,14 @@ namespace RaftKv.Node.Tests.RealPrograms;
 
 /// <summary>
 /// Three members with TLS, users and <c>MIB</c> (default 4) mebibytes of data, which move between etcd and RaftKv as
-/// docs/operating/from-etcd.md says.
+/// docs/operating/from-etcd.md says, and can then grow to six.
 /// </summary>
 internal sealed class MovingStore(Scenario scenario, KubeadmFiles tls)
 {
     /// <summary>Values are about as large as a pod, and are random, so the store cannot compress them.</summary>
     private const int ValueBytes = 4096, ValuesPerTxn = 128;
 
-    private readonly Member[] _members = [new("n1"), new("n2"), new("n3")];
+    private readonly Member[] _members = [new("etcd1"), new("etcd2"), new("etcd3")];
     private Daemon[] _servers = [];
 
     public string[] Urls => [.. _members.Select(member => member.Url)];
@@ -78,6 +79,60 @@ internal sealed class MovingStore(Scenario scenario, KubeadmFiles tls)
         {
             await server.RestartAsync();
             await ServeAsync();
+        }
+    }
+
+    /// <summary>Runs the commands of the manual's page on growing, and checks the cluster that it promises.</summary>
+    public async Task GrowAsync()
+    {
+        Member[] all = [.. _members, new("etcd4"), new("etcd5"), new("etcd6")];
+        string[] steps = [.. DocumentExamples.Read("docs/operating/grow.md").Split("```sh")[1..].Select(rest => rest.Split("```")[0])];
+        string urls = string.Concat(all.Select(one => $"s,https://{one.Name}:2379,{one.Url},;s,https://{one.Name}:2380,{one.PeerUrl},;"));
+
+        // The stand-in for systemctl leaves a file for this test, and waits until the test has deleted it.
+        // The one for sleep ends a loop that has outlived a failed test.
+        string prelude = $$"""
+            sleep() { [ -d "$PWD" ] || exit 1; command sleep $1; }
+            ssh() { (host=$1; eval "${2//\/etc\/default\/etcd/$host.env}"); }
+            systemctl() { touch $host.$1; while [ -e $host.$1 ]; do sleep 0.1; done; }
+            etcdctl() { '{{Etcdctl}}' $(sed '{{urls}}' <<< "$*"); }
+            shardctl() { SHARDCTL_ENDPOINTS=$(sed '{{urls}}' <<< $SHARDCTL_ENDPOINTS) '{{Shardctl}}' "$@"; }
+            cp {{tls.Authority}} ca.crt; cp {{tls.Client}}.crt client.crt; cp {{tls.Client}}.key client.key
+            export ETCDCTL_PASSWORD=secret SHARDCTL_PASSWORD=secret
+            {{steps[0]}}
+            """;
+        List<string> starts = [];
+        foreach (string step in steps[1..]) TestContext.Current.TestOutputHelper!.WriteLine(await TypeAsync(step));
+        Assert.Equal(["etcd1.restart", "etcd2.restart", "etcd3.restart", "etcd4.start", "etcd5.start", "etcd6.start"], starts);
+
+        using HttpClient http = new(new SocketsHttpHandler { UseProxy = false, SslOptions = tls.ClientOptions() });
+        await scenario.UntilAsync("each node has four replicas", async () =>
+            (await ListAsync("nodes")).Select(node => $"{node!["zone"]}{node["replicas"]}").Order(StringComparer.Ordinal)
+                .SequenceEqual(["a4", "a4", "b4", "b4", "c4", "c4"])
+            && (await ListAsync("operations")).All(operation => operation!["endedAt"] is not null));
+        Assert.Contains("any one node, or any one zone", await TypeAsync("shardctl status"), StringComparison.Ordinal);
+        using EtcdClient client = Connect(all[^1].Url);
+        Assert.Equal(Values, await CountAsync(client, "data"));
+
+        async Task<JsonArray> ListAsync(string what) => (await http.JsonAsync($"GET {Urls[0]}/v1/admin/{what}"))[what]!.AsArray();
+
+        async Task<string> TypeAsync(string commands)
+        {
+            Task<string> shell = scenario.RunAsync("bash", "-eo", "pipefail", "-c", $"{prelude}\n{commands}");
+            await scenario.UntilAsync(commands.Trim().Split('\n')[0], async () =>
+            {
+                foreach (string request in Directory.GetFiles(scenario.DirectoryPath, "etcd?.*start"))
+                {
+                    starts.Add(Path.GetFileName(request));
+                    int at = Array.FindIndex(all, member => member.Name == Path.GetFileNameWithoutExtension(request));
+                    if (at < _servers.Length) await _servers[at].RestartAsync();
+                    else Start("node", all[at], [NodeUnderTest.Program, "etcd", "--data-dir", all[at].Name]);
+                    File.Delete(request);
+                }
+
+                return shell.IsCompleted;
+            });
+            return await shell;
         }
     }
 
@@ -151,14 +206,18 @@ internal sealed class MovingStore(Scenario scenario, KubeadmFiles tls)
 
     private Task StartAsync(string kind, params string[] program)
     {
-        _servers = Array.ConvertAll(_members, member => scenario.Start($"{kind}-{member.Name}",
-        [
-            .. program, .. NamesOf(member), "--listen-peer-urls", member.PeerUrl, "--listen-client-urls", member.Url,
-            "--advertise-client-urls", member.Url, "--client-cert-auth", "--peer-client-cert-auth", "--quota-backend-bytes=8589934592",
-            .. tls.StoreOptions, .. tls.StoreOptions.Select(word => word[0] == '-' ? $"--peer{word[1..]}" : word),
-        ]));
+        _servers = Array.ConvertAll(_members, member => Start(kind, member, [.. program, .. NamesOf(member)]));
         return ServeAsync();
     }
+
+    /// <summary>Like Debian's unit, this reads the member's file of variables at each start.</summary>
+    private Daemon Start(string kind, Member member, string[] command) => scenario.Start($"{kind}-{member.Name}",
+    [
+        "sh", "-ac", "touch $0; . ./$0; exec \"$@\"", $"{member.Name}.env",
+        .. command, "--listen-peer-urls", member.PeerUrl, "--listen-client-urls", member.Url,
+        "--advertise-client-urls", member.Url, "--client-cert-auth", "--peer-client-cert-auth", "--quota-backend-bytes=8589934592",
+        .. tls.StoreOptions, .. tls.StoreOptions.Select(word => word[0] == '-' ? $"--peer{word[1..]}" : word),
+    ]);
 
     private Task ServeAsync() => Task.WhenAll(_members.Select(member => scenario.UntilAsync($"{member.Name} serves", async () =>
     {
