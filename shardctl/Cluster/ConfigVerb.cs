@@ -57,8 +57,8 @@ internal static class ConfigVerb
         Argument<string?> name = new("name") { Description = "Print only this setting's value.", Arity = ArgumentArity.ZeroOrOne };
         Argument<string[]> pairs = new(Pairs)
         {
-            Description = "Settings such as 'replicas=3|all', 'max-shard-size=1GiB', 'split-load=20000', 'down-after=5m', 'balance=on|off', "
-                + "'leaders=gather|spread', 'history=10m|until-compact', 'history-revisions=10000', 'history-size=1GiB', "
+            Description = "Settings such as 'replicas=3|all', 'max-shard-size=1GiB', 'split-load=20000', 'down-after=5m', "
+                + "'balance=on|off', 'leaders=gather|spread', 'history=10m|until-compact', 'history-revisions=10000', 'history-size=1GiB', "
                 + "'max-entry-size=256MiB' or 'revisions=cluster|shard'.",
             Arity = ArgumentArity.OneOrMore,
         };

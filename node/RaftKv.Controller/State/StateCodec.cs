@@ -68,8 +68,8 @@ public static class StateCodec
     public static void Write(ByteWriter writer, ClusterChange change)
     {
         bool? allReplicas = change.Settings?.AllReplicas;
-        bool hasLimit = change.Settings is { } set
-            && (allReplicas is not null || set.EntryLimit != EntryLimit.Default || set.Leaders != LeaderPolicy.Gather || set.Quotas.Count > 0);
+        bool hasLimit = allReplicas is not null || (change.Settings is { } set
+            && (set.EntryLimit != EntryLimit.Default || set.Leaders != LeaderPolicy.Gather || set.Quotas.Count > 0));
         bool hasRecovery = hasLimit || change.Reopening is not null || change.Comparisons.Count > 0;
         bool hasSequence = hasRecovery || change.Since is not null || change.Settings?.Revisions is not null;
         bool isExtended = hasSequence || change.Alarms is not null || change.Settings?.History is not null;

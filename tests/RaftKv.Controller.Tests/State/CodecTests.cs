@@ -128,8 +128,8 @@ public sealed class CodecTests
 
     [Fact]
     public void A_newer_format_is_named() => Assert.Equal(
-        "cluster state of format 6, this build knows 1 to 5",
-        Assert.Throws<MalformedException>(() => Formats[0].Copy([6, .. Formats[0].Bytes[1..]])).Message);
+        "cluster state of format 7, this build knows 1 to 6",
+        Assert.Throws<MalformedException>(() => Formats[0].Copy([7, .. Formats[0].Bytes[1..]])).Message);
 
     /// <param name="Copy">Reads a value, and writes it again.</param>
     private sealed record Format(string Name, byte[] Bytes, Func<byte[], byte[]> Copy)

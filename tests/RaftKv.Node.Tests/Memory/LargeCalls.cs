@@ -176,7 +176,8 @@ internal static class LargeCalls
             UserDelete UserChangePassword UserGrantRole UserRevokeRole RoleDelete RoleGrantPermission RoleRevokePermission
             """).SelectMany(static name => LargeCall.Etcd(name, null, s_padding, own: null, PaddedJson)),
         .. Words("""
-            recovery nodes/none/drain nodes/none/undrain nodes/none/remove shards/split shards/merge shards/99/split shards/99/merge shards/99/move
+            recovery nodes/none/drain nodes/none/undrain nodes/none/remove shards/split shards/merge
+            shards/99/split shards/99/merge shards/99/move
             shards/99/check shards/99/trust shards/99/transfer-leader backup/forget operations/9999/cancel upgrade/finalize auth/rotate-key
             users users/nobody/grant users/nobody/revoke roles roles/none/grant roles/none/revoke
             """).Select(static path => Padded($"POST /v1/admin/{path}")),

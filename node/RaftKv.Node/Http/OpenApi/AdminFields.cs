@@ -97,8 +97,8 @@ internal static class AdminFields
         [
             new("id", "The operation's ID. IDs start at 1 and are never reused. An operation that a dry run has planned has ID 0."),
             new("kind",
-                "The type of change. `move`, `split`, `split-up`, `merge`, `merge-down`, `drain` and `remove` run in the background. `join`, "
-                + "`undrain`, `configure` and `transfer` are complete as soon as they are recorded."),
+                "The type of change. `move`, `split`, `split-up`, `merge`, `merge-down`, `drain` and `remove` run in the background. "
+                + "`join`, `undrain`, `configure` and `transfer` are complete as soon as they are recorded."),
             new("state",
                 "`running`, `cancelling`, `done` or `undone` (rolled back), or `planned` in a dry run. A move or merge that you "
                 + "cancel too late ends as `done`."),
