@@ -158,7 +158,9 @@ public static class BackupRecords
         ByteWriter writer = new();
         writer.U8((byte)settings.Leaders);
         settings.Quotas.Write(writer);
-        if (settings.AllReplicas is { } isAll) writer.Flag(isAll);
+
+        // A restore must not fix a number that a removal has lowered for a while.
+        if (settings.AllReplicas is { } isAll && settings.Replicas >= settings.ReplicasBeforeRemoval) writer.Flag(isAll);
         return writer.ToArray();
     }
 

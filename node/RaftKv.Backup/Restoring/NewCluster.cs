@@ -39,6 +39,7 @@ public sealed record NewCluster(ulong Id, IReadOnlyList<string> Names, int Shard
             {
                 Replicas = Replicas,
                 AllReplicas = Replicas >= chosen ? settings.AllReplicas : null,
+                ReplicasBeforeRemoval = 0,
                 Revisions = source.Cluster.Revisions,
                 History = settings.History is { } rule ? rule with { Number = Number } : null,
                 EntryLimit = settings.EntryLimit with { Number = settings.EntryLimit.Bytes == Kv.EntryLimit.MaxBytes ? 0 : Number },

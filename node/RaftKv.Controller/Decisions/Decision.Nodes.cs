@@ -109,7 +109,7 @@ public sealed partial class Decision
                 return Refused($"shard {shard.Id.Value} needs {needed} nodes, and without {node.Name} only {others} take replicas");
         }
 
-        if (replicas < State.Settings.Replicas) Change.Settings = State.Settings with { Replicas = replicas };
+        if (replicas < State.Settings.Replicas) Change.Settings = State.Settings.LoweredTo(replicas);
         SetState(node, NodeState.Removing, "the node is being removed");
         return Begin(new ClusterOperation(OperationKind.Remove, reason) { From = node.Id });
     }

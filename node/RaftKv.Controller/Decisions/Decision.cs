@@ -16,7 +16,9 @@ public sealed partial class Decision
         _view = view;
         _requestId = requestId;
         Change = new ClusterChange(view.State.Number);
-        bool isEverywhere = State.Settings.ReplicatesEverywhere(command.ReplicatesEverywhere);
+        bool isEverywhere = command.Kind is CommandKind.Remove or CommandKind.RemoveMember
+            ? State.Settings.RemovalLowersReplicas(command.ReplicatesEverywhere)
+            : State.Settings.ReplicatesEverywhere(command.ReplicatesEverywhere);
         Result = Decide(command with { ReplicatesEverywhere = isEverywhere }, outdated ?? []);
     }
 

@@ -55,7 +55,7 @@ public static class Risks
     private static IEnumerable<string> OfEmptying(ClusterView view, NodeRecord node, Command command)
     {
         bool isRemoval = command.Kind == CommandKind.Remove;
-        bool lowersReplicas = isRemoval && view.State.Settings.ReplicatesEverywhere(command.ReplicatesEverywhere);
+        bool lowersReplicas = isRemoval && view.State.Settings.RemovalLowersReplicas(command.ReplicatesEverywhere);
         int replicas = view.State.ReplicasWithout(node.Id, lowersReplicas);
         NodeFacts[] staying = [.. view.State.StayingWithout(node.Id).Select(one => one.Facts)];
         string shardsHave = $"without {node.Name}, shards have";

@@ -47,6 +47,9 @@ public sealed record ClusterSettings(int Replicas)
     /// </summary>
     public bool? AllReplicas { get; init; }
 
+    /// <summary>The operator's number if a removal has lowered it since, and otherwise 0. New members bring it back.</summary>
+    public int ReplicasBeforeRemoval { get; init; }
+
     /// <summary>A shard with more bytes of live keys and values is split.</summary>
     public long MaxShardBytes { get; init; } = InitialShardBytes;
 
@@ -105,11 +108,17 @@ public sealed record ClusterSettings(int Replicas)
 
     /// <summary>Tells whether <see cref="Replicas"/> follows the number of nodes.</summary>
     /// <param name="byOption">Whether the node that asks runs with <c>--replicas all</c>.</param>
-    public bool ReplicatesEverywhere(bool byOption) => AllReplicas ?? byOption;
+    public bool ReplicatesEverywhere(bool byOption) => Replicas < ReplicasBeforeRemoval || (AllReplicas ?? byOption);
+
+    /// <summary>Tells whether a removal may leave fewer nodes than replicas. Installers remove a member before adding one.</summary>
+    public bool RemovalLowersReplicas(bool byOption) => AllReplicas == true || byOption;
+
+    public ClusterSettings LoweredTo(int replicas) =>
+        this with { Replicas = replicas, ReplicasBeforeRemoval = AllReplicas == false ? Math.Max(Replicas, ReplicasBeforeRemoval) : 0 };
 
     public ClusterSettings With(Setting setting, long value) => setting switch
     {
-        Setting.Replicas => this with { Replicas = (int)value },
+        Setting.Replicas => this with { Replicas = (int)value, ReplicasBeforeRemoval = 0 },
         Setting.MaxShardBytes => this with { MaxShardBytes = value, IsShardSizeInherited = false },
         Setting.SplitLoad => this with { SplitLoad = value },
         Setting.DownAfterMillis => this with { DownAfterMillis = value },

@@ -12,7 +12,7 @@ namespace RaftKv.Controller;
 ///            format 4, only if it has one of these: the same | <see cref="Reopening"/> (optional) | list of <see cref="Comparison"/>
 ///            format 5, only if one of these is not the default: the same | the settings' <see cref="EntryLimit"/> | leaders u8
 ///                      | list of <see cref="Quota"/>
-///            format 6, only if the settings have it: the same | all replicas u8
+///            format 6, only if the settings have it: the same | all replicas u8 | replicas before a removal u8
 ///            format + 64: the unstarted members (list of <see cref="MemberEntry"/>) follow the operations
 /// state:     the change that makes it of nothing, with its number as the basis | last operation id u64 | last shard id u64
 /// settings:  replicas u32 | max shard bytes u64 | split load u64 | down after ms u64 | flags u8: 1 balance, 2 inherited size
@@ -99,7 +99,9 @@ public static class StateCodec
         writer.Raw(change.Settings!.EntryLimit.Encode());
         writer.U8((byte)change.Settings.Leaders);
         change.Settings.Quotas.Write(writer);
-        if (allReplicas is { } isAll) writer.Flag(isAll);
+        if (allReplicas is not { } isAll) return;
+        writer.Flag(isAll);
+        writer.U8((byte)change.Settings.ReplicasBeforeRemoval);
     }
 
     public static ClusterChange ReadChange(ref ByteReader reader)
@@ -141,6 +143,7 @@ public static class StateCodec
             Leaders = reader.OneOf<LeaderPolicy>(),
             Quotas = QuotaSet.Read(ref reader),
             AllReplicas = format == ReplicasFormat ? reader.Flag() : null,
+            ReplicasBeforeRemoval = format == ReplicasFormat ? reader.U8() : 0,
         };
         return change;
     }

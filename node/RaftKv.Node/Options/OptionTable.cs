@@ -184,7 +184,7 @@ internal static class OptionTable
         "replicas", "N", "3, or the number of nodes if there are fewer", "1 to the number of nodes, or all",
         "The number of replicas per shard. A number is used only at bootstrap. With all, each start of a node raises the cluster's setting "
         + "to the number of nodes, up to 9, and a removal through this node lowers it. "
-        + "Once you have set replicas with shardctl, this option has no effect.");
+        + "It never rises above a number that you have set with shardctl.");
     public static readonly OptionName History = new(
         "history", "DURATION", "the cluster's setting", "1s to 3650d, or until-compact",
         "How long old versions stay readable. The node gives the cluster this setting at each start, so use one value on all nodes.");

@@ -54,7 +54,7 @@ internal sealed class Members(ControllerClient controller, NodeView view, Access
         return OperateAsync(caller, ByName() ?? removal, async _ =>
         {
             await RefreshAsync(caller);
-            if (State.Settings.ReplicatesEverywhere(options.ReplicatesEverywhere)) await RefuseUnlessQuorumStaysAsync(caller, id);
+            if (State.Settings.RemovalLowersReplicas(options.ReplicatesEverywhere)) await RefuseUnlessQuorumStaysAsync(caller, id);
             await SubmitAsync(caller, State.Version < ClusterState.MembersVersion ? ByName() ?? removal : removal);
             if (!await TryAwaitAsync(caller, () => MemberList.Find(State, id) is null))
                 throw new ApiException(ErrorCode.OutcomeUnknown, $"the removal has begun, and the cluster still needs member {id:x}");

@@ -289,14 +289,16 @@ public sealed class MemberTests
         Assert.False(IsLearner);
     }
 
-    /// <summary>No join would raise the number again.</summary>
     [Fact]
-    public void A_removal_does_not_lower_a_fixed_number_of_replicas()
+    public void A_removal_lowers_a_fixed_number_of_replicas_only_until_the_next_member_joins()
     {
         _script = new("nodes a b c; shards abc abc; release 1.5; ask set Replicas 3");
-        Assert.Contains("needs 3 nodes", Ask(CommandKind.RemoveMember, new(NodeIdentity.IdOf("c"))).Detail);
-        _script.Run("silence c; pass 10");
+        Assert.Contains("needs 3 nodes", _script.Ask(new(CommandKind.Remove) { Node = "c" }).Detail);
         Remove("c");
+        Assert.Equal((2, 3), (Reloaded().Settings.Replicas, Reloaded().Settings.ReplicasBeforeRemoval));
+        Start(replicatesEverywhere: false);
+        Assert.Equal((3, false), Replicas);
+        Start(joiner: new("y", DiskId: 8, "y:2380"));
         Assert.Equal((3, false), Replicas);
     }
 

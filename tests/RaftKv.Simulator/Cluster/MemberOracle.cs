@@ -32,8 +32,8 @@ internal sealed class MemberOracle(World world, SplitMix random)
 
     public void Check(ClusterState before, ClusterState after)
     {
-        if (after.Settings.AllReplicas == false)
-            Invariant.Holds(after.Settings.Replicas == world.Options.Replicas, $"replicas has become {after.Settings.Replicas}");
+        int chosen = Math.Max(after.Settings.Replicas, after.Settings.ReplicasBeforeRemoval);
+        Invariant.Holds(after.Settings.AllReplicas != false || chosen == world.Options.Replicas, $"replicas has become {chosen}");
         foreach (NodeRecord node in MemberList.Of(after).Where(static node => node.JoinedAt > 0))
         {
             NodeRecord? known = before.Nodes.GetValueOrDefault(node.Id);
