@@ -74,6 +74,7 @@ public sealed partial class Decision
         if (State.Version < ClusterState.NewestVersion && outdated.Length > 0)
             return new(ErrorCode.UpgradeUnfinished, $"these nodes are not known to run the new release: {string.Join(", ", outdated)}");
         Change.Version = ClusterState.NewestVersion;
+        if (Upgrade.InheritsShardSize(State, Change.Version)) Change.Settings = State.Settings with { IsShardSizeInherited = true };
         return Begin(Recorded(OperationKind.Configure) with { Note = "upgrade=final" });
     }
 
@@ -203,6 +204,9 @@ public sealed partial class Decision
     {
         ClusterSettings settings = State.Settings;
         List<string> notes = [];
+
+        // A program that writes the whole configuration back has not chosen the values that it leaves as they are.
+        bool isWrittenBack = values.Count(static one => one.Setting <= Setting.Balance) > (int)Setting.Balance;
         foreach (var (setting, value) in values)
         {
             var (name, min, max, unit) = ClusterSettings.Describe(setting);
@@ -216,10 +220,12 @@ public sealed partial class Decision
             if (setting == Setting.Replicas && !isByOperator && settings.AllReplicas == false)
                 return Refused($"an operator has set replicas={settings.Replicas}");
 
+            notes.Add($"{name}={TextOf(setting, value)}");
+            if (isWrittenBack && (setting, value) == (Setting.Replicas, settings.Replicas)) continue;
+            if (isWrittenBack && (setting, value) == (Setting.MaxShardBytes, settings.MaxShardBytes)) continue;
             if (setting == Setting.Replicas && isByOperator && State.CanStoreAllReplicas())
                 settings = settings with { AllReplicas = isAll };
             settings = settings.With(setting, isAll ? Math.Max(settings.Replicas, Math.Min(State.ActiveNodes, max)) : value);
-            notes.Add($"{name}={TextOf(setting, value)}");
         }
 
         int active = State.ActiveNodes;

@@ -303,6 +303,20 @@ public sealed class MemberTests
     }
 
     [Fact]
+    public void Writing_the_whole_configuration_back_does_not_fix_the_number_of_replicas()
+    {
+        _script.Run("release 1.5");
+        (Setting, long)[] whole =
+        [
+            (Setting.Replicas, 1), (Setting.MaxShardBytes, Limits.Gibi), (Setting.SplitLoad, 500), (Setting.DownAfterMillis, 9_000),
+            (Setting.Balance, 1),
+        ];
+        Assert.Null(_script.Ask(new(CommandKind.Configure) { Settings = whole }).Error);
+        Start();
+        Assert.Equal((2, null), Replicas);
+    }
+
+    [Fact]
     public void With_replicas_set_to_all_the_number_follows_the_nodes_whatever_their_options_are()
     {
         _script = new("nodes a b c d; shards abc abc; release 1.5; ask set Replicas 3");

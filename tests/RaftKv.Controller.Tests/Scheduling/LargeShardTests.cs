@@ -41,6 +41,14 @@ public sealed class LargeShardTests
     }
 
     [Fact]
+    public void A_split_does_not_begin_to_wait_when_a_held_upgrade_is_finalized()
+    {
+        Script script = new($"nodes a b c; shards abc abc bca; {Large}; release 1.4; shard 2 size 11264; room c 9216");
+        Assert.Null(script.Ask(new(CommandKind.Finalize)).Error);
+        Assert.Single(PlannedSplits(script));
+    }
+
+    [Fact]
     public void A_split_by_load_that_waits_for_free_space_says_so()
     {
         Script script = new($"nodes a b c; shards abc abc bca; {Large}; shard 2 size 900; room c 800; shard 2 load 30000; rounds 70");
