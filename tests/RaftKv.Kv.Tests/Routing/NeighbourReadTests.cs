@@ -84,13 +84,23 @@ public sealed class NeighbourReadTests
     }
 
     [Fact]
-    public void A_stale_read_leaves_a_neighbour_that_lacks_this_nodes_write()
+    public void A_scan_may_wait_at_the_neighbour_for_longer()
     {
-        TestCall read = _node.Call(new KvRequest(KvOperation.Get, _node.KeyIn(2), Consistency: KvConsistency.Stale));
-        SentForward first = Sent();
-        Assert.Equal(N3, first.To);
-        _node.Answered(N3, first.Number, new KvResponse { Node = "n3", Index = new LogIndex(19) });
-        ExpectServedBy(N2, read);
+        TestCall scan = Start(new TestCall(new KvRequest(KvOperation.List, _node.KeyIn(2)), _node.Now + 5_000_000) { ReadRevision = 5 });
+        _node.After(400_000);
+        ExpectServedBy(N3, scan);
+    }
+
+    [Theory]
+    [InlineData(10, 0), InlineData(500, 1)]
+    public void A_follower_refuses_a_neighbours_poll_only_while_it_catches_up(ulong leadersCommit, int refusals)
+    {
+        RouterNode follower = new(ShardMap.Initial(["n1", "n2", "n3"], 1, 3));
+        follower.Knows(N2, N3);
+        follower.Label("a", "a", "b");
+        follower.Receive(follower.From(3, MessageKind.Heartbeat, 6) with { Commit = new(10), Hint = new(leadersCommit) });
+        follower.Forwarded(1, new ChangesRequest(HashRange.Full, default, 5, 1_000) { Waits = true }.ToRequest());
+        Assert.Equal(refusals, follower.TakeAnswers().Count(static answer => answer.Response.Error == ErrorCode.NoLeader));
     }
 
     [Fact]
@@ -121,7 +131,7 @@ public sealed class NeighbourReadTests
     {
         _node.Put(shard: 2);
         _node.Answered(N3, Sent().Number, new KvResponse { Node = "n2", Index = new LogIndex(21) });
-        _node.Links.Down[N3] = SendStatus.Unreachable;
+        Place(new ShardReplica(1, "n2"));
         TestCall read = _node.Call(new KvRequest(KvOperation.Get, _node.KeyIn(2), Consistency: KvConsistency.Stale));
         _node.Answered(N2, Sent().Number, new KvResponse { Index = new LogIndex(20) });
         _node.Answered(N2, Sent().Number, new KvResponse { Index = new LogIndex(21) });

@@ -220,11 +220,6 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// </summary>
     internal bool IsLongPoll => IsStaleRead && Operation == KvOperation.Changes;
 
-    /// <summary>
-    /// Whether any replica may serve the read. A stale piece of an etcd range may name a revision that only the leader has applied yet.
-    /// </summary>
-    internal bool SuitsFollower => HasReadRevision || (IsStaleRead && Operation != KvOperation.EtcdList);
-
     /// <summary>How long the shard's leader has lately taken for such a call if it is busy, or zero. A retry waits twice as long.</summary>
     internal long ExpectedMicros { get; set; }
 

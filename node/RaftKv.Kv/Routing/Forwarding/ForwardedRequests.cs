@@ -93,7 +93,11 @@ internal sealed class ForwardedRequests(
             AllowanceBytes = frame.AllowanceBytes ?? long.MaxValue,
         };
         if (!isPoll) _open.Add(now, attempt);
+
+        // A neighbour's poll has no timeout that would take it to a better replica.
+        bool isLate = isPoll && router.Map.Zones.IsNeighbour(from) && worker.Lags(now, frame.Group, router.Timeouts.MaxFollowerAgeMicros);
         if (!fits) attempt.RefuseAsFull();
+        else if (isLate) attempt.RefuseAsNoLeader($"node {NodeName} is catching up", worker.LeaderNodeOf(frame.Group) ?? default);
         else if (!hasOldPermissions) Run(now, frame.Group, request, encoded, attempt);
         else attempt.Refuse(Fail(ErrorCode.RightsChanged, $"node {NodeName} has newer rights than the request was checked against"));
     }

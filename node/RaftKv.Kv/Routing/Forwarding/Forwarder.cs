@@ -182,11 +182,14 @@ internal sealed class Forwarder(
     /// <summary>Gives a replica in this node's zone one short attempt at a read. Returns false if the read must go elsewhere.</summary>
     private bool TryAskNeighbour(long now, KvCall call, ReadBarrier? barrier)
     {
-        if (!call.SuitsFollower || call.Read.HasTriedFollower || leaders.NeighbourOf(call.Group) is not { } node) return false;
+        // Stale reads take turns among all replicas. Nothing would move them away from a neighbour that lags.
+        bool isSuited = call.HasReadRevision || call.IsLongPoll;
+        if (!isSuited || call.Read.HasTriedFollower || leaders.NeighbourOf(call.Group) is not { } node) return false;
         if (!call.IsLongPoll && call.DeadlineMicros - now < timeouts.MinTimeForNeighbourMicros) return false;
         call.Read.HasTriedFollower = true;
         call.Read.IsAtNeighbour = Send(now, call, barrier, node, links.BootIdOf(node)) == SendStatus.Queued;
-        if (call.Read.IsAtNeighbour) call.Timer.ShortenTo(timeouts.NeighbourAttemptMicros);
+        long queuedMicros = OperationInfo.Scans(call.Operation) ? Math.Min(timeouts.QueuedScanMicros, (call.DeadlineMicros - now) / 4) : 0;
+        if (call.Read.IsAtNeighbour) call.Timer.ShortenTo(Math.Max(timeouts.NeighbourAttemptMicros, queuedMicros));
         else leaders.Avoid(node, now + timeouts.NeighbourPauseMicros);
         return call.Read.IsAtNeighbour;
     }

@@ -14,6 +14,9 @@ internal sealed class NeighbourAnswers(ServingContext context, IPeerLinks links)
     /// <summary>A larger answer is not worth building and sending twice.</summary>
     private const int MaxAnswerBytes = 4 * Limits.Kibi;
 
+    /// <summary>The answer to a larger batch is unlikely to fit, so APPLY does not build it.</summary>
+    private const int MaxItems = 64;
+
     public void OnPositions(long now, NodeId leader, in NeighbourPositionsFrame frame)
     {
         foreach (NeighbourPosition position in frame.Positions)
@@ -31,7 +34,7 @@ internal sealed class NeighbourAnswers(ServingContext context, IPeerLinks links)
     private static bool IsWhole(object? result) => result switch
     {
         KvApplied applied => EarlyAnswers.IsFinal(applied.Error),
-        KvApplied[] items => Array.TrueForAll(items, static item => EarlyAnswers.IsFinal(item.Error)),
+        KvApplied[] items => items.Length <= MaxItems && Array.TrueForAll(items, static item => EarlyAnswers.IsFinal(item.Error)),
         KvTxnApplied { Error: null, Deferred: not { IsNeeded: true } } => true,
         EtcdApplied { Error: null, Deferred: not { IsNeeded: true } } => true,
         StepApplied step => IsWhole(step.Result),

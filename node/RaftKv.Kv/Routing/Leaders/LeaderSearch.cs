@@ -48,9 +48,7 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
         // A watch or range scan fetches its data in several reads. Only the first is linearizable, and the rest are stale reads that any
         // replica may serve. Those prefer the cached leader, because it has just answered the first read and is likely to be up.
         bool followsRead = call is { Attempts: 1, Operation: KvOperation.Changes or KvOperation.EtcdList };
-        bool prefersLeader = followsRead || call.Read.WasAnsweredTooOld
-            || (call is { IsStaleRead: true, Attempts: 1 } && IsLedNearby(call.Group));
-        NodeId? last = prefersLeader ? HintOf(call.Group) : null;
+        NodeId? last = followsRead || call.Read.WasAnsweredTooOld ? HintOf(call.Group) : null;
         NodeId? node = call.IsStaleRead ? last ?? AnyOtherNode(call.Group, hasWaitedLong) : LeaderNodeOf(call.Group, hasWaitedLong);
 
         // No leader is known, but a read with a read revision can be served by any follower that has reached the shard's watermark.
