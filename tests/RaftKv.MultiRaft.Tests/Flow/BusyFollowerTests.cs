@@ -47,14 +47,21 @@ public sealed class BusyFollowerTests
         Assert.Empty(network.SnapshotFrames);
     }
 
-    [Fact]
-    public void Groups_whose_quorum_needs_the_follower_do_not_wait_for_each_other()
+    [Theory]
+    [InlineData(false), InlineData(true)]
+    public void Groups_share_a_window_unless_their_quorum_needs_the_follower(bool isNeeded)
     {
         TestNetwork network = AfterAbsence();
-        network.Loses = static frame => frame.To == Some.Node(3);
-        network.Pass(2_000_000);
-        Assert.All(Enumerable.Range(1, Groups), group =>
-            Assert.InRange(network.One.GroupOf((ulong)group).CatchUpBytesTo(network.Two.Id) ?? 0, Mebi, MissedBytes));
+        network.Loses = frame => isNeeded && frame.To == Some.Node(3);
+        long mostBytes = 0;
+        for (int tick = 0; tick < 40; tick++)
+        {
+            network.Pass(50_000);
+            long bytes = Enumerable.Range(1, Groups).Sum(group => network.One.GroupOf((ulong)group).CatchUpBytesTo(network.Two.Id) ?? 0);
+            mostBytes = Math.Max(mostBytes, bytes);
+        }
+
+        Assert.Equal(isNeeded, mostBytes > s_options.MaxPersistQueueBytes);
     }
 
     [Theory]
