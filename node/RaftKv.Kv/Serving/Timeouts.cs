@@ -52,6 +52,9 @@ internal sealed class Timeouts(long retryMicros, long leaderlessMicros, Func<lon
     /// <summary>A follower that is this far behind gets no linearizable read, because the attempt would time out.</summary>
     public long MaxFollowerAgeMicros => retryMicros;
 
+    /// <summary>A follower that is this far behind refuses a neighbour's poll. Even a current one needs round trips to prove it.</summary>
+    public long MaxPollAgeMicros => MaxFollowerAgeMicros + (4 * roundTripMicros());
+
     /// <summary>Inquiries about one forwarded write are this far apart, so that each can be answered before the next.</summary>
     public long InquiryMicros => retryMicros;
 

@@ -95,7 +95,7 @@ internal sealed class ForwardedRequests(
         if (!isPoll) _open.Add(now, attempt);
 
         // A neighbour's poll has no timeout that would take it to a better replica.
-        bool isLate = isPoll && router.Map.Zones.IsNeighbour(from) && worker.Lags(now, frame.Group, router.Timeouts.MaxFollowerAgeMicros);
+        bool isLate = isPoll && router.Map.Zones.IsNeighbour(from) && worker.Lags(now, frame.Group, router.Timeouts.MaxPollAgeMicros);
         if (!fits) attempt.RefuseAsFull();
         else if (isLate) attempt.RefuseAsNoLeader($"node {NodeName} is catching up", worker.LeaderNodeOf(frame.Group) ?? default);
         else if (!hasOldPermissions) Run(now, frame.Group, request, encoded, attempt);
