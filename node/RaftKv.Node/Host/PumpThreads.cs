@@ -75,12 +75,7 @@ internal sealed class PumpThreads
         Signal work = new();
         _prefetch.Add(work);
         worker.OnWork = work.Set;
-        return FatalError.GuardedThread("PREFETCH", () =>
-        {
-            // A range wakes a thread for each shard, and those must not push the pumps aside. A failure costs only latency.
-            _ = Libc.SetScheduler(thread: 0, Libc.BatchPolicy, priority: 0);
-            Run(worker.RunOnce, work);
-        });
+        return FatalError.GuardedThread("PREFETCH", () => Run(worker.RunOnce, work));
     }
 
     private void RunStep()

@@ -42,12 +42,6 @@ internal static partial class Libc
     [LibraryImport("libc", EntryPoint = "access", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     public static partial int CheckAccess(string path, int mode);
 
-    /// <summary>SCHED_BATCH: a thread keeps its share of the CPU, but preempts no other when it wakes.</summary>
-    public const int BatchPolicy = 3;
-
-    [LibraryImport("libc", EntryPoint = "sched_setscheduler")]
-    public static partial int SetScheduler(int thread, int policy, in int priority);
-
     /// <summary>RLIMIT_NOFILE, the same on x64 and arm64.</summary>
     public const int OpenFiles = 7;
 
