@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Runtime.InteropServices;
 using static RaftKv.Storage.Native.RocksNative;
 
@@ -12,9 +13,16 @@ public sealed unsafe partial class DiskReads
 {
     private const long ColdMillis = 10_000;
 
-    /// <summary>One wait for a disk costs about as much as this many needless reads from the page cache.</summary>
-    private const long CreditPerDiskRead = 128;
-    private const long MaxCredit = 64 * CreditPerDiskRead;
+    /// <summary>The CPU time that prefetching wastes on each read from the page cache.</summary>
+    private const long NeedlessReadMicros = 25;
+
+    /// <summary>A store whose calls mostly miss the page cache is prefetched even on the fastest disk.</summary>
+    private const long MinCreditPerDiskRead = 4;
+    private const long MaxCreditPerDiskRead = 128;
+    private const long MaxCredit = 64 * MaxCreditPerDiskRead;
+
+    /// <summary>A larger read, in units of 512 bytes, has fetched a large row or has read ahead.</summary>
+    private const long SmallReadBlocks = 32;
 
     /// <summary>rocksdb_block_read_count and rocksdb_internal_delete_skipped_count.</summary>
     private const int FileReadsMetric = 2, DeletesSkippedMetric = 11;
@@ -36,25 +44,29 @@ public sealed unsafe partial class DiskReads
     /// <summary>The number of reads from the page cache after which the stores count as warm. A lost update does no harm.</summary>
     private long _credit;
 
+    /// <summary>A low quantile of the disk's latency. The higher ones also include waits for a processor.</summary>
+    private long _latencyMicros = MaxCreditPerDiskRead * NeedlessReadMicros;
+
     /// <summary>The number of deletes that all iterators of this thread have stepped over.</summary>
     internal static ulong DeletesSkipped => Metric(DeletesSkippedMetric);
 
-    /// <summary>Whether more than a few stray reads go to the disk, and the last of them did so within ten seconds.</summary>
+    /// <summary>Whether waiting for the disk would cost more than prefetching, and the last wait was within ten seconds.</summary>
     internal bool AreFrequent => Volatile.Read(ref _credit) > 0 && Environment.TickCount64 < Volatile.Read(ref _coldUntil);
 
     /// <summary>Counts the calling thread's reads from now on. A thread that opens or flushes stores also reads other files.</summary>
     public static void WatchThisThread() => t_isWatched = true;
 
     /// <summary>Call this after each lookup, and after each move of an iterator.</summary>
-    internal void AfterRead()
+    /// <param name="startedAt">The <see cref="Stopwatch"/> timestamp before the read, or null if it was not timed.</param>
+    internal void AfterRead(long? startedAt)
     {
         if (!t_isWatched) return;
         ulong fileReads = Metric(FileReadsMetric);
-        if (fileReads != t_seen.FileReads) AfterFileRead(fileReads);
+        if (fileReads != t_seen.FileReads) AfterFileRead(fileReads, startedAt);
     }
 
     /// <param name="inputBlocks">What these reads have fetched from the disk, in units of 512 bytes.</param>
-    internal void Count(long fileReads, long inputBlocks)
+    internal void Count(long fileReads, long inputBlocks, TimeSpan? duration)
     {
         long credit = Volatile.Read(ref _credit);
         if (inputBlocks == 0)
@@ -63,9 +75,18 @@ public sealed unsafe partial class DiskReads
             return;
         }
 
+        long latency = Volatile.Read(ref _latencyMicros);
+        if (inputBlocks <= SmallReadBlocks && duration is { TotalMicroseconds: var micros })
+        {
+            latency += micros > latency ? latency / 32 : -latency / 8;
+            latency = Math.Clamp(latency, MinCreditPerDiskRead * NeedlessReadMicros, MaxCreditPerDiskRead * NeedlessReadMicros);
+            Volatile.Write(ref _latencyMicros, latency);
+        }
+
         // A scan finds most blocks in the page cache only because the kernel has read ahead, so the bytes earn credit too.
+        long earned = (latency / NeedlessReadMicros) + (inputBlocks > SmallReadBlocks ? inputBlocks / 2 : 0);
         Volatile.Write(ref _coldUntil, Environment.TickCount64 + ColdMillis);
-        Volatile.Write(ref _credit, Math.Min(MaxCredit, credit + CreditPerDiskRead + (inputBlocks / 2)));
+        Volatile.Write(ref _credit, Math.Min(MaxCredit, credit + earned));
     }
 
     private static ulong Metric(int metric)
@@ -78,14 +99,14 @@ public sealed unsafe partial class DiskReads
     [LibraryImport("libc", EntryPoint = "getrusage"), SuppressGCTransition]
     private static partial int GetUsage(int who, long* usage);
 
-    private void AfterFileRead(ulong fileReads)
+    private void AfterFileRead(ulong fileReads, long? startedAt)
     {
         long* usage = stackalloc long[UsageFields];
         if (GetUsage(OfThread, usage) != 0) return;
 
         // A page fault reads the program's code, and says nothing about the stores.
         long inputBlocks = usage[MajorFaultsField] == t_seen.MajorFaults ? usage[InputBlocksField] - t_seen.InputBlocks : 0;
-        Count((long)(fileReads - t_seen.FileReads), inputBlocks);
+        Count((long)(fileReads - t_seen.FileReads), inputBlocks, startedAt is { } start ? Stopwatch.GetElapsedTime(start) : null);
         t_seen = (fileReads, usage[InputBlocksField], usage[MajorFaultsField]);
     }
 }

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
 using RaftKv.Storage.Native;
@@ -69,9 +70,10 @@ internal sealed unsafe class RocksCursor : IOrderedCursor
         ThrowIfDisposed();
         _skipped?.OnSeek(key);
         ulong before = DiskReads.DeletesSkipped;
+        long startedAt = Stopwatch.GetTimestamp();
         fixed (byte* start = key)
             rocksdb_iter_seek(_iterator.Pointer, start, (nuint)key.Length);
-        OnMoved(before);
+        OnMoved(before, startedAt);
     }
 
     public void Next()
@@ -79,7 +81,7 @@ internal sealed unsafe class RocksCursor : IOrderedCursor
         RequireRow();
         ulong before = DiskReads.DeletesSkipped;
         rocksdb_iter_next(_iterator.Pointer);
-        OnMoved(before);
+        OnMoved(before, startedAt: null);
     }
 
     public void Dispose()
@@ -90,12 +92,12 @@ internal sealed unsafe class RocksCursor : IOrderedCursor
     }
 
     /// <summary>An iterator that stops says neither end nor error by itself; <see cref="IsValid"/> tells the caller which.</summary>
-    private void OnMoved(ulong skippedBefore)
+    private void OnMoved(ulong skippedBefore, long? startedAt)
     {
         _isOnRow = rocksdb_iter_valid(_iterator.Pointer) != 0;
         _failure = _isOnRow ? null : TakeError();
         if (_failure is not null) _probe?.OnMissed();
-        Reads?.AfterRead();
+        Reads?.AfterRead(startedAt);
         if (DiskReads.DeletesSkipped - skippedBefore is >= SkippedDeletes.LeastOfMove and var count)
             _skipped?.OnSkipped((long)count, _isOnRow ? Key : default);
     }

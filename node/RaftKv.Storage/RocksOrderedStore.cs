@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Globalization;
 using System.Text;
 using RaftKv.MultiRaft.Ports;
@@ -445,9 +446,10 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         byte* error = null;
         PinnedValue* pinned;
         ReadOptions* options = probe is null ? _database.ReadNewest : _database.ReadCached;
+        long startedAt = Stopwatch.GetTimestamp();
         fixed (byte* start = key)
             pinned = rocksdb_get_pinned(_database.Pointer, options, start, (nuint)key.Length, &error);
-        if (!isPersisted) _environment.DiskReads.AfterRead();
+        if (!isPersisted) _environment.DiskReads.AfterRead(startedAt);
         if (probe is null) RocksError.ThrowIfSet(error, DirectoryPath, "get");
         else if (RocksError.Take(error) is not null) probe.OnMissed();
         if (pinned == null) return default;

@@ -30,16 +30,19 @@ public sealed class RocksLoaderTests : IDisposable
     }
 
     [Theory]
-    [InlineData(50, 8, 1.0)]
-    [InlineData(256, 1_024, 1.0)]
-    [InlineData(10_000, 8, 0.01)]
-    public void Only_frequent_or_large_disk_reads_keep_a_node_prefetching(int cachedReads, int inputBlocks, double share)
+    [InlineData(100, 8, 5_000, 1.0)]
+    [InlineData(25, 8, 1_000, 1.0)]
+    [InlineData(100, 8, 80, 0.05)]
+    [InlineData(3, 8, 80, 1.0)]
+    [InlineData(256, 1_024, 80, 1.0)]
+    [InlineData(10_000, 8, 5_000, 0.01)]
+    public void Only_frequent_slow_or_large_disk_reads_keep_a_node_prefetching(int cachedReads, int inputBlocks, int micros, double share)
     {
         (DiskReads reads, int cold) = (new(), 0);
         Assert.False(reads.AreFrequent);
         for (int read = 0; read < 100_000; read++)
         {
-            reads.Count(fileReads: 1, read % cachedReads == 0 ? inputBlocks : 0);
+            reads.Count(fileReads: 1, read % cachedReads == 0 ? inputBlocks : 0, TimeSpan.FromMicroseconds(micros));
             if (reads.AreFrequent) cold++;
         }
 
