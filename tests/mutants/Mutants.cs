@@ -1112,6 +1112,9 @@ public enum Mutant
     /// <summary>A learner that lacks few entries becomes a voter, however long they take to arrive.</summary>
     FewEntriesCountAsCaughtUp,
 
+    /// <summary>A move replaces a healthy replica with one that is far behind in applying its entries.</summary>
+    MoveIgnoresApplyBacklog,
+
     /// <summary>An earlier attempt that was never appended marks the call's current attempt as not applied.</summary>
     UnappendedAttemptVouchesForLater,
 

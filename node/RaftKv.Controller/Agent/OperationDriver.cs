@@ -20,7 +20,8 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
     public void MoveLeader(long now, GroupId shard, Term term, NodeId to)
     {
         bool isWorthwhile = shard.IsController || worker.TakesOverQuickly(to);
-        if (isWorthwhile && worker.Find(shard)?.Term == term) worker.TryTransfer(now, shard, to, Nobody.Instance);
+        if (!isWorthwhile || worker.Find(shard) is not { } group || group.Term != term) return;
+        if (!group.HasApplyBacklog(group.Configuration.ReplicaOn(to))) worker.TryTransfer(now, shard, to, Nobody.Instance);
     }
 
     public void OnTick(long now, ClusterState state)
@@ -46,6 +47,8 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
                 : Move(now, state, operation, group, applied, run);
         }
     }
+
+    private static bool CanServe(RaftGroup group, ReplicaId member) => group.KeepsUp(member) && !group.HasApplyBacklog(member);
 
     /// <summary>
     /// Writes stand still while the split flushes the store. So every replica flushes twice beforehand: what has gathered, and what came
@@ -113,7 +116,12 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
             return Propose(now, move, MemberChange.AddLearner(move.To));
         }
 
-        if (stage == MoveStage.Swap && !group.KeepsUp(target)) return $"the new replica on {state.NameOf(move.To)} to catch up";
+        // A repair needs only the learner's log. A healthy replica stays until the new one can also serve.
+        bool isReady = group.KeepsUp(old) ? CanServe(group, target) : group.KeepsUp(target);
+#if MUTANTS
+        if (Mutants.On(Mutant.MoveIgnoresApplyBacklog)) isReady = group.KeepsUp(target);
+#endif
+        if (stage == MoveStage.Swap && !isReady) return $"the new replica on {state.NameOf(move.To)} to catch up";
 
         // An only voter has nobody to hand over to. It first makes the learner a voter beside itself.
         if (stage == MoveStage.Swap && (old.IsNone || members.Members.Length == 2)) return Propose(now, move, MemberChange.Promote(target));
@@ -137,7 +145,7 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
     private string HandOver(long now, ClusterState state, RaftGroup group, Run run)
     {
         NodeId NodeOf(ReplicaId voter) => group.Configuration.NodeOf(voter)!.Value;
-        bool TakesPuts(ReplicaId voter) => group.KeepsUp(voter) && !worker.IsDiskFull(NodeOf(voter));
+        bool TakesPuts(ReplicaId voter) => CanServe(group, voter) && !worker.IsDiskFull(NodeOf(voter));
         bool Stays(ReplicaId voter) => state.Nodes.GetValueOrDefault(NodeOf(voter))?.State != NodeState.Removing;
 
         ReplicaId best = group.BestTransferTarget(voter => TakesPuts(voter) && Stays(voter));

@@ -65,6 +65,12 @@ internal sealed class AgentNode
     /// <summary>Whether n2 acknowledges entries. Otherwise n1 can lead shard 0, but commits nothing there.</summary>
     public bool AcknowledgesEntries { get; set; } = true;
 
+    /// <summary>Whether n2 answers in shard 0. Otherwise no controller is elected, so none replaces a learned state.</summary>
+    public bool AnswersController { get; set; } = true;
+
+    /// <summary>The next index to apply, as n2 reports it in heartbeat responses. Zero reports nothing.</summary>
+    public LogIndex NextToApplyOnN2 { get; set; }
+
     public long Now { get; private set; } = 1_000_000;
 
     /// <summary>Runs the pumps until none has work. The clock stands still.</summary>
@@ -124,8 +130,9 @@ internal sealed class AgentNode
                 MessageKind.Heartbeat => MessageKind.HeartbeatResponse,
                 _ => null,
             };
-            if (kind is null) continue;
+            if (kind is null || (group.IsController && !AnswersController)) continue;
             Message answer = new() { Kind = kind.Value, From = sent.To, To = sent.From, Term = sent.Term, ReadRound = sent.ReadRound };
+            if (kind == MessageKind.HeartbeatResponse) answer = answer with { Hint = NextToApplyOnN2 };
             ByteWriter body = new();
             RaftMessageCodec.Write(body, group, answer with { Index = new LogIndex(sent.Index.Value + (ulong)sent.Entries.Length) });
             Host.Worker.OnFrame(N2, FrameKind.RaftMessages, body.ToArray());

@@ -68,6 +68,51 @@ public sealed class LearnerTests
     }
 
     [Fact]
+    public void A_learner_has_a_backlog_until_it_applies_soon_after_its_leader()
+    {
+        Replica leader = Replica.LeadingOf(OneLearner);
+        ulong first = Write();
+        Assert.False(HasBacklog(nextToApply: 0));
+        Assert.True(HasBacklog(first - 90));
+
+        leader.Clock.Advance(10_000);
+        ulong second = Write();
+        Assert.True(HasBacklog(first + 1));
+
+        ulong third = Write();
+        Assert.False(HasBacklog(second + 1));
+
+        leader.Clock.Advance(10_000);
+        Assert.True(HasBacklog(third - 64));
+        Assert.False(HasBacklog(third - 63));
+
+        ulong Write()
+        {
+            for (int i = 0; i < 100; i++) leader.Propose("x");
+            leader.Receive(Some.Ack(2, 1, 6, leader.Last));
+            leader.Receive(Some.Ack(4, 1, 6, leader.Last));
+            return leader.Last;
+        }
+
+        bool HasBacklog(ulong nextToApply)
+        {
+            leader.Receive(Some.HeartbeatResponse(4, 1, 6) with { Hint = new LogIndex(nextToApply) });
+            return leader.Group.HasApplyBacklog(new ReplicaId(4));
+        }
+    }
+
+    [Fact]
+    public void A_follower_tells_its_leader_how_far_it_has_applied()
+    {
+        Cluster cluster = Cluster.Led(3);
+        cluster.Heartbeat(1);
+        List<Message> heard = [];
+        cluster.OnDeliver = heard.Add;
+        cluster.Heartbeat(1);
+        Assert.Equal(cluster[1].Group.Applied.Next, heard.First(message => message.Kind == MessageKind.HeartbeatResponse).Hint);
+    }
+
+    [Fact]
     public void A_learner_that_needs_long_for_few_entries_must_fetch_them_first()
     {
         Replica leader = Replica.LeadingOf(OneLearner);
