@@ -35,6 +35,21 @@ internal sealed class GroupClock(GroupTimes times)
     private const long CommandIntervalMicros = 10_000;
 
     /// <summary>
+    /// This many committed commands may always wait for APPLY. Every call on the group queues behind them, and without a bound they would
+    /// pile up whenever one takes longer than the interval.
+    /// </summary>
+    private const int MinQueuedCommands = 2;
+
+    /// <summary>Writes of this size may leave a whole command's work behind, so one more command may wait among them.</summary>
+    private const int BytesPerQueuedCommand = 32 * 1024;
+
+    /// <summary>These bounds include uncommitted commands. One that reads from the disk takes about ten times as long.</summary>
+    private const int MaxQueuedCommands = 64, MaxQueuedColdCommands = 8;
+
+    /// <summary>The indexes of this leadership's commands that may not be applied yet.</summary>
+    private readonly Queue<LogIndex> _commands = [];
+
+    /// <summary>
     /// In the leadership <c>Term</c> the group's time was <c>Millis</c> or more when this node's clock showed <c>AtMicros</c>. Term 0:
     /// nothing is known.
     /// </summary>
@@ -44,7 +59,6 @@ internal sealed class GroupClock(GroupTimes times)
     /// <summary>The applied time since which history may be given up; null if none may.</summary>
     private ulong? _compactionDueMillis;
     private long _lastStampMicros;
-    private LogIndex _proposedAt;
     private Term _proposedIn;
     private long _proposedAtMicros;
 
@@ -102,12 +116,14 @@ internal sealed class GroupClock(GroupTimes times)
     /// Whether the leader should propose the deadline command now: a deadline has passed, or there is one and the last stamp is old, or
     /// history may be given up; and none is under way, unless one is not enough.
     /// </summary>
-    public bool IsCommandDue(long now, RaftGroup group)
+    public bool IsCommandDue(long now, RaftGroup group, bool isCold)
     {
         if (_times is { NextDeadlineMillis: null, NextCompactionMillis: null }) return false;
         // Until it has applied an entry of its own term, a leader does not know which deadlines there are.
         if (group.Role != Role.Leader || group.TermAt(group.Applied) != group.Term) return false;
-        if (_proposedIn == group.Term && _proposedAt > group.Applied && (!HasBacklog || now - _proposedAtMicros < CommandIntervalMicros)) return false;
+        while (_commands.TryPeek(out LogIndex first) && (first <= group.Applied || _proposedIn != group.Term)) _commands.Dequeue();
+        if (_commands.Count > 0 && (!HasBacklog || now - _proposedAtMicros < CommandIntervalMicros || IsQueueFull(group, isCold)))
+            return false;
         ulong time = Stamp(now, group);
         bool isStampOld = _times.NextDeadlineMillis is not null && now - _lastStampMicros >= MaxStampIntervalMicros;
         return time > 0 && (_times.NextDeadlineMillis <= time || _times.NextCompactionMillis <= time || isStampOld);
@@ -126,7 +142,9 @@ internal sealed class GroupClock(GroupTimes times)
     public void OnCommandProposed(long now, LogIndex index, Term term)
     {
         if (_unappliedCommandMillis == 0 || term != _proposedIn) _unappliedCommandMillis = TimeAt(now);
-        (_proposedAtMicros, _proposedAt, _proposedIn) = (now, index, term);
+        if (term != _proposedIn) _commands.Clear();
+        _commands.Enqueue(index);
+        (_proposedAtMicros, _proposedIn) = (now, term);
     }
 
     /// <summary>An hour at most: whoever wakes too early sleeps again.</summary>
@@ -156,6 +174,9 @@ internal sealed class GroupClock(GroupTimes times)
     /// </summary>
     private bool IsLeftBehind(ulong? dueMillis) => dueMillis + BacklogMillis <= _times.AppliedMillis
         && dueMillis <= _appliedCommandMillis;
+
+    private bool IsQueueFull(RaftGroup group, bool isCold) => _commands.Count >= (isCold ? MaxQueuedColdCommands : MaxQueuedCommands)
+        || _commands.Count(index => index <= group.Commit) >= MinQueuedCommands + (group.UnappliedBytes / BytesPerQueuedCommand);
 
     private ulong TimeAt(long now) => _known.Millis + (ulong)Math.Max(0, now - _known.AtMicros) / 1000;
 }

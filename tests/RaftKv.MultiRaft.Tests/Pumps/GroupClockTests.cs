@@ -163,6 +163,31 @@ public sealed class GroupClockTests
         Assert.True(IsDue(clock));
     }
 
+    [Theory]
+    [InlineData(3, false, 2)]
+    [InlineData(40_000, false, 64)]
+    [InlineData(40_000, true, 8)]
+    public void Commands_do_not_pile_up_while_APPLY_is_slow(int bytesBetween, bool isCold, int expected)
+    {
+        GroupClock clock = Leading(4_000);
+        clock.OnCommandProposed(_host.Now, new LogIndex(11), new Term(6));
+        clock.OnApplied(new GroupTimes(5_000, 4_000, null));
+        int queued = 0;
+        for (_host.After(10_000); queued < 100 && IsDue(clock, isCold); _host.After(10_000), queued++)
+        {
+            _host.Propose("p", bytesBetween);
+            _host.Step();
+            clock.OnCommandProposed(_host.Now, _host.Group.LastIndex, new Term(6));
+            _host.Persist();
+            _host.Arrive(Some.Message(MessageKind.AppendResponse, 2, 1, 6, index: _host.Group.LastIndex.Value));
+            _host.Step();
+        }
+
+        Assert.Equal(expected, queued);
+        _host.Settle();
+        Assert.True(IsDue(clock, isCold));
+    }
+
     [Fact]
     public void An_old_deadline_alone_does_not_bring_further_commands()
     {
@@ -227,7 +252,7 @@ public sealed class GroupClockTests
 
     private ulong Stamp(GroupClock clock) => clock.Stamp(_host.Now, _host.Group);
 
-    private bool IsDue(GroupClock clock) => clock.IsCommandDue(_host.Now, _host.Group);
+    private bool IsDue(GroupClock clock, bool isCold = false) => clock.IsCommandDue(_host.Now, _host.Group, isCold);
 
     private void Elect(ulong term)
     {
