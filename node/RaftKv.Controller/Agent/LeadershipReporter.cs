@@ -17,7 +17,7 @@ internal sealed class LeadershipReporter(AgentOptions options, GroupWorker worke
 
     /// <inheritdoc cref="LeadershipReport.NeighbourMicros"/>
     public static long? NeighbourOf(ClusterState state, long?[] peers) =>
-        state.Version >= ClusterState.ZoneGatherVersion && state.Settings.Replicas > 3 && peers.Length >= 3
+        state.Version >= ClusterState.GrowthVersion && state.Settings.Replicas > 3 && peers.Length >= 3
             ? peers.Where(static micros => micros is not null).Order().ElementAtOrDefault((peers.Length - 3) / 2)
             : null;
 

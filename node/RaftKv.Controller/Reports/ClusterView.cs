@@ -84,7 +84,7 @@ public sealed record ClusterView(
     {
         NodeId sequencer = Shards[GroupId.Controller].Leader;
         string zone = Nodes.GetValueOrDefault(sequencer)?.Zone ?? "";
-        if (zone.Length == 0 || State.Version < ClusterState.ZoneGatherVersion) return null;
+        if (zone.Length == 0 || State.Version < ClusterState.GrowthVersion) return null;
         if (Shards.Values.All(shard => shard.Record.VotesOn(sequencer))) return null;
         return Shards.Values.All(shard => shard.Record.Voters.Any(voter => Nodes[voter.Node].Zone == zone)) ? zone : null;
     }

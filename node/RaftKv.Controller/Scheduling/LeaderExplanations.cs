@@ -25,7 +25,7 @@ internal static class LeaderExplanations
             Layout.UnfitSequencer when zone is not null =>
                 [$"{notGathered}, because node {sequencer!.Name} should not lead: {Leaders.Unfitness(controller, sequencer)}."],
             Layout.UnfitSequencer => [$"{notGathered}, because {Leaders.Unfitness(controller, sequencer!)}."],
-            Layout.MissingReplicas when view.State.Version >= ClusterState.ZoneGatherVersion =>
+            Layout.MissingReplicas when view.State.Version >= ClusterState.GrowthVersion =>
                 [$"{notGathered}, because that node is not a voter of every shard. They would gather in its --zone if that held them all."],
             Layout.MissingReplicas => [$"{notGathered}, because that node is not a voter of every shard."],
             Layout.UnderPressure =>

@@ -28,9 +28,6 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>From this cluster version on, <c>leaders</c> applies, and nodes send a <see cref="LeadershipReport"/>.</summary>
     public const byte GatherVersion = ClusterTimeVersion;
 
-    /// <summary>From this cluster version on, leaders may gather in a zone, and nodes report how near their neighbours are.</summary>
-    public const byte ZoneGatherVersion = CountedExpiryVersion;
-
     /// <summary>From this cluster version on, the state may have a <see cref="MemberEntry"/>, a learner or a released node.</summary>
     public const byte MembersVersion = ClusterTimeVersion;
 
@@ -43,7 +40,10 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>From this cluster version on, every node is fit for large shards, and those may split to even out the nodes.</summary>
     public const byte LargeShardsVersion = CountedExpiryVersion;
 
-    /// <summary>From this cluster version on, the state may have <see cref="ClusterSettings.AllReplicas"/> and a split-up.</summary>
+    /// <summary>
+    /// From this cluster version on, leaders may gather in a zone, nodes report how near their neighbours are, and the state may have
+    /// <see cref="ClusterSettings.AllReplicas"/> and a split-up.
+    /// </summary>
     public const byte GrowthVersion = CountedExpiryVersion;
 
     public const byte NewestVersion = CountedExpiryVersion;

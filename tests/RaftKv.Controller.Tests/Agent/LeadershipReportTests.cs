@@ -17,8 +17,8 @@ public sealed class LeadershipReportTests
     }
 
     [Theory]
-    [InlineData(ClusterState.ZoneGatherVersion, 5, 5L)]
-    [InlineData(ClusterState.ZoneGatherVersion, 3, null)]
+    [InlineData(ClusterState.GrowthVersion, 5, 5L)]
+    [InlineData(ClusterState.GrowthVersion, 3, null)]
     [InlineData(ClusterState.GatherVersion, 5, null)]
     public void Neighbours_are_reported_for_more_than_three_replicas_once_the_upgrade_is_final(byte version, int replicas, long? expected)
     {

@@ -8,7 +8,7 @@ internal sealed class Node
     /// <summary>The forwarded steps by their numbers, which begin again after a restart. An answered one is null.</summary>
     private readonly List<Forward?> _forwards = [];
 
-    /// <summary>For each shard, the highest index of this node's answered writes.</summary>
+    /// <summary>Holds the highest index of this node's answered writes for each shard.</summary>
     private readonly int[] _written = new int[World.Shards];
 
     public Node(World world, int id, IEnumerable<Stored> disks)
