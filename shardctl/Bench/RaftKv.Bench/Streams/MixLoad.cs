@@ -19,7 +19,8 @@ public sealed class MixLoad(IReadOnlyList<ClientEndpoint> servers, int seed, Can
     private readonly long[] _revisions = new long[Callers * Keys];
 
     /// <summary>Returns the number of calls, once all their events have arrived. The first run creates the keys.</summary>
-    public async Task<long> RunAsync(TimeSpan duration)
+    /// <param name="perSecond">The mean rate of all callers together. If it is null, they never pause.</param>
+    public async Task<long> RunAsync(TimeSpan duration, double? perSecond = null)
     {
         long calls = 0, puts = 0, events = 0, watchers = 0;
         await using GrpcStreams streams = new(servers[0], "/etcdserverpb.Watch/Watch", cancellation);
@@ -40,8 +41,11 @@ public sealed class MixLoad(IReadOnlyList<ClientEndpoint> servers, int seed, Can
             string folder = EtcdStore.FolderOf(KubernetesLoad.Prefix, caller);
             int first = caller * Keys;
             for (int key = first; key < first + Keys && _revisions[key] == 0; key++) await PutAsync(key);
+            TimeSpan due = TimeSpan.Zero;
             for (long start = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(start) < duration; Interlocked.Increment(ref calls))
             {
+                if (perSecond is { } rate) due += TimeSpan.FromSeconds(2 * random.NextDouble() * Callers / rate);
+                if (due - Stopwatch.GetElapsedTime(start) is { Ticks: > 0 } pause) await Task.Delay(pause, cancellation);
                 await (random.Next(100) switch
                 {
                     < 45 => PutAsync(first + random.Next(Keys)),
