@@ -31,7 +31,13 @@ internal sealed class PatientCalls(World world, SplitMix random)
     /// <param name="runUntil">Runs the world until the condition holds, or until that time.</param>
     public void ExpectEnded(Action<Func<bool>, long> runUntil)
     {
-        runUntil(() => !Waiting().Any(), world.Now + SlackMicros);
+        // A world that commits only a few writes per second has a queue to drain. The time therefore counts from the last call that ended.
+        for (int before = int.MaxValue; Waiting().Any() && _open.Count < before;)
+        {
+            before = _open.Count;
+            runUntil(() => _open.Count < before || !Waiting().Any(), world.Now + SlackMicros);
+        }
+
         Invariant.Holds(!Waiting().Any(), $"no progress: every node serves every key, but a call still waits: {string.Join(", ", Waiting())}");
     }
 
