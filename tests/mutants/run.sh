@@ -46,13 +46,17 @@ run_tests() {
 
 # try_suite SUITE runs its tests once without a mutant, and then each with its mutant. A crash or a hang is no catch.
 try_suite() {
-  local suite=$1 tests mutant test
+  local suite=$1 tests mutant test size first
   mapfile -t tests < <(rows test | awk -v suite="$suite" '$2 == suite { print $3 }')
-  if ! run_tests "" "$suite" "${tests[@]}"; then
-    echo "FAILED all mutants of $suite: its tests fail WITHOUT a mutant"
-    sed 's/^/    /' "$work/log"
-    return
-  fi
+  size=${#tests[@]}
+  [ "$suite" != Node ] || size=9 # These tests start nodes, so only a few can share one time limit.
+  for ((first = 0; first < ${#tests[@]}; first += size)); do
+    if ! run_tests "" "$suite" "${tests[@]:first:size}"; then
+      echo "FAILED all mutants of $suite: its tests fail WITHOUT a mutant"
+      sed 's/^/    /' "$work/log"
+      return
+    fi
+  done
 
   rows test | awk -v suite="$suite" '$2 == suite { print $1, $3 }' | while read -r mutant test; do
     if ! run_tests "$mutant" "$suite" "$test" && grep -qE 'Errors: 0, Failed: [1-9]' "$work/log"; then
