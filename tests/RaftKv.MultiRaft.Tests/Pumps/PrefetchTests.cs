@@ -108,6 +108,16 @@ public sealed class PrefetchTests : IDisposable
     }
 
     [Fact]
+    public void A_prefetched_scan_does_not_queue_again_behind_later_scans()
+    {
+        ColdRead[] scans = [.. Enumerable.Range(0, 100).Select(_ => new ColdRead(_applier) { IsScan = true })];
+        foreach (ColdRead scan in scans) _applier.Add(new ServeRead(_replica, new(default, default, scan)), 0);
+        _applier.RunOnce();
+        Run(Workers[0]);
+        Assert.Equal((2, 0), (scans[0].Served, scans[^1].Served));
+    }
+
+    [Fact]
     public void Watches_and_scans_together_leave_a_worker_to_keys()
     {
         Begin("watches", 10, PrefetchLane.Watches);
@@ -188,6 +198,8 @@ public sealed class PrefetchTests : IDisposable
         public int Served { get; private set; }
 
         public bool IsWanted => true;
+
+        public bool IsScan { get; init; }
 
         public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease)
         {
