@@ -39,7 +39,7 @@ internal sealed class HostedReplica(RaftGroup group, IStateMachine machine, Comm
     /// <summary>When it last served a read that asks nothing of the group.</summary>
     public long ReadAsIsAtMicros { get; set; }
 
-    /// <summary>When the leader last asked the members to sleep.</summary>
+    /// <summary>When the leader last asked the members to sleep, or was woken by one. It then waits before it asks again.</summary>
     public long HibernateAskedAtMicros { get; set; }
 
     /// <summary>The leader that the front was last told of.</summary>

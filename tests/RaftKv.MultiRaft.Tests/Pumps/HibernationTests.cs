@@ -113,6 +113,18 @@ public sealed class HibernationTests
         Assert.False(leader.Group.IsAsleep);
     }
 
+    [Fact]
+    public void A_leader_that_a_follower_wakes_stays_awake_until_that_follower_can_know_its_age()
+    {
+        HostFixture leader = Asleep();
+        leader.Pass(2_000_000, () => leader.Hear(2));
+        Assert.True(leader.Group.IsAsleep);
+        leader.Trace.Take();
+        Answer(leader);
+        leader.Pass(400_000, () => Answer(leader));
+        Assert.DoesNotContain(leader.Trace.Take(), static line => line.Contains("Hibernate", StringComparison.Ordinal));
+    }
+
     // "A sleeping leader keeps one timer of the node's for its next deadline."
     [Fact]
     public void A_leader_wakes_for_the_next_deadline_and_lets_it_pass()
