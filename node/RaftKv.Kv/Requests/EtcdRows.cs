@@ -24,6 +24,10 @@ public static class EtcdRows
         Limit: > 0 and <= 100, Revision: <= 0, MinModRevision: 0, MaxModRevision: 0,
     };
 
+    /// <summary>If the oldest and the youngest key were both created before, after or at a revision, all keys were.</summary>
+    public static bool IsByAge(Compare compare) =>
+        compare is { Target: Compare.Types.CompareTarget.Create, Result: not Compare.Types.CompareResult.NotEqual };
+
     public static bool HasFilter(RangeRequest asked) => (asked.MinModRevision | asked.MaxModRevision | asked.MinCreateRevision | asked.MaxCreateRevision) != 0;
 
     /// <summary>How many keys, in their order, decide the answer; 0: all of them.</summary>

@@ -104,6 +104,21 @@ public sealed class PrefetchPlannerTests : IDisposable
     }
 
     [Fact]
+    public void The_queue_of_a_lock_is_not_scanned()
+    {
+        LockQueue queue = new(Entries.Bytes("lock"));
+        for (int lease = 1; lease <= 300; lease++) Apply(new KvRequest(KvOperation.Put, queue.KeyOf(lease).Memory));
+        Machine.ReadEtcd(queue.Holder());
+        Machine.Flush();
+        Cache.Evict();
+        KeyValue own = new() { Key = queue.KeyOf(9), CreateRevision = 9 };
+        TxnRequest part = queue.Holder();
+        part.Success[0].RequestRange.Limit++; // Each shard of a cross-shard read is asked for one more key.
+        Assert.All([queue.Holder(), queue.Look(LockQueue.PlaceOf(own)), queue.Withdraw(own), part], txn =>
+            Assert.Equal(PrefetchLane.Keys, Machine.Prefetch.Plan(new KvRequest(KvOperation.EtcdTxn, default, txn.ToByteArray())).Lane));
+    }
+
+    [Fact]
     public void Usage()
     {
         UsageRequest usage = new(new(default, Entries.Bytes("/"), 1), HashRange.Full, new(KeyOf(5)), null, Limits.Mebi);

@@ -104,22 +104,23 @@ internal sealed class PrefetchPlanner(
         }
     }
 
-    private static List<TxnRead> ReadsOf(TxnRequest txn, bool isAnswered)
+    private List<TxnRead> ReadsOf(TxnRequest txn, bool isAnswered)
     {
         List<TxnRead> reads = [];
         foreach (Compare compare in EtcdTxn.Compares(txn))
         {
-            // A comparison without a key belongs to another shard.
-            if (!compare.Key.IsEmpty)
-                reads.Add(new(EtcdRange.Of(compare.Key, compare.RangeEnd), compare.Target == Compare.Types.CompareTarget.Value));
+            // A comparison without a key belongs to another shard. The queue of a lock is served from an index in memory.
+            EtcdRange keys = EtcdRange.Of(compare.Key, compare.RangeEnd);
+            if (!compare.Key.IsEmpty && !(EtcdRows.IsByAge(compare) && versions.AgeIndexes.Find(keys) is not null))
+                reads.Add(new(keys, compare.Target == Compare.Types.CompareTarget.Value));
         }
 
         foreach (RequestOp step in EtcdTxn.Operations(txn))
         {
             (UsedRange used, RangeRequest? range) = (EtcdTxn.UseOf(step), step.RequestRange);
 
-            // The queue of a lock is served from an index in memory.
-            if (range is { Limit: 1, SortTarget: RangeRequest.Types.SortTarget.Create } && !used.Keys.IsOneKey) continue;
+            // A lock asks for one key of its queue, or for two from each shard. A crowd of waiters must not scan the queue twice.
+            if (range is { Limit: <= 2 } && EtcdRows.IsByAge(range) && !used.Keys.IsOneKey) continue;
             bool returnsValue = isAnswered && used.Use.HasFlag(KeyUse.Read) && range is not ({ KeysOnly: true } or { CountOnly: true });
             reads.Add(new(used.Keys, returnsValue || step.RequestPut is { IgnoreValue: true }, (ulong)Math.Max(0, range?.Revision ?? 0)));
         }

@@ -120,8 +120,7 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
     /// <summary>Null if the range has no key.</summary>
     private bool? HoldsForKeys(Compare compare)
     {
-        // If the oldest and the youngest key are both above, below or equal to a revision, all keys are.
-        bool isByAge = compare is { Target: CompareTarget.Create, Result: not CompareResult.NotEqual };
+        bool isByAge = EtcdRows.IsByAge(compare);
         var (rows, _) = RowsOf(EtcdRange.Of(compare.Key, compare.RangeEnd), pick: isByAge ? static index => index.Ends() : null);
         return rows.Count == 0 ? null : rows.All(row => Refusal is null && EtcdTxn.IsMet(compare, Difference(compare, row)));
     }
