@@ -44,6 +44,15 @@ public sealed class NeighbourReadTests
     [Fact]
     public void A_read_without_time_for_a_second_attempt_goes_to_the_leader() => ExpectServedBy(N2, Read(2 * TickMicros));
 
+    [Theory]
+    [InlineData(5UL, true), InlineData(0UL, false)]
+    public void A_feed_asks_the_neighbour_however_little_time_it_has_but_a_new_watch_does_not(ulong revision, bool asksNeighbour)
+    {
+        ChangesRequest changes = new(_node.Map.ById(2)!.Range, default, revision, 1_000);
+        TestCall read = Start(new TestCall(changes.ToRequest(), _node.Now + (2 * TickMicros), changes.Hashes.Start) { ReadRevision = 5 });
+        ExpectServedBy(asksNeighbour ? N3 : N2, read);
+    }
+
     [Fact]
     public void A_frozen_neighbour_delays_one_read_by_a_tick_and_is_then_avoided_for_a_second()
     {
