@@ -259,10 +259,10 @@ public sealed partial class GroupWorker
     private void TryHibernate(long now, HostedReplica replica)
     {
         if (replica.Group.Role != Role.Leader || now - replica.UsedAtMicros < _options.HibernateAfterMicros) return;
-        if (now - replica.HibernateAskedAtMicros < 10 * _options.HeartbeatIntervalMicros || replica.Clock.WakeAtMicros(now, replica.Group) - now < _options.HibernateAfterMicros) return;
+        if (now - replica.SleepDeferredAtMicros < 10 * _options.HeartbeatIntervalMicros || replica.Clock.WakeAtMicros(now, replica.Group) - now < _options.HibernateAfterMicros) return;
         if (!_router!.MaySleep(now, replica.Id)) return;
 
-        replica.HibernateAskedAtMicros = now;
+        replica.SleepDeferredAtMicros = now;
         replica.Group.TryHibernate(now);
     }
 

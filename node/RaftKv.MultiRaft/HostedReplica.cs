@@ -40,7 +40,7 @@ internal sealed class HostedReplica(RaftGroup group, IStateMachine machine, Comm
     public long ReadAsIsAtMicros { get; set; }
 
     /// <summary>When the leader last asked the members to sleep, or was woken by one. It then waits before it asks again.</summary>
-    public long HibernateAskedAtMicros { get; set; }
+    public long SleepDeferredAtMicros { get; set; }
 
     /// <summary>The leader that the front was last told of.</summary>
     public (Term Term, ReplicaId Leader) ToldLeader { get; set; }

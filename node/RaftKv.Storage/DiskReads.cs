@@ -51,7 +51,7 @@ public sealed unsafe partial class DiskReads
     internal static ulong DeletesSkipped => Metric(DeletesSkippedMetric);
 
     /// <summary>Whether waiting for the disk would cost more than prefetching, and the last wait was within ten seconds.</summary>
-    internal bool AreFrequent => Volatile.Read(ref _credit) > 0 && Environment.TickCount64 < Volatile.Read(ref _coldUntil);
+    internal bool PrefetchPays => Volatile.Read(ref _credit) > 0 && Environment.TickCount64 < Volatile.Read(ref _coldUntil);
 
     /// <summary>Counts the calling thread's reads from now on. A thread that opens or flushes stores also reads other files.</summary>
     public static void WatchThisThread() => t_isWatched = true;

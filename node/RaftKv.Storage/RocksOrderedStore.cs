@@ -120,7 +120,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         }
     }
 
-    public bool IsCold => _environment.DiskReads.AreFrequent;
+    public bool IsCold => _environment.DiskReads.PrefetchPays;
 
     public IRowLoader? OpenLoader(bool isProbe) => _loaders.TryAdd() ? new RocksLoader(this, _loaders, isProbe) : null;
 

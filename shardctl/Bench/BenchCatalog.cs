@@ -93,7 +93,7 @@ internal static class BenchCatalog
             HasPeer: false, ScaleOutSuite.RunAsync, ScaleOutSuite.WhyMissing, IsUsual: false),
         new(ScaleMixSuite.Name,
             "The busiest node's CPU time per call on nine nodes, compared with three. 48 callers mix 45% conditional puts of 2 KB, 50% "
-            + "gets and 5% lists of ten keys, and three nodes watch all keys.",
+            + "gets and 5% lists of ten keys, and three nodes watch all keys. It runs at full speed and at equal rates.",
             HasPeer: false, ScaleMixSuite.RunAsync, IsUsual: false),
         new(LargeSuite.Name,
             "Puts, pages, watch latency and memory with --large-mib MiB of 4 KiB values, compared with a tenth as much. Needs five "

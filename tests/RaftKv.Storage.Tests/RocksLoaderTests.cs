@@ -39,11 +39,11 @@ public sealed class RocksLoaderTests : IDisposable
     public void Only_frequent_slow_or_large_disk_reads_keep_a_node_prefetching(int cachedReads, int inputBlocks, int micros, double share)
     {
         (DiskReads reads, int cold) = (new(), 0);
-        Assert.False(reads.AreFrequent);
+        Assert.False(reads.PrefetchPays);
         for (int read = 0; read < 100_000; read++)
         {
             reads.Count(fileReads: 1, read % cachedReads == 0 ? inputBlocks : 0, TimeSpan.FromMicroseconds(micros));
-            if (reads.AreFrequent) cold++;
+            if (reads.PrefetchPays) cold++;
         }
 
         Assert.Equal(share, cold / 100_000.0, precision: 2);

@@ -59,7 +59,7 @@ public sealed class Router : IRouter
         Serving = new ServingContext(options.NodeName, Timeouts, worker, keyClock, Load, () => Map.IsAdopted);
         Tables = new TableBudget(options.NodeName, worker, options.MaxLeases, options.MaxPreparedBytes, Timeouts.PendingLeaseMicros);
         _worker = worker;
-        _leaders = new LeaderSearch(worker, links, Map);
+        _leaders = new LeaderSearch(worker, links, Map, Timeouts.NeighbourPauseMicros);
         _leaderless = new LeaderlessShards(worker, Timeouts.LeaderlessGraceMicros);
         Sequence = new SequenceRouting(options, Timeouts, worker, Map, _leaderless, Route, (now, write) => Writes.Resume(now, write));
         _runner = new RequestRunner(Serving, Timeouts, Sequence, Tables);
@@ -437,7 +437,7 @@ public sealed class Router : IRouter
         if (call.Read.IsAtNeighbour && (isNotThere || response.Error == ErrorCode.Overloaded) && response.NeededBytes == 0)
         {
             // A neighbour that has lost its replica or is full says nothing about the leader.
-            _leaders.Avoid(from, now + Timeouts.NeighbourPauseMicros);
+            _leaders.Avoid(from, now);
             Route(now, call);
         }
         else if (isNotThere)

@@ -194,7 +194,7 @@ internal sealed partial class PumpTelemetry : IPumpObserver, IAsyncDisposable
     [LoggerMessage(10, LogLevel.Error, "Shard {Shard}: its first store cannot be made, and is tried again: {Reason}")]
     private partial void FirstStoreFailed(ulong shard, string reason);
 
-    [LoggerMessage(11, LogLevel.Error, "Shard {Shard}: APPLY has stood still at index {Index} for {Seconds} s; this node applies and reads nothing meanwhile")]
+    [LoggerMessage(11, LogLevel.Error, "Shard {Shard}: APPLY has stood still at index {Index} for {Seconds} s; calls on this node may wait meanwhile")]
     private partial void ApplyStalled(ulong shard, ulong index, long seconds);
 
     [LoggerMessage(12, LogLevel.Warning, "Shard {Shard}: APPLY has passed index {Index} after {Seconds} s")]

@@ -133,7 +133,7 @@ internal sealed class Forwarder(
     /// <summary>Avoids the node for a while if the attempt that has timed out was sent to a neighbour.</summary>
     public void AvoidNeighbour(long now, KvCall call)
     {
-        if (call.Read.IsAtNeighbour && TargetOf(call) is { } node) leaders.Avoid(node, now + timeouts.NeighbourPauseMicros);
+        if (call.Read.IsAtNeighbour && TargetOf(call) is { } node) leaders.Avoid(node, now);
     }
 
     /// <summary>Stops waiting for the call's forwarded attempt, if it has one. A later answer to that attempt is ignored.</summary>
@@ -190,7 +190,7 @@ internal sealed class Forwarder(
         call.Read.IsAtNeighbour = Send(now, call, barrier, node, links.BootIdOf(node)) == SendStatus.Queued;
         long queuedMicros = OperationInfo.Scans(call.Operation) ? Math.Min(timeouts.QueuedScanMicros, (call.DeadlineMicros - now) / 4) : 0;
         if (call.Read.IsAtNeighbour) call.Timer.ShortenTo(Math.Max(timeouts.NeighbourAttemptMicros, queuedMicros));
-        else leaders.Avoid(node, now + timeouts.NeighbourPauseMicros);
+        else leaders.Avoid(node, now);
         return call.Read.IsAtNeighbour;
     }
 

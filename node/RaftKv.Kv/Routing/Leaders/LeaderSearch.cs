@@ -10,7 +10,7 @@ namespace RaftKv.Kv;
 /// and otherwise tries the known nodes in turn. A read that any replica may serve first tries a neighbour, a replica in this node's zone.
 /// </summary>
 /// <remarks>The router owns this class and uses it only on STEP.</remarks>
-internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap map)
+internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap map, long neighbourPauseMicros)
 {
     private readonly Dictionary<GroupId, NodeId> _hints = [];
 
@@ -61,7 +61,7 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
     /// <summary>Returns a sound voter of the shard in this node's zone, or null if there is none or the leader is as near.</summary>
     public NodeId? NeighbourOf(GroupId group)
     {
-        if (IsLedNearby(group) || map.Current.ById(group.Value) is not { } shard) return null;
+        if (!map.Zones.IsLabelled || IsLedNearby(group) || map.Current.ById(group.Value) is not { } shard) return null;
         foreach (ShardReplica replica in shard.Replicas)
         {
             NodeId node = new(replica.NodeId);
@@ -72,7 +72,7 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
     }
 
     /// <summary>Keeps reads away from a neighbour, so that they do not each wait for it and then run twice.</summary>
-    public void Avoid(NodeId neighbour, long untilMicros) => _avoidedUntil[neighbour] = untilMicros;
+    public void Avoid(NodeId neighbour, long now) => _avoidedUntil[neighbour] = now + neighbourPauseMicros;
 
     /// <summary>Tells whether this node knows a leader of the group, either from its own replica or from another node's answer.</summary>
     public bool HasLeader(GroupId group) => worker.LeaderNodeOf(group) is not null || _hints.ContainsKey(group);

@@ -10,6 +10,9 @@ public sealed class ZoneLabels(NodeId own, IReadOnlyDictionary<NodeId, string> l
 {
     public static ZoneLabels None { get; } = new(default, new Dictionary<NodeId, string>());
 
+    /// <summary>Whether this node has a label. Without one it has no neighbours.</summary>
+    public bool IsLabelled { get; } = !string.IsNullOrEmpty(labels.GetValueOrDefault(own));
+
     /// <summary>Tells whether another node is in this node's zone.</summary>
     public bool IsNeighbour(NodeId node) => AreNeighbours(own, node);
 
