@@ -45,12 +45,19 @@ public sealed class NeighbourReadTests
     public void A_read_without_time_for_a_second_attempt_goes_to_the_leader() => ExpectServedBy(N2, Read(2 * TickMicros));
 
     [Theory]
-    [InlineData(5UL, true), InlineData(0UL, false)]
-    public void A_feed_asks_the_neighbour_however_little_time_it_has_but_a_new_watch_does_not(ulong revision, bool asksNeighbour)
+    [InlineData(true), InlineData(false)]
+    public void A_round_over_all_shards_that_is_short_of_time_asks_the_neighbour_only_for_a_poll(bool isPoll)
     {
-        ChangesRequest changes = new(_node.Map.ById(2)!.Range, default, revision, 1_000);
-        TestCall read = Start(new TestCall(changes.ToRequest(), _node.Now + (2 * TickMicros), changes.Hashes.Start) { ReadRevision = 5 });
-        ExpectServedBy(asksNeighbour ? N3 : N2, read);
+        long deadline = _node.Now + (2 * TickMicros);
+        ChangesRequest part = new(_node.Map.ById(2)!.Range, default, 5, 1_000);
+        TestCall round = new((part with { Hashes = HashRange.Full, Waits = isPoll }).ToRequest(), deadline, 0);
+        new InternalCall(_node.Host.Worker, part.ToRequest(), part.Hashes.Start, deadline, static (_, _) => { })
+        {
+            Client = round,
+            ReadRevision = 5,
+        }.Post();
+        _node.Settle();
+        Assert.Equal(isPoll ? N3 : N2, Sent().To);
     }
 
     [Fact]

@@ -185,7 +185,10 @@ internal sealed class Forwarder(
         // Stale reads take turns among all replicas. Nothing would move them away from a neighbour that lags.
         bool isSuited = call.HasReadRevision || call.IsLongPoll;
         if (!isSuited || call.Read.HasTriedFollower || leaders.NeighbourOf(call.Group) is not { } node) return false;
-        if (call.DeadlineMicros - now < timeouts.MinTimeForNeighbourMicros && !ReadsEvents(call)) return false;
+
+        // A poll that times out fails no watch. The feed reads again, and then has time to leave a slow neighbour.
+        bool isForPoll = call is { IsLongPoll: true } or InternalCall { Client.IsLongPoll: true };
+        if (!isForPoll && call.DeadlineMicros - now < timeouts.MinTimeForNeighbourMicros) return false;
         call.Read.HasTriedFollower = true;
         call.Read.IsAtNeighbour = Send(now, call, barrier, node, links.BootIdOf(node)) == SendStatus.Queued;
         long queuedMicros = OperationInfo.Scans(call.Operation) ? Math.Min(timeouts.QueuedScanMicros, (call.DeadlineMicros - now) / 4) : 0;
@@ -193,10 +196,6 @@ internal sealed class Forwarder(
         else leaders.Avoid(node, now);
         return call.Read.IsAtNeighbour;
     }
-
-    /// <summary>A feed's short deadline fails no watch. The feed reads again, and then has time to leave a slow neighbour.</summary>
-    private static bool ReadsEvents(KvCall call) =>
-        call.Operation == KvOperation.Changes && ChangesRequest.Decode(KvRequest.Decode(call.Request).Value).Revision != 0;
 
     /// <summary>Sends the current attempt. If the node's release cannot serve the call, the call fails and counts as queued.</summary>
     private SendStatus Send(long now, KvCall call, ReadBarrier? barrier, NodeId node, ulong bootId)
