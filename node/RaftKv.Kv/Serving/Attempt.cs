@@ -60,6 +60,8 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     /// </summary>
     public bool IsScan => OperationInfo.Scans(Operation) || (Context.GaugedReads > 0 && OperationInfo.ReadsSeveralKeys(Operation));
 
+    public bool MayScan => Operation is KvOperation.Evaluate or KvOperation.EtcdRead or KvOperation.ReadTxn;
+
     public virtual long? MaxResultBytes => null;
 
     public long KeysScannedElsewhere => _piggybacks?.ScannedKeys ?? 0;

@@ -181,9 +181,22 @@ public sealed class ApplierTests : IDisposable
     }
 
     [Fact]
-    public void A_scan_that_has_waited_does_not_touch_a_replica_that_was_removed_meanwhile()
+    public void The_reads_of_transactions_keep_their_place_until_they_have_passed_many_keys_and_never_wait_behind_lists()
     {
-        foreach (string name in (string[])["a", "b", "c"]) Scan(name);
+        foreach (string name in (string[])["x", "y", "z"]) Scan(name);
+        foreach (string name in (string[])["a", "b", "c"]) Scan(name, isTransaction: true);
+        Add([Some.Entry(11)]);
+        _applier.RunOnce();
+        Assert.Equal(["a scanned", "b scanned", "s1 applied 11..11", "x scanned", "y scanned"], _trace.Take());
+        _applier.RunOnce();
+        Assert.Equal(["c scanned", "z scanned"], _trace.Take());
+    }
+
+    [Theory]
+    [InlineData(false), InlineData(true)]
+    public void A_scan_that_has_waited_does_not_touch_a_replica_that_was_removed_meanwhile(bool isTransaction)
+    {
+        foreach (string name in (string[])["a", "b", "c"]) Scan(name, isTransaction);
         _applier.RunOnce();
         _replica.IsRemoved = true;
         Assert.True(_applier.RunOnce());
@@ -246,15 +259,18 @@ public sealed class ApplierTests : IDisposable
     private void Add(Entry[] entries, params PendingProposal[] waiting) =>
         _applier.Add(new ApplyEntries(_replica, entries[0].Index, entries[^1].Index, EntryCopies.Of(entries), waiting.Length == 0 ? null : [.. waiting]), 1);
 
-    private void Scan(string name) => _applier.Add(new ServeRead(_replica, new GrantedRead(default, default, new Scanner(name, _trace))), 0);
+    private void Scan(string name, bool isTransaction = false) =>
+        _applier.Add(new ServeRead(_replica, new GrantedRead(default, default, new Scanner(name, _trace, isTransaction))), 0);
 
     private void Serve(string name, ulong index) => _applier.Add(new ServeRead(_replica, new GrantedRead(new LogIndex(index), new Term(5), new FakeReader(name, _trace))), 0);
 
-    private sealed class Scanner(string name, Trace trace) : IReadOwner
+    private sealed class Scanner(string name, Trace trace, bool isTransaction) : IReadOwner
     {
         public bool IsWanted => true;
 
-        public bool IsScan => true;
+        public bool IsScan => !isTransaction;
+
+        public bool MayScan => isTransaction;
 
         public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease)
         {
