@@ -20,6 +20,9 @@ internal sealed class ApplyProbe(GroupWorker worker, long congestedMicros) : IRe
 
     bool IReadOwner.IsWanted => true;
 
+    /// <summary>The probe must not overtake the reads of transactions, because their backlog is congestion too.</summary>
+    bool IReadOwner.MayScan => true;
+
     /// <summary>Sends a probe through a local replica, unless one is in flight or has just been sent.</summary>
     public void OnStep(long now, GroupId group)
     {

@@ -6,7 +6,7 @@ namespace RaftKv.MultiRaft.Health;
 /// <param name="TypicalWriteMicros">How long writes of the log usually take.</param>
 /// <param name="SlowestWriteMicros">The longest of the last few writes, the one in flight included.</param>
 /// <param name="StalledWriteMicros">The age of the write in flight if it counts as stalled, and otherwise zero.</param>
-/// <param name="ApplyLagMicros">The age of the oldest entry or read that APPLY has not finished.</param>
+/// <param name="ApplyLagMicros">The age of the oldest entry or read that APPLY has not finished, apart from deferred scans.</param>
 /// <param name="LateMicros">How long after it was due this tick has come.</param>
 internal readonly record struct LocalSigns(
     long TypicalWriteMicros = 0, long SlowestWriteMicros = 0, long StalledWriteMicros = 0, bool IsStoreFull = false,

@@ -1,4 +1,6 @@
+using Google.Protobuf;
 using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 
@@ -119,6 +121,23 @@ public sealed class CrossShardTests
         node.Tick();
         node.Forwarded(2, step);
         Assert.False(Assert.Single(node.TakeAnswers()).Response.IsCongested);
+    }
+
+    [Fact]
+    public void A_get_overtakes_transactions_that_scan_but_their_backlog_counts_as_congestion()
+    {
+        RouterNode node = RouterNode.Alone();
+        for (int key = 0; key < 200; key++) node.Call(new KvRequest(KvOperation.Put, new byte[] { 1, (byte)key }));
+        RangeRequest all = new() { Key = ByteString.CopyFrom(1), RangeEnd = ByteString.CopyFrom(2) };
+        byte[] scan = EtcdTxn.Of(new() { RequestRange = all }).ToByteArray();
+        node.IsApplyPaused = true;
+        TestCall[] scans = [.. Enumerable.Range(0, 30).Select(_ => node.Call(new KvRequest(KvOperation.EtcdRead, default, scan)))];
+        TestCall get = node.Get();
+        node.Router.Serving.Probe.OnStep(node.Now, node.Group.Group);
+        node.Host.Applier.RunOnce();
+        node.Settle();
+        node.After(150_000);
+        Assert.Equal((true, false, true), (get.IsCompleted, scans[^1].IsCompleted, node.Router.Serving.Probe.IsCongested));
     }
 
     private static ReadBarrier BarrierOf(SentForward sent) => ReadBarrier.Unwrap(KvRequest.Decode(sent.Request).Value).Barrier;
