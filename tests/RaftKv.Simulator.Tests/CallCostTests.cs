@@ -38,7 +38,7 @@ public sealed class CallCostTests
         ExpectInZones(nodes, replicas, isBusy: false, [1.8, 1.8, 2.1, 2.1, 2.1, 3.2, 1.1, 1.1, 3.2, 3.2]);
 
     [Theory, Trait("Stage", "long")]
-    [InlineData(9, 3, new[] { 2.0, 2.2, 2.3, 2.3, 2.5, 3.6, 1.2, 1.2, 3.8, 4.1 })]
+    [InlineData(9, 3, new[] { 2.0, 2.2, 2.3, 2.3, 2.5, 3.4, 1.2, 1.2, 3.8, 4.1 })]
     [InlineData(5, 5, new[] { 2.0, 2.2, 2.3, 2.3, 2.5, 3.3, 1.2, 1.2, 3.6, 3.6 })]
     public void Beside_other_writers_a_cluster_in_three_zones_stays_below_these_round_trips(int nodes, int replicas, double[] limits) =>
         ExpectInZones(nodes, replicas, isBusy: true, limits);
