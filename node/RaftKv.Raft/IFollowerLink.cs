@@ -12,6 +12,9 @@ public interface IFollowerLink
     /// <summary>A probe may be rejected or repeated, so it carries no entries if they would exceed this size.</summary>
     int MaxProbeBytes { get; }
 
+    /// <summary>Asks for another <see cref="Ready"/> as soon as <see cref="IsInTransit"/> is false.</summary>
+    void AwaitDelivery();
+
     /// <summary>Tells whether an append of this size may leave now, and counts it if so.</summary>
     /// <param name="hasInFlight">Whether earlier appends are unacknowledged.</param>
     bool TrySend(int bytes, bool hasInFlight);

@@ -45,6 +45,16 @@ internal sealed class FollowerRoute(PeerFlows flows, PeerFlow flow, HostedReplic
 
     private bool IsLeading => replica is { IsRemoved: false, Group.Role: Role.Leader };
 
+    public void AwaitDelivery() => flow.AwaitReceipt(this, _position);
+
+    /// <summary>Wakes the group and returns true, unless its appends are still in transit.</summary>
+    public bool TryWakeAfterDelivery()
+    {
+        if (IsInTransit) return false;
+        if (IsLeading) touch(replica);
+        return true;
+    }
+
     public bool TrySend(int bytes, bool hasInFlight)
     {
         bool fits = flow.FitsWithMessages(bytes);

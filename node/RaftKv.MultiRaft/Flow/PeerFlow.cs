@@ -23,6 +23,10 @@ public sealed class PeerFlow
     private readonly Transit _bulk = new();
     private readonly WindowQueue _queue = new();
 
+    /// <summary>The routes whose probes wait for a receipt, and the position that the receipt must cover.</summary>
+    private readonly List<FollowerRoute> _awaitingReceipt = [];
+    private long _awaitedPosition;
+
     /// <summary>The size of the appends for the bulk channel in the current turn of STEP.</summary>
     private long _turnBytes;
 
@@ -107,6 +111,13 @@ public sealed class PeerFlow
         return TransitOf(channel).Add(bytes);
     }
 
+    /// <summary>Without this, a group would send nothing after a rejection until the next tick's receipt and a later heartbeat.</summary>
+    internal void AwaitReceipt(FollowerRoute route, long position)
+    {
+        if (!_awaitingReceipt.Contains(route)) _awaitingReceipt.Add(route);
+        _awaitedPosition = Math.Max(_awaitedPosition, position);
+    }
+
     internal void OnRoundTrip(long micros) => Window.OnRoundTrip(micros, isBusy: _bulk.Bytes > 0 || BacklogMicros > 0);
 
     internal void OnReceiptRequest(in Receipt request) => _links.Send(Node, request.ToFrame(FrameKind.Receipt));
@@ -136,6 +147,7 @@ public sealed class PeerFlow
 
     internal void GiveTurns(long now)
     {
+        _awaitingReceipt.RemoveAll(static route => route.TryWakeAfterDelivery());
         if (_queue.Count == 0) return;
         _queue.BeginRound();
         while (HasSpace && _queue.Take() is { } waiter) waiter.OnTurn(now);
@@ -149,7 +161,7 @@ public sealed class PeerFlow
         _turnBytes = 0;
         if (hasSent && _queue.Count > 0) _wake();
         if (IsDue(_messages, _messages.AwaitsReceipt)) AskForReceipt(now, PeerChannel.Messages);
-        if (IsDue(_bulk, _bulk.Bytes > 0)) AskForReceipt(now, PeerChannel.Bulk);
+        if (IsDue(_bulk, _bulk.Bytes > 0) || _awaitedPosition > _bulk.Asked) AskForReceipt(now, PeerChannel.Bulk);
 
         bool IsDue(Transit transit, bool isWanted) =>
             transit.Sent - transit.Asked >= SmallBytes || (isTick && isWanted && now - transit.AskedAt >= _options.TickMicros);

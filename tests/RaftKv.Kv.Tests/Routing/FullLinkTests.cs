@@ -38,6 +38,19 @@ public sealed class FullLinkTests
     }
 
     [Fact]
+    public void A_rejected_append_on_the_bulk_channel_is_repeated_without_waiting_for_a_tick()
+    {
+        RouterNode leader = LeaderWithFullWindow();
+        leader.ReturnReceipts();
+        leader.Receive(Ack(leader, replica: 2, index: 12));
+        leader.Put();
+        leader.Put();
+        leader.Receive(Ack(leader, replica: 2, index: 13) with { Rejected = true, Hint = new LogIndex(12), LogTerm = new Term(6) });
+        leader.ReturnReceipts();
+        Assert.Contains(leader.TakeRaftMessages(), static sent => sent is { Kind: MessageKind.Append, To.Value: 2, Index.Value: 12 });
+    }
+
+    [Fact]
     public void A_held_write_is_refused_before_its_deadline_and_never_appended()
     {
         RouterNode leader = LeaderWithFullWindow();

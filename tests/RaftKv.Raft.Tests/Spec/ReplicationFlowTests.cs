@@ -446,6 +446,8 @@ public sealed class ReplicationFlowTests
 
         public int MaxProbeBytes => 0;
 
+        public void AwaitDelivery() => Assert.Fail("nothing is in transit");
+
         public bool TrySend(int bytes, bool hasInFlight) => false;
 
         public int ReserveRead(long entries, bool hasInFlight, bool isCatchUp)
