@@ -4,22 +4,15 @@
 . "$(dirname "$0")/common.sh"
 # shellcheck source=tests/deploy/kubernetes.sh
 . tests/deploy/kubernetes.sh
+# shellcheck source=tests/deploy/installation.sh
+. tests/deploy/installation.sh
 
-readonly chart=deploy/helm/raftkv certs=$place/certs domain=raftkv-nodes.kv.svc.cluster.local
+readonly chart=deploy/helm/raftkv
 readonly values=(--set image.repository=localhost/raftkv --set resources.requests.cpu=100m --set hosts=preferred)
 readonly backup=(--set 'backup.enabled=true,backup.claim=backups,backup.keySecret=backup-key')
 
-show_pods() {
-  kubectl get pods --output wide
-  kubectl logs --selector app.kubernetes.io/name=raftkv --prefix --tail 6 --ignore-errors
-  false
-}
 install_chart() { helm install raftkv $chart "${values[@]}" --wait "$@" || show_pods; }
 upgrade() { helm upgrade raftkv $chart --reuse-values --wait "$@" || show_pods; }
-password() { kubectl get secret raftkv-root-password --output 'jsonpath={.data.password}' | base64 --decode; }
-as_root() { password | kubectl exec --stdin raftkv-0 -- shardctl --user root --password-file /dev/stdin "$@"; }
-members() { as_root node list -o json | jq --raw-output '[.nodes[] | select(.replicas > 0 and .health == "up") | .name[7:]] | sort | join(" ")'; }
-is_healthy() { wait_until 180 as_root status || show_pods; }
 
 # ask PATH [OPTION...]: through the service, as a client in a pod would.
 ask() {
@@ -47,12 +40,8 @@ under_load() {
 }
 
 installs() {
-  local holder
   enter_namespace kv
-  shardctl cert init "$certs" "$(seq -s , -f raftkv-%g 0 15)=raftkv,raftkv.kv,raftkv.kv.svc,raftkv.kv.svc.cluster.local,*.$domain"
-  shardctl cert user "$certs" backup prometheus
-  kubectl create secret generic raftkv-node-tls --from-file "$certs/raftkv-0"
-  for holder in root backup prometheus; do kubectl create secret generic raftkv-$holder-tls --from-file "$certs/$holder"; done
+  create_certificates
   # No operator runs here. This definition only lets the API server keep the ServiceMonitor.
   jq -n '{apiVersion: "apiextensions.k8s.io/v1", kind: "CustomResourceDefinition", metadata: {name: "servicemonitors.monitoring.coreos.com"},
     spec: {group: "monitoring.coreos.com", scope: "Namespaced", names: {kind: "ServiceMonitor", plural: "servicemonitors"},
@@ -129,10 +118,7 @@ replaces_a_volume() {
 }
 
 backs_up() {
-  head -c 32 /dev/urandom >"$place/backup.key"
-  kubectl create secret generic backup-key --from-file "$place/backup.key"
-  jq -n '{apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: {name: "backups"},
-    spec: {accessModes: ["ReadWriteOnce"], resources: {requests: {storage: "1Gi"}}}}' | kubectl create --filename -
+  create_backup_volume
   upgrade "${backup[@]}"
   wait_until 90 expect '^raftkv_backup_age_seconds' ask /metrics --user "root:$(password)" || show_pods
   kubectl exec deployment/raftkv-backup -- shardctl backup verify /backups --key-file /etc/raftkv/backup/backup.key

@@ -1,4 +1,4 @@
-# A Kubernetes of one host for helm.sh: API server, controllers, scheduler, kubelet on containerd, proxy and DNS.
+# A Kubernetes of one host: API server, controllers, scheduler, kubelet on containerd, proxy and DNS.
 # It runs in network, mount and process namespaces of its own, has no route out, and pulls no image. Source common.sh first.
 # shellcheck shell=bash disable=SC2154 # common.sh sets the variables.
 need {kubelet,kube-proxy}="conda-forge's kubernetes-node" coredns="conda-forge's coredns" \

@@ -1,0 +1,38 @@
+# Installs the Helm chart with OpenTofu or Terraform. See docs/operating/terraform.md.
+terraform {
+  required_version = ">= 1.6"
+  required_providers {
+    # Earlier versions fail when a local chart's version changes.
+    helm = { source = "hashicorp/helm", version = ">= 3.1.1, < 4" }
+  }
+}
+
+resource "helm_release" "raftkv" {
+  name             = var.name
+  namespace        = var.namespace
+  create_namespace = true
+  chart            = "${path.module}/../helm/raftkv"
+  timeout          = var.timeout_seconds
+
+  values = [
+    yamlencode(var.values),
+    yamlencode({
+      fullnameOverride = var.name
+      image            = var.image
+      replicas         = var.nodes
+      storage          = { size = var.storage, className = var.storage_class }
+      resources        = { requests = { memory = var.memory }, limits = { memory = var.memory } }
+      tls              = { source = var.tls }
+      backup           = { enabled = var.backup != null }
+    }),
+    var.backup == null ? "" : yamlencode({
+      backup = {
+        s3        = var.backup.s3
+        s3Secret  = var.backup.s3_secret
+        claim     = var.backup.claim
+        keySecret = var.backup.key_secret
+        keep      = var.backup.keep
+      }
+    }),
+  ]
+}

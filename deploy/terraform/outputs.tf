@@ -1,0 +1,14 @@
+locals {
+  scheme = var.tls == "none" ? "http" : "https"
+  domain = "${helm_release.raftkv.namespace}.svc.${try(var.values.clusterDomain, "cluster.local")}"
+}
+
+output "endpoint" {
+  description = "The URL of the service, which leads to the nodes that are ready."
+  value       = "${local.scheme}://${var.name}.${local.domain}:2379"
+}
+
+output "node_endpoints" {
+  description = "The URL of each node, for clients that choose among nodes themselves."
+  value       = [for node in range(var.nodes) : "${local.scheme}://${var.name}-${node}.${var.name}-nodes.${local.domain}:2379"]
+}

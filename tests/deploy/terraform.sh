@@ -1,0 +1,82 @@
+#!/usr/bin/env bash
+# Applies the example of docs/operating/terraform.md to a real Kubernetes, with OpenTofu. Its backups go to a volume instead of S3.
+# shellcheck source=tests/deploy/common.sh
+. "$(dirname "$0")/common.sh"
+need tofu="conda-forge's opentofu and terraform-provider-helm"
+# shellcheck source=tests/deploy/kubernetes.sh
+. tests/deploy/kubernetes.sh
+# shellcheck source=tests/deploy/installation.sh
+. tests/deploy/installation.sh
+
+readonly project=$place/project
+export TF_CLI_CONFIG_FILE=/dev/null TF_CLI_ARGS=-no-color TF_INPUT=false
+
+in_project() { tofu -chdir="$project" "$@"; }
+apply() { in_project apply -auto-approve || show_pods; }
+set_nodes() { sed -i -E "s/(nodes +=) .*/\1 $1/" "$project/main.tf"; }
+endpoints() { in_project output -json raftkv | jq --raw-output '.endpoint, .node_endpoints[]'; }
+
+# No registry can be reached. conda-forge keeps the provider under the name of Terraform's registry, so it gets a mirror under OpenTofu's.
+initializes() {
+  mkdir -p "$project" "$place/providers"
+  cp --recursive "$(dirname "$(command -v tofu)")"/../plugins/* "$place/providers"
+  ln -s "$PWD" "$project/raftkv"
+  sed -n '/^```hcl/,/^```/{/^```/!p}' docs/operating/terraform.md |
+    sed "s|~/.kube/config|$KUBECONFIG|; s|registry.example.com|localhost|; s|s3 = .*\"s3\"|claim = \"backups\"|" >"$project/main.tf"
+  sed -i '/source/a values = { hosts = "preferred", resources = { requests = { cpu = "100m" } } }\ntimeout_seconds = 300' "$project/main.tf"
+  in_project get
+  mv "$place"/providers/* "$place/providers/$(in_project providers | grep -oPm 1 'provider\[\K[^/]+')"
+  in_project init -plugin-dir "$place/providers"
+  tofu fmt -check -diff deploy/terraform
+}
+
+installs() {
+  enter_namespace kv
+  create_certificates
+  create_backup_volume
+  apply
+  is_healthy
+  as_root put greeting hello
+  expect '^2Gi$' field pod/raftkv-0 '.spec.containers[0].resources.limits.memory'
+  wait_until 90 kubectl exec deployment/raftkv-backup -- shardctl backup verify /backups --key-file /etc/raftkv/backup/backup.key
+  expect_exit 1 '^0$' grep --count -e "$(password)" -e "$(password | base64)" "$project/terraform.tfstate"
+}
+
+grows() {
+  local endpoint
+  set_nodes 2
+  expect_exit 1 'at least 3, but is 2' in_project plan
+  set_nodes 4
+  sed -i.valid 's/hosts =/storage = { className = "encrypted" }, &/' "$project/main.tf"
+  expect_exit 1 'values must not set' in_project plan
+  mv "$project"/main.tf{.valid,}
+  apply
+  wait_until 180 expect '^0 1 2 3$' members
+  expect '^5$' wc --lines <<<"$(endpoints)"
+  # DNS remembers for 30 s that the new name was missing.
+  for endpoint in $(endpoints); do wait_until 60 expect hello as_root get greeting --endpoints "$endpoint"; done
+}
+
+keeps_the_volumes() {
+  in_project destroy -auto-approve
+  kubectl wait --for delete pod/raftkv-{0..3} --timeout 60s
+  expect '^(Bound ?){5}$' field persistentvolumeclaims '.items[*].status.phase'
+  apply
+  is_healthy
+  expect hello as_root get greeting
+}
+
+shrinks() {
+  set_nodes 3
+  apply
+  expect '^3$' jq '.nodes | length' <<<"$(as_root node list -o json)"
+  is_healthy
+}
+
+check_or_stop "the example initializes, and the module is formatted" initializes
+check_or_stop "Kubernetes starts" start_kubernetes
+check_or_stop "the cluster takes a key and a backup, and the state has no password" installs
+check "raising nodes joins one, and every endpoint of the output serves the key" grows
+check "the plan is empty afterwards" in_project plan -detailed-exitcode
+check "destroying keeps the volumes, and applying again brings the key back" keeps_the_volumes
+check "lowering nodes drains and removes one" shrinks
