@@ -453,7 +453,7 @@ tools_of() {
   dotnet --list-runtimes
   case $1 in
     searches | simulator) return ;;
-    clusters) programs+=(prometheus promtool weed wine) packages+=(libwine) ;;
+    clusters) programs+=(fscrypt prometheus promtool weed wine) packages+=(libwine) ;;
     console) programs+=("${CHROMIUM:-chromium}" chromium-browser) ;;
     real-programs) programs+=(kube-apiserver kube-controller-manager kubeadm patroni vault coredns traefik) packages+=('postgresql*') ;;
     dist-test) programs+=({aarch64,x86_64}-linux-gnu-gcc qemu-{aarch64,x86_64}) ;;
