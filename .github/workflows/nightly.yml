@@ -52,6 +52,63 @@ jobs:
           name: test-results-${{ matrix.stage }}
           path: artifacts/test-results
 
+  archive:
+    runs-on: ubuntu-24.04
+    container: debian:12 # The image has Debian 12's glibc.
+    timeout-minutes: 60
+    steps:
+      - name: Install what the build needs
+        run: |
+          apt-get update
+          apt-get install --yes --no-install-recommends ca-certificates curl git libicu72 make procps
+          git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/setup-dotnet@a98b56852c35b8e3190ac28c8c2271da59106c68 # v6.0.0
+        env:
+          DOTNET_CLI_TELEMETRY_OPTOUT: 1
+        with:
+          global-json-file: global.json
+      - run: make dist ONLY=linux-x64
+      - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
+        with:
+          name: dist
+          path: dist
+
+  grafana:
+    needs: archive
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    env:
+      COMPOSE_FILE: deploy/compose/compose.yaml
+      COMPOSE_PROFILES: monitoring
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
+        with:
+          name: dist
+          path: dist
+      - run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring
+      - run: make image ENGINE=docker ARCHIVES=dist
+      - run: docker compose up --detach
+      - name: Load both dashboards, and count the nodes through Grafana's data source
+        timeout-minutes: 5
+        shell: bash
+        run: |
+          ask() { curl --silent --show-error --fail --retry 60 --retry-delay 2 --retry-all-errors "http://127.0.0.1:3000/api/$1"; }
+          for file in deploy/monitoring/*.json; do
+            ask "dashboards/uid/$(jq --raw-output .uid "$file")" | jq '.dashboard.panels[].title' | diff - <(jq '.panels[].title' "$file")
+          done
+          source=$(ask frontend/settings | jq --exit-status --raw-output .datasources.Prometheus.uid)
+          until ask "datasources/proxy/uid/$source/api/v1/query?query=sum(up)" | jq --exit-status '.data.result[0].value[1] == "3"'; do
+            sleep 2
+          done
+      - if: failure()
+        run: docker compose logs
+
   audit:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
