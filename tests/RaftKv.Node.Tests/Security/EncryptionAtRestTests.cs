@@ -23,7 +23,7 @@ public sealed class EncryptionAtRestTests
         await RunAsync($"truncate -s 256M device; mkfs.ext4 -q -b 4096 device; {steps[0]} mkdir volume; mount -o loop device volume");
         try
         {
-            await RunAsync("mkfs.ext4 -q root-device 8M; mkdir root; mount -o loop root-device root");
+            await RunAsync("mkfs.ext4 -q system-device 8M; mkdir system; mount -o loop system-device system");
             await RunAsync(steps[1]);
             await using NodeUnderTest plain = NodeIn("plain"), encrypted = NodeIn("encrypted");
             await StoreAsync(plain, control);
@@ -48,12 +48,12 @@ public sealed class EncryptionAtRestTests
         }
         finally
         {
-            await RunAsync("for mount in volume root; do ! mountpoint -q $mount || umount --lazy $mount; done");
+            await RunAsync("for mount in volume system; do ! mountpoint -q $mount || umount --lazy $mount; done");
         }
 
         // The two variables of fscrypt keep it away from this machine's own configuration.
         Task<string> RunAsync(string script) => Programs.RunAsync(
-            "env", $"--chdir={place}", $"FSCRYPT_CONF={place}/fscrypt.conf", $"FSCRYPT_ROOT_MNT={place}/root",
+            "env", $"--chdir={place}", $"FSCRYPT_CONF={place}/fscrypt.conf", $"FSCRYPT_ROOT_MNT={place}/system",
             "device=device", $"dir={place}/volume/encrypted", $"key={place}/key", "bash", "-ec", $"PATH=$PATH:/usr/sbin\n{script}");
 
         NodeUnderTest NodeIn(string folder)
