@@ -10,6 +10,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 export DOTNET_TieredPGO=0
+unset RAFTKV_NODE # Any other node has no mutants.
 
 readonly table=tests/mutants/catchers.txt output=artifacts/mutants
 work=$(mktemp -d)
