@@ -40,12 +40,14 @@ public sealed class PrefetchPlan(GroupId group, LogIndex applied, Func<bool, IRo
         if (!isCached && Count < MaxLoads) _loads.Add(load);
     }
 
-    /// <summary>Runs one of the loads. Any thread may call this.</summary>
-    public void Run(int load, Func<bool> mayStep)
+    /// <summary>Runs one of the loads, and returns the bytes of its value. Any thread may call this.</summary>
+    public long Run(int load, Func<bool> mayStep)
     {
-        if (Volatile.Read(ref _loadedBytes) <= MaxBytes)
-            Interlocked.Add(ref _loadedBytes, _loads[load].Run(openLoader, isProbe: false, mayStep) ?? 0);
+        if (Volatile.Read(ref _loadedBytes) > MaxBytes) return 0;
+        long bytes = _loads[load].Run(openLoader, isProbe: false, mayStep) ?? 0;
+        Interlocked.Add(ref _loadedBytes, bytes);
+        return bytes;
     }
 
-    internal PrefetchLane LaneOf(int load) => _loads[load].Lane;
+    internal RowLoad LoadAt(int load) => _loads[load];
 }

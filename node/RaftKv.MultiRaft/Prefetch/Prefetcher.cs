@@ -45,6 +45,8 @@ public sealed class Prefetcher
 
     public IReadOnlyList<PrefetchWorker> Workers => _workers;
 
+    internal RecentLoads Recent { get; } = new();
+
     /// <summary>Says where a worker hangs, or is null. Only STEP may read this.</summary>
     internal ApplyStall? Stall { get; private set; }
 
@@ -76,6 +78,7 @@ public sealed class Prefetcher
     /// <summary>Returns how long the oldest call or the slowest disk read has been waiting, in µs. Only STEP may call this.</summary>
     internal long Tick(long now)
     {
+        Recent.Tick(now);
         (long lag, Stall) = (0, null);
 #if MUTANTS
         if (Raft.Mutants.On(Raft.Mutant.HungPrefetchGoesUnnoticed)) return 0;
@@ -110,7 +113,7 @@ public sealed class Prefetcher
 
                 // The keys of a transaction with a range keep its turn, or each of them would wait for all other scans.
                 if (++job.Taken == job.Plan.Count) lane.Dequeue();
-                else if (job.Plan.LaneOf(job.Taken - 1) == job.Lane) lane.Enqueue(lane.Dequeue());
+                else if (job.Plan.LoadAt(job.Taken - 1).Lane == job.Lane) lane.Enqueue(lane.Dequeue());
                 return (job, job.Taken - 1);
             }
 

@@ -36,6 +36,25 @@ public sealed class PrefetchTests : IDisposable
     }
 
     [Fact]
+    public void A_crowd_loads_a_large_value_once_a_second()
+    {
+        LargeLoad value = new();
+        for (int second = 1; second <= 2; second++)
+        {
+            _applier.Prefetcher.Tick(second * 1_000_000);
+            for (int call = 0; call < 10; call++)
+            {
+                PrefetchPlan plan = new(s_shard, default, static isProbe => isProbe ? null : new NoRows());
+                plan.Add(value);
+                _applier.Prefetcher.TryBegin(plan, plan.Lane, static () => true, () => _trace.Add("done"));
+                Assert.Equal(["done"], Run(Workers[0]));
+            }
+
+            Assert.Equal(second, value.Reads);
+        }
+    }
+
+    [Fact]
     public void Entries_are_applied_in_order_whichever_are_loaded_first()
     {
         Add(11, 12);
@@ -191,6 +210,30 @@ public sealed class PrefetchTests : IDisposable
     private sealed class NoLoad : RowLoad
     {
         protected override long Read(IRowLoader rows, Func<bool> mayStep) => 0;
+    }
+
+    private sealed class NoRows : IRowLoader
+    {
+        public bool IsStopped => false;
+
+        public IOrderedCursor OpenCursor(ReadOnlySpan<byte> endKey) => throw new NotSupportedException();
+
+        public int? Load(ReadOnlySpan<byte> key, Span<byte> head) => null;
+
+        public void Dispose() { }
+    }
+
+    private sealed class LargeLoad : RowLoad
+    {
+        public int Reads { get; private set; }
+
+        public override uint? ValueId => 7;
+
+        protected override long Read(IRowLoader rows, Func<bool> mayStep)
+        {
+            Reads++;
+            return 1_000_000;
+        }
     }
 
     private sealed class ColdRead(Applier applier) : IReadOwner
