@@ -40,14 +40,14 @@ public sealed class PrefetchPlan(GroupId group, LogIndex applied, Func<bool, IRo
         if (!isCached && Count < MaxLoads) _loads.Add(load);
     }
 
-    /// <summary>Runs one of the loads, and returns the bytes of its value. Any thread may call this.</summary>
-    public long Run(int load, Func<bool> mayStep)
+    /// <summary>Runs one of the loads. Any thread may call this.</summary>
+    public void Run(int load, RecentLoads recent, Func<bool> mayStep)
     {
-        if (Volatile.Read(ref _loadedBytes) > MaxBytes) return 0;
-        long bytes = _loads[load].Run(openLoader, isProbe: false, mayStep) ?? 0;
-        Interlocked.Add(ref _loadedBytes, bytes);
-        return bytes;
+        if (Volatile.Read(ref _loadedBytes) <= MaxBytes)
+            Interlocked.Add(ref _loadedBytes, _loads[load].Run(Open, isProbe: false, mayStep) ?? 0);
+
+        IRowLoader? Open(bool isProbe) => openLoader(isProbe) is { } rows ? recent.Wrap(group, rows) : null;
     }
 
-    internal RowLoad LoadAt(int load) => _loads[load];
+    internal PrefetchLane LaneOf(int load) => _loads[load].Lane;
 }

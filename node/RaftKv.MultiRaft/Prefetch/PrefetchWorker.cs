@@ -26,9 +26,7 @@ public sealed class PrefetchWorker
     {
         if (!TryTake()) return false;
         (PrefetchJob job, int load) = _taken!.Value;
-        RowLoad rows = job.Plan.LoadAt(load);
-        if (job.IsWanted() && !_prefetcher.Recent.Contains(job.Plan.Group, rows))
-            _prefetcher.Recent.OnLoaded(job.Plan.Group, rows, job.Plan.Run(load, MayStep));
+        if (job.IsWanted()) job.Plan.Run(load, _prefetcher.Recent, MayStep);
         _taken = null;
         Watch.OnIdle();
         _prefetcher.OnLoaded(job);

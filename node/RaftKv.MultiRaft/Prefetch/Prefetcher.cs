@@ -113,7 +113,7 @@ public sealed class Prefetcher
 
                 // The keys of a transaction with a range keep its turn, or each of them would wait for all other scans.
                 if (++job.Taken == job.Plan.Count) lane.Dequeue();
-                else if (job.Plan.LoadAt(job.Taken - 1).Lane == job.Lane) lane.Enqueue(lane.Dequeue());
+                else if (job.Plan.LaneOf(job.Taken - 1) == job.Lane) lane.Enqueue(lane.Dequeue());
                 return (job, job.Taken - 1);
             }
 

@@ -1,32 +1,55 @@
 using System.Collections.Concurrent;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.MultiRaft.Prefetch;
 
 /// <summary>
-/// Remembers the large values that were loaded within the last second. Such a load takes milliseconds even from the page cache, so a crowd
+/// Remembers the large rows that were loaded within the last second. Such a load takes milliseconds even from the page cache, so a crowd
 /// that reads the same values would otherwise keep all workers busy. Any thread may use this class.
 /// </summary>
-internal sealed class RecentLoads
+public sealed class RecentLoads
 {
     private const int MinBytes = 64 * 1024;
     private const long MemoryMicros = 1_000_000;
 
-    private readonly ConcurrentDictionary<(GroupId, uint), bool> _loaded = [];
+    private readonly ConcurrentDictionary<(GroupId Group, uint KeyHash), Row> _rows = [];
     private long _forgetAt;
 
-    public bool Contains(GroupId group, RowLoad load) => load.ValueId is { } id && _loaded.ContainsKey((group, id));
-
-    public void OnLoaded(GroupId group, RowLoad load, long bytes)
-    {
-        if (bytes >= MinBytes && load.ValueId is { } id) _loaded[(group, id)] = true;
-    }
+    /// <summary>Wraps a loader, so that it answers for the remembered rows without reading them.</summary>
+    internal IRowLoader Wrap(GroupId group, IRowLoader store) => new Loader(this, group, store);
 
     /// <summary>Only STEP may call this.</summary>
-    public void Tick(long now)
+    internal void Tick(long now)
     {
         if (now < _forgetAt) return;
         _forgetAt = now + MemoryMicros;
-        _loaded.Clear();
+        _rows.Clear();
+    }
+
+    private sealed record Row(byte[] Key, byte[] Head, int Bytes);
+
+    private sealed class Loader(RecentLoads recent, GroupId group, IRowLoader store) : IRowLoader
+    {
+        public bool IsStopped => store.IsStopped;
+
+        public IOrderedCursor OpenCursor(ReadOnlySpan<byte> endKey) => store.OpenCursor(endKey);
+
+        public int? Load(ReadOnlySpan<byte> key, Span<byte> head)
+        {
+            (GroupId, uint) id = (group, Crc32C.Of(key));
+            if (recent._rows.TryGetValue(id, out Row? row) && key.SequenceEqual(row.Key) && head.Length <= row.Head.Length)
+            {
+                row.Head.AsSpan(0, head.Length).CopyTo(head);
+                return row.Bytes;
+            }
+
+            int? bytes = store.Load(key, head);
+            if (bytes >= MinBytes) recent._rows[id] = new(key.ToArray(), head.ToArray(), bytes.Value);
+            return bytes;
+        }
+
+        public void Dispose() => store.Dispose();
     }
 }

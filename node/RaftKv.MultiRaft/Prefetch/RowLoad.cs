@@ -8,9 +8,6 @@ public abstract class RowLoad
     /// <summary>A load that may keep a worker for long must name another lane.</summary>
     public virtual PrefetchLane Lane => PrefetchLane.Keys;
 
-    /// <summary>A hash that the loads of one value share, or null for a scan. A collision costs only time.</summary>
-    public virtual uint? ValueId => null;
-
     /// <summary>Runs the load, and returns null unless it has reached its end. APPLY will meet any error again, and handle it.</summary>
     /// <param name="mayStep">Is asked before each row, and returns false to end the load.</param>
     internal long? Run(Func<bool, IRowLoader?> openLoader, bool isProbe, Func<bool> mayStep)

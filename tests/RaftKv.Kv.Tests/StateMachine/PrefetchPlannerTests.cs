@@ -15,6 +15,7 @@ public sealed class PrefetchPlannerTests : IDisposable
     private static readonly KvListRequest s_page = new(HashRange.Full, KeyOf(10), KeyOf(2_900), 0, MaxRows: 50, Limits.Mebi);
 
     private readonly DrivenShard _shard = new() { Level = FeatureLevel.WithBudget };
+    private readonly RecentLoads _recent = new();
 
     /// <summary>Even keys have large values, which lie in runs. The first keys have several versions, a TTL or a lease.</summary>
     public PrefetchPlannerTests()
@@ -40,6 +41,22 @@ public sealed class PrefetchPlannerTests : IDisposable
     [InlineData(21, Keys + 100UL)]
     public void Gets(int key, ulong revision) =>
         AssertPredicts(new KvRequest(KvOperation.Get, KeyOf(key), Revision: revision), () => Machine.Get(KeyOf(key), revision));
+
+    [Fact]
+    public void A_recently_loaded_version_does_not_stand_for_earlier_ones()
+    {
+        for (int version = 0; version < 3; version++) Apply(new KvRequest(KvOperation.Put, KeyOf(Keys), new byte[100_000]));
+        _shard.Restart();
+        Cache.Evict();
+        for (ulong revision = Machine.Meta.Revision; revision > Machine.Meta.Revision - 3; revision--)
+        {
+            Load(Machine.Prefetch.Plan(new KvRequest(KvOperation.Get, KeyOf(Keys), Revision: revision)));
+            Machine.Get(KeyOf(Keys), revision);
+        }
+
+        Assert.NotEqual(0, Cache.Prefetched);
+        Assert.Empty(Cache.Missed);
+    }
 
     [Fact]
     public void Only_what_the_shard_has_not_cached_is_loaded()
@@ -186,9 +203,9 @@ public sealed class PrefetchPlannerTests : IDisposable
     private static KvRequest LeaseCall(KvOperation operation) =>
         new LeaseRequest([new LeaseName(Lease, 0)], operation == KvOperation.Grant ? 10_000UL : 0).As(operation);
 
-    private static void Load(PrefetchPlan plan)
+    private void Load(PrefetchPlan plan)
     {
-        for (int load = 0; load < plan.Count; load++) plan.Run(load, static () => true);
+        for (int load = 0; load < plan.Count; load++) plan.Run(load, _recent, static () => true);
     }
 
     private void Apply(KvRequest write) => _shard.Apply(write.Encode());

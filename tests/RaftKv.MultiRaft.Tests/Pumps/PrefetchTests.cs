@@ -38,19 +38,19 @@ public sealed class PrefetchTests : IDisposable
     [Fact]
     public void A_crowd_loads_a_large_value_once_a_second()
     {
-        LargeLoad value = new();
+        using LargeRows store = new();
         for (int second = 1; second <= 2; second++)
         {
             _applier.Prefetcher.Tick(second * 1_000_000);
             for (int call = 0; call < 10; call++)
             {
-                PrefetchPlan plan = new(s_shard, default, static isProbe => isProbe ? null : new NoRows());
-                plan.Add(value);
+                PrefetchPlan plan = new(s_shard, default, isProbe => isProbe ? null : store);
+                plan.Add(new OneRowLoad());
                 _applier.Prefetcher.TryBegin(plan, plan.Lane, static () => true, () => _trace.Add("done"));
                 Assert.Equal(["done"], Run(Workers[0]));
             }
 
-            Assert.Equal(second, value.Reads);
+            Assert.Equal(second, store.Reads);
         }
     }
 
@@ -212,28 +212,26 @@ public sealed class PrefetchTests : IDisposable
         protected override long Read(IRowLoader rows, Func<bool> mayStep) => 0;
     }
 
-    private sealed class NoRows : IRowLoader
+    private sealed class LargeRows : IRowLoader
     {
+        public int Reads { get; private set; }
+
         public bool IsStopped => false;
 
         public IOrderedCursor OpenCursor(ReadOnlySpan<byte> endKey) => throw new NotSupportedException();
 
-        public int? Load(ReadOnlySpan<byte> key, Span<byte> head) => null;
-
-        public void Dispose() { }
-    }
-
-    private sealed class LargeLoad : RowLoad
-    {
-        public int Reads { get; private set; }
-
-        public override uint? ValueId => 7;
-
-        protected override long Read(IRowLoader rows, Func<bool> mayStep)
+        public int? Load(ReadOnlySpan<byte> key, Span<byte> head)
         {
             Reads++;
             return 1_000_000;
         }
+
+        public void Dispose() { }
+    }
+
+    private sealed class OneRowLoad : RowLoad
+    {
+        protected override long Read(IRowLoader rows, Func<bool> mayStep) => rows.Load("row"u8, []) ?? 0;
     }
 
     private sealed class ColdRead(Applier applier) : IReadOwner

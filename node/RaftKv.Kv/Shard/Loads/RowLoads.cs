@@ -1,14 +1,11 @@
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Prefetch;
-using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
 
 /// <summary>Loads the row with exactly this key.</summary>
 internal sealed class ExactLoad(byte[] rowKey) : RowLoad
 {
-    public override uint? ValueId => Crc32C.Of(rowKey);
-
     protected override long Read(IRowLoader rows, Func<bool> mayStep) => rows.Load(rowKey, []) ?? 0;
 }
 

@@ -10,9 +10,6 @@ internal sealed class VersionLoad(byte[] key, ulong revision, bool wantsValue) :
     /// <summary>The part of a change that leads to the one before it fits this many bytes.</summary>
     private const int ChangeHeadBytes = 32;
 
-    /// <summary>The revision is left out, because each read of a crowd has its own.</summary>
-    public override uint? ValueId => Crc32C.Of(key);
-
     /// <summary>Returns the key of the row that holds the value of a version.</summary>
     public static ReadOnlySpan<byte> RowOfValue(ByteWriter scratch, scoped ReadOnlySpan<byte> key, ulong revision, bool isInRun) =>
         isInRun ? ChangeRow.StartKey(scratch, revision) : RowLayout.VersionKey(scratch, key, revision);
