@@ -20,6 +20,9 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
     /// <summary>A build that is not native needs this many more, because its assemblies keep about 410 descriptors open.</summary>
     public const int MoreOfJit = 200;
 
+    /// <summary>A native build has no assemblies to keep open, and so leaves at least this many of the process's own unused.</summary>
+    private const int SpareOfNative = 128;
+
     /// <summary>The runtime's files, pipes, listening sockets and the connection to a collector.</summary>
     private const int OfProcess = 300;
 
@@ -67,8 +70,12 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
         int taken = JitInfo.GetCompiledMethodCount() > 0 ? MoreOfJit : 0;
         DescriptorPlan plan =
             WithRoomToGrow(RaiseLimit(), StoresOf(options, layout), members, options.SegmentBytes, options.Limits.MaxConnections, taken);
+        if (taken == 0) plan = plan.ForNativeBuild(options.Limits.MaxConnections);
         return plan with { TableFilesPerStore = Math.Min(plan.TableFilesPerStore, MaxTableFiles(options.Resources)) };
     }
+
+    public DescriptorPlan ForNativeBuild(int maxConnections) =>
+        this with { Connections = Math.Min(maxConnections, Connections + SpareOfNative) };
 
     /// <summary>Each open table file keeps a part of its index in memory.</summary>
     public static int MaxTableFiles(ResourcePlan resources) =>

@@ -8,7 +8,7 @@ namespace RaftKv.Node.Tests.Cluster;
 public sealed class ManyConnectionsTests
 {
     private const int Files = 1_100;
-    private const int Flood = 600;
+    private const int Flood = 1_000;
 
     [Fact(Explicit = true)] // Long: make faults runs it.
     public async Task Clients_cannot_take_the_files_that_log_stores_and_peers_need()

@@ -36,6 +36,16 @@ public sealed class DescriptorPlanTests
     }
 
     [Theory]
+    [InlineData(1_024, 260)]
+    [InlineData(4_096, 2_602)]
+    [InlineData(65_536, 10_000)]
+    public void A_native_node_allows_as_many_connections_as_in_1_3(long limit, int connections)
+    {
+        DescriptorPlan plan = DescriptorPlan.WithRoomToGrow(limit, stores: 1, members: 3, Segment, maxConnections: 10_000);
+        Assert.InRange(plan.ForNativeBuild(maxConnections: 10_000).Connections, connections, 10_000);
+    }
+
+    [Theory]
     [InlineData(65_536, 4_096, 128)]
     [InlineData(262_144, 256, 128)]
     [InlineData(262_144, 1_024, 256)]
