@@ -57,7 +57,8 @@ public sealed class Router : IRouter
         Timeouts = new Timeouts(options.RetryMicros, options.LeaderlessMicros, () => worker.RoundTripMicros);
         KeyClock keyClock = new(options.NodeName, options.WallClock, options.MaxKeyAheadMillis);
         Serving = new ServingContext(options.NodeName, Timeouts, worker, keyClock, Load, () => Map.IsAdopted);
-        Tables = new TableBudget(options.NodeName, worker, options.MaxLeases, options.MaxPreparedBytes, Timeouts.PendingLeaseMicros);
+        Tables = new TableBudget(
+            options.NodeName, worker, options.MaxLeases, options.MaxPreparedBytes, options.Pool.Lender, Timeouts.PendingLeaseMicros);
         _worker = worker;
         _leaders = new LeaderSearch(worker, links, Map, Timeouts.NeighbourPauseMicros);
         _leaderless = new LeaderlessShards(worker, Timeouts.LeaderlessGraceMicros);

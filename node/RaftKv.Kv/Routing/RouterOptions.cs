@@ -22,7 +22,7 @@ public sealed record RouterOptions(string NodeName, ulong BootId)
     /// <summary>The largest size of the admission window: the number of steps of cross-shard transactions that may be in flight.</summary>
     public int MaxWindowSteps { get; init; } = 2_048;
 
-    /// <summary>The maximum total size of the undecided parts of transactions on this node.</summary>
+    /// <summary>The total size that the undecided parts of transactions can reach on this node without borrowing.</summary>
     public long MaxPreparedBytes { get; init; } = 256 * Limits.Mebi;
 
     /// <summary>The largest answer that APPLY builds for a write. A larger one is read afterwards.</summary>

@@ -12,16 +12,25 @@ namespace RaftKv.Kv;
 /// Nodes differ in memory, so this is decided before a proposal and never when an entry is applied. A user gets no further row of a lease
 /// once it has as many as remain free. So the first user can take half of the budget, and the next one half of the rest. Owned by STEP.
 /// </remarks>
+/// <param name="plannedPartBytes">Undecided parts beyond this size borrow from the caches.</param>
 /// <param name="pendingMicros">The longest time for which an admitted lease counts before it is applied.</param>
-public sealed class TableBudget(string nodeName, GroupWorker worker, long maxLeases, long maxPreparedBytes, long pendingMicros)
+public sealed class TableBudget(
+    string nodeName, GroupWorker worker, long maxLeases, long plannedPartBytes, MemoryLender lender, long pendingMicros)
 {
     /// <summary>Parts up to this size always pass. That is enough to end a lease, or to delete a prefix of ordinary length.</summary>
     private const int SmallPartBytes = Limits.Kibi;
+
+    /// <summary>A loan lasts at least this long, because each new one makes APPLY trim the caches.</summary>
+    private const long LoanMicros = 5_000_000;
 
     private const string ShareIsUsed = "; this user already has at least as many as remain free";
 
     private readonly Dictionary<NodeId, (FullTables Tables, long UntilMicros)> _fullPeers = [];
     private readonly PendingLeases _pending = new();
+
+    /// <summary>The pool lends nothing here, because the transactions need it to end.</summary>
+    private readonly MemoryLoan _loan = lender.Open(LoanSources.Caches);
+    private long _repayAt;
     private FullTables? _full;
 
     /// <summary>Returns the limit that an admin has set for the leases of a user; 0 if there is none.</summary>
@@ -54,6 +63,7 @@ public sealed class TableBudget(string nodeName, GroupWorker worker, long maxLea
         ulong[] owners = free <= 0 || free > LeaseRows ? [] : OwnersOfAtLeast(free);
         bool refusesLeases = free <= 0 || owners.Length > 0;
         if (refusesLeases) LeaseShortages++;
+        long maxPreparedBytes = BorrowForParts(now);
         bool isFull = refusesLeases || PreparedBytes >= maxPreparedBytes;
         return _full = isFull ? new(nodeName, LeaseRows, maxLeases, owners, PreparedBytes, maxPreparedBytes) : null;
     }
@@ -83,6 +93,21 @@ public sealed class TableBudget(string nodeName, GroupWorker worker, long maxLea
         return inner.Operation == KvOperation.Grant
             ? (inner.User, new(Leases: part.IsWhole ? 1 : 0, Rows: 1))
             : (inner.User, new(Leases: 0, Rows: part.Tickets.Count(ticket => ticket.Number != 0 && !shard.Contains(ticket.Lease.Id))));
+    }
+
+    /// <summary>Returns the limit of the undecided parts, which stays above their size while the caches can lend.</summary>
+    private long BorrowForParts(long now)
+    {
+        long needed = PreparedBytes + 1 - plannedPartBytes;
+        if (needed > _loan.Bytes || (now >= _repayAt && _loan.Bytes > 0))
+        {
+            // The parts are in memory already, so the loan takes what there is even if that is too little.
+            _loan.ShrinkTo(needed);
+            for (bool isLent = true; isLent && _loan.Bytes < needed;) isLent = _loan.TryGrowTo(_loan.Bytes + (plannedPartBytes / 8) + 1);
+            _repayAt = now + LoanMicros;
+        }
+
+        return plannedPartBytes + _loan.Bytes;
     }
 
     private ulong[] OwnersOfAtLeast(long rows) =>

@@ -115,9 +115,9 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     /// <summary>The limit on long-lived streams. From 1 GiB on, it grows with the square of the memory.</summary>
     public int Streams => (int)Math.Max(Size(1, 2_048, 2_048, 5_242), MaxStreams * Math.Pow(Plenty, 2));
 
-    /// <summary>This many streams have memory of their own. Further ones borrow it.</summary>
+    /// <summary>This many streams have memory of their own. Further ones borrow it, and from 1 GiB on the caches can lend much.</summary>
     public int PlannedStreams =>
-        memoryBytes is null ? MaxStreams : (int)Math.Min(MaxStreams, Size(1, 256, 1_200, 1_200, 18_000) + (SpareBytes / (40 * Kibi)));
+        memoryBytes is null ? MaxStreams : (int)Math.Min(MaxStreams, Size(1, 256, 2_048, 1_200, 18_000) + (SpareBytes / (40 * Kibi)));
 
     /// <summary>Streams can borrow this much, whatever else is lent.</summary>
     public long GuaranteedStreamLoanBytes => Size(Mebi, 2, 21, 43);
@@ -152,7 +152,7 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
         // The objects and their index take as much again as the events.
         new("recent-events", 2 * RecentEventBytes, "the latest watch events", "the node reads the store"),
         new("leases", Leases * LeaseBytes, "leases", "grants are rejected"),
-        new("prepared-transactions", PreparedBytes, "undecided cross-shard transactions", "those above 1 KiB are rejected"),
+        new("prepared-transactions", PreparedBytes, "undecided cross-shard transactions", "they borrow memory"),
 
         // A queue fills again while its consumer works on what it has taken. The send queues have two buffers for the same reason.
         new("pump-queues", (2 * InboxBytes) + (4 * PumpQueueBytes) + LogBatchBytes, "work for Raft, the log and the stores", "writes wait"),

@@ -100,6 +100,25 @@ public sealed class TableBudgetTests
         TestCall Prepare(KvRequest request) => leader.Call(new TxnPart(default, 1, request.Encode()).As(KvOperation.Prepare));
     }
 
+    [Theory]
+    [InlineData(5_000, false)]
+    [InlineData(9_000, true)]
+    public void Undecided_parts_borrow_from_the_caches_before_the_node_is_full(int valueBytes, bool isFull)
+    {
+        RequestPool pool = new(Limits.Gibi, spare: new(CacheBytes: 8_000));
+        SequencedNode node = new();
+        TableBudget budget = new("n1", node.Host.Worker, maxLeases: 16, plannedPartBytes: 1_000, pool.Lender, pendingMicros: 1);
+        TxnId id = new(5, 1, 1, 0);
+        Assert.Null(node.Prepare(id, new([], [new KvRequest(KvOperation.Put, node.KeyIn(1), new byte[valueBytes])], [])).Error);
+        Assert.Equal(isFull, budget.Measure(node.Now) is { RefusesParts: true });
+
+        node.Abort(id);
+        Assert.Null(budget.Measure(node.Now));
+        Assert.InRange(pool.Lender.LentBytes, 4_000, 7_000);
+        budget.Measure(node.Now + 5_000_000);
+        Assert.Equal(0, pool.Lender.LentBytes);
+    }
+
     [Fact]
     public void A_follower_applies_grants_beyond_its_own_budget()
     {

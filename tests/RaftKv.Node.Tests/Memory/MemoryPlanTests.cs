@@ -83,6 +83,18 @@ public sealed class MemoryPlanTests
         void AssertKept(long limit, long full, long floor) => Assert.InRange(limit, Scaled(full, floor), long.MaxValue);
     });
 
+    [Theory]
+    [InlineData(512, 96, 2_048)]
+    [InlineData(1_024, 200, 3_300)]
+    [InlineData(4_096, 640, 18_000)]
+    public void The_streams_of_1_4_leave_its_pool_whole(long mebibytes, long poolMebibytes, int streams)
+    {
+        MemoryPlan plan = new(mebibytes * Mebi);
+        Assert.InRange(plan.PoolBytes, poolMebibytes * Mebi, long.MaxValue);
+        int borrowing = streams + (streams / 4) - plan.PlannedStreams; // The reserves for short calls and other users borrow too.
+        Assert.True(plan.NewPool().Lender.Open(LoanSources.Caches).TryGrowTo(borrowing * MemoryPlan.StreamBytes));
+    }
+
     [Fact]
     public void The_pool_can_lend_all_that_is_guaranteed() => Assert.All(Sizes.Select(bytes => new MemoryPlan(bytes)), plan =>
         Assert.True(plan.GuaranteedInputLoanBytes + plan.GuaranteedStreamLoanBytes <= plan.NewPool().LargestOf(MemoryUse.Answers) / 2));

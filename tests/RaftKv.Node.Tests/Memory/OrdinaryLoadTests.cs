@@ -33,6 +33,7 @@ public sealed class OrdinaryLoadTests
         ["200 transactions of the C# client on 40 keys"] = static fleet => TransactionsAsync(fleet, keys: 40, callersEach: 5),
         ["100 clients relist 4 MB and watch"] = static fleet => RelistAsync(fleet, clients: 100, keys: 2_000, valueBytes: 2_000),
         ["a bulk load of 50,000 keys of 1 kB"] = static fleet => BatchesAsync(fleet, new("rows", 50_000, 1_000), writers: 64),
+        ["a bulk load of 300 transactions of 1 MB"] = static fleet => BatchesAsync(fleet, new("rows", 30_000, 10_000), writers: 40),
         ["a bulk load of 300 puts of 1 MB at once"] = static fleet => LargePutsAsync(fleet, new("files", 300, 1_000_000), connections: 4),
     };
 
