@@ -79,6 +79,27 @@ public sealed class SequencedShardTests : IDisposable
     }
 
     [Fact]
+    public void The_keys_of_a_due_lease_take_new_locks_until_a_new_leaders_grace_period_is_about_to_end()
+    {
+        LeaseName lease = LeaseName.Make(0, 1);
+        _shard.Apply(new LeaseRequest([lease], 5_000).As(KvOperation.Grant).Encode(), 4);
+        _shard.Apply(new KvRequest(KvOperation.Put, Entries.Bytes(s_own[0])) { Lease = lease.Id }.Encode(), 5);
+        Prepare(EtcdTxn.Of(Etcd.Put(s_own[0])), number: 10);
+        _shard.Apply(KvRequest.ExpireCommand, 10_000);
+        _shard.Now += 5_000;
+        _shard.Apply(KvRequest.ExpireCommand, 20_000);
+        Assert.Single(_shard.Machine.PostponedExpiries);
+
+        _shard.Term = new Term(7);
+        _shard.Apply(KvRequest.ExpireCommand, 30_000);
+        Assert.Empty(_shard.Machine.PostponedExpiries);
+
+        _shard.Now += 2_950;
+        Put(s_own[1], 40_000);
+        Assert.Single(_shard.Machine.PostponedExpiries);
+    }
+
+    [Fact]
     public void A_prepare_that_comes_again_after_the_commit_writes_nothing_twice()
     {
         TxnRequest txn = EtcdTxn.Of(Etcd.Put(s_own[0]));

@@ -87,6 +87,9 @@ internal sealed class LeaseTable : ILeaseCounts
     /// <summary>No lease ends before this shard time.</summary>
     public ulong PausedUntilMillis => _pause.UntilMillis;
 
+    /// <summary>Whether a grace period keeps all leases alive for longer than the usual pause between two expiries.</summary>
+    public bool IsInGrace => _pause.UntilMillis > _shard.Meta.ShardTimeMillis + PauseMillis;
+
     private bool IsNewTerm => _pause.Term != _shard.Meta.AppliedTerm;
 
     private ulong DueMillis => Math.Max(IndexUpTo(0), _pause.UntilMillis);

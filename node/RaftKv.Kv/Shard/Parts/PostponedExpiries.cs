@@ -15,6 +15,7 @@ internal sealed class PostponedExpiries(ShardBatch shard, ShardLeases leases, Tt
     private readonly List<LockSet> _keys = [];
     private volatile LockSet[] _published = [];
     private bool _hasChanged;
+    private bool _showsLeases;
 
     /// <summary>The locks that the postponed expiries need, as of the last batch. Any thread may read them.</summary>
     public IReadOnlyList<LockSet> Wanted => _published;
@@ -54,8 +55,12 @@ internal sealed class PostponedExpiries(ShardBatch shard, ShardLeases leases, Tt
         if (!hasDueKey) ForgetKeys();
         foreach (var (id, postponed) in _leases)
             if (leases.DeadlineOf(id) != postponed.DeadlineMillis) _hasChanged |= _leases.Remove(id);
-        if (_hasChanged) _published = [.. _leases.Values.Select(static lease => lease.Locks), .. _keys];
-        _hasChanged = false;
+
+        // No lease can end during a grace period, so its keys would be closed to transactions for seconds, and in vain.
+        bool showsLeases = _leases.Count > 0 && !leases.Table.IsInGrace;
+        if (_hasChanged || showsLeases != _showsLeases)
+            _published = [.. showsLeases ? _leases.Values.Select(static lease => lease.Locks) : [], .. _keys];
+        (_hasChanged, _showsLeases) = (false, showsLeases);
     }
 
     private LockSet? BlockedLocksOf(KvRequest end)
