@@ -204,6 +204,12 @@ internal sealed class SimCall : KvCall
         Invariant.Holds(age >= least, $"{_group}: a write is refused as too late although its idempotency key is {age} ms old");
     }
 
+    protected override void OnConflict(KvResponse answer)
+    {
+        base.OnConflict(answer);
+        if (answer.Conflict?.Kind == ConflictKind.Late) _world.ThinLinks?.OnLate(KvRequest.Decode(Request).Value);
+    }
+
     /// <summary>Only a key's owner serves it, and without faults no change of the cluster shows as an error.</summary>
     private void CheckAcrossChanges(ClusterOracle cluster, KvResponse response)
     {

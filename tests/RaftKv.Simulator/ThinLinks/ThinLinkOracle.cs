@@ -24,6 +24,7 @@ internal sealed class ThinLinkOracle(World world, SplitMix random)
     private const int Writers = 32;
 
     private readonly HashSet<string> _sent = [];
+    private readonly List<ReadOnlyMemory<byte>> _lateValues = [];
     private SimNode? _laggard;
     private long _elections;
     private int _largePuts;
@@ -53,10 +54,20 @@ internal sealed class ThinLinkOracle(World world, SplitMix random)
         });
     }
 
+    /// <summary>
+    /// A transaction's commit can overtake a revision on its way from the sequencer. The shard then refuses that write as late, and its
+    /// value may be forwarded once more.
+    /// </summary>
+    public void OnLate(ReadOnlyMemory<byte> value)
+    {
+        if (value.Length == ValueBytes) _lateValues.Add(value);
+    }
+
     public void OnSent(SimNode from, SimNode to, byte[] frame, bool isQueued)
     {
         Expect(isQueued, $"{from.Name} drops a frame for {to.Name}");
         if (frame.Length < ValueBytes / 4) return;
+        if ((FrameKind)frame[8] == FrameKind.Forward && _lateValues.RemoveAll(value => frame.AsSpan().IndexOf(value.Span) >= 0) > 0) return;
         foreach (string content in ContentsOf((FrameKind)frame[8], frame.AsMemory(PeerFrame.HeaderBytes)))
             Expect(_sent.Add($"{from.Name} {to.Name} {content}"), $"{from.Name} sends {content} to {to.Name} twice");
     }

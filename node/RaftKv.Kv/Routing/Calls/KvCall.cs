@@ -291,7 +291,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>
     /// Records that the shard refused the current attempt for a temporary reason, such as a locked key, and applied nothing.
     /// </summary>
-    internal void OnConflict(KvResponse answer)
+    protected internal virtual void OnConflict(KvResponse answer)
     {
         _certainty.OnNotApplied();
         Proposal = default;
