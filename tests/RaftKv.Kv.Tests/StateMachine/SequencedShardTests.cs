@@ -97,6 +97,11 @@ public sealed class SequencedShardTests : IDisposable
         _shard.Now += 2_950;
         Put(s_own[1], 40_000);
         Assert.Single(_shard.Machine.PostponedExpiries);
+
+        // This late Expire begins another grace period, but the lease has now waited too long.
+        _shard.Now += 8_000;
+        _shard.Apply(KvRequest.ExpireCommand, 50_000);
+        Assert.Single(_shard.Machine.PostponedExpiries);
     }
 
     [Fact]

@@ -67,9 +67,10 @@ internal sealed class ThinLinkOracle(World world, SplitMix random)
     {
         Expect(isQueued, $"{from.Name} drops a frame for {to.Name}");
         if (frame.Length < ValueBytes / 4) return;
-        if ((FrameKind)frame[8] == FrameKind.Forward && _lateValues.RemoveAll(value => frame.AsSpan().IndexOf(value.Span) >= 0) > 0) return;
-        foreach (string content in ContentsOf((FrameKind)frame[8], frame.AsMemory(PeerFrame.HeaderBytes)))
-            Expect(_sent.Add($"{from.Name} {to.Name} {content}"), $"{from.Name} sends {content} to {to.Name} twice");
+        FrameKind kind = (FrameKind)frame[8];
+        bool wasLate = kind == FrameKind.Forward && _lateValues.RemoveAll(value => frame.AsSpan().IndexOf(value.Span) >= 0) > 0;
+        foreach (string content in ContentsOf(kind, frame.AsMemory(PeerFrame.HeaderBytes)))
+            Expect(_sent.Add($"{from.Name} {to.Name} {content}") || wasLate, $"{from.Name} sends {content} to {to.Name} twice");
     }
 
     public void OnReplaced(SimNode from, SimNode to, PeerChannel channel) =>

@@ -11,6 +11,9 @@ namespace RaftKv.Kv;
 /// </remarks>
 internal sealed class PostponedExpiries(ShardBatch shard, ShardLeases leases, TtlIndex ttls, Parts parts)
 {
+    /// <summary>A lease that is this overdue gets no new locks even in a grace period, because those can follow each other.</summary>
+    private const ulong MaxOverdueMillis = 10_000;
+
     private readonly Dictionary<long, (ulong? DeadlineMillis, LockSet Locks)> _leases = [];
     private readonly List<LockSet> _keys = [];
     private volatile LockSet[] _published = [];
@@ -57,7 +60,8 @@ internal sealed class PostponedExpiries(ShardBatch shard, ShardLeases leases, Tt
             if (leases.DeadlineOf(id) != postponed.DeadlineMillis) _hasChanged |= _leases.Remove(id);
 
         // No lease can end during a grace period, so its keys would be closed to transactions for seconds, and in vain.
-        bool showsLeases = _leases.Count > 0 && !leases.Table.IsInGrace;
+        bool showsLeases = _leases.Count > 0 && (!leases.Table.IsInGrace
+            || _leases.Values.Min(static lease => lease.DeadlineMillis) + MaxOverdueMillis <= shard.Meta.ShardTimeMillis);
         if (_hasChanged || showsLeases != _showsLeases)
             _published = [.. showsLeases ? _leases.Values.Select(static lease => lease.Locks) : [], .. _keys];
         (_hasChanged, _showsLeases) = (false, showsLeases);
