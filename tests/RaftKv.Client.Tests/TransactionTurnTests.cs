@@ -41,7 +41,7 @@ public sealed class TransactionTurnTests
     [InlineData("counter")]
     [InlineData("transfers")]
     [InlineData("readers")]
-    public async Task Rivals_lose_only_once(string load)
+    public async Task Rivals_lose_only_twice(string load)
     {
         await RunAllAsync(async (tx, i, run) =>
         {
@@ -53,9 +53,27 @@ public sealed class TransactionTurnTests
                 _ => UpdateAsync(tx, "counter"),
             });
             await Task.Yield();
-            if (run > 1) return;
-            Change($"a/{i}");
-            await MeetAsync();
+            if (run <= 2) Change($"a/{i}");
+            if (run == 2) await MeetAsync();
+        });
+        Assert.All(_runs, runs => Assert.Equal(3, runs));
+    }
+
+    [Fact]
+    public async Task Those_that_lost_a_race_to_create_a_key_use_it_together()
+    {
+        await RunAllAsync(async (tx, _, run) =>
+        {
+            await tx.GetAsync("settings");
+            if (run == 1)
+            {
+                tx.PutString("settings", "defaults");
+                Change("settings");
+            }
+            else
+            {
+                await MeetAsync();
+            }
         });
         Assert.All(_runs, runs => Assert.Equal(2, runs));
     }
@@ -85,16 +103,16 @@ public sealed class TransactionTurnTests
     [Fact]
     public async Task A_nested_transaction_gets_the_turn_that_its_outer_one_holds()
     {
-        await LoseOnceAsync(0, _ => LoseOnceAsync(1, _ => Task.CompletedTask));
-        Assert.Equal([3, 2], _runs[..2]);
+        await LoseTwiceAsync(0, _ => LoseTwiceAsync(1, _ => Task.CompletedTask));
+        Assert.Equal([4, 3], _runs[..2]);
     }
 
     [Fact]
     public async Task A_transaction_whose_shard_stalls_in_its_turn_does_not_hold_up_the_others()
     {
-        Task first = LoseOnceAsync(0, async tx => tx.Remove("stalled"));
+        Task first = LoseTwiceAsync(0, async tx => tx.Remove("stalled"));
         await _reached.Task.WaitAsync(ManualTime.Limit);
-        await LoseOnceAsync(1, _ => Task.CompletedTask);
+        await LoseTwiceAsync(1, _ => Task.CompletedTask);
         _stalled.SetResult(new(RequestOutcome.Applied, Succeeded: false, 1, [], false, Position.None, null));
         await first;
     }
@@ -107,11 +125,11 @@ public sealed class TransactionTurnTests
         Task.WhenAll(Enumerable.Range(0, Callers).Select(i => _kv.TransactAsync(tx => work(tx, i, ++_runs[i]))))
             .WaitAsync(ManualTime.Limit);
 
-    private Task LoseOnceAsync(int caller, Func<RaftKvTransaction, Task> inFirstTurn) => _kv.TransactAsync(async tx =>
+    private Task LoseTwiceAsync(int caller, Func<RaftKvTransaction, Task> inFirstTurn) => _kv.TransactAsync(async tx =>
     {
         await UpdateAsync(tx, "counter");
-        if (++_runs[caller] == 1) Change("counter");
-        else if (_runs[caller] == 2) await inFirstTurn(tx);
+        if (++_runs[caller] <= 2) Change("counter");
+        else if (_runs[caller] == 3) await inFirstTurn(tx);
     }).WaitAsync(ManualTime.Limit);
 
     /// <summary>Completes when all callers are inside their functions.</summary>

@@ -2,8 +2,9 @@ namespace RaftKv.Client;
 
 /// <summary>Runs the work of one transaction again and again, until it commits.</summary>
 /// <remarks>
-/// One client's rivals would keep defeating each other, so they take turns for their whole tries from the second on. Two transactions are
-/// rivals if their last tries have read the same key or prefix, and at least one has also written it.
+/// One client's rivals would keep defeating each other, so they take turns for their whole tries from the third on. Two transactions are
+/// rivals if their last tries have read the same key or prefix, and at least one has also written it. A second try waits only if the first
+/// wrote below a prefix that it had read. Other losers often have nothing left to write, as in a get-or-create.
 /// </remarks>
 internal sealed class TransactionRun<T>(IRaftKvClient client, Func<RaftKvTransaction, Task<T>> work, CancellationToken cancellation)
 {
@@ -11,6 +12,8 @@ internal sealed class TransactionRun<T>(IRaftKvClient client, Func<RaftKvTransac
     private string[] _wantedKeys = [];
     private TurnClaim[] _claims = [];
     private T? _result;
+
+    private bool WritesPrefix => Array.Exists(_claims, static claim => claim is { Scope: TurnScope.Prefix, IsWritten: true });
 
     public async Task<T> RunAsync()
     {
@@ -20,7 +23,7 @@ internal sealed class TransactionRun<T>(IRaftKvClient client, Func<RaftKvTransac
         {
             // Work that reads a busy key late can commit only with that key's newest value. Many busy keys need the prefetch instead.
             bool readsNewest = tries > 1 && tries % 2 == 1;
-            Task<bool> trying = _claims.Length > 0
+            Task<bool> trying = WritesPrefix || (tries > 2 && _claims.Length > 0)
                 ? _turns.RunAsync(_claims, passTurn => TryAsync(readsNewest, passTurn), cancellation)
                 : TryAsync(readsNewest);
             if (await trying.ConfigureAwait(false)) return _result!;
@@ -31,12 +34,11 @@ internal sealed class TransactionRun<T>(IRaftKvClient client, Func<RaftKvTransac
     private async Task<bool> TryAsync(bool readsNewest, Action? passTurn = null)
     {
         // Rivals for a key must not wait for a stalled shard, which they may not need. Rivals for a prefix all need its shards.
-        bool writesPrefix = Array.Exists(_claims, static claim => claim is { Scope: TurnScope.Prefix, IsWritten: true });
-        using IDisposable? wholeTry = passTurn is null || writesPrefix ? null : UpdateTurns.PassIfStalled(passTurn);
+        using IDisposable? wholeTry = passTurn is null || WritesPrefix ? null : UpdateTurns.PassIfStalled(passTurn);
         TransactionReads reads = new(client, readsNewest, cancellation);
         RaftKvTransaction transaction = new(reads);
         if (!readsNewest) await reads.PrefetchAsync(_wantedKeys).ConfigureAwait(false);
-        using (passTurn is null || !writesPrefix ? null : UpdateTurns.PassIfStalled(passTurn))
+        using (passTurn is null || !WritesPrefix ? null : UpdateTurns.PassIfStalled(passTurn))
             _result = await transaction.TryAsync(work).ConfigureAwait(false);
         Operation[] writes = transaction.Writes;
         if (!reads.HasConflict && writes.Length == 0) return true;
