@@ -59,11 +59,14 @@ public sealed class TransactionTurnTests
         Assert.All(_runs, runs => Assert.Equal(3, runs));
     }
 
-    [Fact]
-    public async Task Those_that_lost_a_race_to_create_a_key_use_it_together()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Those_that_lost_a_race_to_create_a_key_use_it_together(bool writeOwnPrefixes)
     {
-        await RunAllAsync(async (tx, _, run) =>
+        await RunAllAsync(async (tx, i, run) =>
         {
+            if (writeOwnPrefixes) tx.PutString($"{i}/{await tx.CountAsync($"{i}/")}", "item");
             await tx.GetAsync("settings");
             if (run == 1)
             {
@@ -86,10 +89,10 @@ public sealed class TransactionTurnTests
         {
             await UpdateAsync(tx, $"a/{i}");
             await (i % 2 == 0 ? tx.ListAsync("b/") : UpdateAsync(tx, $"b/{i}"));
-            if (run == 1)
+            if (run <= 2)
             {
                 Change($"a/{i}");
-                await MeetAsync();
+                if (run == 2) await MeetAsync();
                 return;
             }
 

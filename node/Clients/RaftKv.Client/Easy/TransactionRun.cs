@@ -2,18 +2,17 @@ namespace RaftKv.Client;
 
 /// <summary>Runs the work of one transaction again and again, until it commits.</summary>
 /// <remarks>
-/// One client's rivals would keep defeating each other, so they take turns for their whole tries from the third on. Two transactions are
-/// rivals if their last tries have read the same key or prefix, and at least one has also written it. A second try waits only if the first
-/// wrote below a prefix that it had read. Other losers often have nothing left to write, as in a get-or-create.
+/// One client's rivals would keep defeating each other, so they take turns for their whole tries. Those that write below a prefix that they
+/// have read queue only for that prefix, from the second try on. Two others are rivals if their last tries have read the same key, and at
+/// least one has also written it. They queue from the third try on, because a second often has nothing to write, as in a get-or-create.
 /// </remarks>
 internal sealed class TransactionRun<T>(IRaftKvClient client, Func<RaftKvTransaction, Task<T>> work, CancellationToken cancellation)
 {
     private readonly UpdateTurns _turns = UpdateTurns.Of(client);
     private string[] _wantedKeys = [];
     private TurnClaim[] _claims = [];
+    private TurnClaim? _writtenPrefix;
     private T? _result;
-
-    private bool WritesPrefix => Array.Exists(_claims, static claim => claim is { Scope: TurnScope.Prefix, IsWritten: true });
 
     public async Task<T> RunAsync()
     {
@@ -23,8 +22,9 @@ internal sealed class TransactionRun<T>(IRaftKvClient client, Func<RaftKvTransac
         {
             // Work that reads a busy key late can commit only with that key's newest value. Many busy keys need the prefetch instead.
             bool readsNewest = tries > 1 && tries % 2 == 1;
-            Task<bool> trying = WritesPrefix || (tries > 2 && _claims.Length > 0)
-                ? _turns.RunAsync(_claims, passTurn => TryAsync(readsNewest, passTurn), cancellation)
+            TurnClaim[] claims = _writtenPrefix is { } prefix ? [prefix] : tries > 2 ? _claims : [];
+            Task<bool> trying = claims.Length > 0
+                ? _turns.RunAsync(claims, passTurn => TryAsync(readsNewest, passTurn), cancellation)
                 : TryAsync(readsNewest);
             if (await trying.ConfigureAwait(false)) return _result!;
         }
@@ -34,11 +34,11 @@ internal sealed class TransactionRun<T>(IRaftKvClient client, Func<RaftKvTransac
     private async Task<bool> TryAsync(bool readsNewest, Action? passTurn = null)
     {
         // Rivals for a key must not wait for a stalled shard, which they may not need. Rivals for a prefix all need its shards.
-        using IDisposable? wholeTry = passTurn is null || WritesPrefix ? null : UpdateTurns.PassIfStalled(passTurn);
+        using IDisposable? wholeTry = passTurn is null || _writtenPrefix is not null ? null : UpdateTurns.PassIfStalled(passTurn);
         TransactionReads reads = new(client, readsNewest, cancellation);
         RaftKvTransaction transaction = new(reads);
         if (!readsNewest) await reads.PrefetchAsync(_wantedKeys).ConfigureAwait(false);
-        using (passTurn is null || !WritesPrefix ? null : UpdateTurns.PassIfStalled(passTurn))
+        using (passTurn is null || _writtenPrefix is null ? null : UpdateTurns.PassIfStalled(passTurn))
             _result = await transaction.TryAsync(work).ConfigureAwait(false);
         Operation[] writes = transaction.Writes;
         if (!reads.HasConflict && writes.Length == 0) return true;
@@ -57,10 +57,10 @@ internal sealed class TransactionRun<T>(IRaftKvClient client, Func<RaftKvTransac
     /// </remarks>
     private Task<bool> TryCommitAsync(Txn commit, bool hasTurn)
     {
-        TurnClaim[] prefixes = [.. TurnClaim.OfPrefixes(commit).Where(static claim => claim.IsWritten)];
-        return prefixes.Length == 0 ? HoldsAsync(commit)
+        _writtenPrefix = TurnClaim.OfWrittenPrefix(commit);
+        return _writtenPrefix is not { } prefix ? HoldsAsync(commit)
             : hasTurn ? CheckAndCommitAsync()
-            : _turns.RunAsync(prefixes, _ => CheckAndCommitAsync(), cancellation);
+            : _turns.RunAsync([prefix], _ => CheckAndCommitAsync(), cancellation);
 
         async Task<bool> CheckAndCommitAsync() =>
             await HoldsAsync(commit with { Then = [] }).ConfigureAwait(false) && await HoldsAsync(commit).ConfigureAwait(false);

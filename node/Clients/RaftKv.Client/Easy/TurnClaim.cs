@@ -19,16 +19,18 @@ internal readonly record struct TurnClaim(TurnScope Scope, string Name, bool IsW
     {
         HashSet<string> written = [.. commit.Then.Select(static write => TextOf(write.Key))];
         return Compared(CompareTarget.Revision).Select(key => new TurnClaim(TurnScope.Key, key, written.Contains(key)))
-            .Concat(Compared(CompareTarget.PrefixRevision).Select(static prefix => new TurnClaim(TurnScope.List, prefix, IsWritten: false)))
-            .Concat(OfPrefixes(commit));
+            .Concat(Compared(CompareTarget.PrefixRevision).Select(static name => new TurnClaim(TurnScope.List, name, IsWritten: false)));
 
         IEnumerable<string> Compared(CompareTarget target) => from one in commit.Compare where one.Target == target select TextOf(one.Key);
     }
 
-    public static IEnumerable<TurnClaim> OfPrefixes(Txn commit) =>
-        from compare in commit.Compare
-        where compare.Target == CompareTarget.PrefixCount
-        select new TurnClaim(TurnScope.Prefix, TextOf(compare.Key), commit.Then.Any(write => write.Key.Span.StartsWith(compare.Key.Span)));
+    /// <summary>Claims the first prefix that a commit both compares and writes below, if there is one.</summary>
+    public static TurnClaim? OfWrittenPrefix(Txn commit)
+    {
+        Compare? prefix = commit.Compare.FirstOrDefault(compare => compare.Target == CompareTarget.PrefixCount
+            && commit.Then.Any(write => write.Key.Span.StartsWith(compare.Key.Span)));
+        return prefix is null ? null : new TurnClaim(TurnScope.Prefix, TextOf(prefix.Key), IsWritten: true);
+    }
 
     private static string TextOf(ReadOnlyMemory<byte> key) => RaftKvClient.TextOf(key.ToArray());
 }
