@@ -70,7 +70,8 @@ variable "values" {
   validation {
     condition = !anytrue([
       can(var.values.fullnameOverride), can(var.values.replicas), can(var.values.storage), can(var.values.tls.source),
-      can(var.values.image.repository), can(var.values.image.tag), can(var.values.backup.enabled),
+      can(var.values.image.repository), can(var.values.image.tag),
+      anytrue([for name in ["enabled", "s3", "s3Secret", "claim", "keySecret", "keep"] : can(var.values.backup[name])]),
       can(var.values.resources.limits.memory), can(var.values.resources.requests.memory),
     ])
     error_message = "values must not set what the variables name, nodes, storage, storage_class, tls, image, backup and memory set."

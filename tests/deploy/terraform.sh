@@ -43,13 +43,15 @@ installs() {
 }
 
 grows() {
-  local endpoint
+  local endpoint overridden
   set_nodes 2
   expect_exit 1 'at least 3, but is 2' in_project plan
   set_nodes 4
-  sed -i.valid 's/hosts =/storage = { className = "encrypted" }, &/' "$project/main.tf"
-  expect_exit 1 'values must not set' in_project plan
-  mv "$project"/main.tf{.valid,}
+  for overridden in 'storage = { className = "encrypted" }' 'backup = { keep = "30d" }'; do
+    sed -i.valid "s/hosts =/$overridden, &/" "$project/main.tf"
+    expect_exit 1 'values must not set' in_project plan
+    mv "$project"/main.tf{.valid,}
+  done
   apply
   wait_until 180 expect '^0 1 2 3$' members
   expect '^5$' wc --lines <<<"$(endpoints)"
