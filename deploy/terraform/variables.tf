@@ -30,6 +30,11 @@ variable "storage" {
   description = "The size of each node's volume. Kubernetes does not allow changing it after installation."
   type        = string
   default     = "20Gi"
+
+  validation {
+    condition     = can(regex("^[0-9.]+[MGT]i?$", var.storage))
+    error_message = "storage must be a size with a unit, such as 20Gi, but is ${var.storage}."
+  }
 }
 
 variable "storage_class" {
@@ -42,6 +47,11 @@ variable "memory" {
   description = "Each node's memory request and limit. A node needs 1Gi to handle the largest allowed request."
   type        = string
   default     = "1Gi"
+
+  validation {
+    condition     = can(regex("^[0-9.]+[MGT]i?$", var.memory))
+    error_message = "memory must be a size with a unit, such as 1Gi, but is ${var.memory}."
+  }
 }
 
 variable "tls" {

@@ -16,6 +16,13 @@ apply() { in_project apply -auto-approve || show_pods; }
 set_nodes() { sed -i -E "s/(nodes +=) .*/\1 $1/" "$project/main.tf"; }
 endpoints() { in_project output -json raftkv | jq --raw-output '.endpoint, .node_endpoints[]'; }
 
+# refuses EDIT MESSAGE: a plan fails after this edit of the configuration.
+refuses() {
+  sed -i.valid "$1" "$project/main.tf"
+  expect_exit 1 "$2" in_project plan
+  mv "$project"/main.tf{.valid,}
+}
+
 # No registry can be reached. conda-forge keeps the provider under the name of Terraform's registry, so it gets a mirror under OpenTofu's.
 initializes() {
   mkdir -p "$project" "$place/providers"
@@ -43,15 +50,14 @@ installs() {
 }
 
 grows() {
-  local endpoint overridden
+  local endpoint
   set_nodes 2
   expect_exit 1 'at least 3, but is 2' in_project plan
   set_nodes 4
-  for overridden in 'storage = { className = "encrypted" }' 'backup = { keep = "30d" }'; do
-    sed -i.valid "s/hosts =/$overridden, &/" "$project/main.tf"
-    expect_exit 1 'values must not set' in_project plan
-    mv "$project"/main.tf{.valid,}
-  done
+  refuses 's/hosts =/storage = { className = "encrypted" }, &/' 'values must not set'
+  refuses 's/hosts =/backup = { keep = "30d" }, &/' 'values must not set'
+  refuses 's/"20Gi"/20/' 'storage must be a size with a unit'
+  refuses 's/"2Gi"/2/' 'memory must be a size with a unit'
   apply
   wait_until 180 expect '^0 1 2 3$' members
   expect '^5$' wc --lines <<<"$(endpoints)"
