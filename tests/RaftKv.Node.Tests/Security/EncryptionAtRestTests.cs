@@ -36,15 +36,19 @@ public sealed class EncryptionAtRestTests
             Assert.Equal(-1, device.AsSpan().IndexOf(Encoding.ASCII.GetBytes(secret)));
 
             string files = await RunAsync("mount -o loop device volume; find volume -ls");
-            encrypted.Start();
-            Assert.Equal(2, await encrypted.WaitForExitAsync());
-            Assert.Contains("Required key not available", encrypted.Output, StringComparison.Ordinal);
+            await AssertLockedAsync(encrypted, encrypted.Arguments);
+            await AssertLockedAsync(encrypted, ["--name", encrypted.Name, "--data-dir", encrypted.Directory]);
             Assert.Equal(files, await RunAsync("find volume -ls"));
 
             await RunAsync(steps[2]);
             encrypted.Start();
             await encrypted.WaitReadyAsync();
             Assert.Equal(secret, await Client.GetAsync(encrypted.Url, "key-0"));
+
+            // The files that the node has open stay readable, so the directory is only partly locked.
+            Assert.Contains("incompletely locked", await RunAsync("! fscrypt lock $dir 2>&1"), StringComparison.Ordinal);
+            await encrypted.KillAsync();
+            await AssertLockedAsync(encrypted, encrypted.Arguments);
         }
         finally
         {
@@ -90,6 +94,13 @@ public sealed class EncryptionAtRestTests
         Assert.Contains(written, static path => path.EndsWith(".sst", StringComparison.Ordinal));
         Assert.All(written, path => Assert.StartsWith($"{node.Directory}/", path, StringComparison.Ordinal));
         Assert.All(cluster.Nodes, one => Assert.DoesNotContain(secret, one.Output, StringComparison.Ordinal));
+    }
+
+    private static async Task AssertLockedAsync(NodeUnderTest node, string[] arguments)
+    {
+        node.Start(arguments: arguments);
+        Assert.Equal(2, await node.WaitForExitAsync());
+        Assert.Contains("Required key not available", node.Output.TrimEnd().Split('\n')[^1], StringComparison.Ordinal);
     }
 
     private static string NewValue() => RandomNumberGenerator.GetHexString(32);
