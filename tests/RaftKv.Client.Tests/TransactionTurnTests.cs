@@ -64,6 +64,8 @@ public sealed class TransactionTurnTests
     [InlineData(true)]
     public async Task Those_that_lost_a_race_to_create_a_key_use_it_together(bool writeOwnPrefixes)
     {
+        TaskCompletionSource allLost = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        int losers = 0;
         await RunAllAsync(async (tx, i, run) =>
         {
             if (writeOwnPrefixes) tx.PutString($"{i}/{await tx.CountAsync($"{i}/")}", "item");
@@ -72,6 +74,8 @@ public sealed class TransactionTurnTests
             {
                 tx.PutString("settings", "defaults");
                 Change("settings");
+                if (Interlocked.Increment(ref losers) == Callers) allLost.SetResult();
+                await allLost.Task;
             }
             else
             {

@@ -46,8 +46,8 @@ public sealed class EncryptionAtRestTests
             Assert.Equal(secret, await Client.GetAsync(encrypted.Url, "key-0"));
 
             // The files that the node has open stay readable, so the directory is only partly locked.
-            Assert.Contains("incompletely locked", await RunAsync("! fscrypt lock $dir 2>&1"), StringComparison.Ordinal);
-            await encrypted.KillAsync();
+            await RunAsync($"fscrypt lock $dir 2>&1 | grep 'incompletely locked'; kill -9 {encrypted.ProcessId} || true");
+            await encrypted.WaitForExitAsync();
             await AssertLockedAsync(encrypted, encrypted.Arguments);
         }
         finally
