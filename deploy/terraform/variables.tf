@@ -32,7 +32,7 @@ variable "storage" {
   default     = "20Gi"
 
   validation {
-    condition     = can(regex("^[0-9.]+[MGT]i?$", var.storage))
+    condition     = can(regex("^[0-9]+([.][0-9]+)?(k|Ki|[MGTP]i?)$", var.storage))
     error_message = "storage must be a size with a unit, such as 20Gi, but is ${var.storage}."
   }
 }
@@ -49,7 +49,7 @@ variable "memory" {
   default     = "1Gi"
 
   validation {
-    condition     = can(regex("^[0-9.]+[MGT]i?$", var.memory))
+    condition     = can(regex("^[0-9]+([.][0-9]+)?(k|Ki|[MGTP]i?)$", var.memory))
     error_message = "memory must be a size with a unit, such as 1Gi, but is ${var.memory}."
   }
 }
