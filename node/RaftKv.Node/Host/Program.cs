@@ -42,11 +42,10 @@ internal static class Program
             OutOfMemoryExit.ExitIfCauseOf(unhandled.ExceptionObject as Exception);
             FatalError.FlushLog();
         };
-        NodeOptions? options = null;
         try
         {
             if (arguments is [OptionSources.CheckReady, .. var others]) return await ReadyCheck.RunAsync(others);
-            options = EtcdCommand.ArgumentsIn(arguments) is { } ofEtcd
+            NodeOptions? options = EtcdCommand.ArgumentsIn(arguments) is { } ofEtcd
                 ? EtcdCommand.Parse(ofEtcd, IgnoredVariables.OfProcess(), MaintenanceCalls.EtcdVersion, Console.Out, StartCheck.Run)
                 : OptionParser.Parse(arguments, Environment.GetEnvironmentVariable);
             return options is null ? Stopped : await RunAsync(ProcessMemory.Fit(options).With(DiskPlan.Of(options.DataDirectory)));
@@ -55,10 +54,6 @@ internal static class Program
         {
             FatalError.FlushLog();
             return Stopped; // A signal came while the start waited.
-        }
-        catch (Exception) when (options is not null && Fscrypt.IsLocked(options.DataDirectory))
-        {
-            return Complain($"--data-dir {options.DataDirectory} is encrypted, and must be unlocked: Required key not available", Usage);
         }
         catch (Exception exception) when (exception is OptionException or RocksDbUnavailableException)
         {
@@ -114,6 +109,7 @@ internal static class Program
         // Everything that can refuse the start without leaving a trace comes first.
         RocksDbLibrary.Probe();
         RequireOpenSsl();
+        Fscrypt.RefuseIfLocked(options.DataDirectory);
         ImportFolder.Recover(options.DataDirectory);
         DataDirectory.RefuseIfRestoring(options.DataDirectory);
         LogSwitch levels = new(options.LogLevel);

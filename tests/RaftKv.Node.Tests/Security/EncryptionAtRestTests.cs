@@ -37,7 +37,10 @@ public sealed class EncryptionAtRestTests
 
             string files = await RunAsync("mount -o loop device volume; find volume -ls");
             await AssertLockedAsync(encrypted, encrypted.Arguments);
-            await AssertLockedAsync(encrypted, ["--name", encrypted.Name, "--data-dir", encrypted.Directory]);
+            string[] restart = ["--name", encrypted.Name, "--data-dir", encrypted.Directory];
+            await AssertLockedAsync(encrypted, restart);
+            await AssertLockedAsync(encrypted, [.. restart, "--join", $"127.0.0.1:{plain.PeerPort}"]);
+            await AssertLockedAsync(encrypted, [.. restart[..^1], $"{encrypted.Directory}/below"]);
             Assert.Equal(files, await RunAsync("find volume -ls"));
 
             await RunAsync(steps[2]);
@@ -92,7 +95,7 @@ public sealed class EncryptionAtRestTests
             .Select(static call => call.Arguments.Split('"')[1])
             .Where(static path => !path.StartsWith("/proc/", StringComparison.Ordinal))];
         Assert.Contains(written, static path => path.EndsWith(".sst", StringComparison.Ordinal));
-        Assert.All(written, path => Assert.StartsWith($"{node.Directory}/", path, StringComparison.Ordinal));
+        Assert.All(written, path => Assert.StartsWith($"{node.Directory}/", $"{path}/", StringComparison.Ordinal));
         Assert.All(cluster.Nodes, one => Assert.DoesNotContain(secret, one.Output, StringComparison.Ordinal));
     }
 
