@@ -131,6 +131,8 @@ runtime = "runc"
 cgroup_manager = "cgroupfs"
 events_logger = "file"
 lock_type = "file"
+# By default, the monitor of a docker exec stays for five minutes, and then mounts the store again.
+exit_command_delay = 5
 tmp_dir = "$place/podman"
 [network]
 network_backend = "netavark"

@@ -98,13 +98,17 @@ internal sealed class ContainerHost : INodeHost
             await _ended.WaitAsync(s_removalTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
             // Somebody may have paused the container. An engine that hangs removes it when it recovers, because the input has ended by then.
-            if (!_ended.IsCompleted) await _engine.TryRunAsync(["rm", "--force", _name], s_removalTimeout, default).ConfigureAwait(false);
+            if (!_ended.IsCompleted) await ForceRemovalAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             _container.Kill();
             Pipes.CloseInput(_container);
         }
 
         foreach (NodeProcess node in Nodes) await node.KillAsync().ConfigureAwait(false);
     }
+
+    /// <summary>podman's rm fails if the container ends meanwhile, and returns before the engine has removed it by itself.</summary>
+    private Task ForceRemovalAsync() =>
+        Task.WhenAll(_engine.TryRunAsync(["rm", "--force", _name], s_removalTimeout, default), _ended.WaitAsync(s_removalTimeout));
 
     private async Task WaitUntilRunningAsync(CancellationToken cancellation)
     {
