@@ -49,6 +49,26 @@ public sealed class DiskImageTests : IDisposable
         Assert.Empty(Directory.EnumerateFileSystemEntries(disk.MountPoint));
     }
 
+    // A container that starts during a run holds the file system just as this second mount does.
+    [Fact]
+    public async Task A_failed_disk_is_repaired_although_it_is_also_mounted_elsewhere()
+    {
+        DiskImage disk = await MakeAsync();
+        await Shell.RunAsync("mount", "--bind", disk.MountPoint, Directory.CreateDirectory(Out).FullName);
+        try
+        {
+            disk.Fail();
+            Assert.True(disk.IsReadOnly());
+            await disk.RemountAsync();
+            Assert.False(disk.IsReadOnly());
+        }
+        finally
+        {
+            await Shell.RunAsync("umount", Out);
+            await disk.DeleteAsync();
+        }
+    }
+
     // When a node syncs, the file system writes its journal too, and everything else that is due.
     [Fact]
     public async Task A_power_cut_takes_what_nobody_synced_every_time()

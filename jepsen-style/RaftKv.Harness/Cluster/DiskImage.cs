@@ -71,9 +71,11 @@ internal sealed partial class DiskImage
     }
 
     /// <summary>Unmounts and mounts the image. A file system that was shut down works again, with what is on the device.</summary>
+    /// <remarks>It mounts a copy, because a mount namespace that any program has made meanwhile keeps the failed one alive.</remarks>
     public async Task RemountAsync()
     {
         await UnmountAsync();
+        File.Move(await CopyAsync(), _file, overwrite: true);
         await MountAsync();
     }
 
@@ -131,7 +133,7 @@ internal sealed partial class DiskImage
     public async Task MoveOutAsync(string directory, string to)
     {
         await Shell.TryAsync("fsfreeze", "-u", MountPoint);
-        await RemountAsync(); // Needed to read a file system that was shut down or turned read-only.
+        await SwapAsync(_file); // A file system that was shut down can only be read after a new mount.
         string from = Path.Combine(MountPoint, directory);
         bool isOut = !Directory.Exists(from) || (await Shell.TryAsync("cp", "-a", "--sparse=always", from, to)).ExitCode == 0;
         await UnmountAsync();
