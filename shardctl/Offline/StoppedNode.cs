@@ -37,6 +37,7 @@ internal sealed class StoppedNode : IDisposable
     public static StoppedNode Open(string path)
     {
         NodeLayout layout = new(Path.GetFullPath(path));
+        if (Fscrypt.ErrorIfLocked(path) is { } locked) throw new CommandException(ExitCode.Error, locked);
         if (File.Exists(layout.Restoring)) throw new CommandException(ExitCode.Error, $"{path} is being restored, or its restore was cut off");
         if (!layout.IsInhabited || !File.Exists(layout.Lock)) throw new CommandException(ExitCode.Error, $"{path} is not the data directory of a node: it has no raft log");
         if (!Directory.Exists(layout.Log)) throw new CommandException(ExitCode.Error, $"{layout.Shards} is there, but {layout.Log} is not: the raft log was lost");

@@ -103,6 +103,7 @@ internal sealed class RestoreDirectory : IDisposable
     private void Claim(string shown)
     {
         if (File.Exists(Layout.Path)) throw new CommandException(ExitCode.Usage, $"--data-dir {shown} is a file");
+        if (Fscrypt.ErrorIfLocked(shown) is { } locked) throw new CommandException(ExitCode.Usage, $"--data-dir {locked}");
         Make(Layout.Path);
         if (!File.Exists(Layout.Lock)) DemandEmpty(shown);
         Lock(shown);

@@ -109,7 +109,7 @@ internal static class Program
         // Everything that can refuse the start without leaving a trace comes first.
         RocksDbLibrary.Probe();
         RequireOpenSsl();
-        Fscrypt.RefuseIfLocked(options.DataDirectory);
+        DataDirectory.RefuseIfLocked(options.DataDirectory);
         ImportFolder.Recover(options.DataDirectory);
         DataDirectory.RefuseIfRestoring(options.DataDirectory);
         LogSwitch levels = new(options.LogLevel);

@@ -75,7 +75,7 @@ internal static class StartCheck
 
     private static void CheckDataDirectory(NodeOptions options)
     {
-        Fscrypt.RefuseIfLocked(options.DataDirectory);
+        DataDirectory.RefuseIfLocked(options.DataDirectory);
         string existing = options.DataDirectory;
         while (!Path.Exists(existing)) existing = Path.GetDirectoryName(existing)!;
         if (!Directory.Exists(existing)) throw new OptionException($"--data-dir: {existing} is not a directory");

@@ -65,6 +65,12 @@ internal sealed partial class DataDirectory : IDisposable
     /// <summary>Whether a node has begun to live in <paramref name="path"/>.</summary>
     public static bool IsInhabited(string path) => new NodeLayout(path).IsInhabited;
 
+    /// <summary>Throws <see cref="OptionException"/> if the directory is encrypted and locked, because it would look empty.</summary>
+    public static void RefuseIfLocked(string path)
+    {
+        if (Fscrypt.ErrorIfLocked(path) is { } error) throw new OptionException($"--data-dir {error}");
+    }
+
     /// <summary>Throws <see cref="StartRefusedException"/> if a restore has not ended: the directory may look whole, and lack keys.</summary>
     public static void RefuseIfRestoring(string path)
     {

@@ -24,9 +24,12 @@ public sealed class EncryptionAtRestTests
         try
         {
             await RunAsync("mkfs.ext4 -q system-device 8M; mkdir system; mount -o loop system-device system");
+            await AssertFailsAsync($"dir=$PWD/volume\n{steps[1]}", "non-empty");
             await RunAsync(steps[1]);
             await using NodeUnderTest plain = NodeIn("plain"), encrypted = NodeIn("encrypted");
-            await StoreAsync(plain, control);
+            await StoreAsync(plain, control, whileRunning: () => RunAsync(
+                $"$shardctl backup save backup.rkb --endpoints {plain.Url.Authority}\n" +
+                "$shardctl restore plan backup.rkb --initial-cluster n1=127.0.0.1:2380 >plan.json"));
             await StoreAsync(encrypted, secret);
 
             // Unmounting writes everything to the device, and drops the key as a reboot does.
@@ -41,6 +44,12 @@ public sealed class EncryptionAtRestTests
             await AssertLockedAsync(encrypted, restart);
             await AssertLockedAsync(encrypted, [.. restart, "--join", $"127.0.0.1:{plain.PeerPort}"]);
             await AssertLockedAsync(encrypted, [.. restart[..^1], $"{encrypted.Directory}/below"]);
+            await AssertFailsAsync("$shardctl inspect $dir", "must be unlocked");
+            await AssertFailsAsync("$shardctl restore apply plan.json --name n1 --data-dir $dir/below", "must be unlocked");
+            await AssertFailsAsync($"key=wrong-key; head -c 32 /dev/zero >$key\n{steps[2]}", "incorrect key");
+
+            // A new key could be mistaken for the one that a reboot has removed.
+            await RunAsync($"key=missing-key\n{steps[1]} test ! -e $key");
             Assert.Equal(files, await RunAsync("find volume -ls"));
 
             await RunAsync(steps[2]);
@@ -61,7 +70,12 @@ public sealed class EncryptionAtRestTests
         // The two variables of fscrypt keep it away from this machine's own configuration.
         Task<string> RunAsync(string script) => Programs.RunAsync(
             "env", $"--chdir={place}", $"FSCRYPT_CONF={place}/fscrypt.conf", $"FSCRYPT_ROOT_MNT={place}/system",
-            "device=device", $"dir={place}/volume/encrypted", $"key={place}/key", "bash", "-ec", $"PATH=$PATH:/usr/sbin\n{script}");
+            $"shardctl={ShardctlUnderTest.Program}", "device=device", $"dir={place}/volume/encrypted", $"key={place}/key",
+            "bash", "-ec", $"PATH=$PATH:/usr/sbin\n{script}");
+
+        // The limit on the output ends a command that repeats its error forever.
+        async Task AssertFailsAsync(string script, string error) => Assert.Matches(
+            $"(?s){error}.*exit [1-9]\n?$", await RunAsync($"set +e; {{ {script}\n echo exit $?; }} 2>&1 </dev/null | head -c 10000"));
 
         NodeUnderTest NodeIn(string folder)
         {
@@ -108,11 +122,12 @@ public sealed class EncryptionAtRestTests
 
     private static string NewValue() => RandomNumberGenerator.GetHexString(32);
 
-    private static async Task StoreAsync(NodeUnderTest node, string value)
+    private static async Task StoreAsync(NodeUnderTest node, string value, Func<Task>? whileRunning = null)
     {
         node.Start();
         await node.WaitReadyAsync();
         await PutAsync(node, value);
+        if (whileRunning is not null) await whileRunning();
         await node.TerminateAsync();
     }
 
