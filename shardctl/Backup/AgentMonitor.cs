@@ -9,6 +9,9 @@ namespace RaftKv.Shardctl.Backup;
 /// <param name="storage">The destination, as messages show it.</param>
 internal sealed class AgentMonitor(TimeSpan limit, string storage, TimeProvider time, Action<AgentEvent> tell)
 {
+    /// <summary>The end of the warning that the agent prints when it saves logs but has no base for them.</summary>
+    public const string WaitsForBase = "the agent waits for a base";
+
     private static readonly TimeSpan RepeatEvery = TimeSpan.FromMinutes(1), ShortPause = TimeSpan.FromSeconds(1);
 
     /// <summary>
@@ -64,7 +67,7 @@ internal sealed class AgentMonitor(TimeSpan limit, string storage, TimeProvider 
             _warnedAt = time.GetTimestamp();
             string duration = Amounts.Duration((long)idle.TotalMilliseconds), awaited = _waitsForCluster ? "the cluster" : storage;
             tell(new(AgentEventKind.Warning, time.GetElapsedTime(_loggedAt) < limit
-                ? $"the logs of the last {duration} cannot be restored, and the agent waits for a base"
+                ? $"the logs of the last {duration} cannot be restored, and {WaitsForBase}"
                 : $"the backup is stuck: it has not advanced for {duration}, and the agent waits for {awaited}"));
         }
     }

@@ -137,7 +137,7 @@ internal static class BenchCatalog
             HasPeer: false, BackupSuite.RunGrowthAsync, IsUsual: false),
         new(BackupLoadSuite.Name,
             "64 clients put to three nodes with 1,000,000 keys: without a backup, during repeated full backups, and during a continuous "
-            + "backup, whose lag is measured too.",
+            + "backup, whose lag and first base are timed too.",
             HasPeer: false, BackupLoadSuite.RunAsync, IsUsual: false),
         new(DuSuite.Name,
             "The time of du over 1,000,000 keys of 1 KiB on eight shards, compared with etcdctl get --prefix, and puts beside du. "

@@ -1,5 +1,4 @@
 using System.Collections.Immutable;
-using System.Text.Json.Nodes;
 using RaftKv.Bench;
 using RaftKv.Shardctl.Bench.Backups;
 using RaftKv.Shardctl.Bench.Servers;
@@ -11,6 +10,9 @@ internal static class BackupLoadSuite
 {
     public const string Name = "backup-load";
     private const double LeastThroughput = 0.8, MaxBehindSeconds = 15;
+
+    /// <summary>The longest extra wait for the first base, at the usual scale. It keeps a stuck base from running the load forever.</summary>
+    private const int MaxBaseSeconds = 600;
 
     /// <summary>What the agent takes for a log and for its start, with some time to spare.</summary>
     private static readonly TimeSpan LogTime = TimeSpan.FromSeconds(11), StartTime = TimeSpan.FromSeconds(8);
@@ -30,21 +32,26 @@ internal static class BackupLoadSuite
         ImmutableArray<CaseOutput> cases = await rounds.RunAsync([alone, beside]);
 
         progress.Step($"{alone.Load}, beside 'backup run'");
-        double[] behind = await BehindAsync(settings, await cluster.LeaderAsync(cancellation), alone.Plan, progress, cancellation);
+        BenchServer leader = await cluster.LeaderAsync(cancellation);
+        (double[] behind, double firstBase) = await RunAgentAsync(settings, leader, alone.Plan, progress, cancellation);
         return new BenchOutput(
             Name, $"puts to three nodes that hold {data}; {SampleData.Origin}",
             [Findings.Throughput(cases[1], LeastThroughput), Findings.AtMost("the most that 'backup run' was behind, s", behind.Max(), MaxBehindSeconds)],
-            cases, Figures: [new("behind just before a log is saved, s", cluster.Name, SpreadOutput.Of(behind[..^1], seconds => seconds))]);
+            cases, Figures:
+            [
+                new("behind just before a log is saved, s", cluster.Name, SpreadOutput.Of(behind[..^1], seconds => seconds)),
+                new("first base of 'backup run', s", cluster.Name, SpreadOutput.Of([firstBase])),
+            ]);
 
         Task<LoadResult> BesideBasesAsync(LoadPlan plan) =>
             rounds.RunBesideAsync(cluster, plan, BackupTools.Shardctl, ["backup", "save", file, "--endpoints", plan.Endpoints[0].Address]);
     }
 
     /// <summary>
-    /// Runs an agent from its start, so also during its first base. Returns the age of the newest saved point just before each further log
-    /// was saved, and then at the end.
+    /// Runs an agent for about one log per round, and then until it has saved its first base. The last lag is measured at the end, and not
+    /// before a log.
     /// </summary>
-    private static async Task<double[]> BehindAsync(
+    private static async Task<(double[] Behind, double FirstBase)> RunAgentAsync(
         CompareSettings settings, BenchServer leader, LoadPlan plan, StepProgress progress, CancellationToken cancellation)
     {
         string output = Path.Combine(settings.Directory, "agent.log"), folder = Path.Combine(settings.Directory, "backups");
@@ -53,15 +60,21 @@ internal static class BackupLoadSuite
         await using Load load = Load.Start(plan with { Endpoints = [leader.Endpoint], Seed = settings.Seed });
         agent.Start();
         await load.WaitAsync(StartTime + ((settings.Rounds + 1) * LogTime), left => progress.Detail($"{left} s left"), cancellation);
-        agent.FailIfEnded();
-        await agent.KillAsync();
-        DateTimeOffset end = DateTimeOffset.UtcNow;
+        int limit = Math.Max(MaxBaseSeconds, settings.Scaled(MaxBaseSeconds));
+        for (int waited = 0; waited < limit; waited++)
+        {
+            agent.FailIfEnded();
+            AgentTranscript transcript = new(await File.ReadAllTextAsync(output, cancellation));
+            if (transcript.Trouble is { } trouble) throw new LoadException($"{agent.Name} says: {trouble}");
+            if (transcript.FirstBaseSeconds is { } firstBase)
+            {
+                double[] behind = transcript.LagSeconds(DateTimeOffset.UtcNow);
+                return behind.Length > 0 ? (behind, firstBase) : throw new LoadException($"{agent.Name} has saved no log");
+            }
 
-        JsonNode[] told = [.. File.ReadLines(output).Select(line => JsonNode.Parse(line)!)], logs = [.. told.Where(one => (string?)one["event"] == "log")];
-        if (told.FirstOrDefault(one => (string?)one["event"] is "gap" or "warning") is { } trouble)
-            throw new LoadException($"{agent.Name} says: {trouble["message"]}");
-        if (logs.Length == 0) throw new LoadException($"{agent.Name} has saved no log");
-        IEnumerable<DateTimeOffset> nextSaved = logs.Skip(1).Select(log => (DateTimeOffset)log["time"]!).Append(end);
-        return [.. logs.Zip(nextSaved, (log, next) => LoadOutput.Round((next - (DateTimeOffset)log["saved"]!["point"]!["time"]!).TotalSeconds))];
+            await load.WaitAsync(TimeSpan.FromSeconds(1), _ => progress.Detail("waiting for the first base"), cancellation);
+        }
+
+        throw new LoadException($"{agent.Name} has saved no base in another {limit} s");
     }
 }

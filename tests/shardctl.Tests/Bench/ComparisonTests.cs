@@ -63,6 +63,19 @@ public sealed class ComparisonTests : IDisposable
     }
 
     [Fact, Trait("Stage", "long")]
+    public async Task A_bench_of_backups_under_load_shows_the_lag_and_the_first_base()
+    {
+        using Process comparison = Start("backup-load", "--scale", "0.001", "--rounds", "1", "--seconds", "1", "--first-warm-up", "1");
+        Task<string> output = comparison.StandardOutput.ReadToEndAsync();
+        await LineAsync(comparison, "beside 'backup run'");
+        Assert.Equal(ExitCode.Ok, await EndAsync(comparison));
+        string shown = await output;
+        Assert.Matches(@"(reached|missed): the most that 'backup run' was behind, s: \d", shown);
+        Assert.Matches(@"first base of 'backup run', s +raftkv +\d", shown);
+        Assert.Empty(Directory.GetFileSystemEntries(_directory));
+    }
+
+    [Fact, Trait("Stage", "long")]
     public async Task A_later_run_grows_a_large_store_and_finds_every_key()
     {
         Prerequisites.Program("gcc", "gcc");
