@@ -50,9 +50,10 @@ internal sealed class MovingStore(Scenario scenario, KubeadmFiles tls)
     /// <summary>Swaps the program under a writer and a watcher with a password, and prints for how long writes stopped.</summary>
     public async Task MoveToRaftKvAsync()
     {
+        // The watcher has one endpoint, because an etcd member may refuse a token that another member has only just issued.
         Daemon watcher = scenario.Start("watcher",
         [
-            Etcdctl, $"--endpoints={string.Join(',', Urls)}", .. tls.ToolOptions, "--user=root:secret", "--dial-timeout=30s",
+            Etcdctl, $"--endpoints={Urls[1]}", .. tls.ToolOptions, "--user=root:secret", "--dial-timeout=30s",
             "watch", "--prefix", "written/",
         ]);
         Stopwatch stopped = new();
