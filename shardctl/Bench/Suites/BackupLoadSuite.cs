@@ -11,7 +11,7 @@ internal static class BackupLoadSuite
     public const string Name = "backup-load";
     private const double LeastThroughput = 0.8, MaxBehindSeconds = 15;
 
-    /// <summary>The longest extra wait for the first base, at the usual scale. It keeps a stuck base from running the load forever.</summary>
+    /// <summary>The longest extra wait for the first base, at the usual scale. Without it, a stuck base would hang the run.</summary>
     private const int MaxBaseSeconds = 600;
 
     /// <summary>What the agent takes for a log and for its start, with some time to spare.</summary>
