@@ -1,5 +1,4 @@
 using RaftKv.Backup;
-using RaftKv.Shardctl.Restore;
 
 namespace RaftKv.Shardctl.Backup;
 
@@ -15,7 +14,7 @@ internal sealed class BackupVerifier(BackupCatalog catalog, ISet<string> problem
         foreach (var (i, start) in catalog.Bases.Index())
         {
             BackupChain chain = catalog.ChainOf(start, catalog.Bases.ElementAtOrDefault(i + 1));
-            keys = Try(() => BackupCheck.CheckVersions(new RestorePoint(chain, chain.End), NewScratch));
+            keys = Try(() => BackupCheck.CheckVersions(new RestorePoint(chain, chain.End), Scratch.ForSorting));
             if (keys is not null) read.UnionWith(chain.Files);
         }
 
@@ -39,7 +38,7 @@ internal sealed class BackupVerifier(BackupCatalog catalog, ISet<string> problem
     {
         RestorePoint point = RestorePoint.Newest(catalog);
         SourceParts saved = SourceParts.OfAll(new BackupRestoreSource(point));
-        using PartSorter live = new(NewScratch);
+        using PartSorter live = new(Scratch.ForSorting);
         try
         {
             SortingSink sink = new(version => live.Add(saved.PartOf(version.Key.Span), BackupCheck.WithHashedValue(version)));
@@ -51,11 +50,9 @@ internal sealed class BackupVerifier(BackupCatalog catalog, ISet<string> problem
             throw new CommandException(ExitCode.Error, $"a compaction has overtaken the reading of the cluster ({lost.Message}); try again");
         }
 
-        return Try(() => saved.Read(NewScratch).Index()
+        return Try(() => saved.Read(Scratch.ForSorting).Index()
             .Sum(part => BackupCheck.Compare(part.Item.Versions, point.Mark.Position, live.Take(part.Index))));
     }
-
-    private static Stream NewScratch() => RestoreSources.NewSortingScratch(Path.GetTempPath());
 
     private long? Try(Func<long> check)
     {

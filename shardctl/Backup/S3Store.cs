@@ -9,7 +9,6 @@ using Amazon.Runtime;
 using Amazon.S3;
 using Amazon.S3.Model;
 using RaftKv.Backup;
-using RaftKv.Shardctl.Restore;
 
 namespace RaftKv.Shardctl.Backup;
 
@@ -306,7 +305,7 @@ internal sealed class S3Store : IBackupStore
 
             _sending.Enqueue((full, Task.Run(() => Send(full, number))));
             bool needsFile = PartBytes(Parts) > store.MaxPartBytesInMemory;
-            _part = needsFile && spare is not FileStream ? RestoreSources.NewScratch(Path.GetTempPath()) : spare ?? new MemoryStream();
+            _part = needsFile && spare is not FileStream ? Scratch.In(Path.GetTempPath()) : spare ?? new MemoryStream();
             _part.SetLength(0);
         }
 

@@ -18,7 +18,7 @@ internal sealed class BackupKeys : IDisposable
     {
         _source = source;
         _query = KvListQuery.Of(asked.Prefix.ToArray(), asked.Start.ToArray(), asked.End.ToArray(), after: null, false, false);
-        _sorter = new(static () => RestoreSources.NewSortingScratch(Path.GetTempPath()))
+        _sorter = new(Scratch.ForSorting)
         {
             Wants = key => new EtcdRange(_query.Start, _query.End).Contains(key.Key.Span),
             End = _query.End,

@@ -3,7 +3,6 @@ using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.Shardctl.Backup;
-using RaftKv.Shardctl.Restore;
 
 namespace RaftKv.Shardctl.Recovery;
 
@@ -61,7 +60,7 @@ internal sealed record BackupComparison(bool IsNewer, long NewerKeys, bool Lacks
     /// <param name="ranges">Ascending.</param>
     private static long CountNewerKeys(OpenedBackup backup, RangeChoice[] ranges, Action<double> onDone)
     {
-        using KeySorter sorter = new(static () => RestoreSources.NewSortingScratch(Path.GetTempPath()));
+        using KeySorter sorter = new(Scratch.ForSorting);
         backup.Source.AddTo(sorter, [.. ranges.Select(static loss => loss.Range)]);
         ulong[] starts = Array.ConvertAll(ranges, static loss => loss.Range.Start);
         (long count, double read) = (0, 0);

@@ -170,7 +170,7 @@ internal static class RecoverVerb
 
         IEnumerable<KeyRecord> Read(HashRange range)
         {
-            using KeySorter sorter = new(static () => RestoreSources.NewSortingScratch(Path.GetTempPath()));
+            using KeySorter sorter = new(Scratch.ForSorting);
             source.AddTo(sorter, [range]);
             foreach (KeyRecord record in sorter.Sorted())
             {

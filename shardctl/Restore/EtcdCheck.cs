@@ -87,7 +87,7 @@ internal static class EtcdCheck
         const string Downloading = "downloading a snapshot";
         try
         {
-            await using Stream file = RestoreSources.NewScratch(Path.GetTempPath());
+            await using Stream file = Scratch.In(Path.GetTempPath());
             await screen.WithSpinnerAsync(Downloading, async say =>
             {
                 WorkProgress? progress = null;

@@ -91,7 +91,7 @@ internal sealed class NodeRestore
 
     private static bool FreesScratch(string directory)
     {
-        using Stream probe = RestoreSources.NewSortingScratch(directory);
+        using Stream probe = Scratch.ForSortingIn(directory);
         return probe is ScratchFile { CanFreeParts: true };
     }
 
@@ -120,7 +120,7 @@ internal sealed class NodeRestore
         {
             RocksShardStores stores = new(layout.Shards, rocks, new RocksStoreOptions { CompressesFlushes = true }, Limits.Default);
             node = RestoredNode.Build(
-                _cluster, _source.Data, name, RandomId(), log, stores, () => RestoreSources.NewSortingScratch(layout.Path), onRead,
+                _cluster, _source.Data, name, RandomId(), log, stores, () => Scratch.ForSortingIn(layout.Path), onRead,
                 isCopied: shard => _built.ContainsKey(shard.Range));
         }
 

@@ -2,7 +2,6 @@ using System.CommandLine;
 using RaftKv.Backup;
 using RaftKv.Backup.Etcd;
 using RaftKv.Contracts;
-using RaftKv.RaftLog.Posix;
 using RaftKv.Shardctl.Backup;
 using RaftKv.Shardctl.Native;
 
@@ -107,22 +106,6 @@ internal static class RestoreSources
         UnauthorizedAccessException => new(ExitCode.Error, exception.Message),
         _ => null,
     };
-
-    /// <summary>Makes a file for a <see cref="KeySorter"/>. On Linux it frees the space of what has been read.</summary>
-    public static Stream NewSortingScratch(string directory) =>
-        OperatingSystem.IsLinux()
-            ? new ScratchFile(Path.Combine(directory, Path.GetRandomFileName()), isReadOnce: true)
-            : NewScratch(directory);
-
-    /// <summary>Makes a temporary file. It has no name, so a crash frees it too.</summary>
-    public static Stream NewScratch(string directory)
-    {
-        string path = Path.Combine(directory, Path.GetRandomFileName());
-        FileOptions options = OperatingSystem.IsWindows() ? FileOptions.DeleteOnClose : FileOptions.None;
-        FileStream file = PrivateFiles.Create(path, FileMode.CreateNew, options: options);
-        if (!OperatingSystem.IsWindows()) File.Delete(path);
-        return file;
-    }
 
     private static OpenedSource Of(string name, Func<OpenedBackup> open)
     {

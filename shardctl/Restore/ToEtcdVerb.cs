@@ -75,7 +75,7 @@ internal static class ToEtcdVerb
             RestoreDirectory.KeepToOwner(partial); // The file may have existed.
             long keys = await ShareProgress.RunAsync(
                 screen, "writing the snapshot",
-                onDone => new EtcdSnapshotWriter(file, () => RestoreSources.NewScratch(folder), onDone) { ExpectedBytes = source.Bytes }
+                onDone => new EtcdSnapshotWriter(file, () => Scratch.In(folder), onDone) { ExpectedBytes = source.Bytes }
                     .Write(source.Data, revision),
                 signals.Stop);
             Durable.Sync(file);

@@ -41,7 +41,7 @@ internal static class SourceUsage
     /// <summary>etcd stores its versions by revision, so they must be sorted by key. Only the lengths of the values take part.</summary>
     private static UsageInfo Measure(EtcdSnapshot snapshot, FolderTree tree, Action<double> onDone)
     {
-        using KeySorter sorter = new(NewScratch);
+        using KeySorter sorter = new(Scratch.ForSorting);
         (long read, long added, long merged) = (0, 0, 0);
         byte[] length = new byte[sizeof(ulong)];
         foreach (var (version, valueBytes) in snapshot.ReadAll())
@@ -74,7 +74,7 @@ internal static class SourceUsage
     {
         ReadOnlyMemory<byte> prefix = tree.Rule.Prefix;
         double passedBytes = 0;
-        using KeySorter sorter = new(NewScratch) { Wants = Passes, End = EtcdRange.EndOfPrefix(prefix.Span) };
+        using KeySorter sorter = new(Scratch.ForSorting) { Wants = Passes, End = EtcdRange.EndOfPrefix(prefix.Span) };
         source.Data.AddTo(sorter, [HashRange.Full]);
         foreach (KeyRecord newest in sorter.Newest())
         {
@@ -94,6 +94,4 @@ internal static class SourceUsage
             return record.Key.Span.StartsWith(prefix.Span);
         }
     }
-
-    private static Stream NewScratch() => RestoreSources.NewSortingScratch(Path.GetTempPath());
 }
