@@ -27,6 +27,9 @@ public readonly record struct HashRange
     /// <summary>The largest hash inside: End − 1, which for End = 0 is 2^64 − 1.</summary>
     public ulong Last => unchecked(End - 1);
 
+    /// <summary>The share of all hashes that is in this range: above 0, and at most 1.</summary>
+    internal double Share => Math.ScaleB(Last - Start + 1.0, -64);
+
     public bool IsFull => Start == 0 && End == 0;
 
     public bool Contains(ulong hash) => Start <= hash && hash <= Last;

@@ -90,9 +90,8 @@ internal sealed record RestorePlan(
     {
         try
         {
-            double read = 0, all = Math.Max(1, source.Data.UnsortedSize.Bytes);
             long[] needs = await ShareProgress.RunAsync(screen, "measuring the shards", onDone => RestoreSpace.NeededBy(
-                [.. Nodes.Select(static node => node.Name)], Map(), source.Data, bytes => onDone((read += bytes) / all)), stop);
+                [.. Nodes.Select(static node => node.Name)], Map(), source.Data, onDone), stop);
             return this with { Nodes = [.. Nodes.Zip(needs, static (node, bytes) => node with { DiskBytes = bytes })] };
         }
         catch (Exception exception) when (RestoreSources.FailureOf(exception, source.Name) is { } failure)

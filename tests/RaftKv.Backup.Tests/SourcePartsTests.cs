@@ -82,6 +82,34 @@ public sealed class SourcePartsTests
             names.Select(name => 16L + (hot.ReplicaOn(NodeIdentity.IdOf(name)) is null ? 1 : 5)), needs.Select(bytes => bytes >> 20));
     }
 
+    [Theory]
+    [InlineData(3)]
+    [InlineData(20)]
+    public void The_keys_of_a_hash_tag_count_for_the_node_that_gets_them_from_a_divided_run(int mebibytes)
+    {
+        string[] names = ["n1", "n2"];
+        ShardMap map = ShardMap.Initial(names, 2, 1);
+        string value = new('v', 2 * Limits.Kibi);
+        _backup.Base(Enumerable.Range(0, 512 * mebibytes).Select(i => Put($"{{tag}}{i:d5}", 2, 2, 1, value)).ToArray(), Mark(0, 10));
+        BackupRestoreSource source = new(RestorePoint.Newest(_backup.Catalog));
+        int reads = 0;
+        _backup.Store.OnRead = _ => Interlocked.Increment(ref reads);
+        long[] needs = RestoreSpace.NeededBy(names, map, source, _ => { });
+        Assert.Equal(
+            names.Select(name => 16 + (map.ByKey("{tag}"u8).ReplicaOn(NodeIdentity.IdOf(name)) is null ? 0 : (long)(1.06 * mebibytes))),
+            needs.Select(bytes => bytes >> 20));
+        Assert.InRange(reads, 1, 8_192);
+    }
+
+    [Fact]
+    public void Each_shard_needs_space_for_its_empty_store()
+    {
+        string[] names = ["n1"];
+        _backup.Base(Mark(0, 10));
+        BackupRestoreSource source = new(RestorePoint.Newest(_backup.Catalog));
+        Assert.Equal(16 + 128, RestoreSpace.NeededBy(names, ShardMap.Initial(names, 1_024, 1), source, _ => { })[0] >> 20);
+    }
+
     [Fact]
     public void A_key_that_expires_needs_space_for_its_second_row()
     {

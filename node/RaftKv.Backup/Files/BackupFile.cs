@@ -57,16 +57,21 @@ public sealed class BackupFile
     /// <summary>Returns the runs of a base. For a file that does not note their sizes, these are in proportion to the blocks.</summary>
     public IEnumerable<SortedRun> Runs()
     {
-        double storedBytes = Index.Runs.SelectMany(static run => run.Blocks).Sum(offset => EndOf(offset) - offset);
-        return
-            from run in Index.Runs
-            let share = run.Blocks.Sum(offset => EndOf(offset) - offset) / Math.Max(1, storedBytes)
-            let size = run.Size ?? new KeyTotals((long)(share * Index.Keys), (long)(share * Index.KeyBytes))
-            select new SortedRun(new HashRange(run.Start, run.End), size, run.Blocks.Count, ahead => VersionsOf(
-                run.Blocks.BeginAhead(ahead, offset => (this, offset, ReadBlock(offset, BlockKind.Keys))), BlockKind.Keys))
-            {
-                Expiring = run.Expiring,
-            };
+        double storedBytes = Math.Max(1, Index.Runs.Sum(StoredBytesOf));
+        return Index.Runs.Select(run => new SortedRun(
+            new HashRange(run.Start, run.End), run.Size ?? SizeOf(StoredBytesOf(run) / storedBytes), run.Blocks.Count,
+            ahead => Read(run.Blocks, ahead))
+        {
+            Expiring = run.Expiring,
+            Sample = stride => Read(run.Blocks.Where((_, i) => i % stride == 0), SortedRun.MaxBlocksAhead),
+        });
+
+        long StoredBytesOf(BlockRun run) => run.Blocks.Sum(offset => EndOf(offset) - offset);
+
+        KeyTotals SizeOf(double share) => new((long)(share * Index.Keys), (long)(share * Index.KeyBytes));
+
+        IEnumerable<KeyRecord> Read(IEnumerable<long> blocks, int ahead) =>
+            VersionsOf(blocks.BeginAhead(ahead, offset => (this, offset, ReadBlock(offset, BlockKind.Keys))), BlockKind.Keys);
     }
 
     /// <summary>The changes of all these files. A record's memory is valid until the next one.</summary>

@@ -43,6 +43,9 @@ public sealed record SortedRun(HashRange Hashes, KeyTotals Size, int Blocks, Fun
     /// <inheritdoc cref="BlockRun.Expiring"/>
     public KeyTotals? Expiring { get; init; }
 
+    /// <summary>Reads every nth block. Without it, a sample is the whole run.</summary>
+    public Func<int, IEnumerable<KeyRecord>>? Sample { get; init; }
+
     /// <summary>Returns how far each run reads ahead if this many are merged.</summary>
     public static int AheadAmong(int runs) => Math.Clamp(2 * MaxBlocksAhead / runs, 1, MaxBlocksAhead);
 }

@@ -4,14 +4,17 @@ using RaftKv.Kv;
 namespace RaftKv.Backup;
 
 /// <summary>Estimates the free space that the nodes of a restore need, as if nothing compressed and no change replaced a key.</summary>
-/// <remarks>
-/// The scratch file needs no space of its own, because it frees what the stores have taken from it. The keys of a run are assumed to be
-/// spread evenly over its hashes, which matters only if the new shards divide a run.
-/// </remarks>
+/// <remarks>The scratch file needs no space of its own, because it frees what the stores have taken from it.</remarks>
 public static class RestoreSpace
 {
-    /// <summary>This covers the Raft log, the controller and the stores' own files.</summary>
+    /// <summary>This covers the Raft log and the controller.</summary>
     private const long SpareBytes = 16L * Limits.Mebi;
+
+    /// <summary>The files of an empty store take about half of this.</summary>
+    private const int StoreBytes = 128 * Limits.Kibi;
+
+    /// <summary>The samples of all runs have about this many blocks, which tell a node's part to within a few percent.</summary>
+    private const int SampledBlocks = 8_192;
 
     /// <summary>
     /// A row takes this much besides its key and value. In a scratch file it takes more, and with history it has a second row.
@@ -27,17 +30,40 @@ public static class RestoreSpace
     /// <summary>A shard that overlaps more runs than this may have to merge them through the scratch file.</summary>
     private const int MaxMergedRuns = 32;
 
-    /// <summary>Returns the bytes for each node. It reads the unsorted versions, unless every node has every shard.</summary>
-    /// <param name="onRead">Hears of the bytes of key and value of each version that is read.</param>
-    public static long[] NeededBy(IReadOnlyList<string> names, ShardMap map, IRestoreSource source, Action<int> onRead)
+    /// <summary>
+    /// Returns the bytes for each node. Unless every node has every shard, it reads the unsorted versions, and a sample of each run that
+    /// is divided among nodes. Hash tags can put most keys of such a run into one of the new shards.
+    /// </summary>
+    /// <param name="onDone">Hears which share of the reading is done.</param>
+    public static long[] NeededBy(IReadOnlyList<string> names, ShardMap map, IRestoreSource source, Action<double> onDone)
     {
-        double[] shards = map.Shards.All(shard => shard.Replicas.Length == names.Count)
-            ? [.. map.Shards.Select(_ => (double)UnsortedBytesOf(source, source.UnsortedSize, expiring: null) / map.Shards.Length)]
-            : MeasureUnsorted(map, source, onRead);
-        HashRange[] ranges = [.. map.Shards.Select(static shard => shard.Range).OrderBy(static range => range.Start)];
-        for (int i = 0; i < ranges.Length; i++) shards[i] += source.Runs.Sum(run => BytesOf(run, ranges[i]));
-        return [.. names.Select(NodeIdentity.IdOf).Select(node => SpareBytes + (long)(1.03 * ranges.Index()
-            .Where(range => map.ByHash(range.Item.Start).ReplicaOn(node) is not null).Sum(range => shards[range.Index])))];
+        HashRanges ranges = new(map.Shards.Select(static shard => shard.Range));
+        ShardDescription[] shards = [.. ranges.Ascending.Select(range => map.ByHash(range.Start))];
+        ILookup<bool, SortedRun> runs = source.Runs.ToLookup(IsDivided);
+        int stride = 1 + (runs[true].Sum(static run => run.Blocks) / SampledBlocks);
+        double done = 0, all = Math.Max(1, source.UnsortedSize.Bytes + (runs[true].Sum(static run => run.Size.Bytes) / stride));
+        Action<int> onRead = bytes => onDone(Math.Min(1, (done += bytes) / all));
+        double[] needs = shards.All(shard => shard.Replicas.Length == names.Count)
+            ? [.. shards.Select(_ => (double)UnsortedBytesOf(source, source.UnsortedSize, expiring: null) / shards.Length)]
+            : Weigh(source.ReadUnsorted(), ranges, (size, expiring) => UnsortedBytesOf(source, size, expiring), onRead);
+        foreach (SortedRun run in runs[false]) Add(run, [.. shards.Select(shard => run.Hashes.Intersect(shard.Range)?.Share ?? 0)]);
+        foreach (SortedRun run in runs[true])
+        {
+            IEnumerable<KeyRecord> sample = run.Sample?.Invoke(stride) ?? run.Open(SortedRun.MaxBlocksAhead);
+            Add(run, Weigh(sample, ranges, static (size, expiring) => BytesOf(size, RowBytes, expiring), onRead));
+        }
+
+        return [.. names.Select(NodeIdentity.IdOf).Select(node => SpareBytes + (long)shards.Index()
+            .Where(shard => shard.Item.ReplicaOn(node) is not null).Sum(shard => StoreBytes + (1.03 * needs[shard.Index])))];
+
+        bool IsDivided(SortedRun run) => shards.Where(shard => shard.Range.Overlaps(run.Hashes)).ToArray() is var parts
+            && names.Select(NodeIdentity.IdOf).Any(node => parts.DistinctBy(part => part.ReplicaOn(node) is null).Count() > 1);
+
+        void Add(SortedRun run, double[] weights)
+        {
+            if (weights.Sum() is not (> 0 and var sum)) return;
+            for (int i = 0; i < needs.Length; i++) needs[i] += BytesOf(run.Size, RowBytes, run.Expiring) * weights[i] / sum;
+        }
     }
 
     /// <summary>Returns what the scratch files of all shards take at least, on a file system that cannot free parts of a file.</summary>
@@ -45,27 +71,25 @@ public static class RestoreSpace
         .Where(_ => source.Runs.Count > MaxMergedRuns * shards).Select(static run => run.Size).Append(source.UnsortedSize)
         .Sum(static size => size.Bytes + (ScratchBytes * size.Keys));
 
-    private static double[] MeasureUnsorted(ShardMap map, IRestoreSource source, Action<int> onRead)
+    /// <summary>Returns the bytes of these versions in each range.</summary>
+    /// <param name="bytesOf">Gets the size of one version, and that of its key if it expires.</param>
+    private static double[] Weigh(
+        IEnumerable<KeyRecord> versions, HashRanges ranges, Func<KeyTotals, KeyTotals, long> bytesOf, Action<int> onRead)
     {
-        HashRanges ranges = new(map.Shards.Select(static shard => shard.Range));
-        double[] shards = new double[map.Shards.Length];
-        foreach (KeyRecord version in source.ReadUnsorted())
+        double[] weights = new double[ranges.Ascending.Count];
+        foreach (KeyRecord version in versions)
         {
             int bytes = version.Key.Length + version.Value.Length;
             KeyTotals expiring = version is { Lease: 0, TtlMillis: 0 } ? default : new KeyTotals(1, version.Key.Length);
-            shards[ranges.IndexOf(version.Key.Span)] += UnsortedBytesOf(source, new KeyTotals(1, bytes), expiring);
+            weights[ranges.IndexOf(version.Key.Span)] += bytesOf(new KeyTotals(1, bytes), expiring);
             onRead(bytes);
         }
 
-        return shards;
+        return weights;
     }
 
     private static long UnsortedBytesOf(IRestoreSource source, KeyTotals versions, KeyTotals? expiring) =>
         BytesOf(versions, source.CompactRevision is null ? ScratchBytes : HistoryBytes, expiring);
-
-    private static double BytesOf(SortedRun run, HashRange shard) => run.Hashes.Intersect(shard) is { } both
-        ? BytesOf(run.Size, RowBytes, run.Expiring) * (both.Last - both.Start + 1.0) / (run.Hashes.Last - run.Hashes.Start + 1.0)
-        : 0;
 
     /// <summary>A guess about expiring keys never takes the total above twice the keys and values.</summary>
     private static long BytesOf(KeyTotals rows, int bytesPerRow, KeyTotals? expiring) => rows.Bytes + (bytesPerRow * rows.Keys)

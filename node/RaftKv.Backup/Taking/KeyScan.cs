@@ -72,7 +72,7 @@ internal sealed class KeyScan(IBackupSource source, IBackupSink sink, TakingOpti
     {
         if (page.OtherHashes is { } other) _left.Push(new Step(other));
         if (!page.IsLast) _left.Push(page.Next);
-        else _done = (_done.Share + ((page.Covered.Last - page.Covered.Start + 1.0) / ulong.MaxValue), _done.Bytes + page.Next.Bytes);
+        else _done = (_done.Share + page.Covered.Share, _done.Bytes + page.Next.Bytes);
         onPage(new ScannedPage(page.Bytes, page.Time, _done.Share > 0 ? _done.Bytes / _done.Share : null));
     }
 

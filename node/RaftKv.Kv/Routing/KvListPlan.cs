@@ -235,7 +235,7 @@ public sealed class KvListPlan
     }
 
     /// <summary>Returns the number of hashes that both the source and the listed keys can have.</summary>
-    private double WeightOf(KvListSource source) => source.Range.Intersect(_hashes) is { } both ? both.Last - both.Start + 1.0 : 0;
+    private double WeightOf(KvListSource source) => source.Range.Intersect(_hashes)?.Share ?? 0;
 
     private bool IsHeadBelow(ReadOnlyMemory<byte> key) => _heads.TryPeek(out _, out ReadOnlyMemory<byte> head) && head.Span.SequenceCompareTo(key.Span) < 0;
 
