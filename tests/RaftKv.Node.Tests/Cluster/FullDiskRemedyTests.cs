@@ -102,10 +102,11 @@ public sealed class FullDiskRemedyTests
     /// <summary>A full node shrinks its log, so the other files grow until the node would be full even without any log.</summary>
     private Task FillAsync(NodeUnderTest[] nodes) => Task.WhenAll(nodes.Select(node => Wait.UntilAsync($"{node.Name} stays full", async () =>
     {
-        const int MissingMebibytes = 24;
+        // The margin covers what the node frees between the two measurements.
+        const int LogMebibytes = 24, MissingMebibytes = LogMebibytes + 8;
         long logBytes = (await Client.GetJsonAsync(node.Url, "/v1/status")).GetProperty("raftLog").GetProperty("fileBytes").GetInt64();
         _disks[node].Leave(FloorMebibytes - MissingMebibytes);
-        return logBytes < MissingMebibytes << 20 && await IsFullAsync(node);
+        return logBytes < LogMebibytes << 20 && await IsFullAsync(node);
     })));
 
     /// <summary>Offers more than the full disks could hold.</summary>
