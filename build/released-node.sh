@@ -1,25 +1,29 @@
 #!/usr/bin/env bash
-# Builds raftkv-node as it was at a commit of this repository, once, and prints the program's path.
+# Builds raftkv-node, or shardctl, as it was at a commit of this repository, once, and prints the program's path.
 #
-#   build/released-node.sh COMMIT
+#   build/released-node.sh COMMIT [shardctl]
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-[ $# -eq 1 ] || { echo "usage: build/released-node.sh COMMIT" >&2; exit 2; }
+case $#:${2:-} in
+  1:) project=node/RaftKv.Node ;;
+  2:shardctl) project=shardctl ;;
+  *) echo "usage: build/released-node.sh COMMIT [shardctl]" >&2 && exit 2 ;;
+esac
 if ! commit=$(git rev-parse --quiet --verify "$1^{commit}"); then
   echo "this clone has no commit $1; a shallow one gets it with: git fetch --unshallow" >&2
   exit 2
 fi
 
-readonly folder=$PWD/artifacts/released/$commit
+readonly folder=$PWD/artifacts/released/$commit${2:+-$2} program=${project##*/}
 if [ ! -e "$folder/complete" ]; then
   rm -rf "$folder"
   mkdir -p "$folder/source"
   git archive "$commit" | tar -x -C "$folder/source"
-  DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1 dotnet build "$folder/source/node/RaftKv.Node" --configuration Release --verbosity quiet \
+  DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1 dotnet build "$folder/source/$project" --configuration Release --verbosity quiet \
     --property:RunAnalyzers=false --property:SourceRevisionId="$commit" >&2
-  cp -a "$folder/source/artifacts/bin/RaftKv.Node/release" "$folder/bin"
+  cp -a "$folder/source/artifacts/bin/$program/release" "$folder/bin"
   rm -rf "$folder/source"
   touch "$folder/complete"
 fi
-echo "$folder/bin/RaftKv.Node"
+echo "$folder/bin/$program"

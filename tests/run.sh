@@ -574,7 +574,10 @@ long_clusters() {
   local name
   check build-DotNextKv build shardctl/Bench/DotNextKv || true # Not in the solution: only a benchmark needs it.
   check build-ClientLoad shardctl/Bench/ClientLoad/build.sh || true
-  check build-release-1.1 build/released-node.sh d19a109 || true # A test of TLS would build it beside tests that measure time.
+  # The tests that need these would build them beside tests that measure time.
+  check build-release-1.1 build/released-node.sh d19a109 || true
+  check build-release-1.5 build/released-node.sh fe0e255c || true
+  check build-shardctl-1.5 build/released-node.sh fe0e255c shardctl || true
   for name in $(suites_of clusters); do node_tests "clusters-$name" "$name" -trait "$long_trait"; done
 }
 

@@ -25,6 +25,9 @@ internal sealed class BackupTools(CompareSettings settings, StepProgress progres
 
     public static Tool Shardctl { get; } = new(Environment.ProcessPath!, "raftkv");
 
+    /// <summary>The shardctl that saves and restores.</summary>
+    public Tool Program { get; init; } = Shardctl;
+
     /// <summary>Repeats a call until the server serves it.</summary>
     public static async Task UntilServedAsync(BenchServer server, Func<EtcdStore, Task> call, CancellationToken cancellation)
     {
@@ -50,18 +53,42 @@ internal sealed class BackupTools(CompareSettings settings, StepProgress progres
         return data.WriteBackup(settings.Directory, settings.Seed, cancellation);
     }
 
-    /// <summary>Fills the directories of a cluster that has not started yet.</summary>
-    public async Task<ToolRun> RestoreAsync(RaftKvCluster cluster, string file)
+    /// <summary>Puts the keys, and waits for the server to rest. A restore would lay them out better for a scan than clients do.</summary>
+    public async Task PutAsync(BenchServer server, SampleData data)
     {
+        progress.Step($"putting {data} to {server.Name}");
+        using EtcdStore store = new(server.Endpoint, cancellation);
+        ParallelOptions callers = new() { MaxDegreeOfParallelism = 128, CancellationToken = cancellation };
+        await Parallel.ForAsync(0, data.Keys, callers, async (turn, _) => await data.PutAsync(store, turn, settings.Seed));
+        await server.RestAsync(TimeSpan.FromMinutes(1), cancellation);
+    }
+
+    /// <summary>Fills the directories of a cluster that has not started yet.</summary>
+    /// <param name="options">They go to each command.</param>
+    public async Task<ToolRun> RestoreAsync(RaftKvCluster cluster, string source, params string[] options)
+    {
+        (IReadOnlyList<PlaygroundNode> nodes, int shards) = (cluster.Nodes, cluster.Map.Shards.Length);
         string plan = Path.Combine(settings.Directory, "restore.json");
-        string nodes = string.Join(',', cluster.Nodes.Select(node => $"{node.Name}={node.AdvertisedPeer}"));
-        ToolRun all = await Shardctl.MeasureAsync(
-            ["restore", "plan", file, "--initial-cluster", nodes, "--replicas", $"{cluster.Nodes.Count}", "--shards", $"{cluster.Map.Shards.Length}"],
-            cancellation);
+        string members = string.Join(',', nodes.Select(node => $"{node.Name}={node.AdvertisedPeer}"));
+        ToolRun all = await Restore("plan", source, "--initial-cluster", members, "--replicas", $"{nodes.Count}", "--shards", $"{shards}");
         await File.WriteAllTextAsync(plan, all.Output, cancellation);
-        foreach (PlaygroundNode node in cluster.Nodes)
-            all = all.Then(await Shardctl.MeasureAsync(["restore", "apply", plan, "--name", node.Name, "--data-dir", node.Directory], cancellation));
+        foreach (PlaygroundNode node in nodes)
+        {
+            all = all.Then(await Restore("apply", plan, "--name", node.Name, "--data-dir", node.Directory));
+        }
         return all;
+
+        Task<ToolRun> Restore(params string[] words) => Program.MeasureAsync(["restore", .. words, .. options], cancellation);
+    }
+
+    /// <summary>Saves a server's keys without a limit on the rate. Throws <see cref="LoadException"/> unless all were saved.</summary>
+    public async Task<ToolRun> SaveAsync(BenchServer server, SampleData data, string place, params string[] options)
+    {
+        ToolRun run = await Program.MeasureAsync(
+            ["backup", "save", place, "--endpoints", server.Endpoint.Address, "--rate", NoRateLimit, "-o", "json", .. options],
+            cancellation);
+        long saved = (long)JsonNode.Parse(run.Output)!["keys"]!;
+        return saved == data.Keys ? run : throw new LoadException($"the backup has {saved} keys in place of {data.Keys}");
     }
 
     /// <summary>Fills the directory of a single member that has not started yet.</summary>
@@ -97,30 +124,31 @@ internal sealed class BackupTools(CompareSettings settings, StepProgress progres
     public async Task<BackupRound> RaftKvRoundAsync(SampleData data, string file)
     {
         await using RaftKvCluster cluster = settings.NewRaftKv(shards: 1, members: 1);
-        string[] save = ["backup", "save", file, "--endpoints", cluster.Servers[0].Endpoint.Address, "--rate", NoRateLimit, "-o", "json"];
-        BackupRound round = await RoundAsync(cluster.Servers[0], data, file, await RestoreAsync(cluster, file), Shardctl, save);
-        long saved = (long)JsonNode.Parse(round.Save.Output)!["keys"]!;
-        return saved == data.Keys ? round : throw new LoadException($"the backup has {saved} keys in place of {data.Keys}");
+        BenchServer server = cluster.Servers[0];
+        return await RoundAsync(server, data, file, await RestoreAsync(cluster, file), () => SaveAsync(server, data, file));
     }
 
     public async Task<BackupRound> EtcdRoundAsync(SampleData data, string file)
     {
         await using EtcdCluster cluster = (EtcdCluster)settings.NewEtcd(members: 1)!;
-        string[] save = ["snapshot", "save", file, "--endpoints", cluster.Nodes[0].Client.Address];
-        return await RoundAsync(cluster.Servers[0], data, file, await RestoreAsync(cluster, file), BesideEtcd("etcdctl"), save);
+        BenchServer server = cluster.Servers[0];
+        return await RoundAsync(server, data, file, await RestoreAsync(cluster, file), () => SaveEtcdAsync(server, file));
     }
+
+    public Task<ToolRun> SaveEtcdAsync(BenchServer server, string file) =>
+        BesideEtcd("etcdctl").MeasureAsync(["snapshot", "save", file, "--endpoints", server.Endpoint.Address], cancellation);
 
     /// <summary>A program in the folder of <c>--etcd</c>, or on the PATH if that has no folder.</summary>
     public Tool BesideEtcd(string name) => new(Path.Combine(Path.GetDirectoryName(settings.Peer!.Settings)!, name), "etcd-client");
 
-    private async Task<BackupRound> RoundAsync(BenchServer server, SampleData data, string file, ToolRun restored, Tool saver, string[] save)
+    private async Task<BackupRound> RoundAsync(BenchServer server, SampleData data, string file, ToolRun restored, Func<Task<ToolRun>> save)
     {
         long start = Stopwatch.GetTimestamp();
         server.Start();
         await UntilServedAsync(server, store => store.ReadAsync(data.LastKey(), data.ValueBytes), cancellation);
         (double seconds, double started) = (Stopwatch.GetElapsedTime(start).TotalSeconds, CpuSeconds());
         File.Delete(file);
-        ToolRun saved = await saver.MeasureAsync(save, cancellation);
+        ToolRun saved = await save();
         return new BackupRound(restored, seconds, started, saved, CpuSeconds() - started, new FileInfo(file).Length);
 
         double CpuSeconds() => ProcessFigures.Read(server.ProcessId).CpuMicros / 1e6;

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text.Unicode;
 using RaftKv.Backup;
 using RaftKv.Bench;
+using RaftKv.Bench.Costs;
 using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.Kv;
@@ -27,13 +28,30 @@ internal sealed record SampleData(int Keys, int ValueBytes)
     /// <summary>The keys were written in their order, and not in a random one. etcd then builds its index sooner.</summary>
     public bool IsOrdered { get; init; }
 
+    /// <summary>The values' lengths lie between this and <see cref="ValueBytes"/>, evenly on a logarithmic scale.</summary>
+    public int LeastValueBytes { get; init; } = ValueBytes;
+
+    /// <summary>The number of shards that hold the keys, unless a bench varies it.</summary>
+    public int Shards { get; init; } = 1;
+
+    /// <summary>The expected size of all keys and values.</summary>
+    public double MeanBytes => Keys * (KeySpace.KeyBytes + (IsMixed ? (ValueBytes - LeastValueBytes) / Math.Log(Spread) : ValueBytes));
+
+    private bool IsMixed => LeastValueBytes < ValueBytes;
+
+    private double Spread => (double)ValueBytes / LeastValueBytes;
+
     /// <summary>The size at which the restored cluster splits a shard.</summary>
     public long MaxShardBytes { get; init; } = Limits.Gibi;
 
     /// <summary>The data of the benches that name no other.</summary>
     public static SampleData Usual(CompareSettings settings) => new(settings.Scaled(1_000_000), 256);
 
-    public override string ToString() => $"{Keys} keys with JSON of {ValueBytes} bytes";
+    /// <summary>A quarter of these values, and half of their bytes, are so large that a put stores them apart from their keys.</summary>
+    public static SampleData Mixed(CompareSettings settings) =>
+        new(settings.Scaled(200_000), 4 * Limits.Kibi) { LeastValueBytes = 200, Shards = 8 };
+
+    public override string ToString() => $"{Keys} keys with JSON of {(IsMixed ? $"{LeastValueBytes} to " : "")}{ValueBytes} bytes";
 
     public byte[] LastKey()
     {
@@ -55,10 +73,10 @@ internal sealed record SampleData(int Keys, int ValueBytes)
         {
             cancellation.ThrowIfCancellationRequested();
             KeySpace.Write(key, number);
-            for (int length = 0; length < ValueBytes;) length += WriteObject(value.AsSpan(length), random);
             ulong revision = 2 + (ulong)(IsOrdered ? number : number * Scatter % Keys);
             record.Clear();
-            BackupRecords.Write(record, new KeyRecord(key, value.AsMemory(0, ValueBytes), revision, Created: revision, Version: 1));
+            ReadOnlyMemory<byte> written = value.AsMemory(0, WriteValue(value, random));
+            BackupRecords.Write(record, new KeyRecord(key, written, revision, Created: revision, Version: 1));
             run.Add(record.WrittenMemory);
         }
 
@@ -66,6 +84,22 @@ internal sealed record SampleData(int Keys, int ValueBytes)
         writer.OnNote(new BackupNote.Mark(new TimeMark(DateTimeOffset.UtcNow, ClusterPosition.At((ulong)Keys + 1), IsShared: true, Shards: 1)));
         writer.Finish(cluster: 1, after: null);
         return store.PathOf(upload.Commit());
+    }
+
+    /// <summary>Puts the key whose turn this is. The turns go through all keys in a scattered order.</summary>
+    public Task PutAsync(EtcdStore store, int turn, int seed)
+    {
+        (byte[] key, byte[] value) = (new byte[KeySpace.KeyBytes], new byte[ValueBytes + MaxObjectBytes]);
+        KeySpace.Write(key, (int)(turn * Scatter % Keys));
+        return store.PutAsync(key, value.AsSpan(0, WriteValue(value, new Random(unchecked((int)(turn * Scatter) + seed)))));
+    }
+
+    /// <summary>Returns the value's length.</summary>
+    private int WriteValue(byte[] into, Random random)
+    {
+        int bytes = IsMixed ? (int)(LeastValueBytes * Math.Pow(Spread, random.NextDouble())) : ValueBytes;
+        for (int length = 0; length < bytes;) length += WriteObject(into.AsSpan(length), random);
+        return bytes;
     }
 
     /// <summary>Returns the length, which is about 240.</summary>

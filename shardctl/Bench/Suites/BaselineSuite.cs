@@ -12,7 +12,7 @@ internal static class BaselineSuite
     private const int Shards = 8;
     private const double Goal = 0.9;
 
-    private static string? Program => Environment.GetEnvironmentVariable(Variable);
+    public static string? Program => Environment.GetEnvironmentVariable(Variable);
 
     public static string? WhyMissing() => File.Exists(Program) ? null : $"set {Variable} to the raftkv-node executable to compare with";
 

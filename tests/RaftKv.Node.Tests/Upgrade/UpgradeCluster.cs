@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using RaftKv.CommandLine;
 using RaftKv.Kv;
 using RaftKv.Node.Tests.Support;
@@ -10,12 +9,6 @@ namespace RaftKv.Node.Tests.Upgrade;
 /// <summary>A cluster whose nodes switch between an earlier release and today's build.</summary>
 internal sealed class UpgradeCluster(string release, string oldProgram, TestCluster cluster) : IAsyncDisposable
 {
-    public const string Release11 = "d19a109";
-    public const string Release12 = "c5daea82";
-    public const string Release13 = "29a749fc";
-    public const string Release14 = "2fd6e368";
-    public const string Release15 = "fe0e255c";
-
     /// <summary>A node that is started through this command holds the upgrade.</summary>
     public static string[] Holding => ["env", "RAFTKV_HOLD_UPGRADE=true"];
 
@@ -27,7 +20,7 @@ internal sealed class UpgradeCluster(string release, string oldProgram, TestClus
 
     /// <summary>Builds the release, and prepares a cluster of which nothing runs yet.</summary>
     public static async Task<UpgradeCluster> MakeAsync(string release, int nodes, int shards, params string[] options) =>
-        new(release, await BuildAsync(release), TestCluster.Make(nodes, shards, options));
+        new(release, await Released.BuildNodeAsync(release), TestCluster.Make(nodes, shards, options));
 
     /// <summary>Starts all nodes with the earlier release, and waits until the cluster has all features of that release.</summary>
     /// <param name="argumentsOf">Returns the arguments for the node with that index, instead of the usual ones.</param>
@@ -100,19 +93,10 @@ internal sealed class UpgradeCluster(string release, string oldProgram, TestClus
         "the cluster has the version of its release",
         async () => release switch
         {
-            Release14 or Release15 => (await node.AskAsync("GET /v1/usage?prefix=none/")).Status == 200,
-            Release13 => (await node.AskAsync("POST /v1/txn", """{"compare":[{"prefix":"none/","count":0}]}""")).Status == 200,
+            Released.Release14 or Released.Release15 => (await node.AskAsync("GET /v1/usage?prefix=none/")).Status == 200,
+            Released.Release13 =>
+                (await node.AskAsync("POST /v1/txn", """{"compare":[{"prefix":"none/","count":0}]}""")).Status == 200,
             _ => true,
         },
         () => node.Output);
-
-    private static async Task<string> BuildAsync(string release)
-    {
-        using Process build = Process.Start(
-            new ProcessStartInfo(DocumentExamples.PathOf("build/released-node.sh"), [release]) { RedirectStandardOutput = true })!;
-        string? program = await build.StandardOutput.ReadLineAsync();
-        await build.WaitForExitAsync();
-        Assert.True(build.ExitCode == 0, $"build/released-node.sh {release} has ended with {build.ExitCode}");
-        return program!;
-    }
 }

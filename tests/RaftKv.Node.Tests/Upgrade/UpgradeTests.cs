@@ -5,6 +5,7 @@ using RaftKv.MultiRaft;
 using RaftKv.Node.Tests.Cluster;
 using RaftKv.Node.Tests.Support;
 using static RaftKv.Node.Tests.Upgrade.UpgradeCluster;
+using static RaftKv.TestSupport.Nodes.Released;
 
 namespace RaftKv.Node.Tests.Upgrade;
 

@@ -1,16 +1,20 @@
 using System.CommandLine;
 using System.Diagnostics;
 using System.Text;
+using System.Text.Json;
 using RaftKv.Backup;
 using RaftKv.Contracts;
 using RaftKv.Shardctl.Backup;
+using RaftKv.Shardctl.Bench.Servers;
 
 namespace RaftKv.Shardctl.Tests.Backup;
 
 /// <summary>A test's working directory, with the programs that it has started there.</summary>
 internal sealed class BackupFolder : IDisposable
 {
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(90);
     private readonly List<Process> _started = [];
+    private S3Server? _storage;
 
     public string Root { get; } = Directory.CreateTempSubdirectory("backup-").FullName;
 
@@ -48,10 +52,19 @@ internal sealed class BackupFolder : IDisposable
         return _started[^1];
     }
 
+    /// <summary>Runs a command to its end, which must be a success.</summary>
+    public async Task RunAsync(string commandLine)
+    {
+        Process process = Start(commandLine);
+        string output = await process.StandardOutput.ReadToEndAsync().WaitAsync(Patience);
+        await process.WaitForExitAsync();
+        Assert.True(process.ExitCode == 0, output);
+    }
+
     /// <summary>Reads up to the first line with this text, and returns it.</summary>
     public static async Task<string> SaysAsync(Process process, string text)
     {
-        using CancellationTokenSource limit = new(TimeSpan.FromSeconds(90));
+        using CancellationTokenSource limit = new(Patience);
         StringBuilder before = new();
         while (await process.StandardOutput.ReadLineAsync(limit.Token) is { } line)
         {
@@ -62,21 +75,28 @@ internal sealed class BackupFolder : IDisposable
         throw new InvalidOperationException($"it has ended without saying '{text}':\n{before}");
     }
 
-    /// <summary>Starts SeaweedFS with the bucket <c>backups</c>, and sets <see cref="Variables"/>. False if it is not installed.</summary>
-    public async Task<bool> TryStartS3Async()
+    /// <summary>Waits until an agent with <c>-o json</c> has saved a log that has the revision, and returns the time of its end.</summary>
+    /// <param name="says">It replaces <see cref="SaysAsync"/>.</param>
+    public static async Task<DateTimeOffset> SavedAsync(Process agent, ulong revision, Func<Process, string, Task<string>>? says = null)
     {
-        if (Prerequisites.Find("weed") is null) return false;
-        int port = FreePorts.Block(8);
-        File.WriteAllText(this["s3.json"], """{"identities":[{"name":"t","credentials":[{"accessKey":"id","secretKey":"secret"}],"actions":["Admin","Read","Write","List"]}]}""");
-        Directory.CreateDirectory(this["weed"]);
-        Start($"weed server -s3 -ip=127.0.0.1 -ip.bind=127.0.0.1 -master.telemetry=false -dir=weed -s3.config=s3.json -master.volumeSizeLimitMB=64 "
-            + $"-master.port={port} -master.port.grpc={port + 1} -volume.port={port + 2} -volume.port.grpc={port + 3} -filer.port={port + 4} "
-            + $"-filer.port.grpc={port + 5} -s3.port={port + 6} -s3.port.grpc={port + 7} -s3.port.iceberg=0 >weed.log 2>&1");
-        (Variables["AWS_ENDPOINT_URL"], Variables["AWS_ACCESS_KEY_ID"], Variables["AWS_SECRET_ACCESS_KEY"]) = ($"http://127.0.0.1:{port + 6}", "id", "secret");
-        Environment.SetEnvironmentVariable("AWS_EC2_METADATA_DISABLED", "true");
-        using Amazon.S3.AmazonS3Client client = new("id", "secret", new Amazon.S3.AmazonS3Config { ServiceURL = Variables["AWS_ENDPOINT_URL"], ForcePathStyle = true, MaxErrorRetry = 0 });
-        await Wait.UntilAsync("the bucket", async () => await Record.ExceptionAsync(() => client.PutBucketAsync("backups")) is null, () => File.ReadAllText(this["weed.log"]));
-        return true;
+        while (true)
+        {
+            string line = await (says ?? SaysAsync)(agent, "\"event\":\"log\"");
+            JsonElement end = JsonElement.Parse(line).GetProperty("saved").GetProperty("point");
+            if (end.GetProperty("revision").GetUInt64() >= revision) return end.GetProperty("time").GetDateTimeOffset();
+        }
+    }
+
+    /// <summary>
+    /// Starts SeaweedFS with the bucket <c>backups</c>, and sets <see cref="Variables"/>. Skips the test if it is missing.
+    /// </summary>
+    public async Task StartS3Async()
+    {
+        if (S3Server.WhyMissing() is { } missing) Assert.Skip(missing);
+        _storage = new S3Server(this["s3"]);
+        Variables["AWS_ENDPOINT_URL"] = S3Server.UrlAt(_storage.Port);
+        (Variables["AWS_ACCESS_KEY_ID"], Variables["AWS_SECRET_ACCESS_KEY"]) = (S3Server.AccessKey, S3Server.SecretKey);
+        await _storage.StartAsync(TestContext.Current.CancellationToken);
     }
 
     public void Dispose()
@@ -88,6 +108,7 @@ internal sealed class BackupFolder : IDisposable
             process.Dispose();
         }
 
+        _storage?.DisposeAsync().AsTask().GetAwaiter().GetResult();
         Directory.Delete(Root, recursive: true);
     }
 }

@@ -106,7 +106,7 @@ public sealed partial class BackupRunTests : IDisposable
     [Fact]
     public async Task S3_takes_a_base_in_parts_and_logs_and_retention_deletes_there()
     {
-        Assert.SkipUnless(await _folder.TryStartS3Async(), "weed is missing; run: micromamba install -c conda-forge seaweedfs");
+        await _folder.StartS3Async();
         await using TestCluster cluster = await TestCluster.StartAsync(1);
         _folder.Variables["SHARDCTL_ENDPOINTS"] = cluster.Nodes[0].Url.Authority;
         using RaftKvClient client = ShardedNode.ClientOf(cluster.Nodes[0]);
@@ -129,7 +129,7 @@ public sealed partial class BackupRunTests : IDisposable
     [Fact]
     public async Task An_upload_of_a_backup_is_aborted_after_a_day_and_no_other_upload_is()
     {
-        Assert.SkipUnless(await _folder.TryStartS3Async(), "weed is missing; run: micromamba install -c conda-forge seaweedfs");
+        await _folder.StartS3Async();
         string url = _folder.Variables["AWS_ENDPOINT_URL"];
         JumpingTime time = new();
         using S3Store store =

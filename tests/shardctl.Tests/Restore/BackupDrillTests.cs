@@ -16,6 +16,9 @@ public sealed class BackupDrillTests : IDisposable
 {
     private const int Shards = 128, Leases = 5_000, ValueBytes = 8 * Limits.Kibi, Callers = 32;
 
+    /// <summary>This is the chart's limit for the agent. In a container, .NET gives its heap three quarters of the limit.</summary>
+    private const long AgentBytes = 512 * Limits.Mebi;
+
     /// <summary>The rows before this tag describe the replica, such as its members.</summary>
     private const byte FirstKeyRow = 0x10;
     private static readonly int s_mebibytes = int.Parse(Environment.GetEnvironmentVariable("MIB") ?? "64", CultureInfo.InvariantCulture);
@@ -34,7 +37,7 @@ public sealed class BackupDrillTests : IDisposable
     [Fact]
     public async Task A_point_in_time_is_restored_whole_and_as_one_node_of_thirty_after_a_node_died_during_the_base()
     {
-        Assert.SkipUnless(await _folder.TryStartS3Async(), "weed is missing; run: micromamba install -c conda-forge seaweedfs");
+        await _folder.StartS3Async();
         DateTimeOffset point = await BackUpAsync();
         await using TestCluster restored = TestCluster.Make(1, Shards, s_options);
         NodeUnderTest whole = restored.Nodes[0];
@@ -107,7 +110,8 @@ public sealed class BackupDrillTests : IDisposable
         // The rate makes the base last for ten seconds at least, so that the node dies during it.
         Stopwatch clock = Stopwatch.StartNew();
         _folder.Variables["SHARDCTL_ENDPOINTS"] = string.Join(',', cluster.Nodes.Select(node => node.Url.Authority));
-        Process agent = _folder.Start($"shardctl backup run s3://backups/drill --log-every 1s --rate {s_mebibytes * 100}KiB -o json");
+        Process agent = _folder.Start($"env DOTNET_GCHeapHardLimit={AgentBytes / 4 * 3:x} "
+            + $"shardctl backup run s3://backups/drill --log-every 1s --rate {s_mebibytes * 100}KiB -o json");
         await SaysAsync(agent, "\"event\":\"log\"");
         Task<string> based = SaysAsync(agent, "\"event\":\"base\"");
         for (; !based.IsCompleted || _overwritten < 100; _overwritten++)
@@ -125,10 +129,13 @@ public sealed class BackupDrillTests : IDisposable
         Report($"the base of {s_mebibytes} MiB took {clock.Elapsed.TotalSeconds:F0} s");
         for (int last = _overwritten + 100; _overwritten < last; _overwritten++) await OverwriteAsync();
         ulong revision = (await client.PutAsync("marker", "before")).Revision;
-        DateTimeOffset point = await SavedAsync(agent, revision);
+        DateTimeOffset point = await BackupFolder.SavedAsync(agent, revision, SaysAsync);
         await client.RevokeLeaseAsync(_leases[0]);
         await client.DeleteAsync(KeyOf("data", 0));
-        await SavedAsync(agent, (await client.PutAsync("marker", "after")).Revision);
+        await BackupFolder.SavedAsync(agent, (await client.PutAsync("marker", "after")).Revision, SaysAsync);
+        agent.Refresh();
+        Report($"the agent took up to {agent.PeakWorkingSet64 >> 20} MiB");
+        Assert.InRange(agent.PeakWorkingSet64, 1, AgentBytes);
         agent.Kill();
         return point;
 
@@ -148,16 +155,6 @@ public sealed class BackupDrillTests : IDisposable
         }
 
         throw new InvalidOperationException($"the agent has ended without saying '{text}'");
-    }
-
-    /// <summary>Waits for a log that has the revision, and returns the time of its end.</summary>
-    private static async Task<DateTimeOffset> SavedAsync(Process agent, ulong revision)
-    {
-        while (true)
-        {
-            JsonElement end = JsonElement.Parse(await SaysAsync(agent, "\"event\":\"log\"")).GetProperty("saved").GetProperty("point");
-            if (end.GetProperty("revision").GetUInt64() >= revision) return end.GetProperty("time").GetDateTimeOffset();
-        }
     }
 
     /// <summary>Restores n1 to a volume with the manual's lowest ratio of disk to data, and returns that volume.</summary>

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using RaftKv.Client;
 
 namespace RaftKv.Shardctl.Tests.Security;
@@ -42,7 +41,7 @@ public sealed class TlsTests
     [Fact, Trait("Stage", "long")]
     public async Task A_plain_cluster_of_release_1_1_moves_to_TLS_and_users_grows_and_changes_its_CA_without_a_failed_request()
     {
-        string released = await BuildRelease11Async();
+        string released = await Released.BuildNodeAsync(Released.Release11);
         await using TestCluster cluster = TestCluster.Make(3, 2);
         foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: released);
         await cluster.WaitReadyAsync();
@@ -121,16 +120,6 @@ public sealed class TlsTests
             await Wait.UntilAsync($"reload {reloads}", () => Task.FromResult(nodes.All(node => node.Output.AsSpan().Count("The peer port has new certificates") >= reloads)));
             await load.MoreAsync();
         }
-    }
-
-    /// <summary>The last release without TLS. It is built from git, once.</summary>
-    private static async Task<string> BuildRelease11Async()
-    {
-        using Process build = Process.Start(new ProcessStartInfo(DocumentExamples.PathOf("build/released-node.sh"), ["d19a109"]) { RedirectStandardOutput = true })!;
-        string? program = await build.StandardOutput.ReadLineAsync();
-        await build.WaitForExitAsync();
-        Assert.Equal(0, build.ExitCode);
-        return program!;
     }
 
     /// <summary>Writes one key again and again under its revision, so a write that fails, is lost or is doubled shows.</summary>

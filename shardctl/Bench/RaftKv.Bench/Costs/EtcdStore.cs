@@ -39,6 +39,9 @@ public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellat
     public Task PutAsync(string prefix, int number, int valueBytes) =>
         CallAsync(Kv + "Put", Put(prefix, number, valueBytes), PutResponse.Parser);
 
+    public Task PutAsync(byte[] key, ReadOnlySpan<byte> value) =>
+        CallAsync(Kv + "Put", new PutRequest { Key = ByteString.CopyFrom(key), Value = ByteString.CopyFrom(value) }, PutResponse.Parser);
+
     /// <summary>Puts a key that must have last changed at this revision, as Kubernetes does. Returns the new revision.</summary>
     public async Task<long> PutGuardedAsync(string prefix, int number, int valueBytes, long revision)
     {
