@@ -4,7 +4,7 @@ using RaftKv.Contracts;
 namespace RaftKv.Shardctl.Backup;
 
 /// <summary>How fast a base may read its keys, from all shards together.</summary>
-/// <param name="Yields">Whether it asks each node for one page at a time, and goes slower still while the cluster is written much.</param>
+/// <param name="Yields">Whether it asks for one page at a time, and goes slower still while the cluster is written much.</param>
 internal readonly record struct ScanRate(long BytesPerSecond, bool Yields = false)
 {
     /// <summary>The number of nodes that share the work.</summary>
@@ -33,7 +33,8 @@ internal sealed class ScanPace(ScanRate rate)
     /// <summary>A low rate is spread over four pages a second.</summary>
     public uint PageBytes => (uint)Math.Clamp(rate.BytesPerSecond / 4, 4 * Limits.Kibi, BackupQuestion.MostBytes);
 
-    private int PagesAtOnce => rate.Yields && _isBusy ? 1 : Math.Min(MaxPages, rate.Endpoints * (rate.Yields ? 1 : MaxPagesPerEndpoint));
+    /// <summary>A scan that yields reads a single page, because even one for each endpoint has nearly doubled the p99 of puts.</summary>
+    private int PagesAtOnce => rate.Yields ? 1 : Math.Min(MaxPages, rate.Endpoints * MaxPagesPerEndpoint);
 
     /// <inheritdoc cref="TakingOptions.PauseBeforePage"/>
     public TimeSpan? PauseBefore(TimeSpan now, int pagesInFlight) => pagesInFlight >= PagesAtOnce

@@ -26,11 +26,11 @@ public sealed class ScanPaceTests
     }
 
     [Theory]
-    [InlineData(true, 3, 0, 3)]
+    [InlineData(true, 3, 0, 1)]
     [InlineData(true, 3, 1_000, 1)]
     [InlineData(false, 1, 1_000, 8)]
     [InlineData(false, 30, 0, 16)]
-    public void Only_a_chosen_rate_asks_a_node_for_several_pages_at_once(bool yields, int endpoints, long changesPerSecond, int expected)
+    public void Only_a_chosen_rate_asks_for_several_pages_at_once(bool yields, int endpoints, long changesPerSecond, int expected)
     {
         ScanPace pace = new(new ScanRate(100_000, yields) { Endpoints = endpoints });
         pace.OnPage(TimeSpan.FromSeconds(1), 1_000, TimeSpan.Zero, changesPerSecond);
