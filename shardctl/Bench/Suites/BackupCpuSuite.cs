@@ -14,7 +14,7 @@ internal static class BackupCpuSuite
     {
         (BackupTools tools, SampleData data) = (new(settings, progress, cancellation), SampleData.Mixed(settings));
         tools.RequireEtcd(Name);
-        string file = Path.Combine(settings.Directory, "saved");
+        string file = Path.Combine(settings.Directory, "saved.rkb");
         await using BenchCluster etcd = settings.NewEtcd(members: 1)!, own = settings.NewRaftKv(data.Shards, members: 1);
         BenchRounds rounds = new(settings, progress, cancellation);
         foreach (BenchCluster cluster in (BenchCluster[])[etcd, own])

@@ -17,7 +17,7 @@ public sealed class MoveProgressTests
             Assert.Equal(
                 200, (await RawHttp.OnceAsync(n1.ClientPort, "PUT", $"/v1/kv/{i}", RandomNumberGenerator.GetBytes(Limits.Mebi))).Status);
         await n1.ControlledAsync();
-        await n1.DoAsync("PATCH /v1/admin/config", """{"balance":"off"}""");
+        await n1.DoAsync("PATCH /v1/admin/config", """{"balance":false}""");
         using DelayProxy far = new([n2.PeerPort], roundTrip: TimeSpan.FromMilliseconds(600));
         n2.Start(arguments: [.. n2.Joining(n1.PeerPort), "--advertise-peer", $"127.0.0.1:{far.Ports[0]}"]);
         await n2.WaitReadyAsync();
