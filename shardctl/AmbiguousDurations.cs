@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
+using RaftKv.Contracts;
 using RaftKv.Shardctl.Backup;
 using RaftKv.Shardctl.Cluster;
 
@@ -15,7 +16,8 @@ internal static class AmbiguousDurations
             foreach (var (name, text) in verb.Children.SelectMany(DurationsIn))
             {
                 string amount = text.Trim().TrimStart('-');
-                if (Quantity.Millis.TryParse(amount) is not { } minutes || Quantity.MillisWithMonths.TryParse(amount) is not { } months)
+                if (Quantity.MillisWithMinutes.TryParse(amount) is not { } minutes
+                    || Quantity.MillisWithMonths.TryParse(amount) is not { } months)
                     continue;
                 if (minutes == months) continue;
                 string choice = name == BackupVerb.Keep.Name ? "backups are kept for the longer time" : "it is read as minutes";

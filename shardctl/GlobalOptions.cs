@@ -2,7 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Globalization;
 using RaftKv.Client;
-using RaftKv.Shardctl.Cluster;
+using RaftKv.Contracts;
 using RaftKv.Shardctl.Security;
 
 namespace RaftKv.Shardctl;
@@ -15,7 +15,7 @@ internal static class GlobalOptions
     private const string DefaultEndpoints = "127.0.0.1:2379";
 
     /// <summary>Any number up to this one fits into a TimeSpan. It is far beyond every limit.</summary>
-    private const double MaxNumber = 1e9;
+    private const decimal MaxNumber = 1e9m;
 
     public static readonly Option<string> Endpoints = new("--endpoints")
     {
@@ -36,7 +36,7 @@ internal static class GlobalOptions
         Description = "Timeout for each request, including retries: 0.01 to 60 seconds. Units such as 500ms also work. "
             + "'export', 'import', 'du', 'del --prefix' and 'list --count-only' have a longer default of 30.",
         HelpName = "SECONDS",
-        CustomParser = argument => Quantity.Millis.TryParse(argument.Tokens[0].Value) / 1000.0 ?? DecimalNumber(argument),
+        CustomParser = argument => Quantity.MillisWithMinutes.TryParse(argument.Tokens[0].Value) / 1000.0 ?? SecondsOf(argument),
         DefaultValueFactory = _ => 5,
     };
 
@@ -59,17 +59,32 @@ internal static class GlobalOptions
     public static int WholeNumber(ArgumentResult argument)
     {
         string text = argument.Tokens[0].Value;
-        if (!int.TryParse(text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out int number)) argument.AddError($"{((OptionResult)argument.Parent!).Option.Name} {text}: must be a whole number.");
+        if (!int.TryParse(text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out int number))
+            argument.AddError($"{NameOf(argument)} {text}: must be a whole number.");
         return number;
     }
 
-    /// <summary>Parses a number of seconds, as <see cref="WholeNumber"/> does.</summary>
-    public static double DecimalNumber(ArgumentResult argument)
+    /// <summary>Parses a duration or a number of seconds, as <see cref="WholeNumber"/> does.</summary>
+    public static double SecondsOf(ArgumentResult argument)
     {
         string text = argument.Tokens[0].Value;
-        if (!double.TryParse(text, NumberStyles.AllowDecimalPoint | NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out double number) || !(Math.Abs(number) <= MaxNumber)) argument.AddError($"{((OptionResult)argument.Parent!).Option.Name} {text}: must be a number of seconds.");
-        return number;
+        if (Quantity.Millis.TryParseIn(text is ['+' or '-', .. var rest] ? rest : text, Quantity.Second) is <= MaxNumber and var seconds)
+            return text[0] == '-' ? -(double)seconds : (double)seconds;
+        argument.AddError($"{NameOf(argument)} {text}: must be a number of seconds, or a duration such as 1m30s.");
+        return 0;
     }
+
+    /// <summary>Returns a parser for an option that counts in whole units. The value may also name a unit of its own.</summary>
+    public static Func<ArgumentResult, int> CountOf(Quantity kind, long unit) => argument =>
+    {
+        string text = argument.Tokens[0].Value;
+        if (text is ['+' or '-', ..]) return WholeNumber(argument);
+        if (kind.TryParseWhole(text, unit) is <= int.MaxValue and var count) return (int)count;
+        argument.AddError($"{NameOf(argument)} {text}: must be a whole number, or a multiple of {kind.Format(unit)} with its unit.");
+        return 0;
+    };
+
+    public static string NameOf(ArgumentResult argument) => (argument.Parent as OptionResult)?.Option.Name ?? argument.Argument.Name;
 
     public static bool IsJson(ParseResult result) => OutputFormat.IsJson(result.GetValue(Output));
 

@@ -37,8 +37,14 @@ internal static class Program
     {
         // A key may begin with @, which would otherwise name a response file.
         ParserConfiguration parser = new() { ResponseFileTokenReplacer = null };
-        ParseResult result = Root.Parse(arguments, parser);
-        if (result.CommandResult.Command.Options.Contains(Change.Wait)) result = Root.Parse(Change.WithWaitValue(arguments), parser);
+        IList<Option> options = Root.Parse(arguments, parser).CommandResult.Command.Options;
+        if (Switches.Normalize(arguments, options.OfType<Option<bool>>().Select(static option => option.Name)) is { } complaint)
+        {
+            screen.Complain(complaint);
+            return ExitCode.Usage;
+        }
+
+        ParseResult result = Root.Parse(options.Contains(Change.Wait) ? Change.WithWaitValue(arguments) : arguments, parser);
         if (!OperatingSystem.IsLinux() && LinuxOnly.RefusalOf(result) is { } refusal)
         {
             screen.Complain(refusal);

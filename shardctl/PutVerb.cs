@@ -1,6 +1,5 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
-using System.Globalization;
 using RaftKv.Client;
 using RaftKv.Contracts;
 using RaftKv.Shardctl.Coordination;
@@ -24,7 +23,7 @@ internal static class PutVerb
         Option<ulong> ifRevision = KeyArgument.IfRevision("Write");
         Option<long> ttl = new("--ttl")
         {
-            Description = "Delete the key after this many seconds. Without this option, the put clears any TTL that the key had.",
+            Description = "Delete the key after this time, such as 30 or 5m. Without this option, the put clears any TTL that the key had.",
             HelpName = "SECONDS",
             CustomParser = TtlOf,
         };
@@ -45,10 +44,9 @@ internal static class PutVerb
     public static long TtlOf(ArgumentResult argument)
     {
         string text = argument.Tokens[0].Value;
-        string name = (argument.Parent as OptionResult)?.Option.Name ?? argument.Argument.Name;
-        if (!long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long seconds) || seconds is 0 or > MaxTtlSeconds)
-            argument.AddError($"{name} {text}: must be a whole number of seconds, from 1.");
-        return seconds;
+        if (Quantity.Millis.TryParseWhole(text, Quantity.Second) is >= 1 and <= MaxTtlSeconds and var seconds) return seconds;
+        argument.AddError($"{GlobalOptions.NameOf(argument)} {text}: must be a whole number of seconds, from 1, such as 30 or 5m.");
+        return 0;
     }
 
     private static WriteCondition ConditionOf(bool ifAbsent, ulong ifRevision)

@@ -37,6 +37,7 @@ missing_packages() {
   have_command etcdctl || echo etcd-client
   /usr/bin/python3 -c 'import etcd3' 2>/dev/null || echo python3-etcd3
   /usr/bin/python3 -c 'import etcd3gw' 2>/dev/null || echo python3-etcd3gw
+  /usr/bin/python3 -c 'import requests' 2>/dev/null || echo python3-requests
   have_command node || echo nodejs
   have_command npm || echo npm
   have_command openssl || echo openssl

@@ -112,7 +112,7 @@ public sealed class ErrorCode
     public static readonly ErrorCode LeaseFull = NotApplied(
         "lease-full", 409, GrpcStatus.ResourceExhausted,
         "The lease already has maxKeysPerLease keys in this shard, or deleting its keys would exceed maxEntryBytes.");
-    public static readonly ErrorCode LockHeld = NotApplied("lock-held", 409, GrpcStatus.FailedPrecondition, "Another lease holds the lock.");
+    public static readonly ErrorCode LockHeld = NotApplied("lock-held", 409, GrpcStatus.FailedPrecondition, "The lock is held.");
     public static readonly ErrorCode PlaceLost =
         NotApplied("place-lost", 409, GrpcStatus.FailedPrecondition, "You lost your place in the lock's queue.");
     public static readonly ErrorCode Fenced = NotApplied("fenced", 409, GrpcStatus.FailedPrecondition, "The lock is not held with this token.");

@@ -3,7 +3,6 @@ using System.CommandLine.Parsing;
 using RaftKv.Backup;
 using RaftKv.Client;
 using RaftKv.Contracts;
-using RaftKv.Shardctl.Cluster;
 
 namespace RaftKv.Shardctl.Backup;
 
@@ -28,14 +27,15 @@ internal static class BackupVerb
         Quantity.Bytes, 16 * Limits.Kibi, 1024 * Limits.Gibi);
 
     private static readonly Option<long?> s_baseEvery =
-        Amount("--base-every", "TIME", "Maximum interval between full backups (bases). [default: 1d]", Quantity.Millis, Second, 365 * Day);
+        Amount("--base-every", "TIME", "Maximum interval between full backups (bases). [default: 1d]", Quantity.MillisWithMinutes, Second,
+            365 * Day);
 
     private static readonly Option<long?> s_logEvery =
         Amount(
             "--log-every", "TIME",
             "Interval between incremental backups (logs). A disaster loses about one interval of writes. "
                 + "The agent writes one sooner when changes reach 64 MiB. [default: 10s]",
-            Quantity.Millis, Second / 10, 3_600 * Second);
+            Quantity.MillisWithMinutes, Second / 10, 3_600 * Second);
 
     private static readonly Option<bool> s_live = new("--live")
     {
@@ -44,7 +44,8 @@ internal static class BackupVerb
     };
 
     public static Option<long?> Keep { get; } =
-        Amount("--keep", "TIME", "Retention period: how far back you can restore. [default: 7d]", Quantity.Millis, Second, LongestKeep);
+        Amount("--keep", "TIME", "Retention period: how far back you can restore. [default: 7d]", Quantity.MillisWithMinutes, Second,
+            LongestKeep);
 
     /// <summary>A deletion cannot be undone, so a capital M gets the longer of its two readings.</summary>
     public static TimeSpan RetentionOf(ParseResult line) => TimeSpan.FromMilliseconds(

@@ -1,6 +1,5 @@
 using RaftKv.Contracts;
 using RaftKv.Contracts.Health;
-using RaftKv.Shardctl.Cluster;
 
 namespace RaftKv.Shardctl.Backup;
 

@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
-using RaftKv.Shardctl.Cluster;
+using RaftKv.Contracts;
 
 namespace RaftKv.Shardctl.Backup;
 
@@ -13,7 +13,7 @@ internal static partial class TypedTime
     public static DateTimeOffset Parse(string text, DateTimeOffset now)
     {
         text = text.Trim();
-        if (text.StartsWith('-') && Quantity.Millis.TryParse(text[1..]) is { } ago)
+        if (text.StartsWith('-') && Quantity.MillisWithMinutes.TryParse(text[1..]) is { } ago)
             return ago <= now.ToUnixTimeMilliseconds() ? now.AddMilliseconds(-ago) : throw new FormatException("is before 1970");
         if (Iso().Match(text) is not { Success: true, Groups: var parts }) throw new FormatException($"must be a time like {Examples}");
 

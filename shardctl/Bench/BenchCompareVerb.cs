@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
+using RaftKv.Contracts;
 using RaftKv.Shardctl.Bench.Servers;
 using RaftKv.Shardctl.Bench.Suites;
 using RaftKv.Shardctl.Playground;
@@ -53,7 +54,8 @@ internal static class BenchCompareVerb
     private static readonly Option<int> s_nodePercent =
         BenchVerb.Whole("--node-percent", "CPU limit per node in 'scale-out', in percent of a core.", 15);
     private static readonly Option<int> s_largeMebibytes =
-        BenchVerb.Whole("--large-mib", "MiB of values in the 'large' benchmark.", 10_240);
+        BenchVerb.Whole(
+            "--large-mib", "MiB of values in the 'large' benchmark.", 10_240, GlobalOptions.CountOf(Quantity.Bytes, Limits.Mebi));
     private static readonly Option<string> s_largeStore = new Option<string>("--large-store")
     {
         Description = "Make 'large' measure one node with 1 GiB of memory and a slow disk. Its store is kept in this directory.",
@@ -61,8 +63,8 @@ internal static class BenchCompareVerb
     }.AsPath();
     private static readonly Option<string> s_largePhases = BenchVerb.Text(
         "--large-phases", $"The phases to run on that store: {string.Join(", ", LargeStoreSuite.Phases)}.", "PHASE,...", "count,cold");
-    private static readonly Option<int> s_largeFillMemory =
-        BenchVerb.Whole("--large-fill-memory-gib", "The node's memory while it fills that store.", 1);
+    private static readonly Option<int> s_largeFillMemory = BenchVerb.Whole(
+        "--large-fill-memory-gib", "The node's memory while it fills that store.", 1, GlobalOptions.CountOf(Quantity.Bytes, Limits.Gibi));
     private static readonly Option<double> s_scale = new("--scale")
     {
         Description = $"Multiplier of up to {CompareSettings.MaxScale} for the keys or revisions in 'queue', 'ranges', 'catch-up', "
@@ -73,7 +75,7 @@ internal static class BenchCompareVerb
 
     private static readonly Option<int> s_roundTrip = new("--round-trip-ms")
     {
-        CustomParser = GlobalOptions.WholeNumber,
+        CustomParser = GlobalOptions.CountOf(Quantity.Millis, unit: 1),
         Description = $"Round-trip time of up to {MaxRoundTripMillis} ms that a proxy adds between the servers of RaftKv and of etcd. "
             + $"[default: {LatencySuite.DefaultRoundTripMillis} in 'latency', otherwise 0]",
         HelpName = "N",

@@ -1,8 +1,10 @@
 using System.CommandLine;
+using System.CommandLine.Parsing;
 using System.Globalization;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 using RaftKv.Client;
+using RaftKv.Contracts;
 using RaftKv.Shardctl.Security;
 
 namespace RaftKv.Shardctl.Bench;
@@ -23,7 +25,8 @@ internal static class BenchVerb
         Description = $"Number of connections that the clients share. [default: {SharedConnections}, or one per client with http1]",
         HelpName = "N",
     };
-    private static readonly Option<int> s_valueBytes = Whole("--value-bytes", "Size of each value in bytes.", 256);
+    private static readonly Option<int> s_valueBytes =
+        Whole("--value-bytes", "Size of each value in bytes.", 256, GlobalOptions.CountOf(Quantity.Bytes, unit: 1));
     private static readonly Option<int> s_keys = Whole("--keys", "Number of distinct 16-byte keys, chosen uniformly at random.", 100_000);
     private static readonly Option<int> s_reads =
         Whole("--reads", "Percentage of requests that are linearizable gets. The rest are puts.", 0);
@@ -193,7 +196,14 @@ internal static class BenchVerb
             : throw new CommandException(
                 ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be from 0 to {LoadPlan.MaxSeconds}");
 
-    internal static Option<int> Whole(string name, string description, int value) => new(name) { CustomParser = GlobalOptions.WholeNumber, Description = description, HelpName = "N", DefaultValueFactory = _ => value };
+    /// <param name="parser">By default, it reads a plain number.</param>
+    internal static Option<int> Whole(string name, string description, int value, Func<ArgumentResult, int>? parser = null) => new(name)
+    {
+        CustomParser = parser ?? GlobalOptions.WholeNumber,
+        Description = description,
+        HelpName = "N",
+        DefaultValueFactory = _ => value,
+    };
 
     internal static Option<string> Text(string name, string description, string helpName, string value) =>
         new(name) { Description = description, HelpName = helpName, DefaultValueFactory = _ => value };
@@ -202,7 +212,7 @@ internal static class BenchVerb
     {
         Description = description,
         HelpName = "SECONDS",
-        CustomParser = GlobalOptions.DecimalNumber,
+        CustomParser = GlobalOptions.SecondsOf,
         DefaultValueFactory = _ => value,
     };
 }

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
 using RaftKv.Client;
+using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
 
 namespace RaftKv.Shardctl.Cluster;
@@ -40,7 +41,9 @@ internal static class Change
     public static string[] WithWaitValue(string[] words) =>
     [
         .. words.Select((word, i) =>
-            word == Wait.Name && Quantity.Millis.TryParse(words.ElementAtOrDefault(i + 1) ?? "") is null ? $"{word}={Forever}" : word),
+            word == Wait.Name && Quantity.MillisWithMinutes.TryParse(words.ElementAtOrDefault(i + 1) ?? "") is null
+                ? $"{word}={Forever}"
+                : word),
     ];
 
     /// <summary>Shows the operation that <paramref name="ask"/> gets: at once, or with <c>--wait</c> when it has ended.</summary>
@@ -100,7 +103,7 @@ internal static class Change
     {
         string text = argument.Tokens[0].Value;
         if (text == Forever) return Timeout.InfiniteTimeSpan;
-        long? millis = Quantity.Millis.TryParse(text) ?? Quantity.Millis.TryParse(text + "s");
+        long? millis = Quantity.MillisWithMinutes.TryParse(text) ?? Quantity.MillisWithMinutes.TryParse(text + "s");
         if (millis > 0 && millis <= LongestWait.TotalMilliseconds) return TimeSpan.FromMilliseconds(millis.Value);
         argument.AddError($"--wait={text}: must be a duration from 1ms to {LongestWait.Days}d, such as 90s or 10m.");
         return null;

@@ -29,7 +29,7 @@ internal static class LockVerb
         {
             Description = "How long to wait for the lock before exiting with 6. Use 0 to fail immediately. [default: no limit]",
             HelpName = "SECONDS",
-            CustomParser = argument => GlobalOptions.DecimalNumber(argument),
+            CustomParser = argument => GlobalOptions.SecondsOf(argument),
         };
         Command command = new("lock", "Run a command while holding a lock. The command is terminated if the lock is lost.")
         {

@@ -5,7 +5,6 @@ using System.Globalization;
 using System.Net;
 using RaftKv.Client;
 using RaftKv.Contracts;
-using RaftKv.Shardctl.Cluster;
 
 namespace RaftKv.Shardctl.Restore;
 

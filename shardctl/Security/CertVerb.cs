@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Security.Cryptography.X509Certificates;
+using RaftKv.Contracts;
 using RaftKv.Contracts.Tls;
 
 namespace RaftKv.Shardctl.Security;
@@ -22,7 +23,7 @@ internal static class CertVerb
     {
         Description = "Validity of the certificates in days. They never outlive their CA.",
         HelpName = "N",
-        CustomParser = GlobalOptions.WholeNumber,
+        CustomParser = GlobalOptions.CountOf(Quantity.Millis, Quantity.Day),
         DefaultValueFactory = _ => 365,
     };
 

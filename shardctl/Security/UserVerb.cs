@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
+using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
 using RaftKv.Shardctl.Cluster;
 

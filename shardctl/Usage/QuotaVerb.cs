@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
 using RaftKv.Client;
+using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
 using RaftKv.Contracts.Health;
 using RaftKv.Kv;

@@ -1318,6 +1318,12 @@ public enum Mutant
 
     /// <summary>A user who may not read a prefix sees the use of its quota.</summary>
     QuotaUseShownToAnybody,
+
+    /// <summary>A write that cannot check If-Match or If-None-Match is applied regardless.</summary>
+    WritesIgnoreConditions,
+
+    /// <summary>A delete by prefix is applied although the lock of its fence is lost.</summary>
+    PrefixDeleteIgnoresFence,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

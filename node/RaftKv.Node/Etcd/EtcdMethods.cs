@@ -5,6 +5,7 @@ using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Calls;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
 
@@ -22,6 +23,13 @@ internal sealed class EtcdMethods(
     private const string Auth = Package + "Auth";
     private const string Lock = "v3lockpb.Lock";
     private const string Election = "v3electionpb.Election";
+
+    /// <summary>These methods change nothing, so a condition in their headers does no harm.</summary>
+    private static readonly string[] s_reads =
+    [
+        "Range", "RangeStream", "Watch", "LeaseTimeToLive", "LeaseLeases", "Leader", "Observe", "MemberList", "Status", "Hash", "HashKV",
+        "Snapshot", "AuthStatus", "Authenticate", "UserList", "RoleList", "UserGet", "RoleGet",
+    ];
 
     public IReadOnlyList<EtcdMethod> All { get; } =
     [
@@ -87,7 +95,10 @@ internal sealed class EtcdMethods(
     public EtcdCall CallOf(ServerCallContext context, EtcdMethod method) =>
         Admit(EtcdCall.Of(context.GetHttpContext(), context.Deadline, limits, context.CancellationToken), method);
 
-    public EtcdCall Admit(EtcdCall call, EtcdMethod method) => leader.Admit(call, method.StaysOpen || method.Name == "Authenticate");
+    public EtcdCall Admit(EtcdCall call, EtcdMethod method) =>
+        KvParameters.RefusalOfConditions(call.Http.Request.Headers) is { } refusal && !s_reads.Contains(method.Name)
+            ? throw EtcdError.From(refusal.Error, refusal.Message)
+            : leader.Admit(call, method.StaysOpen || method.Name == "Authenticate");
 
     /// <summary>The methods of the JSON gateway by their paths.</summary>
     public FrozenDictionary<string, EtcdMethod> ByJsonPath() => All.Where(method => method.JsonPath is not null).ToFrozenDictionary(method => method.JsonPath!, StringComparer.Ordinal);

@@ -75,15 +75,11 @@ internal sealed class KvCalls(Keys keys, Transactions transactions, Lists lists,
     public async Task<DeleteRangeResponse> DeleteRangeAsync(DeleteRangeRequest request, EtcdCall call)
     {
         if (SingleOf(request) is { } delete) return AnswerOfDelete(await AskAsync(delete, call));
-        try
-        {
-            return (await RunAsync(new RequestOp { RequestDeleteRange = request }, call)).ResponseDeleteRange;
-        }
-        catch (ApiException refusal) when (refusal.Error == ErrorCode.BatchTooLarge || refusal.Error == ErrorCode.SpansShards)
-        {
-            const string Advice = "To delete any number of keys in batches, run 'shardctl del --prefix PREFIX' with a non-empty prefix";
-            throw new ApiException(refusal.Error, $"{refusal.Message.TrimEnd('.')}. {Advice}", refusal.Limit, refusal.Actual);
-        }
+        Check(EtcdTxn.Of(new RequestOp { RequestDeleteRange = request }));
+        TxnResponse response = await transactions.DeleteRangeAsync(call.Caller, request, call.ReadFence());
+        DeleteRangeResponse deleted = response.Responses[0].ResponseDeleteRange;
+        deleted.Header = headers.Of(response.Header);
+        return deleted;
     }
 
     /// <summary>Checks the call. Returns the ordinary request that it comes to; null if it takes more.</summary>

@@ -51,13 +51,13 @@ internal sealed class ProbeEndpoint(NodeView view, Limits limits)
     /// <summary>Throws <see cref="ApiException"/> for a parameter that /livez and /readyz do not have.</summary>
     private static bool IsVerbose(HttpContext http) =>
         http.Request.Query.Keys.FirstOrDefault(name => name is not ("verbose" or "exclude")) is { } other
-            ? throw new ApiException(ErrorCode.UnknownParameter, $"this call has no parameter '{other}'")
+            ? throw RequestTarget.UnknownParameter(other, "verbose", "exclude")
             : http.Request.Query.ContainsKey("verbose");
 
     private static bool Excludes(HttpContext http, string name) => http.Request.Query["exclude"].Contains(name);
 
     private static Task WriteTextAsync(HttpContext http, string text) =>
-        ApiResponse.WriteBytesAsync(http, Encoding.UTF8.GetBytes(text), "text/plain");
+        ApiResponse.WriteBytesAsync(http, Encoding.UTF8.GetBytes(text), ApiResponse.TextType);
 
     private static Task WriteJsonAsync(HttpContext http, JsonObject document) =>
         ApiResponse.WriteBytesAsync(http, Encoding.UTF8.GetBytes(document.ToJsonString()), ApiResponse.JsonType);

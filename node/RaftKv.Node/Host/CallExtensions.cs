@@ -24,6 +24,16 @@ internal static class CallExtensions
             is "Watch" or "LeaseKeepAlive" or "Lock" or "Campaign" or "Observe" or "ServerReflectionInfo"
         : call.MayWaitForEver(target);
 
+    /// <summary>
+    /// Whether the call is a write that has no use for If-Match and If-None-Match. etcd's methods decide that themselves.
+    /// </summary>
+    public static bool IsUnconditionalWrite(this Call call, string method, in RequestTarget target) => call switch
+    {
+        Call.Delete => KvParameters.NamesOnlyPrefix(target),
+        Call.None or Call.Put or Call.Login or Call.EtcdKv or Call.EtcdJson or Call.Grpc => false,
+        _ => method is not ("GET" or "HEAD"),
+    };
+
     /// <summary>Whether the call's endpoint reads the query itself. All other calls have no query parameters.</summary>
     public static bool HasParameters(this Call call) =>
         call is Call.Put or Call.Get or Call.Delete or Call.List or Call.Shards or Call.TopKeys or Call.Operations

@@ -169,10 +169,13 @@ internal sealed partial class HttpApi(
     private ValueTask AnswerAsync(HttpContext http, RequestTarget target, Route? route, Call call)
     {
         if (call != Call.None && !call.HasParameters()) target.Parameters([]);
+        if (call.IsUnconditionalWrite(http.Request.Method, target) && KvParameters.RefusalOfConditions(http.Request.Headers) is { } refusal)
+            throw refusal;
         return call switch
         {
             Call.Put => kv.HandleAsync(http, target, KvOperation.Put),
             Call.Get => kv.HandleAsync(http, target, KvOperation.Get),
+            Call.Delete when KvParameters.NamesOnlyPrefix(target) => new(txn.DeletePrefixAsync(http, target)),
             Call.Delete => kv.HandleAsync(http, target, KvOperation.Delete),
             Call.List => new(list.HandleAsync(http, target)),
             Call.Batch => new(batch.HandleAsync(http)),

@@ -12,7 +12,7 @@ internal sealed class EventStream(HttpContext http) : IDisposable
 {
     public const string ContentType = "text/event-stream";
 
-    public JsonBody Body { get; } = new(http, ContentType);
+    public JsonBody Body { get; } = new(http, ContentType + ApiResponse.Charset);
 
     /// <summary>
     /// Answers a watch that cannot begin now with 200 and the event canceled. An EventSource reconnects after the end of a stream, but

@@ -60,6 +60,8 @@ internal sealed class LeaseEndpoint(Leases leases, Renewals renewals, BodyReader
     {
         IReadOnlyDictionary<string, string> query = target.Parameters(["owner", "ownerId"]);
         if (query.Count != 1) throw new ApiException(ErrorCode.BadArgument, "name the user by exactly one of the parameters owner and ownerId");
+        if (LeaseText.ReadFence(http.Request.Headers) is not null)
+            throw new ApiException(ErrorCode.BadArgument, "revoking a user's leases cannot check RaftKv-Fence; revoke each by its ID");
         ulong id = 0;
         if (query.TryGetValue("ownerId", out string? text) && !(ulong.TryParse(text, CultureInfo.InvariantCulture, out id) && id > 0))
             throw new ApiException(ErrorCode.BadArgument, $"ownerId '{text}' is not a positive number; GET /v1/leases shows the ids");

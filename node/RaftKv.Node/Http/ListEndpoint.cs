@@ -26,9 +26,20 @@ internal sealed class ListEndpoint(Lists lists, KvAnswers answers, ClusterIdenti
         cluster.Exchange(http, asked.Revision ?? 0);
         if (http.Request.Method == HttpMethods.Head) asked = asked with { Limit = 1 }; // Only the head is sent, and one key is enough to know it.
         if (asked.Revision is { } revision) asked = asked with { Query = await lists.PinAsync(http.Caller(limits), asked.Query, revision) };
+        if (asked.Cursor is { IsWordForNothing: true } cursor && !await ExistsAsync(http, asked.Query, cursor.Key)) throw cursor.Refusal;
         ListReader list = lists.Open(http.Caller(limits), asked.Query, isPage: !asked.Query.CountOnly && !isStream);
         http.Response.Headers["RaftKv-Consistency"] = asked.Query.IsStale ? "stale" : "linearizable";
         await (asked.Query.CountOnly ? CountAsync(http, list, asked, isStream) : isStream ? StreamAsync(http, list, asked) : PageAsync(http, list, asked));
+    }
+
+    /// <summary>Looks for the key at the list's revision, and with its consistency.</summary>
+    private async Task<bool> ExistsAsync(HttpContext http, KvListQuery query, byte[] key)
+    {
+        ListReader list =
+            lists.Open(http.Caller(limits), query with { Start = key, End = (byte[])[.. key, 0], CountOnly = true }, isPage: false);
+        ulong count = await list.CountAsync();
+        ThrowIfFailed(http, list.Failure);
+        return count > 0;
     }
 
     private async Task CountAsync(HttpContext http, ListReader list, ListParameters asked, bool isStream)

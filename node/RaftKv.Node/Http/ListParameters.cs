@@ -1,4 +1,3 @@
-using System.Buffers.Text;
 using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.Node.Calls;
@@ -9,7 +8,7 @@ namespace RaftKv.Node.Http;
 /// <summary>What a client asks of a list.</summary>
 /// <param name="Limit">The largest number of keys, from 1.</param>
 /// <param name="Revision">At which all shards are shown; 0 for the newest one. Null: each as it is.</param>
-internal sealed record ListParameters(KvListQuery Query, long Limit, ulong? Revision)
+internal sealed record ListParameters(KvListQuery Query, long Limit, ulong? Revision, ListCursor? Cursor)
 {
     private static readonly string[] s_known =
         ["prefix", "start", "end", "limit", "cursor", "keysOnly", "countOnly", "revision", "consistency", "withLeases"];
@@ -20,14 +19,18 @@ internal sealed record ListParameters(KvListQuery Query, long Limit, ulong? Revi
         Dictionary<string, string> parameters = target.EncodedParameters(s_known);
         bool countOnly = ReadFlag(parameters, "countOnly");
         if (countOnly && (parameters.ContainsKey("limit") || parameters.ContainsKey("cursor"))) throw new ApiException(ErrorCode.BadArgument, "countOnly counts all keys; it knows neither limit nor cursor");
-        KvListQuery query = KvListQuery.Of(
-            ReadKey(parameters, "prefix", limits), ReadKey(parameters, "start", limits), ReadKey(parameters, "end", limits), ReadCursor(parameters, limits), ReadFlag(parameters, "keysOnly"), countOnly);
+        (byte[] prefix, byte[] start) = (ReadKey(parameters, "prefix", limits), ReadKey(parameters, "start", limits));
+        (byte[] end, bool keysOnly) = (ReadKey(parameters, "end", limits), ReadFlag(parameters, "keysOnly"));
+        ListCursor? cursor = ListCursor.Read(parameters.GetValueOrDefault("cursor"), QueryAfter(null), limits);
+        KvListQuery query = QueryAfter(cursor?.Key);
         ulong? revision = !parameters.TryGetValue("revision", out string? text) ? null : text == "newest" ? 0 : KvParameters.ReadRevision(parameters);
         bool isStale = KvParameters.ReadConsistency(parameters) == KvConsistency.Stale;
         if (isStale && revision is not null)
             throw new ApiException(ErrorCode.BadArgument, "a stale list shows each replica as it is; it knows no revision");
         query = query with { IsStale = isStale, WantsLeases = ReadFlag(parameters, "withLeases") };
-        return new ListParameters(query, ReadLimit(parameters, isStream ? long.MaxValue : limits.MaxListKeys), revision);
+        return new ListParameters(query, ReadLimit(parameters, isStream ? long.MaxValue : limits.MaxListKeys), revision, cursor);
+
+        KvListQuery QueryAfter(byte[]? key) => KvListQuery.Of(prefix, start, end, key, keysOnly, countOnly);
     }
 
     /// <summary>Any bytes, percent-encoded like a key in a path.</summary>
@@ -36,13 +39,6 @@ internal sealed record ListParameters(KvListQuery Query, long Limit, ulong? Revi
         byte[] key = RequestTarget.DecodePercent(parameters.GetValueOrDefault(name, ""));
         ApiException.ThrowIf(KeyRefusal.OfLength(key.Length, limits, name));
         return key;
-    }
-
-    private static byte[]? ReadCursor(Dictionary<string, string> parameters, Limits limits)
-    {
-        if (!parameters.TryGetValue("cursor", out string? text)) return null;
-        if (Base64Url.IsValid(text) && Base64Url.DecodeFromChars(text) is var key && KeyRefusal.Of(key, limits) is null) return key;
-        throw new ApiException(ErrorCode.BadCursor, $"cursor '{text}' is none that an answer gave");
     }
 
     private static long ReadLimit(Dictionary<string, string> parameters, long most)
@@ -54,10 +50,7 @@ internal sealed record ListParameters(KvListQuery Query, long Limit, ulong? Revi
     public static bool ReadFlag(Dictionary<string, string> parameters, string name) => ReadFlag(name, parameters.GetValueOrDefault(name));
 
     /// <param name="value">The value of the parameter or header, or null if the request lacks it.</param>
-    public static bool ReadFlag(string name, string? value) => value switch
-    {
-        "" or "true" => true,
-        null or "false" => false,
-        var other => throw new ApiException(ErrorCode.BadArgument, $"{name} '{other}' is neither true nor false"),
-    };
+    public static bool ReadFlag(string name, string? value) => value is "" || (value is not null
+        && (Quantity.TryParseBoolean(value)
+            ?? throw new ApiException(ErrorCode.BadArgument, $"{name} '{value}' is neither true nor false")));
 }

@@ -1,4 +1,3 @@
-using System.Globalization;
 using Google.Protobuf;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
@@ -122,8 +121,10 @@ internal sealed class LockEndpoint(Locks locks, BodyReader bodies, Limits limits
     private static TimeSpan ReadWait(IReadOnlyDictionary<string, string> parameters)
     {
         if (!parameters.TryGetValue("wait", out string? text)) return Timeout.InfiniteTimeSpan;
-        bool isNumber = decimal.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out decimal seconds);
-        if (isNumber && seconds <= MaxWaitSeconds) return TimeSpan.FromSeconds((double)seconds);
+        if (Quantity.Millis.TryParseIn(text, Quantity.Second) is <= MaxWaitSeconds and var seconds)
+        {
+            return TimeSpan.FromSeconds((double)seconds);
+        }
         throw new ApiException(ErrorCode.BadArgument, $"wait '{text}' is not a number of seconds from 0 to {MaxWaitSeconds}");
     }
 }

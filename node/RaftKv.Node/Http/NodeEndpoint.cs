@@ -31,7 +31,7 @@ internal sealed class NodeEndpoint(NodeView view, Overviews overviews, Diagnosti
                 ApiResponse.WriteJsonAsync(http, await diagnostics.GroupAsync(http.Caller(limits), shard), debug.DebugGroupJson),
             Call.DebugOptions => ApiResponse.WriteJsonAsync(http, diagnostics.GivenOptions(untimed), debug.DebugOptionsJson),
             Call.DebugFiles => ApiResponse.WriteJsonAsync(http, await diagnostics.FilesAsync(untimed), debug.DebugFilesJson),
-            Call.DebugLog => ApiResponse.WriteBytesAsync(http, diagnostics.RecentLines(untimed), "text/plain; charset=utf-8"),
+            Call.DebugLog => ApiResponse.WriteBytesAsync(http, diagnostics.RecentLines(untimed), ApiResponse.TextType),
             Call.LogLevel => ApiResponse.WriteJsonAsync(http, diagnostics.LogLevelFor(untimed), debug.LogLevelJson),
             Call.SetLogLevel => ApiResponse.WriteJsonAsync(
                 http, await diagnostics.SetLogLevelAsync(untimed, await ReadLevelAsync(http)), debug.LogLevelJson),

@@ -40,6 +40,9 @@ internal sealed class EntityTags
 
     public bool IsAny => _tags.Contains(EntityTagHeaderValue.Any);
 
+    /// <summary>Whether a tag is <c>"*"</c>, which is a mistake for <c>*</c>.</summary>
+    public bool HasQuotedStar => _tags.Any(static tag => tag.Tag == "\"*\"");
+
     /// <summary>Several header lines are one list. Null when there is none. Throws <see cref="ApiException"/>.</summary>
     public static EntityTags? Read(string name, StringValues header)
     {

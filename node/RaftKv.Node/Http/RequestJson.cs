@@ -93,14 +93,15 @@ internal sealed partial class RequestJson : JsonSerializerContext
         if (document is [0x1F, 0x8B, ..]) return "the body is compressed with gzip; send it uncompressed";
         if (document is [0xFF, 0xFE, ..] or [0xFE, 0xFF, ..] or [_, 0, ..] or [0, ..]) return "the body is UTF-16 or UTF-32; send it as UTF-8";
         if (!Utf8.IsValid(document)) return $"the body is not UTF-8, {place}; send it as UTF-8";
-        if (UnknownMemberIn(exception) is { } member) return $"the body has an unknown member '{member}', {place}";
+        if (UnknownMemberIn(exception) is { } member)
+            return $"the body has an unknown member '{member}', {place}{MembersBeside(member, type, exception.Path)}";
         if (exception.InnerException is JsonException) return $"the body is no JSON, {place}";
         if (exception.Message.StartsWith("Duplicate property", StringComparison.Ordinal)) return $"the body has a member twice, {place}";
         return $"the body is not what this call takes, {place}{(KindAt(type, exception.Path) is { } kind ? $": it must be {kind}" : "")}";
     }
 
-    /// <summary>What belongs at a path such as <c>$.operations[0].ttl</c>; null if that is not known.</summary>
-    private static string? KindAt(JsonTypeInfo type, string? path)
+    /// <summary>Returns the type at a path such as <c>$.operations[0].ttl</c>, or null if that is not known.</summary>
+    private static JsonTypeInfo? TypeAt(JsonTypeInfo type, string? path)
     {
         foreach (string step in (path ?? "$").Split('.', '[').Skip(1))
         {
@@ -109,6 +110,22 @@ internal sealed partial class RequestJson : JsonSerializerContext
             type = type.Options.GetTypeInfo(next);
         }
 
+        return type;
+    }
+
+    /// <summary>The path ends with the unknown member, which stands in brackets if its name has special characters.</summary>
+    private static string MembersBeside(string unknown, JsonTypeInfo root, string? path)
+    {
+        string? last = Array.Find([$".{unknown}", $"['{unknown}']"], end => path?.EndsWith(end, StringComparison.Ordinal) == true);
+        if (last is null || TypeAt(root, path![..^last.Length]) is not { } parent) return "";
+        IEnumerable<string> known = parent.Properties.Where(static one => one.Get is not null).Select(static one => one.Name);
+        return $"; the known members are {string.Join(", ", known)}";
+    }
+
+    /// <summary>Says what belongs at a path; null if that is not known.</summary>
+    private static string? KindAt(JsonTypeInfo root, string? path)
+    {
+        if (TypeAt(root, path) is not { } type) return null;
         Type plain = Nullable.GetUnderlyingType(type.Type) ?? type.Type;
         return plain.IsEnum ? null : (Type.GetTypeCode(plain), type.Kind) switch
         {

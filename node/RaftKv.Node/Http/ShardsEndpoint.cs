@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text.Json;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
@@ -42,8 +41,8 @@ internal sealed class ShardsEndpoint(NodeView view, Limits limits)
     private static int WaitSecondsOf(RequestTarget target)
     {
         if (!target.Parameters(["wait"]).TryGetValue("wait", out string? text)) return 0;
-        return int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int seconds) && seconds <= MaxWaitSeconds
-            ? seconds
+        return Quantity.Millis.TryParseWhole(text, Quantity.Second) is <= MaxWaitSeconds and var seconds
+            ? (int)seconds
             : throw new ApiException(ErrorCode.BadArgument, $"wait '{text}' is not a number of seconds from 0 to {MaxWaitSeconds}");
     }
 

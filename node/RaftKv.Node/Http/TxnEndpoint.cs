@@ -1,5 +1,7 @@
+using Google.Protobuf;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Services;
@@ -7,7 +9,7 @@ using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Http;
 
-/// <summary>POST /v1/txn: compare, then, else on any keys, atomic and in one revision.</summary>
+/// <summary>The calls that change several keys atomically, in one revision: POST /v1/txn, and DELETE /v1/kv with a prefix.</summary>
 internal sealed class TxnEndpoint(Transactions transactions, BodyReader bodies, KvAnswers answers, Limits limits)
 {
     /// <summary>Throws <see cref="ApiException"/>.</summary>
@@ -39,5 +41,32 @@ internal sealed class TxnEndpoint(Transactions transactions, BodyReader bodies, 
         body.Json.WriteEndArray();
         body.Json.WriteEndObject();
         await body.FlushAsync();
+    }
+
+    /// <summary>Throws <see cref="ApiException"/>.</summary>
+    public async Task DeletePrefixAsync(HttpContext http, RequestTarget target)
+    {
+        byte[] prefix = ListParameters.ReadKey(target.EncodedParameters([KvParameters.Prefix]), KvParameters.Prefix, limits);
+        if (prefix.Length == 0) throw new ApiException(ErrorCode.KeyEmpty, "the prefix is empty, which would delete every key");
+        if (KvParameters.ReadIdempotencyKey(http.Request.Headers, limits).Key.Length > 0)
+        {
+            throw new ApiException(
+                ErrorCode.BadIdempotencyKey,
+                "a prefix delete cannot honor Idempotency-Key, so a retry would delete newer keys too; omit it");
+        }
+
+        DeleteRangeRequest range = new()
+        {
+            Key = ByteString.CopyFrom(prefix),
+            RangeEnd = ByteString.CopyFrom(EtcdRange.EndOfPrefix(prefix) is { Length: > 0 } end ? end : [0]),
+        };
+        Fence? fence = LeaseText.ReadFence(http.Request.Headers);
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.PrefixDeleteIgnoresFence)) fence = null;
+#endif
+        TxnResponse answer = await transactions.DeleteRangeAsync(http.Caller(limits), range, fence);
+        (long count, ulong revision) = (answer.Responses[0].ResponseDeleteRange.Deleted, (ulong)answer.Header.Revision);
+        http.Response.Headers["RaftKv-Revision"] = $"{revision}";
+        await ApiResponse.WriteJsonAsync(http, new DeleteJson(count > 0, revision, count), ApiJson.Readable.DeleteJson);
     }
 }

@@ -23,8 +23,7 @@ internal sealed record WatchParameters(WatchQuery Query, ulong Start, TimeSpan P
         string? only = parameters.GetValueOrDefault("only");
         if (only is not (null or "put" or "delete")) throw new ApiException(ErrorCode.BadArgument, $"only '{only}' is neither put nor delete");
         string progress = parameters.GetValueOrDefault("progress", "10");
-        if (!KvParameters.TryReadNumber(progress, MaxProgressSeconds, out long seconds))
-            throw KvParameters.NotUpTo(MaxProgressSeconds, seconds, ErrorCode.BadArgument, $"progress '{progress}' is not a number of seconds");
+        long seconds = KvParameters.ReadSeconds("progress", progress, MaxProgressSeconds, ErrorCode.BadArgument);
         WatchQuery query = new(ReadKeys(parameters, limits))
         {
             SkipsPuts = only == "delete",

@@ -64,6 +64,8 @@ internal sealed class WriteCondition
     {
         var (match, noneMatch) = Preconditions.Read(headers);
         if (match is null && noneMatch is null) return s_none;
+        if (match is { HasQuotedStar: true } || noneMatch is { HasQuotedStar: true })
+            throw new ApiException(ErrorCode.BadCondition, "\"*\" is no revision; to mean any value, send * without quotes");
         if (noneMatch is { IsAny: true }) return match is null ? new WriteCondition(KvCondition.Absent, 0) : new WriteCondition(KvCondition.RevisionIs, NoRevision);
         ulong[] unwanted = noneMatch?.Revisions(isStrong: false) ?? [];
         if (match is null or { IsAny: true }) return match is null && unwanted.Length == 0 ? s_none : new WriteCondition(unwanted, isOneOf: false, mustExist: match is not null);

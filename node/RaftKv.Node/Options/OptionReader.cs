@@ -1,12 +1,11 @@
 using System.Globalization;
 using System.Net;
-using System.Text.RegularExpressions;
 using RaftKv.Contracts;
 
 namespace RaftKv.Node.Options;
 
 /// <summary>Reads typed values. A message about a wrong value names its source.</summary>
-internal sealed partial class OptionReader(Dictionary<string, GivenOption> given)
+internal sealed class OptionReader(Dictionary<string, GivenOption> given)
 {
     public const string NoNames = "the list names nothing; name what is allowed, or remove the setting to allow everything";
 
@@ -18,12 +17,8 @@ internal sealed partial class OptionReader(Dictionary<string, GivenOption> given
 
     public OptionException Wrong(OptionName name, string why) => new($"{given[name.Name].Source}: {why}");
 
-    public bool IsTrue(OptionName name) => Text(name) switch
-    {
-        null or "false" => false,
-        "true" => true,
-        var text => throw Wrong(name, $"'{text}' is neither true nor false"),
-    };
+    public bool IsTrue(OptionName name) =>
+        Text(name) is { } text && (Quantity.TryParseBoolean(text) ?? throw Wrong(name, $"'{text}' is neither true nor false"));
 
     /// <summary>Within the bounds of the table.</summary>
     public long? Number(OptionName name) => Number(name, name.Bounds.Min, name.Bounds.Max);
@@ -31,11 +26,14 @@ internal sealed partial class OptionReader(Dictionary<string, GivenOption> given
     public long? Number(OptionName name, long min, long max)
     {
         if (Text(name) is not { } text) return null;
-        var (digits, factor) = name.IsSize ? SplitUnit(text.Trim()) : (text.Trim(), 1);
-        bool isNumber = long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out long number);
-        if (isNumber && number <= max / factor && number * factor >= min) return number * factor;
-        string unit = name.IsSize ? " bytes; it may have the unit KiB, MiB or GiB, but no fraction" : "";
-        throw Wrong(name, $"'{text}' is not a number from {min} to {max}{unit}");
+        (long? read, string hint) = name.ValueName switch
+        {
+            "BYTES" => (Quantity.Bytes.TryParse(text.Trim()), " bytes; it may have a unit, as in 512MiB or 1.5G"),
+            "MS" => (Quantity.Millis.TryParseWhole(text.Trim(), unit: 1), " whole milliseconds; it may have a unit, as in 2s"),
+            "SECONDS" => (Quantity.Millis.TryParseWhole(text.Trim(), Quantity.Second), " whole seconds; it may have a unit, as in 5m"),
+            _ => (long.TryParse(text.Trim(), NumberStyles.None, CultureInfo.InvariantCulture, out long count) ? count : default(long?), ""),
+        };
+        return read >= min && read <= max ? read : throw Wrong(name, $"'{text}' is not a number from {min} to {max}{hint}");
     }
 
     public string[] List(OptionName name) =>
@@ -55,11 +53,7 @@ internal sealed partial class OptionReader(Dictionary<string, GivenOption> given
     public long? Millis(OptionName name, long min, long max)
     {
         if (Text(name) is not { } text) return null;
-        GroupCollection parts = Duration().Match(text.Trim()).Groups;
-        double millis = parts["number"].Captures.Zip(parts["unit"].Captures).Sum(static part =>
-            double.Parse(part.First.Value, CultureInfo.InvariantCulture)
-            * part.Second.Value switch { "ms" => 1, "s" => 1_000, "m" => 60_000, "h" => 3_600_000, _ => 86_400_000 });
-        if (millis >= min && millis <= max) return (long)millis;
+        if (Quantity.Millis.TryParse(text.Trim()) is { } millis && millis >= min && millis <= max) return millis;
         throw Wrong(name, $"'{text}' is not a duration from {min / 1_000}s to {max / 86_400_000}d, such as 30m or 1h30m");
     }
 
@@ -100,16 +94,4 @@ internal sealed partial class OptionReader(Dictionary<string, GivenOption> given
         if (IPAddress.TryParse(host, out IPAddress? address)) return new IPEndPoint(address, port);
         throw Wrong(name, $"'{host}' is no IP address of this machine");
     }
-
-    /// <summary>2MiB is ("2", 1048576).</summary>
-    private static (string Digits, long Factor) SplitUnit(string size) => size.ToUpperInvariant() switch
-    {
-        [.. var digits, 'K', 'I', 'B'] => (digits.TrimEnd(), Limits.Kibi),
-        [.. var digits, 'M', 'I', 'B'] => (digits.TrimEnd(), Limits.Mebi),
-        [.. var digits, 'G', 'I', 'B'] => (digits.TrimEnd(), Limits.Gibi),
-        _ => (size, 1),
-    };
-
-    [GeneratedRegex(@"\A(?:(?<number>[0-9]{1,9}(?:\.[0-9]{1,9})?)(?<unit>ms|s|m|h|d))+\z")]
-    private static partial Regex Duration();
 }

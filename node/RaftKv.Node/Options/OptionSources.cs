@@ -24,6 +24,7 @@ internal static class OptionSources
     {
         // A RootCommand would show the name of the program's file in the help, and users never type that.
         const string About = "RaftKv node: a member of a replicated, sharded key-value store.\n"
+            + "A flag that takes true|false means true without a value. Sizes and times may have units, as in 1.5G or 1m30s.\n"
             + "To start it with etcd's flags, run raftkv-node etcd.\n"
             + $"To probe a running node instead of starting one, put {CheckReady} before the options. "
             + "The probe exits with 0 if the node is ready, otherwise with 1.";
@@ -32,7 +33,11 @@ internal static class OptionSources
         foreach (OptionName name in OptionTable.All.Append(OptionTable.ConfigFile))
         {
             Option<string> flag = new(name.Flag) { Description = $"{name.Description} [{name.Variable}]", HelpName = name.ValueName };
-            if (name == OptionTable.ClientCertAuth) flag.Arity = ArgumentArity.ZeroOrOne; // As in etcd, the flag alone means true.
+            if (name.IsSwitch) flag.Arity = ArgumentArity.ZeroOrOne;
+
+            // An unset variable, as in --lease-reads=$X, must not turn a switch on. For one flag it has always done so.
+            if (name.IsSwitch && name != OptionTable.ClientCertAuth && arguments.Contains($"{name.Flag}="))
+                throw new OptionException($"{name.Flag}: '' is neither true nor false");
             flags.Add(name, flag);
             root.Options.Add(flag);
         }

@@ -29,8 +29,8 @@ internal sealed record OptionName(string Name, string ValueName, string? Default
 
     public bool IsNumber => Bounds != default;
 
-    /// <summary>Its number may have a unit, as in 2MiB.</summary>
-    public bool IsSize => ValueName == "BYTES";
+    /// <summary>Its flag alone means true.</summary>
+    public bool IsSwitch => ValueName == "true|false";
 
     private static string Text(long number) => number.ToString(CultureInfo.InvariantCulture);
 }
@@ -82,8 +82,7 @@ internal static class OptionTable
         "trusted-ca-file", "FILE", "ca.crt in --client-tls-dir", null, "The CAs used to verify client certificates.");
     public static readonly OptionName ClientCertAuth = new(
         "client-cert-auth", "true|false", "false", null,
-        "Require a client certificate even from clients that send a password or token. Health probes are exempt. "
-        + "The flag without a value means true.");
+        "Require a client certificate even from clients that send a password or token. Health probes are exempt.");
     public static readonly OptionName CertLogin = new(
         "cert-login", "true|false", "true", null,
         "Whether a client certificate logs in as the user of its common name. If false, clients need a password or token as well.");

@@ -14,7 +14,8 @@ internal sealed record ProblemJson(
     string Title, int Status, string Detail, string Code, string? Outcome, bool Retryable, long? Limit = null, long? Actual = null,
     ulong? Operation = null);
 
-internal sealed record DeleteJson(bool Deleted, ulong Revision);
+/// <summary>Only a delete by prefix has <c>count</c>.</summary>
+internal sealed record DeleteJson(bool Deleted, ulong Revision, long? Count = null);
 
 /// <summary>The answer to a grant or a renewal. <c>ttl</c> is in seconds.</summary>
 internal sealed record LeaseJson(string Id, long Ttl);

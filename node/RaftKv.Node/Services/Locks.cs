@@ -427,7 +427,9 @@ internal sealed class Locks(
     private async Task<ApiException> HeldByOtherAsync(LockQueue queue) => new(
         ErrorCode.LockHeld,
         LockQueue.KeyIn(await _reads.HolderAsync(queue, Deadline)) is { } holder
-            ? $"the key {ApiException.Show(holder.Key.Span)} holds it"
+            ? $"the key {ApiException.Show(holder.Key.Span)} holds it" + (holder.Key == queue.KeyOf(holder.Lease)
+                ? ""
+                : $", because every key under {ApiException.Show(queue.Prefix.Span)} counts as a contender; give the lock another name")
             : "it was held");
 
     private static ApiException PlaceLost(KeyValue own) =>

@@ -75,6 +75,20 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         return response;
     }
 
+    /// <summary>Deletes a range of keys as one transaction. If the range is too much for one, the refusal names the way out.</summary>
+    public async Task<TxnResponse> DeleteRangeAsync(Caller caller, DeleteRangeRequest range, Fence? fence)
+    {
+        try
+        {
+            return await RunAsync(caller, EtcdTxn.Of(new RequestOp { RequestDeleteRange = range }), fence);
+        }
+        catch (ApiException refusal) when (refusal.Error == ErrorCode.BatchTooLarge || refusal.Error == ErrorCode.SpansShards)
+        {
+            const string Advice = "To delete any number of keys in batches, run 'shardctl del --prefix PREFIX' with a non-empty prefix";
+            throw new ApiException(refusal.Error, $"{refusal.Message.TrimEnd('.')}. {Advice}", refusal.Limit, refusal.Actual);
+        }
+    }
+
     private static bool PaysForReads(Caller caller) => caller.Identity.Usage is { Limits.Reads: > 0 };
 
     private static ResponseHeader HeaderOf(KvResponse answer) => new() { Revision = (long)answer.Revision };

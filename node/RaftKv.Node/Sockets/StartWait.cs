@@ -74,15 +74,17 @@ internal sealed partial class StartWait(NodeOptions options, NodeTls tls, Func<s
         string[] words = Encoding.ASCII.GetString(buffer, 0, length).Split(' ', '?', '&');
         if (words is not [not "PRI" and var method, var path, ..]) return;
 
+        const string Text = "text/plain; charset=utf-8";
         var (status, type, body) = path switch
         {
-            _ when origin is { IsRefusedAsPlain: true } => ("400 Bad Request", "text/plain", Encoding.UTF8.GetBytes(Origin.PlainClientRefusal + "\n")),
-            "/livez" => ("200 OK", "text/plain", "ok\n"u8.ToArray()),
+            _ when origin is { IsRefusedAsPlain: true } =>
+                ("400 Bad Request", Text, Encoding.UTF8.GetBytes(Origin.PlainClientRefusal + "\n")),
+            "/livez" => ("200 OK", Text, "ok\n"u8.ToArray()),
 
             // This is the liveness probe of manifests that are older than etcd's /livez.
             "/health" when words.Contains("serializable=true") =>
                 ("200 OK", "application/json", """{"health":"true","reason":""}"""u8.ToArray()),
-            "/readyz" => ("503 Service Unavailable", "text/plain", Encoding.UTF8.GetBytes($"not ready\n{_reason}\n")),
+            "/readyz" => ("503 Service Unavailable", Text, Encoding.UTF8.GetBytes($"not ready\n{_reason}\n")),
             _ => ("503 Service Unavailable", "application/problem+json", problemOf($"node {options.Name} is {_reason}")),
         };
         string head = $"HTTP/1.1 {status}\r\nContent-Type: {type}\r\nContent-Length: {body.Length}\r\nRaftKv-Node: {options.Name}\r\n"

@@ -15,6 +15,10 @@ internal static class ApiResponse
 {
     public const string JsonType = "application/json";
 
+    /// <summary>Every type below text/ needs this, because Python's requests reads the others as Latin-1.</summary>
+    public const string Charset = "; charset=utf-8";
+    public const string TextType = "text/plain" + Charset;
+
     /// <summary>
     /// No cache may answer in the node's place. It would serve a value as linearizable after another client has replaced it. A client that
     /// wants to save a transfer sends If-None-Match.

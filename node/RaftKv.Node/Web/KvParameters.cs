@@ -16,11 +16,11 @@ internal static class KvParameters
 {
     /// <summary>The path of lists. A key follows it after a slash, or stands in the query under <see cref="Key64"/>.</summary>
     public const string Path = "/v1/kv";
-    public const string Key64 = "key64";
+    public const string Key64 = "key64", Prefix = "prefix";
     private const int MinIdempotencyWindowMillis = 1_000;
     private static readonly string[] s_readParameters = [Key64, "consistency", "revision"];
     private static readonly string[] s_putParameters = [Key64, "ttl", "lease"];
-    private static readonly string[] s_deleteParameters = [Key64];
+    private static readonly string[] s_deleteParameters = [Key64, Prefix];
 
     /// <summary>
     /// The request that target and headers make of a key, without a put's value and without a condition. Throws <see cref="ApiException"/>.
@@ -68,7 +68,16 @@ internal static class KvParameters
     private static ulong ReadTtlMillis(IReadOnlyDictionary<string, string> parameters, Limits limits)
     {
         if (!parameters.TryGetValue("ttl", out string? text)) return 0;
-        return TryReadNumber(text, limits.MaxTtlSeconds, out long seconds) ? (ulong)seconds * 1000 : throw NotUpTo(limits.MaxTtlSeconds, seconds, ErrorCode.BadTtl, $"ttl '{text}' is not a whole number of seconds");
+        return (ulong)ReadSeconds("ttl", text, limits.MaxTtlSeconds, ErrorCode.BadTtl) * 1000;
+    }
+
+    /// <summary>Reads whole seconds from 1, with or without a unit. Throws <see cref="ApiException"/>.</summary>
+    public static long ReadSeconds(string name, string text, long most, ErrorCode error)
+    {
+        long seconds = Quantity.Millis.TryParseWhole(text, Quantity.Second) ?? 0;
+        return seconds >= 1 && seconds <= most
+            ? seconds
+            : throw NotUpTo(most, seconds, error, $"{name} '{text}' is not a whole number of seconds");
     }
 
     /// <summary>
@@ -97,6 +106,17 @@ internal static class KvParameters
         return key;
     }
 
+    /// <summary>Returns the refusal of a write that cannot check the condition in its headers, or null if it has none.</summary>
+    public static ApiException? RefusalOfConditions(IHeaderDictionary headers)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.WritesIgnoreConditions)) return null;
+#endif
+        return (headers.IfMatch.Count > 0 ? "If-Match" : headers.IfNoneMatch.Count > 0 ? "If-None-Match" : null) is { } name
+            ? new(ErrorCode.BadCondition, $"only a put or delete of one key at {Path} takes {name}; a transaction has its own comparisons")
+            : null;
+    }
+
     /// <summary>Throws <see cref="ApiException"/>.</summary>
     public static ulong ReadShard(string text) => ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong id)
         ? id
@@ -113,6 +133,9 @@ internal static class KvParameters
         throw NotUpTo(limits.MaxDeadlineMillis, millis, ErrorCode.BadDeadline, $"RaftKv-Timeout: {text} is not a number of ms");
     }
 
+    /// <summary>Whether a delete names a prefix, and no key.</summary>
+    public static bool NamesOnlyPrefix(in RequestTarget target) => !IsKeyInPath(target) && target.Has(Prefix) && !target.Has(Key64);
+
     private static bool IsKeyInPath(in RequestTarget target) => target.Path.Length > Path.Length;
 
     private static IReadOnlyDictionary<string, string> ReadQuery(in RequestTarget target, KvOperation operation)
@@ -125,6 +148,8 @@ internal static class KvParameters
             _ => throw new ArgumentOutOfRangeException(nameof(operation), operation, "not a call on one key"),
         };
         IReadOnlyDictionary<string, string> parameters = target.Parameters(known);
+        if (parameters.ContainsKey(Prefix))
+            throw new ApiException(ErrorCode.UnknownParameter, $"a delete takes a key or a {Prefix}, but not both");
         if (IsKeyInPath(target) && parameters.ContainsKey(Key64)) throw new ApiException(ErrorCode.BadArgument, $"the key stands in the path and in {Key64}");
         return parameters;
     }

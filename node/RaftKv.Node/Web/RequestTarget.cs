@@ -64,12 +64,15 @@ internal readonly struct RequestTarget
             int equals = part.IndexOf('=', StringComparison.Ordinal);
             string name = TextOf(equals < 0 ? part : part[..equals]);
             if (name == PlusParameter) throw new ApiException(ErrorCode.BadArgument, $"'{part}' is not {FormEncoding}, its only form");
-            if (!known.Contains(name)) throw new ApiException(ErrorCode.UnknownParameter, $"this call has no parameter '{name}'");
+            if (!known.Contains(name)) throw UnknownParameter(name, known);
             if (!parameters.TryAdd(name, equals < 0 ? "" : part[(equals + 1)..])) throw new ApiException(ErrorCode.BadArgument, $"parameter '{name}' is given twice");
         }
 
         return parameters;
     }
+
+    public static ApiException UnknownParameter(string name, params ReadOnlySpan<string> known) => new(
+        ErrorCode.UnknownParameter, $"this call has no parameter '{name}'; it takes {(known.IsEmpty ? "none" : string.Join(", ", known))}");
 
     /// <summary>Whether the query has a parameter of this name. The name must need no encoding.</summary>
     public bool Has(string name) => Query.Length > 0 && Query.Split('&').Any(part => part == name || part.StartsWith(name + "=", StringComparison.Ordinal));

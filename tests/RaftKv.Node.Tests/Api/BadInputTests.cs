@@ -26,7 +26,7 @@ public sealed class BadInputTests(SingleNode single)
     [InlineData("GET", "/v1/kv/a?revision=9223372036854775807", "", 400, "bad-revision", "is above")]
     [InlineData("DELETE", "/v1/kv/a?revision=3", "", 400, "unknown-parameter", "revision")]
     [InlineData("GET", "/v1/kv/a?prefix=a", "", 400, "unknown-parameter", "prefix")]
-    [InlineData("DELETE", "/v1/kv?prefix=a", "", 400, "unknown-parameter", "prefix")]
+    [InlineData("DELETE", "/v1/kv?start=a", "", 400, "unknown-parameter", "start")]
     [InlineData("PUT", "/v1/kv/a?ttl=0", "", 400, "bad-ttl", "ttl")]
     [InlineData("PUT", "/v1/kv/a?ttl=-1", "", 400, "bad-ttl", "ttl")]
     [InlineData("PUT", "/v1/kv/a?ttl=1.5", "", 400, "bad-ttl", "ttl")]

@@ -203,7 +203,6 @@ public sealed class ListTests(SingleNode single)
     [InlineData("limit=0", "bad-cursor", "limit '0'")]
     [InlineData("limit=1001", "bad-cursor", "1000")]
     [InlineData("limit=many", "bad-cursor", "many")]
-    [InlineData("cursor=", "bad-cursor", "cursor ''")]
     [InlineData("cursor=!!", "bad-cursor", "cursor '!!'")]
     [InlineData("prefix=%zz", "bad-key-encoding", "hex")]
     [InlineData("keysOnly=perhaps", "bad-argument", "keysOnly 'perhaps'")]

@@ -1,5 +1,3 @@
-using System.Diagnostics;
-using System.Text.RegularExpressions;
 using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Api;
@@ -27,20 +25,4 @@ public sealed class PlusSignTests(SingleNode single)
     [Fact]
     public async Task Another_value_is_refused() => Assert.Equal(
         "'plus=literal' is not plus=space, its only form", (await Node.AskAsync("GET /v1/kv?plus=literal")).Member("detail"));
-
-    [Theory]
-    [InlineData("javascript", "nodejs", "node", "--input-type=module", "-e")]
-    [InlineData("python", "python3", "python3", "-c")]
-    public async Task The_examples_of_the_manual_find_a_key_with_a_space(string language, string package, params string[] command)
-    {
-        Prerequisites.Program(command[0], package);
-        await Node.PutAsync("New%20York/1");
-        string page = DocumentExamples.Read("docs/reference/http-api.md");
-        string example = Regex.Match(page, $"```{language}\n(.*?)```", RegexOptions.Singleline).Groups[1].Value
-            .Replace(":2379/", $":{Node.ClientPort}/", StringComparison.Ordinal);
-        ProcessStartInfo start = new(command[0], [.. command[1..], example]) { RedirectStandardOutput = true };
-        start.Environment["no_proxy"] = "127.0.0.1";
-        using Process process = Process.Start(start)!;
-        Assert.Equal("New York/1\n", await process.StandardOutput.ReadToEndAsync().WaitAsync(Wait.Limit));
-    }
 }

@@ -102,7 +102,7 @@ public sealed class ClusterTests
         (string, string)[] resuming = [("RaftKv-Timeout", "200"), ("Last-Event-ID", "7")];
         Assert.Equal(503, (await RawHttp.OnceAsync(node.ClientPort, "GET", "/v1/watch?key=a", null, resuming)).Status);
         RawResponse events = await RawHttp.OnceAsync(node.ClientPort, "GET", "/v1/watch?key=a", null, [.. resuming, ("Accept", "text/event-stream")]);
-        Assert.Equal((200, "text/event-stream"), (events.Status, events.Headers["Content-Type"]));
+        Assert.Equal((200, "text/event-stream; charset=utf-8"), (events.Status, events.Headers["Content-Type"]));
         Assert.Matches("^event: canceled\nid: 7\ndata: .*\"no-leader\".*\"resumeAt\":8}\n\n$", events.Text);
         foreach (string method in (string[])["PUT", "GET", "DELETE"])
         {

@@ -51,7 +51,9 @@ public sealed class RefusalTests(OneShard shared)
     [InlineData("DELETE /v1/kv/a", "RaftKv-Fence", "7:%", "bad-key-encoding: ")]
     [InlineData("DELETE /v1/kv/a", "RaftKv-Fence", "7:absent", "fenced: ")]
     [InlineData("GET /v1/leases/7", "RaftKv-Tag", "%", "bad-key-encoding: ")]
-    [InlineData("POST /v1/leases/7/renew", "RaftKv-Background", "yes", "bad-argument: RaftKv-Background 'yes' is neither true nor false")]
+    [InlineData("DELETE /v1/leases?ownerId=7", "RaftKv-Fence", "3:jobs/7", "bad-argument: .*cannot check RaftKv-Fence")]
+    [InlineData(
+        "POST /v1/leases/7/renew", "RaftKv-Background", "maybe", "bad-argument: RaftKv-Background 'maybe' is neither true nor false")]
     public async Task Of_a_header(string line, string header, string value, string refusal) =>
         Expect(refusal, await shared.Node.AskAsync(line, null, (header, value)));
 

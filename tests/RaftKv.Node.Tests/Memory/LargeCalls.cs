@@ -106,6 +106,7 @@ internal static class LargeCalls
         LargeCall.Http("PUT /v1/kv?key64=aG90", body: s_value),
         LargeCall.Http($"DELETE /v1/kv/{s_longName}"),
         LargeCall.Http($"DELETE /v1/kv?key64={s_longName}"),
+        LargeCall.Http($"DELETE /v1/kv?prefix={s_longName}"),
         LargeCall.Http("POST /v1/batch", body: Json(new { operations = Puts("written/") })),
         LargeCall.Http("POST /v1/txn", body: Json(new { then = Puts("written/") })),
         LargeCall.Http("POST /v1/txn", PageBytes,

@@ -130,6 +130,7 @@ internal static class RightsTable
         new(Need.Write, "DELETE /v1/kv/t/w"),
         new(Need.Write, "PUT /v1/kv?key64=dC93", "v"),
         new(Need.Write, "DELETE /v1/kv?key64=dC93"),
+        new(Need.Write, "DELETE /v1/kv?prefix=t/w"),
         new(Need.Write, "POST /v1/batch", "{'operations':[{'op':'put','key':'t/w','value':'v'}]}"),
         new(Need.Write, "POST /v1/txn", "{'then':[{'op':'put','key':'t/w','value':'v'}]}"),
         new(Need.Write, "DeleteRange", "{'key':<t/w>}"),

@@ -157,6 +157,18 @@ public sealed class OptionTests : IDisposable
     }
 
     [Fact]
+    public void Switches_sizes_and_times_are_read_as_people_type_them()
+    {
+        File.WriteAllText(_file, """{ "tick-ms": "0.02s" }""");
+        NodeOptions options = Parse(
+            ["--hold-upgrade", .. s_least, "--config", _file, "--max-value-bytes", "1.5M", "--lease-reads"],
+            new() { ["RAFTKV_GATHER_RENEWALS"] = "TRUE", ["RAFTKV_DIRECT_PATH"] = "False" })!;
+        Assert.Equal((true, true, true, false), (options.HoldsUpgrade, options.LeaseReads, options.GathersRenewals, options.DirectPath));
+        Assert.Equal((20, 3 << 19), (options.TickMillis, options.Limits.MaxValueBytes));
+        Assert.Contains("neither true nor false", Assert.Throws<OptionException>(() => Parse([.. s_least, "--lease-reads="])).Message);
+    }
+
+    [Fact]
     public void An_empty_variable_is_none() => Assert.Equal(50, Parse(s_least, new() { ["RAFTKV_TICK_MS"] = "" })!.TickMillis);
 
     [Fact]
@@ -198,7 +210,9 @@ public sealed class OptionTests : IDisposable
     [InlineData("--min-free-disk-bytes", "-1", "'-1' is not a number from 0 to")]
     [InlineData("--min-free-disk-percent", "100", "'100' is not a number from 0 to 99")]
     [InlineData("--max-connections", "0", "'0' is not a number from 1 to 1000000")]
-    [InlineData("--lease-reads", "yes", "'yes' is neither true nor false")]
+    [InlineData("--lease-reads", "maybe", "'maybe' is neither true nor false")]
+    [InlineData("--token-ttl", "500ms", "'500ms' is not a number from 1 to 2592000 whole seconds")]
+    [InlineData("--token-ttl", "5M", "'5M' is not a number from 1 to 2592000 whole seconds")]
     [InlineData("--election-priority", "11", "'11' is not a number from 0 to 10")]
     [InlineData("--max-inflight-bytes", "67108865", "'67108865' is not a number from 65536 to 67108864")]
     [InlineData("--max-inflight-bytes", "65535", "'65535' is not a number from 65536 to 67108864")]

@@ -24,7 +24,9 @@ internal static class ApiOperations
         Put("PUT /v1/kv/{key}", "put", Key),
         Put("PUT /v1/kv", "putByKey64", Key64),
         Delete("DELETE /v1/kv/{key}", "delete", Key),
-        Delete("DELETE /v1/kv", "deleteByKey64", Key64),
+        Delete(
+            "DELETE /v1/kv", "deleteByKey64", Key64 with { IsRequired = false },
+            Query("prefix", Text, "Deletes [all keys](http-api.md#delete-by-prefix) that start with these bytes, instead of one key.")),
         new("GET /v1/kv", "list", "Lists or counts keys from all shards, in byte order. With `key64`, it reads one key instead.")
         {
             Answers = [Json<ListPage>(), new("application/x-ndjson", typeof(ListItem), typeof(ListEnd)), Bytes],
@@ -32,7 +34,9 @@ internal static class ApiOperations
             [
                 .. OfRange,
                 Query("limit", Positive, $"The most keys to return. For a page, the default and maximum is {Limits.Default.MaxListKeys}."),
-                Query("cursor", Text, "Continues after the page that returned this cursor. Send the other parameters again as well."),
+                Query("cursor", Text,
+                    "Continues after the page that returned this cursor. Send the other parameters again as well. "
+                    + "An empty cursor means the first page."),
                 Query("keysOnly", Flag, "Omits the values, which also saves the node from reading them."),
                 Query("withLeases", Flag, "Adds the field `lease` to each key that is attached to one."),
                 Query("countOnly", Flag, "Returns only the number of keys. You cannot combine it with `limit` or `cursor`."),
@@ -288,8 +292,8 @@ internal static class ApiOperations
             AnswerHeaders = [ETag, .. AfterWrite],
         };
 
-    private static ApiOperation Delete(string line, string id, ApiParameter key) =>
-        Of<DeleteJson>(line, id, "Deletes the key.", [key, .. Conditions, .. OfWrite]) with { AnswerHeaders = AfterWrite };
+    private static ApiOperation Delete(string line, string id, params ApiParameter[] keys) =>
+        Of<DeleteJson>(line, id, "Deletes the key.", [.. keys, .. Conditions, .. OfWrite]) with { AnswerHeaders = AfterWrite };
 
     private static ApiOperation Acquire(string line, string id, string description) =>
         Of<Holder>(line, id, description, LockName, ApiParameters.Contender, Patience, Fence) with

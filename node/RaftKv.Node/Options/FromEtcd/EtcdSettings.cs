@@ -1,3 +1,4 @@
+using RaftKv.Contracts;
 using RaftKv.Contracts.Tls;
 
 namespace RaftKv.Node.Options;
@@ -108,10 +109,10 @@ internal sealed class EtcdSettings
     {
         if (flag.IsSwitch && value.Length > 0)
         {
-            value = value.ToUpperInvariant() switch
+            value = Quantity.TryParseBoolean(value) switch
             {
-                "1" or "T" or "TRUE" or "YES" or "ON" => "true",
-                "0" or "F" or "FALSE" or "NO" or "OFF" => "false",
+                true => "true",
+                false => "false",
                 _ when flag.Treatment == Treatment.Ignored => value,
                 _ => throw new OptionException($"{source}: '{Shown(value)}' is neither true nor false"),
             };

@@ -45,8 +45,7 @@ internal sealed class EtcdTranslation
         TranslateLog();
         TranslateTokens();
         string heartbeat = DigitsOf(Find("heartbeat-interval", "").Text);
-        if (int.TryParse(heartbeat, CultureInfo.InvariantCulture, out int millis) && millis is > 0 and < 50)
-            SetDefault(TickMillis, $"{millis}");
+        if (Quantity.Millis.TryParseWhole(heartbeat.Trim(), unit: 1) is > 0 and < 50 and var millis) SetDefault(TickMillis, $"{millis}");
     }
 
     public Dictionary<string, GivenOption> Options { get; }

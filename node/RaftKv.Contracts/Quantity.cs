@@ -1,0 +1,107 @@
+using System.Globalization;
+using System.Text.RegularExpressions;
+
+namespace RaftKv.Contracts;
+
+/// <summary>
+/// Reads and writes sizes and durations as people type them: <c>1GiB</c>, <c>1.5G</c>, <c>5m</c>, <c>1h30m</c>. All programs share it.
+/// </summary>
+internal sealed partial class Quantity
+{
+    public const long Second = 1_000, Minute = 60 * Second, Day = 24 * 60 * Minute;
+
+    /// <summary>K, M, G and T are powers of 1024, as in the tables of status.</summary>
+    public static readonly Quantity Bytes = new(
+        [("TiB", 1L << 40), ("GiB", 1L << 30), ("MiB", 1L << 20), ("KiB", 1L << 10), ("B", 1)],
+        [
+            ("T", 1L << 40), ("G", 1L << 30), ("M", 1L << 20), ("K", 1L << 10),
+            ("Ti", 1L << 40), ("Gi", 1L << 30), ("Mi", 1L << 20), ("Ki", 1L << 10),
+            ("TB", 1_000_000_000_000), ("GB", 1_000_000_000), ("MB", 1_000_000), ("KB", 1_000),
+        ])
+    { BareUnit = 1 };
+
+    /// <summary>Refuses a capital M, which means minutes to some programs and months to systemd.</summary>
+    public static readonly Quantity Millis = Durations(capitalM: 0);
+
+    /// <summary>Reads a capital M as minutes. It is only for the options that have always done so, which warn of it.</summary>
+    public static readonly Quantity MillisWithMinutes = Durations(Minute);
+
+    /// <summary>Reads a capital M as the longest month.</summary>
+    public static readonly Quantity MillisWithMonths = Durations(31 * Day);
+
+    private readonly (string Name, long Factor)[] _written;
+    private readonly Dictionary<string, long> _factors;
+
+    /// <param name="written">The largest first.</param>
+    private Quantity((string Name, long Factor)[] written, (string Name, long Factor)[] alsoRead)
+    {
+        _written = written;
+        _factors = written.Concat(alsoRead).ToDictionary(StringComparer.OrdinalIgnoreCase);
+    }
+
+    private long? BareUnit { get; init; }
+
+    private long? CapitalM { get; init; }
+
+    /// <summary>Returns null if the text is no word for true or false. The case does not matter.</summary>
+    public static bool? TryParseBoolean(string text) => text.Trim().ToUpperInvariant() switch
+    {
+        "TRUE" or "T" or "1" or "YES" or "ON" => true,
+        "FALSE" or "F" or "0" or "NO" or "OFF" => false,
+        _ => null,
+    };
+
+    /// <summary>
+    /// Returns bytes or milliseconds, without the fraction of one. Null if the text is no such quantity, or does not fit into 63 bits.
+    /// A duration needs its unit.
+    /// </summary>
+    public long? TryParse(string text) =>
+        IsBare(text) ? BareUnit is { } unit ? TryParseWhole(text, unit) : null : (long?)TryParseTerms(text);
+
+    /// <summary>Reads the value of an option that counts in <paramref name="unit"/>, which a bare number therefore means.</summary>
+    public decimal? TryParseIn(string text, long unit) => IsBare(text) ? NumberOf(text) : TryParseTerms(text) / unit;
+
+    /// <summary>Like <see cref="TryParseIn"/>, but it returns null for a value that is no whole number of units.</summary>
+    public long? TryParseWhole(string text, long unit) =>
+        TryParseIn(text, unit) is { } count && decimal.IsInteger(count) ? (long)count : null;
+
+    /// <summary>Exact, in the largest unit that divides it.</summary>
+    public string Format(long value)
+    {
+        var (name, factor) = value == 0 ? _written[^1] : _written.First(unit => value % unit.Factor == 0);
+        return $"{value / factor}{name}";
+    }
+
+    /// <param name="capitalM">What the unit M means; 0 refuses every unit with that letter.</param>
+    private static Quantity Durations(long capitalM) =>
+        new([("d", Day), ("h", 60 * Minute), ("m", Minute), ("s", Second), ("ms", 1)], [("w", 7 * Day), ("min", Minute)])
+        {
+            CapitalM = capitalM,
+        };
+
+    private static bool IsBare(string text) => !text.AsSpan().ContainsAnyExceptInRange('.', '9');
+
+    private static decimal? NumberOf(string text) =>
+        decimal.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out decimal number) && number <= long.MaxValue
+            ? number
+            : null;
+
+    private decimal? TryParseTerms(string text)
+    {
+        Match match = Terms().Match(text);
+        if (!match.Success || (CapitalM == 0 && text.Contains('M', StringComparison.Ordinal))) return null;
+        decimal sum = 0;
+        foreach (var (digits, unit) in match.Groups["number"].Captures.Zip(match.Groups["unit"].Captures))
+        {
+            if (!_factors.TryGetValue(unit.Value, out long factor)) return null;
+            if (unit.Value == "M") factor = CapitalM ?? factor;
+            if (NumberOf(digits.Value) is not { } number || number > (long.MaxValue - sum) / factor) return null;
+            sum += number * factor;
+        }
+
+        return sum;
+    }
+
+    [GeneratedRegex(@"\A(?:(?<number>[0-9.]+)\s*(?<unit>[A-Za-z]+))+\z")]
+    private static partial Regex Terms();
+}
