@@ -25,6 +25,8 @@ internal sealed record MemberJson(
     string Name, bool Answers, string? ClientUrl, string? Release, long? UptimeMillis, long? ResidentBytes, CertificateJson[] Certificates)
 {
     public MemoryPartJson[] Memory { get; init; } = [];
+
+    public double? SyncMillis { get; init; }
 }
 
 /// <param name="Port">clients or peers.</param>
@@ -35,7 +37,16 @@ internal sealed record BackupAgeJson(long AgeMillis);
 /// <summary>The whole cluster, oldest first. All arrays have one length; reads, writes, failures and waits are per second.</summary>
 internal sealed record TrafficJson(
     int StepMillis, DateTimeOffset EndsAt, double?[] Reads, double?[] Writes, double?[] Failures, double?[] P50Millis, double?[] P99Millis,
-    long?[] Bytes, Dictionary<string, double?[]> Waits);
+    long?[] Bytes, Dictionary<string, double?[]> Waits)
+{
+    public double?[] ReadP50Millis { get; init; } = [];
+
+    public double?[] ReadP99Millis { get; init; } = [];
+
+    public double?[] WriteP50Millis { get; init; } = [];
+
+    public double?[] WriteP99Millis { get; init; } = [];
+}
 
 /// <summary>What the node that gathers has learned of one member.</summary>
 /// <param name="IsHeard">It sends heartbeats.</param>
@@ -50,12 +61,23 @@ internal static class OverviewDocuments
 {
     public const int MaxFindings = 50;
 
+    /// <summary>A node's sync time is the mean of this many steps.</summary>
+    private const int SyncSteps = 5;
+
     public static MemberJson MemberOf(Gathered one) => new(
         one.Node.Name, one.Answers, one.Node.ClientUrl, one.Node.Release, one.Summary?.UptimeMillis, one.Summary?.ResidentBytes,
         one.Summary?.Certificates ?? [])
     {
         Memory = one.Summary?.Memory ?? [],
     };
+
+    /// <summary>Returns the mean time of a node's syncs in the steps up to <paramref name="last"/>, or null if it made none.</summary>
+    public static double? SyncMillisOf(TrafficRing node, long last)
+    {
+        TrafficSample[] recent = [.. node.Until(last, SyncSteps).OfType<TrafficSample>()];
+        double syncs = recent.Sum(static one => (double)one.Syncs);
+        return syncs > 0 ? Math.Round(recent.Sum(static one => (double)one.SyncMicros) / syncs) / 1000 : null;
+    }
 
     /// <summary>Tells whether a shard has no leader although every member has answered.</summary>
     public static bool MayBeTransferring(ClusterState state, IReadOnlyList<Gathered> members) =>
@@ -122,11 +144,26 @@ internal static class OverviewDocuments
                 .Select(i => nodes.Select(ring => ring[last - TrafficRing.Steps + 1 + i]).OfType<TrafficSample>().ToArray())
                 .SkipWhile(samples => samples.Length == 0),
         ];
-        long[][] latencies = [.. steps.Select(LatenciesOf)];
+        long[][] all = [.. steps.Select(samples => CountsOf(samples, one => one.Latencies))];
+        long[][] writes = [.. steps.Select(samples => CountsOf(samples, one => one.WriteLatencies))];
+
+        // Releases up to 1.5 do not tell which of their latencies belong to writes.
+        long[][] reads =
+        [
+            .. steps.Select((samples, step) => CountsOf(samples, one => one is { Writes: > 0, WriteLatencies: null } ? null : one.Latencies)
+                .Zip(writes[step], static (both, written) => both - written).ToArray()),
+        ];
         return new TrafficJson(
-            TrafficRing.StepMillis, endsAt, Rate(one => one.Reads), Rate(one => one.Writes), Rate(one => one.Failures),
-            [.. latencies.Select(counts => MillisAt(counts, 0.5))], [.. latencies.Select(counts => MillisAt(counts, 0.99))],
-            [.. steps.Select(samples => samples.Max(one => one.Bytes))], WaitsOf(steps));
+            TrafficRing.StepMillis, endsAt, Rate(one => one.Reads), Rate(one => one.Writes), Rate(one => one.Failures), At(all, 0.5),
+            At(all, 0.99), [.. steps.Select(samples => samples.Max(one => one.Bytes))], WaitsOf(steps))
+        {
+            ReadP50Millis = At(reads, 0.5),
+            ReadP99Millis = At(reads, 0.99),
+            WriteP50Millis = At(writes, 0.5),
+            WriteP99Millis = At(writes, 0.99),
+        };
+
+        static double?[] At(long[][] series, double share) => [.. series.Select(counts => MillisAt(counts, share))];
 
         double?[] Rate(Func<TrafficSample, long> count) =>
             [.. steps.Select(samples => samples.Length == 0 ? (double?)null : samples.Sum(count) * 1000.0 / TrafficRing.StepMillis)];
@@ -149,10 +186,10 @@ internal static class OverviewDocuments
         return sums.ToDictionary(sum => sum.Key, sum => Array.ConvertAll(sum.Value, millis => (double?)millis / TrafficRing.StepMillis));
     }
 
-    private static long[] LatenciesOf(TrafficSample[] samples)
+    private static long[] CountsOf(TrafficSample[] samples, Func<TrafficSample, int[]?> latencies)
     {
         long[] counts = new long[TrafficCounts.Buckets];
-        foreach (int[] pairs in samples.Select(one => one.Latencies).OfType<int[]>())
+        foreach (int[] pairs in samples.Select(latencies).OfType<int[]>())
             for (int i = 0; i + 1 < pairs.Length; i += 2) counts[Math.Clamp(pairs[i], 0, counts.Length - 1)] += pairs[i + 1];
         return counts;
     }

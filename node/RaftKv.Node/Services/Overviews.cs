@@ -93,8 +93,10 @@ internal sealed class Overviews(
         long endedMillisAgo = sampler.NowMillis - ((last + 1) * TrafficRing.StepMillis);
         DateTimeOffset endsAt = DateTimeOffset.FromUnixTimeSeconds((DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() - endedMillisAgo + 500) / 1000);
         Diagnosis diagnosis = new(OverviewDocuments.ConditionOf(controller.State, own.Cluster, members, age));
+        IEnumerable<MemberJson> shown = members.Select(OverviewDocuments.MemberOf)
+            .Select(member => member with { SyncMillis = OverviewDocuments.SyncMillisOf(_rings[member.Name], last) });
         OverviewJson overview = new(
-            own.Node, own.ClusterId, [], 0, [.. members.Select(OverviewDocuments.MemberOf)], age is { } millis ? new BackupAgeJson(millis) : null,
+            own.Node, own.ClusterId, [], 0, [.. shown], age is { } millis ? new BackupAgeJson(millis) : null,
             OverviewDocuments.HistoryOf(_rings.Values, last, endsAt))
         {
             Backups = own.Cluster.Backups ?? [],

@@ -290,6 +290,7 @@ internal sealed class NodeMetrics : IDisposable
     {
         _syncs.Record(elapsed.TotalSeconds);
         _etcdSyncs.Record(elapsed.TotalSeconds);
+        Traffic.AddSync(elapsed);
     }
 
     /// <summary>A member's id as etcdctl shows it.</summary>

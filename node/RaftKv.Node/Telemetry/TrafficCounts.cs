@@ -2,7 +2,7 @@ using System.Numerics;
 
 namespace RaftKv.Node.Telemetry;
 
-/// <summary>Counts the reads and writes of keys by their latency, for the overview.</summary>
+/// <summary>Counts the reads and writes of keys by their latency, and the syncs of the log, for the overview.</summary>
 /// <remarks>
 /// Hot path, on any thread: one atomic addition a request. Bucket 0 ends at 32 µs. Each doubling from there has four buckets, so a bucket is
 /// at most a quarter wider than its start. The last one is open.
@@ -15,7 +15,8 @@ internal sealed class TrafficCounts
 
     private readonly int[] _reads = new int[Buckets];
     private readonly int[] _writes = new int[Buckets];
-    private int _failures;
+    private int _failures, _syncs;
+    private long _syncMicros;
 
     public static int BucketOf(long micros)
     {
@@ -46,18 +47,30 @@ internal sealed class TrafficCounts
         if (status is 429 or >= 500) Interlocked.Increment(ref _failures);
     }
 
+    public void AddSync(TimeSpan elapsed)
+    {
+        Interlocked.Add(ref _syncMicros, elapsed.Ticks / TimeSpan.TicksPerMicrosecond);
+        Interlocked.Increment(ref _syncs);
+    }
+
     /// <summary>What was counted since the last call. One caller at a time.</summary>
     public TrafficSample TakeSample(long? bytes)
     {
         (int reads, int writes) = (0, 0);
-        List<int>? latencies = null;
+        List<int>? latencies = null, ofWrites = null;
         for (int bucket = 0; bucket < Buckets; bucket++)
         {
             (int read, int written) = (Interlocked.Exchange(ref _reads[bucket], 0), Interlocked.Exchange(ref _writes[bucket], 0));
             if (read + written > 0) (latencies ??= []).AddRange(bucket, read + written);
+            if (written > 0) (ofWrites ??= []).AddRange(bucket, written);
             (reads, writes) = (reads + read, writes + written);
         }
 
-        return new TrafficSample(reads, writes, Interlocked.Exchange(ref _failures, 0), latencies?.ToArray(), bytes);
+        return new TrafficSample(reads, writes, Interlocked.Exchange(ref _failures, 0), latencies?.ToArray(), bytes)
+        {
+            WriteLatencies = ofWrites?.ToArray(),
+            Syncs = Interlocked.Exchange(ref _syncs, 0),
+            SyncMicros = Interlocked.Exchange(ref _syncMicros, 0),
+        };
     }
 }

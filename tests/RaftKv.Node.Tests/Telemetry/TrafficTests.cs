@@ -59,6 +59,30 @@ public sealed class TrafficTests
         Assert.InRange(history.P50Millis[0]!.Value, 0.8, 1.25);
         Assert.InRange(history.P99Millis[0]!.Value, 80, 125);
         Assert.Equal([null, null], history.P99Millis[1..]);
+        Assert.InRange(history.ReadP99Millis[0]!.Value, 0.8, 1.25);
+        Assert.InRange(history.WriteP50Millis[0]!.Value, 80, 125);
+    }
+
+    [Fact]
+    public void The_writes_of_an_earlier_release_do_not_count_as_reads()
+    {
+        (TrafficRing old, TrafficCounts counts) = (new(), new());
+        counts.Add(isWrite: true, 200, TimeSpan.FromMilliseconds(100));
+        old.Put(Step, counts.TakeSample(bytes: null) with { WriteLatencies = null });
+        Assert.Equal([null], OverviewDocuments.HistoryOf([old], Step, default).ReadP50Millis);
+    }
+
+    [Fact]
+    public void A_nodes_sync_time_is_the_mean_of_the_last_ten_seconds()
+    {
+        (TrafficRing ring, TrafficCounts counts) = (new(), new());
+        foreach (var (step, millis) in ((long, int)[])[(Step - 5, 900), (Step - 4, 1), (Step, 4)])
+        {
+            counts.AddSync(TimeSpan.FromMilliseconds(millis));
+            ring.Put(step, counts.TakeSample(bytes: null));
+        }
+
+        Assert.Equal((2.5, null), (OverviewDocuments.SyncMillisOf(ring, Step), OverviewDocuments.SyncMillisOf(ring, Step + 5)));
     }
 
     [Fact]

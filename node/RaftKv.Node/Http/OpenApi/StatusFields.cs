@@ -158,7 +158,8 @@ internal static class StatusFields
             new("nodes",
                 "All members, with null for unknown values. `answers` is false if the member sends neither a response nor heartbeats "
                 + "to the node that you contacted. "
-                + "`memory` lists the parts of the member's [memory plan](../operating/memory.md#the-memory-plan)."),
+                + "`memory` lists the parts of the member's [memory plan](../operating/memory.md#the-memory-plan). "
+                + "`syncMillis` is the mean time in which its disk has synced the Raft log during the last ten seconds."),
             new("backup",
                 "The age of the latest [point that you can restore to](../operating/backup.md#check-it), or null if no backup has "
                 + "been reported."),
@@ -185,6 +186,7 @@ internal static class StatusFields
             new("p50Millis, p99Millis",
                 "Latency percentiles for reads and writes combined, measured from a request's arrival at a node until the response. "
                 + "They are accurate to within 25%."),
+            new("readP50Millis, readP99Millis, writeP50Millis, writeP99Millis", "The same for reads alone, and for writes alone."),
             new("bytes", "The approximate size of the data, counting one replica per shard, as known to the controller's leader."),
             new("waits",
                 "The estimated seconds that calls waited per second, across all nodes. This object has one array for each "

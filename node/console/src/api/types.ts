@@ -48,6 +48,7 @@ export interface Member {
     residentBytes: number | null;
     certificates: { port: "clients" | "peers"; expires: string }[] | null;
     memory?: { name: string; plannedBytes: number; usedBytes: number | null; peakBytes: number | null }[];
+    syncMillis?: number | null;
 }
 
 export type Points = (number | null)[];
@@ -57,6 +58,11 @@ export interface History extends Record<"reads" | "writes" | "failures" | "p50Mi
     endsAt: string;
     /** Seconds waited per second, by reason. It is missing if the node has gone back to release 1.4 while this page was open. */
     waits?: Record<string, Points>;
+    /** These four are missing if the node has gone back to release 1.5 while this page was open. */
+    readP50Millis?: Points;
+    readP99Millis?: Points;
+    writeP50Millis?: Points;
+    writeP99Millis?: Points;
 }
 
 export interface BackupDestination {

@@ -19,7 +19,7 @@ test("the overview says that the cluster is healthy, and draws its requests", as
     await sees(page, "4 of 4 answer");
     await sees(page, "None reported");
     await sees(page.getByRole("region", { name: "Size" }), /\d KiB/);
-    assert.equal(await page.locator(".chart:not(.waits) canvas").count(), 3);
+    assert.equal(await page.locator(".chart:not(.waits) canvas").count(), 4);
     await look(page, "overview");
 });
 

@@ -38,10 +38,13 @@ test("the chart says that nothing waits, and then draws each reason in the colou
     const { history } = await pretend(page);
     const flat = (value: number) => Array<number>(60).fill(value);
     for (const series of ["reads", "writes", "failures", "p50Millis", "p99Millis", "bytes"] as const) history[series] = flat(1);
+    Object.assign(history, { readP50Millis: flat(1), readP99Millis: flat(2), writeP50Millis: flat(140), writeP99Millis: flat(180) });
     history.waits = {};
     await page.goto("");
     const chart = chartOn(page);
     await sees(chart, "No call has waited noticeably.");
+    await sees(page.getByRole("region", { name: "Latency of reads" }), "2 ms");
+    await sees(page.getByRole("region", { name: "Latency of writes" }), "140 ms");
     await look(page, "waits-idle");
 
     for (const reason of ["link-full", "reply"]) {

@@ -1,6 +1,6 @@
 import { listNodes } from "../../api/cluster";
 import type { AdminNode, Member, Overview } from "../../api/types";
-import { byName, count, plural, rate, sentence, size } from "../../logic/format";
+import { byName, count, latency, plural, rate, sentence, size } from "../../logic/format";
 import { to } from "../../logic/links";
 import { loadOf } from "../../logic/shards";
 import { nodeStateOf } from "../../logic/words";
@@ -15,6 +15,7 @@ const own: Column<Row>[] = [
     { name: "Node", cell: (row) => <a href={to.node(row.name)}>{row.name}</a> },
     { name: "State", cell: (row) => <Status {...nodeStateOf(row, row.node)} /> },
     { name: "Release", class: "extra", cell: (row) => row.release ?? "–" },
+    { name: "Disk sync", class: "number extra", cell: (row) => latency(row.syncMillis) },
 ];
 
 const fromController: Column<Row>[] = [

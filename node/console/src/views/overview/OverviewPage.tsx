@@ -1,5 +1,5 @@
 import { useMemo } from "preact/hooks";
-import type { History, Overview } from "../../api/types";
+import type { History, Overview, Points } from "../../api/types";
 import { byName, day, duration, latency, rate, size } from "../../logic/format";
 import { to } from "../../logic/links";
 import { verdictOf } from "../../logic/words";
@@ -60,17 +60,6 @@ function Charts({ history }: { history: History }) {
                     { name: "Failed", colour: "--problem", points: history.failures, isAlarm: true },
                 ]}
             />
-            {history.waits && <Waits history={history} times={times} />}
-            <Chart
-                title="Latency"
-                times={times}
-                format={latency}
-                isLogarithmic
-                lines={[
-                    { name: "Median", colour: "--accent", points: history.p50Millis },
-                    { name: "99th percentile", colour: "--second", points: history.p99Millis },
-                ]}
-            />
             <Chart
                 title="Size"
                 times={times}
@@ -78,8 +67,20 @@ function Charts({ history }: { history: History }) {
                 isBytes
                 lines={[{ name: "Stored", colour: "--accent", points: history.bytes }]}
             />
+            <Latency title="Latency of reads" times={times} median={history.readP50Millis} tail={history.readP99Millis} />
+            <Latency title="Latency of writes" times={times} median={history.writeP50Millis} tail={history.writeP99Millis} />
+            {history.waits && <Waits history={history} times={times} />}
         </div>
     );
+}
+
+function Latency({ title, times, median, tail }: { title: string; times: number[]; median: Points | undefined; tail: Points | undefined }) {
+    if (!median || !tail) return null;
+    const lines = [
+        { name: "Median", colour: "--accent", points: median },
+        { name: "99th percentile", colour: "--second", points: tail },
+    ];
+    return <Chart title={title} times={times} format={latency} isLogarithmic lines={lines} />;
 }
 
 function Members({ overview: { nodes } }: { overview: Overview }) {

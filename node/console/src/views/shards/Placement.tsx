@@ -77,15 +77,18 @@ function columnsOf(shown: Shard[], nodes: AdminNode[]): Column<Shard>[] {
     const used = new Set(shown.flatMap((shard) => shard.replicas.map((replica) => replica.node)));
     const columns = nodes
         .filter((node) => nodes.length <= maxWideNodes || used.has(node.name))
-        .sort(byName)
-        .map(({ name }) => ({
+        .sort((a, b) => byName({ name: a.zone ?? "" }, { name: b.zone ?? "" }) || byName(a, b))
+        .map(({ name, zone }, i, all) => ({
             name: `node ${name}`,
             heading: (
-                <a href={to.node(name)} tabIndex={-1}>
-                    {name}
-                </a>
+                <>
+                    <a href={to.node(name)} tabIndex={-1} title={zone === null ? undefined : `Zone ${zone}`}>
+                        {name}
+                    </a>
+                    {zone !== null && <small>{zone}</small>}
+                </>
             ),
-            class: "node",
+            class: zone !== null && zone !== all[i - 1]?.zone ? "node begins-zone" : "node",
             cell: (shard: Shard) => {
                 const replica = shard.replicas.find((replica) => replica.node === name);
                 return replica && <Mark shard={shard} replica={replica} />;
