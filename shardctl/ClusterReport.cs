@@ -31,8 +31,9 @@ internal static class ClusterReport
             await SettledView.AskAsync(() => AskAsync(client, endpoints, cancellation), MayBeSettling, cancellation);
         ClientEndpoint node = answers.First(answer => answer.Status is not null).Endpoint;
         Task<string[]> quotaWarnings = QuotaWarningsAsync(client, node, cancellation);
+        Task<Latencies> latencies = Latencies.AskAsync(client, [node], cancellation);
         StatusOutput status = await WithOperationsAsync(Compose(answers), client, node, cancellation);
-        status = status with { Warnings = status.Warnings.AddRange(await quotaWarnings) };
+        status = status with { Warnings = status.Warnings.AddRange(await quotaWarnings), SlowCalls = (await latencies).SlowCalls };
         if (status.Operations is null) return status;
 
         using RaftKvClient controller = ClusterAccess.Of(client).Connect([node], ControllerTimeout);

@@ -24,6 +24,8 @@ internal sealed class KeyRange
         DefaultValueFactory = _ => "linearizable",
     };
 
+    private Argument<string?>? _prefixArgument;
+
     public Option Consistency => _consistency;
 
     public Option Cursor => _cursor;
@@ -32,6 +34,10 @@ internal sealed class KeyRange
     {
         foreach (Option option in (Option[])[_prefix, _start, _end, _cursor, _consistency]) command.Options.Add(option);
     }
+
+    /// <summary>Lets the command take the prefix as its argument too.</summary>
+    public void AddArgumentTo(Command command) => command.Arguments.Add(
+        _prefixArgument = new("prefix") { Description = $"The same as {_prefix.Name}.", Arity = ArgumentArity.ZeroOrOne });
 
     /// <summary>Throws <see cref="CommandException"/>.</summary>
     public ListQuery Read(ParseResult result)
@@ -46,13 +52,28 @@ internal sealed class KeyRange
         };
         return new ListQuery(Bytes(_prefix), Bytes(_start), Bytes(_end)) { Cursor = cursor, Consistency = consistency };
 
-        byte[] Bytes(Option<string> option) => Encoding.UTF8.GetBytes(result.GetValue(option)!);
+        byte[] Bytes(Option<string> option) => Encoding.UTF8.GetBytes(TextOf(result, option));
     }
 
     /// <summary>The options that were given, as one types them again with another cursor: <c> --prefix users/ --end v</c>.</summary>
     public string Typed(ParseResult result) =>
-        string.Concat(((Option<string>[])[_prefix, _start, _end]).Where(option => result.GetValue(option)!.Length > 0).Select(option => $" {option.Name} {ShellWord.Quote(result.GetValue(option)!)}"))
+        string.Concat(
+            from option in (Option<string>[])[_prefix, _start, _end]
+            let text = TextOf(result, option)
+            where text.Length > 0
+            select $" {option.Name} {ShellWord.Quote(text)}")
         + (result.GetValue(_consistency) == "stale" ? $" {_consistency.Name} stale" : "");
+
+    private string TextOf(ParseResult result, Option<string> option)
+    {
+        if (option != _prefix || _prefixArgument is null || result.GetValue(_prefixArgument) is not { } prefix)
+        {
+            return result.GetValue(option)!;
+        }
+        return result.GetValue(option) is ""
+            ? prefix
+            : throw new CommandException(ExitCode.Usage, $"give a prefix or {option.Name}, but not both");
+    }
 
     private static Option<string> Text(string name, string description) => new(name) { Description = description, HelpName = "TEXT", DefaultValueFactory = _ => "" };
 }

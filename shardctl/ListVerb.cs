@@ -24,6 +24,7 @@ internal static class ListVerb
         Option<bool> countOnly = new("--count-only") { Description = "Print only the total number of matching keys." };
         Command command = new("list", "List keys in byte order, with values and revisions.") { limit, keysOnly, countOnly };
         range.AddTo(command);
+        range.AddArgumentTo(command);
         command.SetAction((result, cancellation) =>
         {
             ListQuery query = range.Read(result) with { KeysOnly = result.GetValue(keysOnly) };

@@ -77,6 +77,9 @@ internal sealed record StatusOutput(
     /// <summary>The controller's advice on a split or a merge, if it has any. It is no warning, because all shards serve.</summary>
     public string? Advice { get; init; }
 
+    /// <summary>It is null while calls are quick. It is no warning, and changes no exit code.</summary>
+    public Cluster.SlowCalls? SlowCalls { get; init; }
+
     internal bool HasTls { get; init; }
 
     /// <summary>Why the user may not see the operations; null if it may.</summary>

@@ -60,6 +60,7 @@ internal static class StatusVerb
             screen.Line($"\nNot asked: {unasked}. Name all nodes in --endpoints or {GlobalOptions.EndpointsVariable} to see them.");
         if (status.Denial is { } denial) screen.Line($"\nOpen operations and the controller's view of the nodes are not shown: {denial}");
         foreach (string warning in status.Warnings) screen.Line($"\nWarning: {warning}", "yellow");
+        if (status.SlowCalls is { } slow) screen.Line($"\n{slow}", "yellow");
         if (status.Advice is { } advice) screen.Line($"\nAdvice: {advice}");
     }
 

@@ -70,6 +70,11 @@ variable "backup" {
     keep       = optional(string, "7d")
   })
   default = null
+
+  validation {
+    condition     = can(regex("^(s3://.+)?$", try(var.backup.s3, "")))
+    error_message = "backup.s3 must have the form s3://BUCKET/PREFIX."
+  }
 }
 
 variable "values" {

@@ -9,6 +9,7 @@ internal sealed record TransferPlanOutput(ulong Shard, string From, string? To);
 /// <summary>What <c>-o json</c> writes for verbs that ask the controller. All but one are documents of the admin API.</summary>
 [JsonSourceGenerationOptions(GenerationMode = JsonSourceGenerationMode.Metadata)]
 [JsonSerializable(typeof(NodeInfos))]
+[JsonSerializable(typeof(Latencies))]
 [JsonSerializable(typeof(ShardInfos))]
 [JsonSerializable(typeof(CheckInfo))]
 [JsonSerializable(typeof(HotKeys))]

@@ -6,9 +6,13 @@ namespace RaftKv.Shardctl.Cluster;
 /// <summary>Shows nodes, shards and keys as the controller sees them.</summary>
 internal static class ClusterTables
 {
-    public static void Draw(Screen screen, NodeInfos list) => screen.Table(
-        ["node", "state", "zone", "controller", "replicas", "leads", "data", "room", "disk", "reads/s", "writes/s", "lag"],
-        [.. list.Nodes.Select(Row)],
+    /// <param name="latencies">Without them the table has no column for sync times.</param>
+    public static void Draw(Screen screen, NodeInfos list, Latencies? latencies) => screen.Table(
+        [
+            "node", "state", "zone", "controller", "replicas", "leads", "data", "room", "disk", "reads/s", "writes/s", "lag",
+            .. latencies is null ? [] : (string[])["sync"],
+        ],
+        [.. list.Nodes.Select(node => Row(node, latencies))],
         "controller", "disk", "data", "zone", "reads/s", "writes/s");
 
     public static void Draw(Screen screen, ShardInfos list) => screen.Table(
@@ -20,11 +24,13 @@ internal static class ClusterTables
         else screen.Table(["key", "hash", "shard", "reads/s", "writes/s", "of shard"], [.. list.Keys.Select(Row)], "hash");
     }
 
-    private static Cell[] Row(NodeInfo node) =>
+    /// <summary>A new leader counts its whole log as the lag of a node that it has not heard, so a silent node's is unknown.</summary>
+    private static Cell[] Row(NodeInfo node, Latencies? latencies) =>
     [
         new(node.Name, "bold"), StateOf(node), node.Zone ?? "-", node.IsController ? "yes" : "no", $"{node.Replicas}", $"{node.Leaders}",
         StatusVerb.Size(node.Bytes), StatusVerb.Size(node.RoomBytes), StatusVerb.Size(node.CapacityBytes),
-        $"{node.ReadsPerSecond}", $"{node.WritesPerSecond}", $"{node.Lag}",
+        $"{node.ReadsPerSecond}", $"{node.WritesPerSecond}", node.Health == "up" ? $"{node.Lag}" : "?",
+        .. latencies is null ? [] : (Cell[])[Latencies.Show(latencies.SyncMillisOf(node.Name))],
     ];
 
     /// <summary>One word for awk: <c>up</c>, <c>draining</c>, <c>down,removing</c>.</summary>

@@ -1,4 +1,6 @@
 using System.CommandLine;
+using System.Text.Json;
+using System.Text.Json.Nodes;
 using RaftKv.Client;
 using RaftKv.Contracts.Admin;
 
@@ -16,7 +18,7 @@ internal static class NodeVerb
     public static Command Create()
     {
         Argument<string> node = Subjects.Node();
-        Command list = new("list", "Show each node's state, zone, disk, replicas, leaders, load and lag.");
+        Command list = new("list", "Show each node's state, zone, disk, replicas, leaders, load, lag, and the time of a disk sync.");
         Command drain = new("drain", "Move all replicas off a node, and stop placing new ones on it.") { node, s_andHigher };
         Command undrain = new("undrain", "Allow a drained node to host replicas again.") { node, s_andHigher };
         Command remove =
@@ -62,6 +64,23 @@ internal static class NodeVerb
         return removal;
     }
 
-    private static async Task ListAsync(Session session) =>
-        session.Show(session.ValueOf(await session.Client.ListNodesAsync()), ClusterJson.Readable.NodeInfos, ClusterTables.Draw);
+    private static async Task ListAsync(Session session)
+    {
+        NodeInfos list = session.ValueOf(await session.Client.ListNodesAsync());
+
+        using NodeClient client = await GlobalOptions.NodeClientOfAsync(session.Line);
+        Latencies latencies = await Latencies.AskAsync(client, session.Endpoints, CancellationToken.None);
+        if (!session.IsJson)
+        {
+            ClusterTables.Draw(session.Screen, list, latencies);
+            return;
+        }
+
+        JsonNode document = JsonSerializer.SerializeToNode(list, ClusterJson.Readable.NodeInfos)!;
+        foreach (var (shown, node) in document["nodes"]!.AsArray().Zip(list.Nodes))
+        {
+            shown!["syncMillis"] = latencies.SyncMillisOf(node.Name);
+        }
+        session.Screen.Line(document.ToJsonString(ClusterJson.Readable.Options));
+    }
 }

@@ -1,4 +1,6 @@
 using System.CommandLine;
+using RaftKv.Client;
+using RaftKv.Contracts.Admin;
 
 namespace RaftKv.Shardctl.Cluster;
 
@@ -10,6 +12,60 @@ internal static class UpgradeVerb
         Change.Verb(
             new Command(
                 "finalize", "Let the cluster use the new release's features. Afterwards, no node can go back. Repeating it does no harm."),
-            (session, isDryRun) => session.Client.FinalizeUpgradeAsync(isDryRun)),
+            FinalizeAsync),
     };
+
+    /// <summary>
+    /// A node of the earlier release would finalize its own release, and report success. So only endpoints with the newest data formats
+    /// get the request. Those check the other nodes themselves.
+    /// </summary>
+    private static async Task<AdminResult<OperationInfo>> FinalizeAsync(Session session, bool isDryRun)
+    {
+        using NodeClient nodes = await GlobalOptions.NodeClientOfAsync(session.Line);
+        List<ClientEndpoint> judges = [];
+        foreach (var (endpoint, answer) in session.Endpoints.Select(endpoint => (endpoint, MembersAsync(nodes, endpoint))).ToArray())
+        {
+            if (await answer is not { } members || members.FirstOrDefault(static member => member.IsSelf) is not { } self) continue;
+            if (ObjectionTo(self, members) is { } objection)
+                throw new CommandException(ExitCode.Unhealthy, $"upgrade finalize: {objection}; upgrade all nodes first");
+            judges.Add(endpoint);
+        }
+
+        if (judges.Count == 0)
+        {
+            _ = session.ValueOf(await session.Client.ListNodesAsync()); // Its failure has the right words.
+            throw new CommandException(ExitCode.Unhealthy, "upgrade finalize: no endpoint has told its release; try again");
+        }
+
+        using RaftKvClient client = KeyArgument.Connect(session.Line, judges);
+        return await client.FinalizeUpgradeAsync(isDryRun);
+    }
+
+    private static string? ObjectionTo(NodeMember judge, IReadOnlyList<NodeMember> members)
+    {
+        Version formats = FormatsOf(judge.Release);
+        if (members.FirstOrDefault(member => FormatsOf(member.Release) > formats) is { } newer)
+            return $"{judge.Name} runs an earlier release than {newer.Name}, which has {newer.Release}";
+        bool isEarlier = formats < FormatsOf(typeof(UpgradeVerb).Assembly.GetName().Version!.ToString());
+        return isEarlier && members.FirstOrDefault(static member => member.Release is null) is { } unknown
+            ? $"{judge.Name} runs an earlier release than shardctl, and does not know that of {unknown.Name}"
+            : null;
+    }
+
+    private static async Task<IReadOnlyList<NodeMember>?> MembersAsync(NodeClient client, ClientEndpoint endpoint)
+    {
+        try
+        {
+            return (await client.NodesAsync(endpoint)).Nodes;
+        }
+        catch (NodeUnreachableException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Returns the first release with the data formats of this one. Release 1.6 has those of 1.5.</summary>
+    private static Version FormatsOf(string? named) => !Version.TryParse(named, out Version? release) ? new(0, 0)
+        : release is { Major: 1, Minor: 6 } ? new(1, 5)
+        : new(release.Major, release.Minor);
 }

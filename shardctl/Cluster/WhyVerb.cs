@@ -30,7 +30,7 @@ internal static class WhyVerb
 
     private static void Draw(Screen screen, NodeInfo node)
     {
-        ClusterTables.Draw(screen, new NodeInfos([node]));
+        ClusterTables.Draw(screen, new NodeInfos([node]), latencies: null);
         DrawReasons(screen, node.Why);
     }
 

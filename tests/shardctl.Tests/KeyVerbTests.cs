@@ -120,7 +120,7 @@ public sealed class KeyVerbTests
     public async Task Put_sends_a_ttl_and_get_says_in_json_what_is_left_of_it()
     {
         await using FakeNode node = new(Value with { Headers = [.. Value.Headers, ("RaftKv-Ttl", "299")] });
-        Assert.Equal(0, (await Shardctl.RunAsync("put", "k", "v", "--ttl", "300", "--endpoints", node.Endpoint.ToString())).ExitCode);
+        Assert.Equal(0, (await Shardctl.RunAsync("put", "k", "v", "--ttl", "5m", "--endpoints", node.Endpoint.ToString())).ExitCode);
         Assert.EndsWith("&ttl=300", node.Requests.Single().Target, StringComparison.Ordinal);
         Assert.Contains("\"version\": 2,\n  \"ttl\": 299,\n", (await Shardctl.RunAsync("get", "k", "-o", "json", "--endpoints", node.Endpoint.ToString())).Out, StringComparison.Ordinal);
     }
@@ -332,13 +332,26 @@ public sealed class KeyVerbTests
     [InlineData("--consistency some: must be linearizable, lease or stale", "get", "k", "--consistency", "some")]
     [InlineData("--limit 0: must be from 1", "list", "--limit", "0")]
     [InlineData("--limit x: must be a whole number", "list", "--limit", "x")]
-    [InlineData("Unrecognized command or argument 'k'", "list", "k")]
+    [InlineData("give a prefix or --prefix, but not both", "list", "k", "--prefix", "l")]
+    [InlineData("--keys-only=maybe: must be true or false", "list", "--keys-only=maybe")]
+    [InlineData("Did you mean 'put'?", "set", "k", "v")]
+    [InlineData("--ttl 500ms: must be a whole number of seconds", "put", "k", "v", "--ttl", "500ms")]
+    [InlineData("--ttl 5M: must be a whole number of seconds", "put", "k", "v", "--ttl", "5M")]
+    [InlineData("--wait 5M: must be a number of seconds", "lock", "k", "--wait", "5M", "--", "true")]
     [InlineData("--if-revision x: must be a revision", "put", "k", "v", "--if-revision", "x")]
     [InlineData("--ttl 0: must be a whole number of seconds, from 1", "put", "k", "v", "--ttl", "0")]
     [InlineData("--ttl -1: must be a whole number of seconds, from 1", "put", "k", "v", "--ttl", "-1")]
     [InlineData("exclude each other", "put", "k", "v", "--if-absent", "--if-revision", "1")]
     [InlineData("playground does not know --endpoints", "--endpoints", "a:1", "playground")]
     public async Task A_wrong_command_line_ends_with_2(string text, params string[] arguments) => Shardctl.Complained(await Shardctl.RunAsync(arguments), ExitCode.Usage, text);
+
+    [Fact]
+    public async Task List_takes_its_prefix_as_an_argument()
+    {
+        await using FakeNode node = new(new FakeReply(200, """{"count":3}"""));
+        Assert.Equal("3\n", (await Shardctl.RunAsync("list", "users", "--count-only=yes", "--endpoints", node.Endpoint.ToString())).Out);
+        Assert.Contains("prefix=users", node.Requests.Single().Target, StringComparison.Ordinal);
+    }
 
     [Fact]
     public async Task Help_is_no_failure_but_no_command_is()

@@ -49,8 +49,11 @@ public sealed partial class ReadmeTests
         // The status would lack some members while the scheduler moves a leader.
         await RunAsync(cluster, ["bin/shardctl", "config", "set", "balance=off"]);
         await cluster.SettledAsync();
-        using JsonDocument printed = JsonDocument.Parse((await Shardctl.RunAsync("status", "-o", "json", "--endpoints", EndpointsOf(cluster))).Out);
-        Assert.Equal(DocumentExamples.ShapeBelow(ClusterPage, "#### `status -o json`"), DocumentExamples.ShapeOf(printed.RootElement));
+        JsonElement printed = JsonElement.Parse((await Shardctl.RunAsync("status", "-o", "json", "--endpoints", EndpointsOf(cluster))).Out);
+
+        // On a busy machine, calls are slow.
+        string shape = DocumentExamples.ShapeOf(printed).Replace("{p99Millis:value,largestWait:value}", "value", StringComparison.Ordinal);
+        Assert.Equal(DocumentExamples.ShapeBelow(ClusterPage, "#### `status -o json`"), shape);
     }
 
     [Fact]
@@ -148,6 +151,7 @@ public sealed partial class ReadmeTests
     /// </summary>
     private static string Mask(string printed)
     {
+        printed = Regex.Replace(printed, "\n\nCalls are slow: .*", "");
         string masked = Volatile().Replace(ClusterIdentity().Replace(printed, "#"), "$1#");
         return TableOfCluster().IsMatch(printed) ? Lag().Replace(Spaces().Replace(Figures().Replace(masked, "#"), " "), " #") : masked;
     }

@@ -160,7 +160,7 @@ public sealed class StatusVerbTests
         Assert.Equal(
             [
                 "clusterId", "healthy", "problems", "nodes", "shards", "warnings", "operations", "sequence", "authEnabled", "backups",
-                "faultTolerance", "advice"
+                "faultTolerance", "advice", "slowCalls"
             ],
             Names(document.RootElement));
         Assert.Equal(["name", "id", "state", "clientUrl", "peerAddress", "uptimeMillis", "leads", "replicas", "fileBytes", "logBytes", "release"], Names(document.RootElement.GetProperty("nodes")[1]));

@@ -176,6 +176,7 @@ public sealed class UpgradeTests
         await RestartAsync(n1, NodeUnderTest.Program);
         RawResponse early = await n1.AskAsync("POST /v1/admin/upgrade/finalize", "{}");
         if (isHeld) Assert.Contains("not known to run the new release: n", early.Text, StringComparison.Ordinal);
+        if (isHeld) Assert.EndsWith("upgrade all nodes first\nexit 5", await MergeTests.TypeAsync(cluster.Nodes[1], "upgrade finalize"));
         foreach (NodeUnderTest node in cluster.Nodes[1..]) await RestartAsync(node, NodeUnderTest.Program);
         await ShardctlAsync(n1, "shard", "split", "1", "--wait");
         await ShardctlAsync(n1, "backup", "save", backups);

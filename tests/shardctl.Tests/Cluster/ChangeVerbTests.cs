@@ -1,4 +1,5 @@
 using System.Text;
+using System.Text.Json;
 using RaftKv.Contracts.Admin;
 using RaftKv.Shardctl.Cluster;
 
@@ -100,6 +101,27 @@ public sealed class ChangeVerbTests
         Shardctl.Complained(await RunAsync("node list", old), ExitCode.Unhealthy, "runs a release without the controller");
         Shardctl.Complained(await RunAsync("upgrade finalize", old), ExitCode.Unhealthy, "runs a release without --hold-upgrade");
         Shardctl.Complained(await RunAsync("node list", odd), ExitCode.CannotConnect, "something else than RaftKv would");
+    }
+
+    [Theory]
+    [InlineData("1.4.0", "1.6.0", false)]
+    [InlineData("1.3.0", "1.4.0", false)]
+    [InlineData("1.6.0", "1.4.0", true)]
+    [InlineData("1.4.0", "1.4.0", true)]
+    [InlineData("1.5.0", "1.6.0", true)]
+    [InlineData("1.4.0", null, false)]
+    [InlineData("1.6.0", null, true)]
+    public async Task Only_a_node_with_the_newest_formats_is_asked_to_finalize(string own, string? other, bool isAsked)
+    {
+        string members = $$"""
+            {"nodes":[{"name":"n1","id":"1","peerAddress":"a:1","clientUrl":null,"bootId":null,"isSelf":true,"release":"{{own}}"},
+                {"name":"n2","id":"2","peerAddress":"b:1","clientUrl":null,"bootId":null,"isSelf":false,
+                "release":{{JsonSerializer.Serialize(other)}} }]}
+            """;
+        await using FakeNode node = new(request => request.Method == "POST" ? Reply(Done) : new FakeReply(200, members));
+        Shardctl.Ended ended = await RunAsync("upgrade finalize", node);
+        if (isAsked) Assert.Equal(ExitCode.Ok, ended.ExitCode);
+        else Shardctl.Complained(ended, ExitCode.Unhealthy, "n1 runs an earlier release than");
     }
 
     [Fact]
