@@ -13,7 +13,7 @@ export DOTNET_NOLOGO = 1
 export DOTNET_CLI_TELEMETRY_OPTOUT = 1
 
 .DEFAULT_GOAL := help
-.PHONY: help build up test-quick test test-long stress faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak bad-days failover changes kill-table microbench console console-test dist dist-test image release deploy-test audit fmt clean
+.PHONY: help build up test-quick test test-long stress faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen-quick jepsen jepsen-all soak bad-days failover changes kill-table microbench console console-test dist dist-test image release deploy-test audit fmt clean
 
 ### Everyday work
 
@@ -30,6 +30,11 @@ up: ## Build and run three nodes in the foreground
 
 build: ## Build everything in Release mode; the programs are in bin/
 	@build/build.sh all
+
+jepsen-quick: ## Inject faults into real nodes for one minute, check every response, and write a report; SEED=n repeats a run
+	@tests/deps.sh run
+	@build/build.sh harness
+	@exec bin/jepsen-style run jepsen-style/plans/one-minute.json --seed $(or $(SEED),$$(($$$$ % 100000 + 1)))
 
 test-quick: ## Build and run the tests that start no nodes, and the simulations; installs no tools
 	@tests/run.sh --quick

@@ -2,6 +2,7 @@
 # Builds RaftKv and links its programs into bin/.
 #
 #   build/build.sh programs   raftkv-node and shardctl, as fast as possible: what make up starts
+#   build/build.sh harness    raftkv-node and jepsen-style, likewise
 #   build/build.sh all        the whole solution, with every check of the compiler
 #   build/build.sh release    the native raftkv-node of a release; prints its file. make bench measures it, and make test-long tests it
 #   build/build.sh release-shardctl   the same for shardctl, which the benches of backups measure
@@ -15,28 +16,39 @@ export DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
 # times as long as starting the nodes.
 sources() { find node shardctl build/programs.slnf Directory.* global.json -type f -printf '%p %s %T@\n' | LC_ALL=C sort; }
 
-link() { ln -sfn "../artifacts/bin/$1" "bin/$2"; }
+link() { mkdir -p bin && ln -sfn "../artifacts/bin/$1" "bin/$2"; }
 
 link_programs() {
-  mkdir -p bin
   link RaftKv.Node/release/RaftKv.Node raftkv-node
   link shardctl/release/shardctl shardctl
 }
 
-programs() {
-  local now options=(--configuration Release --verbosity minimal)
-  now=$(sources)
-  if [ -x bin/raftkv-node ] && [ -x bin/shardctl ] && [ "$now" = "$(cat "$stamp" 2>/dev/null)" ]; then return; fi
+# quickly SOLUTION_FILTER NAMES
+quickly() {
+  local options=(--configuration Release --verbosity minimal)
   # Analyzers and documentation files take half of a first build. In a tree that was built with them they stay: leaving
   # them out would make the next full build compile everything again.
   if [ ! -e artifacts/obj/RaftKv.Raft/release/RaftKv.Raft.xml ]; then
     options+=(--property:RunAnalyzers=false --property:GenerateDocumentationFile=false)
-    echo "Building raftkv-node and shardctl; this first time takes about a minute."
+    echo "Building $2; this first time takes about a minute."
   fi
   # The compiler lives too briefly to win back what profiling itself costs.
-  DOTNET_TieredPGO=0 dotnet build build/programs.slnf "${options[@]}"
+  DOTNET_TieredPGO=0 dotnet build "$1" "${options[@]}"
+}
+
+programs() {
+  local now
+  now=$(sources)
+  if [ -x bin/raftkv-node ] && [ -x bin/shardctl ] && [ "$now" = "$(cat "$stamp" 2>/dev/null)" ]; then return; fi
+  quickly build/programs.slnf "raftkv-node and shardctl"
   link_programs
   echo "$now" >"$stamp"
+}
+
+harness() {
+  quickly build/harness.slnf "raftkv-node and jepsen-style"
+  link RaftKv.Node/release/RaftKv.Node raftkv-node
+  link RaftKv.Harness/release/jepsen-style jepsen-style
 }
 
 all() {
@@ -57,8 +69,8 @@ release() {
 }
 
 case "${1:-}" in
-  programs | all) "$1" ;;
+  programs | harness | all) "$1" ;;
   release) release node/RaftKv.Node ;;
   release-shardctl) release shardctl ;;
-  *) echo "usage: build/build.sh programs|all|release|release-shardctl" >&2; exit 2 ;;
+  *) echo "usage: build/build.sh programs|harness|all|release|release-shardctl" >&2; exit 2 ;;
 esac

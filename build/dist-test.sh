@@ -93,7 +93,8 @@ archive() {
     expect "$version" "$root/bin/jepsen-style" --version &&
     expect revision "$root/bin/shardctl" put greeting hello &&
     expect hello "$root/bin/shardctl" get greeting &&
-    expect VALID env -i PATH=/usr/bin:/bin "$root/bin/jepsen-style" run register --faults kill --time 15s --out "$place/out" &&
+    expect VALID env -i PATH=/usr/bin:/bin "$root/bin/jepsen-style" run "$root/plans/one-minute.json" \
+      --faults kill --time 15s --out "$place/out" &&
     expect 'raftkv-node: libssl is missing: install ' without_libssl "$root/bin/raftkv-node" --name n1 --data-dir "$place/none"
 }
 

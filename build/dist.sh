@@ -54,6 +54,7 @@ archive() {
   for program in raftkv-node shardctl jepsen-style; do ln -s "../lib/$program" "$root/bin/$program"; done
   cp LICENSE deploy/raftkv-{node,backup}.service "$root"
   cp --recursive --parents CHANGELOG.md docs deploy/monitoring/{alerts.yml,*.json} "$root" # Messages and alerts cite these paths.
+  cp --recursive jepsen-style/plans "$root"
   cp deploy/archive-readme.txt "$root/README.txt"
   notices "$platform" >"$root/third-party-notices.txt"
   chmod --recursive u=rwX,go=rX "$root"

@@ -51,7 +51,7 @@ assemble_programs() {
   local root=$work/programs/opt/raftkv
   mkdir -p "$root"
   tar --extract --gzip --no-same-owner --file "$archive" --directory "$root" --strip-components 1
-  rm -rf "${root:?}"/{{bin,lib}/jepsen-style,*.service,README.txt,CHANGELOG.md,docs,deploy}
+  rm -rf "${root:?}"/{{bin,lib}/jepsen-style,*.service,README.txt,CHANGELOG.md,docs,deploy,plans}
   pack "$work/context/raftkv.tar" "$work/programs" --create --owner=0 --group=0 .
 }
 

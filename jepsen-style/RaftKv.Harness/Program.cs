@@ -26,6 +26,13 @@ internal static class Program
             return ExitCode.Usage;
         });
 
+        IEnumerable<Option<bool>> switches = root.Parse(arguments).CommandResult.Command.Options.OfType<Option<bool>>();
+        if (Switches.Normalize(arguments, switches.Select(static option => option.Name)) is { } complaint)
+        {
+            screen.Complain(complaint);
+            return ExitCode.Usage;
+        }
+
         ParseResult parsed = root.Parse(arguments);
         if (parsed.Errors.Count > 0)
         {

@@ -36,7 +36,7 @@ public sealed class HistoryFileTests : IDisposable
     public async Task A_plan_or_history_has_one_sequence_only_if_it_says_so(string member, bool hasOneSequence)
     {
         File.WriteAllText(_path, $$"""{"workload":"bank"{{member}}}""");
-        Assert.Equal(hasOneSequence, RunPlan.Read(_path).HasOneSequence);
+        Assert.Equal(hasOneSequence, PlanFile.Read(_path).Plan.HasOneSequence);
 
         File.WriteAllLines(_path, [$$"""{"format":"raftkv-history","version":1,"workload":"bank"{{member}}}""", """{"calls":0}"""]);
         Assert.Equal(hasOneSequence, (await JepsenStyle.RunAsync("check", _path)).Output.Contains("sequence", StringComparison.Ordinal));

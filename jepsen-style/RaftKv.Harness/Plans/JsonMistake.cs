@@ -15,5 +15,8 @@ internal static class JsonMistake
     }
 
     /// <summary>Adds the place in a file that is one document.</summary>
-    public static string Describe(string file, JsonException mistake) => FormattableString.Invariant($"{file}: line {(mistake.LineNumber ?? 0) + 1}, byte {mistake.BytePositionInLine ?? 0}: {Describe(mistake)}");
+    public static string Describe(string file, JsonException mistake) => $"{PlaceIn(file, mistake)}: {Describe(mistake)}";
+
+    public static string PlaceIn(string file, JsonException mistake) =>
+        FormattableString.Invariant($"{file}: line {(mistake.LineNumber ?? 0) + 1}, byte {mistake.BytePositionInLine ?? 0}");
 }

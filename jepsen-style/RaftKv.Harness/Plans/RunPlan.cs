@@ -1,5 +1,4 @@
 using System.Collections.Immutable;
-using System.Text.Json;
 using System.Text.Json.Serialization;
 
 namespace RaftKv.Harness.Plans;
@@ -28,6 +27,7 @@ internal sealed record RunPlan(
 {
     public const string SharedRevisions = "cluster";
     public const string OwnRevisions = "shard";
+    public const string NoFaults = "none";
     public const int MaxNodes = 9;
     public const int MaxShards = 256;
     public const int MaxConcurrency = 1_000;
@@ -39,22 +39,9 @@ internal sealed record RunPlan(
     /// <summary>A plan for a cluster as new nodes make it.</summary>
     public static RunPlan Of(string workload) => new RunPlan(workload, Revisions: SharedRevisions).Complete();
 
-    /// <summary>Reads a plan file. Throws <see cref="CommandException"/> that names what is wrong.</summary>
-    public static RunPlan Read(string path)
-    {
-        try
-        {
-            return JsonSerializer.Deserialize(File.ReadAllBytes(path), PlanJson.Default.RunPlan)?.Complete() ?? throw new CommandException(ExitCode.Usage, $"{path}: null is no plan");
-        }
-        catch (JsonException mistake)
-        {
-            throw new CommandException(ExitCode.Usage, JsonMistake.Describe(path, mistake));
-        }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
-        {
-            throw new CommandException(ExitCode.Usage, $"{path}: {exception.Message}");
-        }
-    }
+    /// <summary>Reads the value of <c>--faults</c>.</summary>
+    public static ImmutableArray<string> FaultsIn(string names) =>
+        [.. names.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries).Except([NoFaults])];
 
     public string? ZoneOf(int node) => Zones == 0 ? null : $"z{(node % Zones) + 1}";
 
@@ -94,6 +81,6 @@ internal sealed record RunPlan(
     }
 }
 
-[JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, UnmappedMemberHandling = JsonUnmappedMemberHandling.Disallow, WriteIndented = true, ReadCommentHandling = JsonCommentHandling.Skip, AllowTrailingCommas = true, RespectRequiredConstructorParameters = true)]
+[JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, RespectRequiredConstructorParameters = true)]
 [JsonSerializable(typeof(RunPlan))]
 internal sealed partial class PlanJson : JsonSerializerContext;

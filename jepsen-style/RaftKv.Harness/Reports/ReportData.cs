@@ -143,13 +143,14 @@ internal sealed record LeaderRow(double At, ulong Shard, string Leader, ulong Te
 
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, WriteIndented = true)]
 [JsonSerializable(typeof(ReportData))]
+[JsonSerializable(typeof(IReadOnlyDictionary<string, string>), TypeInfoPropertyName = "Claims")]
 internal sealed partial class ReportJson : JsonSerializerContext;
 
 /// <summary>Writes report.json and report.html into a run's directory.</summary>
 internal static class ReportFiles
 {
     private const string Template = "report.html";
-    private const string Placeholder = "/*DATA*/null";
+    private const string Placeholder = "/*DATA*/null", ClaimsPlaceholder = "/*CLAIMS*/null";
 
     public static void Write(RunResult result, string directory)
     {
@@ -163,6 +164,9 @@ internal static class ReportFiles
     {
         using Stream stream = typeof(ReportFiles).Assembly.GetManifestResourceStream(Template)!;
         using StreamReader reader = new(stream);
-        return reader.ReadToEnd().Replace(Placeholder, json, StringComparison.Ordinal);
+        return reader.ReadToEnd()
+            .Replace(
+                ClaimsPlaceholder, JsonSerializer.Serialize(CheckerClaims.ByChecker, ReportJson.Default.Claims), StringComparison.Ordinal)
+            .Replace(Placeholder, json, StringComparison.Ordinal);
     }
 }

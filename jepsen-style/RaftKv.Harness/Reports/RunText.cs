@@ -14,7 +14,7 @@ internal static class RunText
         screen.Line();
         if (result.Faults.Count > 0)
         {
-            screen.Table(["fault", "from", "to", "target", "bit", "evidence"], [.. result.Faults.Select(Row)], "to");
+            screen.Table(["fault", "from", "to", "target", "took effect", "evidence"], [.. result.Faults.Select(Row)], "to");
             screen.Line();
         }
 
@@ -24,13 +24,14 @@ internal static class RunText
         screen.Line(Sentence(result), result.Verdict switch { RunVerdict.Valid => "bold green", RunVerdict.Invalid => "bold red", _ => "bold yellow" });
         foreach (string reason in result.Reasons) screen.Line($"  {reason}");
         screen.Line($"history, node logs and report: {directory}");
+        screen.Line($"open in a browser: {new Uri(Path.Combine(directory, "report.html")).AbsoluteUri}");
         if (result.Verdict != RunVerdict.Valid) screen.Line($"what a node's disk held in the end: shardctl inspect {Path.Combine(directory, "n1", "data")}");
         screen.Line($"again: {result.Plan.CommandLine()}");
     }
 
     public static void ShowChecks(Screen screen, IReadOnlyList<CheckVerdict> checks, bool isInDetail)
     {
-        screen.Table(["checker", "verdict", "looked at"], [.. checks.Select(Row)]);
+        screen.Table(["checker", "verdict", "items checked"], [.. checks.Select(Row)]);
         screen.Line();
         foreach (CheckVerdict check in checks.Where(check => check.Finding is not null)) ShowFinding(screen, check.Finding!, isInDetail);
     }

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
+using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
 using RaftKv.Harness.Changes;
 using RaftKv.Harness.Cluster;
@@ -19,14 +20,17 @@ internal static class ChangesVerb
     public static Command Create(Screen screen)
     {
         Option<int?> rounds = RunVerb.Number("--rounds", "Number of rounds, each on new clusters. [default: 3]");
-        Option<int?> size = RunVerb.Number("--shard-mib", "Size of the large shard in MiB; 0 skips that test. [default: 1024]");
+        Option<int?> size = RunVerb.Amount(
+            "--shard-mib", "Size of the large shard in MiB; 0 skips that test. [default: 1024]", Quantity.Bytes, Limits.Mebi);
         Option<int?> changes = RunVerb.Number("--changes", "Number of changes to small shards; 0 skips that test. [default: 1000]");
-        Option<int?> mergeSize = RunVerb.Number("--merge-mib", "Size of each shard that merges in MiB; 0 skips that test. [default: 256]");
+        Option<int?> mergeSize = RunVerb.Amount(
+            "--merge-mib", "Size of each shard that merges in MiB; 0 skips that test. [default: 256]", Quantity.Bytes, Limits.Mebi);
         Option<int?> mergeRate = RunVerb.Number("--merge-rate", "Puts per second on the two shards that merge. [default: 2000]");
         Option<int?> clients = RunVerb.Number("--clients", "Number of clients, each with one request in flight. [default: 64]");
         Option<int?> rate = RunVerb.Number("--rate", "Puts per second on the large shard; 0 means no limit. [default: 0]");
-        Option<int?> seconds =
-            RunVerb.Number("--seconds", "How long to observe the split. The control run lasts at least as long. [default: 30]");
+        Option<int?> seconds = RunVerb.Amount(
+            "--seconds", "How long to observe the split. The control run lasts at least as long. [default: 30]", Quantity.Millis,
+            Quantity.Second);
         Option<string> output = new("--out")
         {
             Description = "Directory for the nodes' data and logs.",

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Globalization;
+using RaftKv.Contracts;
 using RaftKv.Harness.Cluster;
 using RaftKv.Harness.Plans;
 using RaftKv.Harness.Reports;
@@ -11,13 +12,16 @@ namespace RaftKv.Harness.Verbs;
 /// <summary><c>jepsen-style run</c>: one run, by options or by a plan file.</summary>
 internal static class RunVerb
 {
-    private const string NoFaults = "none";
     private static readonly RunPlan s_defaults = RunPlan.Of("register");
 
     public static Command Create(Screen screen)
     {
         Argument<string> what =
-            new("workload|plan.json") { Description = "A workload name from 'jepsen-style list', or a file with a complete plan." };
+            new("workload|plan.json")
+            {
+                Description = "A workload name from 'jepsen-style list', or a JSON file with the field 'workload'. "
+                    + "Its other fields are the flags below, except for --out and --keep.",
+            };
         Option<int?> nodes = Number("--nodes", $"Number of nodes. [default: {s_defaults.Nodes}]");
         Option<int?> shards = Number("--shards", $"Number of shards. [default: {s_defaults.Shards}]");
         Option<int?> replicas = Number("--replicas", $"Number of replicas of each shard. [default: {s_defaults.Replicas}]");
@@ -29,20 +33,20 @@ internal static class RunVerb
         };
         Option<string?> faults = new("--faults")
         {
-            Description = $"Fault names from 'jepsen-style list'. Each fault is injected at least once. [default: {NoFaults}]",
+            Description = $"Fault names from 'jepsen-style list'. Each fault is injected at least once. [default: {RunPlan.NoFaults}]",
             HelpName = "NAME,...",
         };
         Option<double?> time = new("--time")
         {
-            Description = FormattableString.Invariant($"How long the clients run: 90, 90s, 10m or 2h. [default: {s_defaults.Seconds}s]"),
+            Description = FormattableString.Invariant($"How long the clients run: 90, 90s, 1m30s or 2h. [default: {s_defaults.Seconds}s]"),
             HelpName = "TIME",
-            CustomParser = Duration,
+            CustomParser = argument => TimeIn(argument, Quantity.Second),
         };
         Option<double?> faultTime = new("--fault-time")
         {
             Description = "How long each fault lasts. [default: a few seconds, chosen at random]",
             HelpName = "TIME",
-            CustomParser = Duration,
+            CustomParser = argument => TimeIn(argument, Quantity.Second),
         };
         Option<double?> rate = new("--rate")
         {
@@ -52,7 +56,8 @@ internal static class RunVerb
         };
         Option<int?> concurrency = Number("--concurrency", $"Number of clients. [default: {s_defaults.Concurrency}]");
         Option<int?> seed = Number("--seed", "Random seed. The same seed gives the same choices. [default: random]");
-        Option<int?> timeout = Number("--timeout-ms", $"Request timeout in milliseconds. [default: {s_defaults.TimeoutMillis}]");
+        Option<int?> timeout =
+            Amount("--timeout-ms", $"Request timeout in milliseconds. [default: {s_defaults.TimeoutMillis}]", Quantity.Millis, unit: 1);
         Option<string[]> nodeOptions = new("--node-option")
         {
             Description = "An extra flag for every node, such as --snapshot-entries=100. Can be repeated.",
@@ -79,7 +84,9 @@ internal static class RunVerb
         };
         command.SetAction(async (result, _) =>
         {
-            RunPlan plan = result.GetValue(what)!.EndsWith(".json", StringComparison.Ordinal) ? RunPlan.Read(result.GetValue(what)!) : s_defaults with { Workload = result.GetValue(what)!, Seed = Random.Shared.Next(1, 1_000_000) };
+            string named = result.GetValue(what)!;
+            PlanFile? file = named.EndsWith(".json", StringComparison.OrdinalIgnoreCase) ? PlanFile.Read(named) : null;
+            RunPlan plan = file?.Plan ?? s_defaults with { Workload = named, Seed = Random.Shared.Next(1, 1_000_000) };
             plan = plan with
             {
                 Nodes = result.GetValue(nodes) ?? plan.Nodes,
@@ -87,7 +94,7 @@ internal static class RunVerb
                 Replicas = result.GetValue(replicas) ?? plan.Replicas,
                 Zones = result.GetValue(zones) ?? plan.Zones,
                 Revisions = result.GetValue(revisions) ?? plan.Revisions,
-                Faults = result.GetValue(faults) is { } names ? [.. names.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries).Distinct().Where(name => name != NoFaults)] : plan.Faults,
+                Faults = result.GetValue(faults) is { } names ? RunPlan.FaultsIn(names) : plan.Faults,
                 Seconds = result.GetValue(time) ?? plan.Seconds,
                 FaultSeconds = result.GetValue(faultTime) ?? plan.FaultSeconds,
                 Rate = result.GetValue(rate) ?? plan.Rate,
@@ -98,7 +105,14 @@ internal static class RunVerb
                 Namespaces = result.GetValue(namespaces) || plan.Namespaces,
                 Secure = result.GetValue(secure) || plan.Secure,
             };
-            return await RunAsync(screen, plan.Checked(), result.GetValue(output)!, result.GetValue(keep));
+            plan = plan.Checked();
+
+            // Plans of earlier releases lack these fields, and must keep their meaning.
+            if (file?.Has("revisions") == false && result.GetValue(revisions) is null)
+                screen.Complain("""warning: without "revisions": "cluster", a plan runs revisions=shard, where no call spans shards""");
+            if (file?.Has("seed") == false && result.GetValue(seed) is null)
+                screen.Complain("""warning: without "seed", every run of a plan has seed 1; vary it with --seed""");
+            return await RunAsync(screen, plan, result.GetValue(output)!, result.GetValue(keep));
         });
         return command;
     }
@@ -126,6 +140,24 @@ internal static class RunVerb
 
     internal static Option<int?> Number(string name, string description) => new(name) { Description = description, HelpName = "N", CustomParser = Whole };
 
+    /// <summary>Makes an option that counts in whole units. Its value may also name a unit of its own.</summary>
+    internal static Option<int?> Amount(string name, string description, Quantity kind, long unit) => new(name)
+    {
+        Description = description,
+        HelpName = "N",
+        CustomParser = argument =>
+            kind.TryParseWhole(argument.Tokens[0].Value, unit) is <= int.MaxValue and var count ? (int)count : Whole(argument),
+    };
+
+    /// <summary>Reads a duration, and returns it in the unit that a bare number has.</summary>
+    internal static double TimeIn(ArgumentResult argument, long unit)
+    {
+        string text = argument.Tokens[0].Value;
+        if (Quantity.Millis.TryParseIn(text, unit) is { } time) return (double)time;
+        argument.AddError($"'{text}' is no time such as 90s, 1m30s or 2h.");
+        return 0;
+    }
+
     private static int? Whole(ArgumentResult argument)
     {
         string text = argument.Tokens[0].Value;
@@ -139,16 +171,6 @@ internal static class RunVerb
         string text = argument.Tokens[0].Value;
         if (double.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double number)) return number;
         argument.AddError($"'{text}' is not a number.");
-        return null;
-    }
-
-    private static double? Duration(ArgumentResult argument)
-    {
-        string text = argument.Tokens[0].Value;
-        double factor = text.Length > 0 ? text[^1] switch { 's' => 1, 'm' => 60, 'h' => 3_600, _ => 0 } : 0;
-        string number = factor == 0 ? text : text[..^1];
-        if (double.TryParse(number, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double value)) return value * (factor == 0 ? 1 : factor);
-        argument.AddError($"'{text}' is no time such as 90s, 10m or 2h.");
         return null;
     }
 }

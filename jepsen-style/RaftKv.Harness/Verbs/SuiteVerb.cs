@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
+using RaftKv.Contracts;
 using RaftKv.Harness.Disasters;
 using RaftKv.Harness.Faults;
 using RaftKv.Harness.Plans;
@@ -26,7 +27,7 @@ internal static class SuiteVerb
     public static Command CreateMatrix(Screen screen)
     {
         Option<int> seed = Seed();
-        Option<double> seconds = new("--seconds") { Description = "Duration of each run.", HelpName = "N", DefaultValueFactory = _ => 20 };
+        Option<double> seconds = Time("--seconds", "Duration of each run.", 20, Quantity.Second);
         Option<string> output = Output("out/matrix");
         Command command = new(
             "matrix",
@@ -42,14 +43,9 @@ internal static class SuiteVerb
     public static Command CreateSoak(Screen screen)
     {
         Option<int> seed = Seed();
-        Option<double> minutes = new("--minutes")
-        {
-            Description = "Total time under load across all runs, excluding startup, final reads and checks.",
-            HelpName = "N",
-            DefaultValueFactory = _ => 120,
-        };
-        Option<double> seconds =
-            new("--run-seconds") { Description = "Time under load in each run.", HelpName = "N", DefaultValueFactory = _ => 180 };
+        Option<double> minutes =
+            Time("--minutes", "Total time under load across all runs, excluding startup, final reads and checks.", 120, Quantity.Minute);
+        Option<double> seconds = Time("--run-seconds", "Time under load in each run.", 180, Quantity.Second);
         Option<string> output = Output("out/soak");
         Command command = new(
             "soak",
@@ -146,6 +142,16 @@ internal static class SuiteVerb
         screen.Line($"reports in {output}, all of them in {Path.Combine(output, "summary.html")}");
         return summary.Invalid > 0 ? ExitCode.Invalid : summary.Valid == summary.Planned ? ExitCode.Valid : ExitCode.Unknown;
     }
+
+    private static Option<double> Time(string name, string description, double byDefault, long unit) => new(name)
+    {
+        Description = description,
+        HelpName = "N",
+        DefaultValueFactory = _ => byDefault,
+        CustomParser = argument => double.TryParse(argument.Tokens[0].Value, CultureInfo.InvariantCulture, out double number)
+            ? number
+            : RunVerb.TimeIn(argument, unit),
+    };
 
     private static Option<int> Seed() => new("--seed")
     {
