@@ -2,7 +2,7 @@ using RaftKv.Contracts;
 
 namespace RaftKv.CommandLine;
 
-/// <summary>The parser knows only true and false as a switch's value, and would take any other one for an argument of the command.</summary>
+/// <summary>The parser knows only true and false as a switch's value, and would take any other for the command's argument.</summary>
 public static class Switches
 {
     /// <summary>Rewrites the value in each <c>--switch=VALUE</c>. Returns a complaint if one is no boolean, and otherwise null.</summary>
