@@ -13,7 +13,7 @@ public sealed class RefusalTests(OneShard shared)
     [InlineData("GET /v1/watch?key=a&prefix=a", null, "bad-argument: key and prefix")]
     [InlineData("GET /v1/watch?start=b&end=a", null, "bad-argument: no key fits")]
     [InlineData("GET /v1/watch?only=get", null, "bad-argument: only 'get'")]
-    [InlineData("GET /v1/watch?prev=1", null, "bad-argument: prev '1'")]
+    [InlineData("GET /v1/watch?prev=2", null, "bad-argument: prev '2'")]
     [InlineData("GET /v1/watch?progress=0", null, "bad-argument: progress '0'.* 3600")]
     [InlineData("GET /v1/watch?revision=0", null, "bad-revision: revision '0'")]
     [InlineData("GET /v1/watch?revision=9223372036854775807", null, "bad-revision: .*the next one")]

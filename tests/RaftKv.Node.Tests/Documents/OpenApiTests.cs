@@ -38,7 +38,7 @@ public sealed class OpenApiTests(SingleNode single)
             bool isList = call.Path == "/v1/kv"; // With key64 it is the read of one key.
             foreach (string name in names)
                 if (await TakesAsync($"{name}&last") || (isList && await TakesAsync($"{name}&last&key64"))) taken.Add(name);
-            if (call.Path == "/v1/kv/{key}") taken.Remove("key64"); // It is known there only to be refused.
+            if (call.Path == "/v1/kv/{key}") taken.RemoveAll(name => name is "key64" or "prefix"); // They are known only to be refused.
             bool isAsSaid = taken.ToHashSet().SetEquals(call.Parameters("query").Except(ofAllCalls));
             Assert.True(isAsSaid, $"{call.Method} {path} takes {string.Join(", ", taken)}");
 
