@@ -70,7 +70,8 @@ internal static class GlobalOptions
         string text = argument.Tokens[0].Value;
         if (Quantity.Millis.TryParseIn(text is ['+' or '-', .. var rest] ? rest : text, Quantity.Second) is <= MaxNumber and var seconds)
             return text[0] == '-' ? -(double)seconds : (double)seconds;
-        argument.AddError($"{NameOf(argument)} {text}: must be a number of seconds, or a duration such as 1m30s.");
+        argument.AddError(
+            $"{NameOf(argument)} {text}: must be a number of seconds, or a duration such as 1m30s{Quantity.AdviceOn(text)}.");
         return 0;
     }
 

@@ -45,7 +45,8 @@ internal static class PutVerb
     {
         string text = argument.Tokens[0].Value;
         if (Quantity.Millis.TryParseWhole(text, Quantity.Second) is >= 1 and <= MaxTtlSeconds and var seconds) return seconds;
-        argument.AddError($"{GlobalOptions.NameOf(argument)} {text}: must be a whole number of seconds, from 1, such as 30 or 5m.");
+        argument.AddError($"{GlobalOptions.NameOf(argument)} {text}: must be a whole number of seconds, from 1, such as 30 or 5m"
+            + $"{Quantity.AdviceOn(text)}.");
         return 0;
     }
 

@@ -51,6 +51,11 @@ internal sealed partial class Quantity
         _ => null,
     };
 
+    /// <summary>Returns what to add to the refusal of a duration. It is empty unless the text has a capital M as a unit.</summary>
+    public static string AdviceOn(string duration) => Millis.TryParse(duration) is null && MillisWithMinutes.TryParse(duration) is not null
+        ? "; a capital M could mean months, so write the unit in lower case"
+        : "";
+
     /// <summary>
     /// Returns bytes or milliseconds, without the fraction of one. Null if the text is no such quantity, or does not fit into 63 bits.
     /// A duration needs its unit.

@@ -336,7 +336,7 @@ public sealed class KeyVerbTests
     [InlineData("--keys-only=maybe: must be true or false", "list", "--keys-only=maybe")]
     [InlineData("Did you mean 'put'?", "set", "k", "v")]
     [InlineData("--ttl 500ms: must be a whole number of seconds", "put", "k", "v", "--ttl", "500ms")]
-    [InlineData("--ttl 5M: must be a whole number of seconds", "put", "k", "v", "--ttl", "5M")]
+    [InlineData("such as 30 or 5m; a capital M could mean months", "put", "k", "v", "--ttl", "5M")]
     [InlineData("--wait 5M: must be a number of seconds", "lock", "k", "--wait", "5M", "--", "true")]
     [InlineData("--if-revision x: must be a revision", "put", "k", "v", "--if-revision", "x")]
     [InlineData("--ttl 0: must be a whole number of seconds, from 1", "put", "k", "v", "--ttl", "0")]

@@ -30,9 +30,7 @@ internal sealed class PlanFile
             if (!known.Contains(field))
                 throw Wrong($"there is no member '{member.Name}'; a plan has {string.Join(", ", known.Select(WithFlag))}");
             if (field != member.Name && plan.TryGetProperty(field, out _))
-            {
                 throw Wrong($"'{member.Name}' and '{field}' are the same member");
-            }
             _fields[field] = ValueOf(field, member);
         }
 
@@ -86,7 +84,7 @@ internal sealed class PlanFile
         };
 
     private static CommandException NoTime(JsonProperty member) =>
-        Wrong($"{member.Name} '{member.Value}' is no time such as 90s, 1m30s or 2h");
+        Wrong($"{member.Name} '{member.Value}' is no time such as 90s, 1m30s or 2h{Quantity.AdviceOn($"{member.Value}")}");
 
     private static CommandException Wrong(string why) => new(ExitCode.Usage, why);
 }

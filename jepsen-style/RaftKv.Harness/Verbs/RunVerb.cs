@@ -154,7 +154,7 @@ internal static class RunVerb
     {
         string text = argument.Tokens[0].Value;
         if (Quantity.Millis.TryParseIn(text, unit) is { } time) return (double)time;
-        argument.AddError($"'{text}' is no time such as 90s, 1m30s or 2h.");
+        argument.AddError($"'{text}' is no time such as 90s, 1m30s or 2h{Quantity.AdviceOn(text)}.");
         return 0;
     }
 

@@ -23,7 +23,9 @@ internal sealed record ListParameters(KvListQuery Query, long Limit, ulong? Revi
         (byte[] end, bool keysOnly) = (ReadKey(parameters, "end", limits), ReadFlag(parameters, "keysOnly"));
         ListCursor? cursor = ListCursor.Read(parameters.GetValueOrDefault("cursor"), QueryAfter(null), limits);
         KvListQuery query = QueryAfter(cursor?.Key);
-        ulong? revision = !parameters.TryGetValue("revision", out string? text) ? null : text == "newest" ? 0 : KvParameters.ReadRevision(parameters);
+        ulong? revision = !parameters.TryGetValue("revision", out string? text) ? null
+            : text == "newest" ? 0
+            : KvParameters.ReadRevision(parameters, "; a list also takes newest");
         bool isStale = KvParameters.ReadConsistency(parameters) == KvConsistency.Stale;
         if (isStale && revision is not null)
             throw new ApiException(ErrorCode.BadArgument, "a stale list shows each replica as it is; it knows no revision");

@@ -122,9 +122,7 @@ internal sealed class LockEndpoint(Locks locks, BodyReader bodies, Limits limits
     {
         if (!parameters.TryGetValue("wait", out string? text)) return Timeout.InfiniteTimeSpan;
         if (Quantity.Millis.TryParseIn(text, Quantity.Second) is <= MaxWaitSeconds and var seconds)
-        {
             return TimeSpan.FromSeconds((double)seconds);
-        }
-        throw new ApiException(ErrorCode.BadArgument, $"wait '{text}' is not a number of seconds from 0 to {MaxWaitSeconds}");
+        throw KvParameters.NoWait(text, MaxWaitSeconds);
     }
 }

@@ -43,6 +43,8 @@ internal sealed class EntityTags
     /// <summary>Whether a tag is <c>"*"</c>, which is a mistake for <c>*</c>.</summary>
     public bool HasQuotedStar => _tags.Any(static tag => tag.Tag == "\"*\"");
 
+    public bool HasWeakTag => _tags.Any(static tag => tag.IsWeak);
+
     /// <summary>Several header lines are one list. Null when there is none. Throws <see cref="ApiException"/>.</summary>
     public static EntityTags? Read(string name, StringValues header)
     {

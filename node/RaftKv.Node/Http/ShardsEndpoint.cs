@@ -43,7 +43,7 @@ internal sealed class ShardsEndpoint(NodeView view, Limits limits)
         if (!target.Parameters(["wait"]).TryGetValue("wait", out string? text)) return 0;
         return Quantity.Millis.TryParseWhole(text, Quantity.Second) is <= MaxWaitSeconds and var seconds
             ? (int)seconds
-            : throw new ApiException(ErrorCode.BadArgument, $"wait '{text}' is not a number of seconds from 0 to {MaxWaitSeconds}");
+            : throw KvParameters.NoWait(text, MaxWaitSeconds);
     }
 
     /// <summary>All requests that wait share one look, so their number adds nothing to the work of STEP.</summary>

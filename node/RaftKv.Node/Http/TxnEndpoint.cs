@@ -48,6 +48,10 @@ internal sealed class TxnEndpoint(Transactions transactions, BodyReader bodies, 
     {
         byte[] prefix = ListParameters.ReadKey(target.EncodedParameters([KvParameters.Prefix]), KvParameters.Prefix, limits);
         if (prefix.Length == 0) throw new ApiException(ErrorCode.KeyEmpty, "the prefix is empty, which would delete every key");
+        if (target.HasLiteralPlus)
+            throw new ApiException(ErrorCode.BadArgument, "a + in the prefix could mean a space; send %2B or %20, or add plus=space");
+        if (http.Request.ContentLength > 0)
+            throw new ApiException(ErrorCode.BadArgument, "a prefix delete takes no body; its only parameter is prefix, in the query");
         if (KvParameters.ReadIdempotencyKey(http.Request.Headers, limits).Key.Length > 0)
         {
             throw new ApiException(

@@ -26,11 +26,12 @@ internal sealed class OptionReader(Dictionary<string, GivenOption> given)
     public long? Number(OptionName name, long min, long max)
     {
         if (Text(name) is not { } text) return null;
+        string units = Quantity.AdviceOn(text.Trim()) is [_, ..] advice ? advice : "; it may have a unit, such as s or m";
         (long? read, string hint) = name.ValueName switch
         {
-            "BYTES" => (Quantity.Bytes.TryParse(text.Trim()), " bytes; it may have a unit, as in 512MiB or 1.5G"),
-            "MS" => (Quantity.Millis.TryParseWhole(text.Trim(), unit: 1), " whole milliseconds; it may have a unit, as in 2s"),
-            "SECONDS" => (Quantity.Millis.TryParseWhole(text.Trim(), Quantity.Second), " whole seconds; it may have a unit, as in 5m"),
+            "BYTES" => (Quantity.Bytes.TryParse(text.Trim()), " bytes; it may have a unit, such as MiB or G"),
+            "MS" => (Quantity.Millis.TryParseWhole(text.Trim(), unit: 1), $" whole milliseconds{units}"),
+            "SECONDS" => (Quantity.Millis.TryParseWhole(text.Trim(), Quantity.Second), $" whole seconds{units}"),
             _ => (long.TryParse(text.Trim(), NumberStyles.None, CultureInfo.InvariantCulture, out long count) ? count : default(long?), ""),
         };
         return read >= min && read <= max ? read : throw Wrong(name, $"'{text}' is not a number from {min} to {max}{hint}");
@@ -54,7 +55,8 @@ internal sealed class OptionReader(Dictionary<string, GivenOption> given)
     {
         if (Text(name) is not { } text) return null;
         if (Quantity.Millis.TryParse(text.Trim()) is { } millis && millis >= min && millis <= max) return millis;
-        throw Wrong(name, $"'{text}' is not a duration from {min / 1_000}s to {max / 86_400_000}d, such as 30m or 1h30m");
+        string range = $"from {min / Quantity.Second}s to {max / Quantity.Day}d";
+        throw Wrong(name, $"'{text}' is not a duration {range}, such as 30m or 1h30m{Quantity.AdviceOn(text.Trim())}");
     }
 
     public IPEndPoint? EndPoint(OptionName name) => Text(name) is { } text ? EndPointOf(name, text) : null;

@@ -77,8 +77,11 @@ internal static class KvParameters
         long seconds = Quantity.Millis.TryParseWhole(text, Quantity.Second) ?? 0;
         return seconds >= 1 && seconds <= most
             ? seconds
-            : throw NotUpTo(most, seconds, error, $"{name} '{text}' is not a whole number of seconds");
+            : throw NotUpTo(most, seconds, error, $"{name} '{text}' is not a whole number of seconds", Quantity.AdviceOn(text));
     }
+
+    public static ApiException NoWait(string text, long mostSeconds) =>
+        new(ErrorCode.BadArgument, $"wait '{text}' is not a number of seconds from 0 to {mostSeconds}{Quantity.AdviceOn(text)}");
 
     /// <summary>
     /// Whether the text is a number from 1 to <paramref name="most"/>. <paramref name="number"/> is 0 if it is no number at all.
@@ -90,8 +93,8 @@ internal static class KvParameters
     /// The error for a number that is not from 1 to <paramref name="most"/>. It names limit and actual value if the number is too large.
     /// </summary>
     /// <param name="why">Names the parameter and says what its value is not; the range is added.</param>
-    public static ApiException NotUpTo(long most, long number, ErrorCode error, string why) =>
-        number > most ? new ApiException(error, $"{why} from 1 to {most}", most, number) : new ApiException(error, $"{why} from 1 to {most}");
+    public static ApiException NotUpTo(long most, long number, ErrorCode error, string why, string advice = "") =>
+        number > most ? new(error, $"{why} from 1 to {most}", most, number) : new(error, $"{why} from 1 to {most}{advice}");
 
     /// <summary>
     /// Throws <see cref="ApiException"/>. A key in the path is read even if the query is wrong, so that the error can name the shard.
@@ -102,6 +105,8 @@ internal static class KvParameters
         if (IsKeyInPath(target)) key = RequestTarget.DecodePercent(target.Path.AsSpan(Path.Length + 1));
         else if (ReadQuery(target, operation).TryGetValue(Key64, out string? encoded)) key = RequestTarget.DecodeBase64Url(encoded);
         else throw new ApiException(ErrorCode.KeyEmpty, $"the key stands after {Path}/ or in ?{Key64}=");
+        if (key.Length == 0 && target.Has(Prefix) && IsKeyInPath(target))
+            throw new ApiException(ErrorCode.KeyEmpty, $"the key is empty; with a {Prefix}, the path is {Path}, without the last slash");
         ApiException.ThrowIf(KeyRefusal.Of(key, limits));
         return key;
     }
@@ -167,10 +172,11 @@ internal static class KvParameters
     };
 
     /// <summary>0 for the newest revision.</summary>
-    public static ulong ReadRevision(IReadOnlyDictionary<string, string> parameters)
+    /// <param name="advice">Ends the refusal of a value that is no revision.</param>
+    public static ulong ReadRevision(IReadOnlyDictionary<string, string> parameters, string advice = "")
     {
         if (!parameters.TryGetValue("revision", out string? text)) return 0;
         if (ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong revision) && revision is > 0 and <= long.MaxValue) return revision;
-        throw new ApiException(ErrorCode.BadRevision, $"revision '{text}' is not a number from 1 to {long.MaxValue}");
+        throw new ApiException(ErrorCode.BadRevision, $"revision '{text}' is not a number from 1 to {long.MaxValue}{advice}");
     }
 }

@@ -102,6 +102,21 @@ public sealed class NewcomerTests(SingleNode single)
             help, (await single.SendAsync(method, target, body == "" ? null : Encoding.UTF8.GetBytes(body))).Member("detail"),
             StringComparison.Ordinal);
 
+    [Theory]
+    [InlineData("PUT /v1/kv/near?ttl=5M", "a capital M could mean months")]
+    [InlineData("GET /v1/shards?wait=1M", "a capital M could mean months")]
+    [InlineData("GET /v1/kv?revision=latest", "a list also takes newest")]
+    public async Task The_refusal_of_a_near_miss_says_what_to_write(string line, string help) =>
+        Assert.Contains(help, (await Node.AskAsync(line)).Member("detail"), StringComparison.Ordinal);
+
+    [Fact]
+    public async Task A_write_that_fails_for_a_weak_tag_says_so()
+    {
+        RawResponse answer = await Node.AskAsync("PUT /v1/kv/weak", "new", ("If-Match", $"W/\"{await Node.PutAsync("weak")}\""));
+        Assert.Equal(412, answer.Status);
+        Assert.EndsWith("so send it without W/", answer.Member("detail"), StringComparison.Ordinal);
+    }
+
     [Fact]
     public async Task Every_text_names_its_charset()
     {

@@ -13,9 +13,7 @@ public sealed class PrefixDeleteTests(SingleNode single)
     {
         long last = 0;
         foreach (string key in (string[])["a%20%FF", "a%20%FF%FF", "a%20%FFz", "a%20%FE", "a!"])
-        {
             last = await Node.PutAsync($"%7Bpd%7D{key}");
-        }
         RawResponse answer = await Node.DoAsync("DELETE /v1/kv?prefix=%7Bpd%7Da+%FF&plus=space");
         Assert.Equal($$"""{"deleted":true,"revision":{{last + 1}},"count":3}""", answer.Text);
         Assert.Equal(2, await CountAsync("%7Bpd%7D"));
@@ -26,7 +24,8 @@ public sealed class PrefixDeleteTests(SingleNode single)
     [InlineData("?prefix=", "key-empty", "would delete every key")]
     [InlineData("?prefix", "key-empty", "would delete every key")]
     [InlineData("/%7Bkept%7D?prefix=%7Bkept%7D", "unknown-parameter", "a key or a prefix")]
-    [InlineData("/?prefix=%7Bkept%7D", "key-empty", "")]
+    [InlineData("/?prefix=%7Bkept%7D", "key-empty", "without the last slash")]
+    [InlineData("?prefix=%7Bkept%7D+", "bad-argument", "could mean a space")]
     [InlineData("?prefix=%7Bkept%7D&key64=e2tlcHR9", "unknown-parameter", "a key or a prefix")]
     [InlineData("?prefix=%7Bkept%7D&end=z", "unknown-parameter", "it takes prefix")]
     [InlineData("?prefix=%7Bke", "spans-shards", "shardctl del --prefix")]
@@ -38,6 +37,14 @@ public sealed class PrefixDeleteTests(SingleNode single)
         Assert.Equal(code, answer.Code);
         Assert.Contains(cause, answer.Member("detail"), StringComparison.Ordinal);
         Assert.Equal(1, await CountAsync("%7Bkept%7D"));
+    }
+
+    [Fact]
+    public async Task Parameters_in_a_body_are_refused()
+    {
+        await Node.PutAsync("%7Bbody%7D");
+        Assert.Equal("bad-argument", (await Node.AskAsync("DELETE /v1/kv?prefix=%7Bbody%7D", """{"dryRun":true}""")).Code);
+        Assert.Equal(1, await CountAsync("%7Bbody%7D"));
     }
 
     [Fact]

@@ -23,9 +23,9 @@ internal static class ApiOperations
         new("GET /v1/kv/{key}", "get", "Returns the key's value.", Bytes) { Parameters = [Key, .. OfGet], AnswerHeaders = AfterGet },
         Put("PUT /v1/kv/{key}", "put", Key),
         Put("PUT /v1/kv", "putByKey64", Key64),
-        Delete("DELETE /v1/kv/{key}", "delete", Key),
+        Delete("DELETE /v1/kv/{key}", "delete", "Deletes the key.", Key),
         Delete(
-            "DELETE /v1/kv", "deleteByKey64", Key64 with { IsRequired = false },
+            "DELETE /v1/kv", "deleteByKey64", "Deletes the key, or all keys under a prefix.", Key64 with { IsRequired = false },
             Query("prefix", Text, "Deletes [all keys](http-api.md#delete-by-prefix) that start with these bytes, instead of one key.")),
         new("GET /v1/kv", "list", "Lists or counts keys from all shards, in byte order. With `key64`, it reads one key instead.")
         {
@@ -292,8 +292,8 @@ internal static class ApiOperations
             AnswerHeaders = [ETag, .. AfterWrite],
         };
 
-    private static ApiOperation Delete(string line, string id, params ApiParameter[] keys) =>
-        Of<DeleteJson>(line, id, "Deletes the key.", [.. keys, .. Conditions, .. OfWrite]) with { AnswerHeaders = AfterWrite };
+    private static ApiOperation Delete(string line, string id, string description, params ApiParameter[] keys) =>
+        Of<DeleteJson>(line, id, description, [.. keys, .. Conditions, .. OfWrite]) with { AnswerHeaders = AfterWrite };
 
     private static ApiOperation Acquire(string line, string id, string description) =>
         Of<Holder>(line, id, description, LockName, ApiParameters.Contender, Patience, Fence) with
