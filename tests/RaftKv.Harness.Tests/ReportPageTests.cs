@@ -29,7 +29,7 @@ public sealed class ReportPageTests : IDisposable
         Assert.Contains("INVALID", text, StringComparison.Ordinal);
         Assert.Contains("replay: a <write> was lost", text, StringComparison.Ordinal);
         Assert.Contains("p1 0.200000 s to 0.210000 s: put \"k\" = \"</script><b>\" → at 7", text, StringComparison.Ordinal);
-        Assert.Contains("3 frames lost", text, StringComparison.Ordinal);
+        Assert.Contains("frames lost: 3", text, StringComparison.Ordinal);
         Assert.Contains("no, tried again", text, StringComparison.Ordinal);
         Assert.Contains("wrong: n2 died of signal 11", text, StringComparison.Ordinal);
         Assert.Contains("1 of 3 scheduled faults carried out", text, StringComparison.Ordinal);

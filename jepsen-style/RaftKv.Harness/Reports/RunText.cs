@@ -59,7 +59,7 @@ internal static class RunText
     private static Cell[] Row(FaultRecord fault) =>
     [
         new(fault.Name, "bold"), Seconds(fault.StartMicros), Seconds(fault.EndMicros), fault.Bite.Target, Bit(fault),
-        string.Join(", ", fault.Bite.Evidence.Select(count => string.Create(CultureInfo.InvariantCulture, $"{count.Value} {count.Key}"))),
+        string.Join(", ", fault.Bite.Evidence.Select(count => string.Create(CultureInfo.InvariantCulture, $"{count.Key}: {count.Value}"))),
     ];
 
     private static Cell Bit(FaultRecord fault) => fault switch
