@@ -175,7 +175,8 @@ internal sealed class DirectApi(
         KvRequest request = KvParameters.ReadRequest(key, target, head.Parameters, operation, limits);
         if (head.Parameters.Count > 0 && Preconditions.Read(head.Parameters) != default)
         {
-            if (call == Call.Get || WriteCondition.Read(head.Parameters) is not { IsTxn: false } condition) return false;
+            if (call == Call.Get || WriteCondition.Read(head.Parameters) is not { IsTxn: false, HasWeakMatch: false } condition)
+                return false;
             request = condition.ApplyTo(request);
         }
 

@@ -39,7 +39,7 @@ internal sealed class KvEndpoint(Keys keys, BodyReader bodies, KvAnswers answers
             PendingCall call = keys.Begin(caller, request, encoded, hash);
             KvResponse written = await call.Completion;
             KvResponse alone = condition.IsTxn ? condition.Unwrap(written) : written;
-            if (alone.Error == ErrorCode.PreconditionFailed && Preconditions.Read(http.Request.Headers).Match is { HasWeakTag: true })
+            if (alone.Error == ErrorCode.PreconditionFailed && condition.HasWeakMatch)
                 alone = alone with { Detail = $"{alone.Detail}; a weak tag never matches in If-Match, so send it without W/" };
             await ApiResponse.WriteAsync(http, answers.OfWrite(new KestrelHeaders(http), operation, key, hash, alone));
             keys.OnAnswered(call, written);

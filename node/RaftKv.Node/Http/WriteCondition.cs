@@ -49,6 +49,9 @@ internal sealed class WriteCondition
     /// <summary>Whether <see cref="Wrap"/> and <see cref="Unwrap"/> are needed.</summary>
     public bool IsTxn => _revisions is not null;
 
+    /// <summary>Whether If-Match has a weak tag, which a refusal should explain.</summary>
+    public bool HasWeakMatch { get; private init; }
+
     /// <summary>
     /// The revision of the key when it does not meet the condition, 0 for no value; null when that does not follow from the condition.
     /// </summary>
@@ -70,7 +73,9 @@ internal sealed class WriteCondition
         ulong[] unwanted = noneMatch?.Revisions(isStrong: false) ?? [];
         if (match is null or { IsAny: true }) return match is null && unwanted.Length == 0 ? s_none : new WriteCondition(unwanted, isOneOf: false, mustExist: match is not null);
         ulong[] wanted = [.. match.Revisions(isStrong: true).Except(unwanted)];
-        return wanted.Length <= 1 ? new WriteCondition(KvCondition.RevisionIs, wanted is [var revision] ? revision : NoRevision) : new WriteCondition(wanted, isOneOf: true, mustExist: true);
+        return wanted.Length <= 1
+            ? new(KvCondition.RevisionIs, wanted is [var revision] ? revision : NoRevision) { HasWeakMatch = match.HasWeakTag }
+            : new(wanted, isOneOf: true, mustExist: true) { HasWeakMatch = match.HasWeakTag };
     }
 
     /// <summary>The write with the condition that it can carry itself.</summary>

@@ -40,7 +40,10 @@ public sealed class ConditionTests(SingleNode single)
                 Assert.Equal((asked, expected), (asked, answer.Status));
                 bool isSameVersion = method == "GET" || expected == 412;
                 if (exists && isSameVersion) Assert.Equal((asked, etag, etag.Trim('"')), (asked, answer.Headers["ETag"], answer.Headers["RaftKv-Revision"]));
-                if (expected == 412) Assert.Equal((asked, exists ? $"the key's revision is {etag.Trim('"')}" : "the key has no value"), (asked, answer.Json.GetProperty("detail").GetString()));
+                string detail = exists ? $"the key's revision is {etag.Trim('"')}" : "the key has no value";
+                if (exists && method != "GET" && match == "W/CURRENT" && noneMatch != "*")
+                    detail += "; a weak tag never matches in If-Match, so send it without W/";
+                if (expected == 412) Assert.Equal((asked, detail), (asked, answer.Json.GetProperty("detail").GetString()));
                 RawResponse now = await connection.SendAsync("GET", key);
                 string left = isSameVersion ? exists ? "old" : "" : method == "PUT" ? "new" : "";
                 Assert.Equal((asked, left), (asked, now.Status == 200 ? now.Text : ""));

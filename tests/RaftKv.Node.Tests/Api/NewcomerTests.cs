@@ -110,14 +110,6 @@ public sealed class NewcomerTests(SingleNode single)
         Assert.Contains(help, (await Node.AskAsync(line)).Member("detail"), StringComparison.Ordinal);
 
     [Fact]
-    public async Task A_write_that_fails_for_a_weak_tag_says_so()
-    {
-        RawResponse answer = await Node.AskAsync("PUT /v1/kv/weak", "new", ("If-Match", $"W/\"{await Node.PutAsync("weak")}\""));
-        Assert.Equal(412, answer.Status);
-        Assert.EndsWith("so send it without W/", answer.Member("detail"), StringComparison.Ordinal);
-    }
-
-    [Fact]
     public async Task Every_text_names_its_charset()
     {
         foreach (string path in (string[])["/livez", "/readyz", "/metrics", "/debug/log", "/ui/", "/v1/watch?key=a"])
