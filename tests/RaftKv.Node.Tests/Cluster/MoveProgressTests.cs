@@ -21,6 +21,7 @@ public sealed class MoveProgressTests
         using DelayProxy far = new([n2.PeerPort], roundTrip: TimeSpan.FromMilliseconds(600));
         n2.Start(arguments: [.. n2.Joining(n1.PeerPort), "--advertise-peer", $"127.0.0.1:{far.Ports[0]}"]);
         await n2.WaitReadyAsync();
+        await n1.WouldAcceptAsync("/v1/admin/shards/1/move", """{"from":"n1","to":"n2","dryRun":true}""");
 
         Assert.Matches(
             @"(?s)copy the data; waits for the new replica on n2 to catch up, with [1-9][\d.]* ?M\w* of 4\d[\d.]* ?M\w* copied\n.*exit 0$",

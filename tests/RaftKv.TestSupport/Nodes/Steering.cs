@@ -26,9 +26,9 @@ public static class Steering
     public static Task ControlledAsync(this NodeUnderTest node) => node.WouldAcceptAsync($"/v1/admin/nodes/{node.Name}/drain");
 
     /// <summary>Waits until the dry run of an order succeeds. The controller counts a new node only after its first report.</summary>
-    public static Task WouldAcceptAsync(this NodeUnderTest node, string path) => Wait.UntilAsync(
+    public static Task WouldAcceptAsync(this NodeUnderTest node, string path, string body = """{"dryRun":true}""") => Wait.UntilAsync(
         $"the controller would accept {path}",
-        async () => (await node.PostAsync(path, """{"dryRun":true}""")).Status == 200,
+        async () => (await node.PostAsync(path, body)).Status == 200,
         () => node.Output);
 
     public static Task<RawResponse> PostAsync(this NodeUnderTest node, string path, string body, params (string, string)[] headers) =>
