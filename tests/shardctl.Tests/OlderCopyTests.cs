@@ -60,8 +60,10 @@ public sealed class OlderCopyTests
         await StatusSaysAsync(cluster.Nodes[0], "n1 refuses a process that runs as n3, because their histories conflict");
         await stray.SaysAsync($"the histories of node n2 (127.0.0.1:{cluster.Nodes[1].PeerPort}) and this node have forked");
         Assert.Equal(1, (await MetricsText.OfAsync(cluster.Nodes[0]))["raftkv_peers_forked"]);
-        string overview = $"{await NodeCalls.GetJsonAsync(cluster.Nodes[0].Url, "/v1/overview")}";
-        Assert.Contains("history-forked", overview, StringComparison.Ordinal);
+
+        // The node shares one overview among its callers for a moment, and status may have asked for it before the copy appeared.
+        await Wait.UntilAsync("the overview shows the fork", async () =>
+            $"{await NodeCalls.GetJsonAsync(cluster.Nodes[0].Url, "/v1/overview")}".Contains("history-forked", StringComparison.Ordinal));
         Assert.Equal(links, await LinksAsync(cluster));
 
         // With the real n3 down, n1 can judge the copy only by what it has stored.
