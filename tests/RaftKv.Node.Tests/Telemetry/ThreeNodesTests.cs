@@ -13,7 +13,7 @@ public sealed class ThreeNodesTests
         first.Start();
         await Wait.UntilAsync("the node answers", async () => (await Client.Http.GetAsync(new Uri(first.Url, "/livez"))).IsSuccessStatusCode);
         RawResponse answer = await RawHttp.OnceAsync(first.ClientPort, "GET", "/readyz");
-        Assert.Equal((503, "text/plain"), (answer.Status, answer.Headers["Content-Type"]));
+        Assert.Equal((503, "text/plain; charset=utf-8"), (answer.Status, answer.Headers["Content-Type"]));
         Assert.Matches("^not ready\nshard 1: no leader is known in term 5\nshard 2: no leader is known in term 5\n$", answer.Text);
 
         foreach (NodeUnderTest other in cluster.Others(first)) other.Start();
