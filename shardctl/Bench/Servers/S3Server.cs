@@ -29,6 +29,7 @@ internal sealed class S3Server : IAsyncDisposable
         [
             s_program.Name, "-logtostderr", "server", "-s3", $"-ip={PlaygroundNode.Host}", $"-ip.bind={PlaygroundNode.Host}",
             $"-dir={directory}", $"-s3.config={users}", "-s3.port.iceberg=0", "-master.telemetry=false", "-master.volumeSizeLimitMB=4096",
+            "-volume.max=1024", // SeaweedFS takes seven of its default eight volumes for itself, which would leave the bucket 4 GiB.
             .. s_services.SelectMany((name, i) => (string[])[$"-{name}.port={Port + (2 * i)}", $"-{name}.port.grpc={Port + (2 * i) + 1}"]),
         ];
         _server = new BenchServer("SeaweedFS", new ClientEndpoint(PlaygroundNode.Host, Port), log, () => LoggedProcess.Start(log, command));

@@ -25,6 +25,7 @@ public sealed class BackupDrillTests : IDisposable
     private static readonly int s_keys = s_mebibytes * (Limits.Mebi / ValueBytes);
     private static readonly TimeSpan s_limit = TimeSpan.FromSeconds(120 + s_mebibytes);
     private static readonly string[] s_options = ["--memory-bytes", "1GiB", "--election-timeout-ms", "2000"];
+    private static readonly string[] s_setbacks = ["\"event\":\"gap\"", "begins again", "base has failed"];
 
     private readonly BackupFolder _folder = new();
     private readonly LeaseId[] _leases = new LeaseId[Leases];
@@ -150,7 +151,7 @@ public sealed class BackupDrillTests : IDisposable
         using CancellationTokenSource limit = new(s_limit);
         while (await agent.StandardOutput.ReadLineAsync(limit.Token) is { } line)
         {
-            Assert.DoesNotMatch("\"event\":\"gap\"|begins again|base has failed", line);
+            Assert.False(s_setbacks.Any(setback => line.Contains(setback, StringComparison.Ordinal)), line);
             if (line.Contains(text, StringComparison.Ordinal)) return line;
         }
 
