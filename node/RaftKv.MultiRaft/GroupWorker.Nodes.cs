@@ -1,6 +1,5 @@
 using RaftKv.MultiRaft.Health;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.MultiRaft;
@@ -118,7 +117,7 @@ public sealed partial class GroupWorker
 
     private void WatchLives(long now, NodeLives lives)
     {
-        bool isUpgraded = _cluster is null || _cluster.MaxFeatureLevel >= FeatureLevel.WithBudget;
+        bool isUpgraded = _cluster is null || _cluster.MaxFeatureLevel >= Feature.Monitoring.Level;
 #if MUTANTS
         isUpgraded |= Mutants.On(Mutant.LivesRecordedBeforeUpgrade);
 #endif
@@ -145,7 +144,7 @@ public sealed partial class GroupWorker
         // Only the cluster's state can show that a node is alone. A node without replicas watches no peer either.
         ClockReading own = clock.Compare(
             now, hasPeers: _cluster is null || _nodes.Nodes.Any(node => !_cluster.HasRemoved(node)),
-            keepsRecords: _cluster is null || _cluster.MaxFeatureLevel >= FeatureLevel.WithClusterTime);
+            keepsRecords: _cluster is null || _cluster.MaxFeatureLevel >= Feature.LogHistories.Level);
         if (Direction() != before) _options.Observer.OnClockSkewed(clock.IsSkewed ? clock.AheadMillis : null);
         return own;
 
@@ -172,13 +171,15 @@ public sealed partial class GroupWorker
             }
 
             ushort protocol = _links.ProtocolOf(node);
-            if (protocol is > 0 and < Hello.ClusterTimeProtocol) ClusterClock?.OnOlderPeer();
-            _health.Watch(now, node, mayBeSilent: protocol is > 0 and < Hello.ControllerProtocol);
+            if (protocol > 0 && protocol < Feature.ClusterTime.Protocol) ClusterClock?.OnOlderPeer();
+            _health.Watch(now, node, mayBeSilent: protocol > 0 && protocol < Feature.Controller.Protocol);
             byte[] heartbeat = _nodes.HeartbeatTo(
                 now, node, _options.BootId, condition | _space.ConditionFor(node), _stoppedVersion, _cluster?.MapNumber ?? 0,
                 _options.Lives?.Position ?? default,
-                protocol >= Hello.UniqueLeasesProtocol ? _health.ReportTo(node, withSuspects: protocol >= Hello.ClusterTimeProtocol) : null,
-                protocol >= Hello.ClusterTimeProtocol ? wallClock : null);
+                protocol >= Feature.HealthReports.Protocol
+                    ? _health.ReportTo(node, withSuspects: protocol >= Feature.Suspects.Protocol)
+                    : null,
+                protocol >= Feature.ClusterTime.Protocol ? wallClock : null);
             if (_links.Send(node, heartbeat) != SendStatus.Queued) _options.Observer.OnHeartbeatNotSent(node);
         }
     }

@@ -1,5 +1,6 @@
 using System.IO.Pipelines;
 using System.Net;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 
@@ -76,7 +77,7 @@ internal sealed class PeerLink(
         get { lock (_gate) return _accepted?.Remote; }
     }
 
-    public bool HasFlowControl => _protocol >= Hello.FlowControlProtocol;
+    public bool HasFlowControl => _protocol >= Feature.FlowControl.Protocol;
 
     public bool IsUp => Volatile.Read(ref _dialled) is not null;
 

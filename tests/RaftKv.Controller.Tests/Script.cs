@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.Raft;
 
 namespace RaftKv.Controller.Tests;
@@ -61,8 +62,8 @@ internal sealed class Script
             case ["revive", var node]: Cluster.Nodes[Id(node)].SilentSince = null; break;
             case ["room", var node, var size]: Cluster.Nodes[Id(node)].RoomBytes = long.Parse(size) * Limits.Mebi; break;
             case ["damage", var shard, var node, var age]: Damage(Cluster.Shards[Group(shard)].Record, Id(node), long.Parse(age)); break;
-            case ["release", "1.4"]: Cluster.State = Cluster.State with { Version = ClusterState.GatherVersion }; break;
-            case ["release", "1.5"]: Cluster.State = Cluster.State with { Version = ClusterState.LargeShardsVersion }; break;
+            case ["release", "1.4"]: Cluster.State = Cluster.State with { Version = Feature.Gathering.Version }; break;
+            case ["release", "1.5"]: Cluster.State = Cluster.State with { Version = Feature.LargeShards.Version }; break;
             case ["sequence"]: Cluster.State = Cluster.State with { Since = 0 }; break;
             case ["quorum-micros", var node, var micros]: Cluster.Nodes[Id(node)].QuorumMicros = long.Parse(micros); break;
             case ["neighbour-micros", var node, var micros]: Cluster.Nodes[Id(node)].NeighbourMicros = long.Parse(micros); break;

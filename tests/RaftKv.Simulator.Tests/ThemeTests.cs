@@ -1,3 +1,5 @@
+using RaftKv.MultiRaft;
+
 namespace RaftKv.Simulator.Tests;
 
 /// <summary>The themes that no seed draws by itself, so that <c>make test</c> would not see them otherwise.</summary>
@@ -24,7 +26,7 @@ public sealed class ThemeTests
         SimOptions[] worlds =
         [
             .. Enumerable.Range(1, 1_000).Select(seed => SimOptions.Draw((ulong)seed, 12_000_000, Enum.Parse<SimTheme>(theme)))
-                .Where(world => world.HasRecentRelease && world.RecentVersion == Controller.ClusterState.NewestVersion - 1).Take(5),
+                .Where(world => world.HasRecentRelease && world.RecentVersion == Releases.Newest.Version - 1).Take(5),
         ];
         Assert.Contains(worlds, world => world.HoldsUpgrade);
         foreach (SimOptions world in worlds) Check(theme, world.Seed);

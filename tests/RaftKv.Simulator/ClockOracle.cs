@@ -24,7 +24,7 @@ internal sealed class ClockOracle(World world, SplitMix random)
     public void Start()
     {
         if (world.IsQuiet) return;
-        if (!Shards.Any(shard => shard.FeatureLevel >= FeatureLevel.WithClusterTime))
+        if (!Shards.Any(shard => shard.FeatureLevel >= Feature.ClusterTime.Level))
         {
             world.After(CheckMicros, Start);
             return;

@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
 
@@ -18,7 +19,7 @@ internal static class CountOracle
                 Check(node, machine, (machine.Meta.CompactRevision + machine.Meta.Revision) / 2);
                 Check(node, machine, machine.Meta.Revision);
                 machine.Flush();
-                if (node.Protocol == MultiRaft.Wire.Hello.NewestProtocol) machine.SaveCounts();
+                if (node.Protocol == Releases.Newest.Protocol) machine.SaveCounts();
             }
             catch (StoreDamagedException)
             {

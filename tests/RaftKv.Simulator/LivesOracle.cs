@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -39,7 +40,7 @@ internal sealed class LivesOracle(World world, SimNode node)
     public void OnBatch(bool hasLives, bool hasOthers)
     {
         if (hasOthers) _batches++;
-        bool mayGoBack = !world.IsRecovered && world.Cluster?.Newest.Version < Controller.ClusterState.BudgetVersion;
+        bool mayGoBack = !world.IsRecovered && world.Cluster?.Newest.Version < Feature.Budget.Version;
         Invariant.Holds(!hasLives || !mayGoBack, $"{node.Name} records its lives, and cannot go back to 1.1");
     }
 

@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
 using System.Text;
-using RaftKv.Controller;
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
@@ -68,7 +68,7 @@ internal sealed class QuotaClient(World world, SplitMix random)
     private void Send(KvTxn txn, Action<KvResponse> onDone)
     {
         SimNode node = world.AnyNode(random);
-        if (node.Known is not { Version: >= ClusterState.UniqueLeasesVersion }) return;
+        if (node.Known is null || node.Known.Version < Feature.UniqueLeases.Version) return;
         KvRequest request = new(txn.HasWrites ? KvOperation.Txn : KvOperation.ReadTxn, default, txn.Encode());
         SimCall.SendTogether(world, node, request.Encode(), Contracts.KeyHash.Of(txn.SmallestKey.Span), answer =>
         {

@@ -27,19 +27,20 @@ internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
         : world.Nodes.Select(member => member.Id);
 
     private Hello Hello => new(
-        Hello.OldestProtocol, Hello.NewestProtocol, SimNode.ClusterId, 0, node.Id, node.Storage.DiskId, node.BootId, default, node.Name);
+        Releases.First.Protocol, Releases.Newest.Protocol, SimNode.ClusterId, 0, node.Id, node.Storage.DiskId, node.BootId, default,
+        node.Name);
 
     /// <summary>Loads what a starting node has stored about its peers and its own earlier runs.</summary>
     public void Open(SegmentedRaftLog log)
     {
         _peerDisks = PeerDisks.Open(node.Storage.Meta);
-        Lives = node.Protocol < Hello.BudgetProtocol ? null : LivesOf(log);
+        Lives = node.Protocol < Feature.Budget.Protocol ? null : LivesOf(log);
     }
 
     public Hello HelloTo(SimNode peer) => Hello with
     {
         SeenPosition = Lives?.PositionOf(peer.Id) ?? default,
-        History = node.Protocol >= Hello.ClusterTimeProtocol ? Lives?.History : null,
+        History = node.Protocol >= Feature.ClusterTime.Protocol ? Lives?.History : null,
     };
 
     public void ForgetPeers() => _peerDisks = null;
@@ -51,7 +52,7 @@ internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
     public SendStatus SendData(NodeId to, ReadOnlySpan<byte> frame) => Send(to, PeerChannel.Bulk, frame);
 
     /// <inheritdoc/>
-    public bool HasFlowControl(NodeId peer) => ProtocolOf(peer) >= Hello.FlowControlProtocol;
+    public bool HasFlowControl(NodeId peer) => ProtocolOf(peer) >= Feature.FlowControl.Protocol;
 
     /// <inheritdoc/>
     public bool IsCrowded(NodeId peer) => world.Memory.HasCrowdedLinks(node) || world.Network.IsCrowded(node, peer);
@@ -112,7 +113,7 @@ internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
     {
         FrameKind kind = (FrameKind)frame[8];
         bool isUnderstood = HasFlowControl(to) || (kind < FrameKind.ReceiptRequest && PeerFrame.ChannelOf(kind) == channel);
-        isUnderstood &= kind != FrameKind.NeighbourPositions || ProtocolOf(to) >= Hello.CountedExpiryProtocol;
+        isUnderstood &= kind != FrameKind.NeighbourPositions || ProtocolOf(to) >= Feature.NeighbourAnswers.Protocol;
         Invariant.Holds(isUnderstood, $"{node.Name} sends an older release a frame of kind {kind} on the channel {channel}");
         if (node.LivesOracle.PutBack is not null) return SendStatus.Unreachable;
         byte[] bytes = frame.ToArray();

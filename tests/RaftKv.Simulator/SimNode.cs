@@ -2,7 +2,6 @@ using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 using RaftKv.RaftLog;
 
@@ -38,11 +37,11 @@ internal sealed partial class SimNode
         Links = new SimLinks(world, this);
         _isFounder = index < world.Options.Nodes - world.Options.Spares;
         (IsOutside, _saved) = (!_isFounder, world.Cluster?.Initial);
-        if (_isFounder && world.Options.IsUpgraded) Protocol = Hello.OldestProtocol;
-        if (_isFounder && world.Options.HasRelease11) Protocol = Hello.ControllerProtocol;
+        if (_isFounder && world.Options.IsUpgraded) Protocol = Releases.First.Protocol;
+        if (_isFounder && world.Options.HasRelease11) Protocol = Feature.Controller.Protocol;
         if (_isFounder && world.Options.HasRecentRelease) Protocol = world.Options.RecentProtocol;
-        if (Protocol < Hello.NewestProtocol)
-            world.After(1 + random.Fork(9).Below(world.Options.DurationMicros / 2), () => RestartWith(Hello.NewestProtocol));
+        if (Protocol < Releases.Newest.Protocol)
+            world.After(1 + random.Fork(9).Below(world.Options.DurationMicros / 2), () => RestartWith(Releases.Newest.Protocol));
     }
 
     private sealed class WallClock(World world, SimClock clock) : TimeProvider
@@ -93,12 +92,12 @@ internal sealed partial class SimNode
     public bool IsRunning => Host is not null;
 
     /// <summary>It speaks protocol 1 only, and must never have to apply an entry that a newer release has written by new rules.</summary>
-    public bool IsOfFirstRelease => Protocol == Hello.OldestProtocol;
+    public bool IsOfFirstRelease => Protocol == Releases.First.Protocol;
 
-    public bool HoldsUpgrade => _world.Options.HoldsUpgrade && Protocol == Hello.NewestProtocol;
+    public bool HoldsUpgrade => _world.Options.HoldsUpgrade && Protocol == Releases.Newest.Protocol;
 
     /// <summary>The newest that its release speaks.</summary>
-    public ushort Protocol { get; private set; } = Hello.NewestProtocol;
+    public ushort Protocol { get; private set; } = Releases.Newest.Protocol;
 
     /// <summary>It runs, and no fault holds up its process, its disk or its clock.</summary>
     public bool IsWell => IsWellButForSpace && !Storage.IsFull;

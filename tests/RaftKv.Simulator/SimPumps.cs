@@ -1,6 +1,5 @@
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 using RaftKv.RaftLog;
 
@@ -139,7 +138,7 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
             case Pump.Apply:
                 Apply();
                 world.AfterApply(node);
-                if (node.Protocol < Hello.NewestProtocol) CheckFeatureLevels();
+                if (node.Protocol < Releases.Newest.Protocol) CheckFeatureLevels();
                 if (Host.Applier.HasWork) Schedule(Pump.Apply);
                 break;
             case Pump.Snapshot:
@@ -168,7 +167,7 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
         foreach (IStateMachine machine in Host.Worker.Machines)
         {
             Invariant.Holds(
-                machine.FeatureLevel <= FeatureLevel.Of(node.Protocol),
+                machine.FeatureLevel <= Releases.OfProtocol(node.Protocol).Level,
                 $"{node.Name} speaks protocol {node.Protocol}, and has to apply feature level {machine.FeatureLevel}");
         }
     }

@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Transport.Tests;
@@ -8,8 +9,8 @@ public sealed class BulkDataTests
     private static readonly byte[] s_entries = Frames.Make(FrameKind.RaftMessages, new byte[100]);
 
     [Theory]
-    [InlineData(Hello.FlowControlProtocol, "bulk")]
-    [InlineData(Hello.UniqueLeasesProtocol, "messages")]
+    [InlineData(6, "bulk")]
+    [InlineData(5, "messages")]
     public async Task Data_takes_the_bulk_channel_only_to_a_peer_that_accepts_it_there(ushort protocol, string channel)
     {
         await using TestNode node = await TestNode.ListenAsync(HelloOf(1));
@@ -108,5 +109,5 @@ public sealed class BulkDataTests
         Assert.Equal(2, node.Log.With("no progress for 7 s").Length);
     }
 
-    private static Hello HelloOf(int number) => TestNode.HelloOf(number) with { ProtocolMax = Hello.FlowControlProtocol };
+    private static Hello HelloOf(int number) => TestNode.HelloOf(number) with { ProtocolMax = Feature.FlowControl.Protocol };
 }

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.IO.Pipelines;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Transport.Tests;
@@ -11,7 +12,8 @@ public sealed class MutatedFrameTests
     private static readonly Hello[] s_hellos =
     [
         TestNode.HelloOf(2) with { BootId = 8 },
-        TestNode.HelloOf(2) with { BootId = 9, ProtocolMax = Hello.NewestProtocol, ClientUrl = "https://n2:2379", PeerAddress = "n2:2380", Release = "1.2.0" },
+        TestNode.HelloOf(2) with { BootId = 9, ProtocolMax = Releases.Newest.Protocol, ClientUrl = "https://n2:2379", PeerAddress =
+            "n2:2380", Release = "1.2.0" },
     ];
 
     [Fact]

@@ -2,6 +2,7 @@ using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Backup;
@@ -24,7 +25,7 @@ public sealed class BackupAnswers(ulong cluster, LiveMap map, ClusterState state
             throw new BackupRefusedException(ErrorCode.BadArgument, detail);
         }
 
-        if (state.Version < ClusterState.BudgetVersion)
+        if (state.Version < Feature.Backups.Version)
             throw new BackupRefusedException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with backups");
         asked = asked with { MaxBytes = Math.Min(asked.MaxBytes, BackupQuestion.MostBytes) };
         return asked.Topic switch

@@ -14,7 +14,7 @@ internal sealed class AccessLeader(GroupWorker worker, ControlLinks links, Actio
     {
         AccessChange change = AccessCodec.DecodeChange(entry);
         if (worker.Find(GroupId.Controller) is not { IsSettledLeader: true } group || _proposed == (group.Term, change.Basis)) return;
-        if (worker.Propose(now, GroupId.Controller, FeatureLevel.WithEtcd, entry.ToArray(), this).Status == ProposeStatus.Appended)
+        if (worker.Propose(now, GroupId.Controller, Feature.Etcd.Level, entry.ToArray(), this).Status == ProposeStatus.Appended)
             _proposed = (group.Term, change.Basis);
     }
 

@@ -43,7 +43,7 @@ internal sealed class CheckAgent(AgentOptions options, GroupWorker worker)
 
     public void OnTick(long now, ClusterState state)
     {
-        if (now < _lookAt || state.Version < ClusterState.BudgetVersion) return;
+        if (now < _lookAt || state.Version < Feature.ReplicaChecks.Version) return;
 
         _lookAt = now + options.RoundMicros;
         Dictionary<GroupId, Local> shards = new(_shards.Count);
@@ -82,7 +82,7 @@ internal sealed class CheckAgent(AgentOptions options, GroupWorker worker)
     private bool TryPropose(long now, Local shard, ulong deepId)
     {
         RaftGroup group = shard.Group;
-        if (!group.IsSettledLeader || worker.FeatureLevelOf(group.Group) < FeatureLevel.WithBudget) return false;
+        if (!group.IsSettledLeader || worker.FeatureLevelOf(group.Group) < Feature.ReplicaChecks.Level) return false;
         if (shard.Proposed.Term == group.Term && shard.Proposed.Index > group.Applied) return true;
 
         ProposeResult result = worker.ProposeQuietly(now, group.Group, worker.FeatureLevelOf(group.Group), CheckMarks.Command(deepId));

@@ -99,7 +99,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     public ulong MapNumber => _state.Number;
 
     /// <inheritdoc/>
-    public byte MaxFeatureLevel => Math.Max(FeatureLevel.WithEtcd, FeatureLevel.Of(Admission.ProtocolOf(_state.Version)));
+    public byte MaxFeatureLevel => Math.Max(Feature.Etcd.Level, Releases.OfVersion(_state.Version).Level);
 
     public bool HasCalls => _router.HasCalls || _commands.HasCalls || _crossShard.HasCalls || Access.HasCalls || _quotas.IsCounting;
 
@@ -170,7 +170,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     public void OnTick(long now)
     {
         _peers.OnTick(now);
-        if (_state.Version < ClusterState.ControlledVersion) HearOlderBuilds(now);
+        if (_state.Version < Feature.Controller.Version) HearOlderBuilds(now);
         Lead(now);
         if (!_hasFounded) TryFound(now);
         foreach (ClusterOperation open in _state.Open)
@@ -319,7 +319,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     private void TryFound(long now)
     {
         bool isOfFirstRelease = _router.Map.Current.FirstRevision == 0 && _state.Number == 0;
-        if (isOfFirstRelease && _upgrade.Outdated(now, _state, ClusterState.ControlledVersion) is [_, ..]) return;
+        if (isOfFirstRelease && _upgrade.Outdated(now, _state, Feature.Controller.Version) is [_, ..]) return;
         _hasFounded = true;
         if (_options.Initial is not { } initial) return;
         ReplicaId own = initial.Shards[GroupId.Controller].Members.ReplicaOn(_options.Own.Id);

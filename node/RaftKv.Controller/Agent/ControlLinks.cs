@@ -83,7 +83,7 @@ internal sealed class ControlLinks(NodeId own, GroupWorker worker, IPeerLinks li
     /// <summary>
     /// Whether a node has said that it knows the controller. An older build closes a connection at a frame it does not know.
     /// </summary>
-    public bool Understands(NodeId node) => Speaks(node, Hello.ControllerProtocol);
+    public bool Understands(NodeId node) => Speaks(node, Feature.Controller.Protocol);
 
     public bool Speaks(NodeId node, ushort protocol) => node == own || links.ProtocolOf(node) >= protocol;
 
@@ -130,9 +130,9 @@ internal sealed class ControlLinks(NodeId own, GroupWorker worker, IPeerLinks li
 
     private static ushort ProtocolOf(ControlKind kind) => kind switch
     {
-        < ControlKind.RevisionRequest => Hello.ControllerProtocol,
-        < ControlKind.FullTables => Hello.BudgetProtocol,
-        < ControlKind.PinLeader => Hello.UniqueLeasesProtocol,
-        _ => Hello.ClusterTimeProtocol,
+        < ControlKind.RevisionRequest => Releases.V1_1.Protocol,
+        < ControlKind.FullTables => Releases.V1_2.Protocol,
+        < ControlKind.PinLeader => Releases.V1_3.Protocol,
+        _ => Releases.V1_4.Protocol,
     };
 }

@@ -113,7 +113,7 @@ internal sealed class ControllerLeader(
 
     private void Decide(long now, Census census, ClusterView view)
     {
-        bool isControlled = view.State.Version >= ClusterState.ControlledVersion;
+        bool isControlled = view.State.Version >= Feature.Controller.Version;
         ClusterChange books = Bookkeeping.Of(view);
         if (upgrade.NextVersion(now, view.State) is var version && version > view.State.Version)
             (books.Version, books.Settings) = (version, entryLimit.SettingsAt(version, view.State));
@@ -159,7 +159,7 @@ internal sealed class ControllerLeader(
 #if MUTANTS
         if (Mutants.On(Mutant.SharedHistoryBeginsTooEarly)) bound = 0;
 #endif
-        ProposeResult raise = worker.Propose(now, GroupId.Controller, FeatureLevel.WithEtcd, ControllerMachine.RaiseBound(bound), null);
+        ProposeResult raise = worker.Propose(now, GroupId.Controller, Feature.Etcd.Level, ControllerMachine.RaiseBound(bound), null);
         return raise.Status != ProposeStatus.Appended ? null : state.HasOneShard ? 0 : bound;
     }
 
@@ -182,7 +182,7 @@ internal sealed class ControllerLeader(
     {
         ByteWriter entry = new();
         StateCodec.Write(entry, change);
-        ProposeResult proposal = worker.Propose(now, GroupId.Controller, FeatureLevel.WithEtcd, entry.ToArray(), Nobody.Instance);
+        ProposeResult proposal = worker.Propose(now, GroupId.Controller, Feature.Etcd.Level, entry.ToArray(), Nobody.Instance);
         if (proposal.Status == ProposeStatus.Appended) _proposed = (proposal.Index, request, result);
     }
 

@@ -21,7 +21,7 @@ internal sealed class EntryLimitDriver(AgentOptions options, GroupWorker worker,
 #if MUTANTS
         isNew |= Mutants.On(Mutant.UpgradeLowersEntryLimit);
 #endif
-        if (!isNew || version < ClusterState.EntryLimitVersion) return null;
+        if (!isNew || version < Feature.EntryLimit.Version) return null;
         long smallest = SmallestOf(state);
         return smallest < state.Settings.EntryLimit.Bytes ? state.Settings with { EntryLimit = new(smallest, state.Number + 1) } : null;
     }
@@ -42,7 +42,7 @@ internal sealed class EntryLimitDriver(AgentOptions options, GroupWorker worker,
         {
             if (worker.MachineOf(group.Group) is not KvStateMachine shard || shard.EntryLimit.Number >= limit.Number) continue;
             byte level = worker.FeatureLevelOf(shard.Group);
-            if (level < FeatureLevel.WithEntryLimit) continue;
+            if (level < Feature.EntryLimit.Level) continue;
             if (worker.Propose(now, shard.Group, level, limit.ToCommand(), Nobody.Instance).Status == ProposeStatus.Appended)
                 guard.OnProposed(shard.Group, group.Term, limit);
         }

@@ -26,7 +26,8 @@ internal sealed class HistoryDriver(AgentOptions options, GroupWorker worker)
         foreach (RaftGroup group in worker.Groups.Where(static group => group.IsSettledLeader).ToArray())
         {
             if (worker.MachineOf(group.Group) is not KvStateMachine shard) continue;
-            if (state.Settings.History is { } rule && rule.Number > shard.HistoryRule.Number) Propose(now, shard, FeatureLevel.WithBudget, rule.ToCommand());
+            if (state.Settings.History is { } rule && rule.Number > shard.HistoryRule.Number)
+                Propose(now, shard, Feature.HistorySettings.Level, rule.ToCommand());
             if (group.Configuration.Members.Any(member => IsFull(now, member.Node))) Shorten(now, shard);
             else _seen.Remove(shard.Group);
         }
@@ -38,7 +39,8 @@ internal sealed class HistoryDriver(AgentOptions options, GroupWorker worker)
     private void Shorten(long now, KvStateMachine shard)
     {
         if (_seen.TryGetValue(shard.Group, out var seen) && now - seen.At < options.Pace.SettleMillis * 1000) return;
-        if (seen.Revision > shard.CommittedHistory.Compacted) Propose(now, shard, FeatureLevel.WithEtcd, KvRequest.CompactTo(seen.Revision).Encode());
+        if (seen.Revision > shard.CommittedHistory.Compacted)
+            Propose(now, shard, Feature.Etcd.Level, KvRequest.CompactTo(seen.Revision).Encode());
         _seen[shard.Group] = (shard.CommittedRevision, now);
     }
 

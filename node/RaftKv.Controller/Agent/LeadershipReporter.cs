@@ -17,7 +17,7 @@ internal sealed class LeadershipReporter(AgentOptions options, GroupWorker worke
 
     /// <inheritdoc cref="LeadershipReport.NeighbourMicros"/>
     public static long? NeighbourOf(ClusterState state, long?[] peers) =>
-        state.Version >= ClusterState.GrowthVersion && state.Settings.Replicas > 3 && peers.Length >= 3
+        state.Version >= Feature.Growth.Version && state.Settings.Replicas > 3 && peers.Length >= 3
             ? peers.Where(static micros => micros is not null).Order().ElementAtOrDefault((peers.Length - 3) / 2)
             : null;
 
@@ -50,7 +50,7 @@ internal sealed class LeadershipReporter(AgentOptions options, GroupWorker worke
 
     public LeadershipReport? Report(ClusterState state)
     {
-        if (state.Version < ClusterState.GatherVersion) return null;
+        if (state.Version < Feature.Gathering.Version) return null;
         LeadershipReport report = new(null, _pressure, [.. _pins.Select(static pair => new LeaderPin(pair.Key, pair.Value.Term))]);
         if (Seat.ShardOf(state) is not { } seat || !state.Shards[seat].VotesOn(options.Own.Id)) return report;
         long?[] peers = [.. PeersIn(state.Shards[seat]).Select(worker.ShortestRoundTripTo)];

@@ -80,7 +80,7 @@ internal sealed class Reporter(
         BootId = options.BootId,
         HasClosed = router.IsClosed && !router.HasCalls,
         IsPurging = worker.Groups.Any(group => worker.MachineOf(group.Group) is KvStateMachine { IsShrinking: true }),
-        Health = state.Version >= ClusterState.UniqueLeasesVersion ? worker.Health : default,
+        Health = state.Version >= Feature.HealthReports.Version ? worker.Health : default,
         Leadership = Leadership.Report(state),
         Led = [.. worker.Groups.Where(group => group.IsSettledLeader).Select(group => Describe(group, state))],
         Loads = _loads,

@@ -1,4 +1,5 @@
 using RaftKv.Contracts.Health;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 
 namespace RaftKv.Controller;
@@ -7,23 +8,22 @@ namespace RaftKv.Controller;
 /// <remarks>A handshake tells both a node's protocol and its hold, so nobody can see the new release without the hold.</remarks>
 internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences silences)
 {
-    /// <summary>Each release has a cluster version, and features that wait until the cluster has reached it.</summary>
-    private static readonly (byte Version, string Name, string[] Features)[] s_releases =
+    /// <summary>The features that wait until the cluster has reached a release's version, in the words of the manual.</summary>
+    private static readonly (Release Release, string[] Features)[] s_releases =
     [
-        (ClusterState.ControlledVersion, "1.1", []),
-        (ClusterState.BudgetVersion, "1.2", ["users", "backups", "cross-shard requests", "history settings", "replica checks"]),
-        (ClusterState.UniqueLeasesVersion, "1.3",
+        (Releases.V1_2, ["users", "backups", "cross-shard requests", "history settings", "replica checks"]),
+        (Releases.V1_3,
         [
             "merges", "unique lease IDs across shards", "limits on a user's leases", "transactions on prefixes",
             "the controller's view of degraded nodes",
         ]),
-        (ClusterState.ClusterTimeVersion, "1.4",
+        (Releases.V1_4,
         [
             "one Raft term in etcd's API", "idempotency records that follow the majority's clock", "max-entry-size", "--max-txn-ops",
             "calls with fewer round trips", "leaders that stay with the sequencer", "etcd's member add, promote and update",
             "quotas and shardctl du",
         ]),
-        (ClusterState.CountedExpiryVersion, "1.5",
+        (Releases.V1_5,
         [
             "expiry that uses fewer revisions", "a replicas setting that overrides --replicas", "shard split --up-to",
         ]),
@@ -32,7 +32,7 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
     /// <summary>Returns the newest version that every node knows, or the current one while a node holds the upgrade.</summary>
     public byte NextVersion(long now, ClusterState state)
     {
-        byte version = ClusterState.NewestVersion;
+        byte version = Releases.Newest.Version;
         while (version > state.Version && Outdated(now, state, version).Length > 0) version--;
 #if MUTANTS
         if (Mutants.On(Mutant.HeldUpgradeIsFinalized)) return version;
@@ -51,21 +51,20 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
 #if MUTANTS
         isNew |= Mutants.On(Mutant.UpgradeRaisesShardSize);
 #endif
-        ushort protocol = Admission.ProtocolOf(ClusterState.LargeShardsVersion);
         return isNew && state.Settings.MaxShardBytes == ClusterSettings.InitialShardBytes && HoldOf(state) is null
-            && !state.Members.Any(node => links.ProtocolOf(node.Id) is > 0 and var spoken && spoken < protocol);
+            && !state.Members.Any(node => links.ProtocolOf(node.Id) is > 0 and var spoken && spoken < Feature.LargeShards.Protocol);
     }
 
     /// <summary>Tells whether the next version would otherwise change how a cluster of an earlier release splits and merges.</summary>
     public static bool InheritsShardSize(ClusterState state, byte nextVersion) =>
-        state is { IsBootstrapping: false, Version: < ClusterState.LargeShardsVersion } && nextVersion >= ClusterState.LargeShardsVersion
+        !state.IsBootstrapping && state.Version < Feature.LargeShards.Version && nextVersion >= Feature.LargeShards.Version
         && state.Settings.MaxShardBytes > ClusterSettings.InitialShardBytes;
 
     /// <summary>Returns the nodes that are not known to speak the version's protocol. A node that is down does not count.</summary>
     public string[] Outdated(long now, ClusterState state, byte version) =>
     [
         .. from node in state.Members
-        where node.Id != options.Own.Id && links.ProtocolOf(node.Id) < Admission.ProtocolOf(version)
+        where node.Id != options.Own.Id && links.ProtocolOf(node.Id) < Releases.OfVersion(version).Protocol
         where silences.MillisOf(now, node.Id) < state.Settings.DownAfterMillis
         select node.Name,
     ];
@@ -73,18 +72,18 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
     /// <summary>Returns the nodes that are not known to run the release that a merge, or the end of an upgrade, needs.</summary>
     public string[] OutdatedFor(long now, ClusterState state, CommandKind command) => command switch
     {
-        CommandKind.Finalize => Outdated(now, state, ClusterState.NewestVersion),
-        CommandKind.Merge or CommandKind.MergeDown => Outdated(now, state, ClusterState.MergesVersion),
+        CommandKind.Finalize => Outdated(now, state, Releases.Newest.Version),
+        CommandKind.Merge or CommandKind.MergeDown => Outdated(now, state, Feature.Merges.Version),
         _ => [],
     };
 
     /// <summary>Any thread may call this. A cluster of release 1.0 cannot be held, because it has no controller to finalize it.</summary>
     public UpgradeHold? HoldOf(ClusterState state)
     {
-        if (state.Version is < ClusterState.ControlledVersion or ClusterState.NewestVersion) return null;
+        if (state.Version < Feature.Controller.Version || state.Version == Releases.Newest.Version) return null;
         var holders = state.Members.Where(node => node.Id == options.Own.Id ? options.HoldsUpgrade : links.HoldsUpgrade(node.Id));
         if (holders.Select(static node => node.Name).Order(StringComparer.Ordinal).ToArray() is not [_, ..] names) return null;
-        var later = s_releases.Where(release => release.Version > state.Version);
-        return new(s_releases.Last(release => release.Version <= state.Version).Name, names, [.. later.SelectMany(one => one.Features)]);
+        var later = s_releases.Where(one => one.Release.Version > state.Version);
+        return new(Releases.OfVersion(state.Version).Name, names, [.. later.SelectMany(one => one.Features)]);
     }
 }

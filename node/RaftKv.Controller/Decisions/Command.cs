@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Controller;
@@ -19,7 +20,7 @@ public enum CommandKind : byte
     /// <summary>Records a hand-over that has happened. It moves no leader.</summary>
     NoteTransfer,
 
-    /// <summary>Since <see cref="ClusterState.BudgetVersion"/>, like the next. Their result has an operation if they have changed anything.</summary>
+    /// <summary>Since <see cref="Feature.Alarms"/>, like the next. Their result has an operation if they have changed anything.</summary>
     RaiseAlarm,
     DisarmAlarm,
 

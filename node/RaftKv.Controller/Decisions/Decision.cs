@@ -1,3 +1,5 @@
+using RaftKv.MultiRaft;
+
 namespace RaftKv.Controller;
 
 /// <summary>What a command would change, and its answer once that is committed. Pure, so a dry run is the same decision, unproposed.</summary>
@@ -37,7 +39,7 @@ public sealed partial class Decision
         mayBeRepeated &= !Mutants.On(Mutant.RepeatedCommandRunsTwice);
 #endif
         if (mayBeRepeated && State.Operations.FirstOrDefault(known => known.RequestId == _requestId) is { } first) return Accepted(first);
-        if (State.Version < ClusterState.ControlledVersion)
+        if (State.Version < Feature.Controller.Version)
             return new CommandResult(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with the controller");
 
         return command.Kind switch
@@ -71,9 +73,9 @@ public sealed partial class Decision
 
     private CommandResult FinalizeUpgrade(string[] outdated)
     {
-        if (State.Version < ClusterState.NewestVersion && outdated.Length > 0)
+        if (State.Version < Releases.Newest.Version && outdated.Length > 0)
             return new(ErrorCode.UpgradeUnfinished, $"these nodes are not known to run the new release: {string.Join(", ", outdated)}");
-        Change.Version = ClusterState.NewestVersion;
+        Change.Version = Releases.Newest.Version;
         if (Upgrade.InheritsShardSize(State, Change.Version)) Change.Settings = State.Settings with { IsShardSizeInherited = true };
         return Begin(Recorded(OperationKind.Configure) with { Note = "upgrade=final" });
     }
@@ -129,7 +131,7 @@ public sealed partial class Decision
     {
         if (count is < 2 or > SplitUp.MaxShards)
             return new(ErrorCode.BadArgument, $"the number of shards is {count}, and must be 2 to {SplitUp.MaxShards}");
-        bool isUpgraded = State.Version >= ClusterState.GrowthVersion;
+        bool isUpgraded = State.Version >= Feature.Growth.Version;
 #if MUTANTS
         isUpgraded |= Mutants.On(Mutant.SplitUpBeforeUpgrade);
 #endif
@@ -145,7 +147,7 @@ public sealed partial class Decision
 
     private CommandResult BeginSplitting(ClusterOperation planned, bool isConfirmed)
     {
-        bool adopts = State is { HasOneShard: true, Revisions: RevisionScope.Cluster, Version: >= ClusterState.BudgetVersion };
+        bool adopts = State is { HasOneShard: true, Revisions: RevisionScope.Cluster } && State.Version >= Feature.Sequence.Version;
         if (adopts && isConfirmed) Change.Settings = State.Settings with { Revisions = RevisionScope.Cluster };
         if (!State.HasOneShard || isConfirmed) return Begin(planned);
         if (adopts) return Refused($"this is the only shard, and a split cannot be undone. Afterwards {WithOneSequence}. Confirm it with --confirm");
@@ -264,7 +266,7 @@ public sealed partial class Decision
     /// <summary>It is recorded like a change of settings. So operators see it, and a late repetition of the command does nothing.</summary>
     private CommandResult SetAlarm(Alarm alarm, bool isRaised)
     {
-        if (State.Version < ClusterState.BudgetVersion)
+        if (State.Version < Feature.Alarms.Version)
             return new CommandResult(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with alarms");
         if (State.Alarms.Contains(alarm) == isRaised) return Accepted(null);
         if (isRaised && State.Alarms.Count >= Alarm.MaxRaised) return Refused($"{State.Alarms.Count} alarms are raised, the limit is {Alarm.MaxRaised}");
@@ -281,7 +283,7 @@ public sealed partial class Decision
 
     private CommandResult OnCompared(GroupId id, Func<ShardRecord, CommandResult> decide)
     {
-        if (State.Version < ClusterState.BudgetVersion)
+        if (State.Version < Feature.ReplicaChecks.Version)
             return new CommandResult(ErrorCode.UpgradeUnfinished, "not every node is known to run a release that compares replicas");
         if (id.IsController) return Refused("shard 0 is the controller, and its replicas are not compared");
 

@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft;
 using static RaftKv.Controller.Phrases;
 
 namespace RaftKv.Controller;
@@ -9,7 +10,7 @@ internal static class Merges
     /// <param name="outdated">The nodes that are not known to run release 1.3 or later.</param>
     public static CommandResult? RefusalOf(ClusterState state, string[] outdated)
     {
-        if (state.Version < ClusterState.MergesVersion || outdated.Length > 0)
+        if (state.Version < Feature.Merges.Version || outdated.Length > 0)
         {
             string why = outdated.Length > 0
                 ? $"these nodes are not known to run it: {string.Join(", ", outdated)}"

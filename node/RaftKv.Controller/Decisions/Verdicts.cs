@@ -1,3 +1,5 @@
+using RaftKv.MultiRaft;
+
 namespace RaftKv.Controller;
 
 /// <summary>Compares the hashes that replicas report, and says which ones are wrong. Pure. docs/internals/comparison.md has the rules.</summary>
@@ -6,7 +8,7 @@ public static class Verdicts
     /// <summary>New mismatches; or else the next step of the deep checks.</summary>
     public static List<Comparison> Of(ClusterView view)
     {
-        if (view.State.Version < ClusterState.BudgetVersion) return [];
+        if (view.State.Version < Feature.ReplicaChecks.Version) return [];
 
         List<Comparison> found = [.. ShardsWithTwoHashes(view).Select(shard => OfChains(view, shard)).OfType<Comparison>()];
         if (found.Count == 0 && DeepChecks.Next(view) is { } next) found.Add(next);

@@ -1,3 +1,5 @@
+using RaftKv.MultiRaft;
+
 namespace RaftKv.Controller;
 
 /// <summary>Decides etcd's calls on members. None of them changes a Raft group: the scheduler does that, as for any other node.</summary>
@@ -18,7 +20,7 @@ public sealed class MemberChanges(ClusterView view, ClusterChange change, Func<s
         if (replicatesEverywhere) RaiseReplicas(state, change);
         NodeRecord active = node with { State = NodeState.Active };
         ClusterState after = state with { Settings = change.Settings ?? state.Settings, Nodes = state.Nodes.SetItem(node.Id, active) };
-        bool catchesUp = state.Version >= ClusterState.MembersVersion && !MemberList.HasCaughtUp(after, node.Id);
+        bool catchesUp = state.Version >= Feature.Members.Version && !MemberList.HasCaughtUp(after, node.Id);
         change.Nodes.Add(active with { IsCatchingUp = catchesUp });
     }
 
@@ -37,7 +39,7 @@ public sealed class MemberChanges(ClusterView view, ClusterChange change, Func<s
         if (command.Kind != CommandKind.AddMember && unstarted is null && node is null)
             return new(ErrorCode.NoSuchNode, $"there is no member {asked.Id:x}");
 
-        bool isUpgraded = State.Version >= ClusterState.MembersVersion;
+        bool isUpgraded = State.Version >= Feature.Members.Version;
 #if MUTANTS
         isUpgraded |= Mutants.On(Mutant.MemberAddedBeforeUpgrade);
 #endif

@@ -1,3 +1,5 @@
+using RaftKv.MultiRaft;
+
 namespace RaftKv.Controller;
 
 /// <summary>
@@ -48,7 +50,7 @@ public static class MemberList
     internal static bool MayRelease(ClusterView view, ClusterOperation removal)
     {
         long waitMillis = ReleaseRounds * view.Pace.RoundMillis;
-        if (view.State.Version < ClusterState.MembersVersion) return false;
+        if (view.State.Version < Feature.Members.Version) return false;
         if (Math.Abs(view.WallMillis - removal.StartedMillis) < waitMillis) return false;
         if (view.State.Open.Any(move => move.To == removal.From)) return false;
         return view.State.Shards.Values.Where(shard => shard.IsOn(removal.From))

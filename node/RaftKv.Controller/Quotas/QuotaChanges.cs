@@ -1,4 +1,5 @@
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 
 namespace RaftKv.Controller;
 
@@ -13,7 +14,7 @@ public static class QuotaChanges
     public static CommandResult? RefusalOf(ClusterState state, Command command)
     {
         // A restored cluster can have quotas while its upgrade is held. No earlier release can read its state anyway.
-        bool isUpgraded = state.Version >= ClusterState.QuotasVersion || state.Settings.Quotas.Count > 0;
+        bool isUpgraded = state.Version >= Feature.Quotas.Version || state.Settings.Quotas.Count > 0;
 #if MUTANTS
         isUpgraded |= Mutants.On(Mutant.QuotaSetBeforeUpgrade);
 #endif

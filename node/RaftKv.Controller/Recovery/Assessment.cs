@@ -1,4 +1,5 @@
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 
 namespace RaftKv.Controller;
 
@@ -123,13 +124,13 @@ public sealed class Assessment
             .Append(filling.Revision).Max();
         ClusterState emptied = State with
         {
-            Version = Math.Max(State.Version, ClusterState.BudgetVersion),
+            Version = Math.Max(State.Version, Feature.Backups.Version),
             Settings = State.Settings with
             {
                 Revisions = IsNumbered ? RevisionScope.Cluster : shards.Length > 2 ? RevisionScope.Shard : State.Settings.Revisions,
 
                 // A shard may have a limit from a change that was lost with the controller. The surviving setting must replace it.
-                EntryLimit = HasController || State.Version < ClusterState.EntryLimitVersion
+                EntryLimit = HasController || State.Version < Feature.EntryLimit.Version
                     ? State.Settings.EntryLimit
                     : State.Settings.EntryLimit with { Number = index },
             },

@@ -39,7 +39,8 @@ public sealed class NewShards(IShardStores prepared, Limits limits) : IDisposabl
         if (shard.Applied != birth.Last || !shard.Meta.Range.Contains(birth.Range))
             throw new RecoveryRefusedException($"the replica of shard {birth.Source.Value} has changed since its node was frozen");
 
-        if (birth.IsNumbered) Apply(new Entry(shard.Applied.Next, shard.AppliedTerm, EntryKind.Command, FeatureLevel.WithBudget, 0, 0, KvRequest.AdoptCommand));
+        if (birth.IsNumbered) Apply(new Entry(shard.Applied.Next, shard.AppliedTerm, EntryKind.Command, Feature.Sequence.Level, 0, 0,
+            KvRequest.AdoptCommand));
         Apply(new Entry(shard.Applied.Next, shard.AppliedTerm, EntryKind.Configuration, 0, 0, 0, birth.Members.ToBytes()));
         shard.BecomeShard(birth.Range, birth.Epoch);
 

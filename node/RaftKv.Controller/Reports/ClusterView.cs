@@ -1,4 +1,5 @@
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 
 namespace RaftKv.Controller;
 
@@ -84,7 +85,7 @@ public sealed record ClusterView(
     {
         NodeId sequencer = Shards[GroupId.Controller].Leader;
         string zone = Nodes.GetValueOrDefault(sequencer)?.Zone ?? "";
-        if (zone.Length == 0 || State.Version < ClusterState.GrowthVersion) return null;
+        if (zone.Length == 0 || State.Version < Feature.Growth.Version) return null;
         if (Shards.Values.All(shard => shard.Record.VotesOn(sequencer))) return null;
         return Shards.Values.All(shard => shard.Record.Voters.Any(voter => Nodes[voter.Node].Zone == zone)) ? zone : null;
     }

@@ -1,3 +1,5 @@
+using RaftKv.MultiRaft;
+
 namespace RaftKv.Controller;
 
 /// <summary>Finds the shards that have been small and idle for a day. A whole day includes the daily peak of the load.</summary>
@@ -28,7 +30,7 @@ internal sealed class IdleShards(Pace pace)
     }
 
     /// <summary>Returns nothing until the upgrade is final, because release 1.2 does not expect the list in a census.</summary>
-    public HashSet<GroupId> At(long now, ClusterState state) => state.Version < ClusterState.MergesVersion ? [] :
+    public HashSet<GroupId> At(long now, ClusterState state) => state.Version < Feature.Merges.Version ? [] :
     [
         .. from pair in _since
            where now - pair.Value.At >= pace.DayMillis * 1000

@@ -1,4 +1,5 @@
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Health;
 
 namespace RaftKv.Controller;
@@ -21,7 +22,7 @@ public sealed record NodeReport(NodeFacts Facts, long RoomBytes)
     /// <summary>How it compares with its peers. Nodes report this from cluster version 4 on.</summary>
     public HealthVerdict Health { get; init; }
 
-    /// <summary>Null before <see cref="ClusterState.GatherVersion"/>.</summary>
+    /// <summary>Null before <see cref="Feature.Gathering"/>.</summary>
     public LeadershipReport? Leadership { get; init; }
 
     public IReadOnlyList<ShardReport> Led { get; init; } = [];

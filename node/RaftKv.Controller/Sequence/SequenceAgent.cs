@@ -26,7 +26,7 @@ internal sealed class SequenceAgent(
 
     private NodeId? LikelySequencer => worker.LeaderNodeOf(GroupId.Controller) ?? _answerer;
 
-    public bool KeepsSending => LikelySequencer is { } node && links.Speaks(node, Hello.PairProtocol);
+    public bool KeepsSending => LikelySequencer is { } node && links.Speaks(node, Feature.Pairs.Protocol);
 
     public void Ask(RevisionRequest request, bool isRepeated) =>
         links.Send(Addressees(isRepeated), ControlKind.RevisionRequest, request.Write);
@@ -84,7 +84,7 @@ internal sealed class SequenceAgent(
             if (worker.MachineOf(group.Group) is not KvStateMachine shard) continue;
             if (shard.IsSequenced)
                 links.Send(links.Controllers(state()), ControlKind.Adopted, writer => Write(writer, shard));
-            else if (worker.FeatureLevelOf(shard.Group) is >= FeatureLevel.WithBudget and var level)
+            else if (worker.FeatureLevelOf(shard.Group) is var level && level >= Feature.Sequence.Level)
                 worker.Propose(now, shard.Group, level, KvRequest.AdoptCommand, null);
         }
 

@@ -1,7 +1,6 @@
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Controller;
 
@@ -56,7 +55,7 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
     public void OnAwaitUpdate(long now, NodeId from, SequencerPosition known)
     {
         _awaiting.RemoveAll(awaiting => awaiting.Node == from);
-        _awaiting.Add((from, known, links.Speaks(from, Hello.PairProtocol) ? now + WatermarkUpdate.SubscriptionMicros : now));
+        _awaiting.Add((from, known, links.Speaks(from, Feature.Pairs.Protocol) ? now + WatermarkUpdate.SubscriptionMicros : now));
     }
 
     /// <summary>
@@ -133,7 +132,7 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
         ulong perSecond = _raised.At == 0 ? 0 : used * 1_000_000 / (ulong)Math.Max(100_000, now - _raised.At);
         ulong reserve = Math.Clamp(perSecond, MinReserve, 1_000 * MinReserve);
         ProposeResult result =
-            worker.Propose(now, GroupId.Controller, FeatureLevel.WithEtcd, ControllerMachine.RaiseBound(needed + reserve), null);
+            worker.Propose(now, GroupId.Controller, Feature.Etcd.Level, ControllerMachine.RaiseBound(needed + reserve), null);
         if (result.Status == ProposeStatus.Appended) _raised = (needed + reserve, reserve, needed, now);
     }
 

@@ -14,7 +14,7 @@ public static class Admission
         if (Mutants.On(Mutant.LostDiskAdmitted) && node.IsLost) return null;
 #endif
         if (node.IsGone) return $"node {other.Name} was removed from this cluster";
-        if (ProtocolOf(state.Version) is var needed && other.ProtocolMax < needed)
+        if (Releases.OfVersion(state.Version).Protocol is var needed && other.ProtocolMax < needed)
             return $"node {other.Name} speaks protocol {other.ProtocolMax}, and this cluster needs {needed}: upgrade it";
 
         // The controller has admitted a joined disk knowingly. A founder's disk it has only met, and perhaps later than this node.
@@ -38,17 +38,6 @@ public static class Admission
 #endif
         return !hasConflict && (isMember || !hearsController);
     }
-
-    /// <summary>What every node of a cluster of this version must speak.</summary>
-    public static ushort ProtocolOf(byte version) => version switch
-    {
-        >= ClusterState.CountedExpiryVersion => Hello.CountedExpiryProtocol,
-        ClusterState.ClusterTimeVersion => Hello.ClusterTimeProtocol,
-        ClusterState.UniqueLeasesVersion => Hello.UniqueLeasesProtocol,
-        ClusterState.BudgetVersion => Hello.BudgetProtocol,
-        ClusterState.ControlledVersion => Hello.ControllerProtocol,
-        _ => Hello.OldestProtocol,
-    };
 
     /// <summary>The disk that this node knows a peer by; 0 if none.</summary>
     public static ulong DiskOf(ClusterState state, PeerDisks met, NodeId peer)

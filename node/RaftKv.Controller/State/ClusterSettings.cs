@@ -1,4 +1,5 @@
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 
 namespace RaftKv.Controller;
 
@@ -99,11 +100,11 @@ public sealed record ClusterSettings(int Replicas)
     public static byte VersionOf(Setting setting)
     {
 #if MUTANTS
-        if (Mutants.On(Mutant.EntryLimitSetBeforeUpgrade) && setting == Setting.EntryBytes) return ClusterState.BudgetVersion;
+        if (Mutants.On(Mutant.EntryLimitSetBeforeUpgrade) && setting == Setting.EntryBytes) return Feature.HistorySettings.Version;
 #endif
-        if (setting == Setting.EntryBytes) return ClusterState.EntryLimitVersion;
-        if (setting == Setting.Leaders) return ClusterState.GatherVersion;
-        return setting >= Setting.HistoryMillis ? ClusterState.BudgetVersion : ClusterState.ControlledVersion;
+        if (setting == Setting.EntryBytes) return Feature.EntryLimit.Version;
+        if (setting == Setting.Leaders) return Feature.Gathering.Version;
+        return setting >= Setting.HistoryMillis ? Feature.HistorySettings.Version : Feature.Controller.Version;
     }
 
     /// <summary>Tells whether <see cref="Replicas"/> follows the number of nodes.</summary>

@@ -1,3 +1,5 @@
+using RaftKv.MultiRaft;
+
 namespace RaftKv.Controller;
 
 /// <summary>
@@ -7,47 +9,6 @@ namespace RaftKv.Controller;
 /// <remarks>Invariants: the ranges of all shards but 0 tile the hash space; no shard has a member on a removed node.</remarks>
 public sealed record ClusterState(ClusterSettings Settings)
 {
-    /// <summary>From this cluster version on, every node knows the controller, and shards may move and split.</summary>
-    public const byte ControlledVersion = 2;
-
-    /// <summary>From this cluster version on, every node speaks protocol 4: what release 1.2 has brought may be used.</summary>
-    public const byte BudgetVersion = 3;
-
-    /// <summary>From this cluster version on, every node speaks protocol 5, so the entries and formats of release 1.3 may be used.</summary>
-    public const byte UniqueLeasesVersion = 4;
-
-    /// <summary>From this cluster version on, shards may merge.</summary>
-    public const byte MergesVersion = UniqueLeasesVersion;
-
-    /// <summary>From this cluster version on, every node speaks protocol 6, so the formats of release 1.4 may be used.</summary>
-    public const byte ClusterTimeVersion = 5;
-
-    /// <summary>From this cluster version on, the entry limit is a setting, and etcd's transactions may have more operations.</summary>
-    public const byte EntryLimitVersion = ClusterTimeVersion;
-
-    /// <summary>From this cluster version on, <c>leaders</c> applies, and nodes send a <see cref="LeadershipReport"/>.</summary>
-    public const byte GatherVersion = ClusterTimeVersion;
-
-    /// <summary>From this cluster version on, the state may have a <see cref="MemberEntry"/>, a learner or a released node.</summary>
-    public const byte MembersVersion = ClusterTimeVersion;
-
-    /// <summary>From this cluster version on, quotas may be set, and every node can add up its keys by folder.</summary>
-    public const byte QuotasVersion = ClusterTimeVersion;
-
-    /// <summary>From this cluster version on, every node speaks protocol 7, so the formats of release 1.5 may be used.</summary>
-    public const byte CountedExpiryVersion = 6;
-
-    /// <summary>From this cluster version on, every node is fit for large shards, and those may split to even out the nodes.</summary>
-    public const byte LargeShardsVersion = CountedExpiryVersion;
-
-    /// <summary>
-    /// From this cluster version on, leaders may gather in a zone, nodes report how near their neighbours are, and the state may have
-    /// <see cref="ClusterSettings.AllReplicas"/> and a split-up.
-    /// </summary>
-    public const byte GrowthVersion = CountedExpiryVersion;
-
-    public const byte NewestVersion = CountedExpiryVersion;
-
     /// <summary>Operations that have ended are forgotten when so many have ended after them.</summary>
     public const int MaxEndedOperations = 200;
 
@@ -106,7 +67,7 @@ public sealed record ClusterState(ClusterSettings Settings)
     public bool IsReopening => Reopening is { Stage: not ReopeningStage.Done };
 
     /// <summary>Whether a new or restored cluster is still at its first version, and has not heard all of its initial members.</summary>
-    public bool IsBootstrapping => Version == BudgetVersion && Members.Any(static node => node.Facts.DiskId == 0);
+    public bool IsBootstrapping => Version == Feature.Sequence.Version && Members.Any(static node => node.Facts.DiskId == 0);
 
     /// <summary>Names the members that keep a new cluster at its first version, and so without newer features. Null if none does.</summary>
     public string? BootstrapObstacle => IsBootstrapping
@@ -116,10 +77,10 @@ public sealed record ClusterState(ClusterSettings Settings)
         : null;
 
     /// <summary>The entry limit in force. A restored cluster has its setting before it has the version that can enforce it.</summary>
-    public long EntryBytes => Version >= EntryLimitVersion ? Settings.EntryLimit.Bytes : Kv.EntryLimit.MaxBytes;
+    public long EntryBytes => Version >= Feature.EntryLimit.Version ? Settings.EntryLimit.Bytes : Kv.EntryLimit.MaxBytes;
 
     /// <summary>Whether <see cref="LeaderPolicy.Gather"/> is in force.</summary>
-    public bool GathersLeaders => Version >= GatherVersion && Settings.Leaders == LeaderPolicy.Gather;
+    public bool GathersLeaders => Version >= Feature.Gathering.Version && Settings.Leaders == LeaderPolicy.Gather;
 
     public bool IsSplitting => Open.Any(static open => open.Kind == OperationKind.Split);
 
@@ -149,7 +110,7 @@ public sealed record ClusterState(ClusterSettings Settings)
         // Only nodes that know the setting can found a cluster whose map has it.
         ClusterState empty = new(new ClusterSettings(map.Shards[0].Replicas.Length) { Revisions = map.Revisions })
         {
-            Version = map.Revisions is null ? (byte)1 : BudgetVersion,
+            Version = map.Revisions is null ? (byte)1 : Feature.Sequence.Version,
             Since = map is { Revisions: RevisionScope.Cluster, Shards.Length: > 1 } ? 0 : null,
         };
         return empty.With(new ClusterChange(0) { Nodes = nodes, Shards = shards }, 0);
@@ -167,7 +128,7 @@ public sealed record ClusterState(ClusterSettings Settings)
 
         // Every write needs the sequencer, so it must not be the weakest group. Where every node holds every shard, operators expect
         // the cluster to survive the loss of any minority, as etcd does.
-        bool isEverywhere = Version >= MembersVersion && Settings.Replicas >= active;
+        bool isEverywhere = Version >= Feature.Members.Version && Settings.Replicas >= active;
         int least = Since is null && !isEverywhere ? 1 : Math.Min(Settings.Replicas, active);
         if (active >= 3) return ZoneFit.ControllerVoters(this, Math.Max(least, ControllersFor(active)), isUsable);
 
@@ -196,7 +157,7 @@ public sealed record ClusterState(ClusterSettings Settings)
 #if MUTANTS
         if (Mutants.On(Mutant.ReplicasFixedBeforeUpgrade)) return true;
 #endif
-        return Version >= GrowthVersion || Settings.AllReplicas is not null;
+        return Version >= Feature.Growth.Version || Settings.AllReplicas is not null;
     }
 
     /// <summary>Returns the setting <c>replicas</c> after a node's removal, which lowers it under <c>--replicas all</c>.</summary>
@@ -219,7 +180,8 @@ public sealed record ClusterState(ClusterSettings Settings)
 
     /// <summary>Tells whether the rules for large shards apply. Other clusters split and merge as in release 1.4.</summary>
     public bool HasLargeShards() =>
-        Version >= LargeShardsVersion && Settings is { MaxShardBytes: > ClusterSettings.InitialShardBytes, IsShardSizeInherited: false };
+        Version >= Feature.LargeShards.Version
+            && Settings is { MaxShardBytes: > ClusterSettings.InitialShardBytes, IsShardSizeInherited: false };
 
     public NodeRecord? NodeNamed(string name) => Nodes.Values.FirstOrDefault(node => node.Name == name);
 

@@ -1,4 +1,5 @@
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 
@@ -56,7 +57,7 @@ public sealed class ControllerMachine : IStateMachine
 
     public LogIndex FlushedApplied => Parse(_store.GetPersisted(Key)).Applied;
 
-    public byte FeatureLevel => MultiRaft.FeatureLevel.WithEtcd;
+    public byte FeatureLevel => Feature.Etcd.Level;
 
     public ulong TimeMillis => 0;
 

@@ -1,4 +1,5 @@
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Controller;
@@ -29,7 +30,7 @@ public static class StateCodec
 {
     private const byte Format = 1;
 
-    /// <summary>Since <see cref="ClusterState.BudgetVersion"/>.</summary>
+    /// <summary>Since <see cref="Feature.Alarms"/>.</summary>
     private const byte ExtendedFormat = 2;
     private const byte SequenceFormat = 3;
     private const byte RecoveryFormat = 4;

@@ -1,7 +1,7 @@
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 using static RaftKv.Kv.OperationKind;
-using static RaftKv.MultiRaft.FeatureLevel;
 
 namespace RaftKv.Kv;
 
@@ -145,11 +145,13 @@ internal enum OperationKind
 }
 
 /// <summary>The table of operations: what decoding and routing must know of each.</summary>
-/// <param name="Level">The feature level that brought it. <see cref="MultiRaft.FeatureLevel.Of"/> tells which protocols know it.</param>
+/// <param name="Since">The release that has brought it.</param>
 /// <param name="Parse">Throws <see cref="MalformedException"/> for a bad value. Null: the value is plain bytes.</param>
-internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRequest>? Parse = null)
+internal sealed record OperationInfo(OperationKind Kind, Release Since, Action<KvRequest>? Parse = null)
 {
     private static readonly OperationInfo?[] s_byCode = [.. Enumerable.Range(0, 256).Select(static code => RowOf((KvOperation)code))];
+
+    public byte Level => Since.Level;
 
     public bool IsWrite => Kind is Write or RepeatableWrite or FinalWrite;
 
@@ -162,7 +164,7 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
     /// <summary>Whether a sequenced shard must reserve a revision before it appends this operation.</summary>
     public bool NeedsRevision { get; private init; }
 
-    /// <summary>Rewrites an encoded request for a node before <see cref="Hello.BudgetProtocol"/>. Null: it needs no change.</summary>
+    /// <summary>Rewrites an encoded request for a node before <see cref="Feature.Sequence"/>. Null: it needs no change.</summary>
     public Func<ReadOnlyMemory<byte>, byte[]>? ForOlderNode { get; private init; }
 
     public static OperationInfo Of(KvOperation operation) =>
@@ -182,46 +184,47 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
 
     private static OperationInfo? RowOf(KvOperation operation) => operation switch
     {
-        KvOperation.Put or KvOperation.Delete => new(Write, First) { IsOnOneKey = true, NeedsRevision = true },
-        KvOperation.Expire => new(Write, First) { LeaderCommand = "an expire" },
-        KvOperation.Batch => new(Write, First, r => KvBatch.Decode(r.Value)) { NeedsRevision = true },
-        KvOperation.Txn => new(Write, First, r => KvTxn.Decode(r.Value)) { NeedsRevision = true },
-        KvOperation.EtcdTxn => new(Write, WithEtcd, r => EtcdTxn.DecodeWhole(r.Value)) { NeedsRevision = true },
-        KvOperation.Compact => new(Write, WithEtcd, ExpectNumber) { NeedsRevision = true },
-        KvOperation.Split => new(Write, WithEtcd, r => ShardSplit.Decode(r.Value)) { LeaderCommand = "a split" },
-        KvOperation.Grant => new(Write, WithEtcd, r => LeaseRequest.Decode(r)),
-        KvOperation.Revoke => new(Write, WithEtcd, r => LeaseRequest.Decode(r)) { NeedsRevision = true },
-        KvOperation.Renew => new(RepeatableWrite, WithEtcd, r => LeaseRequest.Decode(r)),
-        KvOperation.KeepHistory => new(Write, WithBudget, r => HistoryRule.Decode(r.Value)) { LeaderCommand = "a rule of history" },
-        KvOperation.LimitEntries => new(Write, WithEntryLimit, r => EntryLimit.Decode(r.Value)) { LeaderCommand = "an entry limit" },
-        KvOperation.Adopt => new(Write, WithBudget) { LeaderCommand = "an adoption" },
-        KvOperation.Reopen => new(Write, WithBudget, r => Reopen.Decode(r.Value)) { LeaderCommand = "a reopening" },
-        KvOperation.EndLeases => new(Write, WithUniqueLeases, r => LeaseBatch.Decode(r.Value)) { LeaderCommand = "a batch of leases" },
-        KvOperation.Merge => new(RepeatableWrite, WithMerges, MergeStep.Validate),
-        KvOperation.MergeRead => new(LeaderRead, WithMerges, MergeStep.Validate),
-        KvOperation.Fill => new(Write, WithBudget) { LeaderCommand = "a fill", NeedsRevision = true },
-        KvOperation.Check => new(Write, WithBudget, ExpectNumber) { LeaderCommand = "a check" },
-        KvOperation.Admit => new(RepeatableWrite, WithBudget, r => LeaseTicket.Decode(r.Value)) { NeedsRevision = true },
-        KvOperation.Prepare => new(RepeatableWrite, WithBudget, r => TxnPart.DecodeWhole(r.Value)) { NeedsRevision = true },
-        KvOperation.Finish => new(FinalWrite, WithBudget, r => TxnPart.DecodeWhole(r.Value)) { NeedsRevision = true },
-        KvOperation.Resolve => new(RepeatableWrite, WithBudget, r => Resolution.Decode(r.Value)),
-        KvOperation.KeepRevision => new(RepeatableWrite, WithDeferredAnswers, ExpectNumber),
-        KvOperation.Usage => new(Read, WithUsage, r => UsageRequest.Decode(r.Value)),
-        KvOperation.Evaluate => new(Read, WithBudget, r => TxnPart.DecodeWhole(r.Value)),
-        KvOperation.ListAttached => new(Read, WithBudget, r => LeaseRequest.Decode(r)),
-        KvOperation.ReadAt => new(Read, WithBudget, r => ReadBarrier.Unwrap(r.Value)),
-        KvOperation.Reach => new(LeaderRead, WithBudget, ExpectNumber),
-        KvOperation.NewestRevision => new(Read, WithBudget, ExpectNumber) { LeaderCommand = "a request for the newest revision" },
-        KvOperation.Get => new(Read, First) { IsOnOneKey = true },
-        KvOperation.GetMany => new(Read, First, r => KvGets.Decode(r.Value)),
-        KvOperation.ReadTxn => new(Read, First, r => ExpectNoWrite(KvTxn.Decode(r.Value).HasWrites)),
-        KvOperation.Recall => new(Read, First, ExpectNumber) { IsOnOneKey = true },
-        KvOperation.List => new(Read, First, r => KvListRequest.Decode(r.Value)),
-        KvOperation.Transfer => new(Handover, First, ExpectNumber),
-        KvOperation.EtcdRead => new(Read, WithEtcd, r => ExpectNoWrite(EtcdTxn.HasWrites(EtcdTxn.DecodeWhole(r.Value)))),
-        KvOperation.EtcdList => new(Read, WithEtcd, r => KvListRequest.Decode(r.Value)) { ForOlderNode = KvListRequest.ForOlderNode },
-        KvOperation.Changes => new(Read, WithEtcd, r => ChangesRequest.Decode(r.Value)) { ForOlderNode = ChangesRequest.WithoutRanges },
-        KvOperation.ReadLease or KvOperation.ListLeases => new(LeaderRead, WithEtcd, r => LeaseRequest.Decode(r)),
+        KvOperation.Put or KvOperation.Delete => new(Write, Releases.First) { IsOnOneKey = true, NeedsRevision = true },
+        KvOperation.Expire => new(Write, Releases.First) { LeaderCommand = "an expire" },
+        KvOperation.Batch => new(Write, Releases.First, r => KvBatch.Decode(r.Value)) { NeedsRevision = true },
+        KvOperation.Txn => new(Write, Releases.First, r => KvTxn.Decode(r.Value)) { NeedsRevision = true },
+        KvOperation.EtcdTxn => new(Write, Feature.Etcd, r => EtcdTxn.DecodeWhole(r.Value)) { NeedsRevision = true },
+        KvOperation.Compact => new(Write, Feature.Etcd, ExpectNumber) { NeedsRevision = true },
+        KvOperation.Split => new(Write, Feature.Etcd, r => ShardSplit.Decode(r.Value)) { LeaderCommand = "a split" },
+        KvOperation.Grant => new(Write, Feature.Etcd, r => LeaseRequest.Decode(r)),
+        KvOperation.Revoke => new(Write, Feature.Etcd, r => LeaseRequest.Decode(r)) { NeedsRevision = true },
+        KvOperation.Renew => new(RepeatableWrite, Feature.Etcd, r => LeaseRequest.Decode(r)),
+        KvOperation.KeepHistory =>
+            new(Write, Feature.HistorySettings, r => HistoryRule.Decode(r.Value)) { LeaderCommand = "a rule of history" },
+        KvOperation.LimitEntries => new(Write, Feature.EntryLimit, r => EntryLimit.Decode(r.Value)) { LeaderCommand = "an entry limit" },
+        KvOperation.Adopt => new(Write, Feature.Sequence) { LeaderCommand = "an adoption" },
+        KvOperation.Reopen => new(Write, Feature.Backups, r => Reopen.Decode(r.Value)) { LeaderCommand = "a reopening" },
+        KvOperation.EndLeases => new(Write, Feature.BatchedExpiry, r => LeaseBatch.Decode(r.Value)) { LeaderCommand = "a batch of leases" },
+        KvOperation.Merge => new(RepeatableWrite, Feature.Merges, MergeStep.Validate),
+        KvOperation.MergeRead => new(LeaderRead, Feature.Merges, MergeStep.Validate),
+        KvOperation.Fill => new(Write, Feature.Sequence) { LeaderCommand = "a fill", NeedsRevision = true },
+        KvOperation.Check => new(Write, Feature.ReplicaChecks, ExpectNumber) { LeaderCommand = "a check" },
+        KvOperation.Admit => new(RepeatableWrite, Feature.Sequence, r => LeaseTicket.Decode(r.Value)) { NeedsRevision = true },
+        KvOperation.Prepare => new(RepeatableWrite, Feature.Sequence, r => TxnPart.DecodeWhole(r.Value)) { NeedsRevision = true },
+        KvOperation.Finish => new(FinalWrite, Feature.Sequence, r => TxnPart.DecodeWhole(r.Value)) { NeedsRevision = true },
+        KvOperation.Resolve => new(RepeatableWrite, Feature.Sequence, r => Resolution.Decode(r.Value)),
+        KvOperation.KeepRevision => new(RepeatableWrite, Feature.DeferredAnswers, ExpectNumber),
+        KvOperation.Usage => new(Read, Feature.Quotas, r => UsageRequest.Decode(r.Value)),
+        KvOperation.Evaluate => new(Read, Feature.Sequence, r => TxnPart.DecodeWhole(r.Value)),
+        KvOperation.ListAttached => new(Read, Feature.Sequence, r => LeaseRequest.Decode(r)),
+        KvOperation.ReadAt => new(Read, Feature.Sequence, r => ReadBarrier.Unwrap(r.Value)),
+        KvOperation.Reach => new(LeaderRead, Feature.Sequence, ExpectNumber),
+        KvOperation.NewestRevision => new(Read, Feature.Sequence, ExpectNumber) { LeaderCommand = "a request for the newest revision" },
+        KvOperation.Get => new(Read, Releases.First) { IsOnOneKey = true },
+        KvOperation.GetMany => new(Read, Releases.First, r => KvGets.Decode(r.Value)),
+        KvOperation.ReadTxn => new(Read, Releases.First, r => ExpectNoWrite(KvTxn.Decode(r.Value).HasWrites)),
+        KvOperation.Recall => new(Read, Releases.First, ExpectNumber) { IsOnOneKey = true },
+        KvOperation.List => new(Read, Releases.First, r => KvListRequest.Decode(r.Value)),
+        KvOperation.Transfer => new(Handover, Releases.First, ExpectNumber),
+        KvOperation.EtcdRead => new(Read, Feature.Etcd, r => ExpectNoWrite(EtcdTxn.HasWrites(EtcdTxn.DecodeWhole(r.Value)))),
+        KvOperation.EtcdList => new(Read, Feature.Etcd, r => KvListRequest.Decode(r.Value)) { ForOlderNode = KvListRequest.ForOlderNode },
+        KvOperation.Changes => new(Read, Feature.Etcd, r => ChangesRequest.Decode(r.Value)) { ForOlderNode = ChangesRequest.WithoutRanges },
+        KvOperation.ReadLease or KvOperation.ListLeases => new(LeaderRead, Feature.Etcd, r => LeaseRequest.Decode(r)),
         _ => null,
     };
 

@@ -49,10 +49,10 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
     }
 
     /// <param name="request">The encoded request, which nobody may change afterwards.</param>
-    /// <param name="knownLevel">The newest feature level supported by the node that received the request from its client.</param>
+    /// <param name="knownLevel">The newest feature level of the node that has forwarded the request, if one has.</param>
     public RunStatus TryRun(
         long now, GroupId group, KvOperation operation, KvConsistency consistency, ReadOnlyMemory<byte> request, Attempt attempt,
-        byte knownLevel = FeatureLevel.Newest)
+        byte? knownLevel = null)
     {
         RaftGroup? replica = _worker.Find(group);
         (attempt.Group, attempt.Operation, attempt.WaitsFor) = (group, operation, WaitReason.Apply);
@@ -71,7 +71,7 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
         if (info.IsWrite)
         {
             if (attempt.ReportsCongestion) context.Probe.OnStep(now, group);
-            (attempt.Entry, attempt.Level) = (request, knownLevel);
+            (attempt.Entry, attempt.Level) = (request, knownLevel ?? Releases.Newest.Level);
             return Writes.Run(now, attempt);
         }
 

@@ -149,7 +149,7 @@ internal sealed class WriteChain
         // passed.
         write.Level = Math.Min(_worker.FeatureLevelOf(write.Group), write.Level);
         ReadOnlyMemory<byte> entry = write.Entry;
-        if (write.Level == FeatureLevel.First)
+        if (write.Level == Releases.First.Level)
         {
             if (AdaptToFirstRelease(ref entry, write.Group, "a member of the shard") is { } refusal) return refusal;
             write.Entry = entry;

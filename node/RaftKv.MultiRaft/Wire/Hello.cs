@@ -26,36 +26,6 @@ namespace RaftKv.MultiRaft.Wire;
 public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong ClusterId, ulong MapDigest, NodeId Node, ulong DiskId, ulong BootId, NodeId Addressee, string Name, string ClientUrl = "",
     PeerChannel Channel = PeerChannel.Messages, ulong MetDiskId = 0)
 {
-    public const ushort OldestProtocol = 1;
-
-    /// <summary>Brought <see cref="FeatureLevel.WithEtcd"/>. Release 1.0 speaks only the protocol before it.</summary>
-    public const ushort EtcdProtocol = 2;
-
-    /// <summary>Brought shard 0, its frames, and splits. The newest of release 1.1.</summary>
-    public const ushort ControllerProtocol = 3;
-
-    /// <summary>Brought <see cref="FeatureLevel.WithBudget"/>. The newest of release 1.2.</summary>
-    public const ushort BudgetProtocol = 4;
-
-    /// <summary>Release 1.3 speaks this protocol, which has <see cref="FeatureLevel.WithUniqueLeases"/>.</summary>
-    public const ushort UniqueLeasesProtocol = 5;
-
-    /// <summary>Release 1.4 speaks this protocol, which has <see cref="FeatureLevel.WithClusterTime"/>.</summary>
-    public const ushort ClusterTimeProtocol = 6;
-
-    /// <summary>From this protocol on, a forwarded read limits the size of its answer, and a full node has its peers retry.</summary>
-    public const ushort AllowanceProtocol = ClusterTimeProtocol;
-
-    /// <summary>From this protocol on, a node returns receipts, and accepts every kind of frame on both channels.</summary>
-    public const ushort FlowControlProtocol = ClusterTimeProtocol;
-
-    /// <summary>From this protocol on, a node knows commit notices, witnesses and the positions of its forwarded writes.</summary>
-    public const ushort PairProtocol = ClusterTimeProtocol;
-
-    /// <summary>Release 1.5 speaks this protocol, which has <see cref="FeatureLevel.WithCountedExpiry"/>.</summary>
-    public const ushort CountedExpiryProtocol = 7;
-
-    public const ushort NewestProtocol = CountedExpiryProtocol;
     private const uint Magic = 0x50564B52; // "RKVP"
 
     /// <summary>The number of the newest state of the cluster that the node has.</summary>
@@ -95,14 +65,15 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
         writer.Text(ClientUrl);
         writer.U8((byte)Channel);
         writer.U64(MetDiskId);
-        if (ProtocolMax >= ControllerProtocol)
+        if (ProtocolMax >= Feature.Controller.Protocol)
         {
             writer.U64(MapNumber);
             writer.Text(PeerAddress);
         }
 
-        if (ProtocolMax >= BudgetProtocol) writer.Text(Release);
-        if (ProtocolMax >= BudgetProtocol && (SeenPosition != default || HoldsUpgrade || History is not null)) SeenPosition.Write(writer);
+        if (ProtocolMax >= Feature.Monitoring.Protocol) writer.Text(Release);
+        if (ProtocolMax >= Feature.Monitoring.Protocol && (SeenPosition != default || HoldsUpgrade || History is not null))
+            SeenPosition.Write(writer);
         if (HoldsUpgrade || History is not null) writer.U8(HoldsUpgrade ? (byte)1 : (byte)0);
         History?.Write(writer);
         if (History is not null && EntryBytes != 0) writer.U64((ulong)EntryBytes);
@@ -118,13 +89,16 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
         byte channel = reader.Remaining > 0 ? reader.U8() : (byte)0;
         if (channel > (byte)PeerChannel.Bulk) throw new MalformedException($"channel {channel}");
         ulong metDiskId = reader.Remaining > 0 ? reader.U64() : 0;
-        if (hello.ProtocolMax >= ControllerProtocol && reader.Remaining > 0)
+        if (hello.ProtocolMax >= Feature.Controller.Protocol && reader.Remaining > 0)
             hello = hello with { MapNumber = reader.U64(), PeerAddress = reader.Text() };
-        if (hello.ProtocolMax >= BudgetProtocol && reader.Remaining > 0)
+        if (hello.ProtocolMax >= Feature.Monitoring.Protocol && reader.Remaining > 0)
             hello = hello with { Release = reader.Text(), SeenPosition = DiskPosition.Read(ref reader) };
-        if (hello.ProtocolMax >= UniqueLeasesProtocol && reader.Remaining > 0) hello = hello with { HoldsUpgrade = reader.U8() == 1 };
-        if (hello.ProtocolMax >= ClusterTimeProtocol && reader.Remaining > 0) hello = hello with { History = LogHistory.Read(ref reader) };
-        if (hello.ProtocolMax >= ClusterTimeProtocol && reader.Remaining > 0) hello = hello with { EntryBytes = (long)reader.U64() };
+        if (hello.ProtocolMax >= Feature.HeldUpgrades.Protocol && reader.Remaining > 0)
+            hello = hello with { HoldsUpgrade = reader.U8() == 1 };
+        if (hello.ProtocolMax >= Feature.LogHistories.Protocol && reader.Remaining > 0)
+            hello = hello with { History = LogHistory.Read(ref reader) };
+        if (hello.ProtocolMax >= Feature.EntryLimit.Protocol && reader.Remaining > 0)
+            hello = hello with { EntryBytes = (long)reader.U64() };
         // A newer node may add fields behind these, and they are ignored. The versions are compared next.
         return hello with { ClientUrl = clientUrl, Channel = (PeerChannel)channel, MetDiskId = metDiskId };
     }

@@ -1,4 +1,4 @@
-using RaftKv.Controller;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 
@@ -18,9 +18,9 @@ internal sealed class ClusterTerm(ControllerClient controller, Hello own, IPeerL
     /// The term, or zero (which leaves the field out) until this node knows that no older release will answer again. A client that had
     /// seen the constant would discard every response of such a release.
     /// </summary>
-    public ulong Value => controller.State.Version >= ClusterState.ClusterTimeVersion || AreAllUpgraded ? Fixed : 0;
+    public ulong Value => controller.State.Version >= Feature.FixedTerm.Version || AreAllUpgraded ? Fixed : 0;
 
     /// <summary>A new cluster serves before its controller has raised the version, and already has its term then.</summary>
     private bool AreAllUpgraded => !own.HoldsUpgrade && controller.State.Members.All(node =>
-        node.Id == own.Node || (links.ProtocolOf(node.Id) >= Hello.ClusterTimeProtocol && !links.HoldsUpgrade(node.Id)));
+        node.Id == own.Node || (links.ProtocolOf(node.Id) >= Feature.FixedTerm.Protocol && !links.HoldsUpgrade(node.Id)));
 }

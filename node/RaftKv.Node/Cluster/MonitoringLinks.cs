@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -40,7 +41,7 @@ internal sealed class MonitoringLinks(IPeerLinks links)
     public Action<ReadOnlyMemory<byte>> OnDestinations { get; set; } = static _ => { };
 
     /// <summary>Releases up to 1.1 would close the connection at such a frame.</summary>
-    public bool Understands(NodeId peer) => links.ProtocolOf(peer) >= Hello.BudgetProtocol;
+    public bool Understands(NodeId peer) => links.ProtocolOf(peer) >= Feature.Monitoring.Protocol;
 
     /// <summary>Null if there is no link, or no answer in time.</summary>
     public async Task<byte[]?> AskAsync(NodeId peer, int steps, int timeoutMillis)

@@ -1,5 +1,6 @@
 using RaftKv.Controller;
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 using RaftKv.Node.Options;
 
 namespace RaftKv.Node.Cluster;
@@ -17,7 +18,7 @@ internal sealed partial class StartSettings(NodeOptions options, ControllerClien
         for (; !stop.IsCancellationRequested; await Task.Delay(pause, CancellationToken.None))
         {
             CommandResult look = await controller.AskAsync(new Command(CommandKind.Look), TimeoutMillis);
-            if (look.Error is not null || controller.State.Version < ClusterState.BudgetVersion) continue;
+            if (look.Error is not null || controller.State.Version < Feature.HistorySettings.Version) continue;
 
             // Another starting node may overwrite either. Only the replicas are set again, because all nodes agree on their number.
             List<(Setting, long)> settings = [.. isHistorySet ? [] : HistoryFor(controller.State), .. ReplicasFor(controller.State)];

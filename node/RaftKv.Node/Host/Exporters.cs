@@ -31,7 +31,8 @@ internal sealed class Exporters : IDisposable
     {
         _prometheus = new PrometheusText(grpc.WriteTo);
         // OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES come last: what the operator says replaces what the node says of itself.
-        ResourceBuilder resource = ResourceBuilder.CreateEmpty().AddTelemetrySdk().AddService("raftkv", serviceVersion: Release.Own, serviceInstanceId: node)
+        ResourceBuilder resource =
+            ResourceBuilder.CreateEmpty().AddTelemetrySdk().AddService("raftkv", serviceVersion: ReleaseNames.Own, serviceInstanceId: node)
             .AddAttributes([new("raftkv.cluster", cluster)]).AddEnvironmentVariableDetector();
 
         // By default, OpenTelemetry allocates 2,000 series for each metric, which would be most of an idle node's heap.

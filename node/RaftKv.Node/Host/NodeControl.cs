@@ -16,7 +16,7 @@ internal sealed class NodeControl
     {
         (NodeOptions options, BootedNode node, DataDirectory directory) = (start.Options, start.Node, start.Directory);
         Router = router;
-        bool isBeforeUsers = !directory.HasAccess && node.State.Version < ClusterState.BudgetVersion;
+        bool isBeforeUsers = !directory.HasAccess && node.State.Version < Feature.Users.Version;
         StateSignal signal = new();
         AgentOptions agentOptions = new(node.Own, start.BootId)
         {

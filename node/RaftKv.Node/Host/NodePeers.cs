@@ -22,14 +22,15 @@ internal sealed class NodePeers : IPeerReceiver
     {
         (BootedNode node, DiskIdentity identity, DataDirectory directory) = (start.Node, start.Identity, start.Directory);
         Addresses = new AddressBook(node.Hints);
-        Transport = start.Ports.Tls.Transport with { Greeting = protocol => protocol >= Hello.BudgetProtocol ? Access!.Greeting() : [] };
+        Transport = start.Ports.Tls.Transport with { Greeting = protocol => protocol >= Feature.Users.Protocol ? Access!.Greeting() : [] };
         Lives = new(identity.DiskId, start.BootId, node.Log.RecoveredLives, node.Log.LastBatch) { AwaitPeersMicros = awaitPeersMicros };
         Hello = new Hello(
-            Hello.OldestProtocol, Hello.NewestProtocol, identity.ClusterId, node.Map.Digest(), identity.Node, identity.DiskId, start.BootId,
+            Releases.First.Protocol, Releases.Newest.Protocol, identity.ClusterId, node.Map.Digest(), identity.Node, identity.DiskId,
+            start.BootId,
             default, identity.Name, node.Own.ClientUrl)
         {
             PeerAddress = node.Own.PeerAddress,
-            Release = Release.Own,
+            Release = ReleaseNames.Own,
             HoldsUpgrade = start.Options.HoldsUpgrade,
             History = Lives.History,
             EntryBytes = start.Options.Resources.EntryBytes,

@@ -228,7 +228,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         (DiskIdentity identity, BoundPorts ports, int asked) = (start.Identity, start.Ports, start.Options.Limits.MaxConnections);
         if (_files.Connections < asked) FewConnections(_files.Connections, asked, _files.Limit);
         Starts(
-            identity.Name, NodeIdentity.FormatId(identity.ClusterId), Release.Own, _host.Machines.OfType<KvStateMachine>().Count(),
+            identity.Name, NodeIdentity.FormatId(identity.ClusterId), ReleaseNames.Own, _host.Machines.OfType<KvStateMachine>().Count(),
             string.Join(", ", ports.Clients.Where(port => !port.IsForMonitoring).Select(port => port.Address)), ports.Peer.ToString());
         ProcessMemory.Report(start.Options, _logger);
         OwnFacts.WarnIfUnreachable(start.Node.Own, ports.Peer, _logger);

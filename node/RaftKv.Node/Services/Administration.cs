@@ -2,6 +2,7 @@ using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
 using RaftKv.Controller;
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Cluster;
 using RaftKv.Node.Native;
@@ -234,9 +235,10 @@ internal sealed class Administration(
     /// </summary>
     private async Task<bool> IsUpgradedAsync(int timeoutMillis, bool needsAnswer)
     {
-        if (controller.State.Version < ClusterState.BudgetVersion && await controller.AskAsync(s_look, timeoutMillis) is var look && needsAnswer)
+        if (controller.State.Version < Feature.HistorySettings.Version && await controller.AskAsync(s_look, timeoutMillis) is var look
+            && needsAnswer)
             Accepted(look);
-        return controller.State.Version >= ClusterState.BudgetVersion;
+        return controller.State.Version >= Feature.HistorySettings.Version;
     }
 
     private async Task ExpectComparingAsync(int timeoutMillis)
@@ -249,7 +251,7 @@ internal sealed class Administration(
     private async Task<ulong?> RecordAsync(GroupId shard, string leader, long deadline)
     {
         int millis = (int)Math.Min(RecordMillis, (deadline - BootClock.NowMicros) / 2_000);
-        if (millis <= 0 || controller.State.Version < ClusterState.ControlledVersion) return null;
+        if (millis <= 0 || controller.State.Version < Feature.Controller.Version) return null;
         Task<CommandResult> asked = controller.AskAsync(new Command(CommandKind.NoteTransfer) { Shard = shard, To = leader }, millis);
         // The command itself ends only at a tick, which may come after the deadline.
         return await Task.WhenAny(asked, Task.Delay(millis)) == asked ? (await asked).Operation?.Id : null;

@@ -3,6 +3,7 @@ using RaftKv.Contracts;
 using RaftKv.Contracts.Health;
 using RaftKv.Controller;
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Cluster;
@@ -64,7 +65,7 @@ internal sealed class Backups(
     {
         // Each base and each start of an agent asks for the users. So the audit log gets a line for those, and not one for each page.
         access.CheckBackup(caller, $"backup: {AdminJson.WordOf(asked.Topic)}", isAlwaysAudited: asked.Topic == BackupTopic.Access);
-        await controller.HasVersionAsync(ClusterState.BudgetVersion, caller.RemainingMillis / 2); // BackupAnswers refuses an older one.
+        await controller.HasVersionAsync(Feature.Backups.Version, caller.RemainingMillis / 2); // BackupAnswers refuses an older one.
 
         // The answer would have a position from after the reopening, and settings that do not tell of it.
         ClusterState state = controller.State;

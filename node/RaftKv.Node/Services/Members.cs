@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.Controller;
+using RaftKv.MultiRaft;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Cluster;
 using RaftKv.Node.Native;
@@ -55,7 +56,7 @@ internal sealed class Members(ControllerClient controller, NodeView view, Access
         {
             await RefreshAsync(caller);
             if (State.Settings.RemovalLowersReplicas(options.ReplicatesEverywhere)) await RefuseUnlessQuorumStaysAsync(caller, id);
-            await SubmitAsync(caller, State.Version < ClusterState.MembersVersion ? ByName() ?? removal : removal);
+            await SubmitAsync(caller, State.Version < Feature.Members.Version ? ByName() ?? removal : removal);
             if (!await TryAwaitAsync(caller, () => MemberList.Find(State, id) is null))
                 throw new ApiException(ErrorCode.OutcomeUnknown, $"the removal has begun, and the cluster still needs member {id:x}");
         });
@@ -92,7 +93,7 @@ internal sealed class Members(ControllerClient controller, NodeView view, Access
     private async Task SubmitAsync(Caller caller, Command command)
     {
         // A controller of an earlier release drops a command that it does not know, and would seem to be down.
-        if (command.Member is not null && State.Version < ClusterState.MembersVersion)
+        if (command.Member is not null && State.Version < Feature.Members.Version)
         {
             CommandResult look = Administration.Accepted(await controller.AskAsync(new(CommandKind.Look), caller.RemainingMillis));
             Administration.Accepted(new Decision(look.Census!.ToView(), command).Result);
@@ -104,7 +105,7 @@ internal sealed class Members(ControllerClient controller, NodeView view, Access
     /// <summary>Until the controller has begun, the members are the initial ones.</summary>
     private async Task RefreshAsync(Caller caller)
     {
-        if (State.Version >= ClusterState.ControlledVersion && await controller.RefreshAsync(caller.RemainingMillis) is { } look)
+        if (State.Version >= Feature.Controller.Version && await controller.RefreshAsync(caller.RemainingMillis) is { } look)
             Administration.Accepted(look);
     }
 }

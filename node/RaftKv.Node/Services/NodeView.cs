@@ -3,7 +3,6 @@ using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.MultiRaft.Wire;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Cluster;
 using RaftKv.Node.Native;
@@ -50,7 +49,7 @@ internal sealed class NodeView(
             new SnapshotsJson(host.Snapshots.Sent, host.Snapshots.Installed, host.Snapshots.Failed, host.Snapshots.WaitForRoom),
             replicas, stopped,
             ProcessFacts.Read(), new RaftLogJson(logDisk.Syncs, logDisk.WrittenBytes, log.Usage.Bytes), new DiskJson(disk.FreeBytes, disk.FloorBytes, disk.TakesPuts, isDiskStalled),
-            Release.Own, Cluster(), stall, sequence, security.Describe(access.State.Settings.IsEnabled, caller.Identity.Grants),
+            ReleaseNames.Own, Cluster(), stall, sequence, security.Describe(access.State.Settings.IsEnabled, caller.Identity.Grants),
             isFrozen ? true : null, controller.Vitals.Degradation,
             controller.Vitals.ClockSkew, controller.Vitals.FutureFloors is { IsEmpty: false } floors ? [.. floors] : null,
             controller.Shortfall, stalled.Length > 0 ? stalled : null, refused.Count > 0 || !disk.TakesPuts ? refused : null,
@@ -179,7 +178,8 @@ internal sealed class NodeView(
         select new Alarm(AlarmKind.NoSpace, MemberIdOf(full)));
 
     /// <summary>How many members are known to run another release than this node.</summary>
-    public int PeersOfOtherRelease => controller.State.Members.Count(node => NodeOf(node).Release is { } release && release != Release.Own);
+    public int PeersOfOtherRelease =>
+        controller.State.Members.Count(node => NodeOf(node).Release is { } release && release != ReleaseNames.Own);
 
     /// <summary>Whether etcd's API lists this node as a learner.</summary>
     public bool IsLearner => OwnRecord is { IsLearner: true };
@@ -214,7 +214,8 @@ internal sealed class NodeView(
     }
 
     private IEnumerable<NodeId> HeardAt(long now) => controller.State.Members.Select(node => node.Id).Where(node =>
-        host.Worker.IsAlive(now, node) || (links.ProtocolOf(node) is > 0 and < Hello.ControllerProtocol && host.Worker.IsConnected(node)));
+        host.Worker.IsAlive(now, node)
+        || (links.ProtocolOf(node) is > 0 and var protocol && protocol < Feature.Controller.Protocol && host.Worker.IsConnected(node)));
 
     private ulong[] StalledShardsAt(long now) => [.. host.Worker.StalledGroups(now).Select(group => group.Value)];
 
@@ -300,12 +301,13 @@ internal sealed class NodeView(
         if (node.Id == identity.Node)
         {
             string? advertised = self.ClientUrl.Length > 0 ? self.ClientUrl : null;
-            return new NodeJson(node.Name, node.Id.ToString(), self.PeerAddress, advertised, Hex(bootId), IsSelf: true, Release.Own, zone);
+            return new NodeJson(node.Name, node.Id.ToString(), self.PeerAddress, advertised, Hex(bootId), IsSelf: true, ReleaseNames.Own,
+                zone);
         }
 
         ulong boot = links.BootIdOf(node.Id);
         string? url = links.ClientUrlOf(node.Id) ?? (node.Facts.ClientUrl.Length > 0 ? node.Facts.ClientUrl : null);
-        string? release = Release.OfPeer(links.ReleaseOf(node.Id), links.ProtocolOf(node.Id));
+        string? release = ReleaseNames.OfPeer(links.ReleaseOf(node.Id), links.ProtocolOf(node.Id));
         return new NodeJson(
             node.Name, node.Id.ToString(), addresses.AddressOf(node), url, boot == 0 ? null : Hex(boot), IsSelf: false, release, zone);
     }

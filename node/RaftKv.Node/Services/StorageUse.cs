@@ -4,6 +4,7 @@ using Google.Protobuf;
 using RaftKv.Contracts.Admin;
 using RaftKv.Controller;
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Cluster;
 using RaftKv.Node.Native;
@@ -28,7 +29,7 @@ internal sealed class StorageUse(RequestDispatcher dispatcher, Access access, Co
     {
         const string Activity = "measuring the use of a prefix";
         access.Check(caller, AccessAction.Use, ReadOf(tree.Rule.Prefix));
-        if (!await controller.HasVersionAsync(ClusterState.QuotasVersion, caller.RemainingMillis / 2))
+        if (!await controller.HasVersionAsync(Feature.Quotas.Version, caller.RemainingMillis / 2))
             throw ApiException.TooEarly(controller.State, "the use of a prefix can be measured once the upgrade to 1.4 is final");
         ByteString user = ByteString.CopyFromUtf8(caller.Identity.Grants?.User.Name ?? "");
         return await _scansOfUsers.RunInTimeAsync(caller, user, rank: 0, _ => _scans.RunInTimeAsync(
@@ -52,7 +53,7 @@ internal sealed class StorageUse(RequestDispatcher dispatcher, Access access, Co
         return access.ChangeAsync(caller, action, ChangeText.Of(command), async () =>
         {
             // A controller of an earlier release drops a command that it does not know, and would seem to be down.
-            if (!await controller.HasVersionAsync(ClusterState.QuotasVersion, caller.RemainingMillis / 2)
+            if (!await controller.HasVersionAsync(Feature.Quotas.Version, caller.RemainingMillis / 2)
                 && QuotaChanges.RefusalOf(controller.State, command) is { } refusal) Administration.Accepted(refusal);
             CommandResult result = Administration.Accepted(await controller.AskAsync(command, caller.RemainingMillis));
             await controller.SpreadAsync(caller.RemainingMillis / 2);

@@ -1,8 +1,8 @@
 using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
-using RaftKv.Controller;
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Cluster;
 
@@ -22,7 +22,7 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         ulong user = access.Check(caller, AccessAction.Use, Footprint.Of(txn) with { Fence = fence });
         if (txn.ComparesPrefix)
         {
-            if (!await controller.HasVersionAsync(ClusterState.UniqueLeasesVersion, caller.RemainingMillis / 2))
+            if (!await controller.HasVersionAsync(Feature.PrefixComparisons.Version, caller.RemainingMillis / 2))
                 throw ApiException.TooEarly(controller.State, "a transaction can compare a prefix once the upgrade to 1.3 is final");
             var prefixes = txn.Compare.Where(static one => one.IsOfPrefix).DistinctBy(static one => ByteString.CopyFrom(one.Key.Span));
             if (PaysForReads(caller) && SpanOf(txn) is null)
@@ -103,7 +103,7 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
 
     private async Task AdmitLongAsync(Caller caller, Footprint keys)
     {
-        if (!await controller.HasVersionAsync(ClusterState.EntryLimitVersion, caller.RemainingMillis / 2))
+        if (!await controller.HasVersionAsync(Feature.EntryLimit.Version, caller.RemainingMillis / 2))
         {
             throw ApiException.TooEarly(
                 controller.State, $"--max-txn-ops counts as {EtcdTxn.MaxOperations} until the upgrade to 1.4 is final");

@@ -1,6 +1,7 @@
 using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
 using RaftKv.Controller;
+using RaftKv.MultiRaft;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Cluster;
 using RaftKv.Node.Native;
@@ -68,7 +69,7 @@ internal sealed class Users(
     {
         string? hash = change.Password is { Length: > 0 } password ? await HashAsync(caller, password) : change.Password;
         if (hash is { Length: > 0 }) Decide(access.State, _ => passwords.CheckNew(change.Password));
-        if (change.Limits is { Leases: > 0 }) await ExpectVersionAsync(caller, ClusterState.UniqueLeasesVersion, "limits of leases");
+        if (change.Limits is { Leases: > 0 }) await ExpectVersionAsync(caller, Feature.LeaseLimits.Version, "limits of leases");
         string?[] members = [hash is null ? null : "password", change.Audit is null ? null : "audit", change.Binding is null ? null : "binding", change.Limits is null ? null : "limits"];
         return await ChangeAsync(
             caller, $"change {string.Join(", ", members.OfType<string>())} of the user {Shown(name)}",
@@ -239,8 +240,8 @@ internal sealed class Users(
     /// <summary>Returns the first state that is as wanted. The caller's right is checked against the state that the change is decided on.</summary>
     private async Task<AccessState> CommitAsync(Caller caller, Func<AccessRules, AccessChange?> decide, long deadline)
     {
-        if (controller.State.Version < ClusterState.BudgetVersion && Decide(access.State, decide) is null) return access.State;
-        await ExpectVersionAsync(caller, ClusterState.BudgetVersion, "users");
+        if (controller.State.Version < Feature.Users.Version && Decide(access.State, decide) is null) return access.State;
+        await ExpectVersionAsync(caller, Feature.Users.Version, "users");
 
         if (!await _turn.WaitAsync(TimeSpan.FromMicroseconds(Math.Max(0, deadline - BootClock.NowMicros)), caller.Gone))
             throw new ApiException(ErrorCode.Deadline, "earlier changes of rights have taken all the time");

@@ -55,7 +55,7 @@ public sealed class AbsorbedReplicaTests
     private AppliedMembers Split()
     {
         _node.Pass(5_000);
-        Worker.Propose(_node.Now, AgentNode.Shard, FeatureLevel.WithEtcd, new ShardSplit(Target.Epoch, Half, s_source).ToCommand(), null);
+        Worker.Propose(_node.Now, AgentNode.Shard, Feature.Etcd.Level, new ShardSplit(Target.Epoch, Half, s_source).ToCommand(), null);
         _node.Pass(200);
         Assert.NotNull(Worker.MembersOf(s_source));
         return Worker.MembersOf(AgentNode.Shard)!;

@@ -45,7 +45,7 @@ public sealed class ClusterAgentTests
 
         void Split(ShardEpoch epoch, ulong at)
         {
-            node.Host.Worker.Propose(node.Now, AgentNode.Shard, FeatureLevel.WithEtcd, new ShardSplit(epoch, at, child).ToCommand(), null);
+            node.Host.Worker.Propose(node.Now, AgentNode.Shard, Feature.Etcd.Level, new ShardSplit(epoch, at, child).ToCommand(), null);
             node.Pass(500);
             Assert.Equal(at, node.Host.Worker.MembersOf(AgentNode.Shard)!.Range.End);
         }
@@ -67,18 +67,18 @@ public sealed class ClusterAgentTests
     [Fact]
     public void A_shard_of_upgraded_nodes_keeps_its_feature_level_until_the_version_of_the_cluster_rises()
     {
-        AgentNode node = new(state => state with { Version = ClusterState.ControlledVersion });
+        AgentNode node = new(state => state with { Version = Feature.Controller.Version });
         node.Pass(ElectionMillis);
-        Assert.Equal(FeatureLevel.WithEtcd, node.Host.Worker.FeatureLevelOf(AgentNode.Shard));
-        node.Learn(node.Agent.State with { Version = ClusterState.BudgetVersion });
-        Assert.Equal(FeatureLevel.WithBudget, node.Host.Worker.FeatureLevelOf(AgentNode.Shard));
+        Assert.Equal(Feature.Etcd.Level, node.Host.Worker.FeatureLevelOf(AgentNode.Shard));
+        node.Learn(node.Agent.State with { Version = Feature.Budget.Version });
+        Assert.Equal(Feature.Budget.Level, node.Host.Worker.FeatureLevelOf(AgentNode.Shard));
     }
 
     [Fact]
     public void A_move_to_a_node_that_has_missed_the_upgrade_waits_until_it_is_upgraded()
     {
         AgentNode node = Serving();
-        node.Links.OlderProtocols[AgentNode.N2] = Hello.ControllerProtocol;
+        node.Links.OlderProtocols[AgentNode.N2] = Feature.Controller.Protocol;
         ShardRecord shard = node.Agent.State.Shards[AgentNode.Shard];
         node.Learn(node.Agent.State with { Open = [ClusterOperation.Move(shard, from: default, AgentNode.N2, OperationReason.Operator)] });
         node.Pass(500, node.HearFromN2);
@@ -95,7 +95,7 @@ public sealed class ClusterAgentTests
     [Fact]
     public void A_node_without_a_copy_of_the_permissions_takes_the_answer_of_a_slow_controller()
     {
-        AgentNode node = new(state => state with { Version = ClusterState.BudgetVersion }, hasPermissions: false);
+        AgentNode node = new(state => state with { Version = Feature.Budget.Version }, hasPermissions: false);
         node.Pass(5_000);
         byte[] firstId = node.Sent(ControlKind.AskNewestAccess).First();
         Assert.False(node.Agent.Access.Copy.IsCurrent);
@@ -107,9 +107,9 @@ public sealed class ClusterAgentTests
     [Fact]
     public void The_sequencer_answers_once_a_majority_has_confirmed_it_and_begins_at_the_durable_bound()
     {
-        AgentNode node = new(state => state with { Version = ClusterState.BudgetVersion });
+        AgentNode node = new(state => state with { Version = Feature.Budget.Version });
         node.Pass(ElectionMillis, node.AcknowledgeAsN2);
-        node.Host.Worker.Propose(node.Now, GroupId.Controller, FeatureLevel.WithEtcd, ControllerMachine.RaiseBound(500_000), null);
+        node.Host.Worker.Propose(node.Now, GroupId.Controller, Feature.Etcd.Level, ControllerMachine.RaiseBound(500_000), null);
         node.Pass(200, node.AcknowledgeAsN2);
 
         ByteWriter question = ControlLinks.FrameOf(ControlKind.RevisionRequest, new RevisionRequest(1, default, []).Write);
@@ -210,7 +210,7 @@ public sealed class ClusterAgentTests
     /// <summary>Returns a node that leads shard 1 and has applied a write.</summary>
     private static AgentNode Serving()
     {
-        AgentNode node = new(state => state with { Version = ClusterState.BudgetVersion });
+        AgentNode node = new(state => state with { Version = Feature.Budget.Version });
         node.Pass(ElectionMillis);
         Assert.True(node.Put().IsApplied);
         return node;

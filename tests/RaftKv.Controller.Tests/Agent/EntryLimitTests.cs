@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Controller.Tests;
@@ -39,31 +40,31 @@ public sealed class EntryLimitTests
     }
 
     [Theory]
-    [InlineData(ClusterState.BudgetVersion)]
-    [InlineData(ClusterState.UniqueLeasesVersion)]
+    [InlineData(3)]
+    [InlineData(4)]
     public void An_upgraded_cluster_keeps_its_limit(byte version)
     {
         AgentNode node = WithSmallPeer(state => state.With(
             new ClusterChange(0) { Version = version, Nodes = [.. state.Members.Select(one => new NodeRecord(new(one.Name, 1)))] }, 0));
         Assert.Equal((EntryLimit.MaxBytes, EntryLimit.MaxBytes), LimitsAfterAWhile(node));
-        Assert.Equal((ClusterState.NewestVersion, EntryLimit.MaxBytes), (node.Agent.State.Version, node.Guard.AwaitedBytes));
+        Assert.Equal((Releases.Newest.Version, EntryLimit.MaxBytes), (node.Agent.State.Version, node.Guard.AwaitedBytes));
     }
 
     [Fact]
     public void The_setting_waits_for_the_end_of_the_upgrade() =>
-        Assert.Same(ErrorCode.UpgradeUnfinished, Configure(ClusterState.UniqueLeasesVersion, Small).Result.Error);
+        Assert.Same(ErrorCode.UpgradeUnfinished, Configure(Feature.UniqueLeases.Version, Small).Result.Error);
 
     [Theory]
     [InlineData(EntryLimit.MinBytes - 1)]
     [InlineData(EntryLimit.MaxBytes + 1)]
     public void The_setting_has_bounds(long bytes) =>
-        Assert.Same(ErrorCode.BadArgument, Configure(ClusterState.NewestVersion, bytes).Result.Error);
+        Assert.Same(ErrorCode.BadArgument, Configure(Releases.Newest.Version, bytes).Result.Error);
 
     [Fact]
     public void A_change_is_numbered_and_survives_its_encoding()
     {
         ByteWriter writer = new();
-        StateCodec.Write(writer, Configure(ClusterState.NewestVersion, Small).Change);
+        StateCodec.Write(writer, Configure(Releases.Newest.Version, Small).Change);
         ByteReader reader = new(writer.ToArray());
         ClusterChange change = StateCodec.ReadChange(ref reader);
         Assert.Equal(new EntryLimit(Small, change.Basis + 1), change.Settings!.EntryLimit);
@@ -78,7 +79,7 @@ public sealed class EntryLimitTests
 
     private static AgentNode WithSmallPeer(Func<ClusterState, ClusterState> change)
     {
-        AgentNode node = new(first: state => change(state with { Version = ClusterState.BudgetVersion }));
+        AgentNode node = new(first: state => change(state with { Version = Feature.Budget.Version }));
         node.Links.EntryBytes[AgentNode.N2] = Small;
         return node;
     }

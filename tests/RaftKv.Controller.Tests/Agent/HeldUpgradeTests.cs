@@ -1,16 +1,15 @@
 using RaftKv.Contracts.Health;
 using RaftKv.MultiRaft;
-using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Controller.Tests;
 
 public sealed class HeldUpgradeTests
 {
     [Theory]
-    [InlineData(ClusterState.ControlledVersion, "1.1", FeatureLevel.WithEtcd, "users")]
-    [InlineData(ClusterState.BudgetVersion, "1.2", FeatureLevel.WithBudget, "merges")]
-    [InlineData(ClusterState.UniqueLeasesVersion, "1.3", FeatureLevel.WithUniqueLeases, "one Raft term in etcd's API")]
-    [InlineData(ClusterState.ClusterTimeVersion, "1.4", FeatureLevel.WithClusterTime, "expiry that uses fewer revisions")]
+    [InlineData(2, "1.1", 1, "users")]
+    [InlineData(3, "1.2", 2, "merges")]
+    [InlineData(4, "1.3", 3, "one Raft term in etcd's API")]
+    [InlineData(5, "1.4", 4, "expiry that uses fewer revisions")]
     public void A_hold_keeps_the_level_of_its_release_and_lists_all_later_features(byte version, string release, byte level, string first)
     {
         AgentNode node = HeldAt(version);
@@ -20,7 +19,7 @@ public sealed class HeldUpgradeTests
     }
 
     [Fact]
-    public void A_final_upgrade_is_not_held() => Assert.Null(HeldAt(ClusterState.NewestVersion).Agent.Hold);
+    public void A_final_upgrade_is_not_held() => Assert.Null(HeldAt(Releases.Newest.Version).Agent.Hold);
 
     [Theory]
     [InlineData(CommandKind.Merge, "n2")]
@@ -28,9 +27,9 @@ public sealed class HeldUpgradeTests
     [InlineData(CommandKind.Finalize, "n2 n3")]
     public void A_node_of_release_1_3_prevents_finalizing_but_not_merging(CommandKind command, string outdated)
     {
-        AgentNode node = HeldAt(ClusterState.BudgetVersion);
-        node.Links.OlderProtocols[AgentNode.N2] = Hello.BudgetProtocol;
-        node.Links.OlderProtocols[AgentNode.N3] = Hello.UniqueLeasesProtocol;
+        AgentNode node = HeldAt(Feature.Budget.Version);
+        node.Links.OlderProtocols[AgentNode.N2] = Feature.Budget.Protocol;
+        node.Links.OlderProtocols[AgentNode.N3] = Feature.UniqueLeases.Protocol;
         Assert.Equal(outdated, string.Join(' ', node.Agent.OutdatedNodes(node.Now, command).Order(StringComparer.Ordinal)));
     }
 

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -17,9 +18,9 @@ public sealed class LeadershipReportTests
     }
 
     [Theory]
-    [InlineData(ClusterState.GrowthVersion, 5, 5L)]
-    [InlineData(ClusterState.GrowthVersion, 3, null)]
-    [InlineData(ClusterState.GatherVersion, 5, null)]
+    [InlineData(6, 5, 5L)]
+    [InlineData(6, 3, null)]
+    [InlineData(5, 5, null)]
     public void Neighbours_are_reported_for_more_than_three_replicas_once_the_upgrade_is_final(byte version, int replicas, long? expected)
     {
         long? micros = LeadershipReporter.NeighbourOf(new(new ClusterSettings(replicas)) { Version = version }, [90, null, 5, 80]);
@@ -41,16 +42,16 @@ public sealed class LeadershipReportTests
     [Fact]
     public void A_held_upgrade_reports_nothing_new_and_refuses_the_setting()
     {
-        Assert.Null(ReportAfter(At(ClusterState.UniqueLeasesVersion), millis: 2_000));
+        Assert.Null(ReportAfter(At(Feature.UniqueLeases.Version), millis: 2_000));
         Script script = new("nodes a b c; shards abc abc");
-        script.Cluster.State = script.Cluster.State with { Version = ClusterState.UniqueLeasesVersion };
+        script.Cluster.State = script.Cluster.State with { Version = Feature.UniqueLeases.Version };
         Assert.Same(ErrorCode.UpgradeUnfinished, script.Ask(Script.Parse(["set", "Leaders", "1"])).Error);
     }
 
     [Fact]
     public void A_pin_goes_to_the_leader_and_is_reported_for_an_hour()
     {
-        AgentNode node = At(ClusterState.GatherVersion);
+        AgentNode node = At(Feature.Gathering.Version);
         LeaderPin pin = new(new(7), new(3));
         node.Agent.PinLeader(AgentNode.N2, pin);
         node.Agent.PinLeader(AgentNode.N2, pin with { Term = new(2) });

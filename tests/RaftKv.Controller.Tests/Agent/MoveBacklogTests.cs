@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft;
 using RaftKv.Raft;
 
 namespace RaftKv.Controller.Tests;
@@ -7,7 +8,7 @@ public sealed class MoveBacklogTests
     [Fact]
     public void A_move_promotes_its_learner_only_once_it_has_applied_its_backlog()
     {
-        AgentNode node = new(saved => saved with { Version = ClusterState.BudgetVersion }) { AnswersController = false };
+        AgentNode node = new(saved => saved with { Version = Feature.Budget.Version }) { AnswersController = false };
         node.Pass(3_000);
         for (int i = 0; i < 100; i++) Assert.True(node.Put().IsApplied);
         RaftGroup group = node.Host.Worker.Find(AgentNode.Shard)!;

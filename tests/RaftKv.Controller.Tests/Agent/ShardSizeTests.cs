@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 
 namespace RaftKv.Controller.Tests;
 
@@ -8,7 +9,7 @@ public sealed class ShardSizeTests
     [Fact]
     public void A_new_cluster_begins_like_older_releases_and_logs_the_larger_size()
     {
-        AgentNode node = At(ClusterState.BudgetVersion, number: 0);
+        AgentNode node = At(Feature.Budget.Version, number: 0);
         Assert.Equal(Limits.Gibi, node.Agent.State.Settings.MaxShardBytes);
         Assert.Equal(10 * Limits.Gibi, SizeAfterAWhile(node));
         Assert.True(node.Agent.State.HasLargeShards());
@@ -19,8 +20,8 @@ public sealed class ShardSizeTests
     {
         const long Size = 4L * Limits.Gibi;
         AgentNode node = new(first: static state =>
-            state with { Version = ClusterState.ClusterTimeVersion, Number = 1, Settings = state.Settings with { MaxShardBytes = Size } });
-        Assert.Equal((Size, ClusterState.NewestVersion), (SizeAfterAWhile(node), node.Agent.State.Version));
+            state with { Version = Feature.ClusterTime.Version, Number = 1, Settings = state.Settings with { MaxShardBytes = Size } });
+        Assert.Equal((Size, Releases.Newest.Version), (SizeAfterAWhile(node), node.Agent.State.Version));
         ClusterState upgraded = node.Agent.State;
         Assert.False(upgraded.HasLargeShards());
         Assert.True((upgraded with { Settings = upgraded.Settings.With(Setting.MaxShardBytes, Size) }).HasLargeShards());
@@ -29,20 +30,20 @@ public sealed class ShardSizeTests
     [Fact]
     public void The_size_does_not_wait_for_an_initial_member_that_starts_late()
     {
-        AgentNode node = At(ClusterState.BudgetVersion, number: 0);
+        AgentNode node = At(Feature.Budget.Version, number: 0);
         node.Pass(100); // This node has the map of release 1.0, so it needs all handshakes to create shard 0.
         node.Links.BootIds.Remove(AgentNode.N3);
-        Assert.Equal((10 * Limits.Gibi, ClusterState.BudgetVersion), (SizeAfterAWhile(node), node.Agent.State.Version));
+        Assert.Equal((10 * Limits.Gibi, Feature.Budget.Version), (SizeAfterAWhile(node), node.Agent.State.Version));
     }
 
     [Theory]
     [InlineData(1, 0)]
-    [InlineData(ClusterState.BudgetVersion, 1)]
-    [InlineData(ClusterState.ClusterTimeVersion, 1)]
+    [InlineData(3, 1)]
+    [InlineData(5, 1)]
     public void An_upgraded_or_restored_cluster_keeps_its_size(byte version, ulong number)
     {
         AgentNode node = At(version, number);
-        Assert.Equal((Limits.Gibi, ClusterState.NewestVersion), (SizeAfterAWhile(node), node.Agent.State.Version));
+        Assert.Equal((Limits.Gibi, Releases.Newest.Version), (SizeAfterAWhile(node), node.Agent.State.Version));
     }
 
     [Theory]
@@ -50,9 +51,9 @@ public sealed class ShardSizeTests
     [InlineData(true)]
     public void A_cluster_that_begins_held_or_with_an_older_member_keeps_the_older_size(bool isHeld)
     {
-        AgentNode node = At(ClusterState.BudgetVersion, number: 0);
+        AgentNode node = At(Feature.Budget.Version, number: 0);
         if (isHeld) node.Links.UpgradeHolders.Add(AgentNode.N3);
-        else node.Links.OlderProtocols[AgentNode.N3] = Admission.ProtocolOf(ClusterState.ClusterTimeVersion);
+        else node.Links.OlderProtocols[AgentNode.N3] = Releases.OfVersion(Feature.ClusterTime.Version).Protocol;
         Assert.Equal(Limits.Gibi, SizeAfterAWhile(node));
     }
 

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 
 namespace RaftKv.Controller.Tests;
 
@@ -8,7 +9,7 @@ public sealed class AlarmTests
     private readonly ClusterView _view = new Script("nodes a b c; shards abc abc").Cluster.View();
     private ClusterState _state;
 
-    public AlarmTests() => _state = _view.State with { Version = ClusterState.BudgetVersion };
+    public AlarmTests() => _state = _view.State with { Version = Feature.Budget.Version };
 
     [Fact]
     public void An_alarm_is_stored_until_it_is_disarmed_and_a_late_repetition_does_not_raise_it_again()
@@ -24,7 +25,7 @@ public sealed class AlarmTests
     [Fact]
     public void No_alarm_is_raised_while_a_node_may_be_unable_to_read_it()
     {
-        _state = _state with { Version = ClusterState.ControlledVersion };
+        _state = _state with { Version = Feature.Controller.Version };
         Assert.Same(ErrorCode.UpgradeUnfinished, Ask(CommandKind.RaiseAlarm, NoSpace).Error);
     }
 

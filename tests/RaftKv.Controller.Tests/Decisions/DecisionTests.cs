@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.Raft;
 
 namespace RaftKv.Controller.Tests;
@@ -61,7 +62,7 @@ public sealed class DecisionTests
     {
         Command adopt = new(CommandKind.Configure) { Settings = [(Setting.Revisions, (long)RevisionScope.Cluster)], IsConfirmed = true };
         Assert.Equal(ErrorCode.UpgradeUnfinished, _script.Ask(adopt).Error);
-        _script.Cluster.State = State with { Version = ClusterState.BudgetVersion };
+        _script.Cluster.State = State with { Version = Feature.Budget.Version };
         Assert.Contains("--confirm", _script.Ask(adopt with { IsConfirmed = false }).Detail, StringComparison.Ordinal);
         Assert.False(State.IsAdopting);
         Assert.Null(_script.Ask(adopt).Error);

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Controller.Tests;
@@ -265,7 +266,7 @@ public sealed class MemberTests
     public void Nothing_that_release_1_3_cannot_read_is_recorded_before_the_upgrade()
     {
         _script = new("nodes a b c d; shards abc abc; ask remove a");
-        _script.Cluster.State = State with { Version = ClusterState.UniqueLeasesVersion };
+        _script.Cluster.State = State with { Version = Feature.UniqueLeases.Version };
         Assert.Same(ErrorCode.UpgradeUnfinished, Ask(CommandKind.AddMember, new(7, Url)).Error);
         Assert.Same(ErrorCode.NoSuchNode, Ask(CommandKind.RemoveMember, new(7)).Error);
         KeepBooksLater();

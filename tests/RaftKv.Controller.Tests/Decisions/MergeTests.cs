@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -50,7 +51,7 @@ public sealed class MergeTests
         Assert.Contains("not known to run it: c", new Decision(_script.Cluster.View(), merge, outdated: ["c"]).Result.Detail);
         _script.Cluster.State = State with { Since = null, Settings = State.Settings with { Revisions = RevisionScope.Shard } };
         Assert.Contains("revisions=shard", _script.Ask(merge).Detail);
-        _script.Cluster.State = State with { Version = ClusterState.BudgetVersion };
+        _script.Cluster.State = State with { Version = Feature.Budget.Version };
         Assert.Equal(ErrorCode.UpgradeUnfinished, _script.Ask(merge).Error);
         Assert.Contains("must leave 2", Sequenced(shards: 2).Ask(merge).Detail);
     }
@@ -156,7 +157,7 @@ public sealed class MergeTests
         ClusterState state = script.Cluster.State;
         script.Cluster.State = state with
         {
-            Version = ClusterState.NewestVersion,
+            Version = Releases.Newest.Version,
             Since = 0,
             Settings = state.Settings with { Revisions = RevisionScope.Cluster },
         };

@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 
 namespace RaftKv.Controller.Tests;
 
@@ -11,7 +12,7 @@ public sealed class QuotaTests
     private readonly ClusterView _view = new Script("nodes a b c; shards abc abc").Cluster.View();
     private ClusterState _state;
 
-    public QuotaTests() => _state = _view.State with { Version = ClusterState.QuotasVersion };
+    public QuotaTests() => _state = _view.State with { Version = Feature.Quotas.Version };
 
     [Fact]
     public void A_quota_is_set_replaced_and_removed()
@@ -48,14 +49,14 @@ public sealed class QuotaTests
     [Fact]
     public void No_quota_is_set_while_a_node_may_be_unable_to_read_it()
     {
-        _state = _state with { Version = ClusterState.QuotasVersion - 1 };
+        _state = _state with { Version = (byte)(Feature.Quotas.Version - 1) };
         Assert.Same(ErrorCode.UpgradeUnfinished, Ask(CommandKind.SetQuota, s_quota).Error);
     }
 
     [Fact]
     public void A_restored_quota_can_be_removed_while_the_upgrade_is_held()
     {
-        _state = _state with { Version = ClusterState.BudgetVersion, Settings = _state.Settings with { Quotas = new([s_quota]) } };
+        _state = _state with { Version = Feature.Budget.Version, Settings = _state.Settings with { Quotas = new([s_quota]) } };
         Assert.Null(Ask(CommandKind.RemoveQuota, s_quota).Error);
         Assert.Empty(_state.Settings.Quotas.All);
     }

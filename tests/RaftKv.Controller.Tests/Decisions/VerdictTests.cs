@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -11,7 +12,7 @@ public sealed class VerdictTests
 
     private ClusterView _view = new Script("nodes a b c d; shards abc abc abc").Cluster.View();
 
-    public VerdictTests() => _view = _view with { State = _view.State with { Version = ClusterState.BudgetVersion } };
+    public VerdictTests() => _view = _view with { State = _view.State with { Version = Feature.Budget.Version } };
 
     private Comparison Found => _view.State.ComparisonOf(S1);
 

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.Raft;
 
 namespace RaftKv.Controller.Tests;
@@ -40,7 +41,7 @@ public sealed class AssessmentTests
     public void The_surviving_entry_limit_outranks_a_change_that_was_lost_with_the_controller()
     {
         ClusterSettings settings = s_state.Settings with { EntryLimit = new(Kv.EntryLimit.MinBytes, Number: 1) };
-        ClusterState state = s_state with { Version = ClusterState.NewestVersion, Settings = settings };
+        ClusterState state = s_state with { Version = Releases.Newest.Version, Settings = settings };
         Assessment found = new([ReportOf(Replica(1, revision: 7, (6, 20))) with { State = state }]);
         HashSet<NodeId> lost = [IdOf(2), IdOf(3), IdOf(4), IdOf(5)];
         ClusterState next = found.ToOrder(1, lost, 0, new Filling(0, 0, _ => []), 0).State;

@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -12,7 +13,7 @@ public sealed class MergeAdviceTests
 
     public MergeAdviceTests()
     {
-        _script.Cluster.State = _script.Cluster.State with { Version = ClusterState.NewestVersion, Since = 1 };
+        _script.Cluster.State = _script.Cluster.State with { Version = Releases.Newest.Version, Since = 1 };
         _script.Run($"shard {string.Join(',', Enumerable.Range(1, 18))} size 64");
         ViewAt(0);
     }

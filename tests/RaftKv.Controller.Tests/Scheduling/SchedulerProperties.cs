@@ -1,5 +1,6 @@
 using CsCheck;
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.Raft;
 
 namespace RaftKv.Controller.Tests;
@@ -103,11 +104,11 @@ public sealed class SchedulerProperties
     public void The_setting_spread_plans_what_release_1_3_planned() => ForSeeds(seed =>
     {
         ModelCluster cluster = WithSequencer(Draw(seed, areNodesEqual: false), LeaderPolicy.Spread);
-        cluster.State = cluster.State with { Version = ClusterState.GatherVersion };
+        cluster.State = cluster.State with { Version = Feature.Gathering.Version };
         for (int step = 0; step < 20; step++)
         {
             ClusterView view = cluster.View();
-            ClusterState old = view.State with { Version = ClusterState.UniqueLeasesVersion };
+            ClusterState old = view.State with { Version = Feature.UniqueLeases.Version };
             Plan before = Scheduler.Plan(view with { State = old }, old.Number);
             Assert.Equal(before.Leaders, new ModelRun(cluster).Step().Leaders);
         }
@@ -149,7 +150,7 @@ public sealed class SchedulerProperties
         for (int step = 0; step < 20; step++)
         {
             ClusterView view = cluster.View();
-            Plan before = Scheduler.Plan(view with { State = view.State with { Version = ClusterState.GatherVersion } }, view.State.Number);
+            Plan before = Scheduler.Plan(view with { State = view.State with { Version = Feature.Gathering.Version } }, view.State.Number);
             Assert.Equal(before.Leaders, new ModelRun(cluster).Step().Leaders);
         }
     });
@@ -179,7 +180,7 @@ public sealed class SchedulerProperties
     private static ModelCluster WithSequencer(ModelCluster cluster, LeaderPolicy policy)
     {
         ClusterState state = cluster.State;
-        cluster.State = state with { Version = ClusterState.NewestVersion, Since = 0, Settings = state.Settings with { Leaders = policy } };
+        cluster.State = state with { Version = Releases.Newest.Version, Since = 0, Settings = state.Settings with { Leaders = policy } };
         foreach (ModelNode node in cluster.Nodes.Values)
         {
             node.QuorumMicros = cluster.Random.Below(10_000);

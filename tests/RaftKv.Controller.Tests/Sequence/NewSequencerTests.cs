@@ -14,10 +14,10 @@ public sealed class NewSequencerTests
     [Fact]
     public void A_write_is_refused_in_time_if_the_sequencer_on_its_node_cannot_commit()
     {
-        AgentNode node = new(first: state => state with { Version = ClusterState.NewestVersion, Since = 0 });
+        AgentNode node = new(first: state => state with { Version = Releases.Newest.Version, Since = 0 });
         node.AcknowledgesEntries = false;
         node.Pass(3_000, node.AcknowledgeAsN2);
-        node.Host.Worker.Propose(node.Now, AgentNode.Shard, FeatureLevel.Newest, KvRequest.AdoptCommand, null);
+        node.Host.Worker.Propose(node.Now, AgentNode.Shard, Releases.Newest.Level, KvRequest.AdoptCommand, null);
         node.Settle();
         AgentNode.PutCall put = node.Put(endsWithoutLeader: true);
         node.Pass(10_000, node.AcknowledgeAsN2);

@@ -1,4 +1,5 @@
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -7,7 +8,7 @@ namespace RaftKv.Controller.Tests;
 /// <summary>The sequencer skips its round of heartbeats if a request brings the proof. See docs/internals/pair-quorums.md.</summary>
 public sealed class SequencerWitnessTests
 {
-    private readonly AgentNode _node = new(first: state => state with { Version = ClusterState.NewestVersion });
+    private readonly AgentNode _node = new(first: state => state with { Version = Releases.Newest.Version });
     private readonly RaftGroup _group;
 
     public SequencerWitnessTests()

@@ -62,6 +62,6 @@ public sealed class AdmissionTests
 
     private static ClusterState With(NodeRecord node) => new ClusterState(new ClusterSettings(1)).With(new(0) { Nodes = [node] }, 20);
 
-    private string? Refusal(ClusterState state, ulong disk, ushort protocol = Hello.ControllerProtocol) =>
+    private string? Refusal(ClusterState state, ulong disk, ushort protocol = 3) =>
         Admission.Refusal(state, _met, new Hello(1, protocol, 1, 1, Script.Id("a"), disk, 1, Script.Id("b"), "a"));
 }

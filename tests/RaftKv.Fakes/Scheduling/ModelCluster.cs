@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.Controller;
+using RaftKv.MultiRaft;
 using RaftKv.Raft;
 
 namespace RaftKv.Fakes.Scheduling;
@@ -12,7 +13,7 @@ public sealed class ModelCluster(int replicas, ulong seed)
 
     private LeaderPressure _pressure = new();
 
-    public ClusterState State { get; set; } = new(new ClusterSettings(replicas)) { Version = ClusterState.ControlledVersion };
+    public ClusterState State { get; set; } = new(new ClusterSettings(replicas)) { Version = Feature.Controller.Version };
 
     public long NowMillis { get; set; } = 86_400_000;
 

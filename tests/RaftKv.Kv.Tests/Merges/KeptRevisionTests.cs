@@ -17,7 +17,7 @@ public sealed class KeptRevisionTests : IDisposable
 
     public KeptRevisionTests()
     {
-        _pair.Target.Level = _pair.Source.Level = FeatureLevel.WithDeferredAnswers;
+        _pair.Target.Level = _pair.Source.Level = Feature.DeferredAnswers.Level;
         _kept = Assert.IsType<KvApplied>(_pair.Write(PutOf(UpperKeys[0], OldBytes))).Revision;
         _pair.Write(PutOf(UpperKeys[0]));
     }

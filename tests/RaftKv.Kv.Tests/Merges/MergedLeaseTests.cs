@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.Kv.Tests.StateMachine;
+using RaftKv.MultiRaft;
 using static RaftKv.Kv.Tests.Merges.ShardPair;
 
 namespace RaftKv.Kv.Tests.Merges;
@@ -159,8 +160,8 @@ public sealed class MergedLeaseTests : IDisposable
     }
 
     [Theory]
-    [InlineData(MultiRaft.FeatureLevel.WithUniqueLeases, false)]
-    [InlineData(MultiRaft.FeatureLevel.WithClusterTime, true)]
+    [InlineData(3, false)]
+    [InlineData(4, true)]
     public void From_level_4_on_the_target_gets_ready_although_every_Expire_ends_a_lease(byte level, bool isReady)
     {
         Target.Level = level;
@@ -202,7 +203,7 @@ public sealed class MergedLeaseTests : IDisposable
     [InlineData(true)]
     public void A_lowered_entry_limit_refuses_only_a_merge_that_has_not_begun(bool hasBegun)
     {
-        Target.Level = MultiRaft.FeatureLevel.WithEntryLimit;
+        Target.Level = Feature.EntryLimit.Level;
         _pair.Split();
         LeaseName lease = LeaseName.Make(0, 1);
         Grant(Target, lease);

@@ -1,6 +1,5 @@
 using RaftKv.Contracts;
 using RaftKv.Kv.Tests.StateMachine;
-using RaftKv.MultiRaft;
 using static RaftKv.Kv.Tests.Merges.ShardPair;
 
 namespace RaftKv.Kv.Tests.Merges;
@@ -17,8 +16,8 @@ public sealed class QuietHistoryTests : IDisposable
     public void Dispose() => _pair.Dispose();
 
     [Theory]
-    [InlineData(FeatureLevel.WithUniqueLeases, false)]
-    [InlineData(FeatureLevel.WithClusterTime, true)]
+    [InlineData(3, false)]
+    [InlineData(4, true)]
     public void From_level_4_on_an_absorbed_delete_is_compacted(byte level, bool isCompacted)
     {
         Target.Level = level;

@@ -19,7 +19,7 @@ internal sealed class ShardPair : IDisposable
         (Target, Source, Reference) = (New(1), New(2), New(3));
         foreach (DrivenShard shard in All) shard.Apply(KvRequest.AdoptCommand);
 
-        DrivenShard New(ulong id) => new(limits, shortcutKeys: 2, id: id) { Level = FeatureLevel.WithUniqueLeases };
+        DrivenShard New(ulong id) => new(limits, shortcutKeys: 2, id: id) { Level = Feature.UniqueLeases.Level };
     }
 
     public static string[] LowerKeys { get; } = KeysOf(upper: false);

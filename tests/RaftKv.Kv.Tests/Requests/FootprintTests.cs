@@ -30,7 +30,7 @@ public sealed class FootprintTests
             MixedEntries entries = new(seed);
             for (int i = 0; i < 150; i++)
             {
-                Entry entry = entries.Next(shard.Machine.Meta, FeatureLevel.Newest);
+                Entry entry = entries.Next(shard.Machine.Meta, Releases.Newest.Level);
                 KvRequest request = KvRequest.Decode(entry.Payload);
                 if (request.Operation is KvOperation.Expire or KvOperation.Revoke) continue; // Only the shard knows which keys these delete.
                 ulong[] before = Revisions(shard);

@@ -10,11 +10,11 @@ public sealed class OperationTests
 
     [Fact]
     public void The_writes_above_15_need_feature_level_2() =>
-        Assert.DoesNotContain(CodesWhere(info => info.IsWrite && info.Level < FeatureLevel.WithBudget), code => code > 15);
+        Assert.DoesNotContain(CodesWhere(info => info.IsWrite && info.Level < Feature.Budget.Level), code => code > 15);
 
     [Fact]
     public void Only_what_release_1_0_knows_is_of_the_first_level() =>
-        Assert.Equal([1, 2, 3, 4, 5, 16, 17, 18, 19, 20, 21], CodesWhere(info => info.Level == FeatureLevel.First));
+        Assert.Equal([1, 2, 3, 4, 5, 16, 17, 18, 19, 20, 21], CodesWhere(info => info.Level == Releases.First.Level));
 
     private static int[] CodesWhere(Func<OperationInfo, bool> holds) =>
         [.. from operation in Enum.GetValues<KvOperation>() where holds(OperationInfo.Of(operation)) select (int)operation];

@@ -91,7 +91,7 @@ public sealed class CrossShardTests
             Votes = [new Vote(node.Router.Map.Current.Shards[1].Range).Encode()],
         };
         Assert.NotNull(node.Send(part.As(KvOperation.Finish))!.Decision);
-        node.Host.Worker.Propose(node.Now, node.Group.Group, FeatureLevel.WithUniqueLeases, KvRequest.AdoptCommand, null);
+        node.Host.Worker.Propose(node.Now, node.Group.Group, Feature.UniqueLeases.Level, KvRequest.AdoptCommand, null);
         node.Pass(1_100_000);
         SentForward commit = Assert.Single(node.TakeForwards());
         node.Answered(commit.To, commit.Number, new KvResponse());

@@ -2,7 +2,6 @@ using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv.Tests.StateMachine;
-using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv.Tests.Routing;
@@ -132,9 +131,9 @@ public sealed class DeferredAnswerTests
     }
 
     [Theory]
-    [InlineData(Hello.NewestProtocol, LargeBytes, true)]
-    [InlineData(Hello.NewestProtocol, UsualBytes, false)]
-    [InlineData(Hello.UniqueLeasesProtocol, LargeBytes, null)]
+    [InlineData(7, LargeBytes, true)]
+    [InlineData(7, UsualBytes, false)]
+    [InlineData(5, LargeBytes, null)]
     public void A_forwarded_write_is_deferred_only_for_a_node_that_knows_how(ushort protocol, int valueBytes, bool? isNeeded)
     {
         Rig rig = new();

@@ -55,7 +55,7 @@ public sealed class LateReadAnswerTests
         AnswerAsLeader(firstAnswerOfLeader);
         _sequencer.Answer(Newest);
 
-        Entry adopt = new(new LogIndex(11), new Term(6), EntryKind.Command, FeatureLevel.Newest, 0, 0, KvRequest.AdoptCommand);
+        Entry adopt = new(new LogIndex(11), new Term(6), EntryKind.Command, Releases.Newest.Level, 0, 0, KvRequest.AdoptCommand);
         _node.Receive(_node.From(2, MessageKind.Append, 6) with
         {
             Index = new LogIndex(10),

@@ -8,7 +8,7 @@ public sealed class LeadershipProofTests
 {
     private static readonly TxnId s_id = new(50, 1, 1, 0);
 
-    private readonly SequencedNode _node = new(cluster: new ClusterAtLevel(FeatureLevel.WithPairs));
+    private readonly SequencedNode _node = new(cluster: new ClusterAtLevel(Feature.Pairs.Level));
 
     private TxnPart Part => new(s_id, 1, new KvRequest(KvOperation.Txn, default, _node.Put().Encode()).Encode());
 
@@ -64,8 +64,8 @@ public sealed class LeadershipProofTests
     }
 
     [Theory]
-    [InlineData(FeatureLevel.WithBudget, false)]
-    [InlineData(FeatureLevel.WithPairs, true)]
+    [InlineData(2, false)]
+    [InlineData(4, true)]
     public void A_leader_counts_pairs_only_when_the_upgrade_is_final(byte level, bool counts) =>
         Assert.Equal(counts, new SequencedNode(cluster: new ClusterAtLevel(level)).Group.CountsPairs);
 }

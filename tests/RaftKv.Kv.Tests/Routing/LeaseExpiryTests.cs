@@ -27,7 +27,7 @@ public sealed class LeaseExpiryTests
     [Fact]
     public void Each_lease_has_its_own_revoke_while_a_node_may_run_release_1_2()
     {
-        _node = new SequencedNode(shards: 3, new ClusterAtLevel(FeatureLevel.WithBudget));
+        _node = new SequencedNode(shards: 3, new ClusterAtLevel(Feature.Budget.Level));
         Grant(s_inShard2);
         Grant(s_inShard2);
         Assert.Equal([KvOperation.Revoke, KvOperation.Revoke], AwaitPrepares().Select(static sent => WriteOf(sent).Request.Operation));

@@ -71,8 +71,8 @@ public sealed class LostAnswerTests
     }
 
     [Theory]
-    [InlineData(Hello.BudgetProtocol, 3)]
-    [InlineData(Hello.ControllerProtocol, 0)]
+    [InlineData(4, 3)]
+    [InlineData(3, 0)]
     public void The_origin_inquires_twice_a_second_if_the_leader_knows_the_frame(ushort protocol, int inquiries)
     {
         RouterNode node = RouterNode.FollowerOfN2();

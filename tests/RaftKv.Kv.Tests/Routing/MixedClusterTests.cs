@@ -41,7 +41,7 @@ public sealed class MixedClusterTests
         node.Links.OlderProtocols.Clear();
         node.Post(put);
         node.Step();
-        Assert.Equal(FeatureLevel.Newest, Appended(node).FeatureLevel);
+        Assert.Equal(Releases.Newest.Level, Appended(node).FeatureLevel);
     }
 
     /// <summary>The leader keeps sending entries to the removed replica until the removal is applied.</summary>
@@ -57,7 +57,7 @@ public sealed class MixedClusterTests
         Assert.Equal(0, node.Host.Worker.FeatureLevelOf(node.Group.Group));
 
         node.Receive(node.From(2, MessageKind.AppendResponse, 6) with { Index = node.Group.LastIndex });
-        Assert.Equal(FeatureLevel.Newest, node.Host.Worker.FeatureLevelOf(node.Group.Group));
+        Assert.Equal(Releases.Newest.Level, node.Host.Worker.FeatureLevelOf(node.Group.Group));
     }
 
     /// <summary>A node that this one has not met yet may be of any release.</summary>
@@ -76,8 +76,8 @@ public sealed class MixedClusterTests
     {
         RouterNode node = RouterNode.Alone();
         node.Put();
-        Assert.Equal(FeatureLevel.Newest, node.Host.Worker.FeatureLevelOf(new GroupId(1)));
-        Assert.All(node.Host.Worker.Machines, machine => Assert.Equal(FeatureLevel.Newest, machine.FeatureLevel));
+        Assert.Equal(Releases.Newest.Level, node.Host.Worker.FeatureLevelOf(new GroupId(1)));
+        Assert.All(node.Host.Worker.Machines, machine => Assert.Equal(Releases.Newest.Level, machine.FeatureLevel));
     }
 
     /// <summary>The first release's state machine believes any time in a key, so this leader must not let a wrong one in.</summary>

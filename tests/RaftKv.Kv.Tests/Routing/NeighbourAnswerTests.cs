@@ -93,7 +93,8 @@ public sealed class NeighbourAnswerTests
     {
         Index = _node.Group.LastIndex,
         LogTerm = _node.Group.TermAt(_node.Group.LastIndex)!.Value,
-        Entries = new Entry[] { new(_node.Group.LastIndex.Next, new(term), EntryKind.Command, FeatureLevel.Newest, 0, 0, write.Encode()) },
+        Entries =
+            new Entry[] { new(_node.Group.LastIndex.Next, new(term), EntryKind.Command, Releases.Newest.Level, 0, 0, write.Encode()) },
     });
 
     private SentAnswer[] Commit()

@@ -9,15 +9,15 @@ public sealed class NeighbourPositionTests
 {
     [Fact]
     public void The_follower_in_the_origins_zone_gets_it() =>
-        Assert.Equal([RouterNode.N2], Receivers(FeatureLevel.Newest, "a", "b", "c", "b"));
+        Assert.Equal([RouterNode.N2], Receivers(Releases.Newest.Level, "a", "b", "c", "b"));
 
     [Theory]
     [InlineData("a,,c,"), InlineData("a,b,c,c"), InlineData("a,a,c,a")]
     public void Nobody_gets_it_unless_a_follower_in_step_is_nearer_than_the_leader(string zones) =>
-        Assert.Empty(Receivers(FeatureLevel.Newest, zones.Split(',')));
+        Assert.Empty(Receivers(Releases.Newest.Level, zones.Split(',')));
 
     [Fact]
-    public void Nobody_gets_it_until_the_upgrade_is_final() => Assert.Empty(Receivers(FeatureLevel.WithPairs, "a", "b", "c", "b"));
+    public void Nobody_gets_it_until_the_upgrade_is_final() => Assert.Empty(Receivers(Feature.Pairs.Level, "a", "b", "c", "b"));
 
     private static NodeId[] Receivers(byte level, params string[] zones)
     {

@@ -74,8 +74,8 @@ public sealed class PiggybackTests
     }
 
     [Theory]
-    [InlineData(Hello.BudgetProtocol, 0)]
-    [InlineData(Hello.NewestProtocol, 1)]
+    [InlineData(4, 0)]
+    [InlineData(7, 1)]
     public void A_node_of_release_1_2_is_asked_for_one_shard_only(ushort protocol, int piggybacks)
     {
         RouterNode node = new(ShardMap.Initial(["n2"], 2, 1));

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using static RaftKv.Kv.Tests.Routing.RouterNode;
@@ -116,7 +117,7 @@ public sealed class ReadMemoryTests
     public void An_older_peer_gets_no_allowance_and_its_answer_is_dropped_if_it_does_not_fit()
     {
         RouterNode node = FollowerOfN2(WithoutBypass);
-        node.Links.OlderProtocols[N2] = Hello.UniqueLeasesProtocol;
+        node.Links.OlderProtocols[N2] = Feature.UniqueLeases.Protocol;
         MemoryReservation hog = Fill(node, MemoryUse.Answers);
         TestCall get = Get(node);
         Assert.Null(Assert.Single(node.TakeForwards()).AllowanceBytes);
@@ -140,8 +141,8 @@ public sealed class ReadMemoryTests
     }
 
     [Theory]
-    [InlineData(Hello.AllowanceProtocol, ConflictKind.PeerFull)]
-    [InlineData(Hello.UniqueLeasesProtocol, null)]
+    [InlineData(6, ConflictKind.PeerFull)]
+    [InlineData(5, null)]
     public void A_full_node_refuses_a_forwarded_write_but_runs_a_renewal(ushort protocol, ConflictKind? conflict)
     {
         RouterNode node = Alone(router: options => options with { Pool = new(Limits.Mebi) { SmallBytes = 0 } });

@@ -20,8 +20,8 @@ public sealed class RevisionGateTests : ISequencerLink
     public RevisionGateTests()
     {
         _shards = RouterNode.Alone(shards: 2);
-        _shards.Host.Worker.Propose(Now, s_first, FeatureLevel.Newest, KvRequest.AdoptCommand, null);
-        _shards.Host.Worker.Propose(Now, s_second, FeatureLevel.Newest, KvRequest.AdoptCommand, null);
+        _shards.Host.Worker.Propose(Now, s_first, Releases.Newest.Level, KvRequest.AdoptCommand, null);
+        _shards.Host.Worker.Propose(Now, s_second, Releases.Newest.Level, KvRequest.AdoptCommand, null);
         _shards.Tick();
         _gate = NewGate();
     }
@@ -92,7 +92,7 @@ public sealed class RevisionGateTests : ISequencerLink
 
         void Propose(MergeStep step)
         {
-            _shards.Host.Worker.Propose(Now, s_first, FeatureLevel.Newest, step.ToRequest().Encode(), null);
+            _shards.Host.Worker.Propose(Now, s_first, Releases.Newest.Level, step.ToRequest().Encode(), null);
             for (int i = 0; i < 3; i++) _shards.Tick();
         }
     }
@@ -321,7 +321,7 @@ public sealed class RevisionGateTests : ISequencerLink
     private RecordedAttempt Add(GroupId shard, uint count = 1)
     {
         byte[] put = new KvRequest(KvOperation.Put, _shards.KeyIn(shard.Value)).Encode();
-        RecordedAttempt write = new(_shards.Router, put) { KnownVersion = 1, Group = shard, Entry = put, Level = FeatureLevel.Newest };
+        RecordedAttempt write = new(_shards.Router, put) { KnownVersion = 1, Group = shard, Entry = put, Level = Releases.Newest.Level };
         (write.Operation, write.NextStage) = (KvOperation.Put, WriteStage.Append);
         Assert.True(_gate.TryHold(write, count));
         return write;

@@ -140,7 +140,7 @@ internal class RouterNode
     public InstantSequencer AdoptSequencer()
     {
         foreach (ShardDescription shard in Map.Shards)
-            Host.Worker.Propose(Now, new GroupId(shard.Id), FeatureLevel.Newest, KvRequest.AdoptCommand, null);
+            Host.Worker.Propose(Now, new GroupId(shard.Id), Releases.Newest.Level, KvRequest.AdoptCommand, null);
         Tick();
         InstantSequencer sequencer = new(this);
         Router.Map.Since = 0;

@@ -20,7 +20,7 @@ internal sealed class SequencedNode : RouterNode, ISequencerLink
         Knows(N2, N3);
         After(2 * NeverMicros);
         Router.Map.Since = 0;
-        Host.Worker.Propose(Now, Group.Group, FeatureLevel.WithBudget, KvRequest.AdoptCommand, null);
+        Host.Worker.Propose(Now, Group.Group, Feature.Budget.Level, KvRequest.AdoptCommand, null);
         Tick();
     }
 

@@ -25,7 +25,7 @@ public sealed class StaleListTests
         foreach (MergeStepKind kind in (MergeStepKind[])[MergeStepKind.Hold, MergeStepKind.Seal])
         {
             byte[] step = new MergeStep(kind, _merge).ToRequest().Encode();
-            _node.Host.Worker.Propose(_node.Now, _merge.Source.Shard, FeatureLevel.Newest, step, null);
+            _node.Host.Worker.Propose(_node.Now, _merge.Source.Shard, Releases.Newest.Level, step, null);
         }
 
         _node.Tick();

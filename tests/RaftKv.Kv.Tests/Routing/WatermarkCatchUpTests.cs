@@ -11,7 +11,7 @@ public sealed class WatermarkCatchUpTests
     [Fact]
     public void The_leader_is_asked_about_an_entry_in_the_log_only_if_no_notice_has_come_by_the_next_tick()
     {
-        Read(FeatureLevel.WithPairs, watermark: 7);
+        Read(Feature.Pairs.Level, watermark: 7);
         Assert.Empty(_node.TakeForwards());
         _node.Tick();
         ExpectReach();
@@ -20,14 +20,14 @@ public sealed class WatermarkCatchUpTests
     [Fact]
     public void A_reservation_that_may_be_unused_is_reported_at_once()
     {
-        Read(FeatureLevel.WithPairs, watermark: 8);
+        Read(Feature.Pairs.Level, watermark: 8);
         ExpectReach();
     }
 
     [Fact]
     public void A_leader_that_may_send_no_notices_is_asked_at_once()
     {
-        Read(FeatureLevel.WithUniqueLeases, watermark: 7);
+        Read(Feature.UniqueLeases.Level, watermark: 7);
         ExpectReach();
     }
 

@@ -11,7 +11,7 @@ public sealed class WritePositionTests
 
     public WritePositionTests()
     {
-        _node.Host.Connect(_node.Router, new ClusterAtLevel(FeatureLevel.WithPairs));
+        _node.Host.Connect(_node.Router, new ClusterAtLevel(Feature.Pairs.Level));
         _node.Tick();
     }
 

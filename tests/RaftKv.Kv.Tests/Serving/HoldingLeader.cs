@@ -30,7 +30,7 @@ internal sealed class HoldingLeader : RouterNode
         : base(ShardMap.Initial(["n1", "n2", "n3"], 1, 3), options => options with { Waits = new() }, hasGroupZero: hold == Hold.Proof)
     {
         _hold = hold;
-        Host.Connect(Router, new ClusterAtLevel(FeatureLevel.Newest));
+        Host.Connect(Router, new ClusterAtLevel(Releases.Newest.Level));
         Knows(N2, N3);
         After(2 * NeverMicros);
         Elect(Group.Group);
@@ -60,7 +60,8 @@ internal sealed class HoldingLeader : RouterNode
         Shard.Pace.Reset();
         Prefetch();
         byte[] abort = new Resolution(ResolutionKind.Abort, s_holder, Hash: 0).ToRequest().Encode();
-        if (_hold == Hold.Lock && Host.Worker.Propose(Now, Group.Group, FeatureLevel.Newest, abort, null).Status == ProposeStatus.Appended)
+        if (_hold == Hold.Lock
+            && Host.Worker.Propose(Now, Group.Group, Releases.Newest.Level, abort, null).Status == ProposeStatus.Appended)
             last++;
 
         // A lock's queue notices a lost leadership only when the hold runs out.

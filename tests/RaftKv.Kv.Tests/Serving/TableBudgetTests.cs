@@ -132,7 +132,7 @@ public sealed class TableBudgetTests
         });
         Assert.Equal(3, follower.Router.Tables.Measure(follower.Now)?.LeaseRows);
 
-        Entry GrantAt(ulong index) => new(new(index), new Term(6), EntryKind.Command, FeatureLevel.Newest, 0, 0, NextGrant(Ann).Encode());
+        Entry GrantAt(ulong index) => new(new(index), new Term(6), EntryKind.Command, Releases.Newest.Level, 0, 0, NextGrant(Ann).Encode());
     }
 
     private KvRequest NextGrant(ulong user) => new LeaseRequest([LeaseName.Of(++_lastId)], 60_000).As(KvOperation.Grant) with { User = user };

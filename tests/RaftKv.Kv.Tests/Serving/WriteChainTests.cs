@@ -73,7 +73,7 @@ public sealed class WriteChainTests
         (HoldingLeader node, PendingLeases leases) = (new(hold), new());
         byte[] entry = node.Write.Encode();
         RecordedAttempt write = new(node.Router, entry) { KnownVersion = 1, Group = node.Group.Group, Operation = KvOperation.Put };
-        (write.Entry, write.Level, write.PendingLeases) = (entry, FeatureLevel.Newest, leases.Add(owner: 1, new(1, 1), long.MaxValue));
+        (write.Entry, write.Level, write.PendingLeases) = (entry, Releases.Newest.Level, leases.Add(owner: 1, new(1, 1), long.MaxValue));
         Assert.Equal(RunStatus.Waiting, node.Router.Writes.Run(node.Now, write));
         if (losesLeadership) node.LoseLeadership();
         else write.HasLostCaller = true;

@@ -11,7 +11,7 @@ public sealed class BudgetTests : IDisposable
 {
     private const long Budget = 200_000;
 
-    private readonly DrivenShard _shard = new(new Limits { MaxEntryBytes = Budget }) { Level = FeatureLevel.WithBudget };
+    private readonly DrivenShard _shard = new(new Limits { MaxEntryBytes = Budget }) { Level = Feature.Budget.Level };
 
     public void Dispose() => _shard.Dispose();
 
@@ -83,10 +83,10 @@ public sealed class BudgetTests : IDisposable
     [InlineData(101)]
     public void A_larger_delete_of_release_1_1_applies_and_is_swept_in_parts(ulong compacted)
     {
-        _shard.Level = FeatureLevel.WithEtcd;
+        _shard.Level = Feature.Etcd.Level;
         PutLongKeys(99);
         Assert.Null(_shard.Run(Etcd.Delete("k", "l")).Error);
-        _shard.Level = FeatureLevel.WithBudget;
+        _shard.Level = Feature.Budget.Level;
         _shard.Put("a");
         _shard.Put("a");
         _shard.Apply<EtcdApplied>(KvRequest.CompactTo(compacted));
@@ -109,10 +109,10 @@ public sealed class BudgetTests : IDisposable
     [Fact]
     public void A_larger_lease_of_release_1_1_ends_at_one_revision()
     {
-        _shard.Level = FeatureLevel.WithEtcd;
+        _shard.Level = Feature.Etcd.Level;
         Grant(7);
         for (int i = 0; i < 50; i++) Assert.Null(_shard.Put(LongKey(i), lease: 7).Error);
-        _shard.Level = FeatureLevel.WithBudget;
+        _shard.Level = Feature.Budget.Level;
         _shard.Put(LongKey(0));
         _shard.ExpireAfter(5_000);
         Assert.Equal((52UL, true, false), (_shard.Machine.Meta.Revision, _shard.Has(LongKey(0)), _shard.Has(LongKey(49))));
@@ -140,7 +140,7 @@ public sealed class BudgetTests : IDisposable
     [Fact]
     public void Small_entries_that_write_much_wait_for_a_full_store()
     {
-        using DrivenShard shard = new() { Level = FeatureLevel.WithBudget };
+        using DrivenShard shard = new() { Level = Feature.Budget.Level };
         shard.Put("a", valueBytes: 2 * Limits.Mebi);
         RequestOp again = new() { RequestPut = new PutRequest { Key = ByteString.CopyFromUtf8("a"), IgnoreValue = true } };
         shard.Run(again);

@@ -49,7 +49,7 @@ public sealed class CacheShareTests
     [Fact]
     public void The_filters_and_counts_of_ranges_are_given_back()
     {
-        using DrivenShard shard = new(shortcutKeys: 1) { Level = FeatureLevel.WithBudget };
+        using DrivenShard shard = new(shortcutKeys: 1) { Level = Feature.Budget.Level };
         shard.Machine.ResizeCaches(8_000);
         for (int job = 0; job < 200; job++) shard.Put($"/jobs/{job}/state/a");
         shard.Machine.Flush();

@@ -11,7 +11,7 @@ public sealed class CostTests : IDisposable
 {
     private static readonly LockQueue s_queue = new("jobs"u8.ToArray());
 
-    private readonly DrivenShard _shard = new() { Level = FeatureLevel.WithBudget };
+    private readonly DrivenShard _shard = new() { Level = Feature.Budget.Level };
 
     public void Dispose() => _shard.Dispose();
 
@@ -93,13 +93,13 @@ public sealed class CostTests : IDisposable
     [Fact]
     public void Deleted_keys_count_against_the_limit_of_keys_only_before_feature_level_2()
     {
-        _shard.Level = FeatureLevel.WithEtcd;
+        _shard.Level = Feature.Etcd.Level;
         PutAndDelete(2_000);
         _shard.Put("jobs/last");
         RequestOp[] looks = [.. Enumerable.Repeat(s_queue.Holder().Success[0], 127)];
         Assert.Null(_shard.Machine.ReadEtcd(new TxnRequest { Success = { looks } }).Error);
         Assert.Equal(EtcdTxn.MaxKeysOfRanges, _shard.Run([.. looks, Etcd.Delete("jobs/", "jobs0")]).Exceeded?.Limit);
-        _shard.Level = FeatureLevel.WithBudget;
+        _shard.Level = Feature.Budget.Level;
         Assert.Equal(1, _shard.Run([.. looks, Etcd.Delete("jobs/", "jobs0")]).Response!.Responses[^1].ResponseDeleteRange.Deleted);
     }
 
@@ -117,7 +117,7 @@ public sealed class CostTests : IDisposable
     [Fact]
     public void More_empty_ranges_than_are_kept_hide_no_key_from_a_read_of_the_past()
     {
-        using DrivenShard shard = new(shortcutKeys: 1) { Level = FeatureLevel.WithBudget };
+        using DrivenShard shard = new(shortcutKeys: 1) { Level = Feature.Budget.Level };
         foreach (int[] some in Enumerable.Range(0, 600).Chunk(100))
             shard.Run([.. some.SelectMany(i => "abcde".Select(letter => Etcd.Put($"{i:d3}{letter}")))]);
         DeleteEach("a", "b");
@@ -157,14 +157,14 @@ public sealed class CostTests : IDisposable
     [Fact]
     public void A_key_that_one_transaction_deletes_and_puts_again_begins_a_run_of_its_own()
     {
-        foreach (byte level in (byte[])[FeatureLevel.WithEtcd, FeatureLevel.WithBudget])
+        foreach (byte level in (byte[])[Feature.Etcd.Level, Feature.Budget.Level])
         {
             _shard.Level = level;
             _shard.Put($"a{level}", valueBytes: 3_000);
             for (int i = 0; i < 10; i++) _shard.Run(Etcd.Delete($"a{level}", "\0"), Etcd.Put($"a{level}", new string('v', 3_000)));
             Assert.Empty(_shard.Check());
             int runs = Shard.RowsOf(_shard.Store).Count(row => row.Key is [RowLayout.VersionTag, _, var digit, ..] && digit == '0' + level);
-            Assert.Equal(level == FeatureLevel.WithEtcd ? 1 : 11, runs);
+            Assert.Equal(level == Feature.Etcd.Level ? 1 : 11, runs);
         }
     }
 

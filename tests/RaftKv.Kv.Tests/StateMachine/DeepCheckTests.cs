@@ -15,7 +15,7 @@ public sealed class DeepCheckTests
 
     private static ulong DigestOf(byte strayByte, bool flushes)
     {
-        using DrivenShard shard = new() { Level = FeatureLevel.WithBudget };
+        using DrivenShard shard = new() { Level = Feature.Budget.Level };
         WriteBatch stray = new();
         stray.Put([0x1F], [strayByte]);
         shard.Store.Write(stray);

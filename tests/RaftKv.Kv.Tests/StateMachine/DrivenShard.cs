@@ -26,7 +26,7 @@ internal sealed class DrivenShard : IDisposable
 
     public CountingStore Counted { get; }
 
-    public byte Level { get; set; } = FeatureLevel.WithEtcd;
+    public byte Level { get; set; } = Feature.Etcd.Level;
 
     public KvStateMachine Machine { get; private set; }
 

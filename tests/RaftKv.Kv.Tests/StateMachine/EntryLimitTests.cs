@@ -12,7 +12,7 @@ public sealed class EntryLimitTests : IDisposable
 {
     private const long Budget = 200_000;
     private static readonly EntryLimit s_quarter = new(EntryLimit.MaxBytes / 4, Number: 5);
-    private readonly DrivenShard _shard = new(new Limits { MaxEntryBytes = Budget }) { Level = FeatureLevel.WithEntryLimit };
+    private readonly DrivenShard _shard = new(new Limits { MaxEntryBytes = Budget }) { Level = Feature.EntryLimit.Level };
 
     public void Dispose() => _shard.Dispose();
 
@@ -42,7 +42,7 @@ public sealed class EntryLimitTests : IDisposable
     [Fact]
     public void The_keys_of_ranges_shrink_with_the_limit()
     {
-        using DrivenShard shard = new() { Level = FeatureLevel.WithEntryLimit };
+        using DrivenShard shard = new() { Level = Feature.EntryLimit.Level };
         shard.Run([.. Enumerable.Range(0, 250).Select(i => Etcd.Put($"k{i}"))]);
         shard.Apply(new EntryLimit(EntryLimit.MinBytes, Number: 1).ToCommand());
         RequestOp count = new() { RequestRange = new() { Key = Etcd.Text("k"), RangeEnd = Etcd.Text("l"), CountOnly = true } };
@@ -96,7 +96,7 @@ public sealed class EntryLimitTests : IDisposable
     public void The_limit_survives_a_split_and_a_merge()
     {
         using ShardPair pair = new();
-        pair.Target.Level = pair.Source.Level = FeatureLevel.WithEntryLimit;
+        pair.Target.Level = pair.Source.Level = Feature.EntryLimit.Level;
         foreach (DrivenShard half in (DrivenShard[])[pair.Target, pair.Source]) half.Apply(s_quarter.ToCommand());
         pair.Split();
         pair.Expire(pair.Source, 1_000);

@@ -17,7 +17,7 @@ public sealed class EtcdPieceTests
     public void A_measure_has_the_length_of_the_rows_at_every_revision() =>
         Gen.Select(Gen.Int[0, 5], Gen.Int[0, s_sizes.Length - 1].Select(at => s_sizes[at])).Array[1, 40].Sample(writes =>
         {
-            using DrivenShard shard = new() { Level = FeatureLevel.WithBudget };
+            using DrivenShard shard = new() { Level = Feature.Budget.Level };
             foreach (var (key, bytes) in writes)
             {
                 if (bytes == Deletes) shard.Apply<KvApplied>(new KvRequest(KvOperation.Delete, Entries.Bytes($"k{key}")));
@@ -36,7 +36,7 @@ public sealed class EtcdPieceTests
     [Fact]
     public void A_measure_looks_up_no_large_value_and_a_second_read_none_again()
     {
-        using DrivenShard shard = new() { Level = FeatureLevel.WithBudget };
+        using DrivenShard shard = new() { Level = Feature.Budget.Level };
         for (int i = 0; i < 20; i++) shard.Put($"k{i}", valueBytes: 3_000);
         long[] reads = [.. new[] { All with { CountOnly = true }, All with { MeasureOnly = true }, All, All }.Select(asked =>
         {

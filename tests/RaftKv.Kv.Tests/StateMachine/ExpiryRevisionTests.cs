@@ -8,13 +8,13 @@ public sealed class ExpiryRevisionTests : IDisposable
 {
     private const ulong TtlMillis = 5_000;
 
-    private readonly DrivenShard _shard = new() { Level = FeatureLevel.WithClusterTime };
+    private readonly DrivenShard _shard = new() { Level = Feature.ClusterTime.Level };
     private int _keys;
 
     public ExpiryRevisionTests()
     {
         _shard.Apply(KvRequest.AdoptCommand);
-        _shard.Level = FeatureLevel.WithCountedExpiry;
+        _shard.Level = Feature.CountedExpiry.Level;
     }
 
     private KvStateMachine Machine => _shard.Machine;
@@ -26,7 +26,7 @@ public sealed class ExpiryRevisionTests : IDisposable
     [Fact]
     public void Below_level_5_an_expire_is_written_as_release_1_4_wrote_it()
     {
-        _shard.Level = FeatureLevel.WithClusterTime;
+        _shard.Level = Feature.ClusterTime.Level;
         Put(1);
         Assert.Equal(KvRequest.ExpireCommandAt(7), Machine.DeadlineCommandAt(7, Machine.ExpiryRevisionsAt(_shard.Now)).ToArray());
         Assert.Equal(KvRequest.ExpireCommandAt(7), Machine.DeadlineCommandAt(7, revisions: 0).ToArray());

@@ -14,7 +14,7 @@ public sealed class FolderFilterTests
         for (int seed = 1; seed <= Effort.Of(12); seed++)
         {
             Random random = new(seed);
-            using DrivenShard shard = new(shortcutKeys: 1) { Level = FeatureLevel.WithBudget };
+            using DrivenShard shard = new(shortcutKeys: 1) { Level = Feature.Budget.Level };
             shard.Machine.ResizeCaches(cacheBytes);
             List<(string Key, ulong Revision)> created = [];
             for (int step = 0; step < 2_000; step++)
@@ -35,7 +35,7 @@ public sealed class FolderFilterTests
     [Fact]
     public void Few_absent_folders_cost_a_seek_even_while_others_are_created()
     {
-        using DrivenShard shard = new() { Level = FeatureLevel.WithBudget };
+        using DrivenShard shard = new() { Level = Feature.Budget.Level };
         Random random = new(1);
         long reads = 0;
         for (int i = 0; i < 4_000; i++)
@@ -55,7 +55,7 @@ public sealed class FolderFilterTests
     [Fact]
     public void Filters_that_are_never_used_again_make_room_for_others()
     {
-        using DrivenShard shard = new(shortcutKeys: 1) { Level = FeatureLevel.WithBudget };
+        using DrivenShard shard = new(shortcutKeys: 1) { Level = Feature.Budget.Level };
         shard.Machine.ResizeCaches(20_000);
         for (int job = 0; job < 100; job++) KeysIn(shard, $"/jobs/{job}/lock/", revision: 0);
         for (int range = 0; range < 100; range++) KeysIn(shard, $"/locks/{range}/", revision: 0);

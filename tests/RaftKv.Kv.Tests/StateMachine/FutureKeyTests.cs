@@ -9,7 +9,7 @@ public sealed class FutureKeyTests : IDisposable
     private const ulong Minute = 60_000, Hour = 60 * Minute;
     private const int MaxRecords = 101;
     private readonly DrivenShard _shard =
-        new(Limits.Default with { MaxIdempotencyRecordsPerShard = MaxRecords }) { Level = FeatureLevel.WithClusterTime };
+        new(Limits.Default with { MaxIdempotencyRecordsPerShard = MaxRecords }) { Level = Feature.ClusterTime.Level };
 
     private ulong Wall => 1_766_000_000_000 + _shard.Now;
 

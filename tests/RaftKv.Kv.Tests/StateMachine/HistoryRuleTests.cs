@@ -7,7 +7,7 @@ namespace RaftKv.Kv.Tests.StateMachine;
 /// <summary>From feature level 2 on: how long history stays, and when its rows go.</summary>
 public sealed class HistoryRuleTests : IDisposable
 {
-    private readonly DrivenShard _shard = new() { Level = FeatureLevel.WithBudget };
+    private readonly DrivenShard _shard = new() { Level = Feature.Budget.Level };
 
     private ShardMeta Meta => _shard.Machine.Meta;
 

@@ -15,7 +15,7 @@ public sealed class KeyCountTests
         for (int seed = 1; seed <= Effort.Of(20); seed++)
         {
             Random random = new(seed);
-            using DrivenShard shard = new(shortcutKeys: 1 + (seed % 2)) { Level = FeatureLevel.WithBudget };
+            using DrivenShard shard = new(shortcutKeys: 1 + (seed % 2)) { Level = Feature.Budget.Level };
             shard.Machine.ResizeCaches(cacheBytes);
             shard.Apply<KvApplied>(new KvRequest(KvOperation.Put, KeyOf(0)));
             List<(ulong Revision, HashSet<int> Keys)> states = [(shard.Machine.Meta.Revision, [0])];
@@ -98,7 +98,7 @@ public sealed class KeyCountTests
 
     private static DrivenShard Filled(int keys)
     {
-        DrivenShard shard = new() { Level = FeatureLevel.WithBudget };
+        DrivenShard shard = new() { Level = Feature.Budget.Level };
         for (int key = 0; key < keys; key++) shard.Apply<KvApplied>(new KvRequest(KvOperation.Put, KeyOf(key)));
         return shard;
     }

@@ -108,7 +108,7 @@ public sealed class LeaseBatchTests : IDisposable
 
     private static DrivenShard NewShard(HashRange range, Limits? limits)
     {
-        DrivenShard shard = new(limits) { Level = FeatureLevel.WithUniqueLeases };
+        DrivenShard shard = new(limits) { Level = Feature.UniqueLeases.Level };
         shard.Apply(KvRequest.AdoptCommand);
         shard.Machine.BecomeShard(range, s_epoch);
         return shard;

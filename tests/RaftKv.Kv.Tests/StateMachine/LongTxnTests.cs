@@ -11,7 +11,7 @@ namespace RaftKv.Kv.Tests.StateMachine;
 public sealed class LongTxnTests : IDisposable
 {
     private const int Most = EtcdTxn.MaxOperationsCeiling;
-    private readonly DrivenShard _shard = new() { Level = FeatureLevel.WithEntryLimit };
+    private readonly DrivenShard _shard = new() { Level = Feature.EntryLimit.Level };
     private long _keyReads;
 
     public static MatrixTheoryData<string, string> Steps { get; } =
@@ -88,7 +88,7 @@ public sealed class LongTxnTests : IDisposable
     [Fact]
     public void Below_level_4_each_range_counts_all_earlier_writes()
     {
-        using DrivenShard older = new() { Level = FeatureLevel.WithUniqueLeases };
+        using DrivenShard older = new() { Level = Feature.UniqueLeases.Level };
         foreach (DrivenShard shard in (DrivenShard[])[older, _shard])
             shard.Run(Etcd.Put("key"), Etcd.Delete("a", "b"), Etcd.Delete("c", "d"));
         Assert.Equal(2 * "key".Length, older.Machine.LargestEntryBytes - _shard.Machine.LargestEntryBytes);
@@ -149,7 +149,7 @@ public sealed class LongTxnTests : IDisposable
     {
         _shard.Machine.Flush();
         ShardBatch batch = new(Shard.Id, _shard.Store, Limits.Default) { IsApplying = isApplying };
-        batch.Meta.FeatureLevel = FeatureLevel.WithEntryLimit;
+        batch.Meta.FeatureLevel = Feature.EntryLimit.Level;
         VersionStore versions = new(batch, Limits.Mebi, KvStateMachine.ShortcutKeys);
         return new EtcdPlanner(batch, versions, new ShardLeases(batch, versions), txn, wantsResult: true);
     }

@@ -14,7 +14,7 @@ public sealed class PrefetchPlannerTests : IDisposable
     private const int Keys = 3_000, Lease = 7;
     private static readonly KvListRequest s_page = new(HashRange.Full, KeyOf(10), KeyOf(2_900), 0, MaxRows: 50, Limits.Mebi);
 
-    private readonly DrivenShard _shard = new() { Level = FeatureLevel.WithBudget };
+    private readonly DrivenShard _shard = new() { Level = Feature.Budget.Level };
     private readonly RecentLoads _recent = new();
 
     /// <summary>Even keys have large values, which lie in runs. The first keys have several versions, a TTL or a lease.</summary>

@@ -172,7 +172,7 @@ public sealed class SavedCountsTests
         {
             byte[] command = new KvRequest(operation, KeyOf(key)).Encode();
             Machine.Begin();
-            Machine.Apply(new Entry(Machine.Applied.Next, new Term(6), EntryKind.Command, FeatureLevel.WithBudget, 1, 0, command), false);
+            Machine.Apply(new Entry(Machine.Applied.Next, new Term(6), EntryKind.Command, Feature.Budget.Level, 1, 0, command), false);
             Machine.Commit();
         }
 

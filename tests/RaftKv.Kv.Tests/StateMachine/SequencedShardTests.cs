@@ -15,7 +15,8 @@ public sealed class SequencedShardTests : IDisposable
     private static readonly TxnId s_id = new(5, 1, 1, 0);
     private static readonly LeaseName s_guest = LeaseName.Make(Cut, 1);
 
-    private readonly DrivenShard _shard = new(Limits.Default with { HistoryMillis = 1_000, HistoryRevisions = 20 }) { Level = FeatureLevel.WithBudget };
+    private readonly DrivenShard _shard =
+        new(Limits.Default with { HistoryMillis = 1_000, HistoryRevisions = 20 }) { Level = Feature.Budget.Level };
 
     public SequencedShardTests()
     {

@@ -122,8 +122,8 @@ public sealed class ShardPartsTests : IDisposable
     }
 
     [Theory]
-    [InlineData(FeatureLevel.First)]
-    [InlineData(FeatureLevel.Newest)]
+    [InlineData(0)]
+    [InlineData(5)]
     public void A_repeated_write_is_replayed_and_after_its_window_refused(byte level)
     {
         _shard.Meta.FeatureLevel = level;
@@ -256,7 +256,7 @@ public sealed class ShardPartsTests : IDisposable
     /// <summary>Only the first entry raises the feature level, so a test may lower it again.</summary>
     private void NextEntry(ulong stamp = 0, ulong floor = 0)
     {
-        byte level = _entry.Index == LogIndex.Zero ? FeatureLevel.Newest : FeatureLevel.First;
+        byte level = _entry.Index == LogIndex.Zero ? Releases.Newest.Level : Releases.First.Level;
         _shard.BeginEntry(_entry = new Entry(_shard.Meta.Applied.Next, new Term(6), EntryKind.Command, level, stamp, floor, default));
     }
 

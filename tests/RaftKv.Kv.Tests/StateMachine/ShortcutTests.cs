@@ -22,7 +22,7 @@ public sealed class ShortcutTests
             (MixedEntries entries, Random random) = (new(seed), new(seed));
             for (int i = 0; i < 600; i++)
             {
-                Entry entry = entries.Next(plain.Meta, seed % 4 == 0 && i < 100 ? FeatureLevel.WithEtcd : FeatureLevel.WithBudget);
+                Entry entry = entries.Next(plain.Meta, seed % 4 == 0 && i < 100 ? Feature.Etcd.Level : Feature.Budget.Level);
                 object? expected = Apply(plain, entry);
                 Assert.Equal((seed, i, TextOf(expected), plain.Meta), (seed, i, TextOf(Apply(quick, entry)), quick.Meta));
                 limitsMet.Add((expected as EtcdApplied)?.Exceeded?.Limit);

@@ -17,14 +17,14 @@ public sealed class UniqueLeaseTests : IDisposable
     /// <summary>The tag names this shard, and the id names the other one.</summary>
     private static readonly LeaseName s_here = LeaseName.Of(LeaseName.Make(Half, 1).Id, HashOf(s_keys[0]));
 
-    private readonly DrivenShard _shard = new() { Level = FeatureLevel.WithBudget };
+    private readonly DrivenShard _shard = new() { Level = Feature.Budget.Level };
     private ulong _number = 10;
 
     public UniqueLeaseTests()
     {
         _shard.Apply(KvRequest.AdoptCommand);
         SplitAt(Half);
-        _shard.Level = FeatureLevel.WithUniqueLeases;
+        _shard.Level = Feature.UniqueLeases.Level;
     }
 
     public void Dispose() => _shard.Dispose();
@@ -96,8 +96,8 @@ public sealed class UniqueLeaseTests : IDisposable
     }
 
     [Theory]
-    [InlineData(FeatureLevel.WithBudget, 2)]
-    [InlineData(FeatureLevel.WithUniqueLeases, 1)]
+    [InlineData(2, 2)]
+    [InlineData(3, 1)]
     public void From_level_3_on_a_split_leaves_no_copy_of_a_lease_without_keys(byte level, int rows)
     {
         _shard.Level = level;
@@ -108,7 +108,7 @@ public sealed class UniqueLeaseTests : IDisposable
         Assert.Equal((rows, level), (_shard.Machine.Leases.Count, _shard.Machine.FeatureLevel));
 
         // The upgrade drops the copies of earlier splits.
-        _shard.Level = FeatureLevel.WithUniqueLeases;
+        _shard.Level = Feature.UniqueLeases.Level;
         ExpireAfter(1);
         Assert.Equal(1, _shard.Machine.Leases.Count);
     }
@@ -139,9 +139,9 @@ public sealed class UniqueLeaseTests : IDisposable
     /// <summary>Grants a lease as release 1.2 did, without a reservation.</summary>
     private void StoreTwin()
     {
-        _shard.Level = FeatureLevel.WithBudget;
+        _shard.Level = Feature.Budget.Level;
         Assert.Null(ErrorOf(Apply(GrantOf(s_here))));
-        _shard.Level = FeatureLevel.WithUniqueLeases;
+        _shard.Level = Feature.UniqueLeases.Level;
     }
 
     private void SplitAt(ulong hash) => _shard.Apply(new ShardSplit(_shard.Machine.Meta.Epoch, hash, new GroupId(_number)).ToCommand());

@@ -5,6 +5,7 @@ using RaftKv.Contracts.Admin;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv.Tests.Merges;
 using RaftKv.Kv.Tests.StateMachine;
+using RaftKv.MultiRaft;
 using static RaftKv.Kv.Tests.Usage.DrivenScan;
 
 namespace RaftKv.Kv.Tests.Usage;
@@ -43,7 +44,7 @@ public sealed class UseProperties
             machine.Quotas.Count(quotas);
             machine.Begin();
             for (int i = random.Next(1, 20); i > 0; i--)
-                machine.Apply(entries.Next(machine.Meta, MultiRaft.FeatureLevel.WithBudget), wantsResult: false);
+                machine.Apply(entries.Next(machine.Meta, Feature.Budget.Level), wantsResult: false);
             machine.Commit();
             Dictionary<string, int> live = keys.Select(key => (key, machine.Get(BytesOf(key)).Value))
                 .Where(static one => one.Value is not null).ToDictionary(static one => one.key, static one => one.Value!.Length);

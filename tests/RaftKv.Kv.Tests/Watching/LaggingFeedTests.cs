@@ -57,7 +57,7 @@ public sealed class LaggingFeedTests
     {
         ulong count = (ulong)_log.Count;
         ulong millis = _node.WallMillis + (2_000 * count);
-        _log.Add(new Entry(new LogIndex(11 + count), new Term(6), EntryKind.Command, FeatureLevel.WithBudget, millis, revision, command));
+        _log.Add(new Entry(new LogIndex(11 + count), new Term(6), EntryKind.Command, Feature.Budget.Level, millis, revision, command));
     }
 
     /// <summary>The leader of shard 1 has swept the changes, and shard 2 has none.</summary>

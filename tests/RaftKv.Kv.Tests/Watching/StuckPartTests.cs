@@ -125,7 +125,7 @@ public sealed class StuckPartTests
         (ulong prepared, ulong decided) = (_sequencer.Newest, ++_sequencer.Newest);
         Put("a");
         Pass(seconds: 3);
-        _node.Host.Worker.Propose(_node.Now, _node.Group.Group, FeatureLevel.Newest, KvRequest.CompactTo(prepared).Encode(), null);
+        _node.Host.Worker.Propose(_node.Now, _node.Group.Group, Releases.Newest.Level, KvRequest.CompactTo(prepared).Encode(), null);
         Pass(seconds: 5);
         Assert.Equal(prepared, ((KvStateMachine)_node.Host.Worker.MachineOf(_node.Group.Group)!).Meta.SweptRevision);
         Resolve(id, new TxnDecision(decided, [true]));

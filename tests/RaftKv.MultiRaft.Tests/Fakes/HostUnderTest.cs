@@ -94,7 +94,7 @@ internal sealed class HostUnderTest : IPeerLinks
 
     public ulong BootIdOf(NodeId node) => 1;
 
-    public ushort ProtocolOf(NodeId node) => Hello.NewestProtocol;
+    public ushort ProtocolOf(NodeId node) => Releases.Newest.Protocol;
 
     private MultiRaftHost Start()
     {

@@ -1,5 +1,6 @@
 using System.Text;
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -57,7 +58,8 @@ public sealed class PeerPortTests(TlsNode node)
     private static byte[] HelloOf(string name, string idOf)
     {
         ByteWriter frame = new();
-        new Hello(Hello.OldestProtocol, Hello.NewestProtocol, 1, 1, new NodeId(NodeIdentity.IdOf(idOf)), 1, 1, default, name).Write(frame);
+        new Hello(Releases.First.Protocol, Releases.Newest.Protocol, 1, 1, new NodeId(NodeIdentity.IdOf(idOf)), 1, 1, default,
+            name).Write(frame);
         return frame.ToArray();
     }
 

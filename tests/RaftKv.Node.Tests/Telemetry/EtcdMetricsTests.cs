@@ -102,5 +102,5 @@ public sealed class EtcdMetricsTests(SingleNode single)
     [InlineData("", 3, "1.1")]
     [InlineData("1.3.2", 4, "1.3.2")]
     public void A_peers_release_is_what_it_says_or_what_its_protocol_tells(string said, ushort protocol, string? release) =>
-        Assert.Equal(release, Release.OfPeer(said, protocol));
+        Assert.Equal(release, ReleaseNames.OfPeer(said, protocol));
 }

@@ -66,7 +66,7 @@ public sealed class UpgradeTests
             await root.DoAsync(n1, "PATCH /v1/admin/auth", """{"enabled":false}""");
         }
 
-        Assert.All(await cluster.StopAndReadLevelsAsync(), level => Assert.Equal(FeatureLevel.Newest, level));
+        Assert.All(await cluster.StopAndReadLevelsAsync(), level => Assert.Equal(Releases.Newest.Level, level));
 
         WriteLoad StartLoad()
         {
@@ -172,7 +172,7 @@ public sealed class UpgradeTests
         WriteLoad load = new(cluster.Nodes, clients: 2);
 
         // Between releases of one level nothing is held, and finalizing must not close the way back.
-        bool isHeld = oldLevel < FeatureLevel.Newest;
+        bool isHeld = oldLevel < Releases.Newest.Level;
         await RestartAsync(n1, NodeUnderTest.Program);
         RawResponse early = await n1.AskAsync("POST /v1/admin/upgrade/finalize", "{}");
         if (isHeld) Assert.Contains("not known to run the new release: n", early.Text, StringComparison.Ordinal);
@@ -203,7 +203,7 @@ public sealed class UpgradeTests
         await Task.WhenAll(load.CheckAsync(cluster.Nodes), last.CheckAsync(cluster.Nodes));
         await leases.EndAllAsync(cluster.Nodes);
         await ShardctlAsync(n1, "backup", "verify", backups);
-        byte expected = goesBack ? oldLevel : FeatureLevel.Newest;
+        byte expected = goesBack ? oldLevel : Releases.Newest.Level;
         Assert.Equal(Enumerable.Repeat(expected, 9), await cluster.StopAndReadLevelsAsync());
 
         async Task RestartAsync(NodeUnderTest node, string program)

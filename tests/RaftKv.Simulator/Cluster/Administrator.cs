@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.Controller;
+using RaftKv.MultiRaft;
 using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
@@ -17,7 +18,7 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
     private ClusterState State => cluster.Newest;
 
     /// <summary>The first split of a cluster that is not upgraded yet would leave each shard counting by itself.</summary>
-    private bool WouldPartUntagged => world.Options.HasSequence && State is { HasOneShard: true, Version: < ClusterState.BudgetVersion };
+    private bool WouldPartUntagged => world.Options.HasSequence && State.HasOneShard && State.Version < Feature.Sequence.Version;
 
     public void Start()
     {
@@ -27,7 +28,7 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
 
     /// <summary>Whether a disk may be lost for good now: every group has three voters, and is not about to have fewer.</summary>
     public bool CanLoseOne() =>
-        State.Version >= ClusterState.ControlledVersion
+        State.Version >= Feature.Controller.Version
         && world.Now - _emptiedAt >= CommandLifeMicros
         && State.Members.All(node => node.State == NodeState.Active)
         && State.Members.Count() >= 3
@@ -69,7 +70,7 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
 
     private Command? Draw()
     {
-        if (world.Options.SpreadsLeaders && State.Version >= ClusterState.GatherVersion && (State.GathersLeaders || random.Chance(50_000)))
+        if (world.Options.SpreadsLeaders && State.Version >= Feature.Gathering.Version && (State.GathersLeaders || random.Chance(50_000)))
             return new Command(CommandKind.Configure) { Settings = [(Setting.Leaders, (long)OtherPolicy)] };
         ShardRecord shard = Any([.. State.Shards.Values])!;
         if (world.Options.HasSequence && State.Since is null && random.Chance(300_000)) return Adopt() ?? (WouldPartUntagged ? null : Split(shard));
@@ -84,10 +85,10 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
                 Node = State.NameOf(Any(shard.Voters).Node),
                 To = Any([.. State.Members.Where(node => !shard.IsOn(node.Id))])?.Name ?? "nobody",
             },
-            9 when world.Options.Seed % 4 == 1 && State.Version >= ClusterState.GrowthVersion && State.Shards.Count < MaxShards
+            9 when world.Options.Seed % 4 == 1 && State.Version >= Feature.Growth.Version && State.Shards.Count < MaxShards
                 && !WouldPartUntagged => new Command(CommandKind.SplitUp) { ShardCount = State.DataShards + 2, IsConfirmed = true },
             < 10 when State.Shards.Count <= MaxShards && !WouldPartUntagged => Split(shard),
-            10 when world.Options.ChangesMembers && world.Options.Seed % 4 == 1 && State.Version >= ClusterState.GrowthVersion =>
+            10 when world.Options.ChangesMembers && world.Options.Seed % 4 == 1 && State.Version >= Feature.Growth.Version =>
                 new Command(CommandKind.Configure) { Settings = [(Setting.Replicas, world.Options.Replicas)] },
             _ when world.Options.ChangesMembers => null,
             < 14 => new Command(CommandKind.Cancel) { OperationId = Any(State.Open)?.Id ?? State.LastOperationId + 1 },

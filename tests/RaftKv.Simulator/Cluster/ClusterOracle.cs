@@ -1,6 +1,7 @@
 using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -73,9 +74,9 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
     public void AfterApply(SimNode node)
     {
         // Until the controller has seen all nodes upgraded, each may go back. That holds for the members of a shard of new nodes too.
-        if (Newest.Version < ClusterState.NewestVersion)
+        if (Newest.Version < Releases.Newest.Version)
         {
-            byte level = MultiRaft.FeatureLevel.Of(Admission.ProtocolOf(Math.Max(Newest.Version, ClusterState.ControlledVersion)));
+            byte level = Releases.OfProtocol(Releases.OfVersion(Math.Max(Newest.Version, Feature.Controller.Version)).Protocol).Level;
             Invariant.Holds(node.Host!.Machines.All(shard => shard.FeatureLevel <= level), $"{node.Name} cannot go back to level {level}");
         }
 
@@ -102,7 +103,7 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
     /// <summary>What keeps the cluster from being at rest, with every shard placed as well as its nodes allow; null if nothing does.</summary>
     public string? Unsettled()
     {
-        if (Newest.Version < ClusterState.NewestVersion) return "the cluster's version is not raised";
+        if (Newest.Version < Releases.Newest.Version) return "the cluster's version is not raised";
         if (Newest.IsAdopting || (world.Options.HasSequence && Newest.Revisions == RevisionScope.Shard)) return "the shards have not all adopted the sequence";
         if (Newest.Open is [var open, ..]) return $"{open} is open";
         foreach (SimNode node in world.Nodes.Where(node => node != world.Dead || node.IsOutside))
@@ -148,7 +149,8 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
         }
 
         if (state.Version > Newest.Version)
-            Invariant.Holds(world.HasHadFaults || world.Nodes.TrueForAll(node => node.Protocol >= Admission.ProtocolOf(state.Version)), "an older node is shut out");
+            Invariant.Holds(world.HasHadFaults || world.Nodes.TrueForAll(node =>
+                node.Protocol >= Releases.OfVersion(state.Version).Protocol), "an older node is shut out");
         if (state.Version > Newest.Version) world.Upgrader?.OnVersionRaised(Newest.Version);
         EntryLimitOperator.Check(Newest, state);
         foreach (ClusterOperation operation in state.Operations) Check(state, operation);

@@ -17,13 +17,13 @@ internal sealed class EntryLimitOperator(World world, SplitMix random)
         (long old, long bytes) = (before.Settings.EntryLimit.Bytes, after.Settings.EntryLimit.Bytes);
         if (old == bytes || before.Reopening != after.Reopening) return;
         bool isAsked = after.Ended.Any(one => one.Id > before.LastOperationId && one.Kind == OperationKind.Configure);
-        Invariant.Holds(after.Version >= ClusterState.EntryLimitVersion, $"an entry limit at version {after.Version}");
+        Invariant.Holds(after.Version >= Feature.EntryLimit.Version, $"an entry limit at version {after.Version}");
         Invariant.Holds(isAsked || before.IsBootstrapping, $"the entry limit has gone from {old} to {bytes} by itself");
     }
 
     /// <summary>A dead member that the leader has never met keeps its shard below the feature level.</summary>
     public static bool Lacks(KvStateMachine shard, ClusterState state, SimNode? dead) => shard.EntryLimit != state.Settings.EntryLimit
-        && (shard.FeatureLevel >= FeatureLevel.WithEntryLimit || dead is null || !state.Shards[shard.Group].IsOn(dead.Id));
+        && (shard.FeatureLevel >= Feature.EntryLimit.Level || dead is null || !state.Shards[shard.Group].IsOn(dead.Id));
 
     public void Start() => world.After(1 + random.Below(4_000_000), () =>
     {

@@ -1,4 +1,5 @@
 using RaftKv.Controller;
+using RaftKv.MultiRaft;
 using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
@@ -27,7 +28,7 @@ internal sealed class MemberOracle(World world, SplitMix random)
     });
 
     /// <summary>Most nodes start after they were added, and some without that.</summary>
-    public bool MayStart(SimNode node) => State.Version >= ClusterState.MembersVersion
+    public bool MayStart(SimNode node) => State.Version >= Feature.Members.Version
         && (world.IsQuiet || random.Chance(EntryOf(State, node.Facts) is null ? 20_000 : 400_000));
 
     public void Check(ClusterState before, ClusterState after)

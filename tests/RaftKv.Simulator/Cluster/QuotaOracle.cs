@@ -4,6 +4,7 @@ using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
 using RaftKv.Controller;
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
@@ -129,7 +130,7 @@ internal sealed class QuotaOracle(World world, ClusterOracle cluster, SplitMix r
         void Ask()
         {
             SimNode node = world.AnyNode(random);
-            if (node.Known is not { Version: >= ClusterState.QuotasVersion })
+            if (node.Known is null || node.Known.Version < Feature.Quotas.Version)
             {
                 world.After(100_000, Ask);
                 return;

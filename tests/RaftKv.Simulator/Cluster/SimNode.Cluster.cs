@@ -1,7 +1,7 @@
 using RaftKv.Controller;
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
@@ -27,7 +27,7 @@ internal sealed partial class SimNode
     public ClusterState? Known => IsOfFirstRelease ? null : IsRunning ? _agent?.State : _saved;
 
     /// <summary>The largest entry limit that the node has the memory for.</summary>
-    public long EntryBytes => _world.Options.ChangesEntryLimit && Protocol >= Hello.ClusterTimeProtocol
+    public long EntryBytes => _world.Options.ChangesEntryLimit && Protocol >= Feature.ClusterTime.Protocol
         ? EntryLimitOperator.Draw(new SplitMix(_world.Options.Seed).Fork(833 + (ulong)Index))
         : EntryLimit.MaxBytes;
 
@@ -56,7 +56,7 @@ internal sealed partial class SimNode
     {
         ReplaceDisk();
         IsOutside = true;
-        Protocol = Hello.NewestProtocol;
+        Protocol = Releases.Newest.Protocol;
         _isFounder = false;
         _isDead = false;
         Storage.ForgetLogCorruption();

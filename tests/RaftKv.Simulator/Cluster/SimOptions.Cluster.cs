@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.Controller;
+using RaftKv.MultiRaft;
 using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
@@ -48,10 +49,10 @@ internal sealed partial record SimOptions
 
     /// <summary>The cluster version of the recent release. A world about merges never begins on 1.2, which cannot merge.</summary>
     public byte RecentVersion => (byte)Pick(
-        new SplitMix(Seed).Fork(130), MergesOften ? ClusterState.MergesVersion : ClusterState.BudgetVersion,
-        ClusterState.UniqueLeasesVersion, ClusterState.ClusterTimeVersion, ClusterState.ClusterTimeVersion);
+        new SplitMix(Seed).Fork(130), MergesOften ? Feature.Merges.Version : Feature.Budget.Version,
+        Feature.UniqueLeases.Version, Feature.ClusterTime.Version, Feature.ClusterTime.Version);
 
-    public ushort RecentProtocol => Admission.ProtocolOf(RecentVersion);
+    public ushort RecentProtocol => Releases.OfVersion(RecentVersion).Protocol;
 
     /// <summary>All upgraded nodes hold the upgrade, until <see cref="UpgradeOperator"/> finalizes it.</summary>
     public bool HoldsUpgrade => HasRecentRelease && new SplitMix(Seed).Fork(61).Below(2) == 0;

@@ -1,5 +1,5 @@
 using RaftKv.Controller;
-using RaftKv.MultiRaft.Wire;
+using RaftKv.MultiRaft;
 using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
@@ -16,16 +16,16 @@ internal sealed class UpgradeOperator(World world, ClusterOracle cluster, SplitM
         SimNode node = world.Nodes[(int)random.Below(world.Nodes.Count)];
         world.After((4 * eighth) + 2 + random.Below(eighth), () =>
         {
-            if (cluster.Newest.Version < ClusterState.NewestVersion) node.RestartWith(world.Options.RecentProtocol);
+            if (cluster.Newest.Version < Releases.Newest.Version) node.RestartWith(world.Options.RecentProtocol);
         });
-        world.After((5 * eighth) + 2 + random.Below(eighth), () => node.RestartWith(Hello.NewestProtocol));
+        world.After((5 * eighth) + 2 + random.Below(eighth), () => node.RestartWith(Releases.Newest.Protocol));
         world.After((6 * eighth) + 2, AskUntilFinal);
     }
 
     public void OnVersionRaised(byte before) =>
-        Invariant.Holds(_hasAsked || before < ClusterState.ControlledVersion, "a held upgrade is final, although nobody has asked for it");
+        Invariant.Holds(_hasAsked || before < Feature.Controller.Version, "a held upgrade is final, although nobody has asked for it");
 
-    public string? Unsettled() => cluster.Newest.Version < ClusterState.NewestVersion ? "the upgrade is not final" : null;
+    public string? Unsettled() => cluster.Newest.Version < Releases.Newest.Version ? "the upgrade is not final" : null;
 
     private void AskUntilFinal()
     {

@@ -1,4 +1,5 @@
 using System.Buffers;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -80,7 +81,8 @@ public sealed class FakeLinks(Trace trace) : IPeerLinks
     /// <summary>Nodes of older builds, and what they speak; all others that have a boot id speak the newest protocol.</summary>
     public Dictionary<NodeId, ushort> OlderProtocols { get; } = [];
 
-    public ushort ProtocolOf(NodeId node) => !BootIds.ContainsKey(node) ? (ushort)0 : OlderProtocols.GetValueOrDefault(node, Hello.NewestProtocol);
+    public ushort ProtocolOf(NodeId node) =>
+        !BootIds.ContainsKey(node) ? (ushort)0 : OlderProtocols.GetValueOrDefault(node, Releases.Newest.Protocol);
 
     public HashSet<NodeId> UpgradeHolders { get; } = [];
 

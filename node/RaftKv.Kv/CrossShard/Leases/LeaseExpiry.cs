@@ -39,7 +39,7 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
     private bool MayRevoke => _revokesInFlight < MaxRevokesInFlight;
 
     /// <summary>A shard reaches this level only after all nodes have been upgraded, so every participant knows batches.</summary>
-    private bool MayBatch => host.Worker.MachineOf(group)?.FeatureLevel >= FeatureLevel.WithUniqueLeases;
+    private bool MayBatch => host.Worker.MachineOf(group)?.FeatureLevel >= Feature.BatchedExpiry.Level;
 
     public void StartRevokes()
     {

@@ -38,7 +38,7 @@ internal sealed class ConfirmedDecisions(PlanHost host)
         if (Mutants.On(Mutant.ListOfDecisionsBeforeUpgrade)) return true;
 #endif
         return host.Worker.MachineOf(new GroupId(host.Router.Map.Current.ByHash(homeHash).Id))?.FeatureLevel
-            >= FeatureLevel.WithUniqueLeases;
+            >= Feature.DecisionLists.Level;
     }
 
     private void Flush(ulong homeHash)

@@ -1,7 +1,7 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Flow;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv;
@@ -82,7 +82,7 @@ internal sealed class ForwardedAttempt(
 
     private PeerFlow? Flow => Context.Worker.Flows.To(origin);
 
-    private bool OriginKnowsPeerFull => links.ProtocolOf(origin) >= Hello.AllowanceProtocol;
+    private bool OriginKnowsPeerFull => links.ProtocolOf(origin) >= Feature.Allowances.Protocol;
 
     public override void OnAppended(Proposal proposal)
     {
@@ -180,7 +180,7 @@ internal sealed class ForwardedAttempt(
 
     private SendStatus Send(KvResponse response)
     {
-        KvResponse adapted = links.ProtocolOf(origin) < Hello.EtcdProtocol ? response.ForFirstRelease() : response;
+        KvResponse adapted = links.ProtocolOf(origin) < Feature.Etcd.Protocol ? response.ForFirstRelease() : response;
         ReadOnlySpan<byte> frame = new AnswerFrame(originBoot, number, adapted).ToFrame().Written;
 
         // The reply to an inquiry has no request. It stays among the messages, so that it cannot overtake a small answer.

@@ -150,7 +150,7 @@ internal sealed class ForwardedRequests(
 
     private void Run(long now, GroupId group, in KvRequest request, ReadOnlyMemory<byte> encoded, ForwardedAttempt attempt)
     {
-        byte knownLevel = FeatureLevel.Of(links.ProtocolOf(attempt.Origin));
+        byte knownLevel = Releases.OfProtocol(links.ProtocolOf(attempt.Origin)).Level;
         switch (runner.TryRun(now, group, request.Operation, request.Consistency, encoded, attempt, knownLevel))
         {
             case RunStatus.Begun or RunStatus.Waiting:
@@ -191,7 +191,7 @@ internal sealed class ForwardedRequests(
 
     /// <summary>Tells whether the request is a write that may return values, and its origin can read them afterwards.</summary>
     private bool MayDefer(KvOperation operation, NodeId origin) => operation is KvOperation.Txn or KvOperation.EtcdTxn or KvOperation.Finish
-        && FeatureLevel.Of(links.ProtocolOf(origin)) >= FeatureLevel.WithDeferredAnswers;
+        && Releases.OfProtocol(links.ProtocolOf(origin)).Level >= Feature.DeferredAnswers.Level;
 
     private ReplayWindow WindowOf(NodeId origin, ulong originBoot)
     {

@@ -2,7 +2,6 @@ using RaftKv.Contracts;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Flow;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv;
@@ -208,7 +207,7 @@ internal sealed class Forwarder(
 
         ReadOnlyMemory<byte> request = call.Request;
         bool mayPiggyback = call is { Operation: KvOperation.EtcdList, IsExact: true };
-        if (mayPiggyback && links.ProtocolOf(node) < Hello.UniqueLeasesProtocol) request = KvListRequest.WithoutPiggybacks(request);
+        if (mayPiggyback && links.ProtocolOf(node) < Feature.Piggybacks.Protocol) request = KvListRequest.WithoutPiggybacks(request);
         request = barrier?.Wrap(request) ?? request;
         if (AdaptToReleaseOf(node, call, ref request) is { } refusal)
         {
@@ -221,8 +220,8 @@ internal sealed class Forwarder(
         ForwardFrame frame = new(options.BootId, bootId, ++_lastNumber, Hops: 1, remainingMicros, call.Group, call.RoutedVersion, request)
         {
             AuthRevision = call.AuthRevision!.Value,
-            AllowanceBytes = links.ProtocolOf(node) >= Hello.AllowanceProtocol ? allowance : null,
-            Witness = call.Info.NeedsRevision && links.ProtocolOf(node) >= Hello.PairProtocol ? worker.SequencerWitness : default,
+            AllowanceBytes = links.ProtocolOf(node) >= Feature.Allowances.Protocol ? allowance : null,
+            Witness = call.Info.NeedsRevision && links.ProtocolOf(node) >= Feature.Pairs.Protocol ? worker.SequencerWitness : default,
         };
         ReadOnlySpan<byte> bytes = frame.ToFrame().Written;
         long position = 0;
@@ -243,7 +242,7 @@ internal sealed class Forwarder(
     /// </summary>
     private KvResponse? AdaptToReleaseOf(NodeId node, KvCall call, ref ReadOnlyMemory<byte> request)
     {
-        if (call.Operation == KvOperation.List && links.ProtocolOf(node) < Hello.UniqueLeasesProtocol
+        if (call.Operation == KvOperation.List && links.ProtocolOf(node) < Feature.ListedLeases.Protocol
             && KvListRequest.Decode(KvRequest.Decode(call.Request).Value).WantsLeases)
         {
             // That node would refuse the client with this error too. Clients would retry after upgrade-unfinished until their deadline.
@@ -251,10 +250,10 @@ internal sealed class Forwarder(
             return KvResponse.Fail(ErrorCode.UnknownParameter, Why, options.NodeName, call.Group);
         }
 
-        if (call.Operation == KvOperation.KeepRevision && FeatureLevel.Of(links.ProtocolOf(node)) < call.Info.Level)
+        if (call.Operation == KvOperation.KeepRevision && Releases.OfProtocol(links.ProtocolOf(node)).Level < call.Info.Level)
             return KvResponse.Fail(ErrorCode.UpgradeUnfinished, "the shard's leader runs an older release", options.NodeName, call.Group);
-        if (call.Info.ForOlderNode is { } rewrite && links.ProtocolOf(node) < Hello.BudgetProtocol) request = rewrite(request);
-        if (links.ProtocolOf(node) >= Hello.EtcdProtocol) return null;
+        if (call.Info.ForOlderNode is { } rewrite && links.ProtocolOf(node) < Feature.Sequence.Protocol) request = rewrite(request);
+        if (links.ProtocolOf(node) >= Feature.Etcd.Protocol) return null;
         return writes.AdaptToFirstRelease(ref request, call.Group, "the node that leads the shard");
     }
 
@@ -292,7 +291,7 @@ internal sealed class Forwarder(
 
     private void Inquire(long now, in InFlight sent)
     {
-        if (now - sent.InquiredAt < timeouts.InquiryMicros || links.ProtocolOf(sent.Node) < Hello.BudgetProtocol) return;
+        if (now - sent.InquiredAt < timeouts.InquiryMicros || links.ProtocolOf(sent.Node) < Feature.Inquiries.Protocol) return;
         if (++_inquiriesThisTick > MaxInquiriesPerTick) return;
         ulong number = sent.Call.ForwardNumber;
         _inFlight[number] = sent with { InquiredAt = now };

@@ -1,7 +1,6 @@
 using System.Runtime.InteropServices;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv;
@@ -25,7 +24,7 @@ internal sealed class WritePositions(string nodeName, GroupWorker worker, IPeerL
         ReplicaId follower = leader.Configuration.ReplicaOn(origin);
         if (follower.IsNone)
             AddForNeighbour(leader, new NeighbourPosition(origin, originBoot, number, proposal.Group, proposal.Index, leader.Term));
-        else if (CommitsSooner(leader, follower) && links.ProtocolOf(origin) >= Hello.PairProtocol)
+        else if (CommitsSooner(leader, follower) && links.ProtocolOf(origin) >= Feature.Pairs.Protocol)
             FrameFor(origin, originBoot).Positions.Add(new WritePosition(number, proposal.Index, leader.Term));
     }
 
@@ -45,7 +44,7 @@ internal sealed class WritePositions(string nodeName, GroupWorker worker, IPeerL
     private void AddForNeighbour(RaftGroup leader, in NeighbourPosition position)
     {
         // The level rises only when no node can go back to release 1.4, which would take the answering follower for the leader.
-        bool isUnderstood = worker.FeatureLevelOf(leader.Group) >= FeatureLevel.WithNeighbourAnswers;
+        bool isUnderstood = worker.FeatureLevelOf(leader.Group) >= Feature.NeighbourAnswers.Level;
 #if MUTANTS
         isUnderstood |= Mutants.On(Mutant.NeighbourAnswersBeforeUpgrade);
 #endif

@@ -327,7 +327,7 @@ internal sealed class RevisionGate(
         }
 
         if (write.Attempt is not { } attempt)
-            return worker.Propose(now, group, FeatureLevel.WithBudget, s_fill, null, revision).Status == ProposeStatus.Appended;
+            return worker.Propose(now, group, Feature.Sequence.Level, s_fill, null, revision).Status == ProposeStatus.Appended;
         attempt.Revision = revision;
         return resume(now, attempt) == RunStatus.Begun;
     }

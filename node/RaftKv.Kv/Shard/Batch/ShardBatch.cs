@@ -159,11 +159,11 @@ internal sealed class ShardBatch
         Meta.ShardTimeMillis = Math.Max(Meta.ShardTimeMillis, entry.StampMillis);
         if (entry.FeatureLevel <= Meta.FeatureLevel) return;
 
-        Invariant.Holds(entry.FeatureLevel <= FeatureLevel.Newest,
-            $"{Group}: {entry.Index} is of feature level {entry.FeatureLevel}, this build knows {FeatureLevel.Newest} and older ones");
+        Invariant.Holds(entry.FeatureLevel <= Releases.Newest.Level,
+            $"{Group}: {entry.Index} is of feature level {entry.FeatureLevel}, this build knows {Releases.Newest.Level} and older ones");
         if (Meta.IsFirstLevel)
             (Meta.OldRecords, Meta.ShortWindows) = (Meta.DedupRecords, new IdempotencyTally(Meta.DedupFloorMillis, 0, 0));
-        if (!Meta.HasBudget && entry.FeatureLevel >= FeatureLevel.WithBudget) Meta.Sweep = new SweepState(Meta.CompactRevision, 0, 0, 0);
+        if (!Meta.HasBudget && entry.FeatureLevel >= Feature.Budget.Level) Meta.Sweep = new SweepState(Meta.CompactRevision, 0, 0, 0);
         Meta.FeatureLevel = entry.FeatureLevel;
     }
 

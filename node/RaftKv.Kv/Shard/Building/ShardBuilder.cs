@@ -48,7 +48,7 @@ public sealed class ShardBuilder
         ulong compacted = compactRevision ?? revision;
         _meta = birth with
         {
-            FeatureLevel = FeatureLevel.WithBudget,
+            FeatureLevel = Feature.Budget.Level,
             Revision = Math.Max(birth.Revision, revision),
             CompactRevision = compacted,
             SweptRevision = compacted,

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -136,7 +137,7 @@ internal sealed record CheckedShard(IOrderedStore Store, ShardMeta Meta, Action<
 
     /// <summary>Also true if the shard is or may have been the target of a merge, which leaves foreign rows when it is undone.</summary>
     public bool HasSplit => Meta.Epoch.Version > ShardEpoch.Initial.Version || Merge.Stage != MergeStage.None
-        || (Meta is { FeatureLevel: >= MultiRaft.FeatureLevel.WithMerges, IsSequenced: true }
+        || (Meta.FeatureLevel >= Feature.Merges.Level && Meta.IsSequenced
             && Meta.Epoch.ConfVersion > ShardEpoch.Initial.ConfVersion);
 
     /// <summary>

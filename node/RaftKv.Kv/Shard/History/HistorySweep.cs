@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Prefetch;
 using RaftKv.MultiRaft.Wire;
@@ -96,12 +97,12 @@ internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
     public void OnAbsorbed(ulong compactRevision, ulong importedBytes)
     {
         // The imported history counts as one write. Otherwise a quiet shard would never mark it, and so never give it up.
-        if (Meta.FeatureLevel >= MultiRaft.FeatureLevel.WithClusterTime) Meta.NumberedWrites++;
+        if (Meta.FeatureLevel >= Feature.RepeatableMerges.Level) Meta.NumberedWrites++;
         Meta.WrittenBytes += importedBytes;
         _history.ShiftBytes(importedBytes);
 
         // The nodes that keep revisions of the source need time to turn to this shard.
-        bool postpones = Meta.FeatureLevel >= MultiRaft.FeatureLevel.WithDeferredAnswers;
+        bool postpones = Meta.FeatureLevel >= Feature.DeferredAnswers.Level;
 #if MUTANTS
         postpones &= !Mutants.On(Mutant.SweepFollowsAbsorbAtOnce);
 #endif

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Prefetch;
 using RaftKv.MultiRaft.Wire;
@@ -74,7 +75,7 @@ internal sealed class IdempotencyTable
         ReadOnlyMemory<byte> plain = Meta.IsFirstLevel ? spelled : IdempotencyKey.Unquote(spelled);
         WriteName name = new(WriteId.Of(key.Span, plain.Span, item, _row), key, plain, item, fingerprint, spelled);
         if (Meta.IsFirstLevel) return name;
-        bool hasWindow = level != MultiRaft.FeatureLevel.First;
+        bool hasWindow = level != Releases.First.Level;
         bool isShort = hasWindow && millis > 0 && millis <= _limits.ShortIdempotencyWindowMillis;
         return name with { ShortMillis = isShort ? millis : 0, IsWindowUnknown = !hasWindow, KeyAheadMillis = request.KeyAheadMillis };
     }

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -33,7 +34,7 @@ internal sealed class MergeTarget(
     public MergeAnswer Accept(MergeStep step)
     {
         // An Expire that ends a lease cannot clear. On a slow link every Expire may do so, and only this step then makes progress.
-        if (shard.Merge.Stage == MergeStage.Clearing && shard.Meta.FeatureLevel >= MultiRaft.FeatureLevel.WithClusterTime) Clear();
+        if (shard.Merge.Stage == MergeStage.Clearing && shard.Meta.FeatureLevel >= Feature.RepeatableMerges.Level) Clear();
         ulong @base = Math.Max(step.Base, shard.Meta.CompactRevision);
         if (shard.Merge.Stage != MergeStage.None || @base > shard.Held) return Standing;
         MergeRow clearing = new(MergeStage.Clearing, step.Merge.Source.Range, @base);

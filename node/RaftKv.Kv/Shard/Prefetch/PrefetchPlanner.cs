@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Prefetch;
 using RaftKv.Raft;
 
@@ -37,7 +38,7 @@ internal sealed class PrefetchPlanner(
         PrefetchPlan plan = shard.NewPlan();
         foreach (ref readonly Entry entry in entries)
         {
-            if (entry.Kind != EntryKind.Command || entry.FeatureLevel > MultiRaft.FeatureLevel.Newest) continue;
+            if (entry.Kind != EntryKind.Command || entry.FeatureLevel > Releases.Newest.Level) continue;
             KvRequest request = KvRequest.Decode(entry.Payload);
             if (request.Operation == KvOperation.Expire) AddExpiry(plan, entry, request);
             else if (ReadsRows(request.Operation)) Add(plan, request, isAnswered: false);

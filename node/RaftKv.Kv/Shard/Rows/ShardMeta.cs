@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -68,7 +69,7 @@ public record struct ShardMeta(
     private const byte WithoutFeatureLevel = 3;
     private const byte WithoutHistory = 1;
 
-    /// <summary>The newest level of an entry applied: see <see cref="MultiRaft.FeatureLevel"/>.</summary>
+    /// <summary>The newest level of an entry applied: see <see cref="Release.Level"/>.</summary>
     public byte FeatureLevel { get; set; }
 
     /// <summary>
@@ -98,13 +99,13 @@ public record struct ShardMeta(
     /// </summary>
     public readonly ulong Writes => IsSequenced ? NumberedWrites : Revision;
 
-    public readonly bool IsFirstLevel => FeatureLevel == MultiRaft.FeatureLevel.First;
+    public readonly bool IsFirstLevel => FeatureLevel == Releases.First.Level;
 
-    /// <summary>Whether the rules of <see cref="MultiRaft.FeatureLevel.WithBudget"/> hold.</summary>
-    public readonly bool HasBudget => FeatureLevel >= MultiRaft.FeatureLevel.WithBudget;
+    /// <summary>Whether the rules of <see cref="Feature.Budget"/> hold.</summary>
+    public readonly bool HasBudget => FeatureLevel >= Feature.Budget.Level;
 
-    /// <summary>Whether the rules of <see cref="MultiRaft.FeatureLevel.WithUniqueLeases"/> hold.</summary>
-    public readonly bool HasUniqueLeases => FeatureLevel >= MultiRaft.FeatureLevel.WithUniqueLeases;
+    /// <summary>Whether the rules of <see cref="Feature.UniqueLeases"/> hold.</summary>
+    public readonly bool HasUniqueLeases => FeatureLevel >= Feature.UniqueLeases.Level;
 
     /// <summary>The revision up to which rows may be swept now.</summary>
     public readonly ulong SweepLimit => HasBudget ? Sweep.Limit : CompactRevision;
@@ -128,11 +129,14 @@ public record struct ShardMeta(
     /// <param name="firstRevision">See <see cref="ShardMap.FirstRevision"/>. Only builds that know feature level 1 make clusters that begin
     /// above 0, and no older build can join one. So such a shard begins at that level.</param>
     public static ShardMeta AtBirth(ShardDescription shard, ulong firstRevision = 0) =>
-        new(BirthIndex, BirthTerm, firstRevision, 0, 0, shard.Range, shard.Epoch, 0, 0, 0) { FeatureLevel = firstRevision == 0 ? MultiRaft.FeatureLevel.First : MultiRaft.FeatureLevel.WithEtcd };
+        new(BirthIndex, BirthTerm, firstRevision, 0, 0, shard.Range, shard.Epoch, 0, 0, 0)
+        {
+            FeatureLevel = firstRevision == 0 ? Releases.First.Level : Feature.Etcd.Level,
+        };
 
     /// <summary>Several shards of a new cluster with one sequence are sequenced from the start.</summary>
     public static ShardMeta AtBirth(ShardDescription shard, ShardMap map) => map is { Revisions: RevisionScope.Cluster, Shards.Length: > 1 }
-        ? AtBirth(shard, map.FirstRevision) with { FeatureLevel = MultiRaft.FeatureLevel.WithBudget, Adopted = shard.Range }
+        ? AtBirth(shard, map.FirstRevision) with { FeatureLevel = Feature.Budget.Level, Adopted = shard.Range }
         : AtBirth(shard, map.FirstRevision);
 
     /// <summary>Reads a store's meta row. Throws <see cref="StoreDamagedException"/> when it is missing or malformed.</summary>
@@ -159,8 +163,8 @@ public record struct ShardMeta(
             (meta.FeatureLevel, meta.OldRecords, meta.ShortWindows) =
                 (reader.U8(), reader.U64(), new(reader.U64(), reader.U64(), reader.U64()));
         if (format >= WithoutNumbers) meta.Sweep = new SweepState(reader.U64(), reader.U64(), reader.U64(), reader.U32());
-        if (meta.FeatureLevel > MultiRaft.FeatureLevel.Newest)
-            throw new MalformedException($"feature level {meta.FeatureLevel}, this build knows 0 to {MultiRaft.FeatureLevel.Newest}");
+        if (meta.FeatureLevel > Releases.Newest.Level)
+            throw new MalformedException($"feature level {meta.FeatureLevel}, this build knows 0 to {Releases.Newest.Level}");
         bool isNumbered = format == FormatVersion ? reader.Flag() : format == WithNumbers;
         if (isNumbered) (meta.NumberedWrites, meta.Adopted) = (reader.U64(), reader.Hashes());
         reader.ExpectEnd();

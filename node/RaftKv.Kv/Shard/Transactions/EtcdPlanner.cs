@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
+using RaftKv.MultiRaft;
 using static RaftKv.Contracts.Etcd.Compare.Types;
 using static RaftKv.Contracts.Etcd.RangeRequest.Types;
 using static RaftKv.Contracts.Etcd.RequestOp;
@@ -337,7 +338,7 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
         foreach (FoundKey row in rows) merged[row.Key] = row.Version;
 
         // Releases up to 1.3 look at every write, and all replicas must count alike.
-        bool countsAll = Shard.IsApplying && Shard.Meta.FeatureLevel < MultiRaft.FeatureLevel.WithEntryLimit;
+        bool countsAll = Shard.IsApplying && Shard.Meta.FeatureLevel < Feature.EntryLimit.Level;
 #if MUTANTS
         countsAll &= !Mutants.On(Mutant.OwnWritesCountedByNewRule);
 #endif

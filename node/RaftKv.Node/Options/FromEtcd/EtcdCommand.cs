@@ -38,7 +38,7 @@ internal static class EtcdCommand
     {
         EtcdSettings etcd = new(arguments, variables);
         if (etcd.WantsHelp) WriteHelp(output);
-        else if (etcd.WantsVersion) output.WriteLine($"etcd Version: {etcdVersion}\nRaftKv release: {Release.Own}");
+        else if (etcd.WantsVersion) output.WriteLine($"etcd Version: {etcdVersion}\nRaftKv release: {ReleaseNames.Own}");
         if (etcd.WantsHelp || etcd.WantsVersion) return null;
 
         EtcdTranslation translation = new(etcd, OptionSources.Gather([], variables.GetValueOrDefault)!);

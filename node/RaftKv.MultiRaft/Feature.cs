@@ -1,0 +1,124 @@
+using static RaftKv.MultiRaft.Releases;
+
+namespace RaftKv.MultiRaft;
+
+/// <summary>Names the release that has brought each feature. A check compares one of that <see cref="Release"/>'s three numbers.</summary>
+public static class Feature
+{
+    /// <summary>
+    /// etcd's transactions and compactions, leases and fences. A client chooses how long its idempotency key is remembered, records hold
+    /// no values, and a key means the same with and without quotes.
+    /// </summary>
+    public static Release Etcd => BeforeController;
+
+    /// <summary>Shard 0 and its frames, moves, splits, and reports of a node's liveness.</summary>
+    public static Release Controller => V1_1;
+
+    /// <summary>An entry has a budget of bytes, deleted keys count against no limit, and the sweep waits for watches.</summary>
+    public static Release Budget => V1_2;
+
+    /// <summary>Shards may take their revisions from the sequencer, and calls may span them.</summary>
+    public static Release Sequence => V1_2;
+
+    public static Release HistorySettings => V1_2;
+
+    public static Release Users => V1_2;
+
+    public static Release Alarms => V1_2;
+
+    /// <summary>Backups, and the reopening of a cluster after a restore or a recovery.</summary>
+    public static Release Backups => V1_2;
+
+    public static Release ReplicaChecks => V1_2;
+
+    /// <summary>A node names its release and its peers' log positions, and exchanges monitoring data.</summary>
+    public static Release Monitoring => V1_2;
+
+    /// <summary>A node says what has become of a forwarded request.</summary>
+    public static Release Inquiries => V1_2;
+
+    /// <summary>
+    /// With one sequence, a lease id is unique in the cluster. A guest row names the user who caused it, and a split drops the copies of
+    /// leases that a half does not need.
+    /// </summary>
+    public static Release UniqueLeases => V1_3;
+
+    /// <summary>One transaction may end many expired leases.</summary>
+    public static Release BatchedExpiry => V1_3;
+
+    public static Release LeaseLimits => V1_3;
+
+    /// <summary>A list may return the keys' leases.</summary>
+    public static Release ListedLeases => V1_3;
+
+    /// <summary>One entry may make a home shard forget many decisions.</summary>
+    public static Release DecisionLists => V1_3;
+
+    public static Release Merges => V1_3;
+
+    /// <summary>A node reads its other shards of a range along with the one that it was asked for.</summary>
+    public static Release Piggybacks => V1_3;
+
+    public static Release PrefixComparisons => V1_3;
+
+    public static Release HealthReports => V1_3;
+
+    public static Release HeldUpgrades => V1_3;
+
+    /// <summary>An Expire carries the cluster's time, and an idempotency record stays until that time has passed its key.</summary>
+    public static Release ClusterTime => V1_4;
+
+    /// <summary>Absorbed history counts as a write, and a repeated Accept clears foreign rows.</summary>
+    public static Release RepeatableMerges => V1_4;
+
+    /// <summary>
+    /// The budget of an entry is a setting, etcd's transactions may have more operations, and a range counts only those of its
+    /// transaction's writes that lie in it.
+    /// </summary>
+    public static Release EntryLimit => V1_4;
+
+    /// <summary>The answer of a write may be read afterwards, and an entry keeps its revision meanwhile.</summary>
+    public static Release DeferredAnswers => V1_4;
+
+    /// <summary>Commit notices, witnesses and the positions of forwarded writes. These change no entry.</summary>
+    public static Release Pairs => V1_4;
+
+    /// <summary>Quotas may be set, and every node can add up its keys by folder.</summary>
+    public static Release Quotas => V1_4;
+
+    /// <summary>A forwarded read limits the size of its answer, and a full node has its peers retry.</summary>
+    public static Release Allowances => V1_4;
+
+    /// <summary>A node returns receipts, and accepts every kind of frame on both channels.</summary>
+    public static Release FlowControl => V1_4;
+
+    /// <summary>The setting <c>leaders</c> applies, and nodes report on their leadership.</summary>
+    public static Release Gathering => V1_4;
+
+    /// <summary>The cluster's state may have etcd's member entries, learners and released nodes.</summary>
+    public static Release Members => V1_4;
+
+    /// <summary>etcd's API reports one constant Raft term.</summary>
+    public static Release FixedTerm => V1_4;
+
+    /// <summary>A hello describes the sender's log, so that a fork is noticed.</summary>
+    public static Release LogHistories => V1_4;
+
+    /// <summary>A report of health lists the peers that the sender suspects.</summary>
+    public static Release Suspects => V1_4;
+
+    /// <summary>An Expire may say how many revisions are reserved for it.</summary>
+    public static Release CountedExpiry => V1_5;
+
+    /// <summary>A follower may answer the writes of other nodes in its zone.</summary>
+    public static Release NeighbourAnswers => V1_5;
+
+    /// <summary>Every node is fit for large shards, and those may split to even out the nodes.</summary>
+    public static Release LargeShards => V1_5;
+
+    /// <summary>
+    /// Leaders may gather in a zone, and nodes report how near their neighbours are. The cluster's state may have a split-up, and an
+    /// operator's choice of replicas.
+    /// </summary>
+    public static Release Growth => V1_5;
+}
