@@ -50,7 +50,10 @@ internal sealed class TxnEndpoint(Transactions transactions, BodyReader bodies, 
         if (prefix.Length == 0) throw new ApiException(ErrorCode.KeyEmpty, "the prefix is empty, which would delete every key");
         if (target.HasLiteralPlus)
             throw new ApiException(ErrorCode.BadArgument, "a + in the prefix could mean a space; send %2B or %20, or add plus=space");
-        if (http.Request.ContentLength > 0)
+
+        // A body of unknown length may still be empty, as when an HTTP/2 client ends its stream with a frame of its own.
+        Caller caller = http.Caller(limits);
+        if (http.Request.ContentLength > 0 || !(await bodies.ReadDocumentAsync(http.Request, caller.Deadline)).IsEmpty)
             throw new ApiException(ErrorCode.BadArgument, "a prefix delete takes no body; its only parameter is prefix, in the query");
         if (KvParameters.ReadIdempotencyKey(http.Request.Headers, limits).Key.Length > 0)
         {
@@ -68,7 +71,7 @@ internal sealed class TxnEndpoint(Transactions transactions, BodyReader bodies, 
 #if MUTANTS
         if (Raft.Mutants.On(Raft.Mutant.PrefixDeleteIgnoresFence)) fence = null;
 #endif
-        TxnResponse answer = await transactions.DeleteRangeAsync(http.Caller(limits), range, fence);
+        TxnResponse answer = await transactions.DeleteRangeAsync(caller, range, fence);
         (long count, ulong revision) = (answer.Responses[0].ResponseDeleteRange.Deleted, (ulong)answer.Header.Revision);
         http.Response.Headers["RaftKv-Revision"] = $"{revision}";
         await ApiResponse.WriteJsonAsync(http, new DeleteJson(count > 0, revision, count), ApiJson.Readable.DeleteJson);
