@@ -14,6 +14,20 @@ public sealed class PrefetchPlannerTests : IDisposable
     private const int Keys = 3_000, Lease = 7;
     private static readonly KvListRequest s_page = new(HashRange.Full, KeyOf(10), KeyOf(2_900), 0, MaxRows: 50, Limits.Mebi);
 
+    private static readonly KvOperation[] s_withoutPlan =
+    [
+        // These use only what the shard keeps in memory.
+        KvOperation.Compact, KvOperation.Split, KvOperation.Grant, KvOperation.Renew, KvOperation.KeepHistory, KvOperation.Adopt,
+        KvOperation.Fill, KvOperation.Admit, KvOperation.Transfer, KvOperation.ListLeases, KvOperation.Reach, KvOperation.NewestRevision,
+        KvOperation.Reopen, KvOperation.LimitEntries, KvOperation.KeepRevision,
+
+        // An Expire is planned from its entry, a commit by its Prepare, and a ReadAt by the read that it wraps.
+        KvOperation.Expire, KvOperation.Resolve, KvOperation.ReadAt,
+
+        // These read one record, or rows that lie side by side, or take their time on another thread.
+        KvOperation.Recall, KvOperation.ReadLease, KvOperation.ListAttached, KvOperation.Merge, KvOperation.MergeRead, KvOperation.Check,
+    ];
+
     private readonly DrivenShard _shard = new() { Level = Feature.Budget.Level };
     private readonly RecentLoads _recent = new();
 
@@ -33,6 +47,34 @@ public sealed class PrefetchPlannerTests : IDisposable
     private SimPageCache Cache => _shard.Store.PageCache;
 
     public void Dispose() => _shard.Dispose();
+
+    [Fact]
+    public void Every_operation_has_a_plan_or_is_listed_as_needing_none()
+    {
+        KvRequest get = new(KvOperation.Get, KeyOf(21));
+        byte[] http = new KvTxn([], [get], []).Encode(), etcd = EtcdTxn.Of(Etcd.Put("k0021")).ToByteArray();
+        TxnPart part = new(default, Version: 1, new KvRequest(KvOperation.Txn, default, http).Encode());
+        KvRequest[] samples =
+        [
+            get, Put(21), new(KvOperation.Delete, KeyOf(21)), new(KvOperation.GetMany, default, new KvGets(1_000, [get]).Encode()),
+            new(KvOperation.Batch, default, new KvBatch(0, [new(0, Put(21))]).Encode()),
+            new(KvOperation.Txn, default, http), new(KvOperation.ReadTxn, default, http),
+            new(KvOperation.EtcdTxn, default, etcd), new(KvOperation.EtcdRead, default, etcd),
+            part.As(KvOperation.Prepare), part.As(KvOperation.Finish), part.As(KvOperation.Evaluate),
+            new(KvOperation.List, default, s_page.Encode()), new(KvOperation.EtcdList, default, s_page.Encode()),
+            LeaseCall(KvOperation.Revoke), new LeaseBatch(1, [new(0, new LeaseName(Lease, 0), 0)]).ToRequest(),
+            new ChangesRequest(HashRange.Full, new(KeyOf(5), KeyOf(40)), Keys + 1, 100_000).ToRequest(),
+            new UsageRequest(new(default, Entries.Bytes("/"), 1), HashRange.Full, new(KeyOf(5)), null, Limits.Mebi).ToRequest(),
+        ];
+        Assert.Equal(Enum.GetValues<KvOperation>().Except(s_withoutPlan), samples.Select(static sample => sample.Operation).Order());
+
+        Cache.Evict();
+        Assert.All(samples, sample => Assert.NotEqual(0, Machine.Prefetch.Plan(sample).Count));
+
+        // A batch of leases reaches the log only inside a Prepare or a Finish.
+        var writes = samples.Where(static sample => sample.IsWrite && sample.Operation != KvOperation.EndLeases);
+        Assert.All(writes, static write => Assert.True(PrefetchPlanner.ReadsRows(write.Operation)));
+    }
 
     [Theory]
     [InlineData(20, 0UL)]
