@@ -1324,6 +1324,30 @@ public enum Mutant
 
     /// <summary>A delete by prefix is applied although the lock of its fence is lost.</summary>
     PrefixDeleteIgnoresFence,
+
+    /// <summary>A contended transaction is judged at the newest revision that its node happens to know.</summary>
+    LoserReadsKnownRevision,
+
+    /// <summary>A contended transaction whose comparisons hold is answered from the read, and writes nothing.</summary>
+    WinnerAnsweredByRead,
+
+    /// <summary>A read answers a loser whose failure branch writes.</summary>
+    LoserSkipsItsWrites,
+
+    /// <summary>A read answers a loser that has an idempotency key, so its retry may get another answer.</summary>
+    KeyedTransactionLosesByRead,
+
+    /// <summary>A read answers a loser without checking its fence.</summary>
+    FencedTransactionLosesByRead,
+
+    /// <summary>A transaction that an earlier attempt may have applied is told that it has lost.</summary>
+    AppliedTransactionLosesByRead,
+
+    /// <summary>A read answers a loser that a reached quota would refuse.</summary>
+    LoserPassesQuota,
+
+    /// <summary>A read answers a loser that names the lease of another user.</summary>
+    LoserUsesLeaseOfAnotherUser,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

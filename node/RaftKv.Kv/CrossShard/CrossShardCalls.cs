@@ -16,7 +16,6 @@ public sealed class CrossShardCalls : ICrossShardCalls
     private readonly PlanHost _host;
     private readonly CoordinatorState _coordinator;
     private readonly TxnResolver _resolver;
-    private readonly ReadAdmission _reads;
     private readonly FeedRounds _feedRounds = new();
     private readonly SharedDeletes _deletes = new();
     private readonly RunningPlans _running;
@@ -27,7 +26,6 @@ public sealed class CrossShardCalls : ICrossShardCalls
         _running = new RunningPlans(router.Options, onRefused: () => router.CallRefusals++);
         _coordinator = new CoordinatorState(_host);
         _resolver = new TxnResolver(_host, _coordinator);
-        _reads = new ReadAdmission(_host, () => worker.RoundTripMicros);
         router.Sequence.CrossShard = this;
     }
 
@@ -38,7 +36,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
     /// Whether <see cref="OnTick"/> may need to send calls to finish a cross-shard transaction. This is true while a shard that this node
     /// leads is waiting for a commit decision, or for participants to confirm one, and while transactions or reads wait to start.
     /// </summary>
-    public bool HasCalls => _resolver.HasWork || _host.Window.Waiting > 0 || _reads.HasWaiting;
+    public bool HasCalls => _resolver.HasWork || _host.Window.Waiting > 0 || _host.Reads.HasWaiting;
 
     /// <summary>The admission window's size in steps, and the number of waiting transactions. Any thread may read them.</summary>
     public (int Size, int Waiting) Window => (_host.Window.Size, _host.Window.Waiting);
@@ -59,7 +57,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
     {
         _host.Now = now;
         _host.Window.OnTick();
-        _reads.OnTick();
+        _host.Reads.OnTick();
         _running.OnTick();
         if (_host.Router.Map.IsAdopted) _resolver.OnTick(now);
     }
@@ -143,7 +141,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
         call.WaitsFor = WaitReason.Admission;
         try
         {
-            if (ReadAdmission.AppliesTo(request) && !_reads.TryEnter(call) && !await _reads.WaitAsync(call))
+            if (ReadAdmission.AppliesTo(request) && !_host.Reads.TryEnter(call) && !await _host.Reads.WaitAsync(call))
                 throw calls.Failure(ErrorCode.Overloaded, "the read has waited too long for other cross-shard reads");
             answer = await (call.Operation switch
             {
@@ -159,7 +157,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
         }
 
         _running.Remove(call);
-        _reads.Leave(call);
+        _host.Reads.Leave(call);
         bool hasTxnItems = answer.Items.Length > 0 && request.Operation is KvOperation.Txn or KvOperation.ReadTxn;
         call.TryComplete(hasTxnItems ? WithItemShards(answer, KvTxn.Decode(request.Value)) : answer);
     }

@@ -4,7 +4,7 @@ using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
 
-/// <summary>Provides the clock, timers and admission window that all cross-shard plans of a node share.</summary>
+/// <summary>Provides the clock, timers and admission control that all cross-shard plans of a node share.</summary>
 /// <remarks>Only the STEP thread may use this class.</remarks>
 internal sealed class PlanHost
 {
@@ -19,6 +19,7 @@ internal sealed class PlanHost
         Worker = worker;
         Limits = limits;
         Window = new AdmissionWindow(this);
+        Reads = new ReadAdmission(this, () => worker.RoundTripMicros);
         Confirmed = new ConfirmedDecisions(this);
     }
 
@@ -31,6 +32,8 @@ internal sealed class PlanHost
     public Limits Limits { get; }
 
     public AdmissionWindow Window { get; }
+
+    public ReadAdmission Reads { get; }
 
     public ConfirmedDecisions Confirmed { get; }
 

@@ -48,6 +48,12 @@ public sealed record TxnPart(TxnId Id, ulong Version, ReadOnlyMemory<byte> Reque
     /// <summary>In an Evaluate without a path: the vote must say how much each range would return.</summary>
     public bool MeasuresRanges { get => IsExpiry; init => IsExpiry = value; }
 
+    /// <summary>
+    /// In a Prepare or a Finish: the attempt ends if it meets a lock, so the leader must not keep the keys free for it. This reuses a field
+    /// that releases up to 1.5 ignore there.
+    /// </summary>
+    public bool Yields { get => Path is not null; init => Path = value ? [] : null; }
+
     public KvRequest As(KvOperation operation)
     {
         ByteWriter writer = new(128 + Request.Length + (32 * Tickets.Count) + Votes.Sum(static vote => 4 + vote.Length));

@@ -230,6 +230,7 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
 
     private void AddClaim(GroupId group, Conflicted locked)
     {
+        if (IsTxnStep && TxnPart.Decode(KvRequest.Decode(request).Value).Yields) return;
         TxnId claimant = LockClaims.ClaimantOf(request);
         Context.Post(now => Context.Claims.Add(now, group, claimant, locked.Conflict.Holder, locked.Wanted));
     }

@@ -10,9 +10,9 @@ public sealed class KeyQueuesTests
     [Fact]
     public void Writers_of_one_key_take_turns_in_arrival_order_and_do_not_delay_other_keys()
     {
-        Queued first = Enqueue("a");
-        Queued second = Enqueue("a");
-        Queued third = Enqueue("a");
+        QueuePlace first = Enqueue("a");
+        QueuePlace second = Enqueue("a");
+        QueuePlace third = Enqueue("a");
         Assert.True(ResultOf(Enqueue("b").Turn));
         Assert.False(second.Turn.IsCompleted);
         Finish(first);
@@ -25,8 +25,8 @@ public sealed class KeyQueuesTests
     [Fact]
     public void Readers_wait_for_a_writer_but_not_for_each_other()
     {
-        Queued writer = Enqueue("a");
-        Queued[] readers = [Enqueue("a", KeyUse.Read), Enqueue("a", KeyUse.Read)];
+        QueuePlace writer = Enqueue("a");
+        QueuePlace[] readers = [Enqueue("a", KeyUse.Read), Enqueue("a", KeyUse.Read)];
         Assert.All(readers, reader => Assert.False(reader.Turn.IsCompleted));
         Finish(writer);
         Assert.All(readers, reader => Assert.True(ResultOf(reader.Turn)));
@@ -35,9 +35,9 @@ public sealed class KeyQueuesTests
     [Fact]
     public void A_waiter_gives_up_before_its_deadline_without_letting_its_successor_start_early()
     {
-        Queued running = Enqueue("a");
-        Queued hurried = Enqueue("a", deadlineMicros: 1_000_000);
-        Queued successor = Enqueue("a");
+        QueuePlace running = Enqueue("a");
+        QueuePlace hurried = Enqueue("a", deadlineMicros: 1_000_000);
+        QueuePlace successor = Enqueue("a");
         _rig.Advance(749_999);
         Assert.False(hurried.Turn.IsCompleted);
         _rig.Advance(1);
@@ -52,29 +52,26 @@ public sealed class KeyQueuesTests
     public void Deletes_of_the_same_range_take_turns()
     {
         UsedRange prefix = new(EtcdRange.OfPrefix(Entries.Bytes("a")), KeyUse.Delete);
-        Queued first = Enqueue(prefix);
-        Queued second = Enqueue(prefix);
+        QueuePlace first = Enqueue(prefix);
+        QueuePlace second = Enqueue(prefix);
         Assert.False(second.Turn.IsCompleted);
         Finish(first);
         Assert.True(ResultOf(second.Turn));
     }
 
-    private Queued Enqueue(string key, KeyUse use = KeyUse.Put, long deadlineMicros = TimeoutMicros) =>
+    private QueuePlace Enqueue(string key, KeyUse use = KeyUse.Put, long deadlineMicros = TimeoutMicros) =>
         Enqueue(new UsedRange(new EtcdRange(Entries.Bytes(key), null), use), deadlineMicros);
 
-    private Queued Enqueue(UsedRange used, long deadlineMicros = TimeoutMicros)
+    private QueuePlace Enqueue(UsedRange used, long deadlineMicros = TimeoutMicros)
     {
-        Pending finished = new();
-        Pending<bool> turn = _rig.Coordinator.Queues.AwaitTurnAsync([used], deadlineMicros, finished);
+        QueuePlace place = _rig.Coordinator.Queues.Enter([used], compared: [], deadlineMicros);
         _rig.Advance(0);
-        return new Queued(turn, finished);
+        return place;
     }
 
-    private void Finish(Queued transaction)
+    private void Finish(QueuePlace transaction)
     {
-        transaction.Finished.Complete();
+        transaction.End(attempt: null);
         _rig.Advance(0);
     }
-
-    private sealed record Queued(Pending<bool> Turn, Pending Finished);
 }

@@ -53,6 +53,8 @@ internal sealed class PlanRig : IRouter, ISequencerLink
 
     public PlanHost Host { get; }
 
+    public Router Router => Host.Router;
+
     public CoordinatorState Coordinator { get; }
 
     bool IRouter.HasCalls => false;

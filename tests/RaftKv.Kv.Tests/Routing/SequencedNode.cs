@@ -32,9 +32,9 @@ internal sealed class SequencedNode : RouterNode, ISequencerLink
     public KvTxn Put() => new([], [new KvRequest(KvOperation.Put, KeyIn(1))], []);
 
     /// <summary>Prepares a part in shard 1, and returns the shard's answer. The transaction's home is shard 2.</summary>
-    public KvResponse Prepare(TxnId id, KvTxn txn)
+    public KvResponse Prepare(TxnId id, KvTxn txn, bool yields = false)
     {
-        TxnPart part = new(id, 1, new KvRequest(KvOperation.Txn, default, txn.Encode()).Encode()) { Home = ulong.MaxValue };
+        TxnPart part = new(id, 1, new KvRequest(KvOperation.Txn, default, txn.Encode()).Encode()) { Home = ulong.MaxValue, Yields = yields };
         return Send(part.As(KvOperation.Prepare))!;
     }
 

@@ -72,6 +72,17 @@ public sealed class LockWaitTests
         Assert.Equal(before, Entries);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_refused_step_keeps_younger_transactions_out_unless_it_yields(bool yields)
+    {
+        _node.Prepare(s_holder, _node.Put());
+        _node.Prepare(s_next, _node.Put(), yields);
+        _node.Abort(s_holder);
+        Assert.Equal(yields ? null : s_next, _node.Prepare(new TxnId(70, 1, 3, 0), _node.Put()).Conflict?.Holder);
+    }
+
     [Fact]
     public void A_transaction_may_wait_behind_a_put_unless_it_could_deadlock_with_the_holder()
     {

@@ -138,7 +138,7 @@ internal sealed partial record SimOptions
         if (!hasFaults) world = world with { NetworkSpreadMicros = 1, DuplicateChance = 0, ReplayChance = 0, HasLateFrames = false };
         return world with
         {
-            Overload = Overload.Transactions + (int)(seed % 3),
+            Overload = Overload.Transactions + (int)Math.Min(seed % 5, 3),
             EntryMicros = Pick(random, 700, 1_000) * nodes / 3,
             Nodes = nodes,
             Spares = 0,

@@ -20,6 +20,9 @@ internal enum Overload
 
     /// <summary>Workers keep a shared lock on a key whose lease or ttl has run out.</summary>
     BusyHolder,
+
+    /// <summary>Transactions compete for one key. See <see cref="RivalsOracle"/>.</summary>
+    Rivals,
 }
 
 /// <summary>Overloads the cluster, and demands that it makes progress meanwhile. A world with faults is checked only for safety.</summary>
@@ -35,6 +38,7 @@ internal sealed class OverloadOracle(World world, SplitMix random)
         {
             Overload.Transactions => SendTransactions,
             Overload.ExpiringLeases => ExpireLeases,
+            Overload.Rivals => new RivalsOracle(world, random).Start,
             _ => KeepHolderBusy,
         });
     }

@@ -10,48 +10,131 @@ namespace RaftKv.Kv;
 /// <remarks>The queues only reduce retries; the shards' locks provide isolation. Only the STEP thread may use this class.</remarks>
 internal sealed class KeyQueues(PlanHost host)
 {
-    /// <summary>
-    /// Maps a hash of each key to a signal from the last transaction that has queued to write that key. The signal completes when that
-    /// transaction and all before it have finished, so the next transaction waits only for this signal.
-    /// </summary>
-    private readonly Dictionary<ulong, Pending> _tails = [];
+    private readonly Dictionary<ulong, KeyQueue> _byKeyHash = [];
 
-    /// <summary>
-    /// Queues a transaction, and returns true when its turn comes. Returns false if it is still waiting shortly before its deadline. Giving
-    /// up early keeps the transactions in a long queue from locking their keys when they have no time left to commit.
-    /// </summary>
-    /// <param name="finished">The signal that releases the next transaction. The caller must complete it whatever the result.</param>
-    public Pending<bool> AwaitTurnAsync(UsedRange[] uses, long deadlineMicros, Pending finished)
+    /// <summary>Queues a transaction. The caller must end its place whatever happens.</summary>
+    /// <param name="compared">The keys whose changes could make the transaction's comparisons false.</param>
+    public QueuePlace Enter(UsedRange[] uses, IEnumerable<EtcdRange> compared, long deadlineMicros)
     {
         ILookup<ulong, KeyUse> keys = uses.ToLookup(static used => HashOf(used.Keys), static used => used.Use);
-        Pending[] predecessors = [.. keys.Select(key => _tails.GetValueOrDefault(key.Key)).OfType<Pending>().Distinct()];
-        ulong[] written = [.. keys.Where(static key => key.Any(static use => (use & KeyUse.Write) != 0)).Select(static key => key.Key)];
+        Pending[] predecessors = [.. keys.Select(key => _byKeyHash.GetValueOrDefault(key.Key)?.Tail).OfType<Pending>().Distinct()];
+        KeyQueue[] watched = predecessors.Length == 0 ? [] : [.. compared.Select(Find).OfType<KeyQueue>().Distinct()];
+        foreach (KeyQueue queue in watched) queue.HasRivals |= queue.Unanswered > 0;
+        KeyQueue[] written = [.. keys.Where(static key => key.Any(static use => (use & KeyUse.Write) != 0)).Select(key => Open(key.Key))];
+
+        // Giving up early keeps the transactions in a long queue from locking their keys when they have no time left to commit.
         long marginMicros = Math.Min((deadlineMicros - host.Now) / 4, host.Timeouts.CommitMarginMicros);
-        Pending<bool> turn = predecessors.Length == 0 ? new() : host.TimeoutAt(deadlineMicros - marginMicros);
-        _ = HoldPlaceAsync(predecessors, turn, finished, written);
-        return turn;
+        QueuePlace place = new(predecessors.Length == 0 ? new() : host.TimeoutAt(deadlineMicros - marginMicros), watched, written);
+        _ = HoldPlaceAsync(predecessors, place, written);
+        return place;
     }
 
     private static ulong HashOf(EtcdRange keys) =>
         XxHash64.Hash(keys.Start.Span) + (keys.End is { } end ? 3 * XxHash64.Hash(end.Span) : 0);
 
+    private KeyQueue? Find(EtcdRange keys) => _byKeyHash.GetValueOrDefault(HashOf(keys));
+
+    private KeyQueue Open(ulong hash) => _byKeyHash.TryGetValue(hash, out KeyQueue? queue) ? queue : _byKeyHash[hash] = new(hash);
+
     /// <summary>
-    /// Holds a transaction's place in the queues until it and its predecessors have finished. A transaction that times out keeps its place;
-    /// otherwise its successors would start while a predecessor is still running.
+    /// Holds a transaction's place in the queues until it and its predecessors have finished. A transaction that ends early keeps its
+    /// place; otherwise its successors would start while a predecessor is still running.
     /// </summary>
-    private async Pending HoldPlaceAsync(Pending[] predecessors, Pending<bool> turn, Pending finished, ulong[] written)
+    private async Pending HoldPlaceAsync(Pending[] predecessors, QueuePlace place, KeyQueue[] written)
     {
         Pending released = new();
-        foreach (ulong key in written) _tails[key] = released;
+        foreach (KeyQueue queue in written) queue.Tail = released;
         foreach (Pending predecessor in predecessors) await predecessor;
 
         // A finishing transaction resumes its successor synchronously, so a long queue of timed-out transactions would finish in one deep
         // recursion. Waiting for a timer with no delay lets the stack unwind between them.
         if (predecessors.Length > 0) await host.PauseAsync(0);
-        turn.Complete(true);
-        await finished;
-        foreach (ulong key in written)
-            if (_tails[key] == released) _tails.Remove(key);
+        place.Turn.Complete(true);
+        await place.Finished;
+        foreach (KeyQueue queue in written)
+            if (queue.Tail == released) _byKeyHash.Remove(queue.Hash);
         released.Complete();
+    }
+}
+
+/// <summary>The writers of one key or range.</summary>
+internal sealed class KeyQueue(ulong hash)
+{
+    private List<Pending>? _listeners;
+
+    public ulong Hash => hash;
+
+    /// <summary>Completes when the last writer and all before it have finished, so the next transaction waits only for this.</summary>
+    public Pending? Tail { get; set; }
+
+    /// <summary>The number of writers whose clients have no answer yet.</summary>
+    public int Unanswered { get; set; }
+
+    /// <summary>Whether clients have competed for the key. One client that waits for each answer never does.</summary>
+    public bool HasRivals { get; set; }
+
+    /// <summary>The number of writers that have ended after asking the shards. Each has changed the key, or found it changed.</summary>
+    public long Outcomes { get; private set; }
+
+    public void CompleteAtNextOutcome(Pending listener) => (_listeners ??= []).Add(listener);
+
+    public void OnOutcome()
+    {
+        Outcomes++;
+        (List<Pending>? listeners, _listeners) = (_listeners, null);
+        listeners?.ForEach(static listener => listener.Complete());
+    }
+}
+
+/// <summary>One transaction's place in the <see cref="KeyQueues"/>.</summary>
+internal sealed class QueuePlace
+{
+    private readonly KeyQueue[] _watched;
+    private readonly KeyQueue[] _written;
+    private long _seenOutcomes;
+
+    public QueuePlace(Pending<bool> turn, KeyQueue[] watched, KeyQueue[] written)
+    {
+        (Turn, _watched, _written) = (turn, watched, written);
+        _seenOutcomes = Array.Exists(watched, static queue => queue.HasRivals) ? -1 : Outcomes;
+        foreach (KeyQueue queue in written) queue.Unanswered++;
+    }
+
+    /// <summary>Completes with true when the transaction may start, or with false if it still waits shortly before its deadline.</summary>
+    public Pending<bool> Turn { get; }
+
+    /// <summary>Completes when the next transaction may start.</summary>
+    public Pending Finished { get; } = new();
+
+    private long Outcomes => _watched.Sum(static queue => queue.Outcomes);
+
+    /// <summary>Tells whether a rival may have changed a compared key since the last call, or else since the client read it.</summary>
+    public bool TakeNews()
+    {
+        long seen = _seenOutcomes;
+        return (_seenOutcomes = Outcomes) != seen;
+    }
+
+    /// <summary>Waits for the turn, which must not have come yet, or until <see cref="TakeNews"/> is true.</summary>
+    public Pending AwaitTurnOrNews()
+    {
+        Pending either = new();
+        Turn.OnCompleted(either.Complete);
+        foreach (KeyQueue queue in _watched) queue.CompleteAtNextOutcome(either);
+        return either;
+    }
+
+    /// <summary>Records that the transaction has its answer. The next one starts when its participants have released their locks.</summary>
+    /// <param name="attempt">Its last attempt, or null if it has made none.</param>
+    public void End(TxnAttempt? attempt)
+    {
+        foreach (KeyQueue queue in _written)
+        {
+            queue.Unanswered--;
+            if (attempt is not null) queue.OnOutcome();
+        }
+
+        if (attempt?.Resolving is { IsCompleted: false } resolving) resolving.OnCompleted(Finished.Complete);
+        else Finished.Complete();
     }
 }

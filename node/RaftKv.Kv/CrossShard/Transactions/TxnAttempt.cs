@@ -40,6 +40,9 @@ internal sealed class TxnAttempt(PlanCalls calls, ParsedWrite write, byte[] enco
     /// <inheritdoc cref="TxnPlan.IsExpiry"/>
     public required bool IsExpiry { get; init; }
 
+    /// <inheritdoc cref="TxnPart.Yields"/>
+    public required bool Yields { get; init; }
+
     /// <summary>The duration of the last attempt that a participant has aborted for being too slow, or zero.</summary>
     public required long AbortedAfterMicros { get; init; }
 
@@ -174,7 +177,7 @@ internal sealed class TxnAttempt(PlanCalls calls, ParsedWrite write, byte[] enco
             // A write without participants is one entry in one shard. Like a plain put, it takes no place in the window.
             Pending<KvResponse> sent = calls.Send(step, shard);
             KvResponse answer = await (division.Participants.Length > 0 ? calls.Host.Window.Track(shard.Id, sent) : sent);
-            bool mayWait = answer.Conflict is { Kind: ConflictKind.Locked, Holder: var holder } && Id.IsOlderThan(holder);
+            bool mayWait = !Yields && answer.Conflict is { Kind: ConflictKind.Locked, Holder: var holder } && Id.IsOlderThan(holder);
             _hasFailed |= answer.Error is not null && !mayWait;
             if (!mayWait || _hasFailed || !await calls.BackOffAsync(WaitReason.Locked)) return answer;
         }
@@ -189,6 +192,7 @@ internal sealed class TxnAttempt(PlanCalls calls, ParsedWrite write, byte[] enco
         {
             Home = division.Home.Range.Contains(hash) ? hash : division.Home.Range.Start,
             IsWhole = isWhole,
+            Yields = Yields,
             PatienceMillis = _extraTimeoutMillis,
             Tickets = Tickets,
         };

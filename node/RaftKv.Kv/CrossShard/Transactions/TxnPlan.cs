@@ -13,10 +13,14 @@ namespace RaftKv.Kv;
 /// </param>
 internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byte[] encoded, ulong hash)
 {
+    /// <summary>Rivals that always gave way could keep aborting each other, so later attempts follow wait-die.</summary>
+    private const int MaxYieldingAttempts = 2;
+
     private readonly ParsedWrite _write = new(KvRequest.Decode(encoded));
     private UsedRange[] _uses = [];
     private TxnId _id;
     private RangeSizes? _sizes;
+    private LoserCheck? _loserCheck;
 
     /// <summary>The duration of the last attempt that a participant has aborted for being too slow.</summary>
     private long _abortedAfterMicros;
@@ -57,24 +61,56 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     {
         _uses = _write.Footprint.Uses.ToArray();
         _id = coordinator.NewId(calls.Watermarks.Position.Newest);
-        Pending finished = new();
+        TxnDivision division = Divide(calls.Map);
+        if (!division.HomeHasAllKeys) _loserCheck = LoserCheck.For(calls, _write);
+        if (division.Participants.Length == 0) return await RunAttemptsAsync();
+
+        QueuePlace place = coordinator.Queues.Enter(ContendedUses(), _loserCheck?.ComparedKeys ?? [], calls.DeadlineMicros);
         try
         {
-            if (Divide(calls.Map).Participants.Length > 0)
-            {
-                calls.Client?.WaitsFor = WaitReason.Locked;
-                bool hasTurn = await coordinator.Queues.AwaitTurnAsync(ContendedUses(), calls.DeadlineMicros, finished);
-                if (!hasTurn || calls.MustStop) return new Conflict(ConflictKind.Locked).ToResponse(calls.Host.Router.NodeName, default);
-            }
-
-            return await RunAttemptsAsync();
+            return await AwaitTurnAsync(place) ?? await RunAttemptsAsync();
         }
         finally
         {
-            // The next transaction on these keys starts only after the participants have released their locks.
-            if (_attempt?.Resolving is { IsCompleted: false } resolving) resolving.OnCompleted(finished.Complete);
-            else finished.Complete();
+            place.End(_attempt);
         }
+    }
+
+    /// <summary>Returns null when the write may start, or its answer if it has lost to a rival or has run out of time.</summary>
+    private async Pending<KvResponse?> AwaitTurnAsync(QueuePlace place)
+    {
+        while (_loserCheck is { MayRun: true })
+        {
+            calls.Client?.WaitsFor = WaitReason.Locked;
+            if (place.TakeNews())
+            {
+                if (await LoserAnswerAsync() is { } lost) return lost;
+            }
+            else if (place.Turn.IsCompleted)
+            {
+                break;
+            }
+            else
+            {
+                await place.AwaitTurnOrNews();
+            }
+        }
+
+        calls.Client?.WaitsFor = WaitReason.Locked;
+        return await place.Turn
+            && !calls.MustStop ? null : new Conflict(ConflictKind.Locked).ToResponse(calls.Host.Router.NodeName, default);
+    }
+
+    private async Pending<KvResponse?> LoserAnswerAsync()
+    {
+        if (await _loserCheck!.RunAsync() is not { } answer) return null;
+#if MUTANTS
+        if (Mutants.On(Mutant.LoserUsesLeaseOfAnotherUser)) return answer;
+#endif
+
+        // A put with another user's lease is denied, whichever branch runs.
+        if (answer.Error is null) await coordinator.Tickets.GetAsync(calls, _uses, mustRefresh: false, _write.Request.User);
+        return answer;
     }
 
     /// <summary>
@@ -112,12 +148,14 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
             // The results are read at the commit's revision, whose watermarks would otherwise take another round trip.
             if (!division.HomeHasAllKeys && ReadsResults) calls.Watermarks.Subscribe(calls.Host.Now);
             long startedAt = calls.Host.Now;
+            bool yields = _id.Retries < MaxYieldingAttempts && _loserCheck is { MayRun: true };
             _attempt = new TxnAttempt(calls, _write, encoded, hash, division, previous: _attempt)
             {
                 Id = _id,
                 Tickets = tickets,
                 Sizes = _sizes is { MayBeTooLarge: true } ? _sizes : null,
                 IsExpiry = IsExpiry,
+                Yields = yields,
                 AbortedAfterMicros = _abortedAfterMicros,
             };
             KvResponse answer = await _attempt.RunAsync();
@@ -144,6 +182,8 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
                 bool isRetryable = answer.Conflict is not null || answer.IsMisrouted || isUnknownWithKey;
                 if (!isRetryable || answer.Conflict?.Kind == ConflictKind.NoSequencer) return answer;
                 AdjustNextAttempt(answer, attemptMicros: calls.Host.Now - startedAt);
+                bool hasYielded = yields && answer.Conflict?.Kind == ConflictKind.Locked;
+                if (hasYielded && _loserCheck!.MayRun && await LoserAnswerAsync() is { } lost) return lost;
                 if (!await calls.BackOffAsync(ReasonToRetry(answer)) || !await AwaitResolvedAsync()) return answer.OutOfTime();
             }
 

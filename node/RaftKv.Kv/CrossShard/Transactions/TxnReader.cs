@@ -29,6 +29,10 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     /// not involve the sequencer.
     /// </summary>
     public bool IsOfOneShard { get; init; }
+#if MUTANTS
+
+    public bool SkipsSequencer { get; set; }
+#endif
 
     /// <summary>
     /// Encodes one shard's part of an HTTP transaction. The part keeps every comparison and operation, so that each has the same position
@@ -64,13 +68,13 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     /// <summary>Runs a read-only etcd transaction. It evaluates the comparisons first, and then reads the chosen branches.</summary>
     public async Pending<KvResponse> ReadAsync(TxnRequest txn)
     {
-        ulong readRevision = await calls.NewestRevisionAsync();
+        ulong readRevision = await ReadRevisionAsync();
         ThrowIfBeforeSequence(txn);
         IEnumerable<EtcdRange> compared = EtcdTxn.Compares(txn).Select(static compare => EtcdRange.Of(compare.Key, compare.RangeEnd));
         KvResponse[] votes = await EvaluateAsync(compared, owned => RequestFor(txn, owned), path: null, readRevision);
         Tally tally = new(txn, Array.ConvertAll(votes, static vote => Vote.Decode(vote.Value)));
         if (votes.Length > 0 && tally.RefusalOf(calls.Host.Limits, long.MaxValue) is { } refusal) return Refused(refusal, readRevision);
-        return await ReadResultsAsync(txn, tally.Path, readRevision);
+        return await ReadResultsAsync(txn, tally.Path, readRevision) with { Succeeded = tally.Path[0] };
     }
 
     /// <summary>
@@ -79,7 +83,7 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     /// </summary>
     public async Pending<KvResponse> ReadAsync(KvTxn txn)
     {
-        ulong readRevision = await calls.NewestRevisionAsync();
+        ulong readRevision = await ReadRevisionAsync();
         KvResponse[] votes = await EvaluateAsync(Footprint.Of(txn).Ranges(), owned => RequestFor(txn, owned), path: null, readRevision);
         Tally tally = new(txn, Array.ConvertAll(votes, static vote => Vote.Decode(vote.Value)));
         if (tally.RefusalOf(calls.Host.Limits, long.MaxValue) is { } refusal) return Refused(refusal, readRevision);
@@ -142,6 +146,14 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
         var fetches = answer.Items.Select((item, i) => WithValueAsync(item, operations[i].Key, Math.Max(readRevision, item.Revision)));
         KvResponse[] items = await Pending.WhenAll(fetches);
         return answer with { Items = [.. items] };
+    }
+
+    private Pending<ulong> ReadRevisionAsync()
+    {
+#if MUTANTS
+        if (SkipsSequencer) return calls.NewestRevisionAsync(minimum: 1);
+#endif
+        return calls.NewestRevisionAsync();
     }
 
     private static KvRequest RequestFor(TxnRequest txn, HashRange owned) => new(KvOperation.EtcdTxn, default, EtcdParts.PartOf(txn, owned));

@@ -1,0 +1,95 @@
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Finds out by a linearizable read whether a contended transaction has lost, which means that one of its comparisons is false. If its
+/// failure branch writes nothing, that read is its answer. Losers then need no turn, locks or log entries, and end side by side.
+/// </summary>
+/// <remarks>
+/// The transaction takes effect at the read revision, which the sequencer has named after the call began. No attempt of it may be open, or
+/// may have been applied. Only the STEP thread may use this class.
+/// </remarks>
+internal sealed class LoserCheck
+{
+    /// <summary>A comparison may stay true however often its key is written. Such a transaction soon stops reading.</summary>
+    private const int MaxChecks = 4;
+
+    private readonly PlanCalls _calls;
+    private readonly KvCall _client;
+    private readonly ParsedWrite _write;
+    private int _checks;
+
+    private LoserCheck(PlanCalls calls, KvCall client, ParsedWrite write) => (_calls, _client, _write) = (calls, client, write);
+
+    public IEnumerable<EtcdRange> ComparedKeys => _write.Etcd is { } etcd
+        ? etcd.Compare.Select(static compare => EtcdRange.Of(compare.Key, compare.RangeEnd))
+        : _write.Txn!.Compare.Select(static compare => compare.Keys);
+
+    public bool MayRun
+    {
+        get
+        {
+            bool mayBeApplied = _client.Certainty.MayBeApplied;
+
+            // Only the shards can tell whether a reached quota refuses the write.
+            bool isLimited = _calls.Host.Router.Writes.Quotas.LimitedPartOf(_client.Request) is not null;
+#if MUTANTS
+            mayBeApplied &= !Mutants.On(Mutant.AppliedTransactionLosesByRead);
+            isLimited &= !Mutants.On(Mutant.LoserPassesQuota);
+#endif
+            return _checks < MaxChecks && !mayBeApplied && !isLimited && !_calls.MustStop;
+        }
+    }
+
+    /// <summary>Returns null for a write that a read can never answer.</summary>
+    public static LoserCheck? For(PlanCalls calls, ParsedWrite write)
+    {
+        bool hasComparisons = write.Etcd is { Compare.Count: > 0 } || write.Txn is { Compare.Length: > 0 };
+        if (!hasComparisons || calls.Client is not { } client) return null;
+        bool writesOnFailure = write.Etcd is { } etcd
+            ? EtcdTxn.HasWrites(new TxnRequest { Failure = { etcd.Failure } })
+            : write.Txn!.Else.Any(static operation => operation.IsWrite);
+
+        // The home shard must record the outcome under an idempotency key, and a broken fence outranks a false comparison.
+        (bool hasKey, bool hasFence) = (!write.Request.IdempotencyKey.IsEmpty, write.Request.Fence is not null);
+#if MUTANTS
+        writesOnFailure &= !Mutants.On(Mutant.LoserSkipsItsWrites);
+        hasKey &= !Mutants.On(Mutant.KeyedTransactionLosesByRead);
+        hasFence &= !Mutants.On(Mutant.FencedTransactionLosesByRead);
+#endif
+        return writesOnFailure || hasKey || hasFence ? null : new LoserCheck(calls, client, write);
+    }
+
+    /// <summary>Returns the client's answer, or null if the transaction must go on to a two-phase commit.</summary>
+    public async Pending<KvResponse?> RunAsync()
+    {
+        _checks++;
+        ReadAdmission reads = _calls.Host.Reads;
+        _client.WaitsFor = WaitReason.Admission;
+        if (!reads.TryEnter(_client) && !await reads.WaitAsync(_client)) return null;
+        KvResponse answer = await _calls.WithMemoryAsync(ReadAsync);
+        reads.Leave(_client);
+
+        // The two-phase commit decides on all other errors and on large answers, so that the limits stay the same.
+        if (answer.Error == ErrorCode.Overloaded) return answer;
+        bool isFinal = answer.Error is null && ShardRefusal.OfAnswer(answer.ValueBytes, _calls.Host.Limits) is null;
+#if MUTANTS
+        if (Mutants.On(Mutant.WinnerAnsweredByRead) && isFinal) return answer;
+#endif
+        return isFinal && !answer.Succeeded ? answer : null;
+    }
+
+    /// <summary>Runs the transaction without its success branch.</summary>
+    private Pending<KvResponse> ReadAsync()
+    {
+        TxnReader reader = new(_calls, _client.Request);
+#if MUTANTS
+        if (Mutants.On(Mutant.LoserReadsKnownRevision)) reader.SkipsSequencer = true;
+#endif
+        return _write.Etcd is { } etcd
+            ? reader.ReadAsync(new TxnRequest { Compare = { etcd.Compare }, Failure = { etcd.Failure } })
+            : reader.ReadAsync(_write.Txn! with { Then = [] });
+    }
+}
