@@ -316,6 +316,9 @@ tests:
       - { series: 'raftkv_cluster_shards{job="raftkv",instance="n1"}', values: 1x72 }
       - { series: 'raftkv_store_size_bytes{job="raftkv-well",instance="n1"}', values: 8589934592x72 }
       - { series: 'raftkv_cluster_shards{job="raftkv-well",instance="n1"}', values: 2x72 }
+      - { series: 'raftkv_store_size_bytes{job="raftkv-auto",instance="n1"}', values: 8589934592x72 }
+      - { series: 'raftkv_cluster_shards{job="raftkv-auto",instance="n1"}', values: 1x72 }
+      - { series: 'raftkv_cluster_auto_split{job="raftkv-auto",instance="n1"}', values: 1x72 }
     alert_rule_test:
       - { alertname: OnlyShardIsLarge, eval_time: 59m, exp_alerts: [] }
       - alertname: OnlyShardIsLarge

@@ -159,7 +159,9 @@ groups:
           description: "A node is slow or down. `shardctl node list` shows which one."
           runbook: docs/operating/monitoring.md#why-is-it-slow
       - alert: OnlyShardIsLarge
-        expr: max by (job) (raftkv_store_size_bytes) >= 8589934592 and max by (job) (raftkv_cluster_shards) == 1
+        expr: >-
+          max by (job) (raftkv_store_size_bytes) >= 8589934592 and max by (job) (raftkv_cluster_shards) == 1
+          unless max by (job) (raftkv_cluster_auto_split) == 1
         for: 1h
         labels: { severity: ticket }
         annotations:

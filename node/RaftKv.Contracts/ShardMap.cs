@@ -54,6 +54,9 @@ public sealed class ShardMap
     /// </summary>
     public RevisionScope? Revisions { get; init; }
 
+    /// <summary>Whether the cluster was bootstrapped with <c>--initial-shards auto</c>.</summary>
+    public bool IsFirstSplitAutomatic { get; init; }
+
     /// <summary>The cluster was founded by a restore. Its id is random, and says nothing of token and names.</summary>
     public bool IsRestored { get; init; }
 

@@ -16,7 +16,7 @@ namespace RaftKv.Contracts;
 /// </code>
 /// A cluster with lease reads also has, as the last member, "leaseElectionMicros": the election timeout that they rely on; one that lacks
 /// it was made with 500000. A cluster that began at another revision than 0 has "firstRevision" after that, and
-/// "revisions" and "restored" may follow last. Every byte is part of the format,
+/// "revisions", "restored" and "automaticFirstSplit" may follow last. Every byte is part of the format,
 /// because the digest is taken over them: see the golden file in the tests. Reading is strict: a member that is missing,
 /// unknown or given twice is an error, for a map half understood would route wrongly.
 /// </summary>
@@ -30,6 +30,7 @@ internal static class ShardMapFile
         {
             Revisions = map.Revisions is { } scope ? RevisionScopes.WordOf(scope) : null,
             Restored = map.IsRestored,
+            AutomaticFirstSplit = map.IsFirstSplitAutomatic,
         };
         return [.. JsonSerializer.SerializeToUtf8Bytes(dto, ShardMapJsonContext.Default.ShardMapDto), (byte)'\n'];
     }
@@ -47,6 +48,7 @@ internal static class ShardMapFile
                 FirstRevision = dto.FirstRevision,
                 Revisions = Scope(dto.Revisions),
                 IsRestored = dto.Restored,
+                IsFirstSplitAutomatic = dto.AutomaticFirstSplit,
             };
         }
         catch (Exception e) when (e is JsonException or FormatException or ArgumentException)
@@ -97,7 +99,8 @@ internal static class ShardMapFile
 internal sealed record ShardMapDto(int FormatVersion, bool LeaseReads, ShardDto[] Shards, [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] long? LeaseElectionMicros = null,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] ulong FirstRevision = 0,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Revisions = null,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Restored = false);
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Restored = false,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool AutomaticFirstSplit = false);
 
 internal sealed record ShardDto(ulong Id, string Start, string End, ulong Version, ulong ConfVersion, ReplicaDto[] Replicas);
 

@@ -121,4 +121,7 @@ public static class Feature
     /// operator's choice of replicas.
     /// </summary>
     public static Release Growth => V1_5;
+
+    /// <summary>An operator may let a cluster's only shard split by itself.</summary>
+    public static Release AutomaticFirstSplit => V1_6;
 }

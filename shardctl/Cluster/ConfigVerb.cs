@@ -23,6 +23,9 @@ internal static class ConfigVerb
             (request, value) => request with { MaxShardBytes = value }),
         new("split-load", "a shard with more requests a second is split", "a whole number",
             config => $"{config.SplitLoad}", Count, (request, value) => request with { SplitLoad = value }),
+        new("first-split", "auto: a cluster's only shard splits by itself too", "auto or manual",
+            config => config.FirstSplit ?? "manual", text => Controller.FirstSplits.TryParse(text) is { } isAuto ? isAuto ? 1 : 0 : null,
+            (request, value) => request with { FirstSplit = Controller.FirstSplits.WordOf(value != 0) }),
         new("down-after", "a node that is silent for so long is replaced", $"{Duration} such as 90s or 5m",
             config => Quantity.Millis.Format(config.DownAfterMillis), Quantity.MillisWithMinutes.TryParse,
             (request, value) => request with { DownAfterMillis = value }),
@@ -57,9 +60,9 @@ internal static class ConfigVerb
         Argument<string?> name = new("name") { Description = "Print only this setting's value.", Arity = ArgumentArity.ZeroOrOne };
         Argument<string[]> pairs = new(Pairs)
         {
-            Description = "Settings such as 'replicas=3|all', 'max-shard-size=1GiB', 'split-load=20000', 'down-after=5m', "
-                + "'balance=on|off', 'leaders=gather|spread', 'history=10m|until-compact', 'history-revisions=10000', 'history-size=1GiB', "
-                + "'max-entry-size=256MiB' or 'revisions=cluster|shard'.",
+            Description = "Settings such as 'replicas=3|all', 'max-shard-size=1GiB', 'split-load=20000', 'first-split=auto|manual', "
+                + "'down-after=5m', 'balance=on|off', 'leaders=gather|spread', 'history=10m|until-compact', 'history-revisions=10000', "
+                + "'history-size=1GiB', 'max-entry-size=256MiB' or 'revisions=cluster|shard'.",
             Arity = ArgumentArity.OneOrMore,
         };
         Option<bool> confirm =

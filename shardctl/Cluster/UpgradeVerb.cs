@@ -64,8 +64,7 @@ internal static class UpgradeVerb
         }
     }
 
-    /// <summary>Returns the first release with the data formats of this one. Release 1.6 has those of 1.5.</summary>
-    private static Version FormatsOf(string? named) => !Version.TryParse(named, out Version? release) ? new(0, 0)
-        : release is { Major: 1, Minor: 6 } ? new(1, 5)
-        : new(release.Major, release.Minor);
+    /// <summary>A patch release has the data formats of its minor release.</summary>
+    private static Version FormatsOf(string? named) =>
+        Version.TryParse(named, out Version? release) ? new(release.Major, release.Minor) : new(0, 0);
 }

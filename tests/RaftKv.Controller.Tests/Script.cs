@@ -62,8 +62,9 @@ internal sealed class Script
             case ["revive", var node]: Cluster.Nodes[Id(node)].SilentSince = null; break;
             case ["room", var node, var size]: Cluster.Nodes[Id(node)].RoomBytes = long.Parse(size) * Limits.Mebi; break;
             case ["damage", var shard, var node, var age]: Damage(Cluster.Shards[Group(shard)].Record, Id(node), long.Parse(age)); break;
-            case ["release", "1.4"]: Cluster.State = Cluster.State with { Version = Feature.Gathering.Version }; break;
-            case ["release", "1.5"]: Cluster.State = Cluster.State with { Version = Feature.LargeShards.Version }; break;
+            case ["release", "1.4"]: Cluster.State = Cluster.State with { Version = Releases.V1_4.Version }; break;
+            case ["release", "1.5"]: Cluster.State = Cluster.State with { Version = Releases.V1_5.Version }; break;
+            case ["release", "1.6"]: Cluster.State = Cluster.State with { Version = Releases.V1_6.Version }; break;
             case ["sequence"]: Cluster.State = Cluster.State with { Since = 0 }; break;
             case ["quorum-micros", var node, var micros]: Cluster.Nodes[Id(node)].QuorumMicros = long.Parse(micros); break;
             case ["neighbour-micros", var node, var micros]: Cluster.Nodes[Id(node)].NeighbourMicros = long.Parse(micros); break;

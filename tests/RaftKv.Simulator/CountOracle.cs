@@ -19,7 +19,7 @@ internal static class CountOracle
                 Check(node, machine, (machine.Meta.CompactRevision + machine.Meta.Revision) / 2);
                 Check(node, machine, machine.Meta.Revision);
                 machine.Flush();
-                if (node.Protocol == Releases.Newest.Protocol) machine.SaveCounts();
+                if (node.Protocol >= Releases.V1_5.Protocol) machine.SaveCounts();
             }
             catch (StoreDamagedException)
             {

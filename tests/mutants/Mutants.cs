@@ -1348,6 +1348,18 @@ public enum Mutant
 
     /// <summary>A read answers a loser that names the lease of another user.</summary>
     LoserUsesLeaseOfAnotherUser,
+
+    /// <summary>The only shard splits by itself although the cluster began with one shard on purpose, as with etcd's flags.</summary>
+    OnlyShardSplitsUnasked,
+
+    /// <summary>The only shard splits by itself with revisions=shard, which breaks calls that span the halves.</summary>
+    OnlyShardSplitsWithOwnRevisions,
+
+    /// <summary>A minute of load splits the only shard although every node has a replica of it.</summary>
+    OnlyShardSplitsByLoadOnFullCluster,
+
+    /// <summary>first-split is set while a node of an earlier release may be a member.</summary>
+    FirstSplitSetBeforeUpgrade,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

@@ -76,7 +76,8 @@ internal sealed class TestedCluster : IAsyncDisposable
 
             Nodes[own] = MakeNode(own, Addresses.Client(own), Addresses.Peer(own),
             [
-                "--initial-cluster", string.Join(',', members), "--initial-shards", $"{plan.Shards}", "--replicas", $"{Replicas}",
+                "--initial-cluster", string.Join(',', members), "--replicas", $"{Replicas}",
+                .. plan.HasAutomaticFirstSplit ? [] : (string[])["--initial-shards", $"{plan.Shards}"],
                 .. plan.ZoneOf(own) is { } zone ? ["--zone", zone] : (string[])[],
                 .. options.SelectMany(option => option.Split('=', 2)),
             ]);

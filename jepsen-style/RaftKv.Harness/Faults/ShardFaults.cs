@@ -1,3 +1,4 @@
+using System.Text;
 using RaftKv.Contracts.Admin;
 using RaftKv.Harness.Cluster;
 
@@ -31,7 +32,10 @@ internal abstract class ChangeFault(string name, FaultTrack track, string summar
     }
 }
 
-/// <summary>Cuts a shard in the middle. The busiest one is taken, so that clients have requests under way in it.</summary>
+/// <summary>
+/// Cuts a shard in the middle. The busiest one is taken, so that clients have requests under way in it. An only shard that may split by
+/// itself is made too large instead.
+/// </summary>
 internal sealed class SplitFault() : ChangeFault("split", FaultTrack.Split, "one of the busiest shards splits in the middle", leastNodes: 1)
 {
     /// <summary>The shard of one hot key would soon be too narrow for a cut.</summary>
@@ -41,7 +45,11 @@ internal sealed class SplitFault() : ChangeFault("split", FaultTrack.Split, "one
     protected override async Task<FaultBite> ChangeAsync(FaultScene scene, Steering steering)
     {
         long requests = 0;
-        OperationInfo split = await steering.EndOfAsync(await steering.AskAsync("a split to begin", async client =>
+        OperationInfo? automatic = null;
+        ClusterConfig config = await steering.AskAsync("the settings", client => client.GetConfigAsync());
+        if (config.FirstSplit == "auto" && await steering.ShardsAsync() is [var only])
+            (requests, automatic) = (RequestsOf(only), await OutgrowAsync(steering, config));
+        OperationInfo split = await steering.EndOfAsync(automatic ?? await steering.AskAsync("a split to begin", async client =>
         {
             ShardInfo shard = (await steering.ShardsAsync())
                 .MinBy(one => (one.Operation is not null, Math.Max(one.Version, MostCutsForLoad), -RequestsOf(one)))!;
@@ -50,8 +58,27 @@ internal sealed class SplitFault() : ChangeFault("split", FaultTrack.Split, "one
         }));
         await steering.WaitAsync($"a leader of shard {split.Child}", () => Task.FromResult(scene.Leaders.HasHadLeader(split.Child!.Value)));
         return FaultBite.Of(
-            $"shard {split.Child} off shard {split.Shard}", split.State == OperationStates.Done, ("new shards that had a leader", 1),
-            ("requests a second before", requests));
+            $"shard {split.Child} off shard {split.Shard}{(automatic is null ? "" : ", by itself")}", split.State == OperationStates.Done,
+            ("new shards that had a leader", 1), ("requests a second before", requests));
+    }
+
+    /// <summary>Writes more than a lowered size limit, and returns the split that the controller begins.</summary>
+    private static async Task<OperationInfo> OutgrowAsync(Steering steering, ClusterConfig config)
+    {
+        const int LimitBytes = 1 << 20, ValueBytes = 64 << 10;
+        await steering.AskAsync("a lower size limit", client => client.SetConfigAsync(new(MaxShardBytes: LimitBytes)));
+        for (int key = 0; key < 3 * LimitBytes / 2 / ValueBytes; key++)
+        {
+            await steering.WaitAsync("a put of ballast", async () =>
+                (await steering.Client.PutAsync(Encoding.UTF8.GetBytes($"ballast/{key}"), new byte[ValueBytes])).Error is null);
+        }
+
+        OperationInfo? split = null;
+        await steering.WaitAsync("the only shard to split by itself", async () =>
+            (split =
+                (await steering.Client.ListOperationsAsync()).Value?.Operations.FirstOrDefault(one => one.Kind == "split")) is not null);
+        await steering.AskAsync("the usual size limit", client => client.SetConfigAsync(new(MaxShardBytes: config.MaxShardBytes)));
+        return split!;
     }
 
     private static long RequestsOf(ShardInfo shard) => shard.ReadsPerSecond + shard.WritesPerSecond;

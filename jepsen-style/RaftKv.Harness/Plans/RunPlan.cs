@@ -28,6 +28,7 @@ internal sealed record RunPlan(
     public const string SharedRevisions = "cluster";
     public const string OwnRevisions = "shard";
     public const string NoFaults = "none";
+    public const string AutomaticShards = "--initial-shards=auto";
     public const int MaxNodes = 9;
     public const int MaxShards = 256;
     public const int MaxConcurrency = 1_000;
@@ -35,6 +36,9 @@ internal sealed record RunPlan(
     /// <summary>Whether all shards share one sequence of revisions, so that calls may span them.</summary>
     [JsonIgnore]
     public bool HasOneSequence => Revisions == SharedRevisions;
+
+    [JsonIgnore]
+    public bool HasAutomaticFirstSplit => NodeOptions.Contains(AutomaticShards);
 
     /// <summary>A plan for a cluster as new nodes make it.</summary>
     public static RunPlan Of(string workload) => new RunPlan(workload, Revisions: SharedRevisions).Complete();
@@ -58,6 +62,8 @@ internal sealed record RunPlan(
         Bounds.Check("rate", Rate, 1, 1_000_000);
         Bounds.Check("seconds (--time)", Seconds, 1, 7 * 24 * 3600);
         Bounds.Check("timeoutMillis (--timeout-ms)", TimeoutMillis, 10, 60_000);
+        if (HasAutomaticFirstSplit && (Shards != 1 || Nodes > 5 || !HasOneSequence))
+            throw new CommandException(ExitCode.Usage, $"{AutomaticShards} needs --shards 1, --revisions cluster and at most 5 nodes");
         if (FaultSeconds is { } each) Bounds.Check("faultSeconds (--fault-time)", each, 0.1, Seconds);
         return Revisions is SharedRevisions or OwnRevisions
             ? this

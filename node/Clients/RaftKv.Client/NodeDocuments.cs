@@ -114,6 +114,9 @@ public sealed record ClusterKnowledge(
 
     /// <summary>The upgrade that waits to be finalized, or null if no node holds one.</summary>
     public UpgradeHold? UpgradeHold { get; init; }
+
+    /// <summary>Whether the cluster has one shard, which may split by itself.</summary>
+    public bool OnlyShardSplits { get; init; }
 }
 
 /// <summary>Reports where a node is stuck in applying its log: the shard, the log index, and the duration so far.</summary>

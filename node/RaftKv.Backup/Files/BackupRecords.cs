@@ -20,11 +20,15 @@ namespace RaftKv.Backup;
 ///                | 7 history revisions | 8 history bytes | 9 the setting `revisions` + 1 (0: not set) | 10 the scope in force
 ///                | 11 lease reads | 12 lease election µs | 13 fence floor | 14 entry limit (0: the default)
 ///                | 15 unless all have their default: leaders u8 | list of <see cref="Quota"/> | all replicas u8, if it is set
+///                Field 1 also has the bit <see cref="AutomaticFirstSplitBit"/>.
 /// </code>
 /// </remarks>
 public static class BackupRecords
 {
     private const int VersionField = 2, LeaseField = 3, LeaseEndedField = 4, MarkField = 5, UsersField = 6, SettingsField = 7;
+
+    /// <summary>Releases up to 1.5 refuse a further field of the settings, but read only the lower half of the first.</summary>
+    private const long AutomaticFirstSplitBit = 1L << 32;
 
     /// <summary>Hot path.</summary>
     public static void Write(ByteWriter writer, in KeyRecord record)
@@ -148,7 +152,8 @@ public static class BackupRecords
         ClusterSettings set = cluster.Settings;
         long[] numbers =
         [
-            set.Replicas, set.MaxShardBytes, set.SplitLoad, set.DownAfterMillis, set.Balance ? 1 : 0, set.History?.Millis ?? 0,
+            set.Replicas + (set.IsFirstSplitAutomatic ? AutomaticFirstSplitBit : 0),
+            set.MaxShardBytes, set.SplitLoad, set.DownAfterMillis, set.Balance ? 1 : 0, set.History?.Millis ?? 0,
             set.History?.Revisions ?? 0, set.History?.Bytes ?? 0, (long?)set.Revisions + 1 ?? 0, (long)cluster.Revisions,
             cluster.LeaseReads ? 1 : 0, cluster.LeaseElectionMicros ?? 0, (long)cluster.FenceFloor,
             set.EntryLimit.Bytes == EntryLimit.MaxBytes ? 0 : set.EntryLimit.Bytes,
@@ -174,6 +179,7 @@ public static class BackupRecords
         ByteReader last = new(lastSettings);
         ClusterSettings settings = new((int)field[1])
         {
+            IsFirstSplitAutomatic = (field[1] & AutomaticFirstSplitBit) != 0,
             MaxShardBytes = (long)field[2],
             SplitLoad = (long)field[3],
             DownAfterMillis = (long)field[4],

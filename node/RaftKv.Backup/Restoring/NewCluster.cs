@@ -14,6 +14,9 @@ public sealed record NewCluster(ulong Id, IReadOnlyList<string> Names, int Shard
     /// <summary>The source has stopped at <see cref="Revision"/>: revisions, history and leases go on.</summary>
     public bool Continues { get; init; }
 
+    /// <summary>Whether the only shard may split by itself even if the source has not chosen that.</summary>
+    public bool IsFirstSplitAutomatic { get; init; }
+
     /// <summary>Throws <see cref="ArgumentException"/> for names or counts that make no cluster.</summary>
     public ShardMap MapFor(SourceCluster source) =>
         new(ShardMap.Initial(Names, Shards, Replicas).Shards, source.LeaseReads, source.LeaseElectionMicros)
@@ -21,6 +24,7 @@ public sealed record NewCluster(ulong Id, IReadOnlyList<string> Names, int Shard
             FirstRevision = 1,
             Revisions = source.Revisions,
             IsRestored = true,
+            IsFirstSplitAutomatic = IsFirstSplitAutomatic,
         };
 
     /// <summary>It has the number 1, so it is newer than what nodes make of the map alone.</summary>
@@ -40,6 +44,7 @@ public sealed record NewCluster(ulong Id, IReadOnlyList<string> Names, int Shard
                 Replicas = Replicas,
                 AllReplicas = Replicas >= chosen ? settings.AllReplicas : null,
                 ReplicasBeforeRemoval = 0,
+                IsFirstSplitAutomatic = IsFirstSplitAutomatic || settings.IsFirstSplitAutomatic,
                 Revisions = source.Cluster.Revisions,
                 History = settings.History is { } rule ? rule with { Number = Number } : null,
                 EntryLimit = settings.EntryLimit with { Number = settings.EntryLimit.Bytes == Kv.EntryLimit.MaxBytes ? 0 : Number },

@@ -98,6 +98,13 @@ public sealed record ClusterConfig(int Replicas, long MaxShardBytes, long SplitL
 
     /// <summary><c>cluster</c> if all shards share one sequence of revisions, or else <c>shard</c>. Nodes before release 1.2 do not say.</summary>
     public string? Revisions { get; init; }
+
+    /// <summary>
+    /// <c>auto</c> if the cluster's only shard may split by itself, or else <c>manual</c>. Until the upgrade to 1.6 is final, null stands
+    /// for <c>manual</c>, so that a program can write the settings back.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? FirstSplit { get; init; }
 }
 
 /// <summary>One change of the cluster.</summary>

@@ -51,6 +51,9 @@ public sealed record ConfigRequest(
     /// <summary><c>cluster</c> or <c>shard</c>.</summary>
     public string? Revisions { get; init; }
 
+    /// <summary><c>auto</c> lets the cluster's only shard split by itself, and <c>manual</c> does not. It needs release 1.6.</summary>
+    public string? FirstSplit { get; init; }
+
     /// <summary>Let several shards share one sequence of revisions, which cannot be undone.</summary>
     public bool Confirm { get; init; }
 }

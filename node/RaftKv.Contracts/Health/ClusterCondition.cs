@@ -14,6 +14,9 @@ public sealed record ClusterCondition(
     /// <summary>This is null unless a node holds an upgrade.</summary>
     public UpgradeHold? UpgradeHold { get; init; }
 
+    /// <summary>Whether the cluster has one shard, which may split by itself.</summary>
+    public bool OnlyShardSplits { get; init; }
+
     /// <summary>For people: why endpoints have not answered.</summary>
     public IReadOnlyList<string> Failures { get; init; } = [];
 

@@ -265,7 +265,7 @@ public sealed class Diagnosis(ClusterCondition cluster)
 
     private IEnumerable<Finding> LargeOnlyShard()
     {
-        if (cluster.Shards is not [{ DataBytes: >= LargeOnlyShardBytes and var bytes } only]) yield break;
+        if (cluster.OnlyShardSplits || cluster.Shards is not [{ DataBytes: >= LargeOnlyShardBytes and var bytes } only]) yield break;
         string advice = $"'shardctl shard split {only.Id}' says what a split would change";
         yield return new(FindingKind.LargeShard, $"the only shard holds {Amounts.Size(bytes)}, and never splits by itself", advice);
     }

@@ -139,7 +139,7 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
         "Finalize it, or go back.");
     public static readonly FindingKind LargeShard = Warning(
         "large-only-shard", "shards.md#a-cluster-of-one-shard",
-        "A single-shard cluster has reached 8 GiB.",
+        "A single-shard cluster that does not split by itself has reached 8 GiB.",
         "Consider a split.");
     public static readonly FindingKind Certificate = Warning(
         "certificate", "tls.md#renew",

@@ -59,7 +59,7 @@ internal sealed class ShardSizes(GroupWorker worker)
         long limit = state.Settings.MaxShardBytes;
         long written = (long)machine.CommittedBytes - known.Counted.WrittenBytes;
         long maxLiveBytes = Math.Min(known.Counted.LiveBytes + written, (long)machine.CommittedBytes - known.GoneBytes);
-        if (_counting is null && !state.HasOneShard && maxLiveBytes > limit && written > limit / WrittenShare)
+        if (_counting is null && state.SplitsByItself && maxLiveBytes > limit && written > limit / WrittenShare)
             _counting = new(worker, report.Id, known, new(machine.Members.Range, UncountedBytes(state)), (long)machine.CommittedBytes);
         return report with { Bytes = known.Bytes, LiveBytes = known.Counted.LiveBytes, MiddleHash = known.Counted.Middle };
     }

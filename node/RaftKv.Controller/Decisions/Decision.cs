@@ -5,7 +5,7 @@ namespace RaftKv.Controller;
 /// <summary>What a command would change, and its answer once that is committed. Pure, so a dry run is the same decision, unproposed.</summary>
 public sealed partial class Decision
 {
-    private const string WithOneSequence =
+    internal const string WithOneSequence =
         "all shards share one sequence of revisions: calls may span them, revisions have gaps, and writes need the controller's leader";
 
     private readonly ClusterView _view;
@@ -215,7 +215,10 @@ public sealed partial class Decision
             bool isAll = (setting, value) == (Setting.Replicas, ClusterSettings.EveryNode);
             if ((value < min || value > max) && (setting, value) != (Setting.HistoryMillis, 0) && !isAll)
                 return new(ErrorCode.BadArgument, $"{name} is {value}{unit}, and must be {min} to {max}{unit}");
-            if (State.Version < ClusterSettings.VersionOf(setting))
+
+            // A cluster that was bootstrapped or restored with this setting has it before it has the version.
+            bool isStored = setting == Setting.FirstSplit && State.Settings.IsFirstSplitAutomatic;
+            if (State.Version < ClusterSettings.VersionOf(setting) && !isStored)
                 return CommandResult.TooEarly(State, $"not every node is known to run a release with the setting {name}");
             if (isAll && !State.CanStoreAllReplicas())
                 return CommandResult.TooEarly(State, "replicas=all can be set once the upgrade to 1.5 is final");
@@ -229,6 +232,10 @@ public sealed partial class Decision
                 settings = settings with { AllReplicas = isAll };
             settings = settings.With(setting, isAll ? Math.Max(settings.Replicas, Math.Min(State.ActiveNodes, max)) : value);
         }
+
+        // No operator will confirm the split, which is when a cluster of release 1.1 otherwise chooses.
+        if (settings is { IsFirstSplitAutomatic: true, Revisions: null } && State.HasOneShard)
+            settings = settings with { Revisions = State.Revisions };
 
         int active = State.ActiveNodes;
         if (settings.Replicas > Math.Max(active, State.Settings.Replicas))
@@ -260,6 +267,7 @@ public sealed partial class Decision
         Setting.Balance => value == 0 ? "off" : "on",
         Setting.Revisions => RevisionScopes.WordOf((RevisionScope)value),
         Setting.Leaders => LeaderPolicies.WordOf((LeaderPolicy)value),
+        Setting.FirstSplit => FirstSplits.WordOf(value != 0),
         _ => $"{value}",
     };
 

@@ -61,7 +61,7 @@ public static class Risks
 
     private static string? OfSetting(ClusterState state, Setting setting, long value)
     {
-        string when = state.HasOneShard ? "after the first split by hand, " : "";
+        string when = state.SplitsByItself ? "" : "after the first split by hand, ";
         return (setting, value) switch
         {
             (Setting.Replicas, 1) when state.Members.Count() > 1 =>
@@ -70,6 +70,9 @@ public static class Risks
             (Setting.MaxShardBytes, < SmallShardBytes) => $"{when}every shard above {Size(value)} is split, and shards merge only by hand. "
                 + $"Each GiB of data makes {(Limits.Gibi + value - 1) / value} shards or more, and a node holds {BoardNode.MaxReplicas}",
             (Setting.SplitLoad, < LowSplitLoad) => $"{when}every shard above {value} requests/s is split, and shards merge only by hand",
+            (Setting.FirstSplit, 1) when !state.SplitsByItself => state.Revisions == RevisionScope.Cluster
+                ? $"the only shard may now split by itself, which cannot be undone. Afterwards {Decision.WithOneSequence}"
+                : "first-split=auto has no effect with revisions=shard",
             (Setting.HistoryMillis, 0) => "with history=until-compact old versions stay until a client compacts, or a disk is at its floor"
                 + (state.HasOneShard || state.Since is not null ? "" : ". No client can compact a cluster of several shards"),
             _ => null,

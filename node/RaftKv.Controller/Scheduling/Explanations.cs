@@ -31,7 +31,7 @@ public static partial class Explanations
     {
         IEnumerable<string> waiting =
             from shard in view.Shards.Values
-            where !view.State.HasOneShard && view.State.HasLargeShards() && !shard.Id.IsController
+            where view.State.SplitsByItself && view.State.HasLargeShards() && !shard.Id.IsController
             where shard.Report?.LiveBytes > view.State.Settings.MaxShardBytes || shard.HotMillis >= view.Pace.HotMillis
             let full = Splits.TooFullFor(view, shard)
             where full is not null && view.State.OpenOn(shard.Id) is null
@@ -103,10 +103,15 @@ public static partial class Explanations
 
     private static string Splitting(Board board, BoardShard shard)
     {
-        if (board.View.State.HasOneShard || Splits.IsOverLimit(board, shard))
+        if (!board.View.State.SplitsByItself || Splits.IsOverLimit(board, shard))
             return $"It is not split: {Splits.Judge(board, shard).Obstacle ?? "other changes come first"}.";
-        return $"It takes {Size(shard.Bytes)} and serves {shard.Load} requests/s. It splits above {Size(board.Settings.MaxShardBytes)} of "
-            + $"live data, or after {Time(board.View.Pace.HotMillis)} at {board.Settings.SplitLoad} requests/s.";
+        string limits = $"It takes {Size(shard.Bytes)} and serves {shard.Load} requests/s. It splits above "
+            + $"{Size(board.Settings.MaxShardBytes)} of live data";
+        string load = $"after {Time(board.View.Pace.HotMillis)} at {board.Settings.SplitLoad} requests/s";
+        if (!board.View.State.HasOneShard) return $"{limits}, or {load}.";
+        bool balances = board.Settings.Balance && board.View.State.HasLargeShards();
+        string size = balances ? $", or above {Size(Splits.LeastBytesForBalance(board.Settings))}" : "";
+        return $"{limits}. With more nodes than replicas, it also splits {load}{size}.";
     }
 
     private static List<string> Balancing(Board board, BoardShard shard)

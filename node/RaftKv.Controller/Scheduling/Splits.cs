@@ -34,7 +34,7 @@ internal static class Splits
         ClusterState state = board.View.State;
         if (!state.HasLargeShards() || board.Operations.Count > 0 || state.Open.Any(static open => open.IsOnShard)) return;
 
-        long leastBytes = Math.Max(ClusterSettings.InitialShardBytes, state.Settings.MaxShardBytes / 10);
+        long leastBytes = LeastBytesForBalance(state.Settings);
         IEnumerable<BoardShard> coarse =
             from node in board.Takers
             where node is { Replicas: <= FewReplicas, IsInFlux: false }
@@ -46,6 +46,9 @@ internal static class Splits
         // The leader knows the middle of the bytes only near the size limit. Hashes spread keys evenly, so that of the range will do.
         if (coarse.MaxBy(shard => shard.Bytes) is { } largest) board.Split(largest, largest.Record.MiddleCut(), OperationReason.Balance);
     }
+
+    public static long LeastBytesForBalance(ClusterSettings settings) =>
+        Math.Max(ClusterSettings.InitialShardBytes, settings.MaxShardBytes / 10);
 
     /// <summary>Returns a voter that has reported too little free space for the shard's split, or null.</summary>
     public static NodeStatus? TooFullFor(ClusterView view, ShardStatus shard) =>
@@ -61,6 +64,8 @@ internal static class Splits
         ulong middle = shard.Status.Report!.MiddleHash;
         if (IsLarge(board, shard) && shard.Record.CanCutAt(middle)) return new Cut(middle, OperationReason.Size);
         if (!IsHot(board, shard)) return No("nearly all of its bytes have one hash");
+        if (board.View.State.HasOneShard && !HasUnusedNode(board, shard))
+            return No("it is busy, but no node that could take a half is without a replica");
         if (LoadCut.Of(shard.Status) is not { } cut) return No("its load is that of one key, or none of its keys was sampled");
         if (!CanShareLoad(board, shard)) return No("no other node has room to lead one half");
         return new Cut(cut.At, cut.IsolatesHotKey ? OperationReason.HotKey : OperationReason.Load);
@@ -70,7 +75,12 @@ internal static class Splits
     /// <param name="isRequested">Whether an operator has asked for more shards.</param>
     public static string? Obstacle(Board board, BoardShard shard, bool isRequested = false)
     {
-        if (!isRequested && board.View.State.HasOneShard) return "a cluster's only shard is split only by an operator";
+        if (!isRequested && !board.View.State.SplitsByItself)
+        {
+            string reason = board.View.State.Revisions == RevisionScope.Shard ? "revisions=shard" : "first-split=manual";
+            return $"with {reason}, a cluster's only shard is split only by an operator";
+        }
+
         if (!isRequested && shard.IsFreshlyMerged && shard.LiveBytes / 2 <= board.Settings.MaxShardBytes)
             return $"an operator has merged it less than {Phrases.Time(board.PinMillis)} ago";
         if (shard.Unmet?.Lack == Lack.Turn) return "a move comes first";
@@ -96,6 +106,19 @@ internal static class Splits
             ? $"it needs {Phrases.Size(shard.Bytes)} of free space on {full.Name}, which can spare "
                 + Phrases.Size(Math.Max(0, full.RoomBytes))
             : null;
+    }
+
+    /// <summary>
+    /// The first split cannot be undone, and makes every write dearer. A minute's load justifies it only if it adds a node.
+    /// </summary>
+    private static bool HasUnusedNode(Board board, BoardShard only)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.OnlyShardSplitsByLoadOnFullCluster)) return true;
+#endif
+
+        // A node that has just joined, or that replaces a leaving one, may be about to get a replica of the whole shard.
+        return board.Takers.Length > board.Settings.Replicas && board.Takers.Any(node => !only.Record.IsOn(node.Id));
     }
 
     private static bool NeedsHalf(BoardShard shard, BoardNode from, BoardNode to) =>

@@ -26,6 +26,9 @@ public enum Setting : byte
 
     /// <summary>A <see cref="LeaderPolicy"/>.</summary>
     Leaders,
+
+    /// <summary>1 if the cluster's only shard may split by itself, and otherwise 0.</summary>
+    FirstSplit,
 }
 
 /// <param name="Replicas">How many voters each shard should have.</param>
@@ -72,6 +75,9 @@ public sealed record ClusterSettings(int Replicas)
     /// <summary>Null until an operator sets it: then shards keep what their limits say.</summary>
     public HistoryRule? History { get; init; }
 
+    /// <summary>See <see cref="ClusterState.SplitsByItself"/> for the rule in force.</summary>
+    public bool IsFirstSplitAutomatic { get; init; }
+
     public EntryLimit EntryLimit { get; init; } = EntryLimit.Default;
 
     public QuotaSet Quotas { get; init; } = QuotaSet.Empty;
@@ -93,6 +99,7 @@ public sealed record ClusterSettings(int Replicas)
         Setting.Revisions => ("revisions", 0, 1, ""),
         Setting.EntryBytes => ("max-entry-size", EntryLimit.MinBytes, EntryLimit.MaxBytes, " bytes"),
         Setting.Leaders => ("leaders", 0, 1, ""),
+        Setting.FirstSplit => ("first-split", 0, 1, ""),
         _ => throw new ArgumentOutOfRangeException(nameof(setting)),
     };
 
@@ -101,7 +108,9 @@ public sealed record ClusterSettings(int Replicas)
     {
 #if MUTANTS
         if (Mutants.On(Mutant.EntryLimitSetBeforeUpgrade) && setting == Setting.EntryBytes) return Feature.HistorySettings.Version;
+        if (Mutants.On(Mutant.FirstSplitSetBeforeUpgrade) && setting == Setting.FirstSplit) return Feature.HistorySettings.Version;
 #endif
+        if (setting == Setting.FirstSplit) return Feature.AutomaticFirstSplit.Version;
         if (setting == Setting.EntryBytes) return Feature.EntryLimit.Version;
         if (setting == Setting.Leaders) return Feature.Gathering.Version;
         return setting >= Setting.HistoryMillis ? Feature.HistorySettings.Version : Feature.Controller.Version;
@@ -130,6 +139,7 @@ public sealed record ClusterSettings(int Replicas)
         Setting.Revisions => this with { Revisions = (RevisionScope)value },
         Setting.EntryBytes => this with { EntryLimit = EntryLimit with { Bytes = value } },
         Setting.Leaders => this with { Leaders = (LeaderPolicy)value },
+        Setting.FirstSplit => this with { IsFirstSplitAutomatic = value != 0 },
         _ => throw new ArgumentOutOfRangeException(nameof(setting)),
     };
 }

@@ -90,8 +90,24 @@ public sealed record ClusterState(ClusterSettings Settings)
 
     public int ActiveNodes => Nodes.Values.Count(static node => node.State == NodeState.Active);
 
-    /// <summary>Such a cluster serves all of etcd's calls, so it never splits by itself.</summary>
     public bool HasOneShard => Shards.Count == 2;
+
+    /// <summary>
+    /// Whether the scheduler may begin splits. The first split gives revisions gaps for good, so it needs the operator's consent. With
+    /// <see cref="RevisionScope.Shard"/> it would also break calls that span the shards.
+    /// </summary>
+    public bool SplitsByItself
+    {
+        get
+        {
+            (bool hasConsent, bool keepsCalls) = (Settings.IsFirstSplitAutomatic, Settings.Revisions == RevisionScope.Cluster);
+#if MUTANTS
+            hasConsent |= Mutants.On(Mutant.OnlyShardSplitsUnasked);
+            keepsCalls |= Mutants.On(Mutant.OnlyShardSplitsWithOwnRevisions);
+#endif
+            return !HasOneShard || (hasConsent && keepsCalls);
+        }
+    }
 
     /// <summary>The number of shards that own keys.</summary>
     public int DataShards => Shards.Count - 1;
@@ -107,8 +123,10 @@ public sealed record ClusterState(ClusterSettings Settings)
             .. map.Shards.Select(shard => new ShardRecord(new(shard.Id), shard.Range, shard.Epoch, Kv.NodeBirth.ConfigurationOf(shard))),
         ];
 
-        // Only nodes that know the setting can found a cluster whose map has it.
-        ClusterState empty = new(new ClusterSettings(map.Shards[0].Replicas.Length) { Revisions = map.Revisions })
+        // Only nodes that know a setting can bootstrap a cluster whose map has it.
+        ClusterSettings settings =
+            new(map.Shards[0].Replicas.Length) { Revisions = map.Revisions, IsFirstSplitAutomatic = map.IsFirstSplitAutomatic };
+        ClusterState empty = new(settings)
         {
             Version = map.Revisions is null ? (byte)1 : Feature.Sequence.Version,
             Since = map is { Revisions: RevisionScope.Cluster, Shards.Length: > 1 } ? 0 : null,

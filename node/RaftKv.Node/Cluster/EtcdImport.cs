@@ -60,8 +60,10 @@ internal sealed partial class EtcdImport(NodeOptions options, BoundPorts ports, 
         foreach (string warning in source.Warnings) LeftOut(warning);
 
         // Every member gets a replica of every shard, so no shard has a quorum before a majority has finished its import.
-        NewCluster cluster = new(Id: 0, [.. founders.Select(one => one.Name)], options.InitialShards, founders.Length, source.Revision)
+        int shards = options.ShardsFor(founders.Length);
+        NewCluster cluster = new(Id: 0, [.. founders.Select(one => one.Name)], shards, founders.Length, source.Revision)
         {
+            IsFirstSplitAutomatic = options.IsFirstSplitAutomatic,
             Continues = data.IsFrozen,
         };
         fingerprint ^= cluster.MapFor(source.Cluster).Digest();

@@ -137,8 +137,15 @@ internal static class NodeBoot
                 $"{directory.Path} holds no node yet: the first start needs --initial-cluster with it, or --join");
         if (options.Replicas > names.Length)
             throw new OptionException($"--replicas: '{options.Replicas}' is not a number from 1 to {names.Length}");
-        ShardMap initial = ShardMap.Initial(names, options.InitialShards, options.Replicas ?? Math.Min(3, names.Length), options.LeaseReads, options.LeaseReads ? options.ScaledMicros(options.ElectionTimeoutMillis) : null);
-        ShardMap map = new(initial.Shards, initial.LeaseReads, initial.LeaseElectionMicros) { FirstRevision = 1, Revisions = options.Revisions };
+        ShardMap initial = ShardMap.Initial(
+            names, options.ShardsFor(names.Length), options.Replicas ?? Math.Min(3, names.Length), options.LeaseReads,
+            options.LeaseReads ? options.ScaledMicros(options.ElectionTimeoutMillis) : null);
+        ShardMap map = new(initial.Shards, initial.LeaseReads, initial.LeaseElectionMicros)
+        {
+            FirstRevision = 1,
+            Revisions = options.Revisions,
+            IsFirstSplitAutomatic = options.IsFirstSplitAutomatic,
+        };
         ulong diskId = directory.ReadFoundingDisk() ?? RandomId();
         DiskIdentity identity = new(ClusterIdOf(options.ClusterToken, names), IdOf(options.Name), diskId, options.Name, map.ToFile());
         FounderState own = new(identity.ClusterId, map.Digest(), IsEmpty: true, new Dictionary<string, ulong> { [options.Name] = diskId });

@@ -101,10 +101,16 @@ internal static class AdminCommands
             settings.Add((Setting.Leaders, (long)policy));
         }
 
+        if (config.FirstSplit is { } split)
+        {
+            bool isAutomatic = FirstSplits.TryParse(split) ?? throw Bad($"firstSplit '{Shown(split)}' is neither auto nor manual");
+            settings.Add((Setting.FirstSplit, isAutomatic ? 1 : 0));
+        }
+
         return settings.Count > 0
             ? new Command(CommandKind.Configure) { Settings = settings, IsConfirmed = config.Confirm }
             : throw Bad("the body names none of replicas, maxShardBytes, splitLoad, downAfterMillis, balance, historyMillis, historyRevisions, "
-                + "maxHistoryBytes, maxEntryBytes, revisions, leaders");
+                + "maxHistoryBytes, maxEntryBytes, revisions, leaders, firstSplit");
     }
 
     private static ulong Number(string text, string what) =>

@@ -140,7 +140,8 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
         if (layout.IsInhabited || options.Join is not null || options.InitialCluster is not { } members)
             return new StoreDirectories(layout.Shards).List().Select(store => store.Group).Distinct().Count(group => !group.IsController);
         string[] names = [.. members.Select(member => member.Name)];
-        return ShardMap.Initial(names, options.InitialShards, options.Replicas ?? Math.Min(3, names.Length)).Shards.Count(shard => shard.Replicas.Any(replica => replica.Node == options.Name));
+        ShardMap map = ShardMap.Initial(names, options.ShardsFor(names.Length), options.Replicas ?? Math.Min(3, names.Length));
+        return map.Shards.Count(shard => shard.Replicas.Any(replica => replica.Node == options.Name));
     }
 
     private static long RaiseLimit()

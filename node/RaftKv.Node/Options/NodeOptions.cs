@@ -23,6 +23,11 @@ internal sealed record ClusterMember(string Name, string Host, int Port)
 /// <summary>All options of a node, after they were checked. Null means that an option was not given.</summary>
 internal sealed record NodeOptions
 {
+    public const int MaxInitialShards = 4_096;
+
+    /// <summary>One shard uses only as many nodes as it has replicas, so a larger cluster would leave most of them idle.</summary>
+    public const int MaxMembersOfOneShard = 5;
+
     public required string Name { get; init; }
 
     /// <summary>The options as they were typed, by name. Some are secrets.</summary>
@@ -118,7 +123,13 @@ internal sealed record NodeOptions
     /// <summary>Empty: the node is a zone of its own.</summary>
     public string Zone { get; init; } = "";
 
+    /// <summary>See <see cref="ShardsFor"/> for the number that a bootstrap uses.</summary>
     public int InitialShards { get; init; } = 8;
+
+    /// <summary>Whether <c>--initial-shards</c> is <c>auto</c>.</summary>
+    public bool IsFirstSplitAutomatic { get; init; }
+
+    public int ShardsFor(int initialMembers) => IsFirstSplitAutomatic && initialMembers <= MaxMembersOfOneShard ? 1 : InitialShards;
 
     /// <summary>Null: three, or the number of nodes if there are fewer.</summary>
     public int? Replicas { get; init; }

@@ -96,7 +96,8 @@ internal static class OptionParser
             StopDelay = TimeSpan.FromMilliseconds(read.Number(OptionTable.StopDelay) ?? 0),
             StopNotifiesAllWatchers = read.IsTrue(OptionTable.StopNotifiesAllWatchers),
             Zone = CheckZone(read),
-            InitialShards = (int)(read.Number(OptionTable.InitialShards) ?? defaults.InitialShards),
+            InitialShards = CheckInitialShards(read) ?? defaults.InitialShards,
+            IsFirstSplitAutomatic = read.Text(OptionTable.InitialShards)?.Trim() == "auto",
             Revisions = CheckRevisions(read),
             ReplicatesEverywhere = read.Text(OptionTable.Replicas) == "all",
             HistoryMillis = CheckHistory(read, OptionTable.History),
@@ -137,6 +138,10 @@ internal static class OptionParser
         if (options.ReplicatesEverywhere) return options with { Replicas = everywhere };
         return options with { Replicas = (int?)read.Number(OptionTable.Replicas, 1, founders?.Count ?? int.MaxValue) };
     }
+
+    private static int? CheckInitialShards(OptionReader read) => read.Text(OptionTable.InitialShards)?.Trim() == "auto"
+        ? null
+        : (int?)read.Number(OptionTable.InitialShards, 1, NodeOptions.MaxInitialShards);
 
     private static Limits ReadLimits(OptionReader read) => Limits.Default with
     {

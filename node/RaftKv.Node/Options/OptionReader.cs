@@ -32,7 +32,8 @@ internal sealed class OptionReader(Dictionary<string, GivenOption> given)
             "BYTES" => (Quantity.Bytes.TryParse(text.Trim()), " bytes; it may have a unit, such as MiB or G"),
             "MS" => (Quantity.Millis.TryParseWhole(text.Trim(), unit: 1), $" whole milliseconds{units}"),
             "SECONDS" => (Quantity.Millis.TryParseWhole(text.Trim(), Quantity.Second), $" whole seconds{units}"),
-            _ => (long.TryParse(text.Trim(), NumberStyles.None, CultureInfo.InvariantCulture, out long count) ? count : default(long?), ""),
+            _ => (long.TryParse(text.Trim(), NumberStyles.None, CultureInfo.InvariantCulture, out long count) ? count : default(long?),
+                name.ValueName == "N|auto" ? ", or auto" : ""),
         };
         return read >= min && read <= max ? read : throw Wrong(name, $"'{text}' is not a number from {min} to {max}{hint}");
     }

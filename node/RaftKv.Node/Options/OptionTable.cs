@@ -177,8 +177,10 @@ internal static class OptionTable
     public static readonly OptionName Zone = new(
         "zone", "NAME", "a zone of its own", "the same characters as --name",
         "The node's failure domain, such as a rack. The replicas of a shard are spread across zones.");
-    public static readonly OptionName InitialShards = OptionName.Number(
-        "initial-shards", "N", 8, 1, 4096, "The number of shards in a new cluster. Used only at bootstrap.");
+    public static readonly OptionName InitialShards = new(
+        "initial-shards", "N|auto", "8", $"1 to {NodeOptions.MaxInitialShards}, or auto",
+        $"The number of shards in a new cluster. With auto, up to {NodeOptions.MaxMembersOfOneShard} initial members begin with one shard, "
+        + "which splits by itself, and more begin with the default. Used only at bootstrap.");
     public static readonly OptionName Replicas = new(
         "replicas", "N", "3, or the number of nodes if there are fewer", "1 to the number of nodes, or all",
         "The number of replicas per shard. A number is used only at bootstrap. With all, each start of a node raises the cluster's setting "

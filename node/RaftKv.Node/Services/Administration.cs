@@ -98,7 +98,7 @@ internal sealed class Administration(
         // A controller of an older release drops a command that it does not know, and would seem to be down.
         ulong? oldestRevision = null;
         if (command.Kind is CommandKind.Finalize or CommandKind.Merge or CommandKind.MergeDown or CommandKind.SplitUp
-            || command.Settings.Any(one => one is (Setting.EntryBytes or Setting.Leaders, _) or (_, ClusterSettings.EveryNode)))
+            || command.Settings.Any(one => one is ( >= Setting.EntryBytes, _) or (_, ClusterSettings.EveryNode)))
         {
             ClusterView before = await ViewAsync(caller);
             string[] outdated = await controller.OutdatedNodesAsync(command.Kind);

@@ -58,6 +58,9 @@ internal sealed record ClusterJson(
     /// <summary>It is left out unless a node holds an upgrade.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public UpgradeHold? UpgradeHold { get; init; }
+
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool OnlyShardSplits { get; init; }
 }
 
 /// <summary>Where APPLY stands still, and for how long.</summary>

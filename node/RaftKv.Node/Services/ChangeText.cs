@@ -46,6 +46,7 @@ internal static class ChangeText
         Setting.Balance => value == 0 ? "off" : "on",
         Setting.Revisions => RevisionScopes.WordOf((RevisionScope)value),
         Setting.Leaders => LeaderPolicies.WordOf((LeaderPolicy)value),
+        Setting.FirstSplit => FirstSplits.WordOf(value != 0),
         _ => $"{value}{ClusterSettings.Describe(setting).Unit}",
     };
 }

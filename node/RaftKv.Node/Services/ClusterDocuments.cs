@@ -60,6 +60,9 @@ internal static class ClusterDocuments
             MaxEntryBytes = settings.EntryLimit.Bytes,
             Leaders = LeaderPolicies.WordOf(settings.Leaders),
             Revisions = RevisionScopes.WordOf(view.State.Revisions),
+            FirstSplit = settings.IsFirstSplitAutomatic || view.State.Version >= MultiRaft.Feature.AutomaticFirstSplit.Version
+                ? FirstSplits.WordOf(settings.IsFirstSplitAutomatic)
+                : null,
         };
     }
 

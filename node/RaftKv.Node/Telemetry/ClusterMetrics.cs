@@ -17,6 +17,7 @@ internal sealed class ClusterMetrics(ControllerClient controller)
     {
         Gauges(meter, MetricTable.ClusterNodes, all => [Nodes(all.NodesUp, "up"), Nodes(all.NodesSuspect, "suspect"), Nodes(all.NodesDown, "down")]);
         Gauges(meter, MetricTable.ClusterShards, all => [new(all.Shards)]);
+        Gauges(meter, MetricTable.ClusterAutoSplit, _ => [new(controller.State.SplitsByItself ? 1 : 0)]);
         Gauges(meter, MetricTable.ClusterLeaderless, all => [new(all.LeaderlessShards)]);
         Gauges(meter, MetricTable.ClusterMissingVoters, all => [new(all.ShardsMissingVoters)]);
         Gauges(meter, MetricTable.ClusterDegraded, all => [new(all.DegradedShards)]);

@@ -254,6 +254,9 @@ internal static class MetricTable
     public static readonly MetricName ClusterShards = Gauge(
         "raftkv.cluster.shards", "{shard}", "Number of data shards",
         "Fast growth means that `max-shard-size` or `split-load` is too low. Shards do not merge by themselves.");
+    public static readonly MetricName ClusterAutoSplit = Gauge(
+        "raftkv.cluster.auto_split", "", "1 if shards split by themselves, otherwise 0",
+        "It is 0 only in a cluster of one shard. `shardctl why shard` names the setting.");
     public static readonly MetricName ClusterLeaderless = Gauge(
         "raftkv.cluster.shards.leaderless", "{shard}", "Shards without a known leader",
         "If this stays above 0 for longer than an election, some keys are unavailable. Run `shardctl why shard`.");
@@ -443,7 +446,7 @@ internal static class MetricTable
         new(
             "The cluster, on the controller's leader only",
             [ClusterNodes, ClusterShards, ClusterLeaderless, ClusterMissingVoters, ClusterDegraded, ClusterReplicas, ClusterOperations, ClusterLag, ClusterAlarms,
-                ClusterMismatched]),
+                ClusterMismatched, ClusterAutoSplit]),
         new("Clocks", [ClockOffset, FloorAhead]),
         new("Backups", [BackupAge, DestinationAge, DestinationBehind, DestinationGaps]),
         new("Quotas", [Quotas, QuotaUtilization]),

@@ -10,12 +10,13 @@ public sealed class HeldUpgradeTests
     [InlineData(3, "1.2", 2, "merges")]
     [InlineData(4, "1.3", 3, "one Raft term in etcd's API")]
     [InlineData(5, "1.4", 4, "expiry that uses fewer revisions")]
+    [InlineData(6, "1.5", 5, "the setting first-split")]
     public void A_hold_keeps_the_level_of_its_release_and_lists_all_later_features(byte version, string release, byte level, string first)
     {
         AgentNode node = HeldAt(version);
         var (heldAt, _, features) = Assert.IsType<UpgradeHold>(node.Agent.Hold);
         Assert.Equal((release, level, first), (heldAt, node.Host.Worker.FeatureLevelOf(AgentNode.Shard), features[0]));
-        Assert.Contains("expiry that uses fewer revisions", features);
+        Assert.Contains("the setting first-split", features);
     }
 
     [Fact]

@@ -37,7 +37,7 @@ public static class PlanChecks
     private static void CheckSplit(ClusterView view, ShardStatus shard, ulong at)
     {
         Invariant.Holds(shard.Record.CanCutAt(at));
-        Invariant.Holds(!view.State.HasOneShard || view.State.Open.Any(static open => open.Kind == OperationKind.SplitUp));
+        Invariant.Holds(view.State.SplitsByItself || view.State.Open.Any(static open => open.Kind == OperationKind.SplitUp));
         foreach (NodeStatus node in shard.Record.Voters.Select(voter => view.Nodes[voter.Node]))
             Invariant.Holds(!node.IsUp || node.Report!.RoomBytes > (view.State.HasLargeShards() ? shard.Bytes : 0));
     }

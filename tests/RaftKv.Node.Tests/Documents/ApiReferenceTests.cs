@@ -113,6 +113,7 @@ public sealed class ApiReferenceTests
             Setting.HistoryBytes => (Amount(Limits.Default.MaxHistoryBytes, unit), range),
             Setting.EntryBytes => ($"{Amount(max, unit)}, or less on small nodes", range),
             Setting.Leaders => (Code([LeaderPolicies.WordOf(defaults.Leaders)]), "`gather`, `spread`"),
+            Setting.FirstSplit => (AtBootstrap, "`auto`, `manual`"),
             Setting.Revisions => (AtBootstrap, Code(Enum.GetValues<RevisionScope>().Select(RevisionScopes.WordOf))),
             _ => throw new ArgumentOutOfRangeException(nameof(setting)),
         };

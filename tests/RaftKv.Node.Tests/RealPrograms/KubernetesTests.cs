@@ -60,17 +60,23 @@ public sealed class KubernetesTests : RealProgramTest
         await HasPodsAsync(api, 0); // The garbage collector's work.
     }
 
-    [Fact(Explicit = true)]
-    public async Task The_API_server_lists_nothing_again_when_a_shard_splits()
+    [Theory(Explicit = true)]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task The_API_server_lists_nothing_again_when_a_shard_splits(bool byItself)
     {
         ControlPlane kubernetes = new(Scenario);
-        var (store, tls) = await StartStoreAsync(onCompactKey: Permission.Types.Type.Read);
+        var (store, tls) = await StartStoreAsync(onCompactKey: Permission.Types.Type.Read, shards: byItself ? "auto" : null);
         using HttpClient api = await kubernetes.StartApiServerAsync(store.Urls, tls, compactEvery: "0");
         JsonNode counter = await api.JsonAsync($"POST {ConfigMaps}", """{"metadata":{"name":"counter"},"data":{"n":"0"}}""");
         Task<List<int>> watched = WatchAsync(api, (string)counter["metadata"]!["resourceVersion"]!);
         string[] before = await CacheFillsAsync(api);
 
-        await Task.WhenAll(CountToAsync(api, LastCount / 2), store.SplitAsync());
+        Task split = byItself ? store.OutgrowAsync() : store.SplitAsync();
+        await CountToAsync(api, LastCount / 2);
+        for (int map = 0; !split.IsCompleted; map++)
+            await api.JsonAsync($"POST {ConfigMaps}", $$"""{"metadata":{"name":"m{{map}}"},"data":{"text":"{{new string('x', 500)}}"} }""");
+        await split;
         await store.RestartAllAsync();
         await CountToAsync(api, LastCount);
         await Scenario.UntilAsync("the watch has come to the last count", () => Task.FromResult(watched.IsCompleted));
@@ -85,7 +91,7 @@ public sealed class KubernetesTests : RealProgramTest
     public async Task The_API_server_lists_nothing_again_when_eight_shards_merge_to_two_and_split_back()
     {
         ControlPlane kubernetes = new(Scenario);
-        var (store, tls) = await StartStoreAsync(onCompactKey: Permission.Types.Type.Read, shards: 8);
+        var (store, tls) = await StartStoreAsync(onCompactKey: Permission.Types.Type.Read, shards: "8");
         using HttpClient api = await kubernetes.StartApiServerAsync(store.Urls, tls, compactEvery: "0");
         JsonNode counter = await api.JsonAsync($"POST {ConfigMaps}", """{"metadata":{"name":"counter"},"data":{"n":"0"}}""");
         int last = int.MaxValue;
@@ -183,7 +189,7 @@ public sealed class KubernetesTests : RealProgramTest
         const string MergePatch = "application/merge-patch+json";
         if (Store.IsEtcd) return; // etcd has no quotas.
         ControlPlane kubernetes = new(Scenario);
-        var (store, tls) = await StartStoreAsync(onCompactKey: Permission.Types.Type.Read, shards: 8);
+        var (store, tls) = await StartStoreAsync(onCompactKey: Permission.Types.Type.Read, shards: "8");
         using HttpClient api = await kubernetes.StartApiServerAsync(store.Urls, tls, compactEvery: "0"), admin = store.AdminClient();
         kubernetes.StartControllerManager();
         await admin.JsonAsync("PUT /v1/quotas?prefix=/registry/events/", """{"maxBytes":2000000}""");
@@ -228,7 +234,7 @@ public sealed class KubernetesTests : RealProgramTest
         (await api.JsonAsync($"GET {ConfigMaps}?fieldSelector=metadata.name%3D{name}&resourceVersion=0"))["items"]!.AsArray().SingleOrDefault();
 
     /// <param name="onCompactKey">API servers agree on compactions through this key, and follow it also if they do not compact.</param>
-    private async Task<(Store Store, KubeadmFiles Tls)> StartStoreAsync(Permission.Types.Type onCompactKey, int? shards = null)
+    private async Task<(Store Store, KubeadmFiles Tls)> StartStoreAsync(Permission.Types.Type onCompactKey, string? shards = null)
     {
         KubeadmFiles tls = await KubeadmFiles.MakeAsync(Scenario);
         Store store = await Store.StartAsync(Scenario, tls, shards);

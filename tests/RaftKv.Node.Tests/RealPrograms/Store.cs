@@ -36,7 +36,7 @@ internal sealed class Store
 
     /// <param name="tls">Of the client ports. Null: they speak plain text.</param>
     /// <param name="shards">For a scenario that needs this many, whatever <c>SHARDS</c> says.</param>
-    public static async Task<Store> StartAsync(Scenario scenario, KubeadmFiles? tls = null, int? shards = null)
+    public static async Task<Store> StartAsync(Scenario scenario, KubeadmFiles? tls = null, string? shards = null)
     {
         Member[] all = [.. Enumerable.Range(1, 3).Select(i => new Member($"n{i}", FreePorts.Next(), FreePorts.Next()))];
         Store store = new(scenario, [.. all.Select(member => (scenario.Start(member.Name, CommandOf(member)), member.ClientPort))], tls);
@@ -44,7 +44,7 @@ internal sealed class Store
         return store;
 
         string[] CommandOf(Member member) =>
-            IsEtcd ? EtcdCommand(member, all, tls) : RaftKvCommand(member, all, tls, shards is null ? Shards : $"{shards}");
+            IsEtcd ? EtcdCommand(member, all, tls) : RaftKvCommand(member, all, tls, shards ?? Shards);
     }
 
     /// <summary>The right to read and write the keys below <c>folder/</c>.</summary>
@@ -91,6 +91,15 @@ internal sealed class Store
 
     /// <summary>Splits shard 1, which may be the only one. etcd has nothing to split, and shows what a program does without it.</summary>
     public Task SplitAsync() => IsEtcd ? Task.CompletedTask : SplitAsync(shard: 1);
+
+    /// <summary>Lowers the size limit, and waits until the only shard has split by itself. Somebody must write meanwhile.</summary>
+    public async Task OutgrowAsync()
+    {
+        if (IsEtcd) return;
+        Assert.Single(await ShardIdsAsync());
+        await OperateAsync("the size limit is lower", "PATCH /v1/admin/config", """{"maxShardBytes":524288}""");
+        await _scenario.UntilAsync("the only shard has split", async () => (await ShardIdsAsync()).Length > 1);
+    }
 
     /// <summary>Merges the shards down to this number, and then splits each of them until there are as many as before.</summary>
     public async Task MergeAndSplitAgainAsync(int downTo)

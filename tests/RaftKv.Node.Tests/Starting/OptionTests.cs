@@ -29,6 +29,13 @@ public sealed class OptionTests : IDisposable
         Assert.Equal(["n1=127.0.0.1:2380", "n2=host-2:2390", "n3=[::1]:2400"], options.InitialCluster!.Select(member => member.ToString()));
     }
 
+    [Theory]
+    [InlineData("auto", 5, 1)]
+    [InlineData("auto", 6, 8)]
+    [InlineData("3", 5, 3)]
+    public void With_auto_only_a_small_cluster_begins_with_one_shard(string option, int members, int shards) =>
+        Assert.Equal(shards, Parse([.. s_least, "--initial-shards", option])!.ShardsFor(members));
+
     [Fact]
     public void A_flag_beats_a_variable_which_beats_the_file()
     {
@@ -206,6 +213,7 @@ public sealed class OptionTests : IDisposable
     [InlineData("--initial-cluster", "n1=h:0", "'n1=h:0' is not NAME=HOST:PORT")]
     [InlineData("--replicas", "4", "'4' is not a number from 1 to 3")]
     [InlineData("--initial-shards", "0", "--initial-shards: '0'")]
+    [InlineData("--initial-shards", "automatic", "1 to 4096, or auto")]
     [InlineData("--max-value-bytes", "16777217", "16777216")]
     [InlineData("--min-free-disk-bytes", "-1", "'-1' is not a number from 0 to")]
     [InlineData("--min-free-disk-percent", "100", "'100' is not a number from 0 to 99")]

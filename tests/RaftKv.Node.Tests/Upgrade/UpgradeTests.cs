@@ -171,19 +171,16 @@ public sealed class UpgradeTests
         await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(cluster.Nodes, hasRelease11: false, compacts: false);
         WriteLoad load = new(cluster.Nodes, clients: 2);
 
-        // Between releases of one level nothing is held, and finalizing must not close the way back.
-        bool isHeld = oldLevel < Releases.Newest.Level;
         await RestartAsync(n1, NodeUnderTest.Program);
         RawResponse early = await n1.AskAsync("POST /v1/admin/upgrade/finalize", "{}");
-        if (isHeld) Assert.Contains("not known to run the new release: n", early.Text, StringComparison.Ordinal);
-        if (isHeld) Assert.EndsWith("upgrade all nodes first\nexit 5", await MergeTests.TypeAsync(cluster.Nodes[1], "upgrade finalize"));
+        Assert.Contains("not known to run the new release: n", early.Text, StringComparison.Ordinal);
+        Assert.EndsWith("upgrade all nodes first\nexit 5", await MergeTests.TypeAsync(cluster.Nodes[1], "upgrade finalize"));
         foreach (NodeUnderTest node in cluster.Nodes[1..]) await RestartAsync(node, NodeUnderTest.Program);
         await ShardctlAsync(n1, "shard", "split", "1", "--wait");
         await ShardctlAsync(n1, "backup", "save", backups);
         await traffic.MoreAsync(2 * SnapshotEntries);
         string status = await ShardctlAsync(n1, "status");
-        if (isHeld) Assert.Contains($"the upgrade is held by n1, n2, n3, so nodes can go back to {name}", status, StringComparison.Ordinal);
-        else Assert.DoesNotContain("held", status, StringComparison.Ordinal);
+        Assert.Contains($"the upgrade is held by n1, n2, n3, so nodes can go back to {name}", status, StringComparison.Ordinal);
 
         if (goesBack)
         {

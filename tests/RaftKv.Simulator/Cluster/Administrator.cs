@@ -18,7 +18,8 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
     private ClusterState State => cluster.Newest;
 
     /// <summary>The first split of a cluster that is not upgraded yet would leave each shard counting by itself.</summary>
-    private bool WouldPartUntagged => world.Options.HasSequence && State.HasOneShard && State.Version < Feature.Sequence.Version;
+    private bool MustNotSplit => world.Options.HasSequence && State.HasOneShard
+        && (State.Version < Feature.Sequence.Version || world.Options.HasAutomaticFirstSplit);
 
     public void Start()
     {
@@ -72,9 +73,12 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
     {
         if (world.Options.SpreadsLeaders && State.Version >= Feature.Gathering.Version && (State.GathersLeaders || random.Chance(50_000)))
             return new Command(CommandKind.Configure) { Settings = [(Setting.Leaders, (long)OtherPolicy)] };
+        if (world.Options.HasAutomaticFirstSplit && State.HasOneShard && random.Chance(700_000))
+            return new Command(CommandKind.Configure) { Settings = [(Setting.FirstSplit, 1), (Setting.MaxShardBytes, 4 * Limits.Kibi)] };
         ShardRecord shard = Any([.. State.Shards.Values])!;
-        if (world.Options.HasSequence && State.Since is null && random.Chance(300_000)) return Adopt() ?? (WouldPartUntagged ? null : Split(shard));
-        if (world.Options.MergesOften && random.Chance(700_000) && !WouldPartUntagged)
+        if (world.Options.HasSequence && State.Since is null && random.Chance(300_000))
+            return Adopt() ?? (MustNotSplit ? null : Split(shard));
+        if (world.Options.MergesOften && random.Chance(700_000) && !MustNotSplit)
             return random.Below(MaxShards) + 2 > State.DataShards ? Split(shard) : Merge(shard);
         return random.Below(20) switch
         {
@@ -86,8 +90,8 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
                 To = Any([.. State.Members.Where(node => !shard.IsOn(node.Id))])?.Name ?? "nobody",
             },
             9 when world.Options.Seed % 4 == 1 && State.Version >= Feature.Growth.Version && State.Shards.Count < MaxShards
-                && !WouldPartUntagged => new Command(CommandKind.SplitUp) { ShardCount = State.DataShards + 2, IsConfirmed = true },
-            < 10 when State.Shards.Count <= MaxShards && !WouldPartUntagged => Split(shard),
+                && !MustNotSplit => new Command(CommandKind.SplitUp) { ShardCount = State.DataShards + 2, IsConfirmed = true },
+            < 10 when State.Shards.Count <= MaxShards && !MustNotSplit => Split(shard),
             10 when world.Options.ChangesMembers && world.Options.Seed % 4 == 1 && State.Version >= Feature.Growth.Version =>
                 new Command(CommandKind.Configure) { Settings = [(Setting.Replicas, world.Options.Replicas)] },
             _ when world.Options.ChangesMembers => null,

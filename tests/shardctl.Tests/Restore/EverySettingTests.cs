@@ -18,6 +18,7 @@ public sealed class EverySettingTests
         [Setting.Revisions] = "shard",
         [Setting.EntryBytes] = "48MiB",
         [Setting.Leaders] = "spread",
+        [Setting.FirstSplit] = "auto",
     };
 
     [Fact]

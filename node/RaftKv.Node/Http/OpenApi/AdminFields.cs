@@ -33,6 +33,7 @@ internal static class AdminFields
         new("leaders",
             "Where the controller [places leaders](../operating/shards.md#leaders). `gather` keeps them with the sequencer until load "
             + "needs them spread. `spread` always spreads them evenly."),
+        new("firstSplit", "Whether a cluster's [only shard](../operating/shards.md#a-cluster-of-one-shard) splits by itself."),
     ];
 
     public static readonly FieldTable[] Tables =

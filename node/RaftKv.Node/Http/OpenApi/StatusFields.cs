@@ -121,6 +121,7 @@ internal static class StatusFields
             new("forkedPeers", "Up to 16 names, present while the node refuses a [stray copy](../operating/disks.md#a-stray-copy)."),
             new("disputes", "Present only while shards are disputed. Each entry is like the `mismatch` of a deep check."),
             new("upgradeHold", "Present only while a node [holds an upgrade](../operating/upgrade.md#keep-a-way-back)."),
+            new("onlyShardSplits", "Present only while the cluster has one shard, which may split by itself."),
             new("backups",
                 "Present only if the node knows of a backup destination. It has the same entries as `backups` in [the "
                 + "overview](admin-api.md#the-overview)."),
