@@ -15,27 +15,36 @@ internal delegate object ApplyAlone(in Entry entry, in KvRequest request);
 /// <summary>A shard in the two-phase commit: it votes, decides as a home, and writes what was decided. Owned by APPLY.</summary>
 /// <remarks>
 /// Invariant: between its vote and its end, nothing changes what a part has locked. So it can always be committed. No rows of earlier
-/// entries may be held.
+/// entries may be held if <see cref="NeedsHeldRows(ParsedStep)"/> says so.
 /// </remarks>
 internal sealed class Participant(
     ShardBatch shard, VersionStore versions, ShardLeases leases, KeyWriter writer, IdempotencyTable idempotency, ShardTransactions transactions,
     Parts parts, Decisions decisions, WriteGuard guard, ApplyAlone applyAlone)
 {
+    /// <summary>A parsed request takes many times its size, so a larger part is parsed again when it commits.</summary>
+    private const int MaxKeptParsedBytes = Limits.Kibi;
+
     private readonly LeaseBatches _batches = new(shard, leases, writer, parts);
 
-    public object? Prepare(in KvRequest request, bool wantsResult)
+    /// <summary>Tells whether the step may scan the store, so that the held rows must be written there first.</summary>
+    public bool NeedsHeldRows(ParsedStep step) => NeedsHeldRows(step.Write);
+
+    /// <inheritdoc cref="NeedsHeldRows(ParsedStep)"/>
+    public bool NeedsHeldRows(Resolution step) =>
+        step.Kind == ResolutionKind.Commit && parts.Find(step.Id) is { } prepared
+            && (prepared.Parsed is not { } write || NeedsHeldRows(write));
+
+    public object? Prepare(ParsedStep step, bool wantsResult)
     {
-        // A copy, or the part would keep the whole frame in memory that its entry came in.
-        byte[] encoded = request.Value.ToArray();
-        TxnPart part = TxnPart.Decode(encoded);
-        ParsedWrite inner = ParsedWrite.Of(part);
+        (TxnPart part, ParsedWrite inner) = (step.Part, step.Write);
         if (RefusalOf(part, inner, covered: null) is { } refusal) return refusal;
         if (parts.Find(part.Id) is not { } prepared)
         {
             if (parts.IsFull || shard.IsDraining) return guard.Refuse(ConflictKind.Locked);
             if (inner.Request.Operation == KvOperation.Grant && leases.RefusalOfReservation(inner.Footprint.Leases[0]) is { } taken)
                 return shard.Answer(taken);
-            prepared = inner.LeaseBatch is { } batch ? AddBatch(part, batch) : Add(part, parts.LocksOf(inner), encoded);
+            prepared = inner.LeaseBatch is { } batch ? AddBatch(part, batch) : Add(part, parts.LocksOf(inner), step.Encoded.Span);
+            if (inner.LeaseBatch is null && part.Request.Length <= MaxKeptParsedBytes) prepared.Parsed = inner;
         }
 
         if (!wantsResult) return null;
@@ -47,10 +56,9 @@ internal sealed class Participant(
         return new StepApplied(shard.Answer(null), Value: prepared.Vote.Value);
     }
 
-    public object Finish(in Entry entry, in KvRequest request)
+    public object Finish(in Entry entry, in KvRequest request, ParsedStep step)
     {
-        TxnPart part = TxnPart.Decode(request.Value);
-        ParsedWrite inner = new(KvRequest.Decode(part.Request) with { KeyAheadMillis = request.KeyAheadMillis });
+        (TxnPart part, ParsedWrite inner) = (step.Part, step.Write);
         List<Vote> votes = part.Votes.ConvertAll(Vote.Decode);
         if (votes.Count > 0 && !decisions.Floor.IsOlderThan(part.Id)) return guard.Refuse(ConflictKind.Aborted, decisions.Floor);
         if (votes.Count > 0 && shard.Merge.Stage == MergeStage.Held && shard.IsDraining) return guard.Refuse(ConflictKind.Locked);
@@ -65,9 +73,8 @@ internal sealed class Participant(
         return new StepApplied(result, decision);
     }
 
-    public object Resolve(in KvRequest request)
+    public object Resolve(Resolution resolution)
     {
-        Resolution resolution = Resolution.Decode(request.Value);
         var (kind, id, hash, decision) = resolution;
         if (!shard.Meta.Range.Contains(hash)) return shard.Answer(new(ErrorCode.WrongShard));
         if (kind == ResolutionKind.Outcome) return new StepApplied(shard.Answer(null), decisions.OutcomeOf(id));
@@ -106,6 +113,17 @@ internal sealed class Participant(
             planner.Plan(path, shard.Now + 1);
             return planner.Refusal is null ? new StepApplied(shard.Answer(null), Value: planner.Response.ToByteArray()) : shard.Answer(planner.Refusal);
         }
+    }
+
+    /// <summary>A transaction scans only versions, whereas the end of a lease also scans its attachments.</summary>
+    private bool NeedsHeldRows(ParsedWrite write)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.StepMissesHeldRows)) return false;
+#endif
+        if (write.Etcd is { } etcd) return versions.HasHeld && EtcdTxn.ReadsStore(etcd);
+        if (write.Txn is { } txn) return versions.HasHeld && txn.ComparesPrefix;
+        return write.Request.Operation is not (KvOperation.Put or KvOperation.Delete);
     }
 
     private PreparedPart Add(TxnPart part, LockSet locks, ReadOnlySpan<byte> encoded)
@@ -193,7 +211,7 @@ internal sealed class Participant(
 
         // A part that is younger than the decision comes from a repeated Prepare. The first one has been committed.
         if (decision is null || decision.Revision < prepared.Number) return;
-        ParsedWrite inner = ParsedWrite.Of(prepared.Part);
+        ParsedWrite inner = prepared.Parsed ?? ParsedWrite.Of(prepared.Part);
         leases.UseTickets(prepared.Part.Tickets);
         leases.User = inner.Request.User;
         Write(inner, decision.Path, decision.Revision);

@@ -13,6 +13,9 @@ internal sealed class PreparedPart(ulong number, TxnPart part, LockSet locks)
 
     public LockSet Locks => locks;
 
+    /// <summary>The part's request, if it is small and this process has parsed it.</summary>
+    public ParsedWrite? Parsed { get; set; }
+
     /// <summary>Only where somebody has waited for it. A slow Prepare is sent again, and must not look at its keys again.</summary>
     public ReadOnlyMemory<byte>? Vote { get; set; }
 }

@@ -46,6 +46,9 @@ internal sealed class VersionStore : IDisposable
 
     public QuotaMeter Quotas { get; }
 
+    /// <summary>Whether any version is among the held rows.</summary>
+    public bool HasHeld => !_held.IsEmpty;
+
     public KeyBlocks Blocks { get; private set; }
 
     public KeyScan Scan { get; private set; }
