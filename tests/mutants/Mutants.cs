@@ -1360,6 +1360,15 @@ public enum Mutant
 
     /// <summary>first-split is set while a node of an earlier release may be a member.</summary>
     FirstSplitSetBeforeUpgrade,
+
+    /// <summary>A range in a step of a cross-shard transaction scans the store without the rows that are still held.</summary>
+    StepMissesHeldRows,
+
+    /// <summary>Two deletes of a cross-shard transaction both count the keys that their ranges share.</summary>
+    OverlappingDeletesCountTwice,
+
+    /// <summary>The vote of a release that counts no deleted keys is taken for a count of zero.</summary>
+    OlderVoteCountsNoKeys,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

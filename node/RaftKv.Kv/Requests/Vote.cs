@@ -117,4 +117,13 @@ internal sealed record Verdict(ShardRefusal? Refusal, long WorkBytes, long Answe
 
     /// <summary>For a measured range: the number of its rows in <see cref="AnswerBytes"/>. It travels in the unused item.</summary>
     public long Rows { get => (long)Item.Version; init => Item = Item with { Version = (ulong)value }; }
+
+    /// <summary>
+    /// For a delete of etcd's API: the number of its keys. It travels in the unused item, and releases up to 1.5 send none.
+    /// </summary>
+    public long? Deleted
+    {
+        get => Item.Existed ? Rows : null;
+        init => Item = Item with { Existed = value is not null, Version = (ulong)(value ?? 0) };
+    }
 }

@@ -49,6 +49,9 @@ internal sealed class TxnAttempt(PlanCalls calls, ParsedWrite write, byte[] enco
     /// <summary>Whether any attempt so far has asked the home shard to commit. Until then, the write has no revision.</summary>
     public bool HasAskedHome { get; private set; } = previous is { HasAskedHome: true };
 
+    /// <summary>The participants' answers to their Prepare requests, once all have arrived.</summary>
+    public KvResponse[] Votes { get; private set; } = [];
+
     /// <summary>The background work that sends the commit or abort to the participants, or null if none has started.</summary>
     public Awaitable? Resolving { get; private set; }
 
@@ -85,7 +88,7 @@ internal sealed class TxnAttempt(PlanCalls calls, ParsedWrite write, byte[] enco
     public async Pending<KvResponse> RunAsync()
     {
         _extraTimeoutMillis = (uint)(ExtraTimeoutMicros() / 1_000);
-        KvResponse[] votes = await CollectVotesAsync();
+        KvResponse[] votes = Votes = await CollectVotesAsync();
         _lockedShard = Id.Retries > 0 ? Array.Find(votes, IsLockedByOlder)?.Group.Value : null;
         KvResponse? refusal = votes.Where(static vote => vote.Error is not null).MinBy(RankOf);
         HasAskedHome |= refusal is null;

@@ -54,7 +54,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         && _write.Etcd is { Compare: [], Success: [{ RequestDeleteRange.PrevKv: false }] };
 
     private bool ReadsResults => _write.Etcd is { } etcd
-        ? EtcdTxn.Operations(etcd).Exists(TxnReader.HasResult)
+        ? EtcdTxn.Operations(etcd).Exists(TxnReader.HasResult) && !(VotedCounts.Cover(etcd.Success) && VotedCounts.Cover(etcd.Failure))
         : _write.Txn!.Then.Concat(_write.Txn.Else).Any(static operation => operation.Operation == KvOperation.Get);
 
     public async Pending<KvResponse> RunAsync()
@@ -164,7 +164,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
             if (answer.Error is null)
             {
                 WriteResults results = new(calls, coordinator.Kept, _write, encoded) { Committed = _id };
-                return await (division.HomeHasAllKeys ? results.OfOneShardAsync(answer) : results.OfAllShardsAsync(answer));
+                return await (division.HomeHasAllKeys ? results.OfOneShardAsync(answer) : results.OfAllShardsAsync(answer, _attempt.Votes));
             }
 
             if (answer.Error == ErrorCode.BadRevision && !division.HomeHasAllKeys && ReadsRevisionIn(reachedRevision, answer.Revision))

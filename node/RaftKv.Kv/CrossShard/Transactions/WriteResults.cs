@@ -20,12 +20,15 @@ internal sealed class WriteResults(PlanCalls calls, KeptRevisions kept, ParsedWr
     }
 
     /// <summary>Completes the answer of a two-phase commit, in which the participants return no values.</summary>
-    public Pending<KvResponse> OfAllShardsAsync(KvResponse decided)
+    public async Pending<KvResponse> OfAllShardsAsync(KvResponse decided, KvResponse[] votes)
     {
+        if (write.Etcd is { } etcd && VotedCounts.AnswerOf(etcd, decided, votes.Select(static vote => vote.Value)) is { } counted)
+            return counted;
+
         // The home shard's values must not wait for memory together with the others.
         if (decided.Deferred is not null && calls.Client?.ChargeFor(decided.ValueBytes) > 0) decided = decided.WithoutValues();
         ulong revision = write.Txn is null ? decided.Decision!.Revision : decided.Revision;
-        return ReadAsync(decided, new DeferredRead(revision - 1, decided.Decision?.Path ?? [], IsNeeded: true), isOfOneShard: false);
+        return await ReadAsync(decided, new DeferredRead(revision - 1, decided.Decision?.Path ?? [], IsNeeded: true), isOfOneShard: false);
     }
 
     private static KvResponse AnswerOf(KvResponse applied, KvResponse results)

@@ -56,7 +56,7 @@ internal sealed class Participant(
         return new StepApplied(shard.Answer(null), Value: prepared.Vote.Value);
     }
 
-    public object Finish(in Entry entry, in KvRequest request, ParsedStep step)
+    public object Finish(in Entry entry, in KvRequest request, ParsedStep step, bool wantsResult)
     {
         (TxnPart part, ParsedWrite inner) = (step.Part, step.Write);
         List<Vote> votes = part.Votes.ConvertAll(Vote.Decode);
@@ -64,13 +64,17 @@ internal sealed class Participant(
         if (votes.Count > 0 && shard.Merge.Stage == MergeStage.Held && shard.IsDraining) return guard.Refuse(ConflictKind.Locked);
         if (RefusalOf(part, inner, [shard.Meta.Range, .. votes.Select(static vote => vote.Hashes)]) is { } refusal) return refusal;
 
+        Vote? own = null;
         var (result, path) = inner.LeaseBatch is { } batch ? (shard.Answer(null), _batches.Finish(batch, votes))
             : part.IsWhole ? FinishWhole(entry, part, inner.Request, votes)
-            : inner.Txn is not null ? FinishTxn(entry, request, part, inner, votes) : FinishEtcd(inner, votes);
+            : inner.Txn is not null ? FinishTxn(entry, request, part, inner, votes) : FinishEtcd(inner, votes, out own);
         if (path is null) return result;
         TxnDecision decision = new(shard.Revisions.Last, path);
         if (votes.Count > 0) decisions.Add(new KeptDecision(part.Id, decision, votes.ConvertAll(static vote => vote.Hashes.Start)));
-        return new StepApplied(result, decision);
+
+        // The coordinator adds up the deleted keys from the votes, and has all but this one.
+        bool hasCounts = wantsResult && own is not null && own.Operations.Values.Any(static verdict => verdict.Deleted is not null);
+        return new StepApplied(result, decision, hasCounts ? own!.Encode() : default);
     }
 
     public object Resolve(Resolution resolution)
@@ -162,9 +166,9 @@ internal sealed class Participant(
         return (isRevoke ? (EtcdApplied)result with { Revision = shard.Revisions.Last } : result, [true]);
     }
 
-    private (object Result, List<bool>? Path) FinishEtcd(ParsedWrite inner, List<Vote> votes)
+    private (object Result, List<bool>? Path) FinishEtcd(ParsedWrite inner, List<Vote> votes, out Vote own)
     {
-        Tally tally = new(inner.Etcd!, [.. votes, VoteOn(inner, withOperations: true)]);
+        Tally tally = new(inner.Etcd!, [.. votes, own = VoteOn(inner, withOperations: true)]);
         if (RefusalOf(tally) is { } refusal) return (shard.Answer(refusal), null);
         Write(inner, tally.Path, shard.Revisions.Take());
         return (shard.Answer(null), tally.Path);

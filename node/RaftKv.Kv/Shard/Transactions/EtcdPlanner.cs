@@ -84,6 +84,7 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
         if ((Refusal ??= _badRevision) is null && runs) Run(operation);
         if (MeasuresRanges) return new Verdict(Refusal, WorkBytes: 0, _bytes) { Rows = _rows };
         Verdict verdict = new(Refusal, Shard.Work.Bytes - before + Writes.Bytes, _bytes);
+        if (operation.RequestDeleteRange is not null) return verdict with { Deleted = Writes.Count };
         if (operation.RequestPut is not ({ IgnoreValue: true } or { IgnoreLease: true })) return verdict;
         return verdict with { FailsAfter = (_deletes ??= new(request)).PositionsFor(operation.RequestPut.Key.Memory) };
     }

@@ -1,0 +1,57 @@
+using Google.Protobuf;
+using RaftKv.Contracts.Etcd;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Answers a committed etcd transaction from its votes if it returns nothing but the numbers of its deleted keys. Each vote has counted
+/// those keys, and their locks have kept the count true until the commit. So no shard has to be read again.
+/// </summary>
+internal static class VotedCounts
+{
+    /// <summary>Each delete is compared with every other operation.</summary>
+    private const int MaxOperations = 16;
+
+    /// <summary>Tells whether the votes suffice for the results of a branch.</summary>
+    /// <remarks>A shard tries each operation alone, so its count is wrong for a delete that overlaps another write.</remarks>
+    public static bool Cover(IReadOnlyList<RequestOp> branch)
+    {
+        if (branch.Count > MaxOperations) return false;
+        if (!branch.All(static one => one is { RequestPut.PrevKv: false } or { RequestDeleteRange.PrevKv: false })) return false;
+#if MUTANTS
+        if (Mutants.On(Mutant.OverlappingDeletesCountTwice)) return true;
+#endif
+        return !branch.Any(delete => delete.RequestDeleteRange is not null
+            && branch.Any(other => !ReferenceEquals(other, delete) && Overlap(EtcdParts.KeysOf(delete), EtcdParts.KeysOf(other))));
+    }
+
+    /// <summary>Returns the client's answer, or null if its results must be read.</summary>
+    /// <param name="decided">The home shard's answer. Its value is that shard's vote, unless an earlier release has answered.</param>
+    /// <param name="votes">The votes of the participants.</param>
+    public static KvResponse? AnswerOf(TxnRequest txn, KvResponse decided, IEnumerable<ReadOnlyMemory<byte>> votes)
+    {
+        if (decided is not { Value.IsEmpty: false, Decision: { Path: [bool succeeded] } decision }) return null;
+        IReadOnlyList<RequestOp> branch = succeeded ? txn.Success : txn.Failure;
+        if (!Cover(branch)) return null;
+        Vote[] all = [.. votes.Append(decided.Value).Select(Vote.Decode)];
+        TxnResponse counts = new();
+        foreach (var (i, operation) in branch.Index())
+        {
+            counts.Responses.Add(new ResponseOp());
+            if (operation.RequestDeleteRange is null) continue;
+            int position = succeeded ? i : txn.Success.Count + i;
+            Verdict[] verdicts = [.. all.Select(vote => vote.Operations.GetValueOrDefault(position)).OfType<Verdict>()];
+            bool isUncounted = Array.Exists(verdicts, static verdict => verdict.Deleted is null);
+#if MUTANTS
+            isUncounted &= !Mutants.On(Mutant.OlderVoteCountsNoKeys);
+#endif
+            if (isUncounted) return null;
+            counts.Responses[i].ResponseDeleteRange = new() { Deleted = verdicts.Sum(static verdict => verdict.Deleted ?? 0) };
+        }
+
+        var (response, revision) = EtcdParts.Merge(txn, decision.Path, [counts], decision.Revision - 1);
+        return decided with { Revision = revision, Value = response.ToByteArray(), Decision = null };
+    }
+
+    private static bool Overlap(in EtcdRange one, in EtcdRange other) => one.Contains(other.Start.Span) || other.Contains(one.Start.Span);
+}
