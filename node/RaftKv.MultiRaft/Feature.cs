@@ -124,4 +124,7 @@ public static class Feature
 
     /// <summary>An operator may let a cluster's only shard split by itself.</summary>
     public static Release AutomaticFirstSplit => V1_6;
+
+    /// <summary>A forwarded Finish names the revision of its last Prepare, so that an earlier round of heartbeats may prove it.</summary>
+    public static Release EarlyProofs => V1_6;
 }

@@ -1369,6 +1369,24 @@ public enum Mutant
 
     /// <summary>The vote of a release that counts no deleted keys is taken for a count of zero.</summary>
     OlderVoteCountsNoKeys,
+
+    /// <summary>A round of heartbeats also proves the Prepares that were numbered while it ran.</summary>
+    EarlyProofNotesEndOfRound,
+
+    /// <summary>A round of heartbeats proves a Prepare that an earlier sequencer has numbered.</summary>
+    EarlyProofIgnoresBase,
+
+    /// <summary>A Finish counts as proved once its first Prepare is.</summary>
+    FinishNamesLowestPrepare,
+
+    /// <summary>A Finish names the revision before its Prepare's, which another call may have got earlier.</summary>
+    FinishNamesRevisionOfVote,
+
+    /// <summary>A Finish counts as proved by the ticket of an earlier call.</summary>
+    FinishNamesCachedTicket,
+
+    /// <summary>A Finish counts as proved by the steps of an earlier attempt.</summary>
+    FinishNamesEarlierAttempt,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

@@ -17,6 +17,7 @@ internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunne
         {
             KnownVersion = call.RoutedVersion,
             Barrier = barrier,
+            StepRevision = call.StepRevision,
         };
         if (barrier is not null && !TryClaimReplica(call)) return false;
         GroupId group = call is { Operation: KvOperation.List, IsStaleRead: true } ? HolderOf(call) : call.Group;

@@ -113,6 +113,9 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
     /// <summary>The forwarding node's replica of shard 0, as it was when that node sent this write.</summary>
     public Witness Witness { get; init; }
 
+    /// <inheritdoc cref="KvCall.StepRevision"/>
+    public ulong StepRevision { get; init; }
+
     protected ServingContext Context { get; } = context;
 
     /// <summary>Lets a range read at an exact revision also read the further shards that its request names.</summary>

@@ -117,9 +117,11 @@ internal sealed class AgentNode
     }
 
     /// <summary>Lets n2 grant every vote, and acknowledge every entry and heartbeat, that was sent to it since the last look.</summary>
-    public void AcknowledgeAsN2()
+    public void AcknowledgeAsN2() => AcknowledgeAsN2(Links.Take());
+
+    public void AcknowledgeAsN2(IEnumerable<SentFrame> taken)
     {
-        SentFrame[] frames = [.. Links.Take().Where(frame => frame.To == N2 && frame.Kind == FrameKind.RaftMessages)];
+        SentFrame[] frames = [.. taken.Where(frame => frame.To == N2 && frame.Kind == FrameKind.RaftMessages)];
         foreach (var (group, sent) in frames.SelectMany(frame => frame.Raft()))
         {
             MessageKind? kind = sent.Kind switch

@@ -91,6 +91,20 @@ public sealed class TicketCacheTests
         rig.Expect(KvOperation.Admit, 1);
     }
 
+    [Fact]
+    public void A_finish_names_a_ticket_only_if_its_own_attempt_has_fetched_it()
+    {
+        KvRequest put = new(KvOperation.Put, Entries.Bytes(KeyIn(2))) { Lease = LeaseInShard1, User = Owner };
+        _rig.Offer(put);
+        Admit(revision: 20);
+        SentCall first = _rig.Expect(KvOperation.Finish, 2);
+        Assert.Equal(20UL, first.Call.StepRevision);
+
+        first.Refuse(new Conflict(ConflictKind.Locked));
+        _rig.PassBackoff();
+        Assert.Equal(0UL, _rig.Expect(KvOperation.Finish, 2).Call.StepRevision);
+    }
+
     private Pending<List<LeaseTicket>> Get(string key, bool mustRefresh = false, ulong user = Owner)
     {
         UsedRange put = new(new EtcdRange(Entries.Bytes(key), null), KeyUse.Put, LeaseInShard1);

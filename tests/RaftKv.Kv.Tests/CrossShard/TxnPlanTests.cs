@@ -40,6 +40,16 @@ public sealed class TxnPlanTests
     }
 
     [Fact]
+    public void The_finish_names_the_highest_revision_that_was_reserved_for_a_prepare()
+    {
+        _rig.SplitShard2();
+        PutIn(1, 2, 3);
+        foreach (SentCall prepare in _rig.ExpectAll(KvOperation.Prepare, 2, 3))
+            prepare.Answer(new KvResponse { Revision = 10 * prepare.Shard.Id, Value = new Vote(prepare.Shard.Range).Encode() });
+        Assert.Equal(31UL, _rig.Expect(KvOperation.Finish, 1).Call.StepRevision);
+    }
+
+    [Fact]
     public void The_home_shard_keeps_a_decision_that_a_participant_has_not_confirmed()
     {
         PutIn(1, 2);

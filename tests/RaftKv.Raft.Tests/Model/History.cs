@@ -27,7 +27,7 @@ internal sealed class History(World world, LogEntry first)
     public Step Begin(StepKind kind, int shard) => new(++_steps, kind, shard, _returned, _newestTerms[0]);
 
     public Step BeginFinish(Step prepare, int home, LogEntry vote) =>
-        prepare with { Kind = StepKind.Finish, Shard = home, Term = _newestTerms[0], Vote = vote };
+        prepare with { Kind = StepKind.Finish, Shard = home, Vote = vote };
 
     /// <summary>Checks the claim that the safety argument rests on. A planted error must do more: it must harm a call.</summary>
     public void OnProvedAnswer(Step step, int term) =>

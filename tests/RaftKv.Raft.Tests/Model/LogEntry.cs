@@ -18,9 +18,9 @@ internal readonly record struct Voters(int Incoming, int Outgoing = 0, int Index
 
 internal enum StepKind { Write, Prepare, Finish, Fill, Read }
 
-/// <summary>Something that needs the sequencer. Only <see cref="History"/> looks at the last three parameters.</summary>
+/// <summary>Something that needs the sequencer. Only <see cref="History"/> looks at the floor and the term.</summary>
 /// <param name="Floor">The highest revision that any call had returned when this step's call began.</param>
-/// <param name="Term">The term of the newest sequencer when this step began.</param>
+/// <param name="Term">The term of the newest sequencer when this step's call began.</param>
 /// <param name="Vote">For a Finish, the entry of its Prepare.</param>
 internal sealed record Step(int Id, StepKind Kind, int Shard, int Floor, int Term, LogEntry? Vote = null);
 

@@ -8,7 +8,8 @@ public sealed class PairQuorumModelTests
     private static readonly Variant[] s_rareErrors =
     [
         Variant.EarlyWitnessForFinish, Variant.LocalWriteJoinsWitnessedRequest, Variant.JointWitness, Variant.ReadIndexForAnyAsker,
-        Variant.NoticeOutlivesTerm, Variant.MatchOutlivesTerm,
+        Variant.NoticeOutlivesTerm, Variant.MatchOutlivesTerm, Variant.EarlyProofNotesEndOfRound, Variant.EarlyProofIgnoresBase,
+        Variant.FinishNamesRevisionOfVote,
     ];
 
     public static TheoryData<Variant> RareErrors => [.. s_rareErrors];

@@ -10,7 +10,10 @@ internal sealed class Sequencing(World world, Node node)
 
     private List<Waiting> _gate = [];
     private int[] _watermarks = [];
-    private int _term, _newest;
+    private int _term, _base, _newest;
+
+    /// <summary>The last early round that has succeeded, with this sequencer's base and newest revision when it began.</summary>
+    private (int Term, int Base, int Newest) _proved;
 
     public Witness Witness => new(node.Id, Controller.Term);
 
@@ -22,9 +25,25 @@ internal sealed class Sequencing(World world, Node node)
         int term = Controller.Term;
         bool ridesAlong = world.Has(Variant.LocalWriteJoinsWitnessedRequest) && step.Kind == StepKind.Write && witness.Replica == node.Id
             && _gate.Exists(other => other.ProvedIn == term);
+        if (Controller.Leads && step.Kind == StepKind.Prepare && !Proves(witness)) then += (_, _) => ProveEarly();
         if (!Controller.Leads || !NeedsProof(step)) Join(new Waiting(step, 0, then));
-        else if (Proves(witness) || ridesAlong) Join(new Waiting(step, term, then));
+        else if (Proves(witness) || ridesAlong || IsProvedEarly(step)) Join(new Waiting(step, term, then));
         else Controller.Pair.Confirm(_ => Join(new Waiting(step, term, then)));
+    }
+
+    private void ProveEarly()
+    {
+        (int Term, int Base, int Newest) known = (Controller.Term, _base, _newest);
+        Controller.Pair.Confirm(_ => _proved = world.Has(Variant.EarlyProofNotesEndOfRound) ? known with { Newest = _newest } : known);
+    }
+
+    private bool IsProvedEarly(Step step)
+    {
+        if (step.Vote is not { Revision: var prepared } || _proved.Term != Controller.Term) return false;
+        if (world.Has(Variant.FinishNamesRevisionOfVote)) prepared--;
+        bool isCovered = (prepared > _proved.Base || world.Has(Variant.EarlyProofIgnoresBase)) && prepared <= _proved.Newest;
+        if (isCovered && world.History.IsDeposed(Controller)) world.Reach(Reached.DeposedWithEarlyProof);
+        return isCovered;
     }
 
     private bool Proves(Witness witness) => Controller.Pair.IsWitness(witness.Replica)
@@ -74,7 +93,7 @@ internal sealed class Sequencing(World world, Node node)
     {
         if (!Controller.IsSettled) return false;
         int bound = Controller.Committed.Bound;
-        if (_term != Controller.Term) (_term, _newest, _watermarks) = (Controller.Term, bound, [bound, bound, bound]);
+        if (_term != Controller.Term) (_term, _base, _newest, _watermarks) = (Controller.Term, bound, bound, [bound, bound, bound]);
         if (_newest + count + Reserve / 2 > Controller.Last.Bound)
             Controller.Append(new LogEntry(Controller.Last, _term) { Bound = _newest + count + Reserve });
         return _newest + count <= bound;

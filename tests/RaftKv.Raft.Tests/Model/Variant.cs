@@ -12,6 +12,9 @@ public enum Variant
     UnprovedWrite, UnprovedRead, UnprovedFinish, EarlyWitnessForFinish, LocalWriteJoinsWitnessedRequest,
     OwnWitness, LearnerWitness, LaterTermWitness, WitnessOfFive, JointWitness, ReadIndexForAnyAsker,
 
+    // Planted errors in the proof that begins while a transaction prepares.
+    EarlyProofNotesEndOfRound, EarlyProofIgnoresBase, FinishNamesRevisionOfVote,
+
     // Planted errors in the follower's commit.
     LeaderCountsUnsynced, FollowerCountsUnsynced, OlderTermCommits, LearnerCommits, OneOfFiveCommits, JointCommits,
     ReadIndexStaysAtCommit, ReadIndexProvesCommit, AnswersReplacedEntry, NoticeCommitsOtherTerm, NoticeOutlivesTerm,

@@ -6,6 +6,7 @@ internal enum Reached
     Write, Transaction, ReadAtIndex, ReadAtRevision, Transfer, VotersChanged, RestartLosesEntries, LateEntry, ReplacedEntry,
     FollowerCommitsFirst, ReadIndexAboveCommit, DeposedLeaderGivesReadIndex, DeposedWithProof, DeposedWithoutProof,
     FirstAmongMany, FirstAmongManyAfterElection, FirstAmongManyWhileVotersChange, NeighbourAheadOfLeader, AnswerForEarlierBoot,
+    DeposedWithEarlyProof,
 }
 
 /// <summary>One seeded run of shard 0 and two data shards, with calls and faults. Time only orders the events; no rule reads it.</summary>

@@ -61,6 +61,9 @@ internal sealed class TicketCache
                 missing.Add(new LeaseTicket(LeaseName.Of(lease.Key), 0, spread | ShardsOf(lease, calls.Map)));
         }
 
+#if MUTANTS
+        if (Mutants.On(Mutant.FinishNamesCachedTicket) && tickets.Count > 0) calls.StepRevision = tickets[0].Number;
+#endif
         if (missing.Count == 0) return tickets;
 
         // A crowd of new leases, as locks cause it, would otherwise congest the leaders and leave no room for the revokes that end them.
@@ -92,6 +95,7 @@ internal sealed class TicketCache
         LeaseAnswer admitted = LeaseAnswer.Decode(answer.Value);
         ulong owner = admitted.Leases is [var lease] ? lease.Owner : 0;
         ticket = ticket with { Number = answer.Revision, Spread = admitted.Spread };
+        calls.StepRevision = Math.Max(calls.StepRevision, ticket.Number);
         if (_byLease.Count == Capacity) _byLease.Clear();
         _byLease[leaseId] = (ticket, owner);
 #if MUTANTS

@@ -92,9 +92,20 @@ internal sealed class TxnAttempt(PlanCalls calls, ParsedWrite write, byte[] enco
         _lockedShard = Id.Retries > 0 ? Array.Find(votes, IsLockedByOlder)?.Group.Value : null;
         KvResponse? refusal = votes.Where(static vote => vote.Error is not null).MinBy(RankOf);
         HasAskedHome |= refusal is null;
+        if (votes.Length > 0) calls.StepRevision = Math.Max(calls.StepRevision, LastPrepareOf(votes));
         KvResponse answer = refusal is null ? await SendAsync(FinishFor(votes), division.Home) : AsNotApplied(refusal);
         if (votes.Length > 0) StartResolving(votes, answer);
         return answer;
+    }
+
+    /// <summary>Returns the highest revision that was reserved for a Prepare. A vote names the one before it.</summary>
+    private static ulong LastPrepareOf(KvResponse[] votes)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.FinishNamesLowestPrepare)) return votes.Min(static vote => vote.Revision) + 1;
+        if (Mutants.On(Mutant.FinishNamesRevisionOfVote)) return votes.Max(static vote => vote.Revision);
+#endif
+        return votes.Max(static vote => vote.Revision) + 1;
     }
 
     private static async Pending<bool> ResolveAsync(PlanCalls calls, IEnumerable<Resolution> resolutions)

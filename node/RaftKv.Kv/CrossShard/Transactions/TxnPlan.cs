@@ -128,6 +128,12 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         bool isAdmitted = IsExpiry;
         while (true)
         {
+            // The steps of an earlier attempt prove nothing, because this one may use a ticket that was cached after them.
+            ulong earlierStep = 0;
+#if MUTANTS
+            if (Mutants.On(Mutant.FinishNamesEarlierAttempt)) earlierStep = calls.StepRevision;
+#endif
+            calls.StepRevision = earlierStep;
             List<LeaseTicket> tickets = await coordinator.Tickets.GetAsync(calls, _uses, NeedsFreshTickets, _write.Request.User);
             TxnDivision division = Divide(calls.Map);
             if (_write.Etcd is not null && !division.HomeHasAllKeys && _sizes is null)

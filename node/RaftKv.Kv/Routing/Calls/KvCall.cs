@@ -112,6 +112,12 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// </summary>
     internal ulong PlannedVersion { get; init; }
 
+    /// <summary>
+    /// For a Finish: the highest revision that was reserved for a Prepare or an Admit of the same attempt. It is zero if there was none,
+    /// and for all other calls.
+    /// </summary>
+    internal ulong StepRevision { get; init; }
+
     /// <inheritdoc cref="ReadProgress.Revision"/>
     internal ulong ReadRevision { get => _read.Revision; init => _read.Revision = value; }
 

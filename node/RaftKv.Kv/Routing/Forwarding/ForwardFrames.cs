@@ -21,7 +21,7 @@ namespace RaftKv.Kv;
 /// <code>
 /// format u8 (1) | origin boot u64 | addressee boot u64 | number u64 | hops u8 | remaining µs u64 | group u64 | epoch version u64
 /// | request (block) | auth revision u64 (omitted if 0 and last) | allowance i64 (optional, since protocol 6)
-/// | witness replica u64 and term u64 (optional, since protocol 6)
+/// | witness replica u64 and term u64 (optional, since protocol 6) | step revision u64 (optional, since protocol 8)
 /// </code>
 /// </remarks>
 internal readonly record struct ForwardFrame(
@@ -46,19 +46,24 @@ internal readonly record struct ForwardFrame(
     /// <inheritdoc cref="Attempt.Witness"/>
     public Witness Witness { get; init; }
 
+    /// <inheritdoc cref="KvCall.StepRevision"/>
+    public ulong StepRevision { get; init; }
+
     /// <summary>Encodes this message as a complete peer frame.</summary>
     public ByteWriter ToFrame()
     {
-        ByteWriter frame = Begin(FrameKind.Forward, 112 + Request.Length, OriginBoot, AddresseeBoot, Number);
+        ByteWriter frame = Begin(FrameKind.Forward, 120 + Request.Length, OriginBoot, AddresseeBoot, Number);
         frame.U8(Hops);
         frame.U64(RemainingMicros);
         frame.U64(Group.Value);
         frame.U64(EpochVersion);
         frame.Block(Request.Span);
-        long? allowance = Witness == default ? AllowanceBytes : AllowanceBytes ?? long.MaxValue;
+        bool hasWitness = Witness != default || StepRevision != 0;
+        long? allowance = hasWitness ? AllowanceBytes ?? long.MaxValue : AllowanceBytes;
         if (AuthRevision != 0 || allowance is not null) frame.U64(AuthRevision);
         if (allowance is not null) frame.I64(allowance.Value);
-        if (Witness != default) frame.Witness(Witness);
+        if (hasWitness) frame.Witness(Witness);
+        if (StepRevision != 0) frame.U64(StepRevision);
         PeerFrame.Finish(frame);
         return frame;
     }
@@ -74,6 +79,7 @@ internal readonly record struct ForwardFrame(
         if (reader.Remaining > 0) frame = frame with { AuthRevision = reader.U64() };
         if (reader.Remaining > 0) frame = frame with { AllowanceBytes = Math.Max(0, reader.I64()) };
         if (reader.Remaining > 0) frame = frame with { Witness = reader.Witness() };
+        if (reader.Remaining > 0) frame = frame with { StepRevision = reader.U64() };
         reader.ExpectEnd();
         if (frame.Number == 0 || frame.Hops > MaxHops)
             throw new MalformedException($"forwarded request {frame.Number} after {frame.Hops} hops");

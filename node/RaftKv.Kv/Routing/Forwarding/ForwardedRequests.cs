@@ -85,6 +85,7 @@ internal sealed class ForwardedRequests(
             Operation = request.Operation,
             Barrier = barrier,
             Witness = frame.Witness,
+            StepRevision = frame.StepRevision,
             MaxInlineAnswerBytes = MayDefer(request.Operation, from) ? router.MaxInlineAnswerBytes : null,
             IsRepeatable = isRepeatable,
             IsWrite = request.IsWrite,

@@ -222,6 +222,7 @@ internal sealed class Forwarder(
             AuthRevision = call.AuthRevision!.Value,
             AllowanceBytes = links.ProtocolOf(node) >= Feature.Allowances.Protocol ? allowance : null,
             Witness = call.Info.NeedsRevision && links.ProtocolOf(node) >= Feature.Pairs.Protocol ? worker.SequencerWitness : default,
+            StepRevision = links.ProtocolOf(node) >= Feature.EarlyProofs.Protocol ? call.StepRevision : 0,
         };
         ReadOnlySpan<byte> bytes = frame.ToFrame().Written;
         long position = 0;

@@ -53,7 +53,7 @@ internal sealed class RevisionGate(
 
     public GateCounts Counts { get; } = new();
 
-    private LeadershipProofs Proofs => field ??= new LeadershipProofs(worker, OnProved);
+    private LeadershipProofs Proofs => field ??= new LeadershipProofs(worker, watermarks, OnProved);
 
     /// <summary>Returns how long this node has been waiting for the sequencer's answer, or zero if it awaits none.</summary>
     public long WaitedMicros(long now) => _inFlight.Count == 0 ? 0 : now - _inFlight[0].FirstSentAt;
@@ -329,6 +329,7 @@ internal sealed class RevisionGate(
         if (write.Attempt is not { } attempt)
             return worker.Propose(now, group, Feature.Sequence.Level, s_fill, null, revision).Status == ProposeStatus.Appended;
         attempt.Revision = revision;
+        if (attempt.Operation is KvOperation.Prepare or KvOperation.Admit) Proofs.OnNumbered(now, attempt);
         return resume(now, attempt) == RunStatus.Begun;
     }
 
