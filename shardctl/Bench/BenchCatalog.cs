@@ -87,13 +87,21 @@ internal static class BenchCatalog
             "How long one caller waits for nine kinds of gRPC calls at each node, beside a few writers, with --round-trip-ms between "
             + $"--nodes nodes. If the variable {BaselineSuite.Variable} names another raftkv-node executable, that is measured too.",
             HasPeer: true, LatencySuite.RunAsync, BaselineSuite.WhyWrong, IsUsual: false),
+        new(SmallClusterSuite.OfMix,
+            $"The CPU time of one shard and of 8 at {SmallClusterSuite.CallsPerSecond} calls per second. As Kubernetes does, 48 callers "
+            + "mix 55% conditional updates of 2 KB, 13% creates, 10% deletes and 22% gets, and three nodes watch all keys.",
+            HasPeer: true, (settings, progress, stop) => new SmallClusterSuite(settings, progress, stop).RunMixAsync(), IsUsual: false),
+        new(SmallClusterSuite.OfRivals,
+            $"The rate at which {SmallClusterSuite.Rivals} clients write one contended key together with new keys, compared with one "
+            + "client, on one shard and on 8, with --round-trip-ms between the nodes.",
+            HasPeer: true, (settings, progress, stop) => new SmallClusterSuite(settings, progress, stop).RunRivalsAsync(), IsUsual: false),
         new(ScaleOutSuite.Name,
             "Puts on nine nodes, compared with three. Each node gets two shards, --clients clients (default 64) and --node-percent "
             + $"percent of a core. Needs root. If {BaselineSuite.Variable} is set, nine nodes of that executable replace the three.",
             HasPeer: false, ScaleOutSuite.RunAsync, ScaleOutSuite.WhyMissing, IsUsual: false),
         new(ScaleMixSuite.Name,
-            "The busiest node's CPU time per call on nine nodes, compared with three. 48 callers mix 45% conditional puts of 2 KB, 50% "
-            + "gets and 5% lists of ten keys, and three nodes watch all keys. It runs at full speed and at equal rates.",
+            "The busiest node's CPU time per call on nine nodes, compared with three. The calls are those of "
+            + $"{SmallClusterSuite.OfMix}, at full speed and at equal rates.",
             HasPeer: false, ScaleMixSuite.RunAsync, IsUsual: false),
         new(LargeSuite.Name,
             "Puts, pages, watch latency and memory with --large-mib MiB of 4 KiB values, compared with a tenth as much. Needs five "

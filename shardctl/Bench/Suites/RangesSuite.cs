@@ -48,6 +48,7 @@ internal static class RangesSuite
                 ($"range of {Few}", store => store.ReadAllAsync(OldFolder(), Few, FolderValueBytes)),
                 ("put", store => store.PutAsync(NewFolder(), number: 0, FolderValueBytes)),
                 ("transaction of 2 puts", store => store.PutInBulkAsync(NewFolder(), first: 0, keys: 2, FolderValueBytes)),
+                ("STM commit of 2 keys", store => store.CommitStmAsync(NewFolder(), FolderValueBytes)),
                 ("lease cycle", store => store.CycleLeaseAsync(NewFolder())),
                 ("lock cycle", store => store.CycleLockAsync(NewFolder())),
                 ("3 puts and their DeleteRange", store => store.CycleFolderAsync(NewFolder(), keys: 3)),

@@ -38,7 +38,7 @@ internal static class ScaleMixSuite
 
         FigureOutput[] busiest = Pairs("busiest node's CPU µs per call", round => round.Micros.Max());
         return new BenchOutput(
-            Name, $"guarded puts, gets and lists of watched keys from {MixLoad.Callers} callers at all nodes{settings.InZones}",
+            Name, $"guarded writes and gets of watched keys from {MixLoad.Callers} callers at all nodes{settings.InZones}",
             [
                 Findings.AtMost("busiest node's CPU time per call, 9 nodes to 3", busiest[1].Ratio?.Median, Goal),
                 Findings.AtMost("the same at equal rates", busiest[3].Ratio?.Median, Goal),

@@ -43,18 +43,42 @@ public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellat
         CallAsync(Kv + "Put", new PutRequest { Key = ByteString.CopyFrom(key), Value = ByteString.CopyFrom(value) }, PutResponse.Parser);
 
     /// <summary>Puts a key that must have last changed at this revision, as Kubernetes does. Returns the new revision.</summary>
-    public async Task<long> PutGuardedAsync(string prefix, int number, int valueBytes, long revision)
+    public Task<long> PutGuardedAsync(string prefix, int number, int valueBytes, long revision) =>
+        WriteGuardedAsync(KeyOf(prefix, number), new RequestOp { RequestPut = Put(prefix, number, valueBytes) }, revision);
+
+    /// <summary>Deletes a key that must have last changed at this revision.</summary>
+    public Task DeleteGuardedAsync(string prefix, int number, long revision) =>
+        WriteGuardedAsync(KeyOf(prefix, number), new RequestOp { RequestDeleteRange = new() { Key = KeyOf(prefix, number) } }, revision);
+
+    /// <summary>Commits two new keys as etcd's STM does: it compares each twice, and would read both if a comparison failed.</summary>
+    public async Task CommitStmAsync(string prefix, int valueBytes)
     {
-        PutRequest put = Put(prefix, number, valueBytes);
-        TxnRequest request = new()
+        TxnRequest request = new();
+        foreach (PutRequest put in (PutRequest[])[Put(prefix, 0, valueBytes), Put(prefix, 1, valueBytes)])
         {
-            Compare = { new Compare { Key = put.Key, Target = Compare.Types.CompareTarget.Mod, ModRevision = revision } },
-            Success = { new RequestOp { RequestPut = put } },
-            Failure = { new RequestOp { RequestRange = new RangeRequest { Key = put.Key } } },
+            request.Compare.Add([IsAt(put.Key, 0), new(IsAt(put.Key, 1)) { Result = Compare.Types.CompareResult.Less }]);
+            request.Success.Add(new RequestOp { RequestPut = put });
+            request.Failure.Add(Get(put.Key));
+        }
+
+        await SucceedAsync(request);
+    }
+
+    /// <summary>Reads a directory's key, and writes it with two new keys if it has not changed, as JuiceFS creates a file.</summary>
+    /// <returns>False if a rival has changed the directory meanwhile.</returns>
+    public async Task<bool> TryCreateInAsync(string directory)
+    {
+        const int InodeBytes = 71;
+        string file = $"{directory}{Random.Shared.NextInt64():x16}/";
+        PutRequest[] puts = [Put(file, 0, InodeBytes), Put(file, 1, InodeBytes), Put(directory, 0, InodeBytes)];
+        TxnResponse read =
+            await CallAsync(Kv + "Txn", new TxnRequest { Success = { Get(puts[2].Key), Get(puts[0].Key) } }, TxnResponse.Parser);
+        TxnRequest create = new()
+        {
+            Compare = { IsAt(puts[2].Key, read.Responses[0].ResponseRange.Kvs.SingleOrDefault()?.ModRevision ?? 0), IsAt(puts[0].Key, 0) },
+            Success = { puts.Select(static put => new RequestOp { RequestPut = put }) },
         };
-        TxnResponse answer = await CallAsync(Kv + "Txn", request, TxnResponse.Parser);
-        Expect("failed guards", 0, answer.Succeeded ? 0 : 1);
-        return answer.Header.Revision;
+        return (await CallAsync(Kv + "Txn", create, TxnResponse.Parser)).Succeeded;
     }
 
     /// <summary>Puts random values, many in a transaction.</summary>
@@ -193,6 +217,21 @@ public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellat
     public Task ReadAsync(string prefix, int number, int valueBytes) => ReadAsync(KeyOf(prefix, number).ToByteArray(), valueBytes);
 
     public void Dispose() => _connection.Dispose();
+
+    private static Compare IsAt(ByteString key, long revision) =>
+        new() { Key = key, Target = Compare.Types.CompareTarget.Mod, ModRevision = revision };
+
+    private static RequestOp Get(ByteString key) => new() { RequestRange = new RangeRequest { Key = key } };
+
+    private Task<long> WriteGuardedAsync(ByteString key, RequestOp write, long revision) =>
+        SucceedAsync(new TxnRequest { Compare = { IsAt(key, revision) }, Success = { write }, Failure = { Get(key) } });
+
+    private async Task<long> SucceedAsync(TxnRequest request)
+    {
+        TxnResponse answer = await CallAsync(Kv + "Txn", request, TxnResponse.Parser);
+        Expect("failed guards", 0, answer.Succeeded ? 0 : 1);
+        return answer.Header.Revision;
+    }
 
     private async Task WithLeaseAsync(Func<long, Task> use)
     {
