@@ -22,6 +22,9 @@ internal sealed class PendingCall : DispatchedCall, IValueTaskSource<KvResponse>
     /// <summary>The values of the answer count in <see cref="Caller.Memory"/> until the caller releases them.</summary>
     public ValueTask<KvResponse> Completion => new(this, _completion.Version);
 
+    /// <summary>Whether the caller merges the answers of several shards itself: see <see cref="KvResponse.Merged"/>.</summary>
+    public bool LeavesMerging { get; init; }
+
     protected override void Deliver(KvResponse response) => _completion.SetResult(response);
 
     KvResponse IValueTaskSource<KvResponse>.GetResult(short token)
@@ -29,7 +32,7 @@ internal sealed class PendingCall : DispatchedCall, IValueTaskSource<KvResponse>
         _abandonment.Unregister();
         KvResponse response = _completion.GetResult(token);
         _completion.Reset(); // The front and APPLY hold the call for a while yet. The values must not outlive their count.
-        return response.Merged();
+        return LeavesMerging ? response : response.Merged();
     }
 
     ValueTaskSourceStatus IValueTaskSource<KvResponse>.GetStatus(short token) => _completion.GetStatus(token);

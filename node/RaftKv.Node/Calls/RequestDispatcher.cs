@@ -29,8 +29,9 @@ internal sealed class RequestDispatcher(string nodeName, Limits limits, GroupWor
     /// <param name="onMisrouted">May throw a better error when the shard does not own the keys.</param>
     public async Task<KvResponse> AskAsync(Caller caller, KvRequest request, ulong hash, Action? onMisrouted = null)
     {
-        PendingCall call = Begin(caller, request.Encode(), request.Operation, hash);
+        PendingCall call = Post(new PendingCall(caller, request.Encode(), request.Operation, hash) { LeavesMerging = true });
         KvResponse answer = await call.Completion;
+        answer = await LargeWork.RunAsync(answer.ValueBytes, answer, static parts => parts.Merged());
         if (answer.IsMisrouted) onMisrouted?.Invoke();
         return Finish(caller, call, answer);
     }

@@ -16,9 +16,9 @@ using RaftKv.Node.Web;
 namespace RaftKv.Node.Direct;
 
 /// <summary>
-/// The requests that a socket loop serves itself: put, get and delete of one key, over HTTP and gRPC, and plain ranges and small
-/// transactions over gRPC. It reads and answers them with the code of the endpoints. A request with a fault is left to Kestrel, whose
-/// endpoint then words the error.
+/// The requests that a socket loop serves itself: put, get and delete of one key, over HTTP and gRPC, and plain ranges, range
+/// deletes and small transactions over gRPC. It reads and answers them with the code of the endpoints. A request with a fault is left to
+/// Kestrel, whose endpoint then words the error.
 /// </summary>
 /// <remarks>Any loop's thread. Hot path.</remarks>
 /// <param name="isOpen">False while every request must pass Kestrel, for example to be refused for want of a leader.</param>
@@ -31,9 +31,6 @@ internal sealed class DirectApi(
 
     /// <summary>Comparisons and operations of a transaction.</summary>
     private const int MaxTxnKeys = 16;
-
-    /// <summary>Each may return a large value, which the loop would copy several times.</summary>
-    private const int MaxTxnReads = 1;
 
     /// <summary>Returns an API that leaves every request to Kestrel. A filter with it only counts the connection's streams.</summary>
     public DirectApi Closed() => new(keys, access, answers, etcd, metrics, limits, nodeName, date, static () => false);
@@ -121,7 +118,9 @@ internal sealed class DirectApi(
         long startedAt = BootClock.NowMicros;
         try
         {
-            if (rpc is TxnRequest txn) await answer.WriteWholeAsync(await etcd.RunAsync(txn, caller, fence: null), [], gone);
+            if (rpc is TxnRequest txn) await WriteAsync(await etcd.RunAsync(txn, caller, fence: null), answer, memory, gone);
+            else if (rpc is DeleteRangeRequest delete)
+                await WriteAsync(await etcd.RunAsync(delete, caller, fence: null), answer, memory, gone);
             else await etcd.SeveralAsync((RangeRequest)rpc, answer, caller);
         }
         finally
@@ -139,14 +138,28 @@ internal sealed class DirectApi(
         return headers.Bytes;
     }
 
-    public void Measure(IMessage rpc, long startedAt, StatusCode code) =>
-        Measure(Call.EtcdKv, rpc is TxnRequest ? KvOperation.EtcdTxn : KvOperation.Get, startedAt, JsonGateway.HttpStatusOf(code), code);
+    public void Measure(IMessage rpc, long startedAt, StatusCode code)
+    {
+        KvOperation operation = rpc is TxnRequest ? KvOperation.EtcdTxn : rpc is RangeRequest ? KvOperation.Get : KvOperation.Delete;
+        Measure(Call.EtcdKv, operation, startedAt, JsonGateway.HttpStatusOf(code), code);
+    }
 
     /// <summary>Ends a call whose client has gone.</summary>
     public void Drop(DirectCall call, KvResponse response)
     {
         Measure(call, response, StatusCodes.Status499ClientClosedRequest, StatusCode.Cancelled);
         call.OnReleased();
+    }
+
+    /// <summary>The reservation tells the size of the answer, without a pass over its rows.</summary>
+    private static Task WriteAsync(IMessage response, IAnswerWriter answer, MemoryReservation memory, CancellationToken gone)
+    {
+        if (memory.Bytes < LargeWork.MinBytes) return answer.WriteWholeAsync(response, [], gone);
+        return WriteLargeAsync(LargeWork.RunAsync(memory.Bytes, response, static whole => whole.ToByteArray()), answer, gone);
+
+        // Only the bytes are kept while the client lags. An empty message adds none to them.
+        static async Task WriteLargeAsync(ValueTask<byte[]> encoded, IAnswerWriter answer, CancellationToken gone) =>
+            await answer.WriteWholeAsync(new TxnResponse(), [await encoded], gone);
     }
 
     private static void SetStatus(IAnswerHeaders headers, Status status, bool isUnknown)
@@ -209,23 +222,26 @@ internal sealed class DirectApi(
         if (asked.Request.Operation == KvOperation.EtcdTxn)
         {
             TxnRequest txn = TxnRequest.Parser.ParseFrom(message);
-            Footprint named = etcd.Check(txn);
-            bool isSmall = named is { Uses.Length: <= MaxTxnKeys, HasRanges: false } && named.Ranges(KeyUse.Read).Count() <= txn.Compare.Count + MaxTxnReads;
-            if (isSmall && access.AllowsDirect(asked.Identity, named)) rpc = txn;
+            if (MayRun(asked, txn)) rpc = txn;
             return null;
         }
 
+        DeleteRangeRequest? delete = null;
         RangeRequest? range = null;
         KvRequest? single = asked.Request.Operation switch
         {
             KvOperation.Put => etcd.SingleOf(PutRequest.Parser.ParseFrom(message)),
             KvOperation.Get => etcd.SingleOf(range = RangeRequest.Parser.ParseFrom(message)),
-            _ => etcd.SingleOf(DeleteRangeRequest.Parser.ParseFrom(message)),
+            _ => etcd.SingleOf(delete = DeleteRangeRequest.Parser.ParseFrom(message)),
         };
         if (single is null && range is not null && EtcdRows.IsPlain(range)
             && access.AllowsDirect(asked.Identity, Footprint.Of(EtcdRange.Of(range.Key, range.RangeEnd), KeyUse.Read))) rpc = range;
+        if (single is null && delete is not null && MayRun(asked, EtcdTxn.Of(new RequestOp { RequestDeleteRange = delete }))) rpc = delete;
         return single is { } request ? Begin(owner, asked, request, request.Encode(), range) : null;
     }
+
+    private bool MayRun(in DirectRequest asked, TxnRequest txn) =>
+        etcd.Check(txn) is { Uses.Length: <= MaxTxnKeys } named && access.AllowsDirect(asked.Identity, named);
 
     private DirectCall Begin(DirectFilter owner, in DirectRequest asked, in KvRequest request, byte[] encoded, IMessage? message = null) => keys.Post(
         new DirectCall(

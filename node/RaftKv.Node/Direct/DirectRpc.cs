@@ -9,8 +9,8 @@ using RaftKv.Node.Native;
 namespace RaftKv.Node.Direct;
 
 /// <summary>
-/// A Range over several keys, or a Txn, that its connection's loop answers with the code of the endpoint. The pieces of a shard are copied
-/// once on their way to the socket; Kestrel would copy them four times. It runs in a <see cref="Sockets.LoopContext"/>.
+/// A Range or DeleteRange over several keys, or a Txn, that its connection's loop answers with the code of the endpoint. The pieces of a
+/// shard are copied once on their way to the socket; Kestrel would copy them four times. It runs in a <see cref="Sockets.LoopContext"/>.
 /// </summary>
 internal sealed class DirectRpc(
     DirectApi api, Http2Output output, MemoryReservation memory, Identity identity, IMessage request, long? clientDeadline)

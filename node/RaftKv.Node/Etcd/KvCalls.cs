@@ -76,7 +76,13 @@ internal sealed class KvCalls(Keys keys, Transactions transactions, Lists lists,
     {
         if (SingleOf(request) is { } delete) return AnswerOfDelete(await AskAsync(delete, call));
         Check(EtcdTxn.Of(new RequestOp { RequestDeleteRange = request }));
-        TxnResponse response = await transactions.DeleteRangeAsync(call.Caller, request, call.ReadFence());
+        return await RunAsync(request, call.Caller, call.ReadFence());
+    }
+
+    /// <summary>Runs a delete that is checked, and needs a transaction.</summary>
+    public async Task<DeleteRangeResponse> RunAsync(DeleteRangeRequest request, Caller caller, Fence? fence)
+    {
+        TxnResponse response = await transactions.DeleteRangeAsync(caller, request, fence);
         DeleteRangeResponse deleted = response.Responses[0].ResponseDeleteRange;
         deleted.Header = headers.Of(response.Header);
         return deleted;

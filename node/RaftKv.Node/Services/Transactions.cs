@@ -69,7 +69,8 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         KvResponse answer = isResolved
             ? await dispatcher.AskAsync(caller, request, ShardResolver.FirstHashOf(keys.Ranges()))
             : await dispatcher.AskAsync(caller, request, shards.HashOf(keys.Ranges()), onMisrouted: () => shards.HashOf(keys.Ranges()));
-        TxnResponse response = TxnResponse.Parser.ParseFrom(answer.Value.Span);
+        TxnResponse response =
+            await LargeWork.RunAsync(answer.Value.Length, answer.Value, static bytes => TxnResponse.Parser.ParseFrom(bytes.Span));
         response.Header = HeaderOf(answer);
         caller.Identity.Usage?.OnServed(bytes: 0, FurtherKeysIn(response));
         return response;

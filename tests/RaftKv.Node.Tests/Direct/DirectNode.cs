@@ -44,8 +44,9 @@ public class DirectNode : IAsyncLifetime
         Assert.DoesNotContain("Exception", Node.Output, StringComparison.Ordinal);
     }
 
-    /// <summary>The body of a gRPC call with a short message.</summary>
-    internal static byte[] Framed(IMessage message) => [0, 0, 0, 0, checked((byte)message.CalculateSize()), .. message.ToByteArray()];
+    /// <summary>The body of a gRPC call.</summary>
+    internal static byte[] Framed(IMessage message) =>
+        [0, .. BitConverter.GetBytes(System.Net.IPAddress.HostToNetworkOrder(message.CalculateSize())), .. message.ToByteArray()];
 
     internal static string Http1(string line, string? body = null, params (string Name, string Value)[] headers) =>
         $"{line} HTTP/1.1\r\nHost: test\r\n{string.Concat(headers.Select(header => $"{header.Name}: {header.Value}\r\n"))}"

@@ -59,6 +59,7 @@ public sealed class EqualAnswersTests(EqualAnswersTests.Twins twins) : IClassFix
     public async Task Calls_over_gRPC_get_the_same_answers_both_ways()
     {
         ByteString key = ByteString.CopyFromUtf8("grpc"), end = ByteString.CopyFromUtf8("grpd");
+        ByteString large = ByteString.CopyFrom(new byte[12_000]);
         (bool IsDirect, IMessage Request)[] script =
         [
             (true, new RangeRequest { Key = key }),
@@ -83,10 +84,19 @@ public sealed class EqualAnswersTests(EqualAnswersTests.Twins twins) : IClassFix
             (true, PutIfAbsent("txn", lease: 7)),
             (true, PutIfAbsent("txn2", lease: 7)),
             (true, new TxnRequest { Success = { new RequestOp { RequestPut = new() { Key = key, PrevKv = true } } } }),
-            (false, new TxnRequest { Success = { new RequestOp { RequestRange = new() { Key = key, RangeEnd = end } } } }),
+            (true, new TxnRequest { Success = { new RequestOp { RequestRange = new() { Key = key, RangeEnd = end } } } }),
+            (false, new TxnRequest { Success = { Enumerable.Repeat(new RequestOp { RequestRange = new() { Key = key } }, 17) } }),
             (false, PutIfAbsent("")),
             (true, new DeleteRangeRequest { Key = key }),
             (true, new DeleteRangeRequest { Key = key }),
+
+            // The thread pool encodes these answers, because they are large.
+            .. Enumerable.Range(0, 6).Select(i =>
+                (true, (IMessage)new PutRequest { Key = ByteString.CopyFromUtf8($"grpc/{i}"), Value = large })),
+            (true, new TxnRequest { Success = { new RequestOp { RequestRange = new() { Key = key, RangeEnd = end } } } }),
+            (true, new DeleteRangeRequest { Key = key, RangeEnd = end, PrevKv = true }),
+            (true, new DeleteRangeRequest { Key = key, RangeEnd = end }),
+            (false, new DeleteRangeRequest { RangeEnd = end }),
         ];
         foreach (var (isDirect, request) in script)
         {
