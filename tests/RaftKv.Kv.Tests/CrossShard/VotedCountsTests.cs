@@ -22,6 +22,14 @@ public sealed class VotedCountsTests
     }
 
     [Fact]
+    public void A_rename_needs_no_vote_of_its_home_shard()
+    {
+        RequestOp delete = new() { RequestDeleteRange = new() { Key = Etcd.Text(KeyIn(2)) } };
+        TestCall call = Commit([delete], participant: [1], home: null);
+        Assert.Equal(1, TxnResponse.Parser.ParseFrom(call.Ended.Value.Span).Responses[1].ResponseDeleteRange.Deleted);
+    }
+
+    [Fact]
     public void Overlapping_deletes_are_read() =>
         AssertReads(Commit([Etcd.Delete("a", "c"), Etcd.Delete("b", "d")], participant: [1, 1], home: [1, 1]));
 

@@ -170,7 +170,9 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
             if (answer.Error is null)
             {
                 WriteResults results = new(calls, coordinator.Kept, _write, encoded) { Committed = _id };
-                return await (division.HomeHasAllKeys ? results.OfOneShardAsync(answer) : results.OfAllShardsAsync(answer, _attempt.Votes));
+                return await (division.HomeHasAllKeys
+                    ? results.OfOneShardAsync(answer)
+                    : results.OfAllShardsAsync(answer, division.Home.Range, _attempt.Votes));
             }
 
             if (answer.Error == ErrorCode.BadRevision && !division.HomeHasAllKeys && ReadsRevisionIn(reachedRevision, answer.Revision))

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 
 namespace RaftKv.Kv;
@@ -26,14 +27,19 @@ internal static class VotedCounts
     }
 
     /// <summary>Returns the client's answer, or null if its results must be read.</summary>
-    /// <param name="decided">The home shard's answer. Its value is that shard's vote, unless an earlier release has answered.</param>
+    /// <param name="decided">The home shard's answer. Its value is that shard's vote, if the shard has counted keys.</param>
     /// <param name="votes">The votes of the participants.</param>
-    public static KvResponse? AnswerOf(TxnRequest txn, KvResponse decided, IEnumerable<ReadOnlyMemory<byte>> votes)
+    public static KvResponse? AnswerOf(TxnRequest txn, KvResponse decided, HashRange home, IEnumerable<ReadOnlyMemory<byte>> votes)
     {
-        if (decided is not { Value.IsEmpty: false, Decision: { Path: [bool succeeded] } decision }) return null;
+        if (decided.Decision is not { Path: [bool succeeded] } decision) return null;
         IReadOnlyList<RequestOp> branch = succeeded ? txn.Success : txn.Failure;
-        if (!Cover(branch)) return null;
-        Vote[] all = [.. votes.Append(decided.Value).Select(Vote.Decode)];
+        IEnumerable<RequestOp> deletes = branch.Where(static operation => operation.RequestDeleteRange is not null);
+        if (!deletes.Any() || !Cover(branch)) return null;
+
+        // A home shard of an earlier release does not count.
+        if (!decided.Value.IsEmpty) votes = votes.Append(decided.Value);
+        else if (deletes.Any(delete => home.Overlaps(EtcdParts.KeysOf(delete).Hashes))) return null;
+        Vote[] all = [.. votes.Select(Vote.Decode)];
         TxnResponse counts = new();
         foreach (var (i, operation) in branch.Index())
         {

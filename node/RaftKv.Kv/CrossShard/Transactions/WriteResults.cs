@@ -20,9 +20,9 @@ internal sealed class WriteResults(PlanCalls calls, KeptRevisions kept, ParsedWr
     }
 
     /// <summary>Completes the answer of a two-phase commit, in which the participants return no values.</summary>
-    public async Pending<KvResponse> OfAllShardsAsync(KvResponse decided, KvResponse[] votes)
+    public async Pending<KvResponse> OfAllShardsAsync(KvResponse decided, HashRange home, KvResponse[] votes)
     {
-        if (write.Etcd is { } etcd && VotedCounts.AnswerOf(etcd, decided, votes.Select(static vote => vote.Value)) is { } counted)
+        if (write.Etcd is { } etcd && VotedCounts.AnswerOf(etcd, decided, home, votes.Select(static vote => vote.Value)) is { } counted)
             return counted;
 
         // The home shard's values must not wait for memory together with the others.
