@@ -55,6 +55,20 @@ public sealed class LoserCheckTests
     }
 
     [Fact]
+    public void A_transaction_goes_on_if_a_shard_is_too_busy_for_its_read()
+    {
+        TestCall winner = Offer();
+        MeetLock();
+        SentCall[] sent = [.. _rig.TakeSent()];
+        sent.Single(static one => one.Request.Operation == KvOperation.NewestRevision).Fail(ErrorCode.Overloaded);
+        foreach (SentCall abort in sent.Where(static one => one.Request.Operation == KvOperation.Resolve)) abort.Succeed();
+        _rig.PassBackoff();
+        _rig.Expect(KvOperation.Prepare, 2).VoteYes();
+        _rig.Expect(KvOperation.Finish, 1).Decide(revision: 30);
+        Assert.Equal(30UL, winner.Ended.Merged().Revision);
+    }
+
+    [Fact]
     public void A_transaction_whose_comparison_still_holds_commits_and_soon_stops_giving_way()
     {
         TestCall winner = Offer();

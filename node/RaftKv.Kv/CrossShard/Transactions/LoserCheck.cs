@@ -69,11 +69,13 @@ internal sealed class LoserCheck
         ReadAdmission reads = _calls.Host.Reads;
         _client.WaitsFor = WaitReason.Admission;
         if (!reads.TryEnter(_client) && !await reads.WaitAsync(_client)) return null;
-        KvResponse answer = await _calls.WithMemoryAsync(ReadAsync);
+        KvResponse? read = null;
+        KvResponse answer = await _calls.WithMemoryAsync(async () => read = await PlanCalls.AnswerOfAsync(ReadAsync));
         reads.Leave(_client);
 
-        // The two-phase commit decides on all other errors and on large answers, so that the limits stay the same.
-        if (answer.Error == ErrorCode.Overloaded) return answer;
+        // A call ends if its wait for memory fails. The two-phase commit decides on all other errors and on large answers, so that the
+        // limits stay the same.
+        if (answer.Error == ErrorCode.Overloaded && !ReferenceEquals(answer, read)) return answer;
         bool isFinal = answer.Error is null && ShardRefusal.OfAnswer(answer.ValueBytes, _calls.Host.Limits) is null;
 #if MUTANTS
         if (Mutants.On(Mutant.WinnerAnsweredByRead) && isFinal) return answer;
