@@ -1387,6 +1387,9 @@ public enum Mutant
 
     /// <summary>A Finish counts as proved by the steps of an earlier attempt.</summary>
     FinishNamesEarlierAttempt,
+
+    /// <summary>A delete that has joined another one is proved by a round that began before it was called.</summary>
+    JoinedDeleteTrustsEarlyProof,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

@@ -27,6 +27,9 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
     /// <summary>The <see cref="KvCall.StepRevision"/> of the current attempt's Finish.</summary>
     public ulong StepRevision { get; set; }
 
+    /// <summary>Whether the write also answers a call that began after it. Its earlier steps prove nothing for that call.</summary>
+    public bool IsShared { get; set; }
+
     /// <summary>
     /// Whether the plan's write has committed. Other nodes may normally refuse a plan's requests if permissions changed after the client
     /// was authorized. Requests sent after the commit skip this check, so that the plan can still read the write's results for the client.
@@ -159,7 +162,7 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
             PlannedVersion = plannedVersion,
             ReadRevision = readRevision,
             Horizon = Horizon,
-            StepRevision = request.Operation == KvOperation.Finish ? StepRevision : 0,
+            StepRevision = request.Operation == KvOperation.Finish && !IsShared ? StepRevision : 0,
             IsExact = readRevision != 0,
             AuthRevision = request.Operation == KvOperation.Resolve || HasCommitted ? null : client?.AuthRevision,
             EndsWithoutLeader = client is { EndsWithoutLeader: true },

@@ -26,6 +26,15 @@ public sealed class SharedDeletesTests
         Assert.Equal([(30UL, 2L), (30UL, 0L)], late.Select(ResultOf));
     }
 
+    [Theory]
+    [InlineData(false), InlineData(true)]
+    public void A_delete_uses_an_early_proof_only_if_no_later_call_has_joined_it(bool isJoined)
+    {
+        if (isJoined) Delete();
+        Next().VoteYes();
+        Assert.Equal(isJoined, Next().Call.StepRevision == 0);
+    }
+
     [Fact]
     public void Deletes_share_another_commit_if_the_one_that_they_have_joined_fails()
     {

@@ -22,6 +22,7 @@ internal sealed class SharedDeletes
         while (_newest.GetValueOrDefault(call.Request) is { } first && first.Admits(call))
         {
             call.WaitsFor = WaitReason.Locked;
+            first.Plan.Share();
             if (await first.Answer is { Error: null } done) return done with { Merge = () => WithNothingDeleted(done.Merged()) };
         }
 
@@ -51,6 +52,8 @@ internal sealed class SharedDeletes
 
     private sealed class RunningDelete(KvCall call, TxnPlan plan)
     {
+        public TxnPlan Plan => plan;
+
         /// <summary>Completes with null if the plan fails without an answer.</summary>
         public Pending<KvResponse?> Answer { get; } = new();
 

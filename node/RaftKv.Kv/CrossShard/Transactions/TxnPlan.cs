@@ -57,6 +57,15 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         ? EtcdTxn.Operations(etcd).Exists(TxnReader.HasResult) && !(VotedCounts.Cover(etcd.Success) && VotedCounts.Cover(etcd.Failure))
         : _write.Txn!.Then.Concat(_write.Txn.Else).Any(static operation => operation.Operation == KvOperation.Get);
 
+    /// <summary>Call this method before a later call relies on the write's answer, and before the home shard is asked.</summary>
+    public void Share()
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.JoinedDeleteTrustsEarlyProof)) return;
+#endif
+        calls.IsShared = true;
+    }
+
     public async Pending<KvResponse> RunAsync()
     {
         _uses = _write.Footprint.Uses.ToArray();
