@@ -124,7 +124,7 @@ internal sealed class EtcdTraffic : IAsyncDisposable
         new() { Key = EtcdClient.Bytes($"{Folder}/{prefix}"), RangeEnd = EtcdClient.Bytes($"{Folder}/{prefix}~") };
 
     /// <summary>The node is gone, or has no leader. A write may have been applied.</summary>
-    private static bool IsOutage(RpcException error) =>
+    public static bool IsOutage(RpcException error) =>
         error.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded || error.Status.DebugException is not null;
 
     /// <summary>A client that has failed ends the wait, with its own error.</summary>

@@ -274,6 +274,42 @@ public sealed class UpgradeTests
         }));
     }
 
+    /// <summary>With five voters, a transaction uses an early proof as soon as its nodes know them.</summary>
+    [Theory(Explicit = true)]
+    [InlineData(3)]
+    [InlineData(5)]
+    public async Task Contended_transactions_keep_one_order_throughout_an_upgrade_from_1_5(int nodes)
+    {
+        const int Shards = 8;
+        await using UpgradeCluster cluster = await MakeAsync(Release15, nodes, Shards, "--replicas", $"{nodes}");
+        (NodeUnderTest first, NodeUnderTest last) = (cluster.Nodes[0], cluster.Nodes[^1]);
+        await cluster.StartOldAsync();
+        using NodeClients clients = new(cluster.Nodes);
+        await using Rivals rivals = new(cluster.Nodes);
+        await rivals.MoreAsync();
+
+        foreach (NodeUnderTest node in cluster.Nodes[..^1])
+        {
+            await (node == first ? node.KillAsync() : node.TerminateAsync());
+            node.Start();
+            await node.WaitReadyAsync();
+
+            // Each build is the sequencer in turn, and both lead shards.
+            for (int shard = 1; shard <= Shards; shard++) await clients.LeadAsync(shard % 2 == 0 ? node : last, shard);
+            foreach (NodeUnderTest sequencer in (NodeUnderTest[])[node, last])
+            {
+                await clients.LeadAsync(sequencer, shard: 0);
+                await rivals.MoreAsync();
+            }
+        }
+
+        await last.KillAsync();
+        last.Start();
+        await last.WaitReadyAsync();
+        await rivals.MoreAsync();
+        await rivals.CheckAsync();
+    }
+
     [Fact(Explicit = true)]
     public async Task Shards_of_release_1_2_merge_under_load_once_the_last_node_is_upgraded()
     {

@@ -26,8 +26,12 @@ public sealed class ReleasedRestoreTests : IDisposable
         using RaftKvClient client = ShardedNode.ClientOf(source.Nodes[0]);
         LeaseId[] leases = await Task.WhenAll(Enumerable.Range(0, Leases).Select(i => PutLeasedAsync(client, i)));
 
-        // The rate makes pages of 256 KiB, so each shard has several blocks.
+        // Release 1.5 does not know this setting, and must restore the backup without it.
+        await source.SettledAsync();
         _folder.Variables["SHARDCTL_ENDPOINTS"] = source.Nodes[0].Url.Authority;
+        await _folder.RunAsync("shardctl config set first-split=auto");
+
+        // The rate makes pages of 256 KiB, so each shard has several blocks.
         Process agent = _folder.Start("shardctl backup run backups --log-every 200ms --rate 1MiB -o json");
         await BackupFolder.SaysAsync(agent, "\"event\":\"base\"");
         for (int i = 0; i < Changed; i++)
