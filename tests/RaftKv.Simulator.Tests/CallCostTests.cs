@@ -13,7 +13,7 @@ public sealed class CallCostTests
 
     // The order is get, range, put, guarded put, put to its event, transaction, grant, renewal, lock, prefix delete.
     [Theory]
-    [InlineData(8, false, "1 1 2 2 2 3 1 1 3 3", "1 1 1 1 1 2 1 1 2 2")]
+    [InlineData(8, false, "1 1 2 2 2 2 1 1 2 2", "1 1 1 1 1 2 1 1 2 2")]
     [InlineData(1, false, "1 1 1 1 1 1 1 1 1 1", "1 1 1 1 1 1 1 1 1 1")]
     [InlineData(8, true, "0 0 1 1 1 2 1 1 2 2", "0 0 1 1 1 2 1 1 2 2")]
     public void An_idle_cluster_needs_exactly_these_round_trips_and_syncs(int shards, bool countsSyncs, string atLeader, string elsewhere)
@@ -27,19 +27,19 @@ public sealed class CallCostTests
     [Fact]
     public void Beside_other_writers_the_mean_of_all_nodes_stays_below_these_round_trips()
     {
-        double[] limits = [1.4, 1.6, 1.7, 1.7, 1.9, 3.0, 1.2, 1.2, 3.3, 3.6];
+        double[] limits = [1.4, 1.6, 1.7, 1.7, 1.9, 2.3, 1.2, 1.2, 2.4, 2.3];
         CallCosts costs = new(new(Nodes: 3, Shards: 8), delaysSyncs: false, isBusy: true);
         Assert.All(s_kinds, kind => Assert.InRange(costs.Count(kind).Average(), 1, limits[(int)kind]));
     }
 
     [Theory]
-    [InlineData(9, 3), InlineData(5, 5)]
-    public void An_idle_cluster_in_three_zones_stays_below_these_round_trips(int nodes, int replicas) =>
-        ExpectInZones(nodes, replicas, isBusy: false, [1.8, 1.8, 2.1, 2.1, 2.1, 3.2, 1.1, 1.1, 3.2, 3.2]);
+    [InlineData(9, 3, 3.2), InlineData(5, 5, 2.2)]
+    public void An_idle_cluster_in_three_zones_stays_below_these_round_trips(int nodes, int replicas, double crossShard) =>
+        ExpectInZones(nodes, replicas, isBusy: false, [1.8, 1.8, 2.1, 2.1, 2.1, crossShard, 1.1, 1.1, crossShard, crossShard]);
 
     [Theory, Trait("Stage", "long")]
-    [InlineData(9, 3, new[] { 2.0, 2.2, 2.3, 2.3, 2.5, 3.4, 1.2, 1.2, 3.8, 4.1 })]
-    [InlineData(5, 5, new[] { 2.0, 2.2, 2.3, 2.3, 2.5, 3.3, 1.2, 1.2, 3.6, 3.6 })]
+    [InlineData(9, 3, new[] { 2.0, 2.2, 2.3, 2.3, 2.5, 3.4, 1.2, 1.2, 3.6, 3.6 })]
+    [InlineData(5, 5, new[] { 2.0, 2.2, 2.3, 2.3, 2.5, 2.3, 1.2, 1.2, 2.5, 2.3 })]
     public void Beside_other_writers_a_cluster_in_three_zones_stays_below_these_round_trips(int nodes, int replicas, double[] limits) =>
         ExpectInZones(nodes, replicas, isBusy: true, limits);
 
