@@ -59,8 +59,9 @@ internal sealed record ClusterJson(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public UpgradeHold? UpgradeHold { get; init; }
 
-    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
-    public bool OnlyShardSplits { get; init; }
+    /// <summary>It is left out unless it is true.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public bool? OnlyShardSplits { get; init; }
 }
 
 /// <summary>Where APPLY stands still, and for how long.</summary>
