@@ -11,7 +11,7 @@ public enum MetricType
     Histogram,
 }
 
-/// <summary>One metric of a node. Its instrument is made of this, and so is its row in docs/reference/metrics.md.</summary>
+/// <summary>One metric of a node. Its instrument is made of this, and so is its entry in docs/generated/metrics.txt.</summary>
 /// <param name="Name">By OpenTelemetry's conventions. Released names stay.</param>
 /// <param name="Unit">In UCUM, such as <c>s</c> and <c>By</c>; in braces what is counted; empty for none.</param>
 /// <param name="Description">What it measures, without a full stop.</param>

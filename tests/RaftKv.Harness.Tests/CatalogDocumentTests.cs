@@ -1,31 +1,12 @@
 using RaftKv.Harness.BadDays;
-using RaftKv.Harness.Disasters;
 using RaftKv.Harness.Faults;
 
 namespace RaftKv.Harness.Tests;
 
-/// <summary>Generates the manual's tables of faults and bad days.</summary>
+/// <summary>Generates the manual's tables of bad days.</summary>
 public sealed class CatalogDocumentTests
 {
-    private const string HarnessPage = "docs/contributing/harness.md";
-    private const string BadDaysPage = "docs/contributing/bad-days.md";
-
-    [Fact]
-    public void The_page_lists_the_faults() => DocumentTables.Check(HarnessPage, "faults",
-    [
-        "| fault | track | fewest nodes | needs | what happens |",
-        "|---|---|---|---|---|",
-        .. FaultCatalog.All.OrderBy(fault => fault.Track).Select(fault => DocumentTables.Row(
-            $"`{fault.Name}`", fault.Track.ToString().ToLowerInvariant(), $"{FewestNodes(fault)}", ListOf(fault.Needs), fault.Summary)),
-    ]);
-
-    [Fact]
-    public void The_page_lists_the_disasters() => DocumentTables.Check(HarnessPage, "disasters",
-    [
-        "| fault | what happens |",
-        "|---|---|",
-        .. DisasterCatalog.All.Select(disaster => DocumentTables.Row($"`{disaster.Name}`", disaster.Summary)),
-    ]);
+    private const string BadDaysPage = "docs/contributing/benchmark-method.md";
 
     [Fact]
     public void The_page_lists_the_bad_days() => DocumentTables.Check(BadDaysPage, "cases",
@@ -46,8 +27,6 @@ public sealed class CatalogDocumentTests
     private static string RowOf(IGrouping<string, BadDay> days) => DocumentTables.Row(
         PatternOf(days.Select(day => day.Name)), days.Key, PatternOf(days.Select(day => day.Control).OfType<string>()),
         days.All(day => day.RunsOnEtcd) ? "all" : PatternOf(days.Where(day => day.RunsOnEtcd).Select(day => day.Name)));
-
-    private static int FewestNodes(Fault fault) => Enumerable.Range(1, 9).First(nodes => fault.UnfitFor(nodes) is null);
 
     /// <summary>Joins names such as <c>a/1</c> and <c>a/2</c> into <c>a/{1, 2}</c>. The names must cover all combinations.</summary>
     private static string PatternOf(IEnumerable<string> names)

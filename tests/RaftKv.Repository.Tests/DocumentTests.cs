@@ -20,6 +20,17 @@ public sealed partial class DocumentTests
             where problem is not null
             select $"{document}:{link.Line}: {link.Target}: {problem}");
 
+    /// <summary>The list of findings and the alerts are among these files.</summary>
+    [Fact]
+    public void Every_page_that_another_file_cites_exists() =>
+        ExpectNone(
+            from file in Repository.TextFiles.Except(Documents)
+            where !file.EndsWith("/LongRunTests.cs", StringComparison.Ordinal) // It invents pages.
+            from Match cited in Citation().Matches(Repository.ReadText(file))
+            let problem = ProblemOf(Readme, cited.Value)
+            where problem is not null
+            select $"{file}: {cited.Value}: {problem}");
+
     [Fact]
     public void The_index_of_the_manual_names_every_page_under_docs()
     {
@@ -34,7 +45,7 @@ public sealed partial class DocumentTests
         string rules = Repository.ReadText("deploy/monitoring/alerts.yml");
         string[] alerts = Found(rules, "(?<=- alert: ).+"), runbooks = Found(rules, "(?<=runbook: ).+");
         Assert.Equal(alerts.Length, runbooks.Length);
-        ExpectNone(runbooks.Where(runbook => ProblemOf(Readme, runbook) is not null));
+        Assert.All(runbooks, runbook => Assert.Matches(Citation(), runbook));
         Assert.Equal(alerts, Found(Repository.ReadText("deploy/monitoring/alerts.test.yml"), "(?<=- alertname: ).+"));
 
         static string[] Found(string text, string pattern) => [.. Regex.Matches(text, pattern).Select(found => found.Value)];
@@ -132,6 +143,9 @@ public sealed partial class DocumentTests
 
     [GeneratedRegex(@"^[a-z][a-z0-9+.-]*:", RegexOptions.IgnoreCase)]
     private static partial Regex Elsewhere();
+
+    [GeneratedRegex(@"\bdocs/[A-Za-z/-]+\.md(#[a-z0-9-]+)?")]
+    private static partial Regex Citation();
 
     [GeneratedRegex(@"\]\(([^)\s]+)\)")]
     private static partial Regex Link();

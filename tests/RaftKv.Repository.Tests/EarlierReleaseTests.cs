@@ -2,14 +2,14 @@ using System.Text.RegularExpressions;
 
 namespace RaftKv.Repository.Tests;
 
-/// <summary>The manual describes this release. Remarks about earlier ones belong in the upgrade guide or the changelog.</summary>
+/// <summary>The manual describes this release. Remarks about earlier ones belong in the changelog.</summary>
 public sealed partial class EarlierReleaseTests
 {
-    /// <summary>These pages describe upgrades, or formats and protocols that several releases share.</summary>
-    private static readonly string[] ExemptPages = ["upgrade.md", "peer-protocol.md"];
+    /// <summary>This page describes the formats and protocols that several releases share.</summary>
+    private const string ExemptPage = "peer-protocol.md";
 
     /// <summary>The tables of these pages name the releases that a benchmark measures.</summary>
-    private static readonly string[] BenchmarkPages = ["README.md", "benchmarks.md", "bench-compare.md"];
+    private static readonly string[] BenchmarkPages = ["README.md", "benchmarks.md"];
 
     [Fact]
     public void Pages_do_not_speak_of_earlier_releases()
@@ -17,11 +17,11 @@ public sealed partial class EarlierReleaseTests
         string found = string.Join('\n',
             from page in Repository.TextFiles
             where page == "README.md" || page.StartsWith("docs/", StringComparison.Ordinal)
-            where Path.GetExtension(page) == ".md" && !ExemptPages.Contains(Path.GetFileName(page))
+            where Path.GetExtension(page) == ".md" && Path.GetFileName(page) != ExemptPage
             from block in Repository.ReadText(page).Split("\n\n")
             where !(block.StartsWith('|') && BenchmarkPages.Contains(Path.GetFileName(page)))
             from Match release in Release().Matches(block)
-            select $"{page}: '{release.Value}' belongs in docs/operating/upgrade.md");
+            select $"{page}: '{release.Value}' belongs in CHANGELOG.md");
         Assert.True(found.Length == 0, found);
     }
 

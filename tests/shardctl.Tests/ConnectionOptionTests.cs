@@ -1,6 +1,5 @@
 using System.CommandLine;
 using RaftKv.Shardctl.Security;
-using RaftKv.Shardctl.Tests.Manual;
 
 namespace RaftKv.Shardctl.Tests;
 
@@ -8,7 +7,7 @@ public sealed class ConnectionOptionTests
 {
     [Fact]
     public void Every_command_that_takes_endpoints_also_takes_certificates() => Assert.Empty(
-        from Command command in CommandReference.CommandsBelow(Program.Root)
+        from Command command in InterfaceTests.Commands
         where command.Options.Contains(GlobalOptions.Endpoints) && !command.Options.Contains(ClusterAccess.TlsDirectory)
-        select CommandTables.NameOf(command));
+        select command.Name);
 }

@@ -1,50 +1,45 @@
 using System.Globalization;
 using System.Reflection;
 using System.Text.Json;
-using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
 using System.Text.RegularExpressions;
-using RaftKv.Shardctl.Tests.Manual;
 
 namespace RaftKv.Shardctl.Tests;
 
-/// <summary>
-/// The manual's pages on shardctl say what three new nodes answer: every example is tried; every verb, exit code and
-/// member of the JSON is in them.
-/// </summary>
-/// <remarks><c>make golden GOLDEN_SUITES=shardctl.Tests</c> writes the help and example output into the pages; read the diff.</remarks>
+/// <summary>Runs shardctl's examples and transcripts on new clusters, and checks that the manual has every exit code.</summary>
+/// <remarks><c>make golden GOLDEN_SUITES=shardctl.Tests</c> writes what the examples print into their files; read the diff.</remarks>
 public sealed partial class ReadmeTests
 {
-    private const string SharedPage = "docs/reference/shardctl.md";
-    private const string KeysPage = "docs/reference/shardctl-keys.md";
-    private const string ClusterPage = "docs/reference/shardctl-cluster.md";
-    private const string OfflinePage = "docs/reference/shardctl-offline.md";
-    private const string BenchPage = "docs/reference/shardctl-bench.md";
-    private const string ComparePage = "docs/contributing/bench-compare.md";
+    private const string Folder = "tests/shardctl.Tests";
     private const string DataDirectory = ".data/";
     private const int FirstClientPort = 2379;
 
-    private static readonly string[] s_pages = [SharedPage, KeysPage, ClusterPage, OfflinePage, BenchPage, ComparePage];
-
-    /// <summary>On one shard, because revisions of several have gaps. The offline page stops a node.</summary>
     [Fact]
-    public async Task Every_example_on_keys_prints_what_the_document_says()
+    public async Task Every_example_prints_what_the_page_says()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1);
+        await CheckAsync(cluster, "docs/reference/shardctl-keys.md");
+    }
+
+    /// <summary>This runs on one shard, because revisions of several have gaps. The transcript ends by stopping a node.</summary>
+    [Fact]
+    public async Task The_commands_on_keys_print_their_transcript()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);
-        await CheckAsync(cluster, SharedPage, KeysPage, OfflinePage, BenchPage);
+        await CheckAsync(cluster, $"{Folder}/Transcripts/keys.txt");
         foreach (string verb in (string[])["inspect", "verify"])
         {
             using JsonDocument printed = JsonDocument.Parse((await Shardctl.RunAsync(verb, cluster.Nodes[0].Directory, "-o", "json")).Out);
-            Assert.Equal(DocumentExamples.ShapeBelow(OfflinePage, $"## `{verb} -o json`"), DocumentExamples.ShapeOf(printed.RootElement));
+            Assert.Equal(DocumentExamples.ShapeIn($"{Folder}/Samples/{verb}.json"), DocumentExamples.ShapeOf(printed.RootElement));
         }
     }
 
     [Fact]
-    public async Task Every_example_on_the_cluster_prints_what_the_document_says()
+    public async Task The_commands_on_the_cluster_print_their_transcript()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 8);
-        await cluster.SettledAsync(); // The page shows a cluster whose leaders have gathered.
-        await CheckAsync(cluster, ClusterPage);
+        await cluster.SettledAsync(); // The transcript shows a cluster whose leaders have gathered.
+        await CheckAsync(cluster, $"{Folder}/Transcripts/cluster.txt");
 
         // The status would lack some members while the scheduler moves a leader.
         await RunAsync(cluster, ["bin/shardctl", "config", "set", "balance=off"]);
@@ -53,53 +48,23 @@ public sealed partial class ReadmeTests
 
         // On a busy machine, calls are slow.
         string shape = DocumentExamples.ShapeOf(printed).Replace("{p99Millis:value,largestWait:value}", "value", StringComparison.Ordinal);
-        Assert.Equal(DocumentExamples.ShapeBelow(ClusterPage, "#### `status -o json`"), shape);
-    }
-
-    [Fact]
-    public void Every_command_is_described_once()
-    {
-        string[] described = [.. CommandReference.Sections.SelectMany(section => section.Commands).Select(CommandTables.NameOf)];
-        Assert.Contains("shard transfer-leader", described);
-        Assert.Equal(CommandReference.CommandsBelow(Program.Root).Select(CommandTables.NameOf).Order(), described.Order());
-    }
-
-    /// <summary>This test shares a class with the examples, so that the two never rewrite a page at the same time.</summary>
-    [Fact]
-    public void The_pages_say_what_the_help_says()
-    {
-        DocumentTables.Check(SharedPage, "commands", CommandReference.Index());
-        foreach (SharedOptions shared in SharedOptions.All)
-            DocumentTables.Check(CommandReference.Folder + shared.Page, shared.Heading, CommandTables.Of(shared));
-        foreach (CommandReference.Section section in CommandReference.Sections)
-            DocumentTables.Check(CommandReference.Folder + section.Page, section.Part, CommandTables.Of(section.Commands));
+        Assert.Equal(DocumentExamples.ShapeIn($"{Folder}/Samples/status.json"), shape);
     }
 
     [Fact]
     public void Every_exit_code_has_its_row()
     {
-        string document = DocumentExamples.Read("docs/reference/exit-codes.md").Split("\n## ")
-            .Single(section => section.StartsWith("shardctl\n", StringComparison.Ordinal));
+        string document = DocumentExamples.Read("docs/reference/shardctl.md").Split("\n## ")
+            .Single(section => section.StartsWith("Exit codes\n", StringComparison.Ordinal));
         int[] codes = [.. typeof(ExitCode).GetFields(BindingFlags.Static | BindingFlags.Public | BindingFlags.NonPublic).Where(field => field.IsLiteral).Select(field => (int)field.GetRawConstantValue()!)];
         Assert.Equal(Enumerable.Range(0, 10), codes.Order());
         Assert.All(codes, code => Assert.Contains($"\n| {code.ToString(CultureInfo.InvariantCulture)} | ", document, StringComparison.Ordinal));
     }
 
-    [Fact]
-    public void Every_member_of_the_json_is_named()
-    {
-        string document = string.Concat(s_pages.Select(DocumentExamples.Read));
-        HashSet<string> names = [];
-        foreach (CustomAttributeData root in typeof(OutputJson).CustomAttributes.Where(attribute => attribute.AttributeType == typeof(JsonSerializableAttribute)))
-            AddMembers((Type)root.ConstructorArguments[0].Value!, names, []);
-        Assert.Contains("gcPauseMillis", names);
-        Assert.All(names, name => Assert.Matches($"[`\"]{name}[`\"]", document));
-    }
-
-    private static async Task CheckAsync(TestCluster cluster, params string[] pages)
+    private static async Task CheckAsync(TestCluster cluster, string examples)
     {
         await cluster.Nodes[0].ControlledAsync();
-        foreach (string page in pages) await DocumentExamples.CheckAsync(page, words => RunAsync(cluster, words), Mask);
+        await DocumentExamples.CheckAsync(examples, words => RunAsync(cluster, words), Mask);
     }
 
     /// <summary>Runs an example as a shell would that shows both outputs and understands <c>; echo $?</c>.</summary>
@@ -154,18 +119,6 @@ public sealed partial class ReadmeTests
         printed = Regex.Replace(printed, "\n\nCalls are slow: .*", "");
         string masked = Volatile().Replace(ClusterIdentity().Replace(printed, "#"), "$1#");
         return TableOfCluster().IsMatch(printed) ? Lag().Replace(Spaces().Replace(Figures().Replace(masked, "#"), " "), " #") : masked;
-    }
-
-    private static void AddMembers(Type type, HashSet<string> names, HashSet<Type> seen)
-    {
-        if (type.IsArray) type = type.GetElementType()!;
-        if (type.IsGenericType) type = type.GetGenericArguments()[^1];
-        if (type.Assembly != typeof(OutputJson).Assembly || type == typeof(JsonObject) || !seen.Add(type)) return;
-        foreach (PropertyInfo member in type.GetProperties().Where(member => member.Name != "EqualityContract"))
-        {
-            names.Add(JsonNamingPolicy.CamelCase.ConvertName(member.Name));
-            AddMembers(Nullable.GetUnderlyingType(member.PropertyType) ?? member.PropertyType, names, seen);
-        }
     }
 
     [GeneratedRegex("^(node|shard|log file|log/)( |[0-9])")]

@@ -9,7 +9,7 @@ public sealed record Finding(FindingKind Kind, string Text, string? Advice = nul
     public string Line => Advice is null ? Text : $"{Text}; {Advice}";
 }
 
-/// <summary>A row of "What status finds" in docs/operating/monitoring.md.</summary>
+/// <summary>One kind of thing that <c>shardctl status</c> can find.</summary>
 /// <param name="IsProblem">Something has failed or is missing. Otherwise it is a warning: the cluster is whole, and serves.</param>
 /// <param name="Remedy">Whole sentences.</param>
 /// <param name="Page">Of the manual, from the root of the repository.</param>
@@ -29,7 +29,7 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
         "Check that it runs, and that the peer ports are open in both directions.");
     public static readonly FindingKind Leaderless = Problem(
         "no-leader", "nodes.md#a-node-that-is-gone",
-        "A shard has no leader. If most of its disks are lost, it needs a [recovery](disaster.md).",
+        "A shard has no leader. If most of its disks are lost, it needs a recovery.",
         "Bring back a majority of the shard's nodes.");
     public static readonly FindingKind NoController = Problem(
         "no-controller", "disaster.md",
@@ -91,7 +91,7 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
         "Check the clocks. Then wait, or use idempotency keys without a timestamp.");
     public static readonly FindingKind Alarm = Problem(
         "alarm", "monitoring.md#what-status-finds",
-        "An etcd [alarm](../reference/etcd.md#alarms) is active.",
+        "An etcd alarm is active.",
         "Fix its cause, and then run 'etcdctl alarm disarm'.");
     public static readonly FindingKind Disputed = Problem(
         "replicas-differ", "replicas.md#a-disputed-shard",
@@ -185,7 +185,7 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
     /// <summary>It names users, addresses or weak spots.</summary>
     public bool IsForMonitors => this == Certificate || this == Security || this == LimitReached;
 
-    /// <summary>The explanation in the manual, as Markdown with links relative to docs/operating.</summary>
+    /// <summary>The explanation in docs/generated/findings.txt.</summary>
     internal string Meaning { get; private init; } = "";
 
     private static FindingKind Problem(string name, string page, string meaning, string remedy) =>

@@ -2,7 +2,7 @@ using RaftKv.Transport;
 
 namespace RaftKv.Node.Telemetry;
 
-/// <summary>The metrics that belong together, under one heading of docs/reference/metrics.md.</summary>
+/// <summary>The metrics that belong together, under one heading of docs/generated/metrics.txt.</summary>
 internal sealed record MetricSection(string Title, IReadOnlyList<MetricName> Metrics);
 
 /// <summary>Every metric of a node.</summary>
@@ -151,7 +151,7 @@ internal static class MetricTable
 
     public static readonly MetricName MemoryPlanned = Gauge(
         "raftkv.memory.planned", "By", "Size of each part of the node's memory plan",
-        "To enlarge the parts, give the node more [memory](../operating/memory.md).", Part);
+        "To enlarge the parts, give the node more memory.", Part);
     public static readonly MetricName MemoryUsed = Gauge(
         "raftkv.memory.used", "By", "Memory in use, for the parts whose use the node counts",
         "If a part stays near its planned size, give the node more memory.", Part);

@@ -1,50 +1,25 @@
 using System.Text;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.Node.Etcd;
 using RaftKv.Node.Http;
 using RaftKv.Node.Services;
-using static RaftKv.Node.Tests.Documents.ApiTables;
 using static RaftKv.TestSupport.DocumentTables;
 
 namespace RaftKv.Node.Tests.Documents;
 
-/// <summary>Generates the tables of the API's reference pages from the sources of the OpenAPI document.</summary>
-/// <remarks>The tests of these pages' examples share this collection, because <c>make golden</c> lets both rewrite a page.</remarks>
-[Collection(nameof(ApiReferenceTests))]
+/// <summary>Generates the copy of the OpenAPI document, and the manual's tables of settings, errors and limits.</summary>
 public sealed class ApiReferenceTests
 {
-    private const string HttpPage = "docs/reference/http-api.md";
-    private const string AdminPage = "docs/reference/admin-api.md";
     private const string ErrorsPage = "docs/reference/errors-and-limits.md";
 
-    private static readonly string[] s_adminTopics = ["admin", "users", "cluster", "quotas"];
+    [Fact]
+    public void The_copy_of_OpenAPI_is_current() => CheckFile("openapi.json", [Encoding.UTF8.GetString(OpenApiDocument.Json)]);
 
     [Fact]
-    public void The_tables_of_the_HTTP_API_are_current()
-    {
-        ApiOperation[] all = OperationsOf(topic => !s_adminTopics.Contains(topic));
-        ApiOperation list = all.Single(one => one.Id == "list"), watch = all.Single(one => one.Id == "watch");
-        Check(HttpPage, "endpoints", Endpoints(all));
-        Check(HttpPage, "list parameters", Descriptions(list.Parameters.Where(one => one is { Place: "query", Name: not "key64" })));
-        Check(HttpPage, "parameters", Parameters([.. all.Except([list, watch])], "query"));
-        Check(HttpPage, "request headers", Parameters(all, "header"));
-        Check(HttpPage, "response headers", Descriptions(all.SelectMany(one => one.AnswerHeaders)));
-        CheckFields(HttpPage, KeyFields.Tables);
-        Check("docs/reference/watches.md", "parameters", Descriptions(watch.Parameters.Where(one => one.Place == "query")));
-    }
-
-    [Fact]
-    public void The_tables_of_the_admin_API_are_current()
-    {
-        foreach (string topic in s_adminTopics) Check(AdminPage, $"{topic} endpoints", Endpoints(OperationsOf(one => one == topic)));
-        Check(AdminPage, "parameters", Parameters(OperationsOf(topic => s_adminTopics.Contains(topic)), "query"));
-        CheckFields(AdminPage, [.. AdminFields.Tables, .. StatusFields.Tables]);
-    }
-
-    [Fact]
-    public void The_table_of_settings_is_current() => Check(AdminPage, "settings", Table(
+    public void The_table_of_settings_is_current() => Check("docs/reference/admin-api.md", "settings", Table(
         ["Setting", "JSON field", "Default", "Allowed values", "Meaning"], Enum.GetValues<Setting>().Select(RowOf)));
 
     [Fact]
@@ -59,9 +34,7 @@ public sealed class ApiReferenceTests
     {
         JsonProperty[] limits = [.. JsonSerializer.SerializeToElement(Limits.Default, ApiJson.Default.Limits).EnumerateObject()];
         Assert.Equal(limits.Select(limit => limit.Name), LimitFields.All.SelectMany(field => field.Names));
-        Check(ErrorsPage, "limits", Table(
-            ["Name", "Default", "Description"],
-            limits.Zip(LimitFields.All, (limit, field) => Row($"`{limit.Name}`", $"{limit.Value}", field.Description))));
+        Check(ErrorsPage, "limits", Table(["Name", "Default"], limits.Select(limit => Row($"`{limit.Name}`", $"{limit.Value}"))));
     }
 
     [Fact]
@@ -76,14 +49,15 @@ public sealed class ApiReferenceTests
     public void OpenAPI_has_no_links_into_the_manual() =>
         Assert.DoesNotContain("](", Encoding.UTF8.GetString(OpenApiDocument.Json), StringComparison.Ordinal);
 
-    private static void CheckFields(string page, FieldTable[] tables)
-    {
-        foreach (IGrouping<string, FieldTable> part in tables.GroupBy(table => table.Title))
-            Check(page, part.Key, Fields(part.Key, part.SelectMany(table => table.Fields)));
-    }
+    private static string Code(IEnumerable<string> names) => string.Join(", ", names.Select(name => $"`{name}`"));
 
-    private static ApiOperation[] OperationsOf(Func<string, bool> isChosen) =>
-        [.. ApiOperations.ByTopic().Where(one => isChosen(one.Topic)).SelectMany(one => one.Operations)];
+    /// <summary>Returns the schemas of a record's JSON fields, by name.</summary>
+    private static JsonObject PropertiesOf(Type record)
+    {
+        SchemaSet schemas = new();
+        string name = $"{schemas.Of(record, isRequest: false)["$ref"]}".Split('/')[^1];
+        return schemas.Named[name]!["properties"]!.AsObject();
+    }
 
     private static string RowOf(ErrorHelp help)
     {

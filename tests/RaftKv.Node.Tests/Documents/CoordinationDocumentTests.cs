@@ -2,13 +2,14 @@ using System.Text.RegularExpressions;
 
 namespace RaftKv.Node.Tests.Documents;
 
-/// <summary>The pages on watches, leases and locks say what a new cluster of one shard answers.</summary>
-[Collection(nameof(ApiReferenceTests))]
+/// <summary>The pages and transcripts on watches, leases and locks say what a new cluster of one shard answers.</summary>
 public sealed partial class CoordinationDocumentTests
 {
     [Theory]
     [InlineData("docs/reference/watches.md")]
     [InlineData("docs/reference/leases-and-locks.md")]
+    [InlineData("tests/RaftKv.Node.Tests/Transcripts/watches.txt")]
+    [InlineData("tests/RaftKv.Node.Tests/Transcripts/leases-and-locks.txt")]
     public async Task Every_example_prints_what_the_document_says(string document)
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1);

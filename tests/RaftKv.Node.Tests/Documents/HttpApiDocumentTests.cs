@@ -2,32 +2,33 @@ using System.Text.RegularExpressions;
 
 namespace RaftKv.Node.Tests.Documents;
 
-/// <summary>
-/// docs/reference/http-api.md says what three new nodes with one shard answer: every example is run. admin-api.md shows every member of
-/// what a node knows.
-/// </summary>
-/// <remarks><c>make golden GOLDEN_SUITES=RaftKv.Node.Tests</c> writes what the examples print into the document; read the diff.</remarks>
-[Collection(nameof(ApiReferenceTests))]
+/// <summary>Runs the examples of the HTTP API on a new cluster with one shard, and pins the members of what a node knows.</summary>
+/// <remarks><c>make golden GOLDEN_SUITES=RaftKv.Node.Tests</c> writes what the examples print into their files; read the diff.</remarks>
 public sealed partial class HttpApiDocumentTests(HttpApiDocumentTests.Fixture fixture) : IClassFixture<HttpApiDocumentTests.Fixture>
 {
-    private const string Document = "docs/reference/http-api.md";
-    private const string AdminApi = "docs/reference/admin-api.md";
+    [Fact]
+    public async Task Every_example_prints_what_the_page_says()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1);
+        await cluster.Nodes[0].ControlledAsync();
+        await DocumentExamples.CheckAsync("docs/reference/http-api.md", new Curl(cluster).RunAsync, Mask);
+    }
 
     [Fact]
-    public async Task Every_example_prints_what_the_document_says()
+    public async Task Three_nodes_answer_as_in_the_transcript()
     {
         await fixture.Cluster.Nodes[0].ControlledAsync();
-        await DocumentExamples.CheckAsync(Document, new Curl(fixture.Cluster).RunAsync, Mask);
+        await DocumentExamples.CheckAsync("tests/RaftKv.Node.Tests/Transcripts/http-api.txt", new Curl(fixture.Cluster).RunAsync, Mask);
     }
 
     [Theory]
-    [InlineData("/v1/shards")]
-    [InlineData("/v1/nodes")]
-    [InlineData("/v1/status")]
-    [InlineData("/debug/groups/1")]
-    public async Task A_document_that_differs_on_every_node_has_the_members_that_are_shown(string path)
+    [InlineData("/v1/shards", "shards")]
+    [InlineData("/v1/nodes", "nodes")]
+    [InlineData("/v1/status", "status")]
+    [InlineData("/debug/groups/1", "group")]
+    public async Task A_document_that_differs_on_every_node_has_the_members_of_its_sample(string path, string sample)
     {
-        string expected = DocumentExamples.ShapeBelow(AdminApi, $"#### `GET {path}`");
+        string expected = DocumentExamples.ShapeIn($"tests/RaftKv.Node.Tests/Samples/{sample}.json");
         string[] shapes = [];
         // Of a group from inside the leader's answer is shown, whoever it is.
         await Wait.UntilAsync($"a node that answers {path} as {expected}", async () =>

@@ -5,25 +5,15 @@ using RaftKv.Transport;
 
 namespace RaftKv.Node.Tests.Documents;
 
-/// <summary>docs/reference/metrics.md has every metric of the table that instruments are made of, and a node shows no other.</summary>
+/// <summary>docs/generated/metrics.txt has every metric of the table that instruments are made of, and a node shows no other.</summary>
 [Collection(nameof(SingleNode))]
 public sealed partial class MetricsDocumentTests(SingleNode single)
 {
     private static IEnumerable<MetricName> All => MetricTable.Sections.SelectMany(section => section.Metrics);
 
     [Fact]
-    public void The_document_says_what_the_table_says() => DocumentTables.Check("docs/reference/metrics.md", "metrics",
-        MetricTable.Sections.SelectMany((section, i) => (string[])
-    [
-        .. i == 0 ? (string[])[] : [""],
-        $"## {section.Title}",
-        "",
-        "| Metric | In /metrics | Type | Unit | Attributes | What it measures | What to look for |",
-        "|---|---|---|---|---|---|---|",
-        .. section.Metrics.Select(metric => DocumentTables.Row(
-            $"`{metric.Name}`", $"`{FamilyOf(metric)}`", metric.Type.ToString().ToLowerInvariant(), metric.Unit.Length == 0 ? "–" : $"`{metric.Unit}`",
-            metric.Attributes.Length == 0 ? "–" : string.Join(", ", metric.Attributes.Select(name => $"`{name}`")), metric.Description, metric.WhenBad)),
-    ]));
+    public void The_list_of_metrics_is_current() => DocumentTables.CheckFile("metrics.txt", MetricTable.Sections.SelectMany(section =>
+        section.Metrics.SelectMany(LinesOf).Prepend($"== {section.Title} ==\n")));
 
     [Fact]
     public async Task Every_metric_of_a_node_is_in_the_table_with_its_type_and_attributes()
@@ -49,6 +39,13 @@ public sealed partial class MetricsDocumentTests(SingleNode single)
         IEnumerable<string> labels = All.SelectMany(metric => metric.Attributes).Select(label => label.Replace('.', '_'));
         Assert.Empty(named.Except(All.Select(FamilyOf)).Except(labels));
     }
+
+    private static string[] LinesOf(MetricName metric) =>
+    [
+        FamilyOf(metric) + (metric.Attributes.Length == 0 ? "" : $"{{{string.Join(", ", metric.Attributes)}}}"),
+        $"  {metric.Type}. In OpenTelemetry: {metric.Name}{(metric.Unit.Length == 0 ? "" : $", unit {metric.Unit}")}",
+        $"  {metric.Description}.", $"  {metric.WhenBad}", "",
+    ];
 
     [GeneratedRegex(@"\b((?:raftkv|etcd)_[a-z_]*?[a-z])(?:_count)?\b")]
     private static partial Regex MetricWord();

@@ -121,27 +121,16 @@ public sealed class MemoryPlanTests
     });
 
     [Fact]
-    public void The_table_of_parts_is_current() => DocumentTables.Check(Page, "parts",
+    public void The_list_of_parts_is_current() => DocumentTables.CheckFile("memory-plan.txt",
     [
-        "| Part | Holds | 512 MiB | 1 GiB | 4 GiB | No limit | When it is full |",
-        "|---|---|---|---|---|---|---|",
+        "The sizes are those of nodes with 512 MiB, 1 GiB, 4 GiB and no limit.", "",
         .. from row in s_columns[0].Parts.Index()
-           where row.Item.Per == MemoryUnit.Node
-           let sizes = s_columns.Select(plan => row.Item.Name == "leases" && plan == s_columns[^1]
-               ? "[varies](#leases)"
-               : Number(plan.Parts[row.Index].Bytes, Mebi))
-           select DocumentTables.Row([NameOf(row.Item), row.Item.Holds, .. sizes, row.Item.WhenFull ?? "–"]),
-    ]);
-
-    [Fact]
-    public void The_table_of_multiplied_parts_is_current() => DocumentTables.Check(Page, "multiplied parts",
-    [
-        "| Part | Holds | Allowance | At the limit |",
-        "|---|---|---|---|",
-        .. from part in s_columns[0].Parts
-           where part.Per != MemoryUnit.Node
-           let size = $"{Number(part.Bytes, Limits.Kibi)} KiB per {part.Per.ToString().ToLowerInvariant()}"
-           select DocumentTables.Row(NameOf(part), part.Holds, size, part.WhenFull ?? "–"),
+           let part = row.Item
+           let sizes = part.Per == MemoryUnit.Node
+               ? $"{string.Join(" / ", s_columns.Select(plan => SizeOf(plan, row.Index)))} MiB"
+               : $"{Number(part.Bytes, Limits.Kibi)} KiB per {part.Per.ToString().ToLowerInvariant()}"
+           select $"{part.Name}{(part.IsNative ? " (native)" : "")}: {sizes}\n  Holds: {part.Holds}\n"
+               + (part.WhenFull is null ? "" : $"  When it is full: {part.WhenFull}\n"),
     ]);
 
     [Fact]
@@ -195,7 +184,9 @@ public sealed class MemoryPlanTests
         return plan.Parts.Where(counts).Sum(part => plan.TotalOf(part, replicas: 9, peers: 2));
     }
 
-    private static string NameOf(MemoryPart part) => part.IsNative ? $"`{part.Name}` (native)" : $"`{part.Name}`";
+    /// <summary>Without a limit, the share of the leases depends on the machine.</summary>
+    private static string SizeOf(MemoryPlan plan, int part) =>
+        plan.Parts[part].Name == "leases" && plan == s_columns[^1] ? "varies" : Number(plan.Parts[part].Bytes, Mebi);
 
     private static string Number(long value, long unit) => (value / unit).ToString("N0", CultureInfo.InvariantCulture);
 

@@ -1,16 +1,15 @@
 namespace RaftKv.Node.Tests.Security;
 
-/// <summary>The admin API's page shows the members of the answers about users, roles and authentication.</summary>
+/// <summary>Pins the members of the answers about users, roles and authentication.</summary>
 [Collection(nameof(GuardedNode))]
 public sealed class UsersDocumentTests(GuardedNode node)
 {
-    private const string Document = "docs/reference/admin-api.md";
-
     [Theory]
-    [InlineData("/v1/whoami", "/v1/whoami")]
-    [InlineData("/v1/admin/users/alice", "/v1/admin/users/pat")]
-    [InlineData("/v1/admin/roles/app", "/v1/admin/roles/pat")]
-    [InlineData("/v1/admin/auth", "/v1/admin/auth")]
-    public void An_answer_has_the_members_that_are_shown(string shown, string asked) =>
-        Assert.Equal(DocumentExamples.ShapeBelow(Document, $"#### `GET {shown}`"), DocumentExamples.ShapeOf(node.Root.Do($"GET {asked}").Json));
+    [InlineData("whoami", "/v1/whoami")]
+    [InlineData("user", "/v1/admin/users/pat")]
+    [InlineData("role", "/v1/admin/roles/pat")]
+    [InlineData("auth", "/v1/admin/auth")]
+    public void An_answer_has_the_members_of_its_sample(string sample, string asked) => Assert.Equal(
+        DocumentExamples.ShapeIn($"tests/RaftKv.Node.Tests/Samples/{sample}.json"),
+        DocumentExamples.ShapeOf(node.Root.Do($"GET {asked}").Json));
 }

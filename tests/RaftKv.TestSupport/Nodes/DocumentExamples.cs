@@ -7,7 +7,7 @@ namespace RaftKv.TestSupport.Nodes;
 /// <summary>
 /// The examples of a document. In its blocks of kind <c>console</c> a line that begins with <c>$ </c> is a command, which goes on behind a
 /// backslash at the end of a line and up to where a single quote is closed; what stands below it, up to the next command, is what it
-/// prints.
+/// prints. A transcript is a <c>.txt</c> file that holds one such block, without its fences.
 /// </summary>
 public static partial class DocumentExamples
 {
@@ -27,7 +27,7 @@ public static partial class DocumentExamples
     /// </summary>
     public static async Task CheckAsync(string document, Func<string[], string, Task<string>> run, Func<string, string> mask)
     {
-        Part[] parts = [.. Split(File.ReadAllLines(PathOf(document)))];
+        Part[] parts = [.. Split(File.ReadAllLines(PathOf(document)), isConsole: Path.GetExtension(document) == ".txt")];
         StringBuilder differences = new();
         foreach (Part part in parts.Where(part => part.Command.Count > 0))
         {
@@ -45,13 +45,8 @@ public static partial class DocumentExamples
     /// <summary>The whole document.</summary>
     public static string Read(string document) => File.ReadAllText(PathOf(document));
 
-    /// <summary>The shape of the first block of kind <c>json</c> below the line <paramref name="heading"/>.</summary>
-    public static string ShapeBelow(string document, string heading)
-    {
-        string json = Joined(File.ReadLines(PathOf(document)).SkipWhile(line => line != heading).SkipWhile(line => line != "```json").Skip(1).TakeWhile(line => line != "```"));
-        using JsonDocument shown = JsonDocument.Parse(json);
-        return ShapeOf(shown.RootElement);
-    }
+    /// <summary>Returns the shape of a JSON file.</summary>
+    public static string ShapeIn(string sample) => ShapeOf(JsonElement.Parse(Read(sample)));
 
     /// <summary>Members, and whether each is a value, perhaps null, a list or an object; of a list its first item.</summary>
     public static string ShapeOf(JsonElement element) => element.ValueKind switch
@@ -65,10 +60,9 @@ public static partial class DocumentExamples
     private static string[] WordsOf(string command) =>
         [.. Word().Matches(command.Replace("\\\n", " ", StringComparison.Ordinal)).Select(word => Quoted().Replace(word.Value, "$1$2"))];
 
-    private static List<Part> Split(string[] lines)
+    private static List<Part> Split(string[] lines, bool isConsole)
     {
         List<Part> parts = [new Part()];
-        bool isConsole = false;
         bool goesOn = false;
         foreach (string line in lines)
         {

@@ -8,17 +8,17 @@ namespace RaftKv.Shardctl.Tests.Cluster;
 /// <summary>
 /// The admin API, the client and the verbs on one real cluster. One test changes that cluster. The others hold before and after it.
 /// </summary>
-/// <remarks><c>make golden GOLDEN_SUITES=shardctl.Tests</c> writes what the examples print into the documents; read the diff.</remarks>
+/// <remarks><c>make golden GOLDEN_SUITES=shardctl.Tests</c> writes what the examples print into their files; read the diff.</remarks>
 public sealed partial class OperatorTests(FourNodes cluster) : IClassFixture<FourNodes>
 {
-    private const string Api = "docs/reference/admin-api.md";
+    private const string Folder = "tests/shardctl.Tests";
 
     [Fact]
     [Trait("Stage", "long")]
     public async Task An_operator_moves_splits_cancels_drains_and_removes_as_the_manual_says()
     {
-        await DocumentExamples.CheckAsync(Api, CurlAsync, Mask);
-        await DocumentExamples.CheckAsync("docs/operating/shards.md", ShardctlAsync, Mask);
+        await DocumentExamples.CheckAsync($"{Folder}/Transcripts/operator-api.txt", CurlAsync, Mask);
+        await DocumentExamples.CheckAsync($"{Folder}/Transcripts/operator-shards.txt", ShardctlAsync, Mask);
         await CancelMoveToPausedNodeAsync();
         await DocumentExamples.CheckAsync("docs/operating/nodes.md", ShardctlAsync, Mask);
         Assert.Equal(0, await cluster.N4.WaitForExitAsync());
@@ -27,11 +27,11 @@ public sealed partial class OperatorTests(FourNodes cluster) : IClassFixture<Fou
     }
 
     [Theory]
-    [InlineData("/v1/admin/nodes/n1", "why node n1", "\nNode n1 ")]
-    [InlineData("/v1/admin/shards/1", "why shard 1", "\nShard 1 ")]
-    public async Task Why_has_sentences_and_the_documented_members(string path, string line, string sentence)
+    [InlineData("node", "/v1/admin/nodes/n1", "why node n1", "\nNode n1 ")]
+    [InlineData("shard", "/v1/admin/shards/1", "why shard 1", "\nShard 1 ")]
+    public async Task Why_has_sentences_and_the_members_of_its_sample(string sample, string path, string line, string sentence)
     {
-        string shown = DocumentExamples.ShapeBelow(Api, $"#### `GET {path}`");
+        string shown = DocumentExamples.ShapeIn($"{Folder}/Samples/{sample}.json");
         Assert.Equal(shown, DocumentExamples.ShapeOf((await cluster.SendAsync("GET", path)).Json));
         Assert.Equal(shown, DocumentExamples.ShapeOf(JsonElement.Parse((await cluster.RunAsync($"{line} -o json")).Out)));
         Assert.Contains(sentence, (await cluster.RunAsync(line)).Out, StringComparison.Ordinal);
@@ -60,7 +60,7 @@ public sealed partial class OperatorTests(FourNodes cluster) : IClassFixture<Fou
     {
         CancellationToken token = TestContext.Current.CancellationToken;
         ulong shard = (await cluster.Client.PutAsync("counter", "1", cancellation: token)).Position.Shard;
-        string shape = DocumentExamples.ShapeBelow(Api, "#### `GET /v1/admin/top/keys`");
+        string shape = DocumentExamples.ShapeIn($"{Folder}/Samples/top-keys.json");
         await ExpectAsync("top keys --limit 1", printed => Regex.IsMatch(printed, @"\Akey .*\nbase64:/w== .*\n\z"));
         await ExpectAsync("top keys --writes", printed => Regex.IsMatch(printed, @"\Akey .*\ncounter .*\n\z"));
         await ExpectAsync("top shards --writes --limit 1", printed => Regex.IsMatch(printed, $@"\Ashard .*\n{shard} .* [1-9]\d* +-\n\z"));

@@ -38,12 +38,12 @@ internal static class AdminFields
 
     public static readonly FieldTable[] Tables =
     [
-        new(typeof(UsageInfo), "Field of the usage",
+        new(typeof(UsageInfo),
         [
             new("folders", "The prefix itself, and then each listed folder before its own subfolders, the largest first."),
             new("isHistoryExact", "If false, every `historyBytes` is an estimate."),
         ]),
-        new(typeof(FolderInfo), "Field of the usage",
+        new(typeof(FolderInfo),
         [
             new("prefix, prefixBase64", "The folder. It is in `prefixBase64` if it is not valid UTF-8."),
             new("keys, bytes, historyBytes", "The folder's totals, including those of its subfolders."),
@@ -52,49 +52,49 @@ internal static class AdminFields
                 "The totals outside the listed subfolders, with the number of `folders` that are not listed. It is null if the folder has "
                 + "no subfolders, or if the listed ones hold everything."),
         ]),
-        new(typeof(QuotaInfo), "Field of a quota",
+        new(typeof(QuotaInfo),
         [
             new("maxBytes, maxKeys", "The limits. One that is null does not apply."),
             new("state", "`ok`, `near` from 80 % of a limit on, or `full`."),
             new("bytes, keys", "The use. Both are null unless you may read the prefix."),
             new("isCounting", "Whether some shard has not reported its full count yet."),
         ]),
-        new(typeof(ChangeRequest), "Field of a change request",
+        new(typeof(ChangeRequest),
         [
             new("dryRun",
                 "Returns the same plan or error as the real request, but changes nothing. A dry run of a cancellation shows the "
                 + "operation as it would look afterwards."),
         ]),
-        new(typeof(MoveRequest), "Field of a change request",
+        new(typeof(MoveRequest),
         [
             new("from, to", "The names of the source and target nodes. A move requires both."),
         ]),
-        new(typeof(MergeDownRequest), "Field of a change request",
+        new(typeof(MergeDownRequest),
         [
             new("downTo",
                 "The number of shards to keep, not counting the controller. It must be at least 2, and less than the current number."),
         ]),
-        new(typeof(SplitUpRequest), "Field of a change request",
+        new(typeof(SplitUpRequest),
         [
             new("upTo", "The number of shards to reach, not counting the controller: 2 to 4095, and at least the current number."),
         ]),
-        new(typeof(SplitRequest), "Field of a change request",
+        new(typeof(SplitRequest),
         [
             new("at",
                 "The split point, which becomes the first hash of the new shard. Give it as 16 hex digits; it is rounded down to a "
                 + "multiple of 2^24. The default is the middle of the shard's range."),
             new("byLoad", "Set this to true, instead of giving `at`, to split at the point that divides the last second's load in half."),
             new("confirm",
-                "Must be true to split a cluster's [only shard](../operating/shards.md#a-cluster-of-one-shard), which is "
+                "Must be true to split a cluster's only shard, which is "
                 + "irreversible."),
         ]),
-        new(typeof(ConfigRequest), "Field of a change request",
+        new(typeof(ConfigRequest),
         [
             new("confirm",
-                "Must be true to [switch](../operating/per-shard-revisions.md#switch-to-cluster) several shards to "
+                "Must be true to switch several shards to "
                 + "`\"revisions\":\"cluster\"`, which is irreversible."),
         ]),
-        new(typeof(OperationInfo), "Field of an operation",
+        new(typeof(OperationInfo),
         [
             new("id", "The operation's ID. IDs start at 1 and are never reused. An operation that a dry run has planned has ID 0."),
             new("kind",
@@ -126,14 +126,14 @@ internal static class AdminFields
             new("warnings",
                 "Human-readable warnings if the change makes the cluster less safe. The field appears only in the response to the "
                 + "change or its dry run, and only if there are warnings."),
-            new("startedAt, endedAt", "The start and end times, according to the [cluster's time](../operating/clocks.md)."),
+            new("startedAt, endedAt", "The start and end times, according to the cluster's time."),
             new("stage", "The current step of an unfinished move: `add-learner`, `catch-up`, `change-voters` or `finish`."),
             new("waitsFor", "Human-readable text that says what an unfinished move, split or merge is waiting for."),
             new("remaining",
                 "For an unfinished drain or removal, the replicas that are still on the node. Each entry gives the `shard`, the "
                 + "target node (`to`), and what the move is waiting for (`waitsFor`)."),
         ]),
-        new(typeof(TransferJson), "Field of a leadership transfer",
+        new(typeof(TransferJson),
         [
             new("leader, term", "The new leader and its term. A dry run returns the current ones."),
             new("operation",
@@ -142,7 +142,7 @@ internal static class AdminFields
                 + "leader of shard 0 first waits for the nodes' reports, so the field may be missing while a node is down."),
             new("dryRun", "Present in a dry run, whose result the controller predicts from node reports that may be a second old."),
         ]),
-        new(typeof(CheckInfo), "Field of a deep check",
+        new(typeof(CheckInfo),
         [
             new("state",
                 "The state of the latest deep check: `none`, `waiting`, `running`, `equal`, `different`, or `incomplete` if a voter "
@@ -156,7 +156,7 @@ internal static class AdminFields
                 + "groups of nodes that agree with each other (`sides`), the quarantined replicas (`setAside`), and whether an operator "
                 + "must choose the correct replica (`isDisputed`)."),
         ]),
-        new(typeof(NodeInfo), "Field of a node",
+        new(typeof(NodeInfo),
         [
             new("state", "The node's administrative state: `active`, `draining`, `removing` or `learner`."),
             new("health",
@@ -164,15 +164,15 @@ internal static class AdminFields
                 + "setting."),
             new("silentMillis", "The time since the node's last report. It restarts at 0 when the controller elects a new leader."),
             new("capacityBytes, roomBytes",
-                "The size of the node's disk, and how much more it can store before it reaches its [minimum free "
-                + "space](../operating/disks.md#a-disk-that-fills-up)."),
+                "The size of the node's disk, and how much more it can store before it reaches its minimum free "
+                + "space."),
             new("isController",
                 "Whether the node has a voting replica of the controller (shard 0). That replica is not counted in `replicas`, "
                 + "`leaders` or `bytes`."),
             new("lag", "The number of committed log entries that the node's slowest replica is missing."),
             new("why", "Only for a single node: human-readable sentences that explain where the controller places replicas and leaders."),
         ]),
-        new(typeof(ShardInfo), "Field of a shard",
+        new(typeof(ShardInfo),
         [
             new("start, end", "The shard's hash range. Shard 0, the controller, has no range."),
             new("bytes", "The approximate size of one replica, including history."),
@@ -180,13 +180,13 @@ internal static class AdminFields
             new("keyspace", "Always 0."),
             new("why", "Only for a single shard: human-readable sentences that explain where the controller places replicas and leaders."),
         ]),
-        new(typeof(ShardInfos), "Field of a shard",
+        new(typeof(ShardInfos),
         [
             new("advice",
-                "A sentence beside the list of shards, present while the controller has [advice on a split or a "
-                + "merge](../operating/shards.md#advice)."),
+                "A sentence beside the list of shards, present while the controller has advice on a split or a "
+                + "merge."),
         ]),
-        new(typeof(ReplicaInfo), "Field of a shard's replica",
+        new(typeof(ReplicaInfo),
         [
             new("isHealthy", "True if the replica's node is up and its store is not corrupt."),
             new("lag",
@@ -194,45 +194,45 @@ internal static class AdminFields
                 + "not healthy."),
             new("isDiskFull", "True if the replica's node is below its minimum free disk space."),
         ]),
-        new(typeof(HotKey), "Field of a hot key",
+        new(typeof(HotKey),
         [
             new("key, keyBase64", "The key, truncated to 128 bytes. It is in `keyBase64` if it is not valid UTF-8."),
             new("percentOfShard",
                 "The key's estimated share of its shard's requests. Each node samples 128 requests per second on each of its 16 "
                 + "busiest shards, so a few percent is noise."),
         ]),
-        new(typeof(CallerInfo), "Field of users and roles",
+        new(typeof(CallerInfo),
         [
             new("credential",
                 "How you authenticated: `none`, `certificate`, `password`, `token`, `oidc` or `recovery` (an emergency root token "
                 + "from `shardctl auth recover`)."),
         ]),
-        new(typeof(UserRequest), "Field of users and roles",
+        new(typeof(UserRequest),
         [
             new("password, binding", "In an update, an empty value removes the existing one."),
             new("limits",
                 "Replaces all five limits (`reads`, `writes`, `bytes`, `watchers` and `leases`), where 0 means no limit. Responses "
                 + "omit `leases` when it is 0."),
         ]),
-        new(typeof(KeyAccess), "Field of users and roles",
+        new(typeof(KeyAccess),
         [
             new("prefix, key, end",
                 "A permission's key range is a `prefix`, a single `key`, or a start `key` with an exclusive `end`. An empty prefix "
                 + "matches all keys, and an empty end means no upper bound. For binary keys, use `prefixBase64`, `keyBase64` and "
                 + "`endBase64`."),
         ]),
-        new(typeof(AuthRequest), "Field of users and roles",
+        new(typeof(AuthRequest),
         [
             new("enabled", "Turns authentication on or off. To turn it on, a `root` user with the `root` role must exist."),
             new("maxAgeMillis",
                 "Limits how long a node may use its copy of the permissions without confirmation from the controller; it is 0 (no "
                 + "limit) or at least 1000."),
         ]),
-        new(typeof(AccessChanged), "Field of users and roles",
+        new(typeof(AccessChanged),
         [
             new("unconfirmed", "The nodes that did not confirm a change in time."),
             new("warnings",
-                "What needs attention although the change was made, such as an [OIDC issuer](../operating/oidc.md) that cannot be "
+                "What needs attention although the change was made, such as an OIDC issuer that cannot be "
                 + "read."),
         ]),
     ];

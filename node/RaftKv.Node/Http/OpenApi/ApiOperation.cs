@@ -3,7 +3,7 @@ namespace RaftKv.Node.Http;
 /// <summary>One method of one path, as OpenAPI and the manual describe it.</summary>
 /// <param name="Line">The method, a space, and the template of the route.</param>
 /// <param name="Id">Generated clients name their method after it.</param>
-/// <param name="Description">A <see cref="ManualText"/>. Its first sentence is the summary in OpenAPI.</param>
+/// <param name="Description">Its first sentence is the summary in OpenAPI.</param>
 /// <param name="Answers">The forms that the body of a 200 can have.</param>
 internal sealed record ApiOperation(string Line, string Id, string Description, params ApiBody[] Answers)
 {

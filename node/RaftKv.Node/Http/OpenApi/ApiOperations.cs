@@ -26,7 +26,7 @@ internal static class ApiOperations
         Delete("DELETE /v1/kv/{key}", "delete", "Deletes the key.", Key),
         Delete(
             "DELETE /v1/kv", "deleteByKey64", "Deletes the key, or all keys under a prefix.", Key64 with { IsRequired = false },
-            Query("prefix", Text, "Deletes [all keys](http-api.md#delete-by-prefix) that start with these bytes, instead of one key.")),
+            Query("prefix", Text, "Deletes all keys that start with these bytes, instead of one key.")),
         new("GET /v1/kv", "list", "Lists or counts keys from all shards, in byte order. With `key64`, it reads one key instead.")
         {
             Answers = [Json<ListPage>(), new("application/x-ndjson", typeof(ListItem), typeof(ListEnd)), Bytes],
@@ -62,7 +62,7 @@ internal static class ApiOperations
 
     private static ApiOperation Watch() => new(
         "GET /v1/watch", "watch",
-        "Streams changes to keys. A [watch](watches.md) sends the events `created`, `change`, `progress` and `canceled`.")
+        "Streams changes to keys. A watch sends the events `created`, `change`, `progress` and `canceled`.")
     {
         Answers = [new(EventStream.ContentType, typeof(RevisionEvent), typeof(ChangeEvent), typeof(CanceledEvent))],
         Parameters =
@@ -111,7 +111,7 @@ internal static class ApiOperations
 
     private static ApiOperation[] Leases() =>
     [
-        new("POST /v1/leases", "grantLease", "Grants a [lease](leases-and-locks.md#leases) for `ttl` seconds.", Json<LeaseJson>())
+        new("POST /v1/leases", "grantLease", "Grants a lease for `ttl` seconds.", Json<LeaseJson>())
         {
             Request = Json<GrantJson>(), Parameters = [Tag],
         },
@@ -152,7 +152,7 @@ internal static class ApiOperations
         Of<NodesJson>("GET /v1/nodes", "getMembers", "Lists the members of the cluster."),
         Of<StatusJson>("GET /v1/status", "getStatus", "Returns the state of this node's replicas, process and disk."),
         Of<OverviewJson>("GET /v1/overview", "getOverview", "Reports the cluster's health, and its traffic over the last ten minutes."),
-        Of<Limits>("GET /v1/limits", "getLimits", "Returns the [limits](errors-and-limits.md#limits) in effect on this node."),
+        Of<Limits>("GET /v1/limits", "getLimits", "Returns the limits in effect on this node."),
     ];
 
     private static ApiOperation[] Admin() =>
@@ -175,7 +175,7 @@ internal static class ApiOperations
             Request = Json<SplitUpRequest>(),
         },
         Order<MergeRequest>("POST /v1/admin/shards/{id}/merge", "mergeShard",
-            "[Merges](../operating/shards.md#merges) the shard into its lower neighbour. The first shard absorbs its upper neighbour "
+            "Merges the shard into its lower neighbour. The first shard absorbs its upper neighbour "
             + "instead.",
             ShardId),
         Of<OperationInfo>("POST /v1/admin/shards/merge", "mergeShards", "Merges shards until the given number are left.") with
@@ -189,19 +189,19 @@ internal static class ApiOperations
         },
         Of<CheckInfo>("GET /v1/admin/shards/{id}/check", "getCheck", "Returns the state of the latest deep check.", ShardId),
         Of<CheckInfo>("POST /v1/admin/shards/{id}/check", "checkShard",
-            "Starts a [deep check](admin-api.md#compare-replicas), which compares the data of the shard's replicas.", ShardId),
+            "Starts a deep check, which compares the data of the shard's replicas.", ShardId),
         Order<TrustRequest>("POST /v1/admin/shards/{id}/trust", "trustReplica",
-            "Selects the correct replica of a [disputed shard](../operating/replicas.md#a-disputed-shard), whose replicas disagree.",
+            "Selects the correct replica of a disputed shard, whose replicas disagree.",
             ShardId),
         new("POST /v1/admin/recovery", "recoveryStep",
-            "Runs one step of [`shardctl recover`](shardctl-recover.md), and requires the `root` role. The format may change in any "
+            "Runs one step of `shardctl recover`, and requires the `root` role. The format may change in any "
             + "release.",
             Bytes)
         {
             Request = Bytes,
         },
         new("POST /v1/admin/shards/{id}/transfer-leader", "transferLeader",
-            "[Transfers the shard's leadership](admin-api.md#transfer-leadership) to another node.", Json<TransferJson>())
+            "Transfers the shard's leadership to another node.", Json<TransferJson>())
         {
             Request = OptionalJson<TransferRequestJson>(), Parameters = [ShardId],
         },
@@ -210,7 +210,7 @@ internal static class ApiOperations
             Query("by", OneOf("requests", "writes"), "What to rank the keys by. The default is `requests`."),
             Query("limit", Between(1, 1_000), "The number of keys. The default is 20.")),
         Of<ClusterConfig>("GET /v1/admin/config", "getConfig", "Returns the cluster settings."),
-        Order<ConfigRequest>("PATCH /v1/admin/config", "configure", "Changes the [cluster settings](admin-api.md#settings) that you send."),
+        Order<ConfigRequest>("PATCH /v1/admin/config", "configure", "Changes the cluster settings that you send."),
         Of<OperationInfos>(
             "GET /v1/admin/operations", "listOperations",
             "Lists operations by ID. The list has all unfinished operations and the last 200 finished ones, of which at most 50 "
@@ -220,13 +220,13 @@ internal static class ApiOperations
                 "`node` reads the contacted node's copy of the list, which works without the controller. The copy may be outdated, "
                 + "and lacks `stage`, `waitsFor`, `remaining`, `bytes` and `shardCount`.")),
         new("POST /v1/admin/backup", "readForBackup",
-            "Returns one page of data to `shardctl backup`, in the [backup protocol](../internals/backup.md#questions).",
+            "Returns one page of data to `shardctl backup`, in the backup protocol.",
             Bytes)
         {
             Request = Bytes,
         },
         new("POST /v1/admin/backup/forget", "forgetBackup",
-            "Stops monitoring a retired [backup destination](../operating/backup.md#monitor-backups), and returns its name in "
+            "Stops monitoring a retired backup destination, and returns its name in "
             + "`forgotten`. An unknown name fails with 409. It needs no quorum, is safe to repeat, and has no dry run.",
             Json<ForgottenJson>())
         {
@@ -236,7 +236,7 @@ internal static class ApiOperations
         Order<ChangeRequest>("POST /v1/admin/operations/{id}/cancel", "cancelOperation",
             "Cancels an unfinished move, merge, drain or removal.", OperationId),
         Order<ChangeRequest>("POST /v1/admin/upgrade/finalize", "finalizeUpgrade",
-            "Ends the [hold of an upgrade](../operating/upgrade.md#keep-a-way-back). It is recorded as a `configure` operation."),
+            "Ends the hold of an upgrade. It is recorded as a `configure` operation."),
     ];
 
     private static ApiOperation[] Users() =>

@@ -28,10 +28,10 @@ internal static class ApiParameters
         "Takes effect only if the lease still holds the lock or leads with this token.");
     public static readonly ApiParameter Observe = Query("observe", Flag, "Streams the events `held`, `vacant` and `canceled`.");
     public static readonly ApiParameter Fence = Header("RaftKv-Fence", Text,
-        "Applies the request only while the lock that returned this [fence](leases-and-locks.md#fencing) is held.");
+        "Applies the request only while the lock that returned this fence is held.");
     public static readonly ApiParameter Tag = Header("RaftKv-Tag", Text, "The lease's tag. An ID that a node generated needs none.");
     public static readonly ApiParameter Background = Header(LeaseEndpoint.BackgroundHeader, Flag,
-        "`true` means that no other renewal waits for this one, so it may [share a disk sync](leases-and-locks.md#renewal-latency).");
+        "`true` means that no other renewal waits for this one, so it may share a disk sync.");
     public static readonly ApiParameter ETag = Header("ETag", Text,
         "The value to send in a condition. For a key, it is the revision in quotes.");
     public static readonly ApiParameter IfNoneMatch = Header("If-None-Match", Text, "`*` or a list of ETags, none of which may match.");
@@ -43,7 +43,7 @@ internal static class ApiParameters
 
     public static readonly ApiParameter AnsweringCluster =
         Header(ClusterIdentity.Header, Text,
-            "Only on lists and watches: the cluster's [identity](watches.md#replaced-clusters). Send it back when you resume.");
+            "Only on lists and watches: the cluster's identity. Send it back when you resume.");
 
     public static readonly ApiParameter Patience =
         Query("wait", """{"type":"number","minimum":0,"maximum":86400}""",
@@ -56,7 +56,7 @@ internal static class ApiParameters
     public static readonly ApiParameter[] OfWrite =
     [
         Header("Idempotency-Key", Text,
-            "Identifies the write, so that a [retry](http-api.md#idempotency) is not applied again. Send 1 to 64 printable ASCII "
+            "Identifies the write, so that a retry is not applied again. Send 1 to 64 printable ASCII "
             + "characters without spaces, preferably a UUIDv7. Quotes around them are ignored."),
         Header("RaftKv-Idempotency-Window", Between(1_000, Limits.Default.IdempotencyWindowMillis),
             "Shortens the time for which the shard keeps the result, in milliseconds. Choose a window that covers all your retries, "
@@ -75,7 +75,7 @@ internal static class ApiParameters
     public static readonly ApiParameter[] OfGet =
     [
         Query("consistency", OneOf("linearizable", "lease", "stale"),
-            "How [current](http-api.md#consistency) the result must be. The default is `linearizable`. A list cannot combine `stale` "
+            "How current the result must be. The default is `linearizable`. A list cannot combine `stale` "
             + "with `revision`."),
         Query("revision", Positive, "Reads the key as it was at this revision."),
         .. Conditions,
@@ -86,7 +86,7 @@ internal static class ApiParameters
         Query("prefix", Text, "Selects the keys that start with these bytes."),
         Query("start", Text, "Selects the keys from this one on (inclusive)."),
         Query("end", Text, "Selects the keys below this one (exclusive)."),
-        Query("plus", OneOf("space"), "Makes each `+` in the query stand for a [space](http-api.md#spaces-in-a-query)."),
+        Query("plus", OneOf("space"), "Makes each `+` in the query stand for a space."),
     ];
 
     public static readonly ApiParameter[] Position =

@@ -3,16 +3,15 @@ using RaftKv.Contracts.Admin;
 
 namespace RaftKv.Node.Http;
 
-/// <summary>Describes the JSON fields of one record, for OpenAPI and the manual. Fields that their names explain are left out.</summary>
-/// <param name="Title">Names the generated part of the page, and its first column. Tables with the same title are joined.</param>
-internal sealed record FieldTable(Type Record, string Title, ApiField[] Fields)
+/// <summary>Describes the JSON fields of one record for OpenAPI. Fields that their names explain are left out.</summary>
+internal sealed record FieldTable(Type Record, ApiField[] Fields)
 {
     public static readonly FieldTable[] All =
     [
         .. KeyFields.Tables, .. AdminFields.Tables, .. StatusFields.Tables,
-        new(typeof(ClusterConfig), "Settings", AdminFields.Settings),
-        new(typeof(ConfigRequest), "Settings", AdminFields.Settings),
-        new(typeof(Limits), "Limits", LimitFields.All),
+        new(typeof(ClusterConfig), AdminFields.Settings),
+        new(typeof(ConfigRequest), AdminFields.Settings),
+        new(typeof(Limits), LimitFields.All),
     ];
 
     public static string? DescriptionOf(Type record, string name) =>

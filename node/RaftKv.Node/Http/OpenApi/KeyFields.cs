@@ -7,7 +7,7 @@ internal static class KeyFields
 {
     public static readonly FieldTable[] Tables =
     [
-        new(typeof(OperationJson), "Field of an operation",
+        new(typeof(OperationJson),
         [
             new("op", "`put`, `get` or `delete`."),
             new("key, keyBase64", "The key. Use `keyBase64` if it is not valid UTF-8."),
@@ -17,7 +17,7 @@ internal static class KeyFields
                 "Only in a batch: a put or delete can have either `ifRevision` or `ifAbsent: true` as its condition."),
             new("revision", "Only in a batch: a get reads the value at this revision."),
         ]),
-        new(typeof(CompareJson), "Field of a comparison",
+        new(typeof(CompareJson),
         [
             new("key, keyBase64", "The key to compare."),
             new("prefix, prefixBase64",
@@ -29,7 +29,7 @@ internal static class KeyFields
             new("exists", "Compares whether the key exists, with `=` or `!=` only."),
             new("count", "Compares the number of keys under the prefix."),
         ]),
-        new(typeof(OperationResult), "Field of a result",
+        new(typeof(OperationResult),
         [
             new("status", "In a batch, the HTTP status that the operation would have returned as a separate request."),
             new("error", "Why the operation failed."),
@@ -41,7 +41,7 @@ internal static class KeyFields
                 + "`shard`, `index` and `item` uniquely identify a write."),
             new("revision, prevRevision", "These mean the same as the headers `RaftKv-Revision` and `RaftKv-Prev-Revision`."),
         ]),
-        new(typeof(ProblemJson), "Field of an error",
+        new(typeof(ProblemJson),
         [
             new("code", "A stable identifier for the kind of error."),
             new("outcome",

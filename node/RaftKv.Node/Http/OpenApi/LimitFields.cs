@@ -16,7 +16,7 @@ internal static class LimitFields
         new("maxEntryBytes",
             "The most data that one transaction, lease revocation or lease expiry may read and write in one shard. Deleting a key "
             + "counts as about three times the key's length, or four times if it has a lease. To delete more, use `shardctl del "
-            + "--prefix`, which works in steps. This is a [cluster setting](../operating/shards.md#the-entry-limit)."),
+            + "--prefix`, which works in steps. This is a cluster setting."),
         new("maxBatchBodyBytes", "The maximum size of the JSON body of a batch or transaction, including base64 and escape overhead."),
         new("maxListKeys", "The maximum number of keys on one page of a list. It does not apply to streamed lists."),
         new("maxListBytes",
@@ -26,10 +26,10 @@ internal static class LimitFields
         new("maxTtlSeconds", "The maximum TTL, which is a hundred years."),
         new("maxCallsAtOnce", "The maximum number of requests in flight on a node. A batch or list counts as several requests."),
         new("maxCallBytes",
-            "How much of a node's [request pool](../operating/memory.md#the-request-pool) large requests can hold. Further requests wait."),
+            "How much of a node's request pool large requests can hold. Further requests wait."),
         new("maxArrivingBodyBytes", "The maximum total size of the received input that waits to be read on a node."),
         new("maxUntakenAnswerBytes",
-            "How much of a node's request pool large responses can hold until [clients](errors-and-limits.md#slow-clients) read them. "
+            "How much of a node's request pool large responses can hold until clients read them. "
             + "Requests and watch events share this memory."),
         new("maxEtcdRequestBytes", "The maximum size of an etcd API request. You can set it with `--max-request-bytes`, up to 10 MiB."),
         new("maxEtcdTxnOperations",
@@ -40,8 +40,8 @@ internal static class LimitFields
         new("maxHeaders", "The maximum number of headers in a request."),
         new("maxIdempotencyKeyChars", "The maximum length of an `Idempotency-Key`. The minimum is 1."),
         new("idempotencyWindowMillis",
-            "How long a retry with the same idempotency key returns the original result, measured in [shard "
-            + "time](http-api.md#time-to-live). A request can ask for a shorter window."),
+            "How long a retry with the same idempotency key returns the original result, measured in shard "
+            + "time. A request can ask for a shorter window."),
         new("shortIdempotencyWindowMillis",
             "Idempotency windows up to this length count as short. Results with a short window have a separate storage quota, and are "
             + "kept for at least half of this time."),
@@ -53,8 +53,8 @@ internal static class LimitFields
             "The maximum total size of the results that a shard stores for idempotency keys, counted separately for short and long "
             + "windows."),
         new("historyMillis",
-            "How long old versions of keys are retained, measured in [shard time](http-api.md#time-to-live). This is the default for "
-            + "a [cluster setting](../operating/shards.md#history)."),
+            "How long old versions of keys are retained, measured in shard time. This is the default for "
+            + "a cluster setting."),
         new("historyRevisions",
             "How many of its own most recent revisions a shard retains, even if they are older than `historyMillis`. This is the "
             + "default for a cluster setting."),
@@ -64,8 +64,8 @@ internal static class LimitFields
         new("maxLeasesPerShard",
             "The maximum number of leases that are stored in a shard or have keys there. Every replica keeps these leases in memory."),
         new("maxLeasesPerNode",
-            "The maximum number of leases across all shards on a node. A node with less than 64 GiB allows [one lease per 4 KiB of "
-            + "memory](../operating/memory.md#leases)."),
+            "The maximum number of leases across all shards on a node. A node with less than 64 GiB allows one lease per 4 KiB of "
+            + "memory."),
         new("maxKeysPerLease",
             "The maximum number of keys attached to one lease in one shard. The limit exists because they are all deleted in a single "
             + "revision."),
@@ -74,7 +74,7 @@ internal static class LimitFields
             "The maximum size of the events that one watcher receives for one revision, including previous values."),
         new("maxStreams",
             "The number of long-lived HTTP/2 streams that clients can keep open on a node. Short calls, and users with few streams, have "
-            + "[room beyond it](../operating/memory.md#streams)."),
+            + "room beyond it."),
         new("maxConnections",
             "The maximum number of open client connections, set with `--max-connections`. If the node's open-file limit is too low "
             + "for this number, the node uses and reports a lower one."),

@@ -2,7 +2,9 @@ using System.Text.RegularExpressions;
 
 namespace RaftKv.Node.Http;
 
-/// <summary>The descriptions that OpenAPI shares with the manual are Markdown, with links relative to docs/reference.</summary>
+/// <summary>
+/// OpenAPI shares its texts on errors and settings with the manual. They are Markdown, with links relative to docs/reference.
+/// </summary>
 internal static partial class ManualText
 {
     /// <summary>Replaces each link by its text, because a node does not serve the manual.</summary>
@@ -10,7 +12,7 @@ internal static partial class ManualText
 
     /// <summary>Returns the first sentence as plain text, without its full stop.</summary>
     public static string SummaryOf(string text) =>
-        WithoutLinks(text).Split(". ")[0].TrimEnd('.').Replace("`", "", StringComparison.Ordinal);
+        text.Split(". ")[0].TrimEnd('.').Replace("`", "", StringComparison.Ordinal);
 
     [GeneratedRegex(@"\[([^\[\]]+)\]\([^)]+\)")]
     private static partial Regex Link();

@@ -57,7 +57,7 @@ internal sealed class OpenApiDocument
         {
             ["operationId"] = operation.Id,
             ["summary"] = ManualText.SummaryOf(operation.Description),
-            ["description"] = ManualText.WithoutLinks(operation.Description),
+            ["description"] = operation.Description,
             ["tags"] = new JsonArray(topic),
             ["parameters"] = new JsonArray([.. operation.Parameters.Append(ApiParameters.Deadline).Select(Describe)]),
         };
@@ -72,7 +72,7 @@ internal sealed class OpenApiDocument
         ["name"] = parameter.Name,
         ["in"] = parameter.Place,
         ["required"] = parameter.IsRequired,
-        ["description"] = ManualText.WithoutLinks(parameter.Description),
+        ["description"] = parameter.Description,
         ["schema"] = JsonNode.Parse(parameter.Schema),
     };
 
@@ -84,7 +84,7 @@ internal sealed class OpenApiDocument
             JsonNode headers = success["headers"] ??= new JsonObject();
             headers[header.Name] = new JsonObject
             {
-                ["description"] = ManualText.WithoutLinks(header.Description),
+                ["description"] = header.Description,
                 ["schema"] = JsonNode.Parse(header.Schema),
             };
         }

@@ -8,11 +8,11 @@ internal static class StatusFields
 {
     public static readonly FieldTable[] Tables =
     [
-        new(typeof(ShardJson), "Field of the shard map",
+        new(typeof(ShardJson),
         [
             new("start, end",
-                "The shard owns the keys whose XXH64 hash lies from `start` (inclusive) to `end` (exclusive). If a key has a [hash "
-                + "tag](../concepts.md#hash-tags), only the tag is hashed. An `end` of all zeros stands for 2^64."),
+                "The shard owns the keys whose XXH64 hash lies from `start` (inclusive) to `end` (exclusive). If a key has a hash "
+                + "tag, only the tag is hashed. An `end` of all zeros stands for 2^64."),
             new("version, confVersion",
                 "`version` increases when the shard's hash range changes, and `confVersion` when its membership changes."),
             new("leader",
@@ -23,16 +23,16 @@ internal static class StatusFields
                 + "a replica reports the membership and versions that the controller has recorded."),
             new("keyspace", "Reserved for future use, and always 0."),
         ]),
-        new(typeof(NodeJson), "Field of a member",
+        new(typeof(NodeJson),
         [
             new("clientUrl", "Absent until the member has announced it. A node never announces a wildcard address such as `0.0.0.0`."),
             new("bootId",
                 "Changes each time the member's process starts. A node knows it only for itself and for nodes that it has "
                 + "communicated with."),
             new("release", "The member's release, known whenever `bootId` is."),
-            new("zone", "Present only if the member has a [zone](../operating/nodes.md#zones)."),
+            new("zone", "Present only if the member has a zone."),
         ]),
-        new(typeof(StatusJson), "Field of the status",
+        new(typeof(StatusJson),
         [
             new("groups", "One entry for each shard that has a replica on this node."),
             new("stopped",
@@ -42,37 +42,37 @@ internal static class StatusFields
                 "The state of the data directory's disk, checked at least once per second. `floorBytes` is the minimum free space. "
                 + "Below it, `takesPuts` is false. `isStalled` is true while a write to the Raft log hangs."),
             new("refusedPuts",
-                "The shards led by this node that [refuse puts](../operating/disks.md#a-disk-that-fills-up), by the name of each full "
+                "The shards led by this node that refuse puts, by the name of each full "
                 + "node that causes it, as `{ \"n2\": [1, 4] }`. It is absent if there are none and the node's own disk is not full."),
             new("cluster", "The node's local copy of the cluster state."),
             new("sequence",
-                "The state of the [cluster-wide revision sequence](../operating/revisions.md). It is present only if several shards "
+                "The state of the cluster-wide revision sequence. It is present only if several shards "
                 + "share that sequence."),
             new("security",
                 "Whether authentication is on (`authEnabled`), and the node's security `alarms`, as `{ \"kind\", \"text\" }`. The "
                 + "list of alarms is empty if you lack monitoring permission."),
-            new("isFrozen", "Present only while the node is frozen for [disaster recovery](../operating/disaster.md)."),
+            new("isFrozen", "Present only while the node is frozen for disaster recovery."),
             new("applyStall",
-                "Present only while the node is [stuck applying a log entry](../operating/monitoring.md#when-apply-stands-still), as "
+                "Present only while the node is stuck applying a log entry, as "
                 + "`{ \"shard\", \"index\", \"millis\" }`."),
             new("stalledShards",
-                "The IDs of the node's [stalled shards](../operating/network.md#stalled-replicas), present only if there are any."),
+                "The IDs of the node's stalled shards, present only if there are any."),
             new("degradation",
-                "Present only while [leaders avoid the node](../operating/degraded-nodes.md), as `{ \"cause\", \"peer\", "
+                "Present only while leaders avoid the node, as `{ \"cause\", \"peer\", "
                 + "\"isRecovering\" }`. `peer` is the other end of a bad link. `isRecovering` means that the cause has ended a short "
                 + "time ago."),
             new("memoryShortfall",
-                "Present only while the node is too small for the [entry limit](../operating/shards.md#the-entry-limit), as "
+                "Present only while the node is too small for the entry limit, as "
                 + "`{ \"entryBytes\", \"maxEntryBytes\" }`. `entryBytes` is the largest limit that the node has the memory for."),
             new("scarceSnapshotBytes",
                 "About how much disk space `etcdctl snapshot save` needs. Present only while the node "
-                + "[is running short of it](../operating/backup.md#snapshots-with-etcdctl)."),
+                + "is running short of it."),
             new("clockSkew",
-                "Present only while the node's [clock differs](../operating/clocks.md#a-clock-that-differs), as `{ \"aheadMillis\", "
+                "Present only while the node's clock differs, as `{ \"aheadMillis\", "
                 + "\"isDisputed\" }`. `aheadMillis` is negative if the clock is behind. `isDisputed` means that no majority says which "
                 + "clock is right."),
             new("futureFloors",
-                "Present only while shards of the node have [a floor in the future](../operating/clocks.md#a-floor-in-the-future), as "
+                "Present only while shards of the node have a floor in the future, as "
                 + "a list of `{ \"shard\", \"until\" }`."),
             new("snapshots",
                 "The number of Raft snapshots sent, installed and failed. `waiting` counts incoming snapshots that are on hold "
@@ -84,7 +84,7 @@ internal static class StatusFields
                 "Disk activity of the Raft log. `writtenBytes` includes padding and the zeros written to preallocate files. "
                 + "`fileBytes` is the current size of the log on disk."),
         ]),
-        new(typeof(GroupJson), "Field in `groups`",
+        new(typeof(GroupJson),
         [
             new("role, leader",
                 "The replica's Raft role (leader, follower, candidate or pre-candidate), and the shard's leader. `leader` is absent "
@@ -99,7 +99,7 @@ internal static class StatusFields
                 "The replica's storage usage, with sizes as stored (compressed). It is absent while a snapshot is replacing the "
                 + "store."),
         ]),
-        new(typeof(StoreJson), "Field in `groups.store`",
+        new(typeof(StoreJson),
         [
             new("fileBytes, liveBytes",
                 "The size of the store's files, and an estimate of how much of that has not been superseded by newer rows."),
@@ -110,23 +110,23 @@ internal static class StatusFields
                 "The number of storage rows, which exceeds the number of keys. A key has one row per version, one in the index of "
                 + "changes that watches read, and more for a TTL and for idempotency keys."),
         ]),
-        new(typeof(ClusterJson), "Field in `cluster`",
+        new(typeof(ClusterJson),
         [
             new("stateNumber", "A higher number means a newer copy of the cluster state."),
             new("replicas, wantedControllers", "The target number of voters of each shard, and of the controller."),
             new("controllers, heardControllers",
                 "The nodes that vote in the controller, and those of them that this node is in contact with."),
-            new("alarms", "The active [etcd alarms](etcd.md#alarms)."),
+            new("alarms", "The active etcd alarms."),
             new("unheardPeers", "Present only while the heartbeats of some members do not reach this node."),
-            new("forkedPeers", "Up to 16 names, present while the node refuses a [stray copy](../operating/disks.md#a-stray-copy)."),
+            new("forkedPeers", "Up to 16 names, present while the node refuses a stray copy."),
             new("disputes", "Present only while shards are disputed. Each entry is like the `mismatch` of a deep check."),
-            new("upgradeHold", "Present only while a node [holds an upgrade](../operating/upgrade.md#keep-a-way-back)."),
+            new("upgradeHold", "Present only while a node holds an upgrade."),
             new("onlyShardSplits", "Present only while the cluster has one shard, which may split by itself."),
             new("backups",
-                "Present only if the node knows of a backup destination. It has the same entries as `backups` in [the "
-                + "overview](admin-api.md#the-overview)."),
+                "Present only if the node knows of a backup destination. It has the same entries as `backups` in the "
+                + "overview."),
         ]),
-        new(typeof(SequenceJson), "Field in `sequence`",
+        new(typeof(SequenceJson),
         [
             new("sequencer",
                 "The node that leads the controller and assigns revisions. It is absent if this node does not know that leader, for "
@@ -140,45 +140,45 @@ internal static class StatusFields
                 "The ten oldest cross-shard transactions that have been pending for at least 2 s in shards that this node leads, as "
                 + "`{ \"shard\", \"id\", \"millis\", \"waitsFor\" }`. `waitsFor` is human-readable text."),
         ]),
-        new(typeof(SecurityJson), "Field in `security`",
+        new(typeof(SecurityJson),
         [
             new("clients, peers",
-                "Present if the client or peer port uses [TLS](../operating/tls.md). Each shows when the certificate `expires`, "
+                "Present if the client or peer port uses TLS. Each shows when the certificate `expires`, "
                 + "whether the port also accepts plaintext (`allowsPlain`), and how many plaintext connections are open "
                 + "(`plainConnections`)."),
         ]),
-        new(typeof(OverviewJson), "Field of the overview",
+        new(typeof(OverviewJson),
         [
             new("findings",
-                "The problems and warnings that [`shardctl status`](../operating/monitoring.md#what-status-finds) reports, with "
+                "The problems and warnings that `shardctl status` reports, with "
                 + "problems first. The list is empty for a healthy cluster. It has at most 50 entries, and `omittedFindings` counts the "
                 + "rest. Each entry has a `kind`, a `severity` of `problem` or `warning`, and the relevant `page` of the manual."),
             new("faultTolerance",
-                "[What the cluster can lose](../operating/nodes.md#what-the-cluster-can-lose) right now: how many `nodes`, whether "
+                "What the cluster can lose right now: how many `nodes`, whether "
                 + "`anyZone` instead (null without zones), and both as a sentence in `text`."),
             new("nodes",
                 "All members, with null for unknown values. `answers` is false if the member sends neither a response nor heartbeats "
                 + "to the node that you contacted. "
-                + "`memory` lists the parts of the member's [memory plan](../operating/memory.md#the-memory-plan). "
+                + "`memory` lists the parts of the member's memory plan. "
                 + "`syncMillis` is the mean time in which its disk has synced the Raft log during the last ten seconds."),
             new("backup",
-                "The age of the latest [point that you can restore to](../operating/backup.md#check-it), or null if no backup has "
+                "The age of the latest point that you can restore to, or null if no backup has "
                 + "been reported."),
-            new("backups", "One entry for each [backup destination](../operating/backup.md#monitor-backups)."),
+            new("backups", "One entry for each backup destination."),
             new("history",
                 "Time series of up to 300 samples, oldest first and ending at `endsAt`. All arrays have the same length, with null "
                 + "for unknown samples."),
         ]),
-        new(typeof(BackupDestination), "Field in `backups`",
+        new(typeof(BackupDestination),
         [
             new("ageMillis",
                 "The age of the latest restorable point or, if `isRestorable` is false, the time spent waiting for the first."),
             new("isBehind", "True if `ageMillis` exceeds `maxAgeMillis`."),
             new("gaps, lastGapAfter",
-                "The number of [gaps](../operating/backup.md#gaps) that the destination's agent has reported, and the time of the "
+                "The number of gaps that the destination's agent has reported, and the time of the "
                 + "last restorable point before the latest gap."),
         ]),
-        new(typeof(TrafficJson), "Field in `history`",
+        new(typeof(TrafficJson),
         [
             new("reads, writes",
                 "Key-value requests per second, across all nodes and both APIs. A list counts as one read, and a batch or transaction "
@@ -191,7 +191,7 @@ internal static class StatusFields
             new("bytes", "The approximate size of the data, counting one replica per shard, as known to the controller's leader."),
             new("waits",
                 "The estimated seconds that calls waited per second, across all nodes. This object has one array for each "
-                + "[reason](../operating/monitoring.md#why-is-it-slow) that occurred."),
+                + "reason that occurred."),
         ]),
     ];
 }
