@@ -154,8 +154,8 @@ public sealed class NodeLivesTests
     private static Hello Telling(DiskPosition seen, LogHistory? history = null)
     {
         ByteWriter frame = new();
-        new Hello(1, Releases.Newest.Protocol, 1, 1, s_peer, 0xD2, 7, default, "n2") { SeenPosition = seen, History =
-            history }.Write(frame);
+        new Hello(1, Releases.Newest.Protocol, 1, 1, s_peer, 0xD2, 7, default, "n2") { SeenPosition = seen, History = history }
+            .Write(frame);
         return Hello.Read(frame.Written[PeerFrame.HeaderBytes..].ToArray());
     }
 }
