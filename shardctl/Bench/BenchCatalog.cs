@@ -39,11 +39,11 @@ internal static class BenchCatalog
             HasPeer: false, ShardsSuite.RunAsync),
         new(SequenceSuite.Name, "The cost of revisions=cluster, compared with revisions=shard, on 8 and 64 shards.",
             HasPeer: false, SequenceSuite.RunAsync),
-        new(GrpcSuite.OnShards, "Puts and gets from 256 clients through etcd's API, on 8 shards.",
+        new(GrpcSuite.OnShards, "Puts and gets from 256 clients through etcd's API, on --shards shards.",
             HasPeer: true, (settings, progress, stop) => GrpcSuite.RunOnShardsAsync(settings, progress, isSecure: false, stop)),
         new(KubernetesSuite.Name,
-            "On 8 shards, 256 clients put 2 to 8 KiB, conditional on the key's revision, to 20 prefixes of 1,000 keys. Each prefix has "
-            + "a watcher, and one prefix per second is listed in pages of 500.",
+            "On --shards shards, 256 clients put 2 to 8 KiB, conditional on the key's revision, to 20 prefixes of 1,000 keys. Each "
+            + "prefix has a watcher, and one prefix per second is listed in pages of 500.",
             HasPeer: true, (settings, progress, stop) => KubernetesSuite.RunAsync(settings, progress, isSecure: false, stop)),
         new(PagesSuite.Name, "A list of 1,000,000 keys at one revision in pages of 500, compared with 100,000 keys, on one shard and on 8.",
             HasPeer: false, PagesSuite.RunAsync),

@@ -86,7 +86,11 @@ internal static class BenchCompareVerb
     private static readonly Option<bool> s_zones =
         new("--zones") { Description = "Label RaftKv's nodes with three zones in turn. This changes no link's delay." };
     private static readonly Option<int> s_shards =
-        BenchVerb.Whole("--shards", "Number of RaftKv's shards in 'latency' and 'sequencer-kills', and in a new --large-store.", 8);
+        BenchVerb.Whole(
+            "--shards",
+            "Number of RaftKv's shards in 'latency', 'sequencer-kills', 'grpc-shards', 'kubernetes' and their secure forms, and in a new "
+            + "--large-store.",
+            8);
     private static readonly Option<bool> s_noKeyed = new("--no-keyed") { Description = "Skip the runs with idempotency keys in 'puts'." };
     private static readonly Option<double> s_firstWarmUp =
         BenchVerb.Seconds(

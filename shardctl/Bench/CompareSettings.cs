@@ -31,6 +31,8 @@ internal sealed record CompareSettings(
 {
     public const string RaftKv = "raftkv";
 
+    public string ShardsText => Shards == 1 ? "one shard" : $"{Shards} shards";
+
     /// <summary>Beyond this, the values of the bench of ranges would not fit RaftKv's default history.</summary>
     public const int MaxScale = 10;
 

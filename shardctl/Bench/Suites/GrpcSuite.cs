@@ -11,7 +11,6 @@ internal static class GrpcSuite
     public const string Gets = "grpc-gets";
     public const string OnShards = "grpc-shards";
     public const string SecureOnShards = "secure-shards";
-    private const int Shards = 8;
 
     /// <summary>RaftKv's throughput is to be this many times etcd's.</summary>
     private const double ThroughputGoal = 2;
@@ -25,9 +24,10 @@ internal static class GrpcSuite
     public static async Task<BenchOutput> RunOnShardsAsync(
         CompareSettings settings, StepProgress progress, bool isSecure, CancellationToken cancellation)
     {
-        var cases = await SideBySide.RunAsync(settings.ForEtcdApi(), PutsAndGets, progress, cancellation, Shards, isSecure);
+        var cases = await SideBySide.RunAsync(settings.ForEtcdApi(), PutsAndGets, progress, cancellation, settings.Shards, isSecure);
         string security = isSecure ? " with TLS and a user" : "";
-        string title = $"puts and linearizable gets over gRPC{security}, {Shards} shards, clients at all nodes; etcd's at its leader";
+        string title =
+            $"puts and linearizable gets over gRPC{security}, {settings.ShardsText}, clients at all nodes; etcd's at its leader";
         IEnumerable<FindingOutput> findings = cases.Where(one => one.ComparedWith is not null).Select(JudgeOnShards);
         return new BenchOutput(isSecure ? SecureOnShards : OnShards, title, [.. findings], cases);
 

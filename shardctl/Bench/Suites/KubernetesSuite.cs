@@ -5,12 +5,11 @@ using RaftKv.Shardctl.Bench.Servers;
 
 namespace RaftKv.Shardctl.Bench.Suites;
 
-/// <summary>A <see cref="KubernetesLoad"/> on 8 shards, and on etcd.</summary>
+/// <summary>A <see cref="KubernetesLoad"/> on RaftKv and on etcd.</summary>
 internal static class KubernetesSuite
 {
     public const string Name = "kubernetes";
     public const string Secure = "secure-kubernetes";
-    private const int Shards = 8;
     private const int Clients = 256;
     private const double Goal = 3;
 
@@ -20,7 +19,7 @@ internal static class KubernetesSuite
         int objects = settings.Scaled(1_000);
         Dictionary<int, KubernetesResult> bySeed = [];
         ImmutableArray<CaseOutput> cases =
-            await SideBySide.RunAsync(settings.ForEtcdApi(), CasesOf, progress, cancellation, Shards, isSecure);
+            await SideBySide.RunAsync(settings.ForEtcdApi(), CasesOf, progress, cancellation, settings.Shards, isSecure);
         List<FigureOutput> figures = [];
         List<FindingOutput> findings = [];
         foreach (CaseOutput own in cases.Where(one => one.System == CompareSettings.RaftKv))
@@ -39,7 +38,7 @@ internal static class KubernetesSuite
         }
 
         string title = $"guarded puts of 2 to 8 KiB to {KubernetesLoad.Kinds} watched prefixes of {objects} keys, and a list a second; " +
-            $"{Shards} shards{(isSecure ? " with TLS and a user" : "")}, clients at all nodes; etcd's at its leader";
+            $"{settings.ShardsText}{(isSecure ? " with TLS and a user" : "")}, clients at all nodes; etcd's at its leader";
         return new BenchOutput(isSecure ? Secure : Name, title, [.. findings], cases, Figures: [.. figures]);
 
         IEnumerable<BenchCase> CasesOf(BenchCluster cluster)
