@@ -10,6 +10,11 @@ namespace RaftKv.Node.Options;
 /// holds for larger nodes, and for nodes without a limit. MemoryPlanTests adds the parts up, and docs/operating/memory.md names what the
 /// sums leave out. Nothing here decides what an entry does, so the nodes of a cluster may have different plans.
 /// <para>
+/// The sums also omit small buffers that have bounds of their own: a queue's last message, entries that are read back (1 MiB or one entry
+/// per shard and follower), a received message while one of its entries waits (about 1 MiB), lock indexes (1 MiB per shard), a batch's
+/// responses and spare gRPC buffers (8 MiB each), and events saved for watchers that a compaction has overtaken (32 MiB).
+/// </para>
+/// <para>
 /// No limit on clients may be lower than in release 1.3, where most grew in a line from 0 at 256 MiB to their full value at 4 GiB. Values
 /// such as 666.7, 2_000.1 and 12.81 lie just above that line, so that rounding down never yields one less than it did there.
 /// </para>
@@ -100,7 +105,7 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
 
     public long UnreadInputBytes => Size(Mebi, 4, 16, 32, 128, 256);
 
-    /// <summary>Waiting requests can borrow this much, whatever else is lent.</summary>
+    /// <summary>Waiting requests can borrow this much, whatever else is lent. With 1 GiB, at least 250 of them can wait.</summary>
     public long GuaranteedInputLoanBytes => Size(Mebi, 3, 11, 36);
 
     public int SocketReadBytes => (int)Size(Kibi, 64, 64, 204, 1024);
