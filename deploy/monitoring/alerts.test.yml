@@ -76,7 +76,7 @@ tests:
             exp_annotations:
               summary: the targets of raftkv report different cluster IDs
               description: "Give each cluster a job of its own."
-              runbook: docs/operating/monitoring.md#what-status-finds
+              runbook: docs/operating/troubleshooting.md#data-is-missing-or-looks-wrong
   - name: NoLeader
     interval: 1m
     input_series:
@@ -162,7 +162,7 @@ tests:
             exp_annotations:
               summary: a shard led by n1 holds the keys of a stuck cross-shard transaction
               description: "Make sure that the shard it is waiting for has a leader."
-              runbook: docs/operating/monitoring.md#what-status-finds
+              runbook: docs/operating/troubleshooting.md#no-leader-or-lost-quorum
   - name: ElectionsRepeat
     interval: 1m
     input_series:
@@ -457,7 +457,7 @@ tests:
             exp_annotations:
               summary: the Raft log of n1 does not shrink
               description: "It cannot be compacted, because another node is absent or catching up, or some shards have no quorum."
-              runbook: docs/operating/monitoring.md#signs-of-trouble
+              runbook: docs/operating/disks.md#a-large-raft-log
   - name: SnapshotWaits
     interval: 1m
     input_series:
@@ -639,7 +639,7 @@ tests:
             exp_annotations:
               summary: n1 refuses connections
               description: "Clients are opening more than `--max-connections` or the open file limit allows."
-              runbook: docs/operating/monitoring.md#signs-of-trouble
+              runbook: docs/operating/monitoring.md#at-the-connection-limit
   - name: RequestsRefused
     interval: 1m
     input_series:

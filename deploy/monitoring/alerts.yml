@@ -39,7 +39,7 @@ groups:
         annotations:
           summary: "the targets of {{ $labels.job }} report different cluster IDs"
           description: "Give each cluster a job of its own."
-          runbook: docs/operating/monitoring.md#what-status-finds
+          runbook: docs/operating/troubleshooting.md#data-is-missing-or-looks-wrong
       - alert: NoLeader
         expr: etcd_server_has_leader{job=~"raftkv.*"} == 0
         for: 1m
@@ -83,7 +83,7 @@ groups:
         annotations:
           summary: "a shard led by {{ $labels.instance }} holds the keys of a stuck cross-shard transaction"
           description: "Make sure that the shard it is waiting for has a leader."
-          runbook: docs/operating/monitoring.md#what-status-finds
+          runbook: docs/operating/troubleshooting.md#no-leader-or-lost-quorum
       - alert: ElectionsRepeat
         expr: sum by (job, instance) (increase(raftkv_group_leader_changes_total[10m])) / sum by (job, instance) (raftkv_groups) > 2
         for: 30m
@@ -230,7 +230,7 @@ groups:
         annotations:
           summary: "the Raft log of {{ $labels.instance }} does not shrink"
           description: "It cannot be compacted, because another node is absent or catching up, or some shards have no quorum."
-          runbook: docs/operating/monitoring.md#signs-of-trouble
+          runbook: docs/operating/disks.md#a-large-raft-log
       - alert: SnapshotWaits
         expr: raftkv_snapshots_waiting > 0
         for: 15m
@@ -327,7 +327,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses connections"
           description: "Clients are opening more than `--max-connections` or the open file limit allows."
-          runbook: docs/operating/monitoring.md#signs-of-trouble
+          runbook: docs/operating/monitoring.md#at-the-connection-limit
       - alert: RequestsRefused
         expr: sum by (job, instance) (rate(raftkv_server_request_duration_seconds_count{http_response_status_code="429"}[5m])) > 0
         for: 10m

@@ -16,7 +16,7 @@ public sealed record Finding(FindingKind Kind, string Text, string? Advice = nul
 public sealed record FindingKind(string Name, bool IsProblem, string Remedy, string Page)
 {
     public static readonly FindingKind MixedUp = Problem(
-        "different-clusters", "monitoring.md#what-status-finds",
+        "different-clusters", "troubleshooting.md#data-is-missing-or-looks-wrong",
         "The endpoints belong to different clusters. Only `shardctl status` reports this.",
         "Correct --endpoints.");
     public static readonly FindingKind Silent = Problem(
@@ -77,7 +77,7 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
         "A node has waited 2 seconds for the sequencer, which assigns revisions.",
         "Check that the controller has a leader, and that the node can reach it.");
     public static readonly FindingKind Stuck = Problem(
-        "transaction-stuck", "monitoring.md#what-status-finds",
+        "transaction-stuck", "troubleshooting.md#no-leader-or-lost-quorum",
         "A cross-shard transaction has been pending in a shard for 2 seconds. Its keys stay locked, and watches that cover the shard "
         + "are delayed.",
         "Make sure that the shard it is waiting for has a leader. The transaction then finishes automatically.");
@@ -90,7 +90,7 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
         "A shard's idempotency floor lies in the future, so it rejects UUIDv7 idempotency keys.",
         "Check the clocks. Then wait, or use idempotency keys without a timestamp.");
     public static readonly FindingKind Alarm = Problem(
-        "alarm", "monitoring.md#what-status-finds",
+        "alarm", "troubleshooting.md#requests-fail",
         "An etcd alarm is active.",
         "Fix its cause, and then run 'etcdctl alarm disarm'.");
     public static readonly FindingKind Disputed = Problem(
@@ -121,7 +121,7 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
         "`replicas` is 1 or 2 in a cluster with several nodes.",
         "Run 'shardctl config set replicas=3'.");
     public static readonly FindingKind FewControllers = Warning(
-        "few-controllers", "monitoring.md#what-status-finds",
+        "few-controllers", "troubleshooting.md#a-drain-move-or-split-does-not-happen",
         "The controller has fewer voters than it should.",
         "Wait for the running operations to finish.");
     public static readonly FindingKind CriticalZone = Warning(
