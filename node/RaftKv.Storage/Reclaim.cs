@@ -20,7 +20,7 @@ internal sealed unsafe class Reclaim(RocksOrderedStore store, Garbage garbage, R
     private Task<bool> _last = Task.FromResult(true);
     private long _bypassed;
 
-    /// <summary>The small files that have not been joined yet.</summary>
+    /// <summary>The small files that have not been joined yet. Only a defragmentation joins those from before the opening.</summary>
     private (int Count, byte[]? FirstKey) _small;
 
     /// <summary>It is asked for and has not begun. It grows to do for all who ask meanwhile.</summary>
@@ -129,7 +129,7 @@ internal sealed unsafe class Reclaim(RocksOrderedStore store, Garbage garbage, R
     {
         using RocksDatabaseHandle.UseScope use = store.Database.Use();
         CompactOptions* options = rocksdb_compactoptions_create();
-        // RocksDB 7.8 would hold its own compactions back meanwhile, and a busy store would fill up and refuse writes.
+        // An exclusive compaction would hold RocksDB's own back, and a busy store would fill up and refuse writes.
         rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0);
         if (wanted.RewritesAll) rocksdb_compactoptions_set_bottommost_level_compaction(options, RewriteLowestLevel);
         (byte[] first, byte[] last) = wanted.Keys ?? new KeySpan([], []);

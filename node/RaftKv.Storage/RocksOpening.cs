@@ -8,8 +8,9 @@ namespace RaftKv.Storage;
 internal static unsafe class RocksOpening
 {
     /// <summary>
-    /// RocksDB's own log lies beside its tables, so what it says of a disk that is dead or full goes to that disk. Debian's build has its assertions in it, and one of them ends the process at the second line
-    /// that cannot be written. All that it says below this level we are told by the calls that fail; what it says of its options whenever a store is opened has no level, hence <see cref="RoomToOpen"/>.
+    /// RocksDB's own log lies beside its tables, so it would report a dead or full disk to that same disk. The failing calls return those
+    /// errors anyway. A build with assertions, which ROCKSDB_LIBRARY may name, even aborts at the second line that it cannot write. Every
+    /// opening still logs the options, whatever the level: see <see cref="RoomToOpen"/>.
     /// </summary>
     private const int FatalLevel = 4;
 
@@ -164,7 +165,8 @@ internal static unsafe class RocksOpening
         rocksdb_options_set_level0_file_num_compaction_trigger(native, FilesBeforeCompaction);
         rocksdb_options_set_max_bytes_for_level_base(native, (ulong)options.FirstLevelBytes);
         rocksdb_options_set_max_bytes_for_level_multiplier(native, LevelFactor);
-        // Not the default in 7.8. With fixed sizes the low levels never fill, so deletes that are ingested there are never compacted.
+        // With fixed sizes the low levels never fill, so deletes that are ingested there are never compacted. They are the default of
+        // older libraries, which ROCKSDB_LIBRARY may name.
         rocksdb_options_set_level_compaction_dynamic_level_bytes(native, 1);
         rocksdb_options_set_target_file_size_base(native, (ulong)(options.Scale * TableFileBytes));
         int* levels = stackalloc int[Levels];

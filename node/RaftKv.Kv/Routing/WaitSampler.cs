@@ -7,7 +7,10 @@ namespace RaftKv.Kv;
 /// Finds out at each tick what every call is waiting for, and charges the tick's length to that reason. A call that begins and ends between
 /// two ticks is therefore never visited, and one that is stuck shows while it is stuck. Over many calls, the samples average out.
 /// </summary>
-/// <remarks>The router owns this class and uses it only on STEP. No decision depends on it.</remarks>
+/// <remarks>
+/// The sample is taken before the turn handles any event, or it would favour the stages that follow events. The router owns this class and
+/// uses it only on STEP. No decision depends on it.
+/// </remarks>
 internal sealed class WaitSampler(WaitTotals totals, GroupWorker worker, Forwarder forwarder)
 {
     /// <summary>A shorter wait counts only in the totals. Otherwise a busy node would allocate a record for most calls.</summary>

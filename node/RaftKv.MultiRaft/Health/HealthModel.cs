@@ -14,7 +14,7 @@ internal readonly record struct LocalSigns(
 
 /// <summary>
 /// Judges this node's health relative to its peers, and knows the peers' verdicts from their heartbeats. The node is degraded when it has
-/// been clearly worse than half of the peers that it hears for two seconds. docs/internals/health.md has the rules.
+/// been clearly worse than half of the peers that it hears for two seconds. docs/internals/membership.md has the design.
 /// </summary>
 /// <remarks>
 /// A node compares its typical measures with the worst recent ones of its peers, so noise and load that all share degrade nobody. Verdicts

@@ -12,6 +12,8 @@ internal sealed class InputBudget(long limit, int streamWindowBytes, MemoryLende
 {
     private readonly Lock _lock = new();
     private readonly OwnerCounts _places = new();
+
+    // It never borrows idle heap, because that is measured now, and a stream's window may fill only later.
     private readonly MemoryLoan _loan = lender.Open(LoanSources.Caches | LoanSources.Pool, isBrief: true, guaranteedLoanBytes);
     private long _excessBytes;
 

@@ -39,7 +39,7 @@ internal sealed class LoopTransport(BoundPorts ports, ResourcePlan resources, Me
     /// </summary>
     private static void LimitUnsentBytes(Socket listener)
     {
-        const int TcpNotSentLowWater = 25;
+        const int TcpNotSentLowWater = 25; // TCP_NOTSENT_LOWAT
         try
         {
             listener.SetRawSocketOption((int)SocketOptionLevel.Tcp, TcpNotSentLowWater, BitConverter.GetBytes(128 * Limits.Kibi));

@@ -11,7 +11,7 @@ namespace RaftKv.Storage.Native;
 /// </summary>
 /// <remarks>
 /// Release order, first to last: iterators and pinned values, the database, its option objects, then the references on the
-/// node's cache and Env. RocksDB asserts parts of that order, and Debian's build has assertions on.
+/// node's cache and Env. RocksDB asserts parts of that order, and ROCKSDB_LIBRARY may name a build with assertions.
 /// </remarks>
 internal sealed unsafe class RocksDatabaseHandle : SafeHandle
 {

@@ -191,7 +191,7 @@ internal static unsafe partial class RocksNative
     [LibraryImport(Library)] internal static partial Batch* rocksdb_writebatch_create();
     [LibraryImport(Library)] internal static partial void rocksdb_writebatch_destroy(Batch* batch);
 
-    // An iterator. Key, value and next assert that it stands on a row: in Debian's build a wrong call aborts the process.
+    // An iterator. Key, value and next assert that it stands on a row: with assertions on, a wrong call aborts the process.
     [LibraryImport(Library)] internal static partial Iterator* rocksdb_create_iterator(Db* db, ReadOptions* options);
     [LibraryImport(Library)] internal static partial void rocksdb_iter_destroy(Iterator* iterator);
     [LibraryImport(Library)] internal static partial void rocksdb_iter_seek(Iterator* iterator, byte* key, nuint length);

@@ -24,6 +24,7 @@ internal sealed unsafe class RocksCacheHandle : SafeHandle
 internal sealed unsafe partial class RocksEnvHandle : SafeHandle
 {
     /// <summary>A third of the weight of other threads. RocksDB's own switch for this would starve compactions on a busy machine.</summary>
+    /// <remarks>Where cores are scarce, a compaction at full weight would take a whole one from requests.</remarks>
     private const int CompactionNiceness = 5;
 
     public RocksEnvHandle(int compactionThreads, int flushThreads) : base(0, ownsHandle: true)

@@ -2,7 +2,7 @@ using static RaftKv.Kv.CallState;
 
 namespace RaftKv.Kv;
 
-/// <summary>Says what a <see cref="KvCall"/> is waiting for. docs/internals/write-path.md has a diagram.</summary>
+/// <summary>Says what a <see cref="KvCall"/> is waiting for.</summary>
 /// <remarks>
 /// Completion is not a state. A call can complete in any state and from any thread, because its client may cancel it or an earlier attempt
 /// may still answer.

@@ -6,7 +6,7 @@ namespace RaftKv.Kv;
 
 /// <summary>
 /// Answers the writes of other nodes in this zone as soon as the follower here has applied them. The leader answers too, so this class may
-/// leave out any answer. See docs/internals/write-path.md.
+/// leave out any answer. See docs/internals/pair-quorums.md.
 /// </summary>
 /// <remarks>STEP receives the positions, and APPLY sends the answers. This class is on the hot path.</remarks>
 internal sealed class NeighbourAnswers(ServingContext context, IPeerLinks links)
