@@ -6,7 +6,7 @@ using RaftKv.Controller;
 namespace RaftKv.Backup.Etcd;
 
 /// <summary>The data of a stopped etcd member that is known to be final: it is frozen, or is fresh from a restore.</summary>
-/// <remarks>docs/internals/import.md explains the rules. This class reads only the streams that it is given.</remarks>
+/// <remarks>docs/internals/backup.md explains the rules. This class reads only the streams that it is given.</remarks>
 public sealed class EtcdData
 {
     internal const string RestartAdvice = RejoinAdvice + "start etcd on it again, run 'shardctl etcd freeze', and stop etcd cleanly";

@@ -15,7 +15,7 @@ public enum AccessOutcome
 
 /// <summary>
 /// Keeps this node's copy of the rights up to date, and brings changes to shard 0. On the STEP thread, where each call also ends: once, by
-/// its deadline. docs/internals/access.md says when a revocation counts.
+/// its deadline. docs/internals/controller.md says when a revocation counts.
 /// </summary>
 public sealed class AccessAgent
 {

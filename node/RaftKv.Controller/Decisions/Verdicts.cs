@@ -2,7 +2,7 @@ using RaftKv.MultiRaft;
 
 namespace RaftKv.Controller;
 
-/// <summary>Compares the hashes that replicas report, and says which ones are wrong. Pure. docs/internals/comparison.md has the rules.</summary>
+/// <summary>Compares the hashes that replicas report, and says which are wrong. Pure. docs/internals/controller.md has the rules.</summary>
 public static class Verdicts
 {
     /// <summary>New mismatches; or else the next step of the deep checks.</summary>

@@ -4,7 +4,7 @@ namespace RaftKv.Controller;
 /// <param name="Load">The cluster's requests a second, averaged over the rounds of pressure that spread them.</param>
 public sealed record LoadSpread(Pressure Cause, long Load);
 
-/// <summary>Decides when load spreads the leaders, and when they may gather again. docs/internals/scheduler.md has the rules.</summary>
+/// <summary>Decides when load spreads the leaders, and when they may gather again. docs/internals/controller.md has the rules.</summary>
 /// <remarks>
 /// Spreading relieves the pressure, so its absence does not show that the leaders could gather again. The load must have fallen too.
 /// Owned by one <see cref="ReportBook"/>, so a new leader of the controller starts without this memory.

@@ -26,7 +26,7 @@ internal enum Layout : byte
 /// <summary>
 /// Keeps all leaders on the sequencer's node, where they get revisions without a round trip. If that node lacks a shard, its zone takes
 /// its place. Where that too is impossible, or the load is too high, the leaders are left to <see cref="Leaders.PlanBalance"/>.
-/// docs/internals/scheduler.md has the rules.
+/// docs/internals/controller.md has the rules.
 /// </summary>
 internal static class Gathering
 {

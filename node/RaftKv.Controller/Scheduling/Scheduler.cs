@@ -6,7 +6,7 @@ public sealed record LeaderMove(GroupId Shard, NodeId From, NodeId To);
 /// <summary>What one round of the scheduler wants to begin.</summary>
 public sealed record Plan(IReadOnlyList<ClusterOperation> Operations, IReadOnlyList<LeaderMove> Leaders);
 
-/// <summary>Decides which replicas and leaders move, and which shards split. Pure. docs/internals/scheduler.md has the rules.</summary>
+/// <summary>Decides which replicas and leaders move, and which shards split. Pure. docs/internals/controller.md has the rules.</summary>
 public static class Scheduler
 {
     /// <param name="seed">Chooses among nodes and shards that are equally good.</param>

@@ -3,6 +3,7 @@ namespace RaftKv.Controller;
 /// <summary>Places the one leadership that every write depends on: the sequencer's, or that of a cluster's only shard.</summary>
 internal static class Seat
 {
+    /// <summary>A voter must reach a quorum sooner by this much, and by a third, before the leadership moves to it.</summary>
     private const long MinGainMicros = 1_000;
 
     /// <summary>Returns null if several shards count their own revisions, because no leader matters more than the others then.</summary>
@@ -35,7 +36,8 @@ internal static class Seat
 
     /// <summary>
     /// Adds the round trip to the neighbours if the leader reports one, so that all voters are measured alike. A sum breaks ties, and
-    /// cannot send the leadership in a circle as two separate comparisons with margins could.
+    /// cannot send the leadership in a circle as two separate comparisons with margins could. It favours a voter with a near neighbour,
+    /// whose far followers can commit an entry on its arrival.
     /// </summary>
     private static long? Distance(BoardNode node, BoardNode leader) =>
         QuorumMicros(node) + (NeighbourMicros(leader) is null ? 0 : NeighbourMicros(node));

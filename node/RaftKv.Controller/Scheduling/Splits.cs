@@ -130,7 +130,8 @@ internal static class Splits
 
     private static bool IsHot(Board board, BoardShard shard) => shard.HotMillis >= board.View.Pace.HotMillis;
 
-    /// <summary>Half of a shard with a single voter gets another leader only if the balance moves it.</summary>
+    /// <summary>A split by load helps only if another node could lead one half with at most 90 % of the present leader's load.</summary>
+    /// <remarks>Half of a shard with a single voter gets another leader only if the balance moves it.</remarks>
     private static bool CanShareLoad(Board board, BoardShard shard)
     {
         BoardNode leader = shard.Leader!;
