@@ -126,7 +126,7 @@ internal static class AdminFields
             new("warnings",
                 "Human-readable warnings if the change makes the cluster less safe. The field appears only in the response to the "
                 + "change or its dry run, and only if there are warnings."),
-            new("startedAt, endedAt", "The start and end times, according to the cluster's time."),
+            new("startedAt, endedAt", "The start and end times, according to the clock that most nodes agree on."),
             new("stage", "The current step of an unfinished move: `add-learner`, `catch-up`, `change-voters` or `finish`."),
             new("waitsFor", "Human-readable text that says what an unfinished move, split or merge is waiting for."),
             new("remaining",
@@ -230,7 +230,7 @@ internal static class AdminFields
         ]),
         new(typeof(AccessChanged),
         [
-            new("unconfirmed", "The nodes that did not confirm a change in time."),
+            new("unconfirmed", "The nodes that did not confirm within three seconds that they have saved the change."),
             new("warnings",
                 "What needs attention although the change was made, such as an OIDC issuer that cannot be "
                 + "read."),

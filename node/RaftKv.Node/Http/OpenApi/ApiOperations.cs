@@ -26,14 +26,16 @@ internal static class ApiOperations
         Delete("DELETE /v1/kv/{key}", "delete", "Deletes the key.", Key),
         Delete(
             "DELETE /v1/kv", "deleteByKey64", "Deletes the key, or all keys under a prefix.", Key64 with { IsRequired = false },
-            Query("prefix", Text, "Deletes all keys that start with these bytes, instead of one key.")),
+            Query("prefix", Text, "Deletes all keys that start with these bytes, instead of one key. A `+` in it requires `plus=space`.")),
         new("GET /v1/kv", "list", "Lists or counts keys from all shards, in byte order. With `key64`, it reads one key instead.")
         {
             Answers = [Json<ListPage>(), new("application/x-ndjson", typeof(ListItem), typeof(ListEnd)), Bytes],
             Parameters =
             [
                 .. OfRange,
-                Query("limit", Positive, $"The most keys to return. For a page, the default and maximum is {Limits.Default.MaxListKeys}."),
+                Query("limit", Positive,
+                    $"The most keys to return. For a page, the default and maximum is {Limits.Default.MaxListKeys}. A page ends early at "
+                    + "`maxListBytes`, after half of the timeout, or when the node has to skip many deleted keys."),
                 Query("cursor", Text,
                     "Continues after the page that returned this cursor. Send the other parameters again as well. "
                     + "An empty cursor means the first page."),
@@ -87,7 +89,9 @@ internal static class ApiOperations
         ApiParameter prefix = Query("prefix", Text, $"The quota's prefix, of at most {Kv.Quota.MaxPrefixBytes} bytes. An empty one covers all keys.");
         return
         [
-            new("GET /v1/usage", "getUsage", "Adds up the keys under a prefix by folder. It needs the permission to read the prefix.")
+            new("GET /v1/usage", "getUsage",
+                "Adds up the keys under a prefix by folder. It needs the permission to read the prefix. The timeout applies to each read, "
+                + "and closing the connection stops the scan. A stream has lines with the `progress`, and then the `usage` or an `error`.")
             {
                 Answers = [Json<UsageInfo>(), new(Negotiation.StreamType, typeof(UsageLine), typeof(UsageFailure))],
                 Parameters =
@@ -96,7 +100,8 @@ internal static class ApiOperations
                     Query("separator", Text, $"The 1 to {Kv.FolderRule.MaxSeparatorBytes} bytes that end a folder. The default is `/`."),
                     Query("depth", Between(1, Kv.FolderRule.MaxDepth), "The levels of folders below the prefix. The default is 1."),
                     Query("limit", Between(1, Kv.FolderTree.MaxLimit),
-                        $"The most folders to list, at all depths together. The default is {Kv.FolderTree.DefaultLimit}."),
+                        $"The most folders to list, at all depths together. The default is {Kv.FolderTree.DefaultLimit}. "
+                        + "Fewer are listed if their prefixes exceed 256 KiB together."),
                     Query("sort", OneOf("bytes", "keys"), "Ranks folders by their live bytes plus history (the default), or by their keys."),
                 ],
             },
@@ -111,13 +116,14 @@ internal static class ApiOperations
 
     private static ApiOperation[] Leases() =>
     [
-        new("POST /v1/leases", "grantLease", "Grants a lease for `ttl` seconds.", Json<LeaseJson>())
+        new("POST /v1/leases", "grantLease", "Grants a lease for `ttl` seconds. A `ttl` of 1 is raised to 2.", Json<LeaseJson>())
         {
             Request = Json<GrantJson>(), Parameters = [Tag],
         },
         Of<LeaseList>("GET /v1/leases", "listLeases", "Lists the leases of all shards."),
         Of<LeasesRevoked>(
-            "DELETE /v1/leases", "revokeLeasesByOwner", "Revokes a user's leases. Repeat the request while `more` is true.",
+            "DELETE /v1/leases", "revokeLeasesByOwner",
+            "Revokes a user's leases. It needs the role `root`. Repeat the request while `more` is true.",
             Query("owner", Text, "The user's name."), Query("ownerId", Text, "The ID of a user, who may have been deleted.")),
         Of<LeaseInfo>("GET /v1/leases/{id}", "getLease", "Returns the lease's remaining time.", LeaseId, Tag,
             Query("keys", Flag, "Also returns up to 8 MiB of attached keys.")),
@@ -129,7 +135,7 @@ internal static class ApiOperations
     private static ApiOperation[] Locks() =>
     [
         Acquire("POST /v1/locks/{name}", "acquireLock", "Waits until the lease has acquired the lock."),
-        ReadHolder("GET /v1/locks/{name}", "getLock", "Returns or observes the lock's holder."),
+        ReadHolder("GET /v1/locks/{name}", "getLock", "Returns or observes the lock's holder. `waiting` counts the other contenders."),
         Of<DeleteJson>("DELETE /v1/locks/{name}", "releaseLock",
             "Releases the lock, or stops waiting for it.", LockName, ApiParameters.Contender, Token, Fence),
         Acquire("POST /v1/elections/{name}", "campaign", "Waits until the lease leads, with the body as its value."),
@@ -144,14 +150,22 @@ internal static class ApiOperations
 
     private static ApiOperation[] Views() =>
     [
-        new("GET /v1/shards", "getShardMap", "Returns the shard map.", Json<ShardsJson>())
+        new("GET /v1/shards", "getShardMap",
+            "Returns the shard map, without shard 0. Its `ETag` also changes when a shard gets a new leader.", Json<ShardsJson>())
         {
-            Parameters = [Query("wait", Between(0, 300), "With `If-None-Match`, the seconds to wait for a change."), .. Conditions],
+            Parameters =
+            [
+                Query("wait", Between(0, 300), "With `If-None-Match`, the seconds to wait for a change before returning 304."),
+                .. Conditions,
+            ],
             AnswerHeaders = [ETag],
         },
         Of<NodesJson>("GET /v1/nodes", "getMembers", "Lists the members of the cluster."),
-        Of<StatusJson>("GET /v1/status", "getStatus", "Returns the state of this node's replicas, process and disk."),
-        Of<OverviewJson>("GET /v1/overview", "getOverview", "Reports the cluster's health, and its traffic over the last ten minutes."),
+        Of<StatusJson>("GET /v1/status", "getStatus",
+            "Returns the state of this node's replicas, process and disk. The counters reset when the node restarts."),
+        Of<OverviewJson>("GET /v1/overview", "getOverview",
+            "Reports the cluster's health, and its traffic over the last ten minutes. Any user can call it. It needs no quorum, and may "
+            + "be 1.5 s old."),
         Of<Limits>("GET /v1/limits", "getLimits", "Returns the limits in effect on this node."),
     ];
 
@@ -189,9 +203,10 @@ internal static class ApiOperations
         },
         Of<CheckInfo>("GET /v1/admin/shards/{id}/check", "getCheck", "Returns the state of the latest deep check.", ShardId),
         Of<CheckInfo>("POST /v1/admin/shards/{id}/check", "checkShard",
-            "Starts a deep check, which compares the data of the shard's replicas.", ShardId),
+            "Starts a deep check, which compares the data of the shard's replicas. It returns at once, so poll the same path with GET.",
+            ShardId),
         Order<TrustRequest>("POST /v1/admin/shards/{id}/trust", "trustReplica",
-            "Selects the correct replica of a disputed shard, whose replicas disagree.",
+            "Selects the correct replica of a disputed shard, whose replicas disagree. It is recorded as a `configure` operation.",
             ShardId),
         new("POST /v1/admin/recovery", "recoveryStep",
             "Runs one step of `shardctl recover`, and requires the `root` role. The format may change in any "
@@ -201,7 +216,9 @@ internal static class ApiOperations
             Request = Bytes,
         },
         new("POST /v1/admin/shards/{id}/transfer-leader", "transferLeader",
-            "Transfers the shard's leadership to another node.", Json<TransferJson>())
+            "Transfers the shard's leadership to another node. Without `to`, it chooses the voter that can take over soonest. The target "
+            + "must have its minimum free disk space. The call returns once the target leads, and meanwhile requests wait but do not fail.",
+            Json<TransferJson>())
         {
             Request = OptionalJson<TransferRequestJson>(), Parameters = [ShardId],
         },
@@ -214,13 +231,13 @@ internal static class ApiOperations
         Of<OperationInfos>(
             "GET /v1/admin/operations", "listOperations",
             "Lists operations by ID. The list has all unfinished operations and the last 200 finished ones, of which at most 50 "
-            + "are leadership transfers.",
+            + "are leadership transfers. Transfers by automatic balancing or by etcd's `MoveLeader` are not recorded.",
             Query("state", OneOf("all", "open"), "`open` lists only unfinished operations. The default is `all`."),
             Query("source", OneOf("controller", "node"),
                 "`node` reads the contacted node's copy of the list, which works without the controller. The copy may be outdated, "
                 + "and lacks `stage`, `waitsFor`, `remaining`, `bytes` and `shardCount`.")),
         new("POST /v1/admin/backup", "readForBackup",
-            "Returns one page of data to `shardctl backup`, in the backup protocol.",
+            "Returns one page of data to `shardctl backup`, in a binary format.",
             Bytes)
         {
             Request = Bytes,
@@ -236,7 +253,7 @@ internal static class ApiOperations
         Order<ChangeRequest>("POST /v1/admin/operations/{id}/cancel", "cancelOperation",
             "Cancels an unfinished move, merge, drain or removal.", OperationId),
         Order<ChangeRequest>("POST /v1/admin/upgrade/finalize", "finalizeUpgrade",
-            "Ends the hold of an upgrade. It is recorded as a `configure` operation."),
+            "Finalizes a held upgrade, after which it cannot be rolled back. It is recorded as a `configure` operation."),
     ];
 
     private static ApiOperation[] Users() =>

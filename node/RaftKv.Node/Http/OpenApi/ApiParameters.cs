@@ -34,9 +34,10 @@ internal static class ApiParameters
         "`true` means that no other renewal waits for this one, so it may share a disk sync.");
     public static readonly ApiParameter ETag = Header("ETag", Text,
         "The value to send in a condition. For a key, it is the revision in quotes.");
-    public static readonly ApiParameter IfNoneMatch = Header("If-None-Match", Text, "`*` or a list of ETags, none of which may match.");
+    public static readonly ApiParameter IfNoneMatch = Header("If-None-Match", Text,
+        "A list of ETags, none of which may match. `*` requires that no value exists.");
     public static readonly ApiParameter[] Conditions =
-        [Header("If-Match", Text, "`*` or a list of ETags, one of which must match."), IfNoneMatch];
+        [Header("If-Match", Text, "A list of ETags, one of which must match. `*` requires that a value exists."), IfNoneMatch];
 
     public static readonly ApiParameter ExpectedCluster =
         Header(ClusterIdentity.Header, Text, "Fails the request with `cluster-replaced` unless the cluster has this identity.");
@@ -93,11 +94,15 @@ internal static class ApiParameters
     [
         Header("RaftKv-Node", Text,
             "The node that served the request. This is the node that you contacted, unless it forwarded the request to another."),
-        Header("RaftKv-Shard", Whole, "The ID of the shard that served the request."),
+        Header("RaftKv-Shard", Whole,
+            "The ID of the shard that served the request. If the request failed before a shard responded, the shard and epoch come from "
+            + "the node's shard map. Both are absent if the request was never routed."),
         Header("RaftKv-Epoch", Text,
             "The shard's epoch, written as `version.confVersion`. The first number changes with the shard's hash range, and the "
             + "second with its membership or when a merge is undone."),
-        Header("RaftKv-Term", Whole, "The Raft term of the log entry in `RaftKv-Index`."),
+        Header("RaftKv-Term", Whole,
+            "The Raft term of the log entry in `RaftKv-Index`. Term, index and revision are present only if a shard processed the "
+            + "request, even with an error such as 404 or 412."),
         Header("RaftKv-Index", Whole,
             "The Raft log position. For a write, this is the write's log entry. For a read, it is the last entry that the replica had "
             + "applied, even if you read an older revision. A contended transaction whose comparison is false may have no entry, and "
@@ -123,7 +128,7 @@ internal static class ApiParameters
         Header("RaftKv-Created", Whole, "The revision at which the key was created."),
         Header("RaftKv-Version", Whole, "The number of writes to the key since it was created."),
         Header("RaftKv-Ttl", Whole, "The seconds until the key expires, if it has a TTL."),
-        Header("RaftKv-Lease", HexId, "The key's lease, if it has one."),
+        Header("RaftKv-Lease", HexId, "The key's lease, if it has one. A get inside a transaction does not report it."),
         Header("RaftKv-Consistency", Text, "The consistency mode that the node actually used."),
         Header("RaftKv-Age-Ms", Text,
             "The age of a stale read: the response reflects every write committed at least this many milliseconds ago. The age may be "

@@ -19,7 +19,7 @@ internal sealed record ErrorHelp(ErrorCode Error, string Fix, string Details = "
         new(ErrorCode.BadConsistency, "Use one of these three."),
         new(ErrorCode.BadCursor, "Send the cursor unchanged, and keep a page's `limit` from 1 to `maxListKeys`."),
         new(ErrorCode.BadDeadline, "Send a whole number of milliseconds within the limit."),
-        new(ErrorCode.BadIdempotencyKey, "Correct the [header](http-api.md#request-headers)."),
+        new(ErrorCode.BadIdempotencyKey, "Correct the [header](http-api.md#idempotency)."),
         new(ErrorCode.IdempotencyKeyAhead,
             "Synchronize the [clocks](../operating/clocks.md) with NTP.",
             "The client's clock is more than a minute ahead of the cluster's time."),
@@ -81,7 +81,7 @@ internal sealed record ErrorHelp(ErrorCode Error, string Fix, string Details = "
         new(ErrorCode.UnsupportedEncoding, "Send it uncompressed."),
         new(ErrorCode.IdempotencyKeyReused, "Generate a new idempotency key for each write."),
         new(ErrorCode.Overloaded,
-            "Retry with backoff, and find the load with `shardctl top shards`. Nodes with less than 4 GiB of "
+            "Retry with backoff, and find the load with `shardctl top shards`. Nodes with less than 16 GiB of "
             + "[memory](../operating/memory.md) have smaller queues.",
             "A cross-shard transaction may also have waited too long to start. `limit` and `actual` describe the queue, unless it is "
             + "an internal one."),

@@ -38,8 +38,17 @@ internal static class KeyFields
                 "Where the operation was served. A batch operation has these fields even if it failed before a shard processed it."),
             new("term, index, item",
                 "The position in the shard's Raft log. `index` identifies the entry, and `item` the operation within it. Together, "
-                + "`shard`, `index` and `item` uniquely identify a write."),
+                + "`shard`, `index` and `item` uniquely identify a write. A cross-shard transaction has a position only in the shard of "
+                + "its smallest key. With several shards, a read-only transaction has no index."),
             new("revision, prevRevision", "These mean the same as the headers `RaftKv-Revision` and `RaftKv-Prev-Revision`."),
+        ]),
+        new(typeof(TxnAnswer),
+        [
+            new("revision", "The revision of all the transaction's writes or, if it changed nothing, the revision at which it read."),
+        ]),
+        new(typeof(LeaseInfo),
+        [
+            new("owner, ownerId", "The user who owns the lease, if any. `owner` is absent once that user has been deleted."),
         ]),
         new(typeof(ProblemJson),
         [

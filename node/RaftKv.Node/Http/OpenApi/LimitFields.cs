@@ -16,7 +16,7 @@ internal static class LimitFields
         new("maxEntryBytes",
             "The most data that one transaction, lease revocation or lease expiry may read and write in one shard. Deleting a key "
             + "counts as about three times the key's length, or four times if it has a lease. To delete more, use `shardctl del "
-            + "--prefix`, which works in steps. This is a cluster setting."),
+            + "--prefix`, which works in steps. This is the cluster setting `max-entry-size`."),
         new("maxBatchBodyBytes", "The maximum size of the JSON body of a batch or transaction, including base64 and escape overhead."),
         new("maxListKeys", "The maximum number of keys on one page of a list. It does not apply to streamed lists."),
         new("maxListBytes",
@@ -26,10 +26,10 @@ internal static class LimitFields
         new("maxTtlSeconds", "The maximum TTL, which is a hundred years."),
         new("maxCallsAtOnce", "The maximum number of requests in flight on a node. A batch or list counts as several requests."),
         new("maxCallBytes",
-            "How much of a node's request pool large requests can hold. Further requests wait."),
+            "How much of a node's memory large requests can hold. Further requests wait."),
         new("maxArrivingBodyBytes", "The maximum total size of the received input that waits to be read on a node."),
         new("maxUntakenAnswerBytes",
-            "How much of a node's request pool large responses can hold until clients read them. "
+            "How much of a node's memory large responses can hold until clients read them. "
             + "Requests and watch events share this memory."),
         new("maxEtcdRequestBytes", "The maximum size of an etcd API request. You can set it with `--max-request-bytes`, up to 10 MiB."),
         new("maxEtcdTxnOperations",
@@ -40,8 +40,8 @@ internal static class LimitFields
         new("maxHeaders", "The maximum number of headers in a request."),
         new("maxIdempotencyKeyChars", "The maximum length of an `Idempotency-Key`. The minimum is 1."),
         new("idempotencyWindowMillis",
-            "How long a retry with the same idempotency key returns the original result, measured in shard "
-            + "time. A request can ask for a shorter window."),
+            "How long a retry with the same idempotency key returns the original result, not counting "
+            + "time in which the shard has no leader. A request can ask for a shorter window."),
         new("shortIdempotencyWindowMillis",
             "Idempotency windows up to this length count as short. Results with a short window have a separate storage quota, and are "
             + "kept for at least half of this time."),
@@ -53,7 +53,7 @@ internal static class LimitFields
             "The maximum total size of the results that a shard stores for idempotency keys, counted separately for short and long "
             + "windows."),
         new("historyMillis",
-            "How long old versions of keys are retained, measured in shard time. This is the default for "
+            "How long old versions of keys are retained, not counting time in which the shard has no leader. This is the default for "
             + "a cluster setting."),
         new("historyRevisions",
             "How many of its own most recent revisions a shard retains, even if they are older than `historyMillis`. This is the "

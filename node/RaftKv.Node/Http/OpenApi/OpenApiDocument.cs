@@ -8,9 +8,9 @@ namespace RaftKv.Node.Http;
 internal sealed class OpenApiDocument
 {
     private const string About =
-        "Every node answers every call. HEAD works wherever GET does. In JSON a key stands in `key`, or in `keyBase64` if it is not UTF-8; "
-        + "values likewise. A `ttl` is in seconds. Answers may gain members. "
-        + "Of a stream, `x-itemSchema` describes each line or event's data.";
+        "Every node answers every call. HEAD works wherever GET does. In JSON, a key is in `key`, or in `keyBase64` if it is not UTF-8, "
+        + "and so are values. A `ttl` is in seconds. A Boolean query parameter without a value is true. Responses may gain fields. "
+        + "For a stream, `x-itemSchema` describes each line, or each event's data.";
 
     private static readonly Lazy<byte[]> s_json = new(() => Encoding.UTF8.GetBytes(new OpenApiDocument().Make() + "\n"));
 

@@ -56,23 +56,23 @@ internal static class StatusFields
                 "Present only while the node is stuck applying a log entry, as "
                 + "`{ \"shard\", \"index\", \"millis\" }`."),
             new("stalledShards",
-                "The IDs of the node's stalled shards, present only if there are any."),
+                "The IDs of the shards whose replica on this node has stalled, present only if there are any."),
             new("degradation",
-                "Present only while leaders avoid the node, as `{ \"cause\", \"peer\", "
+                "Present only while the node is degraded, so that it avoids leading shards, as `{ \"cause\", \"peer\", "
                 + "\"isRecovering\" }`. `peer` is the other end of a bad link. `isRecovering` means that the cause has ended a short "
                 + "time ago."),
             new("memoryShortfall",
-                "Present only while the node is too small for the entry limit, as "
+                "Present only while the node has too little memory for the setting `max-entry-size`, as "
                 + "`{ \"entryBytes\", \"maxEntryBytes\" }`. `entryBytes` is the largest limit that the node has the memory for."),
             new("scarceSnapshotBytes",
                 "About how much disk space `etcdctl snapshot save` needs. Present only while the node "
                 + "is running short of it."),
             new("clockSkew",
-                "Present only while the node's clock differs, as `{ \"aheadMillis\", "
+                "Present only while the node's clock differs from the time that most nodes agree on, as `{ \"aheadMillis\", "
                 + "\"isDisputed\" }`. `aheadMillis` is negative if the clock is behind. `isDisputed` means that no majority says which "
                 + "clock is right."),
             new("futureFloors",
-                "Present only while shards of the node have a floor in the future, as "
+                "Present only while shards of the node reject new UUIDv7 idempotency keys because their floor lies in the future, as "
                 + "a list of `{ \"shard\", \"until\" }`."),
             new("snapshots",
                 "The number of Raft snapshots sent, installed and failed. `waiting` counts incoming snapshots that are on hold "
@@ -118,13 +118,13 @@ internal static class StatusFields
                 "The nodes that vote in the controller, and those of them that this node is in contact with."),
             new("alarms", "The active etcd alarms."),
             new("unheardPeers", "Present only while the heartbeats of some members do not reach this node."),
-            new("forkedPeers", "Up to 16 names, present while the node refuses a stray copy."),
-            new("disputes", "Present only while shards are disputed. Each entry is like the `mismatch` of a deep check."),
-            new("upgradeHold", "Present only while a node holds an upgrade."),
+            new("forkedPeers", "Up to 16 members, present while the node refuses a process that runs on a copy of their data directory."),
+            new("disputes", "Present only while an operator must choose among differing replicas. Each is like a deep check's `mismatch`."),
+            new("upgradeHold", "Present only while a node holds an upgrade back, so that it can still be rolled back."),
             new("onlyShardSplits", "Present only while the cluster has one shard, which may split by itself."),
             new("backups",
                 "Present only if the node knows of a backup destination. It has the same entries as `backups` in the "
-                + "overview."),
+                + "response of `GET /v1/overview`."),
         ]),
         new(typeof(SequenceJson),
         [
@@ -167,7 +167,7 @@ internal static class StatusFields
             new("backups", "One entry for each backup destination."),
             new("history",
                 "Time series of up to 300 samples, oldest first and ending at `endsAt`. All arrays have the same length, with null "
-                + "for unknown samples."),
+                + "for unknown samples. Nodes keep the samples only in memory, so a restart may lose them."),
         ]),
         new(typeof(BackupDestination),
         [
@@ -175,7 +175,7 @@ internal static class StatusFields
                 "The age of the latest restorable point or, if `isRestorable` is false, the time spent waiting for the first."),
             new("isBehind", "True if `ageMillis` exceeds `maxAgeMillis`."),
             new("gaps, lastGapAfter",
-                "The number of gaps that the destination's agent has reported, and the time of the "
+                "The number of gaps (periods that cannot be restored) that the destination's agent has reported, and the time of the "
                 + "last restorable point before the latest gap."),
         ]),
         new(typeof(TrafficJson),
@@ -191,7 +191,7 @@ internal static class StatusFields
             new("bytes", "The approximate size of the data, counting one replica per shard, as known to the controller's leader."),
             new("waits",
                 "The estimated seconds that calls waited per second, across all nodes. This object has one array for each "
-                + "reason that occurred."),
+                + "reason that occurred, named as in the metric `raftkv_wait_time_seconds_total`."),
         ]),
     ];
 }
