@@ -23,7 +23,10 @@ internal static class AuthInitVerb
 
     public static Command Create()
     {
-        Command init = new("init", "Wait for a new cluster, add the root user, and enable authentication. Safe to run repeatedly.")
+        Command init = new(
+            "init",
+            "Wait up to ten minutes for a new cluster, add the root user, and enable authentication. "
+            + "Run it with root's certificate. It never prompts, and is safe to repeat.")
         {
             s_passwordFile, s_grants, GlobalOptions.Endpoints, ClusterAccess.TlsDirectory,
         };

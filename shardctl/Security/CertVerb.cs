@@ -34,7 +34,7 @@ internal static class CertVerb
     {
         Argument<string[]> nodes = Many(
             "node",
-            "'NAME=HOST,…' gives a node's name and the host names or addresses that clients use. "
+            "'NAME=HOST,…' gives a node's name and the host names or addresses that clients use; localhost is always added. "
             + "'n1,n2,n3=*.kv.example' creates one certificate for several nodes, in the first node's subdirectory.");
         Argument<string[]> users = Many("user", "A user's name.");
         Argument<string[]> names = new("name")
