@@ -52,7 +52,8 @@ internal static class DestinationName
     {
         Option<string> option = new("--name")
         {
-            Description = "The name under which the cluster monitors this destination. [default: for 'run', its location]",
+            Description = "The name under which the cluster monitors this destination, of up to 128 visible ASCII characters. "
+                + "[default: for 'run', its location]",
             HelpName = "NAME",
         };
         option.Validators.Add(static result =>

@@ -16,7 +16,9 @@ internal static class InspectVerb
     {
         Argument<string> directory = Directory();
         Command command = new(
-            "inspect", "Show the identity, Raft log and replicas in a stopped node's data directory, without modifying it.")
+            "inspect",
+            "Show the identity, Raft log and replicas in a stopped node's data directory, without modifying it. "
+            + "Exits with 5 if a store is unreadable.")
         {
             directory,
         };

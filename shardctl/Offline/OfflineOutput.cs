@@ -20,7 +20,9 @@ internal sealed record IdentityOutput(string Node, string NodeId, string DiskId,
 
 internal sealed record PeerDiskOutput(string NodeId, string DiskId);
 
-/// <param name="Kind">segment (it counts), retired, spare, leftover or foreign.</param>
+/// <param name="Kind">
+/// segment (in use), retired (no longer needed), spare (kept for reuse), leftover (from a crash) or foreign (not part of the log).
+/// </param>
 /// <param name="LiveBytes">Size of the records that still count.</param>
 internal sealed record LogFileOutput(string File, string Kind, long Bytes, ulong Batches, ulong Records, long? LiveBytes);
 
@@ -42,6 +44,7 @@ internal sealed record StoppedGroupOutput(
 internal sealed record TombstoneOutput(ulong Shard, string ReplicaId);
 
 /// <summary>verify. <c>notes</c> are what the next start cuts or deletes. They are not problems.</summary>
+/// <param name="Problems">After a read error, the rest of that store is not checked.</param>
 internal sealed record VerifyOutput(bool Ok, ImmutableArray<ProblemOutput> Problems, ImmutableArray<string> Notes, CheckedOutput Checked);
 
 /// <param name="File">Path of the file or store, below the data directory.</param>

@@ -13,7 +13,7 @@ internal static class VerifyVerb
         Command command = new(
             "verify",
             "Check every checksum and invariant in a stopped node's data directory, without modifying it. "
-            + "Exits with 1 if there is a problem.")
+            + "Exits with 1 if there is a problem, but not for harmless notes.")
         {
             directory,
         };

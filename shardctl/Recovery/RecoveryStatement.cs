@@ -12,6 +12,7 @@ namespace RaftKv.Shardctl.Recovery;
 /// <summary>Hashes that may lose writes.</summary>
 /// <param name="Node">Has the replica that goes on; null if none survives.</param>
 /// <param name="SurvivesThrough">Every write up to this revision stays.</param>
+/// <param name="UncommittedEntries">Log entries that will take effect although they are not known to be committed.</param>
 /// <param name="EpochVersion">With <paramref name="Term"/> and <paramref name="Index"/>, how far that replica's log reaches.</param>
 /// <param name="LastReady">When all shards of that node last had a leader; null if it is unknown.</param>
 internal sealed record LossStatement(
@@ -22,10 +23,15 @@ internal sealed record LossStatement(
 internal sealed record PartStatement(ulong AfterRevision, string[] KeysBase64);
 
 /// <summary>The plan of a recovery as a file: what the operator accepts.</summary>
+/// <param name="StateNumber">The cluster state that the plan was made for. The plan is stale once another one has been applied.</param>
 /// <param name="Empty">Ranges without survivors begin empty.</param>
 /// <param name="From">Ranges without survivors are filled from this backup.</param>
 /// <param name="HighestRevision">No write had a later revision; null if nobody can say.</param>
-/// <param name="RebuiltRanges">How many ranges get a new shard, with or without a loss.</param>
+/// <param name="RebuiltRanges">
+/// How many ranges get a new shard. A shard in the middle of a move or split is rebuilt too, which by itself loses nothing.
+/// </param>
+/// <param name="RightsMayBeOlder">The controller has lost its quorum, so recent changes of users and settings may be lost.</param>
+/// <param name="UndecidedParts">Parts of cross-shard transactions that may be aborted even if the transaction was acknowledged.</param>
 /// <param name="UnconfirmedCommits">Revisions of transactions that may lack their part in a range with losses.</param>
 internal sealed record RecoveryStatement(
     string Recovery, string ClusterId, ulong StateNumber, string[] Lost, string[] Survivors, bool Empty, BackupPin? From, int KeptShards, int RebuiltRanges,

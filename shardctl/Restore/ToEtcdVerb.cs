@@ -13,7 +13,8 @@ internal static class ToEtcdVerb
 
     private static readonly Option<bool> s_reopen = new("--reopen")
     {
-        Description = "Bump the snapshot's revision above all earlier ones, so that every watcher has to list its keys again.",
+        Description = "Bump the snapshot's revision above all earlier ones, so that every watcher has to list its keys again. "
+            + "Keys keep their revisions, and leases can still be renewed. This machine's clock must be correct.",
     };
 
     public static Command Create()
@@ -21,7 +22,8 @@ internal static class ToEtcdVerb
         Argument<string> source = RestoreSources.NewArgument();
         Argument<string> file = new Argument<string>("FILE")
         {
-            Description = "The snapshot to write. It must not exist yet, and appears only once it is complete.",
+            Description = "The snapshot to write. It must not exist yet, and appears only once it is complete. "
+                + "Its directory needs free space for three times the data.",
         }.AsPath();
         Command command =
             new("to-etcd", "Convert a backup into a snapshot that etcd can restore.") { source, file, s_reopen, GlobalOptions.Output };
