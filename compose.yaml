@@ -4,6 +4,12 @@
 #   docker compose up                              the first build takes a few minutes
 #   http://127.0.0.1:2379/ui/                      the console
 #   docker compose run --rm shardctl status
+#
+# You can set these variables in the environment, or as NAME=VALUE lines in a file .env beside this one:
+#
+#   SHARDS                      the number of shards of a new cluster; the default is 1
+#   N1_PORT, N2_PORT, N3_PORT   the nodes' ports on this machine
+#   BUILD_IMAGE, RUNTIME_IMAGE  the base images; deploy/image/source.Containerfile says what they need
 name: raftkv-playground
 
 x-raftkv: &raftkv

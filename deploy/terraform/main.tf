@@ -1,4 +1,4 @@
-# Installs the Helm chart with OpenTofu or Terraform. See docs/operating/terraform.md.
+# Installs the Helm chart with OpenTofu or Terraform. See docs/operating/kubernetes.md#opentofu-and-terraform.
 terraform {
   required_version = ">= 1.6"
   required_providers {

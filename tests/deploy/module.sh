@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Plans the example of docs/operating/terraform.md with each kind of module source. This part needs neither Kubernetes nor the image.
+# Plans the example of docs/operating/kubernetes.md with each kind of module source. This part needs neither Kubernetes nor the image.
 # shellcheck source=tests/deploy/common.sh
 . "$(dirname "$0")/common.sh"
 isolate

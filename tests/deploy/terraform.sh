@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Applies the example of docs/operating/terraform.md to a real Kubernetes, with OpenTofu. Its backups go to a volume instead of S3.
+# Applies the example of docs/operating/kubernetes.md to a real Kubernetes, with OpenTofu. Its backups go to a volume instead of S3.
 # shellcheck source=tests/deploy/common.sh
 . "$(dirname "$0")/common.sh"
 # shellcheck source=tests/deploy/tofu.sh

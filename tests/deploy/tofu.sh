@@ -8,7 +8,7 @@ readonly project=$place/project
 export TF_CLI_CONFIG_FILE=/dev/null TF_CLI_ARGS=-no-color TF_INPUT=false CHECKPOINT_DISABLE=1
 
 in_project() { tofu -chdir="$project" "$@"; }
-example() { sed -n '/^```hcl/,/^```/{/^```/!p}' docs/operating/terraform.md; }
+example() { sed -n '/^```hcl/,/^```/{/^```/!p}' docs/operating/kubernetes.md; }
 
 # No registry can be reached. conda-forge keeps the provider under the name of Terraform's registry, so it gets a mirror under OpenTofu's.
 init_project() {

@@ -77,10 +77,12 @@ backup:
   s3Secret: ""
   # The service account of the backup agent and the restore jobs, for IRSA or EKS Pod Identity instead of s3Secret. Either name an
   # existing account, or let the chart create one with these annotations. Its name then defaults to NAME-backup.
+  # For IRSA, set the annotation eks.amazonaws.com/role-arn. For Pod Identity, associate the role with the account.
   serviceAccount: { create: false, name: "", annotations: {} }
   # A secret whose "ca.crt" entry holds the private CA of the S3 service.
   s3CaSecret: ""
   # Additional options for "shardctl backup run", each as --name or --name=value. The restore jobs get those that begin with --s3-.
+  # To use the role of the EC2 instance, add --s3-instance-role.
   extraArgs: []
   # Additional environment variables for the backup agent and the restore jobs, in the form of a container's "env".
   extraEnv: []
