@@ -52,7 +52,10 @@ public static class RaftKvServiceCollectionExtensions
     /// Adds a client as a keyed <see cref="IRaftKvClient"/> and <see cref="RaftKvClient"/>, with its own options, log category and health
     /// check <c>raftkv-NAME</c>. Wrong options end the host's start. A second call with the same name changes that client's options.
     /// </summary>
-    /// <param name="name">The service key, which is also the name of the client's <see cref="RaftKvOptions"/>.</param>
+    /// <param name="name">
+    /// The service key. It also names the client's <see cref="RaftKvOptions"/>, and ends its log category,
+    /// <c>RaftKv.Client.RaftKvClient.NAME</c>.
+    /// </param>
     public static IServiceCollection AddKeyedRaftKv(this IServiceCollection services, string name, Action<RaftKvOptions> configure)
     {
         ArgumentException.ThrowIfNullOrEmpty(name);

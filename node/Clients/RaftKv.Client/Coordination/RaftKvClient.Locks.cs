@@ -12,6 +12,7 @@ public sealed partial class RaftKvClient
     private static readonly TimeSpan DefaultLockTtl = TimeSpan.FromSeconds(10);
 
     /// <summary>Waits for a lock. A call that fails or is cancelled leaves nothing held. Locks are not reentrant.</summary>
+    /// <remarks>If the lease expires during the wait, the client requests a new one, and throws if that times out.</remarks>
     /// <param name="name">On several shards with <c>revisions=shard</c> it needs the {tag} of the keys that its fence guards.</param>
     /// <param name="ttl">How long the lock outlives a holder that dies; 10 s by default.</param>
     public async Task<HeldLock> AcquireLockAsync(string name, TimeSpan? ttl = null, CancellationToken cancellation = default) =>
