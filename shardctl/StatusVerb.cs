@@ -9,7 +9,11 @@ namespace RaftKv.Shardctl;
 /// <summary><c>shardctl status</c>: shows the nodes and the shards. Exit code 5 if something is wrong.</summary>
 internal static class StatusVerb
 {
-    private static readonly Option<bool> Watch = new("--watch") { Description = "Refresh every second until you press Ctrl-C." };
+    private static readonly Option<bool> Watch = new("--watch")
+    {
+        Description = "Refresh every second until you press Ctrl-C, and then exit with 0. In a pipe or with '-o json', print a new status "
+            + "only when a node, leader, membership or operation changes.",
+    };
 
     public static Command Create()
     {

@@ -20,7 +20,8 @@ internal static class DuVerb
 
     private static readonly Option<int> s_depth = new("--depth")
     {
-        Description = $"Levels of folders to show below the prefix, up to {FolderRule.MaxDepth}.",
+        Description = $"Levels of folders to show below the prefix, up to {FolderRule.MaxDepth}. Without this option, a table "
+            + $"descends up to {MaxAutomaticDepth} levels while there is only one folder.",
         HelpName = "LEVELS",
         CustomParser = GlobalOptions.WholeNumber,
         DefaultValueFactory = _ => 1,
@@ -50,7 +51,8 @@ internal static class DuVerb
 
     private static readonly Option<string?> s_source = new Option<string?>("--from")
     {
-        Description = "Measure a backup or an etcd snapshot instead of a cluster. This may sort keys in the temporary directory.",
+        Description = "Measure a backup or an etcd snapshot instead of a cluster. "
+            + "Keys that do not fit into 32 MiB of memory are sorted in the temporary directory (TMPDIR).",
         HelpName = "SOURCE",
     }.AsPath();
 

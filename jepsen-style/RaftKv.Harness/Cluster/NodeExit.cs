@@ -1,7 +1,7 @@
 namespace RaftKv.Harness.Cluster;
 
 /// <summary>
-/// How a node's process ended: its own exit code (docs/reference/exit-codes.md), or <see cref="Signal"/> plus the number of the signal that
+/// How a node's process ended: its own exit code (docs/reference/shardctl.md), or <see cref="Signal"/> plus the number of the signal that
 /// ended it.
 /// </summary>
 internal static class NodeExit
