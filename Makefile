@@ -51,6 +51,7 @@ sim: ## Simulate SEEDS=1000 clusters, optionally from seed START; SEED=n replays
 	@$(simulator) $(if $(SEED),replay --seed $(SEED),run --seeds $(SEEDS) $(if $(START),--start $(START)) $(if $(FRESH),--fresh)) $(if $(THEME),--theme $(THEME))
 
 golden: ## Regenerate the expected output in the scenario files; review the diff before you commit it
+## GOLDEN_SUITES="RaftKv.Node.Tests shardctl.Tests" regenerates docs/generated, the tables of the manual and the transcripts
 	@GOLDEN_REWRITE=1 tests/run.sh $(GOLDEN_SUITES)
 
 console: ## Format the console's TypeScript and rebuild its committed bundle, node/console/dist; needs npm
@@ -79,7 +80,8 @@ upgrade-test: ## Test rolling upgrades from releases 1.1 to 1.5 under load, and 
 	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class '*.UpgradeTests' -showLiveOutput
 
 real-programs: ## Run Kubernetes, Patroni, Vault, CoreDNS and Traefik from PATH against real nodes, through a kill and restarts
-## ONLY=Vault selects one program, SHARDS=8 sets the shard count, STORE=etcd uses etcd instead
+## ONLY=Vault selects one program (also Kubernetes, Patroni, CoreDns or Traefik),
+## SHARDS=8 sets the shard count, STORE=etcd uses etcd instead
 	@dotnet build shardctl --configuration Release --verbosity quiet
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
 	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class 'RaftKv.Node.Tests.RealPrograms.$(ONLY)*' -failSkips -showLiveOutput
@@ -145,7 +147,7 @@ audit: ## Fail if NuGet has a security advisory for a dependency; other builds o
 ### Measurements
 
 bench: ## Benchmark RaftKv against PEER=etcd (or dotnext, dotnext-durable, none); charts go to out/bench
-## BENCH="puts gets" selects benchmarks; docs/contributing/bench-compare.md lists them all
+## BENCH="puts gets" selects benchmarks; bin/shardctl bench compare --help lists them all
 ## ROUNDS=5, DURATION=10 (seconds), CLIENTS=64,256, SCALE=10, ETCD=program; pass other flags in OPTIONS
 	@tests/deps.sh run
 	@build/build.sh programs

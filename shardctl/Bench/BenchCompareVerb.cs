@@ -27,7 +27,8 @@ internal static class BenchCompareVerb
     private static readonly Option<string> s_peer =
         BenchVerb.Text("--peer", $"The system to compare with: {string.Join(", ", Peer.Names)}.", "PEER", Peer.Etcd);
     private static readonly Option<string> s_etcd =
-        BenchVerb.Text("--etcd", "The etcd executable to compare with.", "PROGRAM", "etcd").AsPath();
+        BenchVerb.Text("--etcd", "The etcd executable to compare with. Backups need etcdctl and etcdutl beside it.", "PROGRAM", "etcd")
+            .AsPath();
     private static readonly Option<string> s_directory = new Option<string>("--dir")
     {
         Description = "A directory on the disk to test. Data goes into a subdirectory that is deleted afterwards. "
@@ -62,7 +63,11 @@ internal static class BenchCompareVerb
         HelpName = "DIR",
     }.AsPath();
     private static readonly Option<string> s_largePhases = BenchVerb.Text(
-        "--large-phases", $"The phases to run on that store: {string.Join(", ", LargeStoreSuite.Phases)}.", "PHASE,...", "count,cold");
+        "--large-phases",
+        $"The phases to run on that store: {string.Join(", ", LargeStoreSuite.Phases)}. 'fill' grows it to --large-mib. 'count' measures "
+        + "a first page after a restart, and 'cold' calls that miss the caches. The others run under a light load. 'split' needs a store "
+        + "that was filled with '--shards 1'.",
+        "PHASE,...", "count,cold");
     private static readonly Option<int> s_largeFillMemory = BenchVerb.Whole(
         "--large-fill-memory-gib", "The node's memory while it fills that store.", 1, GlobalOptions.CountOf(Quantity.Bytes, Limits.Gibi));
     private static readonly Option<double> s_scale = new("--scale")

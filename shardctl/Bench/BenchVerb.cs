@@ -52,7 +52,8 @@ internal static class BenchVerb
         Command command = new(
             "bench",
             "Benchmark a running cluster, with connections spread evenly over the endpoints. "
-            + "The keys that it writes start with 'bench-', and stay in the cluster.")
+            + "The keys that it writes start with 'bench-', and stay in the cluster. "
+            + "It logs in only once, so keep a run shorter than the nodes' --token-ttl. Exits with 5 if no request succeeds.")
         {
             s_target, s_protocol, s_clients, s_connections, s_valueBytes, s_keys, s_reads, s_seconds, s_warmUp, s_seed, s_fill, s_idempotencyKeys, s_serverPids,
         };

@@ -34,6 +34,8 @@ internal enum SimTheme
 
     /// <summary>A world about anything, with a controller. One seed in three has one, of this theme or of one behind it.</summary>
     Controller,
+
+    /// <summary>A controller changes the cluster without faults, and no client may see an error.</summary>
     PlannedChanges,
     NewDisks,
 

@@ -102,7 +102,7 @@ internal static class FaultCatalog
     public static IReadOnlyList<(string Name, string Missing)> NotYet { get; } =
     [
         ("upgrade, downgrade", "a second release"),
-        ("old-disk-votes", "nodes that know how far a peer's disk had come: today an old one of the right id votes, and acknowledged writes can be lost"),
+        ("old-disk-votes", "a check that peers reject a node on an older copy of its disk; the simulator's theme OldDisks has one"),
     ];
 
     /// <summary>Why this machine cannot inject the fault. Null if it can.</summary>

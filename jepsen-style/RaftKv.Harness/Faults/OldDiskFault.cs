@@ -9,8 +9,8 @@ namespace RaftKv.Harness.Faults;
 /// as if it were up to date. Then it gets back its newest disk.
 /// </summary>
 /// <remarks>
-/// It is separated because no promise covers the other case. The old disk has the right id, so the others would accept the node's vote.
-/// With that vote they could elect a node that lacks an acknowledged write (docs/internals/peer-protocol.md, "A disk is an identity").
+/// It is separated because its peers reject an old disk only if they remember its newer state. Otherwise they would accept its vote, and
+/// could elect a node that lacks an acknowledged write (docs/operating/disks.md).
 /// </remarks>
 internal sealed class OldDiskFault() : Fault(
     "old-disk", FaultTrack.Process, "a node comes back with its disk as it was seconds ago, cut off from the others: it must not answer as if it were up to date", FaultNeeds.Root | FaultNeeds.Image)

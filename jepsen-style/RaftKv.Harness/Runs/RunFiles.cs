@@ -2,7 +2,8 @@ namespace RaftKv.Harness.Runs;
 
 /// <summary>
 /// The files of a run's directory: history.jsonl, report.json, report.html, and for each node NAME/node.log and NAME/data. The data are
-/// deleted when the run was valid.
+/// deleted when the run was valid. They are copied out of a disk image; without space for that, the image stays as NAME.img, or as
+/// NAME.img.cutN after a power cut.
 /// </summary>
 internal static class RunFiles
 {
