@@ -11,18 +11,21 @@ public sealed class BenchmarkDocumentTests
     {
         Dictionary<string, string[]> readme = FirstTable("README.md", "Performance");
         Dictionary<string, string[]> rates = FirstTable(Page, "Throughput"), times = FirstTable(Page, "Latency");
-        string[] losses = [.. times.Keys.Where(call => Number(times[call][0]) > Number(times[call][1]))];
+        IEnumerable<string> losses = times.Keys.Where(call => RatiosOf(times, call).Any(IsSlower));
 
         Assert.Empty(rates.Keys.Concat(losses).Except(readme.Keys));
         foreach ((string call, string[] shown) in readme)
         {
-            string ratio = rates.GetValueOrDefault(call)?[2].Split(' ')[0] ?? "";
-            string[] millis = times.GetValueOrDefault(call) ?? ["", ""];
-            Assert.Equal([ratio, losses.Contains(call) ? $"**{millis[0]}**" : millis[0], millis[1]], shown);
+            IEnumerable<string> latencies = RatiosOf(times, call).Select(ratio => IsSlower(ratio) ? $"**{ratio}**" : ratio);
+            Assert.Equal([.. RatiosOf(rates, call), .. latencies], shown);
         }
     }
 
-    private static decimal Number(string cell) => decimal.Parse(cell, CultureInfo.InvariantCulture);
+    /// <summary>Returns a row's ratios to etcd for one shard and for eight, without their spreads.</summary>
+    private static IEnumerable<string> RatiosOf(Dictionary<string, string[]> table, string call) =>
+        table.GetValueOrDefault(call, ["", ""])[..2].Select(cell => cell.Split(' ')[0]);
+
+    private static bool IsSlower(string ratio) => decimal.Parse(ratio, CultureInfo.InvariantCulture) > 1;
 
     /// <summary>Maps the first cell of each row to its other cells.</summary>
     private static Dictionary<string, string[]> FirstTable(string page, string heading) =>
