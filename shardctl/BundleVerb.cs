@@ -32,7 +32,7 @@ internal static class BundleVerb
         Command command = new(
             "bundle",
             "Collect every node's status, Raft groups, metrics, options, file list and recent log lines into an archive. "
-            + "It contains no keys, values or secrets. Exits with 5 if a node does not respond.")
+            + "It contains no values or secrets, and no keys except the prefixes of quotas. Exits with 5 if a node does not respond.")
         {
             file,
         };

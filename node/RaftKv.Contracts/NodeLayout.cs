@@ -14,6 +14,7 @@ namespace RaftKv.Contracts;
 /// DIR/founding    the id of a disk that waits for the other founders, in hex; deleted once the raft log has it
 /// DIR/restoring   there while a restore fills the directory, and after one that was cut off; no node starts on it
 /// DIR/denied      why this disk may not start again: a peer knows its name by another disk
+/// DIR/address     the peer address that the node last advertised, and the one that it listened on
 /// DIR/listened-at HOST:PORT: the node's entry in the list of members, when that last was the address it listened on
 /// DIR/backed-up   the newest restorable point that the node has heard of, in milliseconds since 1970, as text
 /// DIR/backup-destinations the age and the gaps of each destination of backups, as JSON: see BackupDestinations
@@ -23,11 +24,11 @@ namespace RaftKv.Contracts;
 /// DIR/recovering/ the stores that a recovery has prepared, laid out as DIR/shards/
 /// DIR/log/        the raft log's segments
 /// DIR/erased/     the raft log of a removed node that joins again, until it is deleted
-/// DIR/shards/     &lt;id&gt;/&lt;generation&gt;/, a store each
+/// DIR/shards/     &lt;id&gt;/&lt;generation&gt;/, a store each. Its file "counts" has the key counts as of a clean stop
 /// DIR/quarantine/ the last few stores that differed from the other replicas of their shards
 /// DIR/member      a plain file that keeps etcd from starting here; or etcd's own folder, which the node imports or refuses
 /// DIR/old-member  identifies the member/ that was here before release 1.4 first ran; empty if there was none
-/// DIR/imported    empty; says that the founders came from etcd's data, and not from --initial-cluster
+/// DIR/imported    the members' client URLs; says that the founders came from etcd's data, and not from --initial-cluster
 /// DIR/importing/  an import of etcd's data that has not ended: see ImportFolder
 /// DIR/before-import/ &lt;number&gt;/, for each import: etcd's member/, and the node's state that the import has replaced
 /// </code>

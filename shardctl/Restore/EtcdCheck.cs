@@ -18,7 +18,8 @@ internal static class EtcdCheck
     /// <param name="connection">The options that <paramref name="open"/> reads.</param>
     public static Command Create(IEnumerable<Option> connection, Func<ParseResult, Task<EtcdConnection>> open)
     {
-        Command command = new("check", "Report what would break if RaftKv replaced this etcd. Changes nothing.");
+        Command command =
+            new("check", "Report what would break if RaftKv replaced this etcd. Changes nothing. Exits with 6 if it finds a problem.");
         foreach (Option option in connection.Concat([RestoreVerb.MaxValueBytes, s_plainPeers])) command.Add(option);
         command.SetAction(async (line, _) =>
         {

@@ -25,8 +25,12 @@ internal static class EtcdVerb
     public static Command Create() => new("etcd", "Check an etcd cluster, and block its writes, for a migration to RaftKv.")
     {
         EtcdCheck.Create(Options, OpenAsync),
-        Verb("freeze", "Make etcd reject all writes, and print its last revision.", isFreeze: true),
-        Verb("thaw", "Allow writes again after a freeze.", isFreeze: false),
+        Verb(
+            "freeze",
+            "Make etcd reject all writes, and print its last revision. This raises the alarm CORRUPT, which survives a restart. It is safe "
+            + "to repeat.",
+            isFreeze: true),
+        Verb("thaw", "Allow writes again after a freeze. This clears only the alarm that the freeze has raised.", isFreeze: false),
     };
 
     private static Option[] Options =>

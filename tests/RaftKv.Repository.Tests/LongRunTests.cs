@@ -65,7 +65,7 @@ public sealed class LongRunTests : IDisposable
             ("tests/RaftKv.Repository.Tests/AuditTests.cs", "searches"),
             ("docs/reference/http-api.md", "native clusters"),
             ("docs/operating/upgrade.md", "native clusters upgrade-test"),
-            ("docs/reference/csharp-client.md", "clusters dist-test"),
+            ("docs/reference/csharp-client.md", "dist-test"),
             ("node/Clients/RaftKv.Client/README.md", "native clusters dist-test"),
             ("deploy/monitoring/alerts.test.yml", "clusters dist-test"),
             ("tests/mutants/catchers.txt", "mutants"),

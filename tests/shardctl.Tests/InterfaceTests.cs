@@ -25,7 +25,10 @@ public sealed class InterfaceTests
     [Fact]
     public void The_list_of_json_members_is_current()
     {
-        IEnumerable<Type> roots = typeof(OutputJson).CustomAttributes
+        IEnumerable<Type> roots = typeof(OutputJson).Assembly.GetTypes()
+            .Where(type => type.IsSubclassOf(typeof(JsonSerializerContext)) && type != typeof(Playground.PlaygroundJson))
+            .OrderBy(context => context.Name, StringComparer.Ordinal)
+            .SelectMany(context => context.CustomAttributes)
             .Where(attribute => attribute.AttributeType == typeof(JsonSerializableAttribute))
             .Select(attribute => (Type)attribute.ConstructorArguments[0].Value!);
         List<Type> records = [.. roots.Select(ItemOf).Where(IsOwnRecord).Distinct()];

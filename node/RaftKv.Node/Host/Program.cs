@@ -17,9 +17,7 @@ using RaftKv.Storage.Native;
 namespace RaftKv.Node.Host;
 
 /// <summary>
-/// raftkv-node. Its exit codes are in docs/reference/exit-codes.md: 0 after SIGTERM, SIGINT or its removal, 1 when the data directory
-/// forbids to start or to continue, 2 when an option or the environment is wrong and nothing was created, 86 when a disk or an
-/// invariant failed, 87 when it ran out of memory.
+/// The entry point of raftkv-node. Its exit codes are in docs/reference/shardctl.md#exit-codes-of-the-node.
 /// </summary>
 internal static class Program
 {

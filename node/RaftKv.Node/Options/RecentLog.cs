@@ -2,8 +2,8 @@ namespace RaftKv.Node.Options;
 
 /// <summary>The last lines of the log, for a debug bundle. Any thread may call it.</summary>
 /// <remarks>
-/// A bundle goes to strangers. The node's own messages name no keys, values or secrets, but those of the frameworks and of exceptions may
-/// quote a request. So the first are left out, and of an exception only type and stack are kept.
+/// A bundle goes to strangers. The node's own messages name no values or secrets, and no keys except the prefixes of quotas. The
+/// frameworks' messages and exceptions may quote a request. So the former are left out, and an exception keeps only its type and stack.
 /// </remarks>
 internal sealed class RecentLog
 {

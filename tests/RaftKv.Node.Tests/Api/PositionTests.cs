@@ -5,7 +5,7 @@ using RaftKv.Contracts;
 namespace RaftKv.Node.Tests.Api;
 
 /// <summary>
-/// Which response says which node, shard, epoch, term, index and revision it is of: docs/reference/http-api.md has the table.
+/// Checks which responses name their node, shard, epoch, term, index and revision, as OpenAPI describes those headers.
 /// </summary>
 [Collection(nameof(SingleNode))]
 public sealed class PositionTests(SingleNode single)

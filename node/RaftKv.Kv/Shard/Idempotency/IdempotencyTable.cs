@@ -20,6 +20,7 @@ namespace RaftKv.Kv;
 /// The cluster's time may itself have been ahead when a key was accepted. From feature level 4 on, a record therefore also stays until
 /// the time of day has passed its key. It counts toward the bounds meanwhile.
 /// </para>
+/// A record holds revisions and no values, so it takes about 55 bytes however long its key is.
 /// </remarks>
 internal sealed class IdempotencyTable
 {

@@ -1,4 +1,4 @@
-// The members of the API's answers that the console reads: see docs/reference/admin-api.md and http-api.md. Null is unknown.
+// The members of the API's answers that the console reads: see docs/generated/openapi.json. Null is unknown.
 
 import type { Revision } from "../logic/json";
 
