@@ -29,9 +29,9 @@ internal sealed class History(World world, LogEntry first)
     public Step BeginFinish(Step prepare, int home, LogEntry vote) =>
         prepare with { Kind = StepKind.Finish, Shard = home, Vote = vote };
 
-    /// <summary>Checks the claim that the safety argument rests on. A planted error must do more: it must harm a call.</summary>
+    /// <summary>Checks the claim that the safety argument rests on. Most planted errors must do more, and harm a call.</summary>
     public void OnProvedAnswer(Step step, int term) =>
-        Require(term >= step.Term || world.HasPlantedError, "a sequencer answers a step that began after its successor's election");
+        Require(term >= step.Term || world.MustHarmCall, "a sequencer answers a step that began after its successor's election");
 
     public void OnElected(Member leader)
     {

@@ -27,6 +27,9 @@ internal sealed class World
     private readonly bool _isCalm;
     private int _scheduled;
 
+    /// <summary>A first sequencer that stays cut off from all other replicas of shard 0 while its successor is deposed too.</summary>
+    private int _isolated = -1;
+
     /// <summary>All frames that leave at this time are slow.</summary>
     private int _slowAt = -1;
 
@@ -53,7 +56,9 @@ internal sealed class World
     public int Now { get; private set; }
     public List<string>? Trace { get; init; }
 
-    public bool HasPlantedError => _variant > Variant.CommittedJointPair;
+    /// <summary>A wrong early proof harms a call only if a third data shard serves the new sequencer, and the model has two.</summary>
+    public bool MustHarmCall =>
+        _variant is > Variant.CommittedJointPair and not (>= Variant.EarlyProofNotesEndOfRound and <= Variant.FinishNamesRevisionOfVote);
 
     public bool Has(Variant variant) => _variant == variant;
 
@@ -74,6 +79,7 @@ internal sealed class World
     /// <summary>Loses, delays or duplicates a frame. Each copy has its own delay, so frames overtake each other.</summary>
     public void Send(int from, int to, int channel, Action<Node> handle)
     {
+        if (channel == 0 && (from == _isolated || to == _isolated)) return;
         if (((_sides[channel] >> from ^ _sides[channel] >> to) & 1) == 1 || Chance(_lossPercent)) return;
         int slowPercent = Now == _slowAt ? 100 : channel == CallChannel ? _slowCallPercent : _slowPercent;
         for (int copies = Chance(3) ? 2 : 1; copies > 0; copies--) After(Delay(3, slowPercent), () => handle(Nodes[to]));
@@ -162,6 +168,13 @@ internal sealed class World
         Member leader = Newest(0);
         Depose(leader);
         if (Chance(30)) leader.ChangeVoters(_sides[0] | SomeNodes(1));
+        else if (Voters.Count(leader.Last.Voters.Incoming) == 5) After(70, DeposeSuccessor);
+
+        void DeposeSuccessor()
+        {
+            _isolated = leader.Id;
+            Depose(Newest(0));
+        }
     }
 
     /// <summary>Cuts a leader off, alone or with one more node, and lets the others campaign without its knowledge.</summary>
