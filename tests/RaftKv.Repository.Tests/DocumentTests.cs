@@ -47,8 +47,16 @@ public sealed partial class DocumentTests
         Assert.Equal(alerts.Length, runbooks.Length);
         Assert.All(runbooks, runbook => Assert.Matches(Citation(), runbook));
         Assert.Equal(alerts, Found(Repository.ReadText("deploy/monitoring/alerts.test.yml"), "(?<=- alertname: ).+"));
+    }
 
-        static string[] Found(string text, string pattern) => [.. Regex.Matches(text, pattern).Select(found => found.Value)];
+    /// <summary>An alert on a metric that does not exist never fires.</summary>
+    [Fact]
+    public void Alerts_name_only_metrics_that_exist()
+    {
+        string withoutLabels = Regex.Replace(Repository.ReadText("deploy/monitoring/alerts.yml"), @"{[^}]*}|by \([^)]*\)", "");
+        string[] named = Found(withoutLabels, @"\b(raftkv|etcd)_\w+?(?=(_count|_bucket)?\b)");
+        Assert.NotEmpty(named);
+        ExpectNone(named.Except(Found(Repository.ReadText("docs/generated/metrics.txt"), @"(?m)^\w+")));
     }
 
     [Theory]
@@ -90,6 +98,8 @@ public sealed partial class DocumentTests
     [Fact]
     public void Links_are_found_outside_of_code() =>
         Assert.Equal([("a.md", 1), ("b.md#c", 1), ("e.md", 5)], Links(["[a](a.md), [b](b.md#c), `[d](d.md)`", "```", "[x](x.md)", "```", "| ![e](e.md) |"]));
+
+    private static string[] Found(string text, string pattern) => [.. Regex.Matches(text, pattern).Select(found => found.Value)];
 
     /// <summary>Shows them whole: Assert.Empty cuts each to a few characters.</summary>
     private static void ExpectNone(IEnumerable<string> problems)
@@ -144,7 +154,7 @@ public sealed partial class DocumentTests
     [GeneratedRegex(@"^[a-z][a-z0-9+.-]*:", RegexOptions.IgnoreCase)]
     private static partial Regex Elsewhere();
 
-    [GeneratedRegex(@"\bdocs/[A-Za-z/-]+\.md(#[a-z0-9-]+)?")]
+    [GeneratedRegex(@"\bdocs/[\w/-]+\.md(#[\w-]+)?")]
     private static partial Regex Citation();
 
     [GeneratedRegex(@"\]\(([^)\s]+)\)")]
