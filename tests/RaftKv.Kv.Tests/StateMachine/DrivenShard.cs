@@ -38,10 +38,15 @@ internal sealed class DrivenShard : IDisposable
     public T Apply<T>(KvRequest request) => (T)Apply(request.Encode())!;
 
     /// <param name="number">The first of those that the sequencer has given it.</param>
-    public object? Apply(byte[] command, ulong number = 0)
+    public object? Apply(byte[] command, ulong number = 0) => ApplyBatch((command, number));
+
+    /// <summary>Applies the entries in one batch, and returns the result of the last.</summary>
+    public object? ApplyBatch(params (byte[] Command, ulong Number)[] entries)
     {
         Machine.Begin();
-        object? result = Machine.Apply(new Entry(new LogIndex(++_last), Term, EntryKind.Command, Level, Now, number, command), wantsResult: true);
+        object? result = null;
+        foreach (var (command, number) in entries)
+            result = Machine.Apply(new(new LogIndex(++_last), Term, EntryKind.Command, Level, Now, number, command), wantsResult: true);
         Machine.Commit();
         return result;
     }

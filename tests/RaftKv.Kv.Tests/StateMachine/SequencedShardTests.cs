@@ -64,6 +64,17 @@ public sealed class SequencedShardTests : IDisposable
         Assert.IsType<KvApplied>(Put(s_own[0], 12));
     }
 
+    [Theory]
+    [InlineData(KvOperation.Prepare), InlineData(KvOperation.Finish)]
+    public void A_step_that_deletes_a_range_sees_a_put_of_its_own_batch(KvOperation step)
+    {
+        byte[] put = new KvRequest(KvOperation.Put, Entries.Bytes(s_own[0])).Encode();
+        object? result = _shard.ApplyBatch((put, 9), (PartOf(EtcdTxn.Of(Etcd.Delete("k", "l"))).As(step).Encode(), 10));
+        Assert.Equal(1, Vote.Decode(Assert.IsType<StepApplied>(result).Value).Operations[0].Deleted);
+        Settle(ResolutionKind.Commit, new TxnDecision(20, [true]));
+        Assert.False(_shard.Has(s_own[0]));
+    }
+
     [Fact]
     public void A_due_key_that_its_locks_holder_overwrites_is_no_longer_kept_from_new_locks()
     {
