@@ -23,12 +23,12 @@ public sealed class ThemeTests
     [InlineData(nameof(SimTheme.Merges)), InlineData(nameof(SimTheme.Quotas)), InlineData(nameof(SimTheme.Backups))]
     public void The_first_upgrades_from_the_last_release_keep_every_promise(string theme)
     {
-        SimOptions[] worlds =
-        [
-            .. Enumerable.Range(1, 1_000).Select(seed => SimOptions.Draw((ulong)seed, 12_000_000, Enum.Parse<SimTheme>(theme)))
-                .Where(world => world.HasRecentRelease && world.RecentVersion == Releases.Newest.Version - 1).Take(5),
-        ];
-        Assert.Contains(worlds, world => world.HoldsUpgrade);
+        ILookup<bool, SimOptions> byHold = Enumerable.Range(1, 1_000)
+            .Select(seed => SimOptions.Draw((ulong)seed, 12_000_000, Enum.Parse<SimTheme>(theme)))
+            .Where(world => world.HasRecentRelease && world.RecentVersion == Releases.Newest.Version - 1)
+            .ToLookup(world => world.HoldsUpgrade);
+        SimOptions[] worlds = [.. byHold[true].Take(3), .. byHold[false].Take(2)];
+        Assert.Equal(5, worlds.Length);
         foreach (SimOptions world in worlds) Check(theme, world.Seed);
     }
 
