@@ -11,7 +11,7 @@ using RaftKv.Storage;
 
 namespace RaftKv.Node.Cluster;
 
-/// <summary>Turns etcd's member/ into this node's state, before the node boots. See docs/internals/backup.md#importing-etcds-directory.</summary>
+/// <summary>Turns etcd's member/ into this node's state, before the node boots. See docs/internals/backup.md.</summary>
 internal sealed partial class EtcdImport(NodeOptions options, BoundPorts ports, DataDirectory directory, ILogger<EtcdImport> logger)
 {
     /// <summary>

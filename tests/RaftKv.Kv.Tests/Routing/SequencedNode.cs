@@ -34,7 +34,8 @@ internal sealed class SequencedNode : RouterNode, ISequencerLink
     /// <summary>Prepares a part in shard 1, and returns the shard's answer. The transaction's home is shard 2.</summary>
     public KvResponse Prepare(TxnId id, KvTxn txn, bool yields = false)
     {
-        TxnPart part = new(id, 1, new KvRequest(KvOperation.Txn, default, txn.Encode()).Encode()) { Home = ulong.MaxValue, Yields = yields };
+        TxnPart part =
+            new(id, 1, new KvRequest(KvOperation.Txn, default, txn.Encode()).Encode()) { Home = ulong.MaxValue, Yields = yields };
         return Send(part.As(KvOperation.Prepare))!;
     }
 

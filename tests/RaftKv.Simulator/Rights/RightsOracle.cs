@@ -4,7 +4,7 @@ using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
 
-/// <summary>Judges the copies of the rights, and what nodes do after a change was answered: see docs/internals/controller.md#users-and-permissions.</summary>
+/// <summary>Judges the copies of the rights, and what nodes do after a change was answered: see docs/internals/controller.md.</summary>
 internal sealed class RightsOracle(World world)
 {
     public const string User = "alice", Role = "app";
