@@ -52,6 +52,19 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, Caller
     /// <summary>The metadata raftkv-fence. Throws <see cref="ApiException"/>.</summary>
     public Fence? ReadFence() => LeaseText.ReadFence(Http.Request.Headers);
 
+    /// <summary>No write of etcd's API can check If-Match or If-None-Match. Throws <see cref="RpcException"/>.</summary>
+    public void RefuseConditions()
+    {
+        try
+        {
+            KvParameters.RefuseConditions(Http.Request.Headers);
+        }
+        catch (ApiException refusal)
+        {
+            throw EtcdError.From(refusal.Error, refusal.Message);
+        }
+    }
+
     /// <param name="deadline">UTC; <see cref="DateTime.MaxValue"/> if the client named none.</param>
     /// <param name="gone">Must fire at the deadline too. RequestAborted does not, because gRPC then completes the response normally.</param>
     public static EtcdCall Of(HttpContext http, DateTime deadline, Limits limits, CancellationToken gone)

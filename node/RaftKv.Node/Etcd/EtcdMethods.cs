@@ -5,7 +5,6 @@ using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Calls;
-using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
 
@@ -24,11 +23,11 @@ internal sealed class EtcdMethods(
     private const string Lock = "v3lockpb.Lock";
     private const string Election = "v3electionpb.Election";
 
-    /// <summary>These methods change nothing, so a condition in their headers does no harm.</summary>
-    private static readonly string[] s_reads =
+    /// <summary>A condition in the headers of a read does no harm. Txn and Alarm refuse one themselves if they write.</summary>
+    private static readonly string[] s_mayBeReads =
     [
         "Range", "RangeStream", "Watch", "LeaseTimeToLive", "LeaseLeases", "Leader", "Observe", "MemberList", "Status", "Hash", "HashKV",
-        "Snapshot", "AuthStatus", "Authenticate", "UserList", "RoleList", "UserGet", "RoleGet",
+        "Snapshot", "AuthStatus", "Authenticate", "UserList", "RoleList", "UserGet", "RoleGet", "Txn", "Alarm",
     ];
 
     public IReadOnlyList<EtcdMethod> All { get; } =
@@ -95,10 +94,11 @@ internal sealed class EtcdMethods(
     public EtcdCall CallOf(ServerCallContext context, EtcdMethod method) =>
         Admit(EtcdCall.Of(context.GetHttpContext(), context.Deadline, limits, context.CancellationToken), method);
 
-    public EtcdCall Admit(EtcdCall call, EtcdMethod method) =>
-        KvParameters.RefusalOfConditions(call.Http.Request.Headers) is { } refusal && !s_reads.Contains(method.Name)
-            ? throw EtcdError.From(refusal.Error, refusal.Message)
-            : leader.Admit(call, method.StaysOpen || method.Name == "Authenticate");
+    public EtcdCall Admit(EtcdCall call, EtcdMethod method)
+    {
+        if (!s_mayBeReads.Contains(method.Name)) call.RefuseConditions();
+        return leader.Admit(call, method.StaysOpen || method.Name == "Authenticate");
+    }
 
     /// <summary>The methods of the JSON gateway by their paths.</summary>
     public FrozenDictionary<string, EtcdMethod> ByJsonPath() => All.Where(method => method.JsonPath is not null).ToFrozenDictionary(method => method.JsonPath!, StringComparer.Ordinal);

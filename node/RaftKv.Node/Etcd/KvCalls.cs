@@ -121,7 +121,9 @@ internal sealed class KvCalls(Keys keys, Transactions transactions, Lists lists,
     public Task<TxnResponse> TxnAsync(TxnRequest request, EtcdCall call)
     {
         Check(request);
-        return RunAsync(request, call.Caller, EtcdTxn.HasWrites(request) ? call.ReadFence() : null);
+        if (!EtcdTxn.HasWrites(request)) return RunAsync(request, call.Caller, fence: null);
+        call.RefuseConditions();
+        return RunAsync(request, call.Caller, call.ReadFence());
     }
 
     /// <summary>Refuses what is wrong with a transaction. Returns its keys.</summary>

@@ -25,12 +25,13 @@ internal static class CallExtensions
         : call.MayWaitForEver(target);
 
     /// <summary>
-    /// Whether the call is a write that has no use for If-Match and If-None-Match. etcd's methods decide that themselves.
+    /// Whether the call is a write that has no use for If-Match and If-None-Match. Batches, transactions and etcd's methods may
+    /// be reads, so they decide that themselves.
     /// </summary>
     public static bool IsUnconditionalWrite(this Call call, string method, in RequestTarget target) => call switch
     {
         Call.Delete => KvParameters.NamesOnlyPrefix(target),
-        Call.None or Call.Put or Call.Login or Call.EtcdKv or Call.EtcdJson or Call.Grpc => false,
+        Call.None or Call.Put or Call.Batch or Call.Txn or Call.Login or Call.EtcdKv or Call.EtcdJson or Call.Grpc => false,
         _ => method is not ("GET" or "HEAD"),
     };
 

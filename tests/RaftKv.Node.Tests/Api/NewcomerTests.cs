@@ -16,6 +16,15 @@ public sealed class NewcomerTests(SingleNode single)
         "/v3/auth/status", "/v3/auth/authenticate", "/v3/auth/user/list", "/v3/auth/role/list", "/v3/auth/user/get", "/v3/auth/role/get",
     ];
 
+    /// <summary>These calls may read or write, so each has a body for both.</summary>
+    private static readonly Dictionary<string, (string Read, string Write)> s_bodies = new()
+    {
+        ["/v1/txn"] = ("""{"then":[{"op":"get","key":"{if}"}]}""", """{"else":[{"op":"delete","key":"{if}"}]}"""),
+        ["/v1/batch"] = ("""{"operations":[{"op":"get","key":"{if}"}]}""", """{"operations":[{"op":"delete","key":"{if}"}]}"""),
+        ["/v3/kv/txn"] = ("""{"success":[{"request_range":{"key":"e2lmfQ=="}}]}""", """{"success":[{"request_put":{"key":"e2lmfQ=="}}]}"""),
+        ["/v3/maintenance/alarm"] = ("""{"action":"GET"}""", """{"action":"DEACTIVATE"}"""),
+    };
+
     private NodeUnderTest Node => single.Node;
 
     /// <summary>The key exists, so none of these conditions holds, and no write may succeed.</summary>
@@ -37,7 +46,8 @@ public sealed class NewcomerTests(SingleNode single)
         {
             string target = words[1] == "/v1/kv" ? "/v1/kv?key64=e2lmfQ" : words[1].Replace("{key}", "%7Bif%7D", StringComparison.Ordinal);
             bool isOfOneKey = words[1] is "/v1/kv" or "/v1/kv/{key}";
-            RawResponse answer = await single.SendAsync(words[0], target, Encoding.UTF8.GetBytes("{}"), (header, value));
+            byte[] body = Encoding.UTF8.GetBytes(s_bodies.GetValueOrDefault(words[1]).Write ?? "{}");
+            RawResponse answer = await single.SendAsync(words[0], target, body, (header, value));
             bool isRefused = answer.Status == 400 && answer.Text.Contains($"takes {header}", StringComparison.Ordinal);
             Assert.True(isOfOneKey ? answer.Code == codeOfOneKey : isRefused, $"{target}: {answer.Text}");
         }
@@ -60,6 +70,7 @@ public sealed class NewcomerTests(SingleNode single)
             200, (await single.SendAsync("PUT", "/v1/kv/dated", [1], ("If-Unmodified-Since", "Sat, 29 Oct 1994 19:43:31 GMT"))).Status);
         Assert.Equal(200, (await single.SendAsync("GET", "/v1/kv/dated", null, ("If-None-Match", "\"*\""))).Status);
         Assert.Equal(200, (await single.PostAsync("/v3/kv/range", """{"key":"YQ=="}""", ("If-Match", "\"1\""))).Status);
+        foreach (var (path, (read, _)) in s_bodies) Assert.Equal(200, (await single.PostAsync(path, read, ("If-None-Match", "*"))).Status);
     }
 
     [Theory]
