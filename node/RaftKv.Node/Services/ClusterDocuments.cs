@@ -94,7 +94,7 @@ internal static class ClusterDocuments
             view.State.NameOf(member.Node), $"{member.Replica.Value}", shard.VotesOn(member.Node) ? "voter" : "learner",
             view.IsHealthy(shard, member.Node), view.IsHealthy(shard, member.Node) ? LagOf(status, member.Node) : null)
         {
-            IsDiskFull = view.Nodes.GetValueOrDefault(member.Node)?.Report?.RoomBytes < 0,
+            IsDiskFull = view.Nodes.GetValueOrDefault(member.Node)?.Report?.RoomBytes <= 0,
         });
         return new ShardInfo(
             shard.Id.Value, shard.Keyspace, Bound(shard.Range.Start), Bound(shard.Range.End), shard.Epoch.Version, shard.Epoch.ConfVersion,
