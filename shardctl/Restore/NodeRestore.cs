@@ -53,16 +53,20 @@ internal sealed class NodeRestore
     {
         if (source.Data.Revision != plan.Revision)
             throw new CommandException(ExitCode.Error, $"{source.Name} is at revision {source.Data.Revision}, and the plan says {plan.Revision}; make a new plan");
-        if (plan.Nodes.Any(static node => node.DiskBytes is null)) plan = await plan.WithDiskBytesAsync(screen, source, stop);
         NodeRestore restore = new(plan, source);
         ShardMap map = plan.Map();
         int shards = nodes.SelectMany(node => ShardsOf(map, node.Name)).DistinctBy(static shard => shard.Id).Count();
         double shardBytes = (double)source.Bytes / plan.Shards;
         string directory = nodes[0].Directory.Layout.Path;
-        long neededBytes =
-            plan.Nodes.Where(planned => nodes.Any(node => node.Name == planned.Name)).Sum(static node => node.DiskBytes!.Value);
-        if (!FreesScratch(directory)) neededBytes += RestoreSpace.ScratchBytesOf(source.Data, plan.Shards) / plan.Shards * shards;
-        RestoreDirectory.DemandFreeSpace(directory, neededBytes);
+        string[] names = [.. nodes.Select(static node => node.Name)];
+        long freeBytes = RestoreDirectory.FreeBytesOf(directory);
+
+        // A plan of release 1.5 has no estimate. Making one takes time, so only a disk that would be refused gets it.
+        if (plan.Nodes.Any(static node => node.DiskBytes is null) && freeBytes < new SpaceCheck(plan, source.Bytes, names).AcceptedBytes)
+            plan = await plan.WithDiskBytesAsync(screen, source, stop);
+        long scratchBytes = FreesScratch(directory) ? 0 : RestoreSpace.ScratchBytesOf(source.Data, plan.Shards) / plan.Shards * shards;
+        if (new SpaceCheck(plan, source.Bytes, names).Run(directory, freeBytes, scratchBytes) is { } warning)
+            screen.Error.WriteLine(TerminalText.Escape($"warning: {warning}"));
         try
         {
             await ShareProgress.RunAsync(screen, "restoring", onDone =>

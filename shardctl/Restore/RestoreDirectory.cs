@@ -49,11 +49,16 @@ internal sealed class RestoreDirectory : IDisposable
     /// <summary>Throws <see cref="CommandException"/>.</summary>
     public static void DemandFreeSpace(string path, long bytes)
     {
-        if (OperatingSystem.IsWindows() && path.StartsWith(@"\\", StringComparison.Ordinal)) return; // DriveInfo refuses a network share.
-        long free = new DriveInfo(path).AvailableFreeSpace;
-        if (free < bytes)
-            throw new CommandException(ExitCode.Error, $"the disk of {path} has {StatusVerb.Size(free)} free, and {StatusVerb.Size(bytes)} are needed");
+        if (FreeBytesOf(path) is var free && free < bytes) throw TooSmall(path, free, bytes);
     }
+
+    /// <summary>A network share counts as unlimited, because DriveInfo refuses it.</summary>
+    public static long FreeBytesOf(string path) => OperatingSystem.IsWindows() && path.StartsWith(@"\\", StringComparison.Ordinal)
+        ? long.MaxValue
+        : new DriveInfo(path).AvailableFreeSpace;
+
+    public static CommandException TooSmall(string path, long freeBytes, long neededBytes) =>
+        new(ExitCode.Error, $"the disk of {path} has {StatusVerb.Size(freeBytes)} free, and {StatusVerb.Size(neededBytes)} are needed");
 
     /// <summary>Its name is durable after <see cref="Complete"/>.</summary>
     public static void Write(string path, ReadOnlySpan<byte> bytes)

@@ -13,6 +13,9 @@ internal sealed record PlannedNode(string Name, string Peer)
     /// <summary>The free space that its restore needs. This is null in a plan of release 1.5 or older.</summary>
     public long? DiskBytes { get; init; }
 
+    /// <summary>This is <see cref="SpaceCheck.AcceptedBytes"/>, for the Helm chart.</summary>
+    public long? AcceptedDiskBytes { get; init; }
+
     public override string ToString() => $"{Name}={Peer}";
 }
 
@@ -92,7 +95,11 @@ internal sealed record RestorePlan(
         {
             long[] needs = await ShareProgress.RunAsync(screen, "measuring the shards", onDone => RestoreSpace.NeededBy(
                 [.. Nodes.Select(static node => node.Name)], Map(), source.Data, onDone), stop);
-            return this with { Nodes = [.. Nodes.Zip(needs, static (node, bytes) => node with { DiskBytes = bytes })] };
+            RestorePlan measured = this with { Nodes = [.. Nodes.Zip(needs, static (node, bytes) => node with { DiskBytes = bytes })] };
+            return this with { Nodes = [.. measured.Nodes.Select(WithAcceptedBytes)] };
+
+            PlannedNode WithAcceptedBytes(PlannedNode node) =>
+                node with { AcceptedDiskBytes = new SpaceCheck(measured, source.Bytes, [node.Name]).AcceptedBytes };
         }
         catch (Exception exception) when (RestoreSources.FailureOf(exception, source.Name) is { } failure)
         {

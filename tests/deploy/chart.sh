@@ -45,10 +45,11 @@ refuses_mistakes() {
   expect_exit 1 'image.repository is empty' helm install raftkv $chart
   expect_exit 1 'there is no secret raftkv-node-tls' install_chart --set tls.source=secrets
   expect_exit 1 'replicas.*3' install_chart --set replicas=2
-  local plan='restorePlan="{\"nodes\":[{\"name\":\"raftkv-0\",\"diskBytes\":20401094656}]}"'
+  local plan='restorePlan="{\"nodes\":[{\"name\":\"raftkv-0\",\"diskBytes\":20401094656,\"acceptedDiskBytes\":40000000000}]}"'
   local restore=("${s3[@]}" --set backup.s3Secret=s3 --set-json "$plan")
   expect_exit 1 'storage.size is 20Gi, but the restore of raftkv-0 needs 22Gi' render "${restore[@]}"
   expect 'storage: "22Gi"' render "${restore[@]}" --set storage.size=22Gi --show-only templates/restore.yaml
+  expect 'storage: "20Gi"' render "${restore[@]/40000000000/20000000000}" --show-only templates/restore.yaml
   expect_exit 1 'replicaCount' install_chart --set replicaCount=5
   expect_exit 1 'clusterId' install_chart --set-string clusterId=12ab
   expect_exit 1 'use the value holdUpgrade' install_chart --set options.hold-upgrade=true

@@ -116,7 +116,8 @@ storageClassName: {{ quote . }}
 {{- end }}
 {{- end }}
 
-{{- /* A volume must hold the plan's bytes and the node's floor. Its file system takes about a twentieth. Older plans name no bytes. */}}
+{{- /* A volume must hold the plan's estimate and the node's floor, unless it is so large that restore apply accepts it anyway.
+       Its file system takes about a twentieth. Older plans name no bytes. */}}
 {{- define "raftkv.checkRestoreSpace" -}}
 {{- $size := toString .Values.storage.size }}
 {{- $number := regexFind "^[0-9.]+" $size }}
@@ -125,7 +126,7 @@ storageClassName: {{ quote . }}
 {{- $bytes := mulf $number . 0.95 }}
 {{- $floor := minf (divf $bytes 4) (maxf 1073741824 (mulf $bytes 0.02)) }}
 {{- range (fromJson $.Values.restorePlan).nodes }}
-{{- if gt (addf (default 0 .diskBytes) $floor) $bytes }}
+{{- if gt (minf (addf (default 0 .diskBytes) $floor) (default 0 .acceptedDiskBytes)) $bytes }}
 {{- $enough := divf (addf .diskBytes 1073741824) 0.93 1073741824 | ceil | int }}
 {{- fail (printf "storage.size is %s, but the restore of %s needs %dGi; raise it in your values" $size .name $enough) }}
 {{- end }}

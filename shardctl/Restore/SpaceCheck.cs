@@ -1,0 +1,44 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Shardctl.Restore;
+
+/// <summary>Decides whether a disk has the space for the restore of some nodes.</summary>
+/// <remarks>
+/// The plan's estimate ignores compression, so for small keys it can exceed what release 1.5 demanded. A disk between the two figures gets
+/// a warning instead of a refusal.
+/// </remarks>
+/// <param name="sourceBytes">The bytes of the source's keys and values.</param>
+internal sealed class SpaceCheck(RestorePlan plan, long sourceBytes, IReadOnlyCollection<string> names)
+{
+    private const long SpareBytes = 16L * Limits.Mebi;
+
+    /// <summary>
+    /// A disk with this much free space is never refused. It is twice the keys and values of the nodes' shards if all shards were equal,
+    /// and at least once those that the plan has measured.
+    /// </summary>
+    public long AcceptedBytes
+    {
+        get
+        {
+            ShardMap map = plan.Map();
+            ulong[] replicas = [.. names.SelectMany(name => NodeRestore.ShardsOf(map, name)).Select(static shard => shard.Id)];
+            double even = (double)sourceBytes / plan.Shards * Math.Max(2 * replicas.Distinct().Count(), replicas.Length);
+            double share = (double)EstimatedBytes / Math.Max(1, plan.Nodes.Sum(static node => node.DiskBytes ?? 0));
+            return SpareBytes + (long)Math.Max(even, share * sourceBytes * plan.Replicas);
+        }
+    }
+
+    private long EstimatedBytes => plan.Nodes.Where(node => names.Contains(node.Name)).Sum(static node => node.DiskBytes ?? 0);
+
+    /// <summary>Returns a warning, or null. Throws <see cref="CommandException"/> if the disk is too small.</summary>
+    /// <param name="scratchBytes">What the scratch files take besides the estimate.</param>
+    public string? Run(string directory, long freeBytes, long scratchBytes)
+    {
+        long neededBytes = EstimatedBytes + scratchBytes;
+        if (freeBytes >= neededBytes) return null;
+        return freeBytes < AcceptedBytes
+            ? throw RestoreDirectory.TooSmall(directory, freeBytes, neededBytes)
+            : $"the disk of {directory} has {StatusVerb.Size(freeBytes)} free, and the restore needs {StatusVerb.Size(neededBytes)} "
+                + "unless the data compresses";
+    }
+}
