@@ -231,7 +231,15 @@ internal sealed class ClusterBackup(
                     $"deleted {BackupText.Count(count, "file")} that no point since {RestorePoint.Show(since)} needs"));
         }
 
-        place.Store.AbortStaleUploads();
+        try
+        {
+            place.Store.AbortStaleUploads();
+        }
+        catch (IOException failure)
+        {
+            tell(new(AgentEventKind.Warning, $"an abandoned upload may remain: {failure.Message}"));
+        }
+
         return null;
 
         void Warn(BackupException failure) => tell(new(AgentEventKind.Warning, failure.Message));

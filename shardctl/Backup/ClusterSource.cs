@@ -62,14 +62,10 @@ internal sealed class ClusterSource(NodeClient client, IReadOnlyList<ClientEndpo
         {
             try
             {
-                BackupPage page = BackupPage.Decode(await client.ExchangeAsync(endpoints[node], Path, body, stop));
+                BackupPage page = PageOf(await client.ExchangeAsync(endpoints[node], Path, body, stop), question, endpoints[node]);
                 _wasReached = true;
                 _choice.OnAnswered(question, node, page);
                 return page;
-            }
-            catch (MalformedException)
-            {
-                throw new CommandException(ExitCode.CannotConnect, $"{endpoints[node]} answers with something else than RaftKv would");
             }
             catch (NodeUnreachableException failure)
             {
@@ -86,6 +82,22 @@ internal sealed class ClusterSource(NodeClient client, IReadOnlyList<ClientEndpo
                 if (isOver) OnPatienceOver($"the cluster does not serve the backup: {failure.Message}");
                 await Task.Delay(Pause, stop);
             }
+        }
+    }
+
+    /// <summary>A server that is no node does not count as listening, so the other endpoints get its pages of keys.</summary>
+    private static BackupPage PageOf(byte[] answer, BackupQuestion question, ClientEndpoint endpoint)
+    {
+        const string Foreign = "answers with something else than RaftKv would";
+        try
+        {
+            return BackupPage.Decode(answer);
+        }
+        catch (MalformedException)
+        {
+            throw question.Topic == BackupTopic.Keys
+                ? new NodeUnreachableException(endpoint, $"it {Foreign}", isListening: false)
+                : new CommandException(ExitCode.CannotConnect, $"{endpoint} {Foreign}");
         }
     }
 

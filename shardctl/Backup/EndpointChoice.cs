@@ -9,7 +9,7 @@ namespace RaftKv.Shardctl.Backup;
 internal sealed class EndpointChoice(int count, TimeProvider time)
 {
     /// <summary>No shard is given to an endpoint for this long after it has failed, because it may cost a timeout.</summary>
-    private static readonly TimeSpan AvoidFor = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan AvoidFor = TimeSpan.FromMinutes(10);
 
     private readonly Lock _lock = new();
     private readonly long?[] _failedAt = new long?[count];

@@ -201,6 +201,9 @@ internal sealed class S3Store : IBackupStore
         private Stream _part = new MemoryStream();
         private string? _id;
 
+        /// <summary>It keeps its failure, so that no further writer repeats the retries.</summary>
+        private Lazy<string>? _beginning;
+
         private string Name => field ??= chooseName();
 
         private string Key => store._prefix + Name;
@@ -220,7 +223,7 @@ internal sealed class S3Store : IBackupStore
 
         public string Commit()
         {
-            if (_id is not null && _part.Length > 0) SendPart();
+            if (_beginning is not null && _part.Length > 0) SendPart();
             while (_sending.Count > 0) AwaitOldestPart().Dispose();
             try
             {
@@ -293,9 +296,11 @@ internal sealed class S3Store : IBackupStore
         private Task<CompleteMultipartUploadResponse> CompleteAsync() =>
             store._client.CompleteMultipartUploadAsync(new() { BucketName = store._bucket, Key = Key, UploadId = _id, PartETags = _sent });
 
+        private string Begin() => store.Call(Name, () => store._client.InitiateMultipartUploadAsync(store._bucket, Key)).UploadId;
+
         private void SendPart()
         {
-            _id ??= store.Call(Name, () => store._client.InitiateMultipartUploadAsync(store._bucket, Key)).UploadId;
+            _id ??= (_beginning ??= new(Begin)).Value;
             (Stream full, int number, Stream? spare) = (_part, Parts + 1, null);
             while (_sending.Count > 0 && (_sending.Count + 1) * full.Length > MaxBytesInFlight)
             {

@@ -35,6 +35,19 @@ public sealed class ClusterSourceTests
         Assert.Equal(expected, (await Assert.ThrowsAsync<CommandException>(() => source.AskAsync(new(BackupTopic.Keys, 7)))).ExitCode);
     }
 
+    [Theory]
+    [InlineData(false, ExitCode.CannotConnect)]
+    [InlineData(true, ExitCode.Unhealthy)]
+    public async Task A_foreign_server_ends_a_base_only_if_no_endpoint_is_a_node(bool hasNode, int expected)
+    {
+        await using FakeNode foreign = new(new FakeReply(200, "<html>"));
+        await using FakeNode own = new(FakeReply.Problem(503, "no-leader", outcome: null));
+        using NodeClient client = new(TimeSpan.FromSeconds(7));
+        ClientEndpoint[] endpoints = [foreign.Endpoint, hasNode ? own.Endpoint : FakeNode.Nobody()];
+        ClusterSource source = new(client, endpoints, patience: TimeSpan.Zero, TestContext.Current.CancellationToken);
+        Assert.Equal(expected, (await Assert.ThrowsAsync<CommandException>(() => source.AskAsync(new(BackupTopic.Keys, 7)))).ExitCode);
+    }
+
     [Fact]
     public async Task The_base_of_an_agent_warns_of_an_outage_and_waits_on()
     {
@@ -64,7 +77,9 @@ public sealed class ClusterSourceTests
 
         choice.OnFailed(1);
         Assert.Equal([2, 2, 3], (int[])[Next(0, hasReplica: false), Next(2, hasReplica: true), Next(2, hasReplica: false)]);
-        time.Advance(TimeSpan.FromSeconds(30));
+        time.Advance(TimeSpan.FromMinutes(5));
+        Assert.Equal(2, Next(0, hasReplica: false));
+        time.Advance(TimeSpan.FromMinutes(5));
         Assert.Equal(1, Next(0, hasReplica: false));
         Assert.Equal(0, choice.For(new BackupQuestion(BackupTopic.Head, 7)));
 

@@ -50,6 +50,21 @@ public sealed class S3StoreTests : IAsyncLifetime
         Assert.Empty(_s3.Objects);
     }
 
+    /// <summary>Each page that a backup has in flight writes once more, and must not repeat the five minutes of retries.</summary>
+    [Fact]
+    public void An_upload_that_could_not_begin_is_not_tried_again()
+    {
+        using S3Store store = NewStore();
+        Assert.Empty(store.List());
+        _s3.Rule = _ => new(503, "SlowDown");
+        using IBackupUpload upload = store.Create(() => Name);
+        Assert.Throws<IOException>(() => upload.Write(new byte[16 * Limits.Mebi]));
+        int requests = _s3.Seen.Count;
+        Assert.Throws<IOException>(() => upload.Write([1]));
+        Assert.Throws<IOException>(upload.Commit);
+        Assert.Equal(requests, _s3.Seen.Count);
+    }
+
     [Fact]
     public void Parts_are_equal_for_78_GiB_and_ten_thousand_of_them_hold_nearly_3_TiB()
     {
