@@ -68,7 +68,7 @@ internal static class NodeVerb
     {
         NodeInfos list = session.ValueOf(await session.Client.ListNodesAsync());
 
-        using NodeClient client = await GlobalOptions.NodeClientOfAsync(session.Line);
+        using NodeClient client = GlobalOptions.NodeClientOf(session.Line);
         Latencies latencies = await Latencies.AskAsync(client, session.Endpoints, CancellationToken.None);
         if (!session.IsJson)
         {

@@ -23,7 +23,9 @@ internal static class UpgradeVerb
     {
         using NodeClient nodes = await GlobalOptions.NodeClientOfAsync(session.Line);
         List<ClientEndpoint> judges = [];
-        foreach (var (endpoint, answer) in session.Endpoints.Select(endpoint => (endpoint, MembersAsync(nodes, endpoint))).ToArray())
+        Task<IReadOnlyList<NodeMember>?>[] answers = [.. session.Endpoints.Select(endpoint => MembersAsync(nodes, endpoint))];
+        await AwaitEnoughAsync(answers);
+        foreach (var (endpoint, answer) in session.Endpoints.Zip(answers).Where(static asked => asked.Second.IsCompleted))
         {
             if (await answer is not { } members || members.FirstOrDefault(static member => member.IsSelf) is not { } self) continue;
             if (ObjectionTo(self, members) is { } objection)
@@ -39,6 +41,15 @@ internal static class UpgradeVerb
 
         using RaftKvClient client = KeyArgument.Connect(session.Line, judges);
         return await client.FinalizeUpgradeAsync(isDryRun);
+    }
+
+    /// <summary>One answer is enough, because it names the releases of all members. So a silent endpoint costs only a moment.</summary>
+    private static async Task AwaitEnoughAsync(Task<IReadOnlyList<NodeMember>?>[] answers)
+    {
+        const int GraceMillis = 250;
+        await foreach (Task<IReadOnlyList<NodeMember>?> answer in Task.WhenEach(answers))
+            if (await answer is not null) break;
+        await Task.WhenAny(Task.WhenAll(answers), Task.Delay(GraceMillis));
     }
 
     private static string? ObjectionTo(NodeMember judge, IReadOnlyList<NodeMember> members)

@@ -126,6 +126,19 @@ public sealed class ChangeVerbTests
     }
 
     [Fact]
+    public async Task A_silent_endpoint_does_not_hold_up_finalize()
+    {
+        const string Members = """
+            {"nodes":[{"name":"n1","id":"1","peerAddress":"a:1","clientUrl":null,"bootId":null,"isSelf":true,"release":"1.6.0"}]}
+            """;
+        await using FakeNode node = new(request => request.Method == "POST" ? Reply(Done) : new FakeReply(200, Members));
+        await using FakeNode silent = new(FakeReply.Silence);
+        Task<Shardctl.Ended> finalize = RunAsync("upgrade finalize --timeout 60", node, silent);
+        Shardctl.Ended ended = await finalize.WaitAsync(Wait.Limit, TestContext.Current.CancellationToken);
+        Assert.Equal(ExitCode.Ok, ended.ExitCode);
+    }
+
+    [Fact]
     public async Task A_controller_without_a_leader_is_named_though_the_last_attempt_got_no_answer()
     {
         int asked = 0;
