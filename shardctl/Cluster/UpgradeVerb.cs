@@ -23,14 +23,18 @@ internal static class UpgradeVerb
     {
         using NodeClient nodes = await GlobalOptions.NodeClientOfAsync(session.Line);
         List<ClientEndpoint> judges = [];
-        Task<IReadOnlyList<NodeMember>?>[] answers = [.. session.Endpoints.Select(endpoint => MembersAsync(nodes, endpoint))];
-        await AwaitEnoughAsync(answers);
-        foreach (var (endpoint, answer) in session.Endpoints.Zip(answers).Where(static asked => asked.Second.IsCompleted))
+        await foreach (var answer in Task.WhenEach(session.Endpoints.Select(endpoint => MembersAsync(nodes, endpoint))))
         {
-            if (await answer is not { } members || members.FirstOrDefault(static member => member.IsSelf) is not { } self) continue;
+            var (endpoint, members) = await answer;
+            if (members.FirstOrDefault(static member => member.IsSelf) is not { } self) continue;
             if (ObjectionTo(self, members) is { } objection)
                 throw new CommandException(ExitCode.Unhealthy, $"upgrade finalize: {objection}; upgrade all nodes first");
             judges.Add(endpoint);
+            if (members.Any(member => FormatsOf(member.Release) != FormatsOf(self.Release))) continue;
+
+            // All members have the same formats, so any endpoint may get the request, and a silent one need not be awaited.
+            judges = [.. judges.Union(session.Endpoints)];
+            break;
         }
 
         if (judges.Count == 0)
@@ -41,15 +45,6 @@ internal static class UpgradeVerb
 
         using RaftKvClient client = KeyArgument.Connect(session.Line, judges);
         return await client.FinalizeUpgradeAsync(isDryRun);
-    }
-
-    /// <summary>One answer is enough, because it names the releases of all members. So a silent endpoint costs only a moment.</summary>
-    private static async Task AwaitEnoughAsync(Task<IReadOnlyList<NodeMember>?>[] answers)
-    {
-        const int GraceMillis = 250;
-        await foreach (Task<IReadOnlyList<NodeMember>?> answer in Task.WhenEach(answers))
-            if (await answer is not null) break;
-        await Task.WhenAny(Task.WhenAll(answers), Task.Delay(GraceMillis));
     }
 
     private static string? ObjectionTo(NodeMember judge, IReadOnlyList<NodeMember> members)
@@ -63,15 +58,16 @@ internal static class UpgradeVerb
             : null;
     }
 
-    private static async Task<IReadOnlyList<NodeMember>?> MembersAsync(NodeClient client, ClientEndpoint endpoint)
+    /// <summary>An endpoint that does not answer names no members.</summary>
+    private static async Task<(ClientEndpoint, IReadOnlyList<NodeMember>)> MembersAsync(NodeClient client, ClientEndpoint endpoint)
     {
         try
         {
-            return (await client.NodesAsync(endpoint)).Nodes;
+            return (endpoint, (await client.NodesAsync(endpoint)).Nodes);
         }
         catch (NodeUnreachableException)
         {
-            return null;
+            return (endpoint, []);
         }
     }
 
