@@ -31,6 +31,7 @@ internal sealed class EndpointChoice(int count, TimeProvider time)
     {
         lock (_lock)
         {
+            _failedAt[endpoint] = null;
             if (question.Topic == BackupTopic.Keys) _ofKeys[question.Hashes.Start] = page.Number == 0 ? endpoint : After(endpoint);
             else _current = endpoint;
         }

@@ -83,6 +83,10 @@ public sealed class ClusterSourceTests
         Assert.Equal(1, Next(0, hasReplica: false));
         Assert.Equal(0, choice.For(new BackupQuestion(BackupTopic.Head, 7)));
 
+        // After an outage in which all have failed, only the one that stays silent is avoided.
+        for (int endpoint = 0; endpoint < 4; endpoint++) choice.OnFailed(endpoint);
+        Assert.Equal([2, 2], (int[])[Next(2, hasReplica: true), Next(0, hasReplica: false)]);
+
         int Next(int endpoint, bool hasReplica)
         {
             choice.OnAnswered(shards[0], endpoint, new BackupPage(7, default) { Number = hasReplica ? 0UL : 1 });
