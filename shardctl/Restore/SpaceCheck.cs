@@ -5,7 +5,7 @@ namespace RaftKv.Shardctl.Restore;
 /// <summary>Decides whether a disk has the space for the restore of some nodes.</summary>
 /// <remarks>
 /// The plan's estimate ignores compression, so for small keys it can exceed what release 1.5 demanded. A disk between the two figures gets
-/// a warning instead of a refusal.
+/// a warning instead of a refusal, unless uneven shards give it more keys and values than it holds, which that release could not restore.
 /// </remarks>
 /// <param name="sourceBytes">The bytes of the source's keys and values.</param>
 internal sealed class SpaceCheck(RestorePlan plan, long sourceBytes, IReadOnlyCollection<string> names)

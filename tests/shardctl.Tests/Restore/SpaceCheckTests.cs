@@ -15,7 +15,7 @@ public sealed class SpaceCheckTests
     [InlineData(3_000, 3_000, 2_064, "unless the data compresses")]
     [InlineData(3_000, 3_000, 2_063, "are needed")]
     [InlineData(4_400, 16, 4_000, "are needed")]
-    public void A_disk_is_refused_only_if_it_was_too_small_for_release_1_5_too(int needed, int neededByOthers, int free, string? words)
+    public void A_disk_is_refused_only_if_release_1_5_refused_or_filled_it(int needed, int neededByOthers, int free, string? words)
     {
         PlannedNode[] nodes =
             [.. Enumerable.Range(1, 4).Select(i => new PlannedNode($"n{i}", "") { DiskBytes = (i == 1 ? needed : neededByOthers) * Mebi })];
