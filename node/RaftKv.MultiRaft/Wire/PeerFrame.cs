@@ -79,9 +79,11 @@ public enum PeerChannel : byte
 ///   4     4   CRC-32C over bytes 8… to the end of the body
 ///   8     1   kind (FrameKind)
 ///   9     1   frame format version, 1
-///  10     2   zero
+///  10     2   check of the length, u16 LE; zero from releases up to 1.5, which do not read it
 ///  12     …   body
 /// </code>
+/// The CRC can tell a damaged length only when that many bytes have arrived. Until then, the frames behind it would vanish into its body
+/// while the connection seems to work, which can take hours on a quiet link. So the length has a check of its own.
 /// </remarks>
 public static class PeerFrame
 {
@@ -105,7 +107,11 @@ public static class PeerFrame
 
     public static void Finish(ByteWriter writer)
     {
-        writer.PatchU32(0, (uint)(writer.Length - HeaderBytes));
+        uint length = (uint)(writer.Length - HeaderBytes);
+        Span<byte> check = stackalloc byte[sizeof(ushort)];
+        BinaryPrimitives.WriteUInt16LittleEndian(check, CheckOf(length));
+        writer.PatchU32(0, length);
+        writer.Patch(10, check);
         writer.PatchU32(4, Crc32C.Of(writer.Written[8..]));
     }
 
@@ -123,6 +129,9 @@ public static class PeerFrame
         uint length = BinaryPrimitives.ReadUInt32LittleEndian(header);
         if (length > MaxBodyBytes) throw new MalformedException($"frame of {length} bytes, the limit is {MaxBodyBytes}");
         if (header[9] != FormatVersion) throw new MalformedException($"frame format {header[9]}, this build knows {FormatVersion}");
+        ushort check = BinaryPrimitives.ReadUInt16LittleEndian(header[10..]);
+        if (check != 0 && check != CheckOf(length))
+            throw new MalformedException($"frame of {length} bytes, with the check of another length");
         if (buffer.Length < HeaderBytes + length) return false;
         body = new byte[length];
         buffer.Slice(HeaderBytes, length).CopyTo(body);
@@ -133,4 +142,7 @@ public static class PeerFrame
         buffer = buffer.Slice(HeaderBytes + length);
         return true;
     }
+
+    /// <summary>It is never zero. The divisor is prime, so damage within any 15 adjacent bits of the length changes it.</summary>
+    private static ushort CheckOf(uint length) => (ushort)(1 + (length % 65_521));
 }

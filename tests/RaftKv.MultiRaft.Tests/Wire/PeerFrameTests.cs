@@ -49,7 +49,7 @@ public sealed class PeerFrameTests
     }
 
     [Fact]
-    public void Every_flipped_bit_is_refused_or_leaves_the_frame_incomplete()
+    public void Every_flipped_bit_is_refused_without_waiting_for_further_bytes()
     {
         byte[] frame = Frame(FrameKind.RaftMessages, Some.Body((3UL, Samples.Append)));
         for (int bit = 0; bit < frame.Length * 8; bit++)
@@ -57,21 +57,15 @@ public sealed class PeerFrameTests
             byte[] damaged = [.. frame];
             damaged[bit / 8] ^= (byte)(1 << (bit % 8));
             ReadOnlySequence<byte> buffer = new(damaged);
-            try
-            {
-                Assert.False(PeerFrame.TryRead(ref buffer, out _, out _), $"bit {bit % 8} of byte {bit / 8} was not noticed");
-            }
-            catch (MalformedException)
-            {
-            }
+            Assert.Throws<MalformedException>(() => PeerFrame.TryRead(ref buffer, out _, out _));
         }
     }
 
-    /// <summary>The length is not under the checksum: what follows on the stream must not complete a frame of another length.</summary>
+    /// <summary>What follows on the stream must not complete a frame of another length.</summary>
     [Fact]
-    public void A_flipped_length_is_refused_also_when_more_bytes_follow()
+    public void A_flipped_length_without_a_check_is_refused_when_more_bytes_follow()
     {
-        byte[] frame = Frame(FrameKind.RaftMessages, BodyOf(200));
+        byte[] frame = Samples.WithoutLengthCheck(Frame(FrameKind.RaftMessages, BodyOf(200)));
         byte[] more = BodyOf(300_000);
         for (int bit = 0; bit < 18; bit++)
         {
@@ -100,7 +94,7 @@ public sealed class PeerFrameTests
     [Fact]
     public void A_length_at_the_limit_waits_for_its_bytes_without_allocating_them()
     {
-        byte[] header = Frame(FrameKind.Forward, [])[..PeerFrame.HeaderBytes];
+        byte[] header = Samples.WithoutLengthCheck(Frame(FrameKind.Forward, []));
         BinaryPrimitives.WriteUInt32LittleEndian(header, PeerFrame.MaxBodyBytes);
         long before = GC.GetAllocatedBytesForCurrentThread();
         ReadOnlySequence<byte> buffer = new(header);

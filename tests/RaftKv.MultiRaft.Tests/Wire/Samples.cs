@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -139,5 +140,13 @@ internal static class Samples
         ulong[] ids = [.. Enumerable.Range(0, random.Next(8)).Select(_ => (ulong)random.NextInt64(1, 1L << 32)).Distinct().Order()];
         ILookup<bool, Member> members = ids.ToLookup(_ => random.Next(3) > 0, Member);
         return new ConfigurationHalf([.. members[true]], [.. members[false]]);
+    }
+
+    /// <summary>Returns the frame as the releases up to 1.5 write it.</summary>
+    public static byte[] WithoutLengthCheck(byte[] frame)
+    {
+        byte[] older = [.. frame[..10], 0, 0, .. frame[PeerFrame.HeaderBytes..]];
+        BinaryPrimitives.WriteUInt32LittleEndian(older.AsSpan(4), Crc32C.Of(older.AsSpan(8)));
+        return older;
     }
 }

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Buffers.Binary;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -14,7 +15,21 @@ public sealed class WireGoldenTests
         Samples.OneOfEachKind().Where(message => message.Kind < MessageKind.CommitNotice);
 
     [Fact]
-    public void What_is_written_is_what_version_1_wrote() => GoldenHex.AssertEqual(File, Cases());
+    public void What_is_written_is_what_version_1_wrote_apart_from_the_check_of_the_length() => GoldenHex.AssertEqual(
+        File,
+        from one in Cases()
+        select one.Name.StartsWith("frame ", StringComparison.Ordinal) ? (one.Name, Samples.WithoutLengthCheck(one.Bytes)) : one);
+
+    /// <summary>Version 1 does not read the two bytes of the check, but its checksum covers them.</summary>
+    [Theory]
+    [InlineData(7, "0800")]
+    [InlineData(70_000, "8011")]
+    public void A_frame_with_the_check_of_its_length_has_the_checksum_that_version_1_expects(int length, string check)
+    {
+        byte[] frame = Frame(FrameKind.Forward, new byte[length]);
+        Assert.Equal(check, Convert.ToHexString(frame, 10, 2));
+        Assert.Equal(Crc32C.Of(frame.AsSpan(8)), BinaryPrimitives.ReadUInt32LittleEndian(frame.AsSpan(4)));
+    }
 
     [Fact]
     public void Every_kind_of_frame_of_version_1_is_in_the_file()
