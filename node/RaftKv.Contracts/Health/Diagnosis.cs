@@ -257,7 +257,8 @@ public sealed class Diagnosis(ClusterCondition cluster)
 
     private IEnumerable<Finding> HeldUpgrade()
     {
-        if (cluster.UpgradeHold is not { } hold) yield break;
+        // A node of 1.5 that was started after the upgrade had become final reports a hold for which nothing waits.
+        if (cluster.UpgradeHold is not { Waiting.Count: > 0 } hold) yield break;
         string text = $"the upgrade is held by {string.Join(", ", hold.Nodes)}, so nodes can go back to {hold.Release}, "
             + $"and these wait: {string.Join(", ", hold.Waiting)}";
         yield return new(FindingKind.HeldUpgrade, text, "'shardctl upgrade finalize' ends the hold");

@@ -81,7 +81,7 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
     /// <summary>Any thread may call this. A cluster of release 1.0 cannot be held, because it has no controller to finalize it.</summary>
     public UpgradeHold? HoldOf(ClusterState state)
     {
-        if (state.Version < Feature.Controller.Version || state.Version == Releases.Newest.Version) return null;
+        if (state.Version < Feature.Controller.Version || state.Version >= Releases.Newest.Version) return null;
         var holders = state.Members.Where(node => node.Id == options.Own.Id ? options.HoldsUpgrade : links.HoldsUpgrade(node.Id));
         if (holders.Select(static node => node.Name).Order(StringComparer.Ordinal).ToArray() is not [_, ..] names) return null;
         var later = s_releases.Where(one => one.Release.Version > state.Version);

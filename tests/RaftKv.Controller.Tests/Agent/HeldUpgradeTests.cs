@@ -19,8 +19,11 @@ public sealed class HeldUpgradeTests
         Assert.Contains("the setting first-split", features);
     }
 
-    [Fact]
-    public void A_final_upgrade_is_not_held() => Assert.Null(HeldAt(Releases.Newest.Version).Agent.Hold);
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public void A_final_upgrade_is_not_held_even_if_it_is_to_a_later_release(int later) =>
+        Assert.Null(HeldAt((byte)(Releases.Newest.Version + later)).Agent.Hold);
 
     [Theory]
     [InlineData(CommandKind.Merge, "n2")]

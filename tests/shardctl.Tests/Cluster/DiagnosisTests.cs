@@ -138,6 +138,16 @@ public sealed class DiagnosisTests
         "warning: the cluster has 3 nodes and replicas=1, so a lost disk loses its keys; run 'shardctl config set replicas=3'",
         Findings(node => node with { Cluster = Known with { Replicas = 1 } }, voters: 1));
 
+    [Theory]
+    [InlineData("merges")]
+    [InlineData]
+    public void A_hold_is_shown_only_if_something_waits_for_it(params string[] waiting)
+    {
+        UpgradeHold hold = new("1.5", ["n1"], waiting);
+        string findings = Findings(On("n1", node => node with { Cluster = node.Cluster! with { UpgradeHold = hold } }));
+        Assert.Equal(waiting.Length > 0, findings.Contains("nodes can go back to 1.5", StringComparison.Ordinal));
+    }
+
     [Fact]
     public void The_release_of_a_node_that_cannot_say_it_comes_from_its_peers() => Assert.Equal(
         "warning: the nodes run different releases: 1.2.0 on n1, n2; 1.1 on n3",
