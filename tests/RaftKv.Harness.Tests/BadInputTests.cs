@@ -11,7 +11,7 @@ public sealed class BadInputTests : IDisposable
     [InlineData("there is no workload 'dance'; there are register, append, ", "run", "dance")]
     [InlineData("ttl, watch, lease, lock", "run", "locks")]
     [InlineData("there is no fault 'boredom'", "run", "register", "--faults", "kill,boredom")]
-    [InlineData("fault 'upgrade': not yet, it needs a second release", "run", "register", "--faults", "upgrade")]
+    [InlineData("fault 'upgrade': not yet, it needs nodes of two releases in one run", "run", "register", "--faults", "upgrade")]
     [InlineData("fault 'merge' needs --revisions cluster", "run", "register", "--faults", "merge", "--revisions", "shard")]
     [InlineData("drain needs 4 nodes", "run", "register", "--faults", "drain")]
     [InlineData("--clients 1: must be from 2 to 1000", "changes", "--clients", "1")]

@@ -101,7 +101,7 @@ internal static class FaultCatalog
     /// <summary>Faults that need something RaftKv or this harness does not have yet: the name, and what is missing.</summary>
     public static IReadOnlyList<(string Name, string Missing)> NotYet { get; } =
     [
-        ("upgrade, downgrade", "a second release"),
+        ("upgrade, downgrade", "nodes of two releases in one run, as make upgrade-test has them"),
         ("old-disk-votes", "a check that peers reject a node on an older copy of its disk; the simulator's theme OldDisks has one"),
     ];
 
