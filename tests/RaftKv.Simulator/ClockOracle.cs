@@ -21,6 +21,16 @@ internal sealed class ClockOracle(World world, SplitMix random)
     private IEnumerable<KvStateMachine> Shards =>
         world.Nodes.Where(node => node.IsRunning).SelectMany(node => node.Host!.Machines.OfType<KvStateMachine>());
 
+    /// <summary>
+    /// Makes all nodes exchange heartbeats, as the controller's agent does on real nodes. In a world without it, a node that has lost its
+    /// last replica would hear no clock again, and pass the drift of its monotonic clock on to its clients.
+    /// </summary>
+    public static void ConnectAll(World world)
+    {
+        foreach (SimNode node in world.Nodes.Where(static node => node.IsRunning))
+            foreach (SimNode peer in world.Nodes.Where(peer => peer != node)) node.Host!.Worker.Watch(peer.Id);
+    }
+
     public void Start()
     {
         if (world.IsQuiet) return;
