@@ -52,6 +52,7 @@ grows() {
   refuses 's/"20Gi"/20/' 'storage must be a size with a unit'
   refuses 's/"2Gi"/2/' 'memory must be a size with a unit'
   apply
+  as_root shard split --up-to 4 --confirm # The example's only shard is too small to split by itself.
   wait_until 180 expect '^0 1 2 3$' members
   expect '^5$' wc --lines <<<"$(endpoints)"
   # DNS remembers for 30 s that the new name was missing.
