@@ -11,6 +11,7 @@ namespace RaftKv.Kv.Tests.CrossShard;
 public sealed class LoserCheckTests
 {
     private static readonly Conflict s_lockedByYounger = new(ConflictKind.Locked, new TxnId(Since + 100, 0, 0, 0));
+    private static readonly Raft.LogIndex s_applied = new(77);
 
     private readonly PlanRig _rig = new();
 
@@ -99,12 +100,13 @@ public sealed class LoserCheckTests
     }
 
     [Fact]
-    public void A_transaction_of_the_HTTP_API_loses_by_a_read_too()
+    public void A_transaction_of_the_HTTP_API_loses_by_a_read_too_and_has_the_log_position_of_that_read()
     {
         TestCall loser = _rig.Offer(new TestCall(Http(), TimeoutMicros, KeyHash.Of(Entries.Bytes(KeyIn(1)))));
         MeetLock();
         Judge(holds: false, revision: 25);
         Assert.Equal((null, false, 25UL), (loser.Ended.Error, loser.Ended.Succeeded, loser.Ended.Revision));
+        Assert.Equal((2UL, s_applied), (loser.Ended.Group.Value, loser.Ended.Index));
     }
 
     [Fact]
@@ -211,7 +213,7 @@ public sealed class LoserCheckTests
         foreach (SentCall read in _rig.ExpectAll(KvOperation.Evaluate, [.. Enumerable.Repeat(2UL, reads)]))
         {
             Assert.Equal(revision, read.Call.ReadRevision);
-            read.Succeed(new Vote(read.Shard.Range) { Compares = { [0] = holds } }.Encode());
+            read.Answer(new() { Index = s_applied, Value = new Vote(read.Shard.Range) { Compares = { [0] = holds } }.Encode() });
         }
 
         return [.. sent[false]];

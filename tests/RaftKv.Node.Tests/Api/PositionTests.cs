@@ -88,6 +88,24 @@ public sealed class PositionTests(SingleNode single)
             RawHttp.OnceAsync(alone.ClientPort, method, target, body is null ? null : Encoding.UTF8.GetBytes(body), ("RaftKv-Timeout", "200"));
     }
 
+    [Fact]
+    public async Task Contended_transactions_that_lose_have_a_log_position_too()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 2);
+        IEnumerable<string> candidates = Enumerable.Range(0, 20).Select(static i => $"rival{i}");
+        string[] keys = [.. candidates.DistinctBy(static key => Map.ByKey(Encoding.UTF8.GetBytes(key)).Id)];
+        for (int round = 0; round < 10; round++)
+        {
+            string txn = $$"""
+                {"compare":[{"key":"{{keys[1]}}","version":{{round}}}],
+                 "then":[{"op":"put","key":"{{keys[0]}}","value":"x"},{"op":"put","key":"{{keys[1]}}","value":"x"}]}
+                """;
+            RawResponse[] answers = await Task.WhenAll(Enumerable.Range(0, 12).Select(_ => cluster.Nodes[0].PostAsync("/v1/txn", txn)));
+            Assert.All(answers, static answer => Assert.Equal((200, All), (answer.Status, CarriedBy(answer))));
+            Assert.Single(answers, static answer => answer.Json.GetProperty("succeeded").GetBoolean());
+        }
+    }
+
     private static string CarriedBy(RawResponse answer) =>
         string.Join(' ', All.Split(' ').Where(name => answer.Headers.ContainsKey($"RaftKv-{name}")));
 }

@@ -84,14 +84,17 @@ internal sealed class LoserCheck
     }
 
     /// <summary>Runs the transaction without its success branch.</summary>
-    private Pending<KvResponse> ReadAsync()
+    private async Pending<KvResponse> ReadAsync()
     {
         TxnReader reader = new(_calls, _client.Request);
 #if MUTANTS
         if (Mutants.On(Mutant.LoserReadsKnownRevision)) reader.SkipsSequencer = true;
 #endif
-        return _write.Etcd is { } etcd
-            ? reader.ReadAsync(new TxnRequest { Compare = { etcd.Compare }, Failure = { etcd.Failure } })
-            : reader.ReadAsync(_write.Txn! with { Then = [] });
+        if (_write.Etcd is { } etcd)
+            return await reader.ReadAsync(new TxnRequest { Compare = { etcd.Compare }, Failure = { etcd.Failure } });
+
+        // HTTP clients expect a log position with every write. This one has no entry, so it gets the position of a read.
+        KvResponse answer = await reader.ReadAsync(_write.Txn! with { Then = [] });
+        return answer with { Index = reader.AppliedIndex };
     }
 }

@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
@@ -29,6 +30,9 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     /// not involve the sequencer.
     /// </summary>
     public bool IsOfOneShard { get; init; }
+
+    /// <summary>The last log entry that the replica of the answer's shard had applied when it was read.</summary>
+    public LogIndex AppliedIndex { get; private set; }
 #if MUTANTS
 
     public bool SkipsSequencer { get; set; }
@@ -200,7 +204,8 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
         {
             var reads = EtcdParts.ShardsOf(keys, calls.Map).Select(shard => (EvaluateIn(shard), shard));
             if (await calls.ReadShardsAsync(reads, IsOfOneShard ? 0 : readRevision) is not { } answers) continue;
-            if (answers is [var first, ..]) _header = _header with { Term = first.Term, Group = first.Group, Epoch = first.Epoch };
+            if (answers is [var first, ..])
+                (_header, AppliedIndex) = (_header with { Term = first.Term, Group = first.Group, Epoch = first.Epoch }, first.Index);
             return answers;
         }
 
