@@ -52,18 +52,9 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, Caller
     /// <summary>The metadata raftkv-fence. Throws <see cref="ApiException"/>.</summary>
     public Fence? ReadFence() => LeaseText.ReadFence(Http.Request.Headers);
 
-    /// <summary>No write of etcd's API can check If-Match or If-None-Match. Throws <see cref="RpcException"/>.</summary>
-    public void RefuseConditions()
-    {
-        try
-        {
-            KvParameters.RefuseConditions(Http.Request.Headers);
-        }
-        catch (ApiException refusal)
-        {
-            throw EtcdError.From(refusal.Error, refusal.Message);
-        }
-    }
+    /// <summary>No write of etcd's API can check If-Match or If-None-Match. Returns null if the call has neither.</summary>
+    public RpcException? RefusalOfConditions() =>
+        KvParameters.RefusalOfConditions(Http.Request.Headers) is { } refusal ? EtcdError.From(refusal.Error, refusal.Message) : null;
 
     /// <param name="deadline">UTC; <see cref="DateTime.MaxValue"/> if the client named none.</param>
     /// <param name="gone">Must fire at the deadline too. RequestAborted does not, because gRPC then completes the response normally.</param>

@@ -94,11 +94,10 @@ internal sealed class EtcdMethods(
     public EtcdCall CallOf(ServerCallContext context, EtcdMethod method) =>
         Admit(EtcdCall.Of(context.GetHttpContext(), context.Deadline, limits, context.CancellationToken), method);
 
-    public EtcdCall Admit(EtcdCall call, EtcdMethod method)
-    {
-        if (!s_mayBeReads.Contains(method.Name)) call.RefuseConditions();
-        return leader.Admit(call, method.StaysOpen || method.Name == "Authenticate");
-    }
+    public EtcdCall Admit(EtcdCall call, EtcdMethod method) =>
+        call.RefusalOfConditions() is { } refusal && !s_mayBeReads.Contains(method.Name)
+            ? throw refusal
+            : leader.Admit(call, method.StaysOpen || method.Name == "Authenticate");
 
     /// <summary>The methods of the JSON gateway by their paths.</summary>
     public FrozenDictionary<string, EtcdMethod> ByJsonPath() => All.Where(method => method.JsonPath is not null).ToFrozenDictionary(method => method.JsonPath!, StringComparer.Ordinal);

@@ -122,7 +122,7 @@ internal sealed class KvCalls(Keys keys, Transactions transactions, Lists lists,
     {
         Check(request);
         if (!EtcdTxn.HasWrites(request)) return RunAsync(request, call.Caller, fence: null);
-        call.RefuseConditions();
+        if (call.RefusalOfConditions() is { } refusal) throw refusal;
         return RunAsync(request, call.Caller, call.ReadFence());
     }
 

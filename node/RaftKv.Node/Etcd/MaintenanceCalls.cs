@@ -104,7 +104,7 @@ internal sealed class MaintenanceCalls(EtcdHeaders headers, NodeView view, Maint
     /// <summary>Returns what etcd lists in its answer.</summary>
     private async Task<AlarmMember[]> SetAlarmAsync(AlarmRequest request, EtcdCall call)
     {
-        call.RefuseConditions();
+        if (call.RefusalOfConditions() is { } refusal) throw refusal;
         access.Demand(call.Caller, AccessAction.Operate);
         if (request.Alarm == AlarmType.None) return [];
         if (!Enum.IsDefined(request.Alarm) || !Enum.IsDefined(request.Action))

@@ -169,7 +169,8 @@ internal sealed partial class HttpApi(
     private ValueTask AnswerAsync(HttpContext http, RequestTarget target, Route? route, Call call)
     {
         if (call != Call.None && !call.HasParameters()) target.Parameters([]);
-        if (call.IsUnconditionalWrite(http.Request.Method, target)) KvParameters.RefuseConditions(http.Request.Headers);
+        if (call.IsUnconditionalWrite(http.Request.Method, target) && KvParameters.RefusalOfConditions(http.Request.Headers) is { } refusal)
+            throw refusal;
         return call switch
         {
             Call.Put => kv.HandleAsync(http, target, KvOperation.Put),

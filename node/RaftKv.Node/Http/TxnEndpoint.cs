@@ -20,7 +20,7 @@ internal sealed class TxnEndpoint(Transactions transactions, BodyReader bodies, 
         Fence? fence = LeaseText.ReadFence(http.Request.Headers);
         ReadOnlyMemory<byte> document = await bodies.ReadDocumentAsync(http.Request, caller.Deadline);
         KvTxn txn = Operations.OfTxn(RequestJson.Parse(document.Span, RequestJson.Default.TxnRequestJson), limits);
-        if (txn.HasWrites) KvParameters.RefuseConditions(http.Request.Headers);
+        if (txn.HasWrites && KvParameters.RefusalOfConditions(http.Request.Headers) is { } refusal) throw refusal;
 
         // Otherwise the node would wait for memory, and read values, for a client that has gone.
         caller = caller with { AbandonsWhenGone = txn.Then.Concat(txn.Else).Any(static step => step.Operation == KvOperation.Get) };

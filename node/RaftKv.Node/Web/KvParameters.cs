@@ -111,15 +111,15 @@ internal static class KvParameters
         return key;
     }
 
-    /// <summary>Call this for a write that cannot check a condition in its headers. Throws <see cref="ApiException"/>.</summary>
-    public static void RefuseConditions(IHeaderDictionary headers)
+    /// <summary>Returns the refusal of a write that cannot check the condition in its headers, or null if it has none.</summary>
+    public static ApiException? RefusalOfConditions(IHeaderDictionary headers)
     {
 #if MUTANTS
-        if (Raft.Mutants.On(Raft.Mutant.WritesIgnoreConditions)) return;
+        if (Raft.Mutants.On(Raft.Mutant.WritesIgnoreConditions)) return null;
 #endif
-        if ((headers.IfMatch.Count > 0 ? "If-Match" : headers.IfNoneMatch.Count > 0 ? "If-None-Match" : null) is not { } name) return;
-        throw new ApiException(
-            ErrorCode.BadCondition, $"only a put or delete of one key at {Path} takes {name}; a transaction has its own comparisons");
+        return (headers.IfMatch.Count > 0 ? "If-Match" : headers.IfNoneMatch.Count > 0 ? "If-None-Match" : null) is { } name
+            ? new(ErrorCode.BadCondition, $"only a put or delete of one key at {Path} takes {name}; a transaction has its own comparisons")
+            : null;
     }
 
     /// <summary>Throws <see cref="ApiException"/>.</summary>
