@@ -55,17 +55,18 @@ internal sealed class NodeRestore
             throw new CommandException(ExitCode.Error, $"{source.Name} is at revision {source.Data.Revision}, and the plan says {plan.Revision}; make a new plan");
         NodeRestore restore = new(plan, source);
         ShardMap map = plan.Map();
-        int shards = nodes.SelectMany(node => ShardsOf(map, node.Name)).DistinctBy(static shard => shard.Id).Count();
         double shardBytes = (double)source.Bytes / plan.Shards;
         string directory = nodes[0].Directory.Layout.Path;
         string[] names = [.. nodes.Select(static node => node.Name)];
         long freeBytes = RestoreDirectory.FreeBytesOf(directory);
+        SpaceCheck space = new(plan, map, source.Bytes, names);
+        int shards = space.Shards;
 
         // A plan of release 1.5 has no estimate. Making one takes time, so only a disk that would be refused gets it.
-        if (plan.Nodes.Any(static node => node.DiskBytes is null) && freeBytes < new SpaceCheck(plan, source.Bytes, names).AcceptedBytes)
-            plan = await plan.WithDiskBytesAsync(screen, source, stop);
+        if (plan.Nodes.Any(static node => node.DiskBytes is null) && freeBytes < space.AcceptedBytes)
+            space = new(await plan.WithDiskBytesAsync(screen, source, stop), map, source.Bytes, names);
         long scratchBytes = FreesScratch(directory) ? 0 : RestoreSpace.ScratchBytesOf(source.Data, plan.Shards) / plan.Shards * shards;
-        if (new SpaceCheck(plan, source.Bytes, names).Run(directory, freeBytes, scratchBytes) is { } warning)
+        if (space.Run(directory, freeBytes, scratchBytes) is { } warning)
             screen.Error.WriteLine(TerminalText.Escape($"warning: {warning}"));
         try
         {

@@ -93,13 +93,14 @@ internal sealed record RestorePlan(
     {
         try
         {
+            ShardMap map = Map();
             long[] needs = await ShareProgress.RunAsync(screen, "measuring the shards", onDone => RestoreSpace.NeededBy(
-                [.. Nodes.Select(static node => node.Name)], Map(), source.Data, onDone), stop);
+                [.. Nodes.Select(static node => node.Name)], map, source.Data, onDone), stop);
             RestorePlan measured = this with { Nodes = [.. Nodes.Zip(needs, static (node, bytes) => node with { DiskBytes = bytes })] };
             return this with { Nodes = [.. measured.Nodes.Select(WithAcceptedBytes)] };
 
             PlannedNode WithAcceptedBytes(PlannedNode node) =>
-                node with { AcceptedDiskBytes = new SpaceCheck(measured, source.Bytes, [node.Name]).AcceptedBytes };
+                node with { AcceptedDiskBytes = new SpaceCheck(measured, map, source.Bytes, [node.Name]).AcceptedBytes };
         }
         catch (Exception exception) when (RestoreSources.FailureOf(exception, source.Name) is { } failure)
         {

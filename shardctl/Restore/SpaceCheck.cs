@@ -7,10 +7,16 @@ namespace RaftKv.Shardctl.Restore;
 /// The plan's estimate ignores compression, so for small keys it can exceed what release 1.5 demanded. A disk between the two figures gets
 /// a warning instead of a refusal, unless uneven shards give it more keys and values than it holds, which that release could not restore.
 /// </remarks>
+/// <param name="map">The plan's shard map.</param>
 /// <param name="sourceBytes">The bytes of the source's keys and values.</param>
-internal sealed class SpaceCheck(RestorePlan plan, long sourceBytes, IReadOnlyCollection<string> names)
+internal sealed class SpaceCheck(RestorePlan plan, ShardMap map, long sourceBytes, IReadOnlyCollection<string> names)
 {
     private const long SpareBytes = 16L * Limits.Mebi;
+
+    private readonly ShardDescription[] _replicas = [.. names.SelectMany(name => NodeRestore.ShardsOf(map, name))];
+
+    /// <summary>How many shards have a replica on the nodes.</summary>
+    public int Shards => _replicas.DistinctBy(static shard => shard.Id).Count();
 
     /// <summary>
     /// A disk with this much free space is never refused. It is twice the keys and values of the nodes' shards if all shards were equal,
@@ -20,9 +26,7 @@ internal sealed class SpaceCheck(RestorePlan plan, long sourceBytes, IReadOnlyCo
     {
         get
         {
-            ShardMap map = plan.Map();
-            ulong[] replicas = [.. names.SelectMany(name => NodeRestore.ShardsOf(map, name)).Select(static shard => shard.Id)];
-            double even = (double)sourceBytes / plan.Shards * Math.Max(2 * replicas.Distinct().Count(), replicas.Length);
+            double even = (double)sourceBytes / plan.Shards * Math.Max(2 * Shards, _replicas.Length);
             double share = (double)EstimatedBytes / Math.Max(1, plan.Nodes.Sum(static node => node.DiskBytes ?? 0));
             return SpareBytes + (long)Math.Max(even, share * sourceBytes * plan.Replicas);
         }

@@ -21,7 +21,8 @@ public sealed class SpaceCheckTests
             [.. Enumerable.Range(1, 4).Select(i => new PlannedNode($"n{i}", "") { DiskBytes = (i == 1 ? needed : neededByOthers) * Mebi })];
         RestorePlan plan = new(RestorePlan.OwnFormat, "", new(), Revision: 1, Continues: false, nodes, Shards: 4, Replicas: 1);
         string? warning = null;
-        Exception? refusal = Record.Exception(() => warning = new SpaceCheck(plan, 4_096 * Mebi, ["n1"]).Run("data", free * Mebi, 0));
+        SpaceCheck check = new(plan, plan.Map(), 4_096 * Mebi, ["n1"]);
+        Exception? refusal = Record.Exception(() => warning = check.Run("data", free * Mebi, 0));
 
         Assert.Equal(words == "are needed", refusal is CommandException);
         if (words is null) Assert.Null(warning);
