@@ -199,14 +199,18 @@ internal sealed class S3Store : IBackupStore
         private readonly List<PartETag> _sent = [];
         private readonly Queue<(Stream Part, Task<PartETag> Sent)> _sending = [];
         private Stream _part = new MemoryStream();
-        private string? _id;
 
-        /// <summary>It keeps its failure, so that no further writer repeats the retries.</summary>
-        private Lazy<string>? _beginning;
+        /// <summary>
+        /// The ID of the open multipart upload, or null if there is none. A failure to begin the upload is cached, so that later writes
+        /// do not repeat the retries.
+        /// </summary>
+        private Lazy<string>? _id;
 
         private string Name => field ??= chooseName();
 
         private string Key => store._prefix + Name;
+
+        private string Id => (_id ??= new(Begin)).Value;
 
         private int Parts => _sent.Count + _sending.Count;
 
@@ -223,7 +227,7 @@ internal sealed class S3Store : IBackupStore
 
         public string Commit()
         {
-            if (_beginning is not null && _part.Length > 0) SendPart();
+            if (_id is not null && _part.Length > 0) SendPart();
             while (_sending.Count > 0) AwaitOldestPart().Dispose();
             try
             {
@@ -252,7 +256,8 @@ internal sealed class S3Store : IBackupStore
 
             try
             {
-                if (_id is not null) store.CallOnce(Name, () => store._client.AbortMultipartUploadAsync(store._bucket, Key, _id));
+                if (_id is { IsValueCreated: true, Value: var id })
+                    store.CallOnce(Name, () => store._client.AbortMultipartUploadAsync(store._bucket, Key, id));
             }
             catch (IOException)
             {
@@ -294,21 +299,20 @@ internal sealed class S3Store : IBackupStore
         });
 
         private Task<CompleteMultipartUploadResponse> CompleteAsync() =>
-            store._client.CompleteMultipartUploadAsync(new() { BucketName = store._bucket, Key = Key, UploadId = _id, PartETags = _sent });
+            store._client.CompleteMultipartUploadAsync(new() { BucketName = store._bucket, Key = Key, UploadId = Id, PartETags = _sent });
 
         private string Begin() => store.Call(Name, () => store._client.InitiateMultipartUploadAsync(store._bucket, Key)).UploadId;
 
         private void SendPart()
         {
-            _id ??= (_beginning ??= new(Begin)).Value;
-            (Stream full, int number, Stream? spare) = (_part, Parts + 1, null);
+            (string id, Stream full, int number, Stream? spare) = (Id, _part, Parts + 1, null);
             while (_sending.Count > 0 && (_sending.Count + 1) * full.Length > MaxBytesInFlight)
             {
                 spare?.Dispose();
                 spare = AwaitOldestPart();
             }
 
-            _sending.Enqueue((full, Task.Run(() => Send(full, number))));
+            _sending.Enqueue((full, Task.Run(() => Send(id, full, number))));
             bool needsFile = PartBytes(Parts) > store.MaxPartBytesInMemory;
             _part = needsFile && spare is not FileStream ? Scratch.In(Path.GetTempPath()) : spare ?? new MemoryStream();
             _part.SetLength(0);
@@ -323,14 +327,14 @@ internal sealed class S3Store : IBackupStore
             return _sending.Dequeue().Part;
         }
 
-        private PartETag Send(Stream part, int number)
+        private PartETag Send(string id, Stream part, int number)
         {
             string digest = DigestOf(part);
             return new PartETag(number, store.Call(Name, () => store._client.UploadPartAsync(new()
             {
                 BucketName = store._bucket,
                 Key = Key,
-                UploadId = _id,
+                UploadId = id,
                 PartNumber = number,
                 MD5Digest = digest,
                 InputStream = ContentOf(part),

@@ -14,6 +14,8 @@ public sealed class MemoryStore : IBackupStore
     /// <summary>Hears of each read, on any thread.</summary>
     public Action<string>? OnRead { get; set; }
 
+    public Action? OnAbortStaleUploads { get; set; }
+
     public string PathOf(string name) => name;
 
     public IReadOnlyList<StoredFile> List() => [.. Files.Select(static file => new StoredFile(file.Key, file.Value.Length))];
@@ -35,9 +37,7 @@ public sealed class MemoryStore : IBackupStore
         }
     }
 
-    public void AbortStaleUploads()
-    {
-    }
+    public void AbortStaleUploads() => OnAbortStaleUploads?.Invoke();
 
     public void Dispose()
     {

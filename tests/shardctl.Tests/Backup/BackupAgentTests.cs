@@ -159,6 +159,28 @@ public sealed class BackupAgentTests : IDisposable
                 .FirstAsync(told => told.Message.Contains(text, StringComparison.Ordinal))).Message;
     }
 
+    [Fact]
+    public async Task The_agent_warns_and_goes_on_if_it_may_not_abort_abandoned_uploads()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1);
+        using NodeClient client = new(Wait.Limit);
+        using CancellationTokenSource stop = new(Wait.Limit);
+        using MemoryStore store = new() { OnAbortStaleUploads = static () => throw new IOException("Access Denied") };
+        Channel<AgentEvent> events = Channel.CreateUnbounded<AgentEvent>();
+        TimeSpan day = TimeSpan.FromDays(1);
+        BackupAgent agent = new(
+            _ => SourceOf(client, cluster.Nodes[0]), _ => SourceOf(client, cluster.Nodes[0]), new("far", store, null, null, null),
+            new(day, day, TimeSpan.FromMilliseconds(100), new(1 << 20), "far"), told => events.Writer.TryWrite(told));
+        Task running = Task.Run(() => agent.RunAsync(stop.Token));
+        AgentEvent[] told = await events.Reader.ReadAllAsync(stop.Token)
+            .Where(static one => one.Event is AgentEventKind.Warning or AgentEventKind.Base).Take(2).ToArrayAsync();
+        await stop.CancelAsync();
+        await running;
+
+        AgentEvent warning = Assert.Single(told, static one => one.Event == AgentEventKind.Warning);
+        Assert.Equal("an abandoned upload may remain: Access Denied", warning.Message);
+    }
+
     public void Dispose() => _folder.Dispose();
 
     private static ClusterSource SourceOf(NodeClient client, params NodeUnderTest[] nodes) =>
