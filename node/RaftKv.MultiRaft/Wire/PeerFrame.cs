@@ -143,6 +143,6 @@ public static class PeerFrame
         return true;
     }
 
-    /// <summary>The length's check is never zero. The divisor is prime, so damage within 15 adjacent bits changes it.</summary>
+    /// <summary>The length's check is never zero. With a prime divisor, damage within 15 adjacent bits of the length changes it.</summary>
     private static ushort CheckOf(uint length) => (ushort)(1 + (length % 65_521));
 }

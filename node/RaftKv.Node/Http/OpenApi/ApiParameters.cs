@@ -105,7 +105,8 @@ internal static class ApiParameters
             + "request, even with an error such as 404 or 412."),
         Header("RaftKv-Index", Whole,
             "The Raft log position. For a write, this is the write's log entry. For a read, it is the last entry that the replica had "
-            + "applied, even if you read an older revision. A contended transaction whose comparison is false may count as a read."),
+            + "applied, even if you read an older revision. A contended transaction whose comparison is false may get the position "
+            + "of a read in one of its shards."),
         Header("RaftKv-Revision", Whole,
             "The revision of the write, or of the value that was read. After a failed condition, it is the key's current revision, "
             + "and after a read at a future revision, the shard's latest one. It is 0 for a missing key, and for any other rejected "
