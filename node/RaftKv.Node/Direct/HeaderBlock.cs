@@ -40,11 +40,13 @@ internal sealed class HeaderBlock : IAnswerHeaders
     /// <summary>For HTTP/2.</summary>
     public void SetStatus(int status) => status.TryFormat(Bytes[2..5], out _, default, CultureInfo.InvariantCulture);
 
-    public void Set(string name, string value)
+    public void Set(string name, string value) => Set(name, value.AsSpan());
+
+    public void Set(string name, ReadOnlySpan<char> value)
     {
         if (_isHttp2 && value.Length > MaxShortBytes)
         {
-            HeaderWriter.AddOnce(_bytes, Encoding.ASCII.GetBytes(name.ToLowerInvariant()), Encoding.ASCII.GetBytes(value));
+            HeaderWriter.AddOnce(_bytes, Encoding.ASCII.GetBytes(name.ToLowerInvariant()), Encoding.ASCII.GetBytes(value.ToString()));
             return;
         }
 

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Globalization;
 using System.Text.Json;
 using System.Text.Unicode;
 using Microsoft.AspNetCore.Http;
@@ -14,6 +15,7 @@ namespace RaftKv.Node.Http;
 /// <summary>The answers to PUT, GET and DELETE of one key, whether Kestrel sends them or the socket loop. Hot path.</summary>
 internal sealed class KvAnswers(string nodeName, LiveMap map)
 {
+    private const int MaxDigits = 20;
     private static readonly JsonEncodedText s_key = JsonEncodedText.Encode("key");
     private static readonly JsonEncodedText s_keyBase64 = JsonEncodedText.Encode("keyBase64");
     private static readonly JsonEncodedText s_revision = JsonEncodedText.Encode("revision");
@@ -42,7 +44,7 @@ internal sealed class KvAnswers(string nodeName, LiveMap map)
         }
 
         headers.Set("RaftKv-Shard", response.Group.Value);
-        headers.Set("RaftKv-Epoch", response.Epoch.ToString());
+        SetEpoch(headers, response.Epoch);
         headers.Set("RaftKv-Term", response.Term.Value);
         headers.Set("RaftKv-Index", response.Index.Value);
         headers.Set("RaftKv-Revision", response.Revision);
@@ -52,7 +54,7 @@ internal sealed class KvAnswers(string nodeName, LiveMap map)
     public static void SetShard(IAnswerHeaders headers, ShardDescription shard)
     {
         headers.Set("RaftKv-Shard", shard.Id);
-        headers.Set("RaftKv-Epoch", shard.Epoch.ToString());
+        SetEpoch(headers, shard.Epoch);
     }
 
     public Answer OfRead(IAnswerHeaders headers, DispatchedCall call, KvResponse read, Preconditions conditions)
@@ -91,17 +93,42 @@ internal sealed class KvAnswers(string nodeName, LiveMap map)
         if (written.Error is { } error)
         {
             bool isUnmet = error == ErrorCode.PreconditionFailed;
-            if (isUnmet && written is { Existed: true, Revision: > 0 }) headers.Set("ETag", ApiResponse.ETagOf(written.Revision));
+            if (isUnmet && written is { Existed: true, Revision: > 0 }) SetETag(headers, written.Revision);
             string detail = isUnmet && !written.Existed ? "the key has no value" : written.Detail;
             return ApiResponse.Problem(headers, error, detail, written.Exceeded?.Limit, written.Exceeded?.Actual);
         }
 
         headers.Set("RaftKv-Prev-Revision", written.PrevRevision);
-        if (operation == KvOperation.Put) headers.Set("ETag", ApiResponse.ETagOf(written.Revision));
+        if (operation == KvOperation.Put) SetETag(headers, written.Revision);
         ReadOnlyMemory<byte> body = operation == KvOperation.Put
             ? JsonOfPut(key, written)
             : JsonSerializer.SerializeToUtf8Bytes(new DeleteJson(written.Existed, written.Revision), ApiJson.Readable.DeleteJson);
         return new Answer(StatusCodes.Status200OK, ApiResponse.JsonType, body);
+    }
+
+    /// <summary>Sets the text of <see cref="ShardEpoch.ToString"/> without allocating it.</summary>
+    private static void SetEpoch(IAnswerHeaders headers, ShardEpoch epoch)
+    {
+        Span<char> text = stackalloc char[(2 * MaxDigits) + 1];
+        int dot = Format(epoch.Version, text);
+        text[dot] = '.';
+        headers.Set("RaftKv-Epoch", text[..(dot + 1 + Format(epoch.ConfVersion, text[(dot + 1)..]))]);
+    }
+
+    /// <summary>Sets the text of <see cref="ApiResponse.ETagOf"/> without allocating it.</summary>
+    private static void SetETag(IAnswerHeaders headers, ulong revision)
+    {
+        Span<char> text = stackalloc char[MaxDigits + 2];
+        int digits = Format(revision, text[1..]);
+        text[0] = text[digits + 1] = '"';
+        headers.Set("ETag", text[..(digits + 2)]);
+    }
+
+    /// <summary>Returns the number of digits. An interpolated string would box the number until the JIT has optimized it.</summary>
+    private static int Format(ulong number, Span<char> text)
+    {
+        number.TryFormat(text, out int digits, default, CultureInfo.InvariantCulture);
+        return digits;
     }
 
     /// <summary>

@@ -8,6 +8,9 @@ internal interface IAnswerHeaders
     void Set(string name, string value);
 
     void Set(string name, ulong number);
+
+    /// <summary>A direct answer needs no string for a value that was formatted on the stack.</summary>
+    void Set(string name, ReadOnlySpan<char> value);
 }
 
 /// <summary>An answer without its headers.</summary>
@@ -22,4 +25,6 @@ internal sealed class KestrelHeaders(HttpContext http) : IAnswerHeaders
     public void Set(string name, string value) => _headers[name] = value;
 
     public void Set(string name, ulong number) => _headers[name] = ApiResponse.Text(number);
+
+    public void Set(string name, ReadOnlySpan<char> value) => _headers[name] = value.ToString();
 }

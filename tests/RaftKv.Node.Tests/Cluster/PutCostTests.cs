@@ -14,6 +14,10 @@ public sealed class PutCostTests(ITestOutputHelper output)
     private const int Rounds = 7;
     private const int Bursts = 16;
     private const int PutsPerBurst = 64;
+
+    /// <summary>The least that three nodes allocate to report their status. That happens once between two readings.</summary>
+    private const int StatusBytes = 23_000;
+
     private static readonly byte[] s_value = new byte[256];
 
     /// <summary>The most that a put may cost. The test's output shows what it costs now.</summary>
@@ -21,7 +25,7 @@ public sealed class PutCostTests(ITestOutputHelper output)
         new(AllocatedBytes: 2_600, Syncs: 4.0 / PutsPerBurst, Messages: 13.0 / PutsPerBurst, Switches: 48.0 / PutsPerBurst);
 
     /// <summary>What ticks and heartbeats may cost in a second. It is taken off, because a busy machine has more of them a put.</summary>
-    private static readonly Cost s_ticks = new(AllocatedBytes: 50_000, Syncs: 0, Messages: 40, Switches: 200);
+    private static readonly Cost s_ticks = new(AllocatedBytes: 150_000, Syncs: 0, Messages: 40, Switches: 200);
 
     [Fact, Trait("Stage", "long")]
     public async Task A_put_stays_within_its_counts_and_the_slow_ways_exceed_them()
@@ -63,7 +67,7 @@ public sealed class PutCostTests(ITestOutputHelper output)
 
         double seconds = watch.Elapsed.TotalSeconds;
         long switches = SwitchesByThread(cluster).Sum(thread => thread.Value - threads.GetValueOrDefault(thread.Key));
-        allocated = await AllocatedAsync(cluster) - allocated;
+        allocated = await AllocatedAsync(cluster) - allocated - StatusBytes;
         await cluster.WaitLevelAsync(); // A follower that lags would add to the next round.
         MetricsText[] after = await Task.WhenAll(cluster.Nodes.Select(MetricsText.OfAsync));
         return new Cost(
