@@ -23,7 +23,11 @@ public sealed class SilentConnectionTests
         int opened = proxies.Opened;
         proxies.Loses = (connection, hello, _) => connection <= opened && hello.Channel == channel;
         foreach (NodeUnderTest node in cluster.Others(leader).Prepend(leader)) await PutsAsync(node);
-        await leader.SaysAsync(line);
+
+        // Both ends of a silent link notice it at about the same time, and only the first one replaces it.
+        await Wait.UntilAsync(
+            $"a node says '{line}'",
+            () => Task.FromResult(cluster.Nodes.Any(node => node.Output.Contains(line, StringComparison.Ordinal))));
         await cluster.WaitLevelAsync();
     }
 
