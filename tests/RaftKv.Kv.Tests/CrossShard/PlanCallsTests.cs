@@ -15,6 +15,25 @@ public sealed class PlanCallsTests
     private readonly RequestPool _pool = new(16 * Limits.Mebi) { SmallCallsBytes = 4 * Large }; // No large result passes the queue.
 
     [Fact]
+    public void A_completed_call_does_not_keep_its_answer()
+    {
+        (SentCall call, WeakReference value) = AnswerRead();
+        GC.Collect();
+        Assert.False(value.IsAlive);
+        GC.KeepAlive(call);
+
+        (SentCall, WeakReference) AnswerRead()
+        {
+            Pending<KvResponse> answer = _rig.NewCalls().Send(new KvRequest(KvOperation.Get, "key"u8.ToArray()), hash: 0);
+            SentCall sent = Assert.Single(_rig.TakeSent());
+            byte[] bytes = new byte[100];
+            sent.Succeed(bytes);
+            Assert.Equal(bytes.Length, answer.GetResult().Value.Length);
+            return (sent, new WeakReference(bytes));
+        }
+    }
+
+    [Fact]
     public void A_plan_that_cannot_grow_releases_its_results_and_reads_again_when_it_has_memory()
     {
         (TestCall client, Pending<KvResponse> plan) = Start();

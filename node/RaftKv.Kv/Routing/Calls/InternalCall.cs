@@ -7,6 +7,8 @@ internal sealed class InternalCall(
     GroupWorker worker, KvRequest request, ulong hash, long deadlineMicros, Action<long, KvResponse> onAnswer, PlanMemory? plan = null)
     : KvCall(request.Encode(), request.Operation, hash, deadlineMicros)
 {
+    private Action<long, KvResponse>? _onAnswer = onAnswer;
+
     /// <summary>The client's call that waits for this one, or null for background work.</summary>
     public KvCall? Client { get; init; }
 
@@ -14,5 +16,14 @@ internal sealed class InternalCall(
 
     public void Post() => worker.PostCompletion(this);
 
-    protected override void OnCompleted(KvResponse response) => worker.PostCompletion((Action<long>)(now => onAnswer(now, response)));
+    /// <summary>
+    /// The router holds a call until its next tick. The callback leads to the results of the whole plan, which must not outlive their
+    /// reservation, so the call lets go of it.
+    /// </summary>
+    protected override void OnCompleted(KvResponse response)
+    {
+        Action<long, KvResponse> deliver = _onAnswer!;
+        _onAnswer = null;
+        worker.PostCompletion((Action<long>)(now => deliver(now, response)));
+    }
 }
