@@ -52,7 +52,15 @@ internal sealed class OverloadFault()
 
     /// <summary>The fault may need this much longer until something is refused, because shards may be without a leader.</summary>
     private static readonly TimeSpan s_extraTime = TimeSpan.FromSeconds(10);
-    private static readonly byte[] s_put = [.. Encoding.ASCII.GetBytes($"PUT /v1/kv/{Prefix}over HTTP/1.1\r\nHost: raftkv\r\nIf-None-Match: *\r\nContent-Length: {ValueBytes}\r\n\r\n"), .. new byte[ValueBytes]];
+
+    /// <summary>The excess waits until its deadline is near. With the default deadline, a fast machine would serve all of it.</summary>
+    private static readonly byte[] s_put =
+    [
+        .. Encoding.ASCII.GetBytes(
+            $"PUT /v1/kv/{Prefix}over HTTP/1.1\r\nHost: raftkv\r\nIf-None-Match: *\r\nRaftKv-Timeout: 250\r\n"
+            + $"Content-Length: {ValueBytes}\r\n\r\n"),
+        .. new byte[ValueBytes],
+    ];
 
     /// <inheritdoc/>
     public override async Task<FaultBite> BiteAsync(FaultScene scene, TimeSpan duration, CancellationToken stop)
