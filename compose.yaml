@@ -13,7 +13,7 @@
 name: raftkv-playground
 
 x-raftkv: &raftkv
-  image: raftkv:1.6.0-dev
+  image: raftkv:1.7.0-dev
   pull_policy: never # An image of this name in a registry is not ours.
   stop_grace_period: 15s
 

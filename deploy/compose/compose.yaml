@@ -16,7 +16,7 @@ x-confined: &confined
 
 x-raftkv: &raftkv
   <<: *confined
-  image: ${RAFTKV_IMAGE:-raftkv:1.6.0}
+  image: ${RAFTKV_IMAGE:-raftkv:1.7.0}
   pull_policy: never # An image of this name in a registry is not ours.
 
 x-node: &node

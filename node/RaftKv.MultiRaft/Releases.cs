@@ -39,11 +39,13 @@ public static class Releases
 
     public static Release V1_6 => new("1.6", Protocol: 8, Version: 7, Level: 5);
 
+    public static Release V1_7 => new("1.7", Protocol: 9, Version: 8, Level: 5);
+
     public static Release First => V1_0;
 
-    public static Release Newest => V1_6;
+    public static Release Newest => V1_7;
 
-    private static readonly Release[] s_all = [V1_0, BeforeController, V1_1, V1_2, V1_3, V1_4, V1_5, V1_6];
+    private static readonly Release[] s_all = [V1_0, BeforeController, V1_1, V1_2, V1_3, V1_4, V1_5, V1_6, V1_7];
 
     /// <summary>Returns the newest release that this build and a peer of this protocol both know.</summary>
     public static Release OfProtocol(ushort protocol) => s_all[Math.Clamp(protocol - 1, 0, s_all.Length - 1)];

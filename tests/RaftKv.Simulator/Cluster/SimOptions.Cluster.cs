@@ -50,7 +50,7 @@ internal sealed partial record SimOptions
     /// <summary>The cluster version of the recent release. A world about merges never begins on 1.2, which cannot merge.</summary>
     public byte RecentVersion => (byte)Pick(
         new SplitMix(Seed).Fork(130), MergesOften ? Feature.Merges.Version : Releases.V1_2.Version,
-        Releases.V1_3.Version, Releases.V1_4.Version, Releases.V1_5.Version, Releases.V1_5.Version);
+        Releases.V1_3.Version, Releases.V1_4.Version, Releases.V1_5.Version, Releases.V1_6.Version, Releases.V1_6.Version);
 
     /// <summary>The administrator leaves the first split to the scheduler, and makes the shard too large for it.</summary>
     public bool HasAutomaticFirstSplit => HasSequence && Shards == 1 && !MergesOften && new SplitMix(Seed).Fork(131).Chance(500_000);

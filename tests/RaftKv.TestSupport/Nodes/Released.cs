@@ -10,6 +10,7 @@ public static class Released
     public const string Release13 = "29a749fc";
     public const string Release14 = "2fd6e368";
     public const string Release15 = "fe0e255c";
+    public const string Release16 = "f068a3fc";
 
     public static Task<string> BuildNodeAsync(string release) => BuildAsync(release);
 

@@ -111,7 +111,7 @@ public sealed class ChangeVerbTests
     [InlineData("1.5.0", "1.6.0", false)]
     [InlineData("1.6.0", "1.6.1", true)]
     [InlineData("1.4.0", null, false)]
-    [InlineData("1.6.0", null, true)]
+    [InlineData("1.7.0", null, true)]
     public async Task Only_a_node_with_the_newest_formats_is_asked_to_finalize(string own, string? other, bool isAsked)
     {
         string members = $$"""
@@ -129,7 +129,7 @@ public sealed class ChangeVerbTests
     public async Task A_silent_endpoint_does_not_hold_up_finalize()
     {
         const string Members = """
-            {"nodes":[{"name":"n1","id":"1","peerAddress":"a:1","clientUrl":null,"bootId":null,"isSelf":true,"release":"1.6.0"}]}
+            {"nodes":[{"name":"n1","id":"1","peerAddress":"a:1","clientUrl":null,"bootId":null,"isSelf":true,"release":"1.7.0"}]}
             """;
         await using FakeNode node = new(request => request.Method == "POST" ? Reply(Done) : new FakeReply(200, Members));
         await using FakeNode silent = new(FakeReply.Silence);
