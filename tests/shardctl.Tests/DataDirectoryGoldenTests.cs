@@ -27,6 +27,9 @@ public sealed class DataDirectoryGoldenTests
     /// <summary>Nodes of release 1.5 (fe0e255c) wrote it likewise from etcd 3.4.23, with zones and <see cref="StoredCounts"/>.</summary>
     private const string WithZones = "data-v1.5";
 
+    /// <summary>Nodes of release 1.6 (f068a3fc) wrote it in the same steps as <see cref="WithZones"/>.</summary>
+    private const string Release16 = "data-v1.6";
+
     private const string MergeIsDone = "is done: merge shard 4 into shard 1";
     private const int BulkyVersions = 24;
 
@@ -41,7 +44,7 @@ public sealed class DataDirectoryGoldenTests
 
     [Theory]
     [MemberData(nameof(Fixtures)), InlineData(Early), InlineData(WithUsers), InlineData(WithMerges), InlineData(Imported)]
-    [InlineData(WithZones)]
+    [InlineData(WithZones), InlineData(Release16)]
     public async Task Directories_of_a_release_verify_and_hold_what_they_held(string fixture)
     {
         await using TestCluster cluster = TestCluster.Make(3);
@@ -109,11 +112,12 @@ public sealed class DataDirectoryGoldenTests
         await CheckImportAsync(cluster);
     }
 
-    [Fact]
-    public async Task A_cluster_of_release_1_5_also_keeps_its_zones_and_counts()
+    [Theory]
+    [InlineData(WithZones), InlineData(Release16)]
+    public async Task A_cluster_of_release_1_5_or_later_also_keeps_its_zones_and_counts(string fixture)
     {
         await using TestCluster cluster = TestCluster.Make(3);
-        DataDirectoryFixture.Extract(WithZones, cluster.DirectoryPath);
+        DataDirectoryFixture.Extract(fixture, cluster.DirectoryPath);
 
         // A running node reports its zone again, so only the zone of a stopped one must come from the disks.
         foreach (NodeUnderTest node in cluster.Nodes[..2]) node.Start();
@@ -125,16 +129,17 @@ public sealed class DataDirectoryGoldenTests
 
         cluster.Nodes[2].Start();
         await cluster.WaitReadyAsync();
-        await EndMergeAsync(WithZones, cluster);
+        await EndMergeAsync(fixture, cluster);
         await CheckImportAsync(cluster);
         await StoredCounts.CheckServedAsync(cluster.Nodes[0]);
     }
 
-    [Fact]
-    public async Task The_counts_that_release_1_5_saved_are_loaded()
+    [Theory]
+    [InlineData(WithZones), InlineData(Release16)]
+    public async Task The_counts_that_a_release_saved_are_loaded(string fixture)
     {
         await using TestCluster cluster = TestCluster.Make(3);
-        DataDirectoryFixture.Extract(WithZones, cluster.DirectoryPath);
+        DataDirectoryFixture.Extract(fixture, cluster.DirectoryPath);
         StoredCounts.CheckLoaded(cluster.Nodes[0]);
     }
 

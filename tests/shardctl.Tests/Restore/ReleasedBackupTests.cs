@@ -8,6 +8,7 @@ public sealed class ReleasedBackupTests
     [InlineData("data-v1.3", "15304", false)]
     [InlineData("data-v1.4", "5301", false)]
     [InlineData("data-v1.5", "373", false)]
+    [InlineData("data-v1.6", "373", false)]
     public async Task An_encrypted_backup_verifies_and_restores_its_keys_users_and_leases(string fixture, string revision, bool hasTwins)
     {
         await using Workshop shop = new();
@@ -24,6 +25,6 @@ public sealed class ReleasedBackupTests
         Assert.Equal(
             DataDirectoryFixture.Text($"{fixture}.keys.txt"), await DataDirectoryFixture.KeysAsync(node, StoredUsersAndLeases.Root));
         await new StoredUsersAndLeases(node).CheckAsync(hasTwins);
-        if (fixture is "data-v1.4" or "data-v1.5") await StoredImport.CheckKeyAndQuotaAsync(node);
+        if (fixture is not ("data-v1.2" or "data-v1.3")) await StoredImport.CheckKeyAndQuotaAsync(node);
     }
 }
