@@ -65,16 +65,16 @@ clean: ## Delete the build output, but keep data directories
 
 ### Checking and making a release
 
-test-long: ## Run the long stages: searches, simulator, native, clusters, faults, upgrade-test, real-programs,
-## console, io-searches, mutants, dist-test
-## ONLY=clusters selects one stage. A stage that has passed is skipped until its inputs change; FRESH=1 starts over
-	@tests/run.sh --long $(ONLY)
+test-long: ## Run the long stages on the last commit: searches, simulator, native, clusters, faults, upgrade-test,
+## real-programs, console, io-searches, mutants, dist-test. A stage that has passed at this commit is skipped
+## ONLY=clusters selects one stage, and ONLY=failed those that have failed; FRESH=1 starts over
+	@tests/long.sh $(ONLY)
 
-faults: ## Test real nodes with full disks, stalled clients, and a failure of each sync and write
+faults: ## Test the last commit's nodes with full disks, stalled clients, and a failure of each sync and write
 ## Takes about ten minutes and requires strace
-	@FRESH=1 tests/run.sh --long faults
+	@FRESH=1 tests/long.sh faults
 
-upgrade-test: ## Test rolling upgrades from releases 1.1 to 1.5 under load, and rollbacks; builds those releases from git once
+upgrade-test: ## Test rolling upgrades from releases 1.1 to 1.6 under load, and rollbacks; builds those releases from git once
 	@dotnet build shardctl --configuration Release --verbosity quiet
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
 	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class '*.UpgradeTests' -showLiveOutput

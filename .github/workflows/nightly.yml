@@ -45,12 +45,12 @@ jobs:
           sudo env CI=true PATH="$PATH" DOTNET_ROOT="$DOTNET_ROOT" FRESH=1 EXPLORE="$GITHUB_RUN_NUMBER" ONLY=${{ matrix.stage }}
           .ci/run test-long
       - if: failure()
-        run: sudo chown --recursive "$USER" artifacts/test-results # The kept data of a failed test is private to root.
+        run: sudo chown --recursive "$USER" artifacts/long/artifacts/test-results # A failed test's data is private to root.
       - if: failure()
         uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         with:
           name: test-results-${{ matrix.stage }}
-          path: artifacts/test-results
+          path: artifacts/long/artifacts/test-results
 
   archive:
     runs-on: ubuntu-24.04

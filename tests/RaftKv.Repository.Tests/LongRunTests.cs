@@ -3,101 +3,107 @@ using System.Text.RegularExpressions;
 
 namespace RaftKv.Repository.Tests;
 
-/// <summary>Tests which stages <c>tests/run.sh --long</c> repeats. The stages themselves run in a repository of stubs.</summary>
+/// <summary>Tests the scripts that run the tests, in a repository of stubs.</summary>
 public sealed class LongRunTests : IDisposable
 {
     private const string Stubs = """
         stub() { mkdir -p "$(dirname "$1")" && printf '#!/bin/sh\n%s\n' "$2" >"$1" && chmod +x "$1"; }
-        stub artifacts/dotnet 'echo "$SDK_VERSION"'
+        stub artifacts/dotnet 'mkdir -p artifacts && cp -r programs/bin artifacts'
         stub tests/deps.sh true
-        stub artifacts/bin/RaftKv.Simulator/release/RaftKv.Simulator \
+        stub programs/bin/RaftKv.Simulator/release/RaftKv.Simulator \
             '[ "$1" != extra-themes ] || exec printf "%s\n" Backups Merges
-            echo simulator >>artifacts/ran; eval "$SIMULATE"; echo "2 passed, 0 failed"'
-        stub tests/mutants/run.sh 'echo mutants >>artifacts/ran; echo "3 passed, ${UNCAUGHT:-0} failed"'
-        stub artifacts/bin/A.Tests/release/A.Tests 'while [ "$1" != -xml ]; do shift; done
-            if mkdir artifacts/once; then result=failed; else result=passed; fi; echo "<assembly $result=\"1\">" >"$2"'
+            echo simulator >>"$WORKING_COPY"/artifacts/ran; eval "$SIMULATE"; echo "2 passed, 0 failed"'
+        stub tests/mutants/run.sh 'echo mutants >>"$WORKING_COPY"/artifacts/ran; echo "3 passed, ${UNCAUGHT:-0} failed"'
+        stub programs/bin/A.Tests/release/A.Tests 'while [ "$1" != -xml ]; do shift; done
+            if mkdir artifacts/once; then result=failed; else result=passed; fi; echo "<assembly $result=\"1\">" >"$2"
+            echo "<test id=\"1\" name=\"A.Fast\" time=\"3.5\" /><test id=\"2\" name=\"A.Slow\" time=\"12.25\" />" >>"$2"'
         stub tests/A.Tests/Flaky.cs 'class Flaky'
-        mkdir -p docs node/RaftKv.{Kv,Node}
-        cp "$ROOT"/tests/{run,watchdog}.sh tests
+        cp "$ROOT"/tests/{common,long,run,watchdog}.sh tests
         echo artifacts >.gitignore
         git init --quiet && git config user.name test && git config user.email test@example.org
         git add . && git commit --quiet --message stubs
         """;
 
-    private const string NodeStages = "native clusters faults upgrade-test real-programs";
-    private const string AllStages = $"searches simulator {NodeStages} console io-searches mutants dist-test";
+    private const string Commit = "git add . && git commit --quiet --allow-empty --message next;";
+    private const string AllStages =
+        "searches simulator native clusters faults upgrade-test real-programs console io-searches mutants dist-test";
 
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("long-run-");
 
     public void Dispose() => _directory.Delete(recursive: true);
 
     [Fact]
-    public async Task Only_stages_that_have_passed_on_the_same_inputs_are_skipped_and_they_still_count()
+    public async Task Only_stages_that_have_passed_at_this_commit_are_skipped_and_they_still_count()
     {
-        (string Before, string Repeated)[] steps =
-        [
-            ("", "mutants"),
-            ("", ""),
-            ("FRESH=1", "mutants simulator"),
-            ("echo >docs/benchmarks.md; echo >node/RaftKv.Node/A.cs;", "mutants"),
-            ("echo >>docs/benchmarks.md; git add .; git commit --quiet --message edits;", ""),
-            ("echo >>node/RaftKv.Node/A.cs;", "mutants"),
-            ("chmod +x node/RaftKv.Node/A.cs;", "mutants"),
-            ("rm node/RaftKv.Node/A.cs;", "mutants"),
-            ("touch 'unknown file';", "mutants simulator"),
-            ("LONG_SIM_SEEDS=5", "simulator"),
-            ("SDK_VERSION=11", "mutants simulator"),
-        ];
         await BashAsync(Stubs);
-        string totals = (await RunAsync("UNCAUGHT=1")).Split("; ")[1];
-        Assert.EndsWith(" passed, 1 failed", totals, StringComparison.Ordinal);
-        foreach ((string before, string repeated) in steps)
-            Assert.Equal((before, $"exit 0; {totals.Split(',')[0]}, 0 failed; ran {repeated}".TrimEnd()), (before, await RunAsync(before)));
+        Assert.Equal("exit 1; 9 passed, 1 failed; ran mutants simulator", await RunAsync("UNCAUGHT=1"));
+        Assert.Equal("exit 0; 9 passed, 0 failed; ran mutants", await RunAsync());
+        Assert.Equal("exit 0; 9 passed, 0 failed; ran", await RunAsync());
+        Assert.Equal("exit 0; 9 passed, 0 failed; ran mutants simulator", await RunAsync("FRESH=1"));
+        Assert.Equal("exit 0; 9 passed, 0 failed; ran mutants simulator", await RunAsync(Commit));
+        Assert.Equal("exit 0; 9 passed, 0 failed; ran mutants simulator", await RunAsync("rm -r artifacts/long;"));
     }
 
     [Fact]
-    public async Task An_edit_repeats_the_stages_that_read_the_file()
+    public async Task The_table_names_the_last_pass_and_a_failed_stage_can_be_repeated_alone()
     {
-        (string File, string Stages)[] edits =
-        [
-            ("docs/contributing/benchmarks.md", ""),
-            ("CHANGELOG.md", ""),
-            ("tests/RaftKv.Repository.Tests/AuditTests.cs", "searches"),
-            ("docs/reference/http-api.md", "native clusters"),
-            ("docs/operating/upgrade.md", "native clusters upgrade-test"),
-            ("docs/reference/csharp-client.md", "dist-test"),
-            ("node/Clients/RaftKv.Client/README.md", "native clusters dist-test"),
-            ("deploy/monitoring/alerts.test.yml", "clusters dist-test"),
-            ("tests/mutants/catchers.txt", "mutants"),
-            ("tests/shardctl.Tests/Shardctl.cs", "native clusters"),
-            ("tests/RaftKv.Kv.Tests/RaftKv.Kv.Tests.csproj", "searches mutants"),
-            ("tests/RaftKv.Simulator/World.cs", "searches simulator mutants"),
-            ("tests/RaftKv.Node.Tests/Api/KvTests.cs", $"{NodeStages} io-searches mutants"),
-            ("node/RaftKv.Node/Host/NodeProcess.cs", $"{NodeStages} console io-searches mutants dist-test"),
-            ("node/RaftKv.Raft/RaftGroup.cs", AllStages),
-            ("Directory.Packages.props", AllStages),
-        ];
-        ILookup<string, string> readers = await ReadersAsync();
-        Assert.All(edits, edit => Assert.Contains(edit.File, Repository.Files));
-        Assert.All(edits, edit => Assert.Equal(edit.Stages, string.Join(' ', readers[edit.File])));
+        await BashAsync(Stubs);
+        await RunAsync();
+        string first = await BashAsync("git rev-parse HEAD | head -c 8");
+        await RunAsync($"{Commit} UNCAUGHT=1");
+        Assert.Matches($@"(?m)^mutants +failed at (?!{first})\w+ +3 +1 +0 +\d+ +{first}$", await BashAsync("cat artifacts/output"));
+        Assert.Equal("exit 0; 3 passed, 0 failed; ran mutants", await RunAsync(Commit, stages: "failed"));
+        Assert.Equal("exit 0; 0 passed, 0 failed; ran", await RunAsync(stages: "failed"));
+    }
 
-        // A stage that reads a project also reads the projects that it references.
-        string[] projects = [.. Repository.Files.Where(file => file.EndsWith(".csproj", StringComparison.Ordinal))];
-        Assert.Empty(
-            from project in projects
-            let text = Repository.ReadText(project) + (project.EndsWith(".Tests.csproj", StringComparison.Ordinal) ? SharedByTests() : "")
-            from referenced in projects
-            where text.Contains($"/{Path.GetFileName(referenced)}\"", StringComparison.Ordinal)
-            from stage in readers[project].Except(readers[referenced])
-            select $"{stage} reads {project}, but not {referenced}");
+    [Fact]
+    public async Task Edits_before_and_during_a_run_are_not_tested_and_do_not_discard_its_passes()
+    {
+        const string Edits = """
+            echo 'exit 1' >tests/mutants/run.sh
+            export SIMULATE='echo "exit 1" | tee "$WORKING_COPY"/tests/long.sh >"$WORKING_COPY"/tests/common.sh';
+            """;
+        await BashAsync(Stubs);
+        Assert.Equal("exit 0; 9 passed, 0 failed; ran mutants simulator", await RunAsync(Edits));
+        Assert.Contains("without your uncommitted changes", await BashAsync("cat artifacts/output"), StringComparison.Ordinal);
+        Assert.Equal("exit 0; 9 passed, 0 failed; ran", await RunAsync("git checkout --quiet .;"));
+    }
 
-        static string SharedByTests() => Repository.ReadText("tests/Directory.Build.props");
+    /// <summary>The simulator's stub opens a named pipe once the mutants have passed, and then waits.</summary>
+    [Fact]
+    public async Task A_second_run_is_refused_and_an_interrupted_one_resumes()
+    {
+        await BashAsync(Stubs);
+        string second = await BashAsync("""
+            mkfifo artifacts/pipe
+            export SIMULATE='until [ -e artifacts/test-results/mutants.passed ]; do sleep 0.1; done
+                sleep 300 >"$WORKING_COPY"/artifacts/pipe'
+            setsid tests/long.sh simulator mutants >artifacts/output 2>&1 &
+            exec <artifacts/pipe
+            tests/long.sh mutants
+            kill -- -$!
+            timeout 240 cat && flock artifacts/long.lock true
+            """);
+        Assert.Equal("another long run is using artifacts/long; wait for it, or stop it\n0 passed, 1 failed\n", second);
+        Assert.Equal("exit 0; 9 passed, 0 failed; ran simulator", await RunAsync());
+    }
+
+    [Fact]
+    public async Task The_slowest_tests_are_listed()
+    {
+        await BashAsync(Stubs);
+        string output = await BashAsync($"""
+            touch tests/A.Tests/A.Tests.csproj && echo 'Effort.Of(' >tests/A.Tests/Search.cs
+            {Commit} tests/long.sh io-searches; tests/long.sh io-searches
+            """);
+        Assert.Contains("the slowest tests:\n    12 s A.Slow\n     3 s A.Fast\n", output, StringComparison.Ordinal);
     }
 
     [Fact]
     public async Task The_nightly_workflow_has_a_job_for_each_stage()
     {
-        Assert.EndsWith($": {AllStages}\n", await BashAsync("! \"$ROOT/tests/run.sh\" --inputs none"), StringComparison.Ordinal);
+        await BashAsync(Stubs);
+        Assert.Contains($": {AllStages}\n", await BashAsync("! tests/long.sh none"), StringComparison.Ordinal);
         string matrix = $"stage: [{string.Join(", ", AllStages.Split(' '))}]";
         Assert.Contains(matrix, Repository.ReadText(".github/workflows/nightly.yml"), StringComparison.Ordinal);
     }
@@ -108,7 +114,7 @@ public sealed class LongRunTests : IDisposable
         await BashAsync(Stubs);
         string output = await BashAsync("""
             export SIMULATE='echo "  replay it with: $*"; exit 1'
-            for night in 1 2; do ! EXPLORE=$night tests/run.sh --long simulator; done
+            for night in 1 2; do ! EXPLORE=$night tests/long.sh simulator; done
             """);
         MatchCollection favoured = Regex.Matches(output, @"(?m)^replay it with: run --start (\d+) --seeds 250 --theme (\w+)$");
         Assert.Equal(["100001", "200001"], favoured.Select(run => run.Groups[1].Value));
@@ -137,7 +143,7 @@ public sealed class LongRunTests : IDisposable
         await BashAsync(Stubs);
         await BashAsync($"""
             mkfifo artifacts/pipe
-            SIMULATE='sleep 300 >artifacts/pipe' setsid tests/run.sh --long simulator >artifacts/output 2>&1 &
+            SIMULATE='sleep 300 >"$WORKING_COPY"/artifacts/pipe' setsid tests/long.sh simulator >artifacts/output 2>&1 &
             exec <artifacts/pipe 2>/dev/null
             kill -{signal} -- -$!
             timeout 240 cat
@@ -151,19 +157,9 @@ public sealed class LongRunTests : IDisposable
         Assert.EndsWith("\n2 passed, 1 failed\n", await BashAsync("! TIMES=3 tests/run.sh --stress Flaky"), StringComparison.Ordinal);
     }
 
-    /// <summary>Maps each file of the real tree to the stages that read it. An empty repository stands in for the tree's own.</summary>
-    private async Task<ILookup<string, string>> ReadersAsync()
-    {
-        string rows = await BashAsync($"""
-            git init --quiet && export GIT_DIR=$PWD/.git GIT_WORK_TREE=$ROOT
-            for stage in {AllStages}; do "$ROOT/tests/run.sh" --inputs $stage | sed "s/^/$stage /"; done
-            """);
-        return rows.TrimEnd().Split('\n').Select(row => row.Split(' ', 2)).ToLookup(row => row[1], row => row[0]);
-    }
-
-    private Task<string> RunAsync(string before = "") => BashAsync($"""
+    private Task<string> RunAsync(string before = "", string stages = "simulator mutants") => BashAsync($"""
         : >artifacts/ran
-        {before} tests/run.sh --long simulator mutants >artifacts/output
+        {before} tests/long.sh {stages} >artifacts/output
         echo -n "exit $?; $(tail -n 1 artifacts/output); ran" $(sort -u artifacts/ran)
         """);
 
@@ -173,6 +169,7 @@ public sealed class LongRunTests : IDisposable
         ProcessStartInfo start = new("bash", ["-c", script]) { WorkingDirectory = _directory.FullName, RedirectStandardOutput = true };
         start.Environment.Clear();
         start.Environment["PATH"] = $"{_directory.FullName}/artifacts:{Environment.GetEnvironmentVariable("PATH")}";
+        start.Environment["WORKING_COPY"] = _directory.FullName;
         start.Environment["ROOT"] = Repository.Root;
         using Process bash = Process.Start(start)!;
         string output = await bash.StandardOutput.ReadToEndAsync();

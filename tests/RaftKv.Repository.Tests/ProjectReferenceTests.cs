@@ -19,7 +19,7 @@ public sealed class ProjectReferenceTests
         .Select(line => line.Split('|', StringSplitOptions.TrimEntries))
         .ToDictionary(cells => NameOf(cells[1].Trim('`') + ".csproj"), cells => cells[3] == "–" ? [] : cells[3].Split(", ").Select(name => Prefix + name).ToArray());
 
-    /// <summary>Only benchmarks need these programs and their packages. tests/run.sh builds them.</summary>
+    /// <summary>Only benchmarks need these programs and their packages. tests/long.sh builds them.</summary>
     private static readonly string[] OutsideTheSolution = ["DotNextKv", "ClientLoad"];
 
     /// <summary>The only ones that may use ASP.NET Core's types; the front in RaftKv.Kv must run in the simulator.</summary>

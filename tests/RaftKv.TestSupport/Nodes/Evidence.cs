@@ -19,7 +19,7 @@ public sealed class Evidence
         _folder = Directory.CreateDirectory(Path.GetFullPath($"../../../test-results/failures/{name}", AppContext.BaseDirectory)).FullName;
     }
 
-    /// <summary>The line that names the folder. tests/run.sh repeats it in its closing lines.</summary>
+    /// <summary>The line that names the folder. The test scripts repeat it in their closing lines.</summary>
     public string Notice => $"logs and data are kept in {_folder}";
 
     public void Write(string name, string text) => File.AppendAllText(Path.Combine(_folder, name), text + "\n");
