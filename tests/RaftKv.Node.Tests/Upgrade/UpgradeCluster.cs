@@ -93,7 +93,8 @@ internal sealed class UpgradeCluster(string release, string oldProgram, TestClus
         "the cluster has the version of its release",
         async () => release switch
         {
-            Released.Release14 or Released.Release15 => (await node.AskAsync("GET /v1/usage?prefix=none/")).Status == 200,
+            Released.Release14 or Released.Release15 or Released.Release16 =>
+                (await node.AskAsync("GET /v1/usage?prefix=none/")).Status == 200,
             Released.Release13 =>
                 (await node.AskAsync("POST /v1/txn", """{"compare":[{"prefix":"none/","count":0}]}""")).Status == 200,
             _ => true,

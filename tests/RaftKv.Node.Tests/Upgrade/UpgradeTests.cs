@@ -16,6 +16,8 @@ public sealed class UpgradeTests
 
     /// <param name="oldLevel">The newest feature level that the release knows.</param>
     [Theory(Explicit = true)]
+    [InlineData(Release16, 5, 1)]
+    [InlineData(Release16, 5, 4)]
     [InlineData(Release15, 5, 1)]
     [InlineData(Release15, 5, 4)]
     [InlineData(Release14, 4, 1)]
@@ -151,6 +153,8 @@ public sealed class UpgradeTests
     }
 
     [Theory(Explicit = true)]
+    [InlineData(Release16, "1.6", 5, true)]
+    [InlineData(Release16, "1.6", 5, false)]
     [InlineData(Release15, "1.5", 5, true)]
     [InlineData(Release15, "1.5", 5, false)]
     [InlineData(Release14, "1.4", 4, true)]
@@ -216,6 +220,7 @@ public sealed class UpgradeTests
     /// their leaders. See docs/internals/pair-quorums.md.
     /// </summary>
     [Theory(Explicit = true)]
+    [InlineData(Release16, 3)]
     [InlineData(Release15, 3)]
     [InlineData(Release14, 3)]
     [InlineData(Release14, 5)]
@@ -376,6 +381,7 @@ public sealed class UpgradeTests
     }
 
     [Theory(Explicit = true)]
+    [InlineData(Release16)]
     [InlineData(Release15)]
     [InlineData(Release14)]
     [InlineData(Release13)]
@@ -422,6 +428,7 @@ public sealed class UpgradeTests
     }
 
     [Theory(Explicit = true)]
+    [InlineData(Release16)]
     [InlineData(Release15)]
     [InlineData(Release14)]
     [InlineData(Release13)]
