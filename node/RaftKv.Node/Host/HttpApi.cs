@@ -73,7 +73,6 @@ internal sealed partial class HttpApi(
         http.Response.Headers["RaftKv-Node"] = nodeName;
         http.Response.Headers.CacheControl = ApiResponse.NoStore;
         RequestTarget target = RequestTarget.Parse(http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget);
-        if (target.HasLiteralPlus) http.Response.Headers["RaftKv-Warning"] = RequestTarget.PlusWarning;
         Route? route = Route.Find(target.Path);
         Call call = route?.CallOf(http.Request.Method, target) ?? Call.None;
         if (http.Features.Get<ConnectionSlot>() is { IsExcess: true } excess && !TryAdmitExcess(http, excess, call)) return;

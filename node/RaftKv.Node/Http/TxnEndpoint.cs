@@ -49,8 +49,6 @@ internal sealed class TxnEndpoint(Transactions transactions, BodyReader bodies, 
     {
         byte[] prefix = ListParameters.ReadKey(target.EncodedParameters([KvParameters.Prefix]), KvParameters.Prefix, limits);
         if (prefix.Length == 0) throw new ApiException(ErrorCode.KeyEmpty, "the prefix is empty, which would delete every key");
-        if (target.HasLiteralPlus)
-            throw new ApiException(ErrorCode.BadArgument, "a + in the prefix could mean a space; send %2B or %20, or add plus=space");
 
         // A body of unknown length may still be empty, as when an HTTP/2 client ends its stream with a frame of its own.
         Caller caller = http.Caller(limits);

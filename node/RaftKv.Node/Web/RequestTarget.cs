@@ -11,9 +11,9 @@ namespace RaftKv.Node.Web;
 /// </summary>
 internal readonly struct RequestTarget
 {
-    public const string PlusWarning = "a + in the query was taken as a plus sign; add plus=space if it means a space, or send %2B or %20";
-
     private const string PlusParameter = "plus", FormEncoding = "plus=space";
+    private const string BarePlus = "a + in the query is ambiguous; send %2B for a plus sign, and %20 for a space, "
+        + $"or add {FormEncoding} if your library writes spaces as +";
 
     private RequestTarget(string path, string query)
     {
@@ -26,9 +26,6 @@ internal readonly struct RequestTarget
 
     /// <summary>Behind the <c>?</c>, still percent-encoded.</summary>
     public string Query { get; }
-
-    /// <summary>Whether the query has a <c>+</c> that is taken literally, although many libraries write a space that way.</summary>
-    public bool HasLiteralPlus => Query.Contains('+');
 
     /// <summary>Takes origin form (<c>/v1/kv/a?x</c>) and absolute form (<c>http://host/v1/kv/a?x</c>).</summary>
     public static RequestTarget Parse(string rawTarget)
@@ -45,7 +42,8 @@ internal readonly struct RequestTarget
     }
 
     /// <summary>
-    /// The query's parameters, decoded. Throws <see cref="ApiException"/> for one that is not in <paramref name="known"/> or given twice.
+    /// The query's parameters, decoded. Throws <see cref="ApiException"/> for one that is not in <paramref name="known"/> or given twice,
+    /// and for a bare <c>+</c>, which some libraries write for a space and others for itself.
     /// </summary>
     public IReadOnlyDictionary<string, string> Parameters(ReadOnlySpan<string> known)
     {
@@ -58,6 +56,7 @@ internal readonly struct RequestTarget
     /// <summary>The same, but the values stay encoded. It is for parameters that are bytes: see <see cref="DecodePercent"/>.</summary>
     public Dictionary<string, string> EncodedParameters(ReadOnlySpan<string> known)
     {
+        if (Query.Contains('+')) throw new ApiException(ErrorCode.BadArgument, BarePlus);
         Dictionary<string, string> parameters = [];
         foreach (string part in Query.Split('&', StringSplitOptions.RemoveEmptyEntries))
         {

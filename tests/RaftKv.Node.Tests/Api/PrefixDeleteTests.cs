@@ -25,7 +25,7 @@ public sealed class PrefixDeleteTests(SingleNode single)
     [InlineData("?prefix", "key-empty", "would delete every key")]
     [InlineData("/%7Bkept%7D?prefix=%7Bkept%7D", "unknown-parameter", "a key or a prefix")]
     [InlineData("/?prefix=%7Bkept%7D", "key-empty", "without the last slash")]
-    [InlineData("?prefix=%7Bkept%7D+", "bad-argument", "could mean a space")]
+    [InlineData("?prefix=%7Bkept%7D+", "bad-argument", "a + in the query is ambiguous")]
     [InlineData("?prefix=%7Bkept%7D&key64=e2tlcHR9", "unknown-parameter", "a key or a prefix")]
     [InlineData("?prefix=%7Bkept%7D&end=z", "unknown-parameter", "it takes prefix")]
     [InlineData("?prefix=%7Bke", "spans-shards", "shardctl del --prefix")]
