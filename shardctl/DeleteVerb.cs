@@ -53,7 +53,7 @@ internal static class DeleteVerb
         IReadOnlyList<ClientEndpoint> endpoints = GlobalOptions.EndpointsOf(result);
         using RaftKvClient client = KeyArgument.ConnectForLongWork(result, endpoints);
         long began = Stopwatch.GetTimestamp();
-        CountResult counted = await client.CountAsync(new ListQuery(prefix), cancellation);
+        CountResult counted = await client.CountAsync(new ListQuery(prefix) { IsScan = true }, cancellation);
         if (counted.Error is { } error) throw Outcomes.Failure(counted.Outcome, error, "del", endpoints);
 
         DeletePrefixOutput output = new(counted.Count, true, Math.Round(Stopwatch.GetElapsedTime(began).TotalSeconds, 3), DryRun: true);

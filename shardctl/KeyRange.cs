@@ -1,7 +1,7 @@
-using System.Buffers.Text;
 using System.CommandLine;
 using System.Text;
 using RaftKv.Client;
+using RaftKv.Contracts;
 
 namespace RaftKv.Shardctl;
 
@@ -43,7 +43,8 @@ internal sealed class KeyRange
     public ListQuery Read(ParseResult result)
     {
         string? cursor = result.GetValue(_cursor);
-        if (cursor is not null && (cursor.Length == 0 || !Base64Url.IsValid(cursor))) throw new CommandException(ExitCode.Usage, $"{_cursor.Name} {cursor}: must be the cursor of an earlier answer");
+        if (cursor is not null && !CursorText.TryParse(cursor, out _, out _))
+            throw new CommandException(ExitCode.Usage, $"{_cursor.Name} {cursor}: must be the cursor of an earlier answer");
         ReadConsistency consistency = result.GetValue(_consistency) switch
         {
             "linearizable" => ReadConsistency.Linearizable,

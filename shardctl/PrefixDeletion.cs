@@ -17,9 +17,11 @@ internal sealed class PrefixDeletion(RaftKvClient client, IReadOnlyList<ClientEn
     /// <summary>Throws <see cref="CommandException"/>. The progress has counted what is known to be deleted by then.</summary>
     public async Task RunAsync(byte[] prefix, CancellationToken stop)
     {
+        // The deletes themselves may push a snapshot's revision out of the history.
+        ListQuery scan = new(prefix, KeysOnly: true) { IsScan = true };
         try
         {
-            await foreach (ListItem item in client.ListAsync(new ListQuery(prefix, KeysOnly: true), stop))
+            await foreach (ListItem item in client.ListAsync(scan, stop))
             {
                 _batch.Add(Operation.Delete(item.Key));
                 _bytesOfBatch += item.Key.Length;

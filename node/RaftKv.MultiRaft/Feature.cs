@@ -51,6 +51,9 @@ public static class Feature
     /// <summary>A list may return the keys' leases.</summary>
     public static Release ListedLeases => V1_3;
 
+    /// <summary>The cursors that nodes give to clients may carry the revision of their list.</summary>
+    public static Release CursorRevisions => V1_7;
+
     /// <summary>One entry may make a home shard forget many decisions.</summary>
     public static Release DecisionLists => V1_3;
 

@@ -247,8 +247,9 @@ internal static class ExportVerb
                     if (keepsLeases) line = line with { Lease = item.Lease };
                     else if (item.Lease is not null) DroppedLeases++;
                     line.Write(_waiting);
-                    (Revision, Cluster) = (item.ListRevision, item.Cluster);
-                    (_waitingKeys, _waitingBytes, _waitingCursor) = (_waitingKeys + 1, _waitingBytes + line.Bytes, item.Cursor);
+                    (Revision, Cluster) = (query.IsSnapshot || query.Revision is not null ? item.ListRevision : null, item.Cluster);
+                    string cursor = CursorText.Format(item.Key, revision: null);
+                    (_waitingKeys, _waitingBytes, _waitingCursor) = (_waitingKeys + 1, _waitingBytes + line.Bytes, cursor);
                     if (_waiting.WrittenCount < ChunkBytes) continue;
                     await FlushAsync();
                     if (IsAbandoned) break;
@@ -266,7 +267,7 @@ internal static class ExportVerb
             {
                 if (Revision is not null) screen.Complain($"warning: revision {Revision} cannot be read any more ({failure.Error.Code}), so later keys are as they are now");
                 Revision = null;
-                ListQuery rest = query with { IsSnapshot = false, Revision = null, Cursor = _waitingCursor };
+                ListQuery rest = query with { IsSnapshot = false, IsScan = true, Revision = null, Cursor = _waitingCursor };
                 return await CopyAsync(source, rest, endpoints, stop);
             }
             catch (ListFailedException failure)

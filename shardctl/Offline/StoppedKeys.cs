@@ -1,4 +1,3 @@
-using System.Buffers.Text;
 using RaftKv.Client;
 using RaftKv.Contracts;
 using RaftKv.Kv;
@@ -62,7 +61,7 @@ internal sealed class StoppedKeys : IDisposable
     /// <summary>In byte order. Throws <see cref="StoreFailedException"/>.</summary>
     public IEnumerable<ListItem> List(ListQuery asked, CancellationToken stop)
     {
-        byte[]? after = asked.Cursor is null ? null : Base64Url.DecodeFromChars(asked.Cursor);
+        byte[]? after = CursorText.TryParse(asked.Cursor ?? "", out byte[] key, out _) ? key : null;
         KvListQuery query = KvListQuery.Of(asked.Prefix.ToArray(), asked.Start.ToArray(), asked.End.ToArray(), after, false, false);
         if (query.IsEmpty) yield break;
         PriorityQueue<IEnumerator<KvRow>, ReadOnlyMemory<byte>> heads =

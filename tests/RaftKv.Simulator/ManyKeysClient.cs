@@ -34,8 +34,7 @@ internal sealed class ManyKeysClient(World world, SplitMix random)
             case < 4: Batch(); break;
             case < 7: WritePair(); break;
             case < 8: ReadPair(); break;
-            case < 9 when world.Options.IsUntagged: ListAtOneRevision(); break;
-            default: List(OpenAll(), revision: 0); break;
+            default: List(OpenAll(), [], revision: 0); break;
         }
     }
 
@@ -125,85 +124,58 @@ internal sealed class ManyKeysClient(World world, SplitMix random)
 
     private Operation[] OpenAll() => [.. Enumerable.Range(0, world.Options.Keys).Select(World.KeyName).Concat([Left, Right]).Select(key => Open(key, RegisterRequest.Get))];
 
-    private void ListAtOneRevision()
+    /// <summary>Lists all keys of the histories without options, each page at any node. The list is a read of each key.</summary>
+    /// <param name="revision">The revision of the first page, or 0 for the first page itself.</param>
+    private void List(Operation[] open, List<KvListItem> items, ulong revision)
     {
-        Operation[] open = OpenAll();
-        SimCall.SendNew(world, random, ChangesRequest.Head(EtcdRange.OfPrefix(default)).ToRequest(), hash: 0, head =>
+        SimNode node = world.AnyNode(random);
+        LiveMap map = node.LiveMap ?? world.LiveMap;
+        ulong bootId = node.BootId;
+        bool hasOneSequence = map.HasOneSequence;
+        byte[]? after = items.Count == 0 ? null : items[^1].Row.Key.ToArray();
+        KvListQuery query = KvListQuery.Of(Bytes("k"), [], [], after, keysOnly: false, countOnly: false) with { Revision = revision };
+        KvListPlan plan = new(query, map.Current, maxBytes: 1 + random.Below(100_000), hasOneSequence: hasOneSequence);
+        ListPage page = new(plan, limit: 1 + random.Below(open.Length + 1), chunkRows: 1 + random.Below(4), SendToNode);
+        world.Trace(() => $"client {_process} lists at {node.Name}, after {items.Count} keys of revision {revision}");
+        page.Read(() =>
         {
-            if (head.Error is null)
-            {
-                List(open, ChangesChunk.Of(head).Newest);
-                return;
-            }
-
-            foreach (Operation get in open) Close(get, RegisterOutcome.Failed, null);
-            Later();
+            items.AddRange(page.Items);
+            Invariant.Holds(plan.Failure is not null || plan.Revision is not null || !hasOneSequence, "a list has no revision");
+            if (plan.Failure is null && page.IsFull) List(open, items, plan.Revision!.Value);
+            else FinishList(open, items, plan);
         });
+
+        void SendToNode(byte[] request, ulong hash, ulong readRevision, Action<KvResponse> onDone)
+        {
+            if (node.BootId != bootId) world.After(10, () => onDone(KvResponse.Fail(ErrorCode.OutcomeUnknown, "the connection was lost")));
+            else SimCall.Send(world, node, request, hash, DeadlineMicros, (_, answer) => onDone(answer), readRevision);
+        }
     }
 
-    /// <summary>All keys of the histories. Whatever it shows, or does not, is a read of each key.</summary>
-    /// <param name="revision">0: each shard as it is.</param>
-    private void List(Operation[] open, ulong revision)
+    private void FinishList(Operation[] open, List<KvListItem> items, KvListPlan lastPage)
     {
-        string[] keys = [.. open.Select(get => get.Key)];
-        KvListPlan plan = new(new KvListQuery("k"u8.ToArray(), "l"u8.ToArray()) { Revision = revision }, world.Map, maxBytes: 1 + random.Below(100_000));
-        long maxRows = 1 + random.Below(4);
-        List<KvListItem> items = [];
-        world.Trace(() => $"client {_process} lists");
-        Ask();
-
-        void Ask()
+        for (int i = 1; i < items.Count; i++)
+            Invariant.Holds(items[i - 1].Row.Key.Span.SequenceCompareTo(items[i].Row.Key.Span) < 0, "a list out of order");
+        Dictionary<string, KvRow> shown = items.ToDictionary(item => Encoding.UTF8.GetString(item.Row.Key.Span), item => item.Row);
+        if (lastPage.Failure is null) CheckSnapshot(shown, lastPage.Revision);
+        foreach (Operation get in open)
         {
-            while (plan.TryTake(out KvListItem item)) items.Add(item);
-            IReadOnlyList<KvListPart> parts = plan.TakeParts(maxRows);
-            int waiting = parts.Count;
-            if (waiting == 0) Fetch(0);
-            foreach (KvListPart part in parts)
-            {
-                Send(part.Request, part.Hash, mayRepeat: true, answer =>
-                {
-                    plan.OnAnswer(part, answer);
-                    if (--waiting == 0) Ask();
-                });
-            }
+            RegisterOutcome outcome = RegisterOutcome.Absent;
+            if (lastPage.Failure is not null) outcome = RegisterOutcome.Failed;
+            else if (shown.TryGetValue(get.Key, out KvRow row)) outcome = SimCall.Found(row.Value, row.Revision);
+            Close(get, outcome, position: null); // A list stands at no one index.
         }
 
-        // Values that were too large to come along.
-        void Fetch(int from)
-        {
-            int next = items.FindIndex(from, item => item.Row.IsValueLeftOut);
-            if (next < 0 || plan.Failure is not null)
-            {
-                Finish();
-                return;
-            }
+        Later();
+    }
 
-            KvRow row = items[next].Row;
-            Send(new KvRequest(KvOperation.Get, row.Key, Revision: items[next].AsOf).Encode(), KeyHash.Of(row.Key.Span), mayRepeat: true, answer =>
-            {
-                if (answer.Error is null)
-                {
-                    Invariant.Holds(answer.Revision == row.Revision, $"listed at {row.Revision}, found at {answer.Revision}");
-                    items[next] = items[next] with { Row = row with { Value = answer.Value } };
-                }
-                else
-                {
-                    plan.OnLost(answer);
-                }
-
-                Fetch(next + 1);
-            });
-        }
-
-        void Finish()
-        {
-            for (int i = 1; i < items.Count; i++) Invariant.Holds(items[i - 1].Row.Key.Span.SequenceCompareTo(items[i].Row.Key.Span) < 0, "a list out of order");
-            Dictionary<string, KvRow> shown = items.ToDictionary(item => Encoding.UTF8.GetString(item.Row.Key.Span), item => item.Row);
-            if (plan.Failure is null && (revision != 0 || !world.Options.IsUntagged)) Invariant.Holds(shown.GetValueOrDefault(Left).Revision == shown.GetValueOrDefault(Right).Revision, "a list shows half a transaction");
-            for (int i = 0; i < keys.Length; i++)
-                Close(open[i], plan.Failure is not null ? RegisterOutcome.Failed : shown.TryGetValue(keys[i], out KvRow row) ? SimCall.Found(row.Value, row.Revision) : RegisterOutcome.Absent, null); // A list stands at no one index.
-            Later();
-        }
+    private void CheckSnapshot(Dictionary<string, KvRow> shown, ulong? revision)
+    {
+        if (revision is null && world.Options.IsUntagged) return;
+        bool isPairWhole = shown.GetValueOrDefault(Left).Revision == shown.GetValueOrDefault(Right).Revision;
+        Invariant.Holds(isPairWhole, "a list shows half a transaction");
+        foreach (var (key, row) in shown)
+            Invariant.Holds(revision is null || row.Revision <= revision, $"a list at revision {revision} shows {key} at {row.Revision}");
     }
 
     private ulong PairHash => KeyHash.Of(Bytes(Left));

@@ -56,13 +56,15 @@ internal sealed class SimCall : KvCall
     /// <summary>
     /// Sends an encoded request to a node; <paramref name="onDone"/> hears once how the call ended and what the client may be told then.
     /// </summary>
-    public static void Send(World world, SimNode node, byte[] request, ulong hash, long timeoutMicros, Action<CallEnd, KvResponse> onDone)
+    public static void Send(
+        World world, SimNode node, byte[] request, ulong hash, long timeoutMicros, Action<CallEnd, KvResponse> onDone, ulong revision = 0)
     {
         if (world.IsRecovered) return;
         SimCall call = new(world, node, request, KvRequest.Decode(request).Operation, hash, node.Now + timeoutMicros, onDone)
         {
             NeedsClusterRevision = world.Options.HasSequence && world.Now % 2 == 0,
             Memory = node.Pool.Open(MemoryUse.Answers, owner: (ulong)world.Now % 5),
+            ExactRevision = revision,
             AnswerCopies = 1 + (int)(world.Now % 3),
         };
         if (!node.TryCall(call)) call.Answer(CallEnd.NotSent, KvResponse.Fail(ErrorCode.NoLeader, "nobody there"));
@@ -204,7 +206,8 @@ internal sealed class SimCall : KvCall
     private void CheckAcrossChanges(ClusterOracle cluster, KvResponse response)
     {
         if (response.Group != _group) (_group, _floor) = (response.Group, _world.FloorOf(response.Group, _begunAt));
-        if (response.Error is null && !SpansShards && Operation is not (KvOperation.Batch or KvOperation.GetMany or KvOperation.List))
+        bool isOfOneHash = Operation is not (KvOperation.Batch or KvOperation.GetMany or KvOperation.List or KvOperation.NewestRevision);
+        if (response.Error is null && !SpansShards && isOfOneHash)
             cluster.Splits.OnServed(response.Group, response.Index, Hash);
         if (response.Error is null && Operation == KvOperation.Put && _world.Options.HasSequence) cluster.Watermarks.OnPut(Hash, response.Revision);
         bool isHealthy = _world.Options.IsCalm && _begunAt >= FirstElectionsMicros;

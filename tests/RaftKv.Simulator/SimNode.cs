@@ -74,6 +74,9 @@ internal sealed partial class SimNode
 
     public ulong BootId { get; private set; }
 
+    /// <summary>The map that the node's last incarnation routes by, or null if it has never started.</summary>
+    public LiveMap? LiveMap { get; private set; }
+
     /// <summary>The world time at which the latest process started.</summary>
     public long StartedAt { get; private set; }
 
@@ -355,7 +358,9 @@ internal sealed partial class SimNode
         };
         if (world is { IsCounting: false, InlineAnswerBytes: { } inline }) router = router with { MaxInlineAnswerBytes = inline };
         if (world.HasSmallWindow) router = router with { MaxWindowSteps = 4 };
-        Connect(new Router(router, _world.Map, Host.Worker, Links), machines);
+        Router routing = new(router, _world.Map, Host.Worker, Links);
+        LiveMap = routing.Map;
+        Connect(routing, machines);
         StartSurvivor(log);
         Pumps.Attach();
         if (Storage.FreeBytes < long.MaxValue) Storage.ReportFreeSpace();

@@ -263,6 +263,21 @@ public enum Mutant
     /// <summary>Each chunk of a list shows its shard as of another index.</summary>
     ListChunksOfDifferentStates,
 
+    /// <summary>A list names the sequencer's revision, but reads each shard as it is.</summary>
+    ListIsNoSnapshot,
+
+    /// <summary>Each page of a list is read at the newest revision, instead of that of the first page.</summary>
+    LaterPageShowsNewestRevision,
+
+    /// <summary>A node that has missed the adoption of the sequence lists each shard as it is.</summary>
+    ListMissesAdoption,
+
+    /// <summary>A scan stays at the revision of its first chunk, so a compaction ends it.</summary>
+    ScanKeepsItsRevision,
+
+    /// <summary>A cursor carries its revision while nodes of release 1.6 may still get it.</summary>
+    CursorHasRevisionBeforeUpgrade,
+
     /// <summary>A range in a transaction of etcd's API misses the rows that are applied and wait to be written to the store.</summary>
     RangeMissesHeldRows,
 

@@ -22,6 +22,21 @@ public sealed class DeletePrefixTests(ShardedNode node)
         Assert.DoesNotContain("dryRun", (await node.RunAsync("del --prefix gone/ -o json")).Out, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData("--dry-run=false"), InlineData("--dry-run")]
+    public async Task It_takes_no_snapshot_that_a_compaction_could_end(string option)
+    {
+        await using FakeNode fake = new(request => request.Method switch
+        {
+            "POST" => new FakeReply(200, """{"results":[{"status":200,"deleted":true}]}"""),
+            _ when request.Target.EndsWith("&scan", StringComparison.Ordinal) =>
+                new FakeReply(200, """{"items":[{"key":"a"}],"count":1}"""),
+            _ => FakeReply.Problem(410, "revision-compacted", "not-applied"),
+        });
+        Shardctl.Ended ended = await Shardctl.RunAsync("del", "--prefix", "a", option, "--endpoints", $"{fake.Endpoint}");
+        Assert.Equal((0, ""), (ended.ExitCode, ended.Error));
+    }
+
     [Fact]
     public async Task A_failure_says_how_many_are_gone()
     {

@@ -1,6 +1,6 @@
-using System.Buffers.Text;
 using System.Collections.Immutable;
 using System.Runtime.CompilerServices;
+using RaftKv.Contracts;
 
 namespace RaftKv.Client;
 
@@ -160,13 +160,21 @@ public sealed record ListQuery(ReadOnlyMemory<byte> Prefix = default, ReadOnlyMe
     /// <summary>Keys a page, 1 to the server's maxListKeys.</summary>
     public int PageKeys { get; init; } = 1_000;
 
-    /// <summary>Where an earlier list ended: only keys behind it. Null begins at the front.</summary>
+    /// <summary>The <see cref="ListItem.Cursor"/> after which the list continues, at the same revision. Null begins at the front.</summary>
     public string? Cursor { get; init; }
 
-    /// <summary>Show all keys at the newest revision, through all pages. It needs one shard, or <c>revisions=cluster</c>.</summary>
+    /// <summary>
+    /// Insists on a snapshot. The list then fails if several shards count their own revisions, and takes one on nodes of release 1.6 too.
+    /// </summary>
     public bool IsSnapshot { get; init; }
 
-    /// <summary>The same at an earlier revision, such as the <see cref="ListItem.ListRevision"/> of a list that is resumed.</summary>
+    /// <summary>
+    /// Reads each key as it is when the list reaches it, instead of taking a snapshot. A scan needs no sequencer and outlasts compactions,
+    /// but may show a part of a transaction.
+    /// </summary>
+    public bool IsScan { get; init; }
+
+    /// <summary>Takes the snapshot at this revision instead of the newest one.</summary>
     public ulong? Revision { get; init; }
 
     /// <summary>The <see cref="ListItem.Cluster"/> of a list that is resumed. Another cluster answers <c>cluster-replaced</c>.</summary>
@@ -183,6 +191,17 @@ public sealed record ListQuery(ReadOnlyMemory<byte> Prefix = default, ReadOnlyMe
 
     /// <summary>Creates a query that lists all keys that start with <paramref name="prefix"/>.</summary>
     public static ListQuery OfPrefix(string prefix) => new(RaftKvClient.BytesOf(prefix));
+
+    /// <summary>Moves the revision out of the cursor, because nodes of release 1.6 take it only as a parameter.</summary>
+    internal ListQuery WithBareCursor()
+    {
+        if (!CursorText.TryParse(Cursor ?? "", out byte[] key, out ulong? ofCursor) || ofCursor is null or 0) return this;
+        ListQuery bare = this with { Cursor = CursorText.Format(key, revision: null) };
+        if (IsScan || Consistency == ReadConsistency.Stale) return bare;
+
+        // The node refuses a cursor that contradicts the revision.
+        return Revision is null || Revision == ofCursor ? bare with { Revision = ofCursor } : this;
+    }
 }
 
 /// <summary>One key of a list.</summary>
@@ -190,8 +209,8 @@ public sealed record ListQuery(ReadOnlyMemory<byte> Prefix = default, ReadOnlyMe
 /// <param name="Ttl">What is left of the key's time to live; null for ever.</param>
 public sealed record ListItem(byte[] Key, byte[]? Value, ulong Revision, ulong Created, ulong Version, TimeSpan? Ttl, Position Position)
 {
-    /// <summary>The <see cref="ListQuery.Cursor"/> of a list that goes on behind this key.</summary>
-    public string Cursor => Base64Url.EncodeToString(Key);
+    /// <summary>The <see cref="ListQuery.Cursor"/> of a list that goes on after this key, at <see cref="ListRevision"/>.</summary>
+    public string Cursor => CursorText.Format(Key, ListRevision);
 
     /// <summary>At which a snapshot shows all keys. A watch from the next revision on misses no change. Null in any other list.</summary>
     public ulong? ListRevision { get; init; }

@@ -4,6 +4,7 @@ using System.Net.Http.Headers;
 using System.Runtime.CompilerServices;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
+using RaftKv.Contracts;
 
 namespace RaftKv.Client;
 
@@ -51,22 +52,27 @@ public sealed partial class RaftKvClient
 
     /// <summary>
     /// Keys in byte order, page by page, each page a request with its own deadline. A server bounds the work for a page, so a page may be
-    /// short or empty and have more behind it. Linearizable for each key; keys that are written while it runs may be shown or not, unless
-    /// it is a <see cref="ListQuery.IsSnapshot"/>. Throws <see cref="ListFailedException"/> when a page cannot be had, or would
-    /// come from another cluster.
+    /// short or empty and have more behind it. With one sequence of revisions, all pages show one revision, unless the query is stale or
+    /// <see cref="ListQuery.IsScan"/>. Throws <see cref="ListFailedException"/> when a page cannot be had, when that revision has been
+    /// compacted, or when a page would come from another cluster.
     /// </summary>
     public async IAsyncEnumerable<ListItem> ListAsync(ListQuery query, [EnumeratorCancellation] CancellationToken cancellation = default)
     {
         string target = $"v1/kv?limit={query.PageKeys.ToString(CultureInfo.InvariantCulture)}{BoundsOf(query)}{(query.KeysOnly ? "&keysOnly" : "")}";
         if (query.WithLeases) target += "&withLeases";
+        query = query.WithBareCursor();
+        bool takesRevision = !query.IsScan;
         for (string? cursor = query.Cursor ?? ""; cursor is not null;)
         {
             string page = target + StateOf(query) + (cursor.Length == 0 ? "" : $"&cursor={Uri.EscapeDataString(cursor)}");
-            Run run = await RunAsync("list", RequestKind.Read, () => OnlyFor(query.Cluster, new(HttpMethod.Get, page)), cancellation)
-                .ConfigureAwait(false);
+            Run run = await RunListAsync("list", page, query, cancellation).ConfigureAwait(false);
             if (run.Outcome != RequestOutcome.Applied) throw new ListFailedException(run.Last.Error!);
             if (Read(run.Last, ClientJson.Default.ListDocument) is not { Items: { } items } document) throw new ListFailedException(NotRaftKv(run.Last));
-            query = query with { Revision = document.Revision, Cluster = ClusterOf(run.Last) ?? query.Cluster };
+
+            // Only the first page decides. If a node of release 1.6 has answered it without a revision, the list is no snapshot.
+            if (takesRevision) query = query with { Revision = document.Revision };
+            takesRevision = false;
+            query = query with { Cluster = ClusterOf(run.Last) ?? query.Cluster };
             foreach (ItemDocument item in items)
                 yield return ItemOf(item, query.KeysOnly) with { ListRevision = query.Revision, Cluster = query.Cluster };
             cursor = document.More ? document.Cursor : null;
@@ -77,10 +83,21 @@ public sealed partial class RaftKvClient
     public async Task<CountResult> CountAsync(ListQuery query, CancellationToken cancellation = default)
     {
         string target = $"v1/kv?countOnly{BoundsOf(query)}{StateOf(query)}";
-        Run run = await RunAsync("count", RequestKind.Read, () => OnlyFor(query.Cluster, new(HttpMethod.Get, target)), cancellation)
-            .ConfigureAwait(false);
+        Run run = await RunListAsync("count", target, query, cancellation).ConfigureAwait(false);
         if (run.Outcome != RequestOutcome.Applied) return new CountResult(run.Outcome, 0, run.Last.Error);
         return Read(run.Last, ClientJson.Default.CountDocument) is { } document ? new CountResult(run.Outcome, document.Count, null) : new CountResult(RequestOutcome.Rejected, 0, NotRaftKv(run.Last));
+    }
+
+    /// <summary>A node of release 1.6 refuses the parameter <c>scan</c>, but takes no snapshot without it either.</summary>
+    private async Task<Run> RunListAsync(string operation, string target, ListQuery query, CancellationToken cancellation)
+    {
+        Run run = await GetAsync(query.IsScan ? target + "&scan" : target).ConfigureAwait(false);
+        bool isScanUnknown = query.IsScan && run.Last.Error?.Code == ErrorCode.UnknownParameter.Code;
+        return isScanUnknown ? await GetAsync(target).ConfigureAwait(false) : run;
+
+        async Task<Run> GetAsync(string page) =>
+            await RunAsync(operation, RequestKind.Read, () => OnlyFor(query.Cluster, new(HttpMethod.Get, page)), cancellation)
+                .ConfigureAwait(false);
     }
 
     private async Task<BatchResult> SendBatchAsync(IReadOnlyList<Operation> operations, RequestPlanOptions plan, CancellationToken cancellation)

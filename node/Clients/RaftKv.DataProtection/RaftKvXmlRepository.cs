@@ -69,9 +69,11 @@ public sealed class RaftKvXmlRepository : IDeletableXmlRepository
 
     private StoredElement[] Read()
     {
+        // The elements are independent of each other, and an application must be able to start while the sequencer is lost.
+        ListQuery scan = ListQuery.OfPrefix(_prefix) with { IsScan = true };
         try
         {
-            return Wait(() => _client.ListAsync(ListQuery.OfPrefix(_prefix)).Select(Parse).ToArrayAsync().AsTask());
+            return Wait(() => _client.ListAsync(scan).Select(Parse).ToArrayAsync().AsTask());
         }
         catch (ListFailedException failure)
         {

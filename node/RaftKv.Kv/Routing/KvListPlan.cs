@@ -21,8 +21,14 @@ public sealed record KvListQuery(ReadOnlyMemory<byte> Start, ReadOnlyMemory<byte
         return new KvListQuery(first, last, keysOnly, countOnly);
     }
 
-    /// <summary>At which all shards are shown. 0: each as it is when it is first asked.</summary>
+    /// <summary>The revision at which a snapshot shows all shards, or 0 for the newest one.</summary>
     public ulong Revision { get; init; }
+
+    /// <summary>Each chunk shows the newest state of its shard. So the list needs no sequencer, and no compaction can end it.</summary>
+    public bool IsScan { get; init; }
+
+    /// <summary>Whether the list shows one revision, provided that the cluster has one sequence of revisions.</summary>
+    public bool IsSnapshot => !IsScan && !IsStale;
 
     /// <summary>Any replica answers with what it has applied, anew for each chunk. It needs no leader, and waits for no transaction.</summary>
     public bool IsStale { get; init; }
@@ -52,8 +58,8 @@ public sealed record KvListPart(KvListSource Source, byte[] Request, ulong Hash)
 public readonly record struct KvListItem(KvRow Row, KvResponse At, ulong AsOf);
 
 /// <summary>
-/// A list over all shards: which to ask for what, and from their answers all keys in order. Without a revision each shard is shown
-/// as of one index: linearizable there, but not across shards.
+/// A list over all shards: which to ask for what, and from their answers all keys in order. It shows them at one
+/// <see cref="Revision"/>. If the shards count their own revisions, each is shown as of one index.
 /// </summary>
 /// <remarks>
 /// Pure: whoever owns it makes the calls. Each source is a range of hashes, at first a shard's; the sources always tile the space. A shard
@@ -75,6 +81,8 @@ public sealed class KvListPlan
     /// <summary>Everything else in a shard waits while a chunk is made.</summary>
     private const long MostChunkBytes = Limits.Mebi;
     private readonly KvListQuery _query;
+    private readonly ShardMap _map;
+    private readonly ListSnapshot _snapshot;
     private readonly HashRange _hashes;
     private readonly long _maxBytes;
     private readonly List<KvListSource> _sources = [];
@@ -89,19 +97,39 @@ public sealed class KvListPlan
 
     /// <param name="maxBytes">Of all that waits to be taken, roughly: no source is given less than 4 KiB.</param>
     /// <param name="isPage">It may end before all is found: see <see cref="EndsEarly"/>.</param>
-    public KvListPlan(KvListQuery query, ShardMap map, long maxBytes, bool isPage = false)
+    /// <param name="hasOneSequence">The node's <see cref="LiveMap.HasOneSequence"/>.</param>
+    public KvListPlan(KvListQuery query, ShardMap map, long maxBytes, bool isPage = false, bool hasOneSequence = false)
     {
-        _query = query;
-        _hashes = new EtcdRange(query.Start, query.End).Hashes;
+        // Even an empty range must learn its revision from an only shard. No key is below a zero byte.
+        bool asksOnlyForRevision = query.IsEmpty && query.IsSnapshot && map.Shards.Length == 1;
+        _query = asksOnlyForRevision ? query with { Start = default, End = new byte[] { 0 } } : query;
+        _map = map;
+        _snapshot = new ListSnapshot(query, hasOneSequence);
+        _hashes = new EtcdRange(_query.Start, _query.End).Hashes;
         _maxBytes = maxBytes;
         _isPage = isPage;
-        if (query.IsEmpty) return;
-        foreach (ShardDescription shard in map.Shards) Add(new KvListSource(shard.Range, query.Start, query.Revision));
+        Begin();
     }
 
-    public bool IsStale => _query.IsStale;
+    /// <summary>The request whose answer <see cref="OnRevision"/> takes.</summary>
+    public static KvRequest NewestRevisionRequest => KvRequest.OfNumber(KvOperation.NewestRevision, 0);
 
-    public bool WantsLeases => _query.WantsLeases;
+    public bool IsSnapshot => _query.IsSnapshot;
+
+    /// <summary>Whether the plan has no parts and no keys until its owner has made the <see cref="NewestRevisionRequest"/>.</summary>
+    public bool NeedsRevision => Failure is null && _snapshot.NeedsSequencer;
+
+    /// <inheritdoc cref="ListSnapshot.Revision"/>
+    public ulong? Revision => _snapshot.Revision;
+
+    /// <summary>
+    /// The <see cref="KvCall.ExactRevision"/> of the list's calls. It is the newest revision even if the list shows an older one, so that a
+    /// lagging replica cannot miss a compaction.
+    /// </summary>
+    public ulong ReadRevision => _snapshot.Newest;
+
+    /// <summary>Whether a compaction has passed a revision that the plan chose itself. A new plan would choose a newer one.</summary>
+    public bool IsOvertaken => _query.Revision == 0 && Failure?.Error == ErrorCode.RevisionCompacted;
 
     /// <summary>The memory of the chunks that the sources still refer to.</summary>
     public long HeldBytes => _sources.Sum(static source => source.HeldBytes);
@@ -123,7 +151,7 @@ public sealed class KvListPlan
     {
         get
         {
-            if (_unknownHeads == 0) return null;
+            if (_unknownHeads == 0 || NeedsRevision) return null;
             ReadOnlyMemory<byte> horizon = Horizon;
             bool isExact = horizon.Length > 1 && horizon.Span[^1] == 0;
             bool isNew = !horizon.Span.SequenceEqual(_query.Start.Span);
@@ -145,7 +173,7 @@ public sealed class KvListPlan
     /// <param name="maxRows">How many more keys are wanted at most.</param>
     public IReadOnlyList<KvListPart> TakeParts(long maxRows = long.MaxValue)
     {
-        if (Failure is not null || _unknownHeads == 0) return [];
+        if (Failure is not null || NeedsRevision || _unknownHeads == 0) return [];
         if (_isPoorRound) _poorRounds++;
         _isPoorRound = false;
         if (EndsEarly) return [];
@@ -159,6 +187,20 @@ public sealed class KvListPlan
             where rows > 0
             select new KvListPart(source, RequestOf(source, rows, bytes), source.Range.Start) { MaxRows = rows, MaxBytes = bytes },
         ];
+    }
+
+    /// <summary>Takes the answer to the <see cref="NewestRevisionRequest"/>, and drops whatever was read without a revision.</summary>
+    public void OnRevision(KvResponse answer)
+    {
+        if (answer.Error is not null)
+        {
+            const string Why = "the sequencer does not name the revision of the list; only a scan or a stale list works without it";
+            Failure ??= answer.Error == ErrorCode.NoLeader ? answer with { Detail = Why } : answer;
+            return;
+        }
+
+        _snapshot.OnSequencerAnswered(answer.Revision);
+        Begin();
     }
 
     public void OnAnswer(KvListPart part, KvResponse answer)
@@ -176,6 +218,8 @@ public sealed class KvListPlan
             Failure ??= KvResponse.Fail(ErrorCode.Internal, $"asked for {source.Range}, answered for {chunk.Covered}", answer.Node, answer.Group);
             return;
         }
+
+        _snapshot.OnChunk(chunk, answer);
 
         // The shard has split. Its child has the history too, and goes on at the revision of the earlier chunks, if there were any.
         foreach (HashRange missing in Missing(source.Range, chunk.Covered))
@@ -208,7 +252,9 @@ public sealed class KvListPlan
     public bool TryTake(out KvListItem item)
     {
         item = default;
-        if (Failure is not null || (_unknownHeads > 0 && !IsHeadBelow(Horizon)) || !_heads.TryDequeue(out KvListSource? source, out _)) return false;
+        if (Failure is not null || NeedsRevision) return false;
+        if ((_unknownHeads > 0 && !IsHeadBelow(Horizon)) || !_heads.TryDequeue(out KvListSource? source, out _)) return false;
+        _snapshot.OnKeyTaken();
         item = source.Take();
         if (source.IsHeadUnknown)
         {
@@ -221,6 +267,13 @@ public sealed class KvListPlan
         }
 
         return true;
+    }
+
+    /// <summary>Returns the request with which a scan or a stale list reads one key again, with a value of any size.</summary>
+    public byte[] RequestOf(ReadOnlyMemory<byte> key)
+    {
+        ulong hash = KeyHash.Of(key.Span);
+        return Encode(new KvListRequest(new HashRange(hash, unchecked(hash + 1)), key, (byte[])[.. key.Span, 0], 0, 1, uint.MaxValue));
     }
 
     /// <summary>Returns how many keys to ask of a source. Those that the page does not take are read again for the next one.</summary>
@@ -248,11 +301,17 @@ public sealed class KvListPlan
         return bytes < part.MaxBytes / 2;
     }
 
-    private void Add(KvListSource source)
+    private void Begin()
     {
-        _sources.Add(source);
-        _unknownHeads++;
-        _horizon = null;
+        ulong revision = Revision ?? 0;
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.LaterPageShowsNewestRevision)) revision = ReadRevision;
+        if (Raft.Mutants.On(Raft.Mutant.ListIsNoSnapshot)) revision = 0;
+#endif
+        Count = 0;
+        _sources.Clear();
+        if (!_query.IsEmpty) _sources.AddRange(_map.Shards.Select(shard => new KvListSource(shard.Range, _query.Start, revision)));
+        FindHeads();
     }
 
     private void FindHeads()
@@ -270,11 +329,16 @@ public sealed class KvListPlan
 
     private byte[] RequestOf(KvListSource source, uint rows, uint bytes)
     {
-        KvListRequest request = new(
-            source.Range, source.Next!.Value, _query.End, source.Revision, rows, bytes, _query.KeysOnly, _query.CountOnly)
-        {
-            WantsLeases = _query.WantsLeases,
-        };
+        ulong revision = _query.IsScan ? 0 : source.Revision;
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.ScanKeepsItsRevision)) revision = source.Revision;
+#endif
+        return Encode(new(source.Range, source.Next!.Value, _query.End, revision, rows, bytes, _query.KeysOnly, _query.CountOnly));
+    }
+
+    private byte[] Encode(KvListRequest request)
+    {
+        request = request with { WantsLeases = _query.WantsLeases };
         return _query.IsStale ? request.AsStale() : new KvRequest(KvOperation.List, default, request.Encode()).Encode();
     }
 

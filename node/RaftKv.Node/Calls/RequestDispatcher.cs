@@ -18,8 +18,16 @@ internal sealed class RequestDispatcher(string nodeName, Limits limits, GroupWor
         Post(new PendingCall(caller, request, operation, hash));
 
     /// <summary>Begins one of the reads of an <see cref="AnswerMemory"/>. The call reports a shortage instead of waiting.</summary>
-    public PendingCall BeginPart(in Caller caller, byte[] request, KvOperation operation, ulong hash, long prepaidBytes) =>
-        Post(new PendingCall(caller, request, operation, hash) { PrepaidBytes = prepaidBytes, SharesMemory = true });
+    /// <param name="revision">The call's <see cref="KvCall.ExactRevision"/>.</param>
+    public PendingCall BeginPart(in Caller caller, byte[] request, KvOperation operation, ulong hash, long prepaidBytes, ulong revision = 0)
+    {
+        return Post(new PendingCall(caller, request, operation, hash)
+        {
+            PrepaidBytes = prepaidBytes,
+            SharesMemory = true,
+            ExactRevision = revision,
+        });
+    }
 
     /// <summary>A call of the node's own. Its answer has no values, or values with another bound.</summary>
     public ValueTask<KvResponse> CallAsync(byte[] request, KvOperation operation, ulong hash, long deadline) =>

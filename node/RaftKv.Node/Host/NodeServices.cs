@@ -31,7 +31,7 @@ internal sealed class NodeServices
 
         // Applications use these services.
         Keys = new(dispatcher, access, router.Map);
-        Lists = new(dispatcher, access, Shards);
+        Lists = new(dispatcher, access, Shards, controller);
         Transactions = new(dispatcher, access, Shards, controller);
         Renewals = new(dispatcher, access, router.Map, clock, options.GathersRenewals);
         Leases = new(dispatcher, access, Shards, new LeaseHomes(host.Worker, router.Map), Renewals);

@@ -1,4 +1,3 @@
-using System.Buffers.Text;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Kv;
@@ -23,11 +22,11 @@ internal sealed class ListEndpoint(Lists lists, KvAnswers answers, ClusterIdenti
         http.Response.Headers.Vary = "Accept";
         bool isStream = Negotiation.WantsStream(http.Request);
         ListParameters asked = ListParameters.Read(target, limits, isStream);
-        cluster.Exchange(http, asked.Revision ?? 0);
+        cluster.Exchange(http, asked.Query.Revision);
         if (http.Request.Method == HttpMethods.Head) asked = asked with { Limit = 1 }; // Only the head is sent, and one key is enough to know it.
-        if (asked.Revision is { } revision) asked = asked with { Query = await lists.PinAsync(http.Caller(limits), asked.Query, revision) };
-        if (asked.Cursor is { IsWordForNothing: true } cursor && !await ExistsAsync(http, asked.Query, cursor.Key)) throw cursor.Refusal;
         ListReader list = lists.Open(http.Caller(limits), asked.Query, isPage: !asked.Query.CountOnly && !isStream);
+        if (asked.NamesRevision) lists.DemandOneSequence();
+        if (asked.Cursor is { IsSuspect: true } cursor && !await ExistsAsync(http, asked.Query, cursor.Key)) throw cursor.Refusal;
         http.Response.Headers["RaftKv-Consistency"] = asked.Query.IsStale ? "stale" : "linearizable";
         await (asked.Query.CountOnly ? CountAsync(http, list, asked, isStream) : isStream ? StreamAsync(http, list, asked) : PageAsync(http, list, asked));
     }
@@ -45,19 +44,19 @@ internal sealed class ListEndpoint(Lists lists, KvAnswers answers, ClusterIdenti
     private async Task CountAsync(HttpContext http, ListReader list, ListParameters asked, bool isStream)
     {
         ulong count = await list.CountAsync();
-        ThrowIfFailed(http, list.Failure);
+        ThrowIfFailed(http, list, asked);
         using JsonBody body = new(http, isStream ? Negotiation.StreamType : "application/json");
         body.Json.WriteStartObject();
         body.Json.WriteNumber("count", count);
-        WriteRevision(body, asked);
+        WriteRevision(body, list);
         body.Json.WriteEndObject();
         await body.FlushAsync();
     }
 
     private async Task PageAsync(HttpContext http, ListReader list, ListParameters asked)
     {
-        var (items, cursor) = await list.PageAsync(asked.Limit);
-        ThrowIfFailed(http, list.Failure);
+        var (items, last) = await list.PageAsync(asked.Limit);
+        ThrowIfFailed(http, list, asked);
         using JsonBody body = new(http, "application/json");
         body.Json.WriteStartObject();
         body.Json.WriteStartArray("items");
@@ -68,8 +67,7 @@ internal sealed class ListEndpoint(Lists lists, KvAnswers answers, ClusterIdenti
         }
 
         body.Json.WriteEndArray();
-        WriteEnd(body, items.Count, cursor);
-        WriteRevision(body, asked);
+        await WriteEndAsync(body, list, items.Count, last);
         body.Json.WriteEndObject();
         await body.FlushAsync();
     }
@@ -77,7 +75,7 @@ internal sealed class ListEndpoint(Lists lists, KvAnswers answers, ClusterIdenti
     private async Task StreamAsync(HttpContext http, ListReader list, ListParameters asked)
     {
         bool hasNext = await list.MoveNextAsync(asked.Limit);
-        ThrowIfFailed(http, list.Failure);
+        ThrowIfFailed(http, list, asked);
         using JsonBody body = new(http, Negotiation.StreamType);
         long count = 0;
         for (; hasNext && count < asked.Limit; hasNext = await list.MoveNextAsync(asked.Limit - count))
@@ -90,8 +88,7 @@ internal sealed class ListEndpoint(Lists lists, KvAnswers answers, ClusterIdenti
 
         body.Json.WriteStartObject();
         bool hasMore = hasNext || list.Failure is not null;
-        WriteEnd(body, count, hasMore ? list.PreviousKey : default(ReadOnlyMemory<byte>?));
-        WriteRevision(body, asked);
+        await WriteEndAsync(body, list, count, hasMore ? list.PreviousKey : default(ReadOnlyMemory<byte>?));
         if (list.Failure is { } failure)
         {
             if (failure.Group.Value != 0) body.Json.WriteNumber("shard", failure.Group.Value);
@@ -103,17 +100,33 @@ internal sealed class ListEndpoint(Lists lists, KvAnswers answers, ClusterIdenti
         await body.FlushAsync();
     }
 
-    /// <param name="cursor">A key, so it stays valid whatever happens to shards and keys. Null if there is nothing more.</param>
-    private static void WriteEnd(JsonBody body, long count, ReadOnlyMemory<byte>? cursor)
+    /// <param name="last">The key after which the list continues, or null if there is nothing more.</param>
+    private async ValueTask WriteEndAsync(JsonBody body, ListReader list, long count, ReadOnlyMemory<byte>? last)
     {
         body.Json.WriteNumber("count", count);
-        body.Json.WriteBoolean("more", cursor is not null);
-        if (cursor is { } last) body.Json.WriteString("cursor", Base64Url.EncodeToString(last.Span));
+        body.Json.WriteBoolean("more", last is not null);
+        if (last is { } key) body.Json.WriteString("cursor", await CursorOfAsync(key, list.Revision));
+        WriteRevision(body, list);
     }
 
-    private static void WriteRevision(JsonBody body, ListParameters asked)
+    /// <summary>A bare key that looks like a mistake gets revision 0, so that its cursor still counts once the key is deleted.</summary>
+    private async ValueTask<string> CursorOfAsync(ReadOnlyMemory<byte> key, ulong? revision)
     {
-        if (asked.Revision is not null) body.Json.WriteNumber("revision", asked.Query.Revision);
+        string bare = CursorText.Format(key.Span, revision: null);
+        if (revision is null && !ListCursor.LooksLikeMistake(bare)) return bare;
+        return await lists.AreCursorsUpgradedAsync() ? CursorText.Format(key.Span, revision ?? 0) : bare;
+    }
+
+    private static void WriteRevision(JsonBody body, ListReader list)
+    {
+        if (list.Revision is { } revision) body.Json.WriteNumber("revision", revision);
+    }
+
+    private void ThrowIfFailed(HttpContext http, ListReader list, ListParameters asked)
+    {
+        ThrowIfFailed(http, list.Failure);
+        if (asked.NamesRevision && list.Revision is null)
+            throw new ApiException(ErrorCode.SpansShards, "the cluster's only shard was split while the list began");
     }
 
     /// <summary>Throws if the list has failed, and names the shard that could not answer.</summary>

@@ -7,11 +7,11 @@ namespace RaftKv.Node.Http;
 
 /// <summary>What a client asks of a list.</summary>
 /// <param name="Limit">The largest number of keys, from 1.</param>
-/// <param name="Revision">At which all shards are shown; 0 for the newest one. Null: each as it is.</param>
-internal sealed record ListParameters(KvListQuery Query, long Limit, ulong? Revision, ListCursor? Cursor)
+/// <param name="NamesRevision">Whether the request has the parameter <c>revision</c>, so that it must fail if it gets no snapshot.</param>
+internal sealed record ListParameters(KvListQuery Query, long Limit, bool NamesRevision, ListCursor? Cursor)
 {
     private static readonly string[] s_known =
-        ["prefix", "start", "end", "limit", "cursor", "keysOnly", "countOnly", "revision", "consistency", "withLeases"];
+        ["prefix", "start", "end", "limit", "cursor", "keysOnly", "countOnly", "revision", "consistency", "withLeases", "scan"];
 
     /// <summary>Throws <see cref="ApiException"/>.</summary>
     public static ListParameters Read(in RequestTarget target, Limits limits, bool isStream)
@@ -22,15 +22,15 @@ internal sealed record ListParameters(KvListQuery Query, long Limit, ulong? Revi
         (byte[] prefix, byte[] start) = (ReadKey(parameters, "prefix", limits), ReadKey(parameters, "start", limits));
         (byte[] end, bool keysOnly) = (ReadKey(parameters, "end", limits), ReadFlag(parameters, "keysOnly"));
         ListCursor? cursor = ListCursor.Read(parameters.GetValueOrDefault("cursor"), QueryAfter(null), limits);
-        KvListQuery query = QueryAfter(cursor?.Key);
-        ulong? revision = !parameters.TryGetValue("revision", out string? text) ? null
-            : text == "newest" ? 0
-            : KvParameters.ReadRevision(parameters, "; a list also takes newest");
-        bool isStale = KvParameters.ReadConsistency(parameters) == KvConsistency.Stale;
-        if (isStale && revision is not null)
-            throw new ApiException(ErrorCode.BadArgument, "a stale list shows each replica as it is; it knows no revision");
-        query = query with { IsStale = isStale, WantsLeases = ReadFlag(parameters, "withLeases") };
-        return new ListParameters(query, ReadLimit(parameters, isStream ? long.MaxValue : limits.MaxListKeys), revision, cursor);
+        KvListQuery query = QueryAfter(cursor?.Key) with
+        {
+            IsStale = KvParameters.ReadConsistency(parameters) == KvConsistency.Stale,
+            IsScan = ReadFlag(parameters, "scan"),
+            WantsLeases = ReadFlag(parameters, "withLeases"),
+        };
+        query = query with { Revision = ReadRevision(parameters, query, cursor) };
+        long limit = ReadLimit(parameters, isStream ? long.MaxValue : limits.MaxListKeys);
+        return new ListParameters(query, limit, parameters.ContainsKey("revision"), cursor);
 
         KvListQuery QueryAfter(byte[]? key) => KvListQuery.Of(prefix, start, end, key, keysOnly, countOnly);
     }
@@ -41,6 +41,19 @@ internal sealed record ListParameters(KvListQuery Query, long Limit, ulong? Revi
         byte[] key = RequestTarget.DecodePercent(parameters.GetValueOrDefault(name, ""));
         ApiException.ThrowIf(KeyRefusal.OfLength(key.Length, limits, name));
         return key;
+    }
+
+    /// <summary>Returns 0 for the newest revision. A scan or a stale list may continue at any cursor, and ignores its revision.</summary>
+    private static ulong ReadRevision(Dictionary<string, string> parameters, KvListQuery query, ListCursor? cursor)
+    {
+        ulong ofCursor = query.IsSnapshot ? cursor?.Revision ?? 0 : 0;
+        if (!parameters.TryGetValue("revision", out string? text)) return ofCursor;
+        ulong named = text == "newest" ? ofCursor : KvParameters.ReadRevision(parameters, "; a list also takes newest");
+        if (query.IsStale) throw new ApiException(ErrorCode.BadArgument, "a stale list shows each replica as it is; it knows no revision");
+        if (query.IsScan) throw new ApiException(ErrorCode.BadArgument, "a scan shows each key as it is now; omit scan or revision");
+        if (ofCursor != 0 && named != ofCursor)
+            throw new ApiException(ErrorCode.BadCursor, $"the cursor continues a list at revision {ofCursor}, but revision is {named}");
+        return named;
     }
 
     private static long ReadLimit(Dictionary<string, string> parameters, long most)

@@ -16,9 +16,16 @@ internal sealed class ListReader(
 {
     public const long MaxWaitingBytes = 4 * Limits.Mebi;
 
+    /// <summary>A count that always takes longer than the history lasts must end with an error.</summary>
+    private const int MaxRestarts = 3;
+
     private readonly AnswerMemory _memory = new(caller);
     private KvListPlan _plan = newPlan();
     private long _hurriesAt = long.MaxValue;
+    private int _restarts;
+
+    /// <inheritdoc cref="KvListPlan.Revision"/>
+    public ulong? Revision => _plan.Revision;
 
     /// <summary>The answer that has ended the list early, if one has.</summary>
     public KvResponse? Failure => _plan.Failure;
@@ -47,7 +54,8 @@ internal sealed class ListReader(
         {
             try
             {
-                return await FillPageAsync(limit);
+                var page = await FillPageAsync(limit);
+                if (!TryRestartAtNewerRevision()) return page;
             }
             catch (MemoryShortageException shortage)
             {
@@ -67,15 +75,28 @@ internal sealed class ListReader(
         {
             try
             {
-                if (!await ReadNextAsync(wanted)) return false;
-                caller.Identity.Usage?.OnServed(Current.Row.Key.Length + Current.Row.Value.Length, listedKeys: 1);
-                return true;
+                if (await ReadNextAsync(wanted)) break;
+                if (!PreviousKey.IsEmpty || !TryRestartAtNewerRevision()) return false;
             }
             catch (MemoryShortageException shortage)
             {
                 if (!await TryWaitAsync(shortage.Bytes)) return false;
             }
         }
+
+        caller.Identity.Usage?.OnServed(Current.Row.Key.Length + Current.Row.Value.Length, listedKeys: 1);
+        return true;
+    }
+
+    /// <summary>A client that has named no revision, and has received no key yet, need not hear of a compaction.</summary>
+    private bool TryRestartAtNewerRevision()
+    {
+        if (!_plan.IsOvertaken || _restarts == MaxRestarts) return false;
+        _restarts++;
+        _plan = newPlan();
+        Current = default;
+        _memory.Drop(_memory.UsedBytes);
+        return true;
     }
 
     private async Task<(List<KvListItem>, ReadOnlyMemory<byte>?)> FillPageAsync(long limit)
@@ -106,9 +127,13 @@ internal sealed class ListReader(
             if (BootClock.NowMicros >= _hurriesAt) _plan.HurryUp();
             if (!IsPage) _memory.Use(_plan.HeldBytes);
             if (!IsPage && _memory.IsTurnOver && !await TryWaitAsync(neededBytes: null)) break;
-            if (Current.Row.IsValueLeftOut)
+            if (_plan.NeedsRevision)
             {
-                if (await (_plan.IsStale ? TryListAloneAsync() : TryGetValueAsync())) return true;
+                await AskSequencerAsync();
+            }
+            else if (Current.Row.IsValueLeftOut)
+            {
+                if (await (_plan.IsSnapshot ? TryGetValueAsync() : TryListAloneAsync())) return true;
                 Current = default;
             }
             else if (!await AskAsync(Math.Max(0, wanted) + 1))
@@ -155,16 +180,10 @@ internal sealed class ListReader(
         return found.Error is null;
     }
 
-    /// <summary>A get would wait for an undecided transaction. False if the key has gone meanwhile, or the list has failed.</summary>
+    /// <summary>Reads a large value for a scan or a stale list. False if the key has gone meanwhile, or the list has failed.</summary>
     private async ValueTask<bool> TryListAloneAsync()
     {
-        ReadOnlyMemory<byte> key = Current.Row.Key;
-        ulong hash = KeyHash.Of(key.Span);
-        KvListRequest one = new(new HashRange(hash, unchecked(hash + 1)), key, (byte[])[.. key.Span, 0], 0, 1, uint.MaxValue)
-        {
-            WantsLeases = _plan.WantsLeases,
-        };
-        KvResponse found = await ReadCurrentAsync(one.AsStale(), KvOperation.List);
+        KvResponse found = await ReadCurrentAsync(_plan.RequestOf(Current.Row.Key), KvOperation.List);
         if (found.Error is not null || KvListChunk.Decode(found.Value).Rows is not [var row]) return false;
         Current = Current with { Row = row };
         return true;
@@ -176,6 +195,14 @@ internal sealed class ListReader(
         KvResponse found = (await _memory.ReadAllAsync(hashes, (hash, paid) => Begin(request, operation, hash, paid)))[0];
         if (found.Error is not null) _plan.OnLost(found);
         return found;
+    }
+
+    /// <summary>This takes no place, so that the lists that wait for a lost sequencer cannot keep scans and stale lists out.</summary>
+    private async ValueTask AskSequencerAsync()
+    {
+        KvRequest request = KvListPlan.NewestRevisionRequest;
+        Caller node = caller.AsNode() with { Gone = caller.Gone };
+        _plan.OnRevision(await dispatcher.Begin(node, request.Encode(), request.Operation, hash: 0).Completion);
     }
 
     /// <summary>False if the plan needs nothing more.</summary>
@@ -218,5 +245,5 @@ internal sealed class ListReader(
 
     /// <summary>The user pays for the listed keys, and not for those that are read ahead. So the calls are the node's own.</summary>
     private PendingCall Begin(byte[] request, KvOperation operation, ulong hash, long prepaidBytes) =>
-        dispatcher.BeginPart(caller.AsNode() with { Memory = caller.Memory }, request, operation, hash, prepaidBytes);
+        dispatcher.BeginPart(caller.AsNode() with { Memory = caller.Memory }, request, operation, hash, prepaidBytes, _plan.ReadRevision);
 }

@@ -2,14 +2,18 @@ using System.Diagnostics.CodeAnalysis;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 using RaftKv.Node.Calls;
+using RaftKv.Node.Cluster;
 
 namespace RaftKv.Node.Services;
 
 /// <summary>Reads keys in order: a list of the HTTP API, or a range of etcd's API.</summary>
 [SuppressMessage("Design", "CA1001", Justification = "A semaphore whose wait handle is never used needs no disposal.")]
-internal sealed class Lists(RequestDispatcher dispatcher, Access access, ShardResolver shards)
+internal sealed class Lists(RequestDispatcher dispatcher, Access access, ShardResolver shards, ControllerClient controller)
 {
+    private const int NewClusterWaitMillis = 1_000;
+
     private readonly RangeCounts _counts = new();
     private readonly SemaphoreSlim _places = new(dispatcher.Limits.MaxListsAtOnce);
     private long _refusals;
@@ -27,26 +31,20 @@ internal sealed class Lists(RequestDispatcher dispatcher, Access access, ShardRe
         return new RangeReader(dispatcher, shards, range, caller) { Counts = _counts };
     }
 
-    /// <summary>The query at one revision of all shards. Throws <see cref="ApiException"/>.</summary>
-    /// <param name="revision">0: the newest one.</param>
-    public async Task<KvListQuery> PinAsync(Caller caller, KvListQuery query, ulong revision)
+    /// <summary>Throws <see cref="ApiException"/> if the shards have no common revisions.</summary>
+    public void DemandOneSequence() => shards.Resolve(hash: null, static count =>
+        $"this cluster has {count} shards, each with revisions of its own. List without a revision, or set revisions=cluster");
+
+    /// <summary>Tells whether every node understands a cursor that has a revision.</summary>
+    public async ValueTask<bool> AreCursorsUpgradedAsync()
     {
-        access.Demand(caller, AccessAction.Use, Footprint.Of(new EtcdRange(query.Start, query.End), KeyUse.Read));
-        shards.Resolve(hash: null, static count =>
-            $"this cluster has {count} shards, each with revisions of its own. List without a revision, or set revisions=cluster");
-        if (revision != 0 && shards.Since is { } since && revision < since)
-        {
-            string detail = $"revision {revision} is below {since}, where the shards' shared history begins";
-            throw new ApiException(ErrorCode.RevisionCompacted, detail, (long)since, (long)revision);
-        }
-
-        if (revision != 0) return query with { Revision = revision };
-
-        KvRequest head = ChangesRequest.Head(EtcdRange.OfPrefix(default)).ToRequest();
-        ulong newest = ChangesChunk.Of(await dispatcher.AskAsync(caller.AsNode(), head, hash: 0)).Newest;
-
-        // A cluster of release 1.1 is at revision 0 until its first write.
-        return newest == 0 ? new KvListQuery(new byte[] { 0 }, new byte[] { 0 }, query.KeysOnly, query.CountOnly) : query with { Revision = newest };
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.CursorHasRevisionBeforeUpgrade)) return true;
+#endif
+        // A new cluster starts at the version of release 1.2, and its controller raises that a moment later.
+        byte version = controller.State.Version;
+        if (version != Releases.V1_2.Version) return version >= Feature.CursorRevisions.Version;
+        return await controller.HasVersionAsync(Feature.CursorRevisions.Version, NewClusterWaitMillis);
     }
 
     /// <summary>Throws <see cref="ApiException"/>.</summary>
@@ -54,9 +52,15 @@ internal sealed class Lists(RequestDispatcher dispatcher, Access access, ShardRe
     public ListReader Open(in Caller caller, KvListQuery query, bool isPage)
     {
         access.Check(caller, AccessAction.Use, Footprint.Of(new EtcdRange(query.Start, query.End), KeyUse.Read));
+        if (query.Revision != 0 && shards.Since is { } since && query.Revision < since)
+        {
+            string detail = $"revision {query.Revision} is below {since}, where the shards' shared history begins";
+            throw new ApiException(ErrorCode.RevisionCompacted, detail, (long)since, (long)query.Revision);
+        }
+
         Caller reader = isPage ? caller : caller.WithoutExpiry;
-        return new ListReader(
-            dispatcher, () => new KvListPlan(query, shards.Map, ListReader.MaxWaitingBytes, isPage), reader, _places,
-            onRefused: () => Interlocked.Increment(ref _refusals));
+        return new ListReader(dispatcher, NewPlan, reader, _places, onRefused: () => Interlocked.Increment(ref _refusals));
+
+        KvListPlan NewPlan() => new(query, shards.Map, ListReader.MaxWaitingBytes, isPage, shards.HasOneSequence);
     }
 }

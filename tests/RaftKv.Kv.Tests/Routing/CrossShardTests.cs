@@ -49,6 +49,18 @@ public sealed class CrossShardTests
         Assert.InRange(now - start, micros, micros + (2 * RouterNode.TickMicros));
     }
 
+    [Theory]
+    [InlineData(false), InlineData(true)]
+    public void The_sequencer_names_the_revision_of_a_list_even_if_its_node_has_missed_the_adoption(bool hasMissedAdoption)
+    {
+        if (hasMissedAdoption) _node.Router.Map.Since = null;
+        TestCall call = _node.Call(KvListPlan.NewestRevisionRequest);
+        Assert.Null(call.Response);
+        _sequencer.Answer(newest: 50);
+        Assert.Equal(50UL, call.Ended.Revision);
+        Assert.Empty(_node.TakeForwards());
+    }
+
     [Fact]
     public void A_node_that_has_missed_the_adoption_repeats_a_read_at_the_revision_of_the_cluster()
     {

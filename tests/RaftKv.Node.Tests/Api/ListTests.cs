@@ -195,7 +195,7 @@ public sealed class ListTests(SingleNode single)
 
         Assert.Equal("last", Assert.Single(found).GetProperty("key").GetString());
         Assert.InRange(pages, 2, 10);
-        Assert.Equal("{\"count\":1}", (await RawHttp.OnceAsync(port, "GET", "/v1/kv?countOnly")).Text);
+        Assert.Equal(1, (await RawHttp.OnceAsync(port, "GET", "/v1/kv?countOnly")).Json.GetProperty("count").GetInt32());
         Assert.Equal(2, LinesOf(await RawHttp.OnceAsync(port, "GET", "/v1/kv", null, Stream)).Length);
     }
 
@@ -210,6 +210,8 @@ public sealed class ListTests(SingleNode single)
     [InlineData("prefix=a&prefix=b", "bad-argument", "twice")]
     [InlineData("colour=red", "unknown-parameter", "colour")]
     [InlineData("prefix=a&revision=x", "bad-revision", "revision")]
+    [InlineData("scan&revision=newest", "bad-argument", "omit scan or revision")]
+    [InlineData("cursor=1000", "bad-cursor", "a cursor is not an offset")]
     [InlineData("prefix=a&key64=YQ", "unknown-parameter", "prefix")]
     public async Task A_bad_list_is_refused_by_name(string query, string code, string named)
     {

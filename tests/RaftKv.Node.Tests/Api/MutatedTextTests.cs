@@ -57,14 +57,14 @@ public sealed class MutatedTextTests
     [Fact]
     public void List_parameters_are_refused_or_within_their_limits() => Mutations.ForAll(
         Samples(
-            "prefix=a%2F%FF&limit=100&keysOnly&cursor=YS9iYw", "start=a+b&end=z%00&revision=17&withLeases=true",
-            "countOnly=true&consistency=stale", "revision=newest&cursor=YWI="),
+            "prefix=a%2F%FF&limit=100&keysOnly&cursor=YS9iYw", "start=a+b&plus=space&end=z%00&revision=17&withLeases=true",
+            "countOnly=true&consistency=stale", "revision=newest&cursor=YWI=", "scan&cursor=YWI.17"),
         (input, _) => Parses(() =>
         {
             RequestTarget target = RequestTarget.Parse("/v1/kv?" + Encoding.Latin1.GetString(input));
             ListParameters list = ListParameters.Read(target, Limits.Default, isStream: false);
             Assert.InRange(list.Limit, 1, Limits.Default.MaxListKeys);
-            Assert.False(list.Query.IsStale && list.Revision is not null);
+            Assert.False(!list.Query.IsSnapshot && (list.NamesRevision || list.Query.Revision != 0));
         }, failure => failure is ApiException));
 
     /// <summary>The padding puts the end of a segment at a random place in the damaged bytes.</summary>

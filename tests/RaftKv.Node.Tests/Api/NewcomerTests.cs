@@ -83,6 +83,15 @@ public sealed class NewcomerTests(SingleNode single)
     [InlineData("cursor=undefined")]
     [InlineData("cursor=None&consistency=stale")]
     [InlineData("cursor=nil")]
+    [InlineData("cursor=0")]
+    [InlineData("cursor=20")]
+    [InlineData("cursor=1000")]
+    [InlineData("cursor=1000&scan")]
+    [InlineData("prefix=%FF&cursor=1000")]
+    [InlineData("cursor=YQ.")]
+    [InlineData("cursor=YQ.-1")]
+    [InlineData("cursor=YQ.9223372036854775808")]
+    [InlineData("cursor=.7")]
     public async Task A_cursor_that_no_page_can_have_returned_is_refused(string query)
     {
         RawResponse answer = await single.SendAsync("GET", $"/v1/kv?{query}");
@@ -90,15 +99,20 @@ public sealed class NewcomerTests(SingleNode single)
         Assert.Contains("for the first page, omit it", answer.Member("detail"), StringComparison.Ordinal);
     }
 
-    [Fact]
-    public async Task An_empty_cursor_begins_and_the_key_whose_cursor_is_null_is_paged_past()
+    [Theory]
+    [InlineData("%9E", "null"), InlineData("%DB", "2468")]
+    public async Task A_cursor_that_looks_like_a_mistake_counts_if_its_key_exists_or_a_page_has_returned_it(string prefix, string key64)
     {
-        await Node.DoAsync("PUT /v1/kv?key64=null", "first");
-        await Node.DoAsync("PUT /v1/kv?key64=nullAA", "second");
-        Assert.Equal("null", (await Node.DoAsync("GET /v1/kv?prefix=%9E&limit=1&cursor=")).Member("cursor"));
-        RawResponse second = await Node.DoAsync("GET /v1/kv?prefix=%9E&limit=1&cursor=null");
-        Assert.Equal("second", second.Json.GetProperty("items")[0].GetProperty("value").GetString());
-        await Node.DoAsync("DELETE /v1/kv?key64=null");
+        await Node.DoAsync($"PUT /v1/kv?key64={key64}", "first");
+        await Node.DoAsync($"PUT /v1/kv?key64={key64}AA", "second");
+        string list = $"GET /v1/kv?prefix={prefix}&limit=1&cursor=";
+        string returned = (await Node.DoAsync(list)).Member("cursor");
+        Assert.Equal("second", await FirstValueAsync(list + key64));
+        await Node.DoAsync($"DELETE /v1/kv?key64={key64}");
+        Assert.Equal("second", await FirstValueAsync(list + returned));
+
+        async Task<string?> FirstValueAsync(string request) =>
+            (await Node.DoAsync(request)).Json.GetProperty("items")[0].GetProperty("value").GetString();
     }
 
     [Theory]

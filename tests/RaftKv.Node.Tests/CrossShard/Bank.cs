@@ -28,16 +28,16 @@ internal sealed class Bank(string name, int accounts)
         return answer.Json.GetProperty("succeeded").GetBoolean();
     }
 
-    /// <summary>By a list in pages of two, at one revision.</summary>
+    /// <summary>By a list in pages of two, which only its cursors keep at one revision.</summary>
     public async Task<int> SumAsync(NodeUnderTest node)
     {
         int sum = 0;
-        for (string next = "revision=newest"; ;)
+        for (string next = "cursor="; ;)
         {
             RawResponse page = await node.DoAsync($"GET /v1/kv?prefix={name}/&limit=2&{next}", null, s_patient);
             sum += page.Json.GetProperty("items").EnumerateArray().Sum(BalanceOf);
             if (!page.Json.GetProperty("more").GetBoolean()) return sum;
-            next = $"revision={page.Member("revision")}&cursor={page.Member("cursor")}";
+            next = $"cursor={page.Member("cursor")}";
         }
     }
 

@@ -6,7 +6,7 @@ using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
 
-/// <summary>The calls of etcd's API that <see cref="CallCosts"/> counts.</summary>
+/// <summary>The calls that <see cref="CallCosts"/> counts. All but <see cref="List"/> are of etcd's API.</summary>
 internal enum CallKind
 {
     Get,
@@ -19,11 +19,16 @@ internal enum CallKind
     Renew,
     Lock,
     PrefixDelete,
+
+    /// <summary>A list of ten keys through the HTTP API, without options.</summary>
+    List,
 }
 
 /// <summary>Makes one call at a node, as the node's services do, and runs the world until it is answered.</summary>
 internal sealed class CountedCalls(World world, SimNode node, SplitMix random)
 {
+    private const int ListedKeys = 10;
+
     private readonly string _name = $"c{random.Next():x}";
 
     private ByteString Key => ByteString.CopyFromUtf8($"{_name}/key");
@@ -40,12 +45,12 @@ internal sealed class CountedCalls(World world, SimNode node, SplitMix random)
     public Action Prepare(CallKind kind)
     {
         ulong revision = Run(Put, Hash).Revision;
-        KvListRequest range = new(HashRange.Full, Start.Memory, End.Memory, 0, 10, 100_000);
         Compare isUnchanged = new() { Key = Key, Target = Compare.Types.CompareTarget.Mod, ModRevision = (long)revision };
         return kind switch
         {
             CallKind.Get => () => Run(new KvRequest(KvOperation.Get, Key.Memory), Hash),
-            CallKind.Range => () => Run(new KvRequest(KvOperation.EtcdList, default, range.Encode()), hash: 0),
+            CallKind.Range => Range,
+            CallKind.List => PrepareList(),
             CallKind.Put => () => Run(Put, Hash),
             CallKind.GuardedPut => () => Run(new TxnRequest { Compare = { isUnchanged }, Success = { PutOf(Key) } }),
             CallKind.PutToEvent => PrepareWatch(revision + 1),
@@ -54,6 +59,30 @@ internal sealed class CountedCalls(World world, SimNode node, SplitMix random)
             CallKind.Renew => PrepareRenewal(Grant()),
             CallKind.Lock => PrepareLock(Grant()),
             _ => () => Run(EtcdTxn.Of(new RequestOp { RequestDeleteRange = new DeleteRangeRequest { Key = Start, RangeEnd = End } })),
+        };
+    }
+
+    private void Range()
+    {
+        KvListRequest range = new(HashRange.Full, Start.Memory, End.Memory, 0, ListedKeys, 100_000);
+        Run(new KvRequest(KvOperation.EtcdList, default, range.Encode()), hash: 0);
+    }
+
+    private Action PrepareList()
+    {
+        IEnumerable<ByteString> others = Enumerable.Range(1, ListedKeys - 1).Select(i => ByteString.CopyFromUtf8($"{_name}/{i}"));
+        Run(new TxnRequest { Success = { others.Select(PutOf) } });
+        Range(); // This waits until the transaction has ended in all shards.
+        return () =>
+        {
+            LiveMap map = node.LiveMap!;
+            KvListPlan plan = new(new KvListQuery(Start.Memory, End.Memory), map.Current, 100_000, isPage: true, map.HasOneSequence);
+            ListPage page = new(plan, ListedKeys + 1, ListedKeys + 1, (request, hash, revision, onAnswer) =>
+                Send(KvRequest.Decode(request), hash, onAnswer, revision));
+            bool isDone = false;
+            page.Read(() => isDone = true);
+            Await(() => isDone);
+            Invariant.Holds(page.Items.Count == ListedKeys && plan.Revision is not null, "the list is no snapshot of its keys");
         };
     }
 
@@ -114,9 +143,10 @@ internal sealed class CountedCalls(World world, SimNode node, SplitMix random)
         return answer!;
     }
 
-    private void Send(KvRequest request, ulong hash, Action<KvResponse> onAnswer)
+    private void Send(KvRequest request, ulong hash, Action<KvResponse> onAnswer, ulong revision = 0)
     {
-        node.Host!.Worker.PostCompletion(new SimNode.HubCall(request, hash, node.Now + 5_000_000, Check) { NeedsClusterRevision = true });
+        node.Host!.Worker.PostCompletion(
+            new SimNode.HubCall(request, hash, node.Now + 5_000_000, Check) { NeedsClusterRevision = true, ExactRevision = revision });
 
         void Check(KvResponse answer)
         {

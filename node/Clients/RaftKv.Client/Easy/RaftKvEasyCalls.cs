@@ -46,7 +46,7 @@ public static class RaftKvEasyCalls
     public static async Task<bool> RemoveAsync(this IRaftKvClient client, string key, CancellationToken cancellation = default) =>
         (await client.DeleteAsync(key, cancellation: cancellation).ConfigureAwait(false)).EnsureSuccess().PrevRevision > 0;
 
-    /// <summary>The keys of a prefix in byte order, with their JSON. Keys that are written meanwhile may be shown or not.</summary>
+    /// <summary>Lists the keys of a prefix with their JSON, as <see cref="RaftKvClient.ListAsync"/> does.</summary>
     public static async IAsyncEnumerable<KeyValuePair<string, T>> ListJsonAsync<T>(
         this IRaftKvClient client, string prefix, JsonTypeInfo<T> type, [EnumeratorCancellation] CancellationToken cancellation = default)
     {
@@ -68,7 +68,7 @@ public static class RaftKvEasyCalls
         }
     }
 
-    /// <summary>The keys of a prefix in byte order, with their JSON. Keys that are written meanwhile may be shown or not.</summary>
+    /// <summary>Lists the keys of a prefix with their JSON, as <see cref="RaftKvClient.ListAsync"/> does.</summary>
     [RequiresUnreferencedCode(NeedsReflection), RequiresDynamicCode(NeedsReflection)]
     public static IAsyncEnumerable<KeyValuePair<string, T>> ListJsonAsync<T>(this IRaftKvClient client, string prefix, CancellationToken cancellation = default) =>
         client.ListJsonAsync(prefix, TypeOf<T>(), cancellation);

@@ -99,6 +99,20 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// </summary>
     public bool HasReadRevision => ReadRevision != 0;
 
+    /// <summary>
+    /// Gives the call a read revision at which it is served exactly, or none if it is zero. The revision must be this node's answer to a
+    /// <see cref="KvOperation.NewestRevision"/>, because only then does the node know its watermarks.
+    /// </summary>
+    public ulong ExactRevision
+    {
+        get => IsExact ? ReadRevision : 0;
+        init
+        {
+            ReadRevision = value;
+            IsExact = value != 0;
+        }
+    }
+
     public bool IsCrossShard => State == CallState.CrossShard;
 
     /// <summary>Whether one shard has applied this write, and a plan has taken over the call only to read the answer's values.</summary>
@@ -198,8 +212,8 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// </summary>
     /// <remarks>
     /// A read that reports revision 11 must include every write up to revision 11. Raft's ReadIndex cannot ensure that, because revision 10
-    /// may still be uncommitted in this shard after another shard has committed 11. Gets and lists of the HTTP API need no read revision,
-    /// because they guarantee order only per key.
+    /// may still be uncommitted in this shard after another shard has committed 11. Gets and scans of the HTTP API need no read revision,
+    /// because they guarantee order only per key. Other lists bring an <see cref="ExactRevision"/>.
     /// </remarks>
     internal bool NeedsReadRevision => _read.IsRevisionRequired || (Consistency == KvConsistency.Linearizable
         && (Operation is KvOperation.ReadTxn or KvOperation.EtcdRead or KvOperation.EtcdList or KvOperation.Changes

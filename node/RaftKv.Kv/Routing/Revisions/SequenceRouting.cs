@@ -101,14 +101,18 @@ public sealed class SequenceRouting : IRevisionGate
     /// </summary>
     internal bool TryIntercept(long now, KvCall call)
     {
+        if (call.Operation == KvOperation.NewestRevision)
+        {
+            AnswerWithNewest(call);
+            return true;
+        }
+
         // According to this node's shard map, the cluster does not use the sequencer, so reads normally need no read revision. However, the
         // map may be outdated. If a shard has already answered that this read needs a read revision, the read waits for one.
         if (!_map.HasOneSequence) return call.Read is { IsRevisionRequired: true, HasSequencerAnswered: false } && TryAwaitRevision(call);
         if (call is not InternalCall && CrossShard!.TryTake(now, call)) return true;
         if (TryAwaitRevision(call) || Serializable.TryAwaitRevision(now, call)) return true;
-        if (call.Operation == KvOperation.NewestRevision)
-            call.TryComplete(new KvResponse { Node = _nodeName, Revision = call.ReadRevision });
-        else if (call.PlannedVersion != 0 && call.PlannedVersion != call.RoutedVersion)
+        if (call.PlannedVersion != 0 && call.PlannedVersion != call.RoutedVersion)
             call.TryComplete(KvResponse.Fail(ErrorCode.WrongShard, "the shard has split", _nodeName, call.Group));
         return call.IsCompleted;
     }
@@ -152,6 +156,13 @@ public sealed class SequenceRouting : IRevisionGate
         bool hasMissedAdoption = response.LacksReadRevision && _map.Current.Shards.Length > 1 && call is not InternalCall
             && call.Operation != KvOperation.Changes && (call.NeedsReadRevision || response.IsFutureRevision);
         return hasMissedAdoption ? RevisionNeed.IfAvailable : RevisionNeed.None;
+    }
+
+    /// <summary>The answer is zero if neither this node nor the sequencer knows that the shards have adopted the sequence.</summary>
+    private void AnswerWithNewest(KvCall call)
+    {
+        bool acceptsZero = !_map.IsAdopted && call.Read.HasSequencerAnswered;
+        if (acceptsZero || !TryAwaitRevision(call)) call.TryComplete(new KvResponse { Node = _nodeName, Revision = call.ReadRevision });
     }
 
     /// <summary>Makes the call wait if it lacks a read revision that it needs. Returns true if it waits.</summary>

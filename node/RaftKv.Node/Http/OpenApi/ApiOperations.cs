@@ -26,7 +26,7 @@ internal static class ApiOperations
         Delete("DELETE /v1/kv/{key}", "delete", "Deletes the key.", Key),
         Delete(
             "DELETE /v1/kv", "deleteByKey64", "Deletes the key, or all keys under a prefix.", Key64 with { IsRequired = false },
-            Query("prefix", Text, "Deletes all keys that start with these bytes, instead of one key. A `+` in it requires `plus=space`.")),
+            Query("prefix", Text, "Deletes all keys that start with these bytes, instead of one key.")),
         new("GET /v1/kv", "list", "Lists or counts keys from all shards, in byte order. With `key64`, it reads one key instead.")
         {
             Answers = [Json<ListPage>(), new("application/x-ndjson", typeof(ListItem), typeof(ListEnd)), Bytes],
@@ -37,14 +37,17 @@ internal static class ApiOperations
                     $"The most keys to return. For a page, the default and maximum is {Limits.Default.MaxListKeys}. A page ends early at "
                     + "`maxListBytes`, after half of the timeout, or when the node has to skip many deleted keys."),
                 Query("cursor", Text,
-                    "Continues after the page that returned this cursor. Send the other parameters again as well. "
+                    "Continues after the page that returned this cursor, at its revision. Send the other parameters again as well. "
                     + "An empty cursor means the first page."),
                 Query("keysOnly", Flag, "Omits the values, which also saves the node from reading them."),
                 Query("withLeases", Flag, "Adds the field `lease` to each key that is attached to one."),
                 Query("countOnly", Flag, "Returns only the number of keys. You cannot combine it with `limit` or `cursor`."),
                 Query("revision", """{"type":["integer","string"]}""",
-                    "Reads all shards at this revision, or at the latest one if you pass `newest`. The response, or the last line of "
-                    + "a stream, reports the `revision` that was used."),
+                    "Reads all shards at this revision instead of the latest one. `newest` differs from the default only in that it "
+                    + "fails if each shard counts its own revisions. The response, or the last line of a stream, reports the `revision`."),
+                Query("scan", Flag,
+                    "Reads each key as it is when the list reaches it, instead of taking a snapshot. A scan has no `revision`, needs no "
+                    + "sequencer, and outlasts compactions."),
                 ExpectedCluster,
                 Key64 with { IsRequired = false },
                 .. OfGet.Where(parameter => parameter.Name != "revision"),

@@ -87,7 +87,7 @@ internal static class ApiParameters
         Query("prefix", Text, "Selects the keys that start with these bytes."),
         Query("start", Text, "Selects the keys from this one on (inclusive)."),
         Query("end", Text, "Selects the keys below this one (exclusive)."),
-        Query("plus", OneOf("space"), "Makes each `+` in the query stand for a space."),
+        Query("plus", OneOf("space"), "Makes each `+` in the query stand for a space. Without it, a bare `+` is refused."),
     ];
 
     public static readonly ApiParameter[] Position =

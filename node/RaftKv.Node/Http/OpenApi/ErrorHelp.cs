@@ -66,7 +66,7 @@ internal sealed record ErrorHelp(ErrorCode Error, string Fix, string Details = "
             "Read the key. If this was a first attempt, check whether the client's clock is behind, or `shardctl status` reports [a "
             + "floor in the future](../operating/clocks.md#a-floor-in-the-future)."),
         new(ErrorCode.RevisionCompacted,
-            "Read the keys again. If this happens regularly, retain more [history](../operating/shards.md#history).",
+            "Read the keys again. If this happens regularly, list with `scan`, or retain more [history](../operating/shards.md#history).",
             "This includes revisions from before a switch to cluster-wide revisions."),
         new(ErrorCode.ClusterReplaced,
             "Read the keys again, and start a new watch.",
