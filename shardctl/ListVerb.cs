@@ -1,35 +1,39 @@
 using System.CommandLine;
 using System.Globalization;
 using RaftKv.Client;
+using RaftKv.Contracts;
 
 namespace RaftKv.Shardctl;
 
 /// <summary><c>shardctl list</c>: keys in byte order from all shards.</summary>
 internal static class ListVerb
 {
-    private const int DefaultLimit = 1_000;
-    private const int ShownValueChars = 60;
-
     public static Command Create()
     {
         KeyRange range = new();
         Option<int> limit = new("--limit")
         {
-            Description = "Maximum number of keys to list.",
+            Description = "Maximum number of keys to list. By default, all keys are listed.",
             HelpName = "KEYS",
             CustomParser = GlobalOptions.WholeNumber,
-            DefaultValueFactory = _ => DefaultLimit,
         };
         Option<bool> keysOnly = new("--keys-only") { Description = "Print only the keys, one per line." };
         Option<bool> countOnly = new("--count-only") { Description = "Print only the total number of matching keys." };
-        Command command = new("list", "List keys in byte order, with values and revisions.") { limit, keysOnly, countOnly };
+        Option<bool> scan = new("--scan")
+        {
+            Description = "Read each key as it is when the list reaches it, instead of taking a snapshot. "
+                + "A scan needs no sequencer and outlasts compactions.",
+        };
+        Command command = new("list", "List keys in byte order, with values and revisions.") { limit, keysOnly, countOnly, scan };
         range.AddTo(command);
         range.AddArgumentTo(command);
         command.SetAction((result, cancellation) =>
         {
-            ListQuery query = range.Read(result) with { KeysOnly = result.GetValue(keysOnly) };
+            ListQuery query = range.Read(result) with { KeysOnly = result.GetValue(keysOnly), IsScan = result.GetValue(scan) };
             if (result.GetValue(countOnly) && query.Cursor is not null) throw new CommandException(ExitCode.Usage, "--count-only counts from the front; it does not know --cursor");
-            return result.GetValue(countOnly) ? CountAsync(result.Screen, result, query, cancellation) : ListAsync(result.Screen, result, query, LimitOf(result.GetValue(limit)), cancellation);
+            if (result.GetValue(countOnly)) return CountAsync(result.Screen, result, query, cancellation);
+            long most = result.GetResult(limit) is null ? long.MaxValue : LimitOf(result.GetValue(limit));
+            return ListAsync(result, query, most, cancellation);
         });
         return command;
     }
@@ -47,60 +51,47 @@ internal static class ListVerb
         return ExitCode.Ok;
     }
 
-    private static async Task<int> ListAsync(Screen screen, ParseResult result, ListQuery query, int limit, CancellationToken cancellation)
+    private static async Task<int> ListAsync(ParseResult result, ListQuery query, long limit, CancellationToken cancellation)
     {
         IReadOnlyList<ClientEndpoint> endpoints = GlobalOptions.EndpointsOf(result);
         bool isJson = GlobalOptions.IsJson(result);
         using RaftKvClient client = KeyArgument.Connect(result, endpoints);
-        List<ListItem> items = [];
-        bool hasMore = false;
+        ListPrinter printer = new(result.Screen, isJson, query.KeysOnly);
+        if (limit < query.PageKeys) query = query with { PageKeys = (int)limit + 1 };
+        string? cursor = null;
         try
         {
-            await foreach (ListItem item in client.ListAsync(query with { PageKeys = limit < query.PageKeys ? limit + 1 : query.PageKeys }, cancellation))
+            await foreach (ListItem item in client.ListAsync(query, cancellation))
             {
-                hasMore = items.Count == limit;
-                if (hasMore) break;
-                items.Add(item);
+                if (printer.IsAbandoned) return ExitCode.Ok;
+                if (printer.Count == limit)
+                {
+                    cursor = printer.Last!.Cursor;
+                    break;
+                }
+
+                printer.Add(item);
             }
         }
         catch (ListFailedException failure)
         {
-            throw Outcomes.Failure(RequestOutcome.Rejected, failure.Error, "list", endpoints);
+            printer.Flush();
+            CommandException refusal = Outcomes.Failure(RequestOutcome.Rejected, failure.Error, "list", endpoints);
+            throw new CommandException(refusal.ExitCode, refusal.Message + AdviceOn(failure.Error, printer));
         }
 
-        string? cursor = hasMore ? items[^1].Cursor : null;
-        if (isJson) screen.Line(OutputJson.Write(new ListOutput([.. items.Select(Describe)], items.Count, hasMore, cursor), OutputJson.OfKey.ListOutput));
-        else Show(screen, items, query.KeysOnly);
-        if (hasMore && !isJson) screen.Complain($"there are more than {limit} keys; --limit shows more of them, --cursor {cursor} the next ones");
+        printer.End(cursor);
+        if (cursor is not null && !isJson)
+            result.Screen.Complain($"there are more than {limit} keys; --limit shows more of them, --cursor {cursor} the next ones");
         return ExitCode.Ok;
     }
 
-    private static void Show(Screen screen, List<ListItem> items, bool keysOnly)
+    private static string AdviceOn(RequestError error, ListPrinter printer)
     {
-        if (keysOnly)
-        {
-            foreach (ListItem item in items) screen.Line(KeyInput.Shown(item.Key));
-            return;
-        }
-
-        if (items.Count > 0) screen.Table(["key", "revision", "version", "value"], [.. items.Select(Row)]);
-    }
-
-    private static Cell[] Row(ListItem item) => [new(KeyInput.Shown(item.Key), "bold"), Number(item.Revision), Number(item.Version), Brief(item.Value!)];
-
-    private static string Brief(byte[] value)
-    {
-        if (OutputJson.Split(value) is not ({ } text, _) || !TerminalText.IsPlain(text)) return $"({value.Length} bytes)";
-        return text.Length <= ShownValueChars ? text : text[..ShownValueChars] + "…";
-    }
-
-    private static string Number(ulong number) => number.ToString(CultureInfo.InvariantCulture);
-
-    private static ListItemOutput Describe(ListItem item)
-    {
-        (string? key, string? keyBase64) = OutputJson.Split(item.Key);
-        (string? value, string? valueBase64) = item.Value is null ? default : OutputJson.Split(item.Value);
-        Position at = item.Position;
-        return new ListItemOutput(key, keyBase64, value, valueBase64, item.Revision, item.Created, item.Version, (long?)item.Ttl?.TotalSeconds, at.Shard, at.Node, at.Term, at.Index);
+        string incomplete = printer.Last is null ? "" : $"; the list is incomplete after key number {printer.Count}";
+        if (error.Code == ErrorCode.RevisionCompacted.Code)
+            return $"{incomplete}; list again from the start, with --scan if the list must outlast the history";
+        if (printer.Last is null || error.Code == ErrorCode.ClusterReplaced.Code) return incomplete;
+        return $"{incomplete}; --cursor {printer.Last.Cursor} shows the rest";
     }
 }

@@ -21,7 +21,8 @@ internal sealed record GetOutput(
     string? Key, string? KeyBase64, string? Value, string? ValueBase64, ulong Revision, ulong Created, ulong Version, long? Ttl, ulong Shard, string Node, ulong Term, ulong Index, string? Consistency, long? AgeMillis);
 
 /// <summary>list. <c>more</c> says that there are keys beyond the limit, and then <c>cursor</c> shows them.</summary>
-internal sealed record ListOutput(ImmutableArray<ListItemOutput> Items, int Count, bool More, string? Cursor);
+/// <param name="Revision">The revision of the snapshot. It is absent if the list is no snapshot, or has no keys.</param>
+internal sealed record ListOutput(ImmutableArray<ListItemOutput> Items, long Count, bool More, string? Cursor, ulong? Revision);
 
 /// <summary>import and export. <c>bytes</c> are those of keys and values.</summary>
 /// <param name="NextLine">Where an import that was stopped resumes.</param>

@@ -87,16 +87,23 @@ public sealed class Screen
     /// </param>
     public void Table(string[] headers, IReadOnlyList<Cell[]> rows, params IReadOnlyList<string> spare)
     {
-        rows = [.. rows.Select(row => Array.ConvertAll(row, cell => cell with { Text = TerminalText.Escape(cell.Text) }))];
+        rows = Escaped(rows);
         if (_terminal is null)
         {
-            WriteColumns(headers, rows);
+            WriteColumns(headers, rows, hasHeader: true);
             return;
         }
 
         string[] shown = ColumnsThatFit(headers, WidthsOf(headers, rows), spare, _terminal.Profile.Width);
         DrawTable(_terminal, shown, [.. rows.Select(row => row.Where((_, column) => shown.Contains(headers[column])).ToArray())]);
         if (shown.Length < headers.Length) Line($"Left out for lack of space: {string.Join(", ", headers.Except(shown))}", "grey");
+    }
+
+    /// <summary>Adds rows to a table that is too long to be kept in memory. Only a terminal gets the header again.</summary>
+    public void ContinueTable(string[] headers, IReadOnlyList<Cell[]> rows)
+    {
+        if (_terminal is null) WriteColumns(headers, Escaped(rows), hasHeader: false);
+        else Table(headers, rows);
     }
 
     /// <summary>Clears the terminal, and shows as much of what <paramref name="draw"/> writes as fits, from the top. Terminals only.</summary>
@@ -167,6 +174,9 @@ public sealed class Screen
         return [.. headers.Where(header => !left.Contains(header))];
     }
 
+    private static Cell[][] Escaped(IReadOnlyList<Cell[]> rows) =>
+        [.. rows.Select(row => Array.ConvertAll(row, cell => cell with { Text = TerminalText.Escape(cell.Text) }))];
+
     private static int[] WidthsOf(string[] headers, IReadOnlyList<Cell[]> rows) => [.. headers.Select((header, column) => rows.Select(row => row[column].Text.Length).Append(header.Length).Max())];
 
     private static void DrawTable(IAnsiConsole terminal, string[] headers, IReadOnlyList<Cell[]> rows)
@@ -177,10 +187,10 @@ public sealed class Screen
         terminal.Write(table);
     }
 
-    private void WriteColumns(string[] headers, IReadOnlyList<Cell[]> rows)
+    private void WriteColumns(string[] headers, IReadOnlyList<Cell[]> rows, bool hasHeader)
     {
         int[] widths = WidthsOf(headers, rows);
-        WriteRow(headers);
+        if (hasHeader) WriteRow(headers);
         foreach (Cell[] row in rows) WriteRow([.. row.Select(cell => cell.Text)]);
 
         void WriteRow(string[] cells) => Out.WriteLine(string.Join(Gap, cells.Select((cell, column) => cell.PadRight(widths[column]))).TrimEnd());

@@ -1,3 +1,4 @@
+using System.Text.Json;
 using RaftKv.Client;
 
 namespace RaftKv.Shardctl.Tests;
@@ -49,6 +50,39 @@ public sealed class ListVerbTests
         Assert.Equal((0, "shardctl: there are more than 2 keys; --limit shows more of them, --cursor Yg the next ones\n"), (ended.ExitCode, ended.Error));
         Assert.Equal(3, ended.Out.Split('\n', StringSplitOptions.RemoveEmptyEntries).Length);
         Assert.StartsWith("/v1/kv?limit=3", node.Requests[0].Target, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("--keys-only", 1_500), InlineData("--keys-only=false", 1_501)]
+    public async Task Without_a_limit_all_keys_are_printed_under_one_header(string option, int lines)
+    {
+        await using FakeNode node = WithTwoPages(new FakeReply(200, $$"""{"items":[{{Items(1_000, 500)}}],"more":false,"revision":7}"""));
+        Shardctl.Ended ended = await Shardctl.RunAsync("list", option, "--endpoints", $"{node.Endpoint}");
+        Assert.Equal((0, lines, ""), (ended.ExitCode, ended.Out.Count('\n'), ended.Error));
+    }
+
+    [Fact]
+    public async Task All_pages_make_one_document_with_their_revision()
+    {
+        await using FakeNode node = WithTwoPages(new FakeReply(200, $$"""{"items":[{{Items(1_000, 500)}}],"more":false,"revision":7}"""));
+        string printed = (await Shardctl.RunAsync("list", "-o", "json", "--endpoints", $"{node.Endpoint}")).Out;
+        Assert.Equal(1_500, JsonElement.Parse(printed).GetProperty("items").GetArrayLength());
+        Assert.EndsWith("  ],\n  \"count\": 1500,\n  \"more\": false,\n  \"revision\": 7\n}\n", printed, StringComparison.Ordinal);
+        Shardctl.Ended empty = await AgainstAsync(new FakeReply(200, """{"items":[]}"""), "list", "-o", "json");
+        Assert.Equal("{\n  \"items\": [],\n  \"count\": 0,\n  \"more\": false\n}\n", empty.Out);
+    }
+
+    [Theory]
+    [InlineData(410, "revision-compacted", "with --scan if the list must outlast the history")]
+    [InlineData(500, "internal", "--cursor azk5OQ.7 shows the rest")]
+    public async Task A_list_that_ends_midway_fails_and_its_document_does_not_parse(int status, string code, string advice)
+    {
+        await using FakeNode node = WithTwoPages(FakeReply.Problem(status, code, "not-applied", headers: ("Retry-After", "60")));
+        Shardctl.Ended ended = await Shardctl.RunAsync("list", "-o", "json", "--endpoints", $"{node.Endpoint}");
+        Assert.NotEqual(0, ended.ExitCode);
+        Assert.Matches($"incomplete after key number 1000; .*{advice}", ended.Error);
+        Assert.Contains("\"k999\"", ended.Out, StringComparison.Ordinal);
+        Assert.ThrowsAny<JsonException>(() => JsonElement.Parse(ended.Out));
     }
 
     [Fact]
@@ -139,6 +173,13 @@ public sealed class ListVerbTests
         ClientEndpoint nobody = FakeNode.Nobody();
         Shardctl.Complained(await Shardctl.RunAsync("list", "--count-only", "--endpoints", nobody.ToString()), ExitCode.CannotConnect, $"cannot connect to {nobody}");
     }
+
+    private static string Items(int first, int count) =>
+        string.Join(',', Enumerable.Range(first, count).Select(i => $$"""{"key":"k{{i}}","value":"v"}"""));
+
+    private static FakeNode WithTwoPages(FakeReply second) => new(request => request.Target.Contains("cursor", StringComparison.Ordinal)
+        ? second
+        : new FakeReply(200, $$"""{"items":[{{Items(0, 1_000)}}],"more":true,"cursor":"azk5OQ.7","revision":7}"""));
 
     private static async Task<Shardctl.Ended> AgainstAsync(FakeReply reply, params string[] arguments)
     {
