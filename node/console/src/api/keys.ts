@@ -60,7 +60,8 @@ export const deleteKey = (key: Bytes, read: Entry) => json(pathOf(key), { method
 
 export function listKeys(prefix: Bytes, from: Position, limit: number, signal: AbortSignal) {
     const resume = (from.start ? `&start=${percentEncoded(from.start)}` : "") + (from.cursor ? `&cursor=${from.cursor}` : "");
-    return json<KeyList>(`kv?keysOnly&limit=${limit}&prefix=${percentEncoded(prefix)}${resume}`, { signal });
+    const at = from.revision ? `&revision=${from.revision}` : "";
+    return json<KeyList>(`kv?keysOnly&limit=${limit}&prefix=${percentEncoded(prefix)}${resume}${at}`, { signal });
 }
 
 export const listFolder = (prefix: Bytes, from: Position, signal: AbortSignal) =>

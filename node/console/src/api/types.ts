@@ -176,6 +176,8 @@ export interface KeyList {
     items: ListedKey[];
     more: boolean;
     cursor?: string;
+    /** Absent if the list is no snapshot. */
+    revision?: Revision;
 }
 
 export interface Change extends KeyMembers {

@@ -2,6 +2,7 @@
 
 import type { KeyList, ListedKey } from "../api/types";
 import { type Bytes, concat, equal, keyOf } from "./bytes";
+import type { Revision } from "./json";
 
 const slash = 0x2f;
 export const rowsPerPage = 50;
@@ -17,6 +18,8 @@ export interface Row {
 export interface Position {
     start?: Bytes;
     cursor?: string;
+    /** The revision of the folder's first list, at which all later lists and pages are read. */
+    revision?: Revision;
 }
 
 export interface FolderPage {
@@ -30,7 +33,7 @@ function rowOf(item: ListedKey, prefix: Bytes): Row {
     return at < 0 ? { path: key, item } : { path: key.slice(0, at + 1), item: null };
 }
 
-const after = (row: Row): Position => ({ start: row.item ? concat(row.path, [0]) : concat(row.path.subarray(0, -1), [slash + 1]) });
+const after = (row: Row) => (row.item ? concat(row.path, [0]) : concat(row.path.subarray(0, -1), [slash + 1]));
 
 /** A page may have fewer rows than fit, or none, and still have a next one. */
 export async function folderPage(prefix: Bytes, from: Position, list: (from: Position) => Promise<KeyList>): Promise<FolderPage> {
@@ -38,15 +41,17 @@ export async function folderPage(prefix: Bytes, from: Position, list: (from: Pos
     let next = from;
     for (let lists = 0; lists < maxListsPerPage; lists++) {
         const answer = await list(next);
+        const revision = next.start || next.cursor ? next.revision : answer.revision;
+        const snapshot = revision ? { revision } : {};
         for (const item of answer.items) {
             const [row, last] = [rowOf(item, prefix), rows.at(-1)];
             if (last && equal(last.path, row.path)) continue;
-            if (last && rows.length === rowsPerPage) return { rows, next: after(last) };
+            if (last && rows.length === rowsPerPage) return { rows, next: { ...snapshot, start: after(last) } };
             rows.push(row);
         }
         if (!answer.more) return { rows, next: null };
         const last = rows.at(-1);
-        next = last && answer.items.length > 0 ? after(last) : { ...next, cursor: answer.cursor };
+        next = last && answer.items.length > 0 ? { ...snapshot, start: after(last) } : { ...next, ...snapshot, cursor: answer.cursor };
     }
     return { rows, next };
 }

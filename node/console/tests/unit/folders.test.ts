@@ -46,3 +46,23 @@ test("an empty list that has more resumes at its cursor", async () => {
     await folderPage(utf8(""), {}, async (from) => ({ items: [], more: asked.push(from) < 2, cursor: "c" }));
     assert.deepEqual(asked, [{}, { cursor: "c" }]);
 });
+
+test("all lists and pages of a folder have the revision of the first list", async () => {
+    const asked: Position[] = [];
+    const list = async (from: Position): Promise<KeyList> => {
+        const items = numbered(30, (n) => `${asked.length}-${n}`).map((key) => ({
+            key,
+            shard: 1,
+            revision: "2",
+            created: "2",
+            version: 1,
+        }));
+        return { items, more: true, revision: `${6 + asked.push(from)}` };
+    };
+    const { next } = await folderPage(utf8(""), {}, list);
+    await folderPage(utf8(""), next ?? {}, list);
+    assert.deepEqual(
+        asked.map((from) => from.revision),
+        [undefined, "7", "7", "7"],
+    );
+});

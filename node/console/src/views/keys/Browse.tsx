@@ -39,6 +39,22 @@ function Folder({ prefix }: { prefix: Bytes }) {
     const next = load.data?.next;
     const folderBytes = parents(prefix).at(-1)?.length ?? 0;
     const nameOf = ({ path }: Row) => (path.length > folderBytes ? path.slice(folderBytes) : path);
+    const revision = pages.at(-1)?.revision;
+    if (load.error?.code === "revision-compacted") {
+        const restart = () => {
+            setPages([]);
+            load.reload();
+        };
+        return (
+            <Card>
+                <Empty title="The revision of this list has been compacted.">
+                    <button type="button" onClick={restart}>
+                        List again
+                    </button>
+                </Empty>
+            </Card>
+        );
+    }
     return (
         <Card>
             {prefix.length > 0 && <Crumbs path={prefix} />}
@@ -78,7 +94,7 @@ function Folder({ prefix }: { prefix: Bytes }) {
                 }
             </Loaded>
             <Pager
-                text={`Page ${pages.length + 1}`}
+                text={`Page ${pages.length + 1}${revision ? `, at revision ${revision}` : ""}`}
                 onPrevious={pages.length > 0 ? () => setPages(pages.slice(0, -1)) : null}
                 onNext={next ? () => setPages([...pages, next]) : null}
             />
