@@ -19,6 +19,15 @@ public sealed class BankCheckerTests
     }
 
     [Fact]
+    public void A_list_is_a_read_of_all_accounts()
+    {
+        ClientCall transfer = Transfer(20, 30, revision: 2, "7", "13");
+        AssertValid(Check(_open, transfer, List(20, 50, "b/", Found("b/1", "7", 2), Found("b/2", "13", 2))));
+        AssertInvalid(Check(_open, transfer, List(20, 50, "b/", Found("b/1", "10", 1), Found("b/2", "13", 2))), "add up to 23", calls: 1);
+        AssertInvalid(Check(_open, List(20, 50, "b/", Found("b/1", "10", 1))), "did not find it", calls: 2);
+    }
+
+    [Fact]
     public void No_account_is_below_zero() => AssertInvalid(Check(_open, Read(40, 50, "-1", 2, "21", 2)), "account \"b/1\" is at -1");
 
     [Fact]

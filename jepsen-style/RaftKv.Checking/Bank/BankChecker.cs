@@ -5,8 +5,8 @@ namespace RaftKv.Checking.Bank;
 
 /// <summary>
 /// Checks banks. The accounts of a bank are keys with one prefix. A transfer is a transaction that compares the revisions of
-/// two accounts and puts both. A transaction that reads all accounts must see the initial total, no negative balance, and one state: it
-/// must not see one account after a transfer and the other one before it.
+/// two accounts and puts both. A transaction or a list that reads all accounts must see the initial total, no negative balance, and one
+/// state: it must not see one account after a transfer and the other one before it.
 /// </summary>
 /// <remarks>
 /// <para>Revisions show whether a read saw one state, because they order all writes of the bank. If the newest account of a read is at
@@ -36,7 +36,7 @@ public static class BankChecker
         return new CheckVerdict(Name, read, null, unread.Count == 0 ? null : $"no transaction read all accounts of {string.Join(", ", unread.Select(prefix => $"\"{prefix}\""))}");
     }
 
-    /// <summary>A transaction that read all accounts of a bank.</summary>
+    /// <summary>A transaction or a list that read all accounts of a bank.</summary>
     private sealed record FullRead(ClientCall Call, Dictionary<string, KvResult> Accounts);
 
     /// <summary>A change of an account: its revision, and a call that reports it.</summary>
@@ -62,7 +62,8 @@ public static class BankChecker
                 if (!_opened.TryGetValue(operation.Key, out ClientCall? opened) || operation.Return < opened.Return) _opened[operation.Key] = operation.Answer;
             }
 
-            _reads = [.. history.Where(call => call is { Kind: CallKind.Txn, Outcome: OutcomeKind.Ok, IsReplay: false }).Select(FullReadOf).OfType<FullRead>().OrderBy(read => read.Call.Call)];
+            IEnumerable<ClientCall> answered = history.Where(call => call is { Outcome: OutcomeKind.Ok, IsReplay: false });
+            _reads = [.. answered.Select(FullReadOf).OfType<FullRead>().OrderBy(read => read.Call.Call)];
             foreach (FullRead read in _reads)
                 foreach ((string account, KvResult found) in read.Accounts)
                     if (found.Existed) _changes[account].Add(new Change(found.Revision, read.Call));
@@ -139,12 +140,25 @@ public static class BankChecker
         /// <summary>Null if the call is not a read of all accounts.</summary>
         private FullRead? FullReadOf(ClientCall call)
         {
+            if (call.Kind == CallKind.List) return FullReadOfList(call);
+            if (call.Kind != CallKind.Txn) return null;
             IReadOnlyList<KvOperation> ran = call.Succeeded ? call.Operations : call.Else;
             if (ran.Count < _changes.Count || ran.Any(operation => operation.Kind != RequestKind.Get)) return null;
             Dictionary<string, KvResult> accounts = new(StringComparer.Ordinal);
             foreach (KvResult found in call.Results)
                 if (IsAccount(found.Key)) accounts[found.Key] = found;
             return accounts.Count > 0 && accounts.Count == _changes.Count ? new FullRead(call, accounts) : null;
+        }
+
+        /// <summary>An account that the list does not show was read as absent.</summary>
+        private FullRead? FullReadOfList(ClientCall list)
+        {
+            if (list.Prefix != _prefix || list.Freshness == Freshness.Stale || _changes.Count == 0) return null;
+            return new FullRead(list, _changes.Keys.ToDictionary(account => account, FoundAt, StringComparer.Ordinal));
+
+            KvResult FoundAt(string account) =>
+                list.Results.FirstOrDefault(found => found.Key == account)
+                ?? new KvResult(account, OutcomeKind.Ok, false, null, 0, 0, 0, null);
         }
 
         private bool IsAccount(string key) => key.StartsWith(_prefix, StringComparison.Ordinal);

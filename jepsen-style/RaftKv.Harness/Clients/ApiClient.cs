@@ -101,9 +101,9 @@ internal sealed class ApiClient : IDisposable
 
     public Task<ClientCall> ListAsync(string prefix, CancellationToken stop = default) => ListAsync(prefix, new ListQuery(), stop);
 
-    /// <summary>Lists all shards at the newest revision.</summary>
-    public Task<ClientCall> ListSnapshotAsync(string prefix, int pageKeys, CancellationToken stop = default) =>
-        ListAsync(prefix, new ListQuery { IsSnapshot = true, PageKeys = pageKeys }, stop);
+    /// <summary>Lists in small pages, and asks for nothing else. With one sequence of revisions, that must give a snapshot.</summary>
+    public Task<ClientCall> ListInPagesAsync(string prefix, int pageKeys, CancellationToken stop = default) =>
+        ListAsync(prefix, new ListQuery { PageKeys = pageKeys }, stop);
 
     public void Dispose() => _client.Dispose();
 
@@ -116,7 +116,7 @@ internal sealed class ApiClient : IDisposable
             await foreach (ListItem item in _client.ListAsync(query with { Prefix = Bytes(prefix) }, stop))
             {
                 // A snapshot shows an older state than the one at the index of its items.
-                CheckingPosition? position = query.IsSnapshot ? null : PositionOf(item.Position, RequestKind.Get);
+                CheckingPosition? position = item.ListRevision is not null ? null : PositionOf(item.Position, RequestKind.Get);
                 found.Add(new KvResult(Text(item.Key)!, OutcomeKind.Ok, true, Text(item.Value), item.Revision, 0, item.Version, position));
                 if (open.Revision == 0) open = open with { Revision = item.ListRevision ?? 0 };
             }

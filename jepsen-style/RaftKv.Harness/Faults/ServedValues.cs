@@ -33,7 +33,7 @@ internal static class ServedValues
         List<(byte[], ulong)> keys = [];
         try
         {
-            await foreach (ListItem item in client.ListAsync(new ListQuery(KeysOnly: true)))
+            await foreach (ListItem item in client.ListAsync(new ListQuery(KeysOnly: true) { IsScan = true }))
             {
                 keys.Add((item.Key, item.Position.Shard));
                 if (keys.Count == MostKeys) break;

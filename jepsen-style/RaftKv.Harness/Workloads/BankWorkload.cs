@@ -8,13 +8,14 @@ namespace RaftKv.Harness.Workloads;
 
 /// <summary>
 /// Money moves between accounts by transactions. A client reads two accounts, then puts both on condition that neither has
-/// changed. A read of a whole bank must find the initial total.
+/// changed. A read of a whole bank must find the initial total, whether it is a transaction or a list without options.
 /// </summary>
 internal sealed class BankWorkload(int shards) : Workload
 {
     private const int Accounts = 5;
     private const long Opening = 100;
     private const int OpeningAttempts = 5;
+    private const int PageKeys = 2;
 
     /// <inheritdoc/>
     public override string Name => "bank";
@@ -23,7 +24,7 @@ internal sealed class BankWorkload(int shards) : Workload
     public override string Summary => "transactions are atomic: transfers keep the total of a bank";
 
     /// <inheritdoc/>
-    public override IReadOnlyList<CallKind> Needs => [CallKind.Txn];
+    public override IReadOnlyList<CallKind> Needs => [CallKind.Txn, CallKind.List];
 
     private string[] Banks => field ??= [.. Enumerable.Range(0, Math.Max(2, shards)).Select(bank => $"{GroupOf($"bank{bank}")}/")];
 
@@ -46,9 +47,10 @@ internal sealed class BankWorkload(int shards) : Workload
     public override async Task StepAsync(Worker worker, CancellationToken stop)
     {
         string bank = Banks[worker.Random.Next(Banks.Length)];
-        if (worker.Random.Next(3) == 0)
+        int step = worker.Random.Next(6);
+        if (step < 2)
         {
-            await ReadAllAsync(worker, bank, stop);
+            await (step == 0 ? ReadAllAsync(worker, bank, stop) : ListAsync(worker, bank, stop));
             return;
         }
 
@@ -73,6 +75,10 @@ internal sealed class BankWorkload(int shards) : Workload
         [BankChecker.Check(history, PrefixesIn(history).ToDictionary(bank => bank, _ => Accounts * Opening)), .. RegisterChecks.Of(history)];
 
     private static Task<ClientCall> ReadAllAsync(Worker worker, string bank, CancellationToken stop) => worker.Client.TxnAsync([], [.. AccountsOf(bank).Select(KvOperation.Get)], [], stop);
+
+    /// <summary>If the shards count their own revisions, only the keys of one tag within one page show one state.</summary>
+    private Task<ClientCall> ListAsync(Worker worker, string bank, CancellationToken stop) =>
+        worker.Client.ListInPagesAsync(bank, HasOneSequence ? PageKeys : Accounts, stop);
 
     private static ImmutableArray<string> AccountsOf(string bank) => [.. Enumerable.Range(0, Accounts).Select(account => $"{bank}a{account}")];
 

@@ -6,7 +6,7 @@ namespace RaftKv.Harness.Workloads;
 
 /// <summary>
 /// Keys with a few prefixes are put and deleted, and the prefixes are listed. What a list shows and what it leaves out must agree with the
-/// calls on single keys. With one sequence, every other list is a snapshot of all shards in several pages.
+/// calls on single keys. With one sequence, each list is a snapshot of all shards, and every other one has several pages.
 /// </summary>
 internal sealed class ListWorkload : Workload
 {
@@ -31,7 +31,7 @@ internal sealed class ListWorkload : Workload
         switch (worker.Random.Next(10))
         {
             case 0 when HasOneSequence:
-                await worker.Client.ListSnapshotAsync(prefix, PageKeys, stop);
+                await worker.Client.ListInPagesAsync(prefix, PageKeys, stop);
                 break;
             case < 2:
                 await worker.Client.ListAsync(prefix, stop);
