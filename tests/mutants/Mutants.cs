@@ -887,6 +887,9 @@ public enum Mutant
     /// <summary>An empty node bootstraps although a listed member runs a cluster with another ID.</summary>
     BootstrapsBesideOtherCluster,
 
+    /// <summary>An empty node takes the silence of an initial member for consent to a bootstrap.</summary>
+    BootstrapsWithoutSilentMember,
+
     /// <summary>A node bootstraps in a directory that holds only a copy of the file member.</summary>
     CopiedMarkerBootstraps,
 

@@ -14,7 +14,7 @@ internal static class FounderMeeting
 {
     private static readonly TimeSpan s_checkTimeout = TimeSpan.FromSeconds(2);
 
-    /// <summary>Asks each listed member once. One that does not answer in time may not have started yet, and is no obstacle.</summary>
+    /// <summary>Serves --wait-for-founders false. It asks each listed member once, and one that does not answer is no obstacle.</summary>
     public static async Task CheckAsync(NodeOptions options, BoundPorts ports, FounderState own)
     {
         ClusterMember[] others = OthersIn(options);
@@ -27,7 +27,7 @@ internal static class FounderMeeting
             throw Refusal(options, objection);
     }
 
-    /// <summary>Serves --wait-for-founders and --may-found. Returns the founders' disks, or null if this node is to join.</summary>
+    /// <summary>Waits until all initial members answer. Returns the founders' disks, or null if this node is to join.</summary>
     public static async Task<IReadOnlyDictionary<string, ulong>?> AwaitAsync(NodeOptions options, BoundPorts ports, FounderState own, Joiner? joiner)
     {
         ClusterMember[] others = OthersIn(options);

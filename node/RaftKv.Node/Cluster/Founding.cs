@@ -102,6 +102,11 @@ internal sealed class Founding(string name, FounderState own, bool isFounder = t
         if (running.FirstOrDefault(reply => OwnDiskBy(reply) is not null && reply.State!.MapDigest == own.MapDigest) is { } witness)
             return new FoundingStep.Found(witness.State!.Disks);
         if (possibleMembers is not null && inhabited.Length > 0) return new FoundingStep.Join(running.FirstOrDefault(inhabited[0]).Member);
+        if (possibleMembers is null && replies.Select(ObjectionOf).OfType<string>().FirstOrDefault() is { } objection)
+            return new FoundingStep.Refuse(objection);
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.BootstrapsWithoutSilentMember)) replies = [.. replies.Where(reply => reply.State is not null)];
+#endif
         if (replies.Select(ObstacleOf).OfType<string>().ToArray() is [_, ..] obstacles)
             return new FoundingStep.Wait(string.Join("; ", obstacles));
         if (possibleMembers?.FirstOrDefault(reply => reply.State is null) is { } silent)

@@ -149,7 +149,7 @@ internal static class NodeBoot
         ulong diskId = directory.ReadFoundingDisk() ?? RandomId();
         DiskIdentity identity = new(ClusterIdOf(options.ClusterToken, names), IdOf(options.Name), diskId, options.Name, map.ToFile());
         FounderState own = new(identity.ClusterId, map.Digest(), IsEmpty: true, new Dictionary<string, ulong> { [options.Name] = diskId });
-        if (options.WaitForFounders || options.MayFound)
+        if ((options.WaitForFounders && names.Length > 1) || options.MayFound)
         {
             directory.WriteFoundingDisk(diskId);
             if (await FounderMeeting.AwaitAsync(options, ports, own, joiner) is not { } disks) return null;

@@ -98,7 +98,7 @@ internal sealed record NodeOptions
     public IReadOnlyList<ClusterMember>? InitialCluster { get; init; }
 
     /// <summary>Whether an empty disk founds the cluster only when all founders answer and are empty.</summary>
-    public bool WaitForFounders { get; init; }
+    public bool WaitForFounders { get; init; } = true;
 
     /// <summary>Peer addresses of members, without names.</summary>
     public IReadOnlyList<ClusterMember>? Join { get; init; }

@@ -87,7 +87,7 @@ internal static class OptionParser
             HasSlidingTokens = read.IsTrue(OptionTable.SlidingTokens),
             AdvertisePeer = CheckAdvertisePeer(read, name),
             InitialCluster = CheckCluster(read),
-            WaitForFounders = read.IsTrue(OptionTable.WaitForFounders),
+            WaitForFounders = read.Text(OptionTable.WaitForFounders) is null || read.IsTrue(OptionTable.WaitForFounders),
             Join = CheckJoin(read),
             MayFound = CheckSwitch(read, OptionTable.MayFound, OptionTable.InitialCluster, OptionTable.Join),
             ClusterId = CheckClusterId(read),

@@ -142,9 +142,9 @@ internal static class OptionTable
         "The names and peer addresses of the initial members, including this node, for bootstrapping a cluster. "
         + "On later starts, or when the node joins a cluster, the list only provides address hints.");
     public static readonly OptionName WaitForFounders = new(
-        "wait-for-founders", "true|false", "false", null,
+        "wait-for-founders", "true|false", "true", null,
         "Bootstrap only if all initial members respond and have empty data directories. "
-        + "This prevents members that lost their disks from serving an empty store. Set it on all initial members.");
+        + "With false, a majority is enough, so members that have lost their disks can serve an empty store.");
     public static readonly OptionName Join = new(
         "join", "HOST:PORT,…", "none", null,
         "Peer addresses of a running cluster. A node with an empty data directory joins through any of them; an existing member ignores "

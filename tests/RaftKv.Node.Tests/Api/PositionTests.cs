@@ -64,7 +64,7 @@ public sealed class PositionTests(SingleNode single)
     [Trait("Stage", "long")]
     public async Task Without_a_leader_every_answer_still_says_which_shard_it_is_about()
     {
-        await using TestCluster cluster = TestCluster.Make(3, shards: 2);
+        await using TestCluster cluster = TestCluster.Make(3, shards: 2, TestCluster.NoWaiting);
         NodeUnderTest alone = cluster.Nodes[0];
         alone.Start();
         await Wait.UntilAsync("it answers", async () => (await Client.Http.GetAsync(new Uri(alone.Url, "/livez"))).IsSuccessStatusCode);

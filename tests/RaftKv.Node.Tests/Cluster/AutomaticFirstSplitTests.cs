@@ -27,7 +27,7 @@ public sealed class AutomaticFirstSplitTests
     [Fact]
     public async Task Initial_members_that_disagree_refuse_each_other()
     {
-        await using TestCluster cluster = TestCluster.Make(nodes: 2, shards: 1, "--wait-for-founders", "true");
+        await using TestCluster cluster = TestCluster.Make(nodes: 2, shards: 1);
         Start(cluster.Nodes[0], "auto");
         Start(cluster.Nodes[1], "1");
         foreach (NodeUnderTest node in cluster.Nodes) await node.SaysAsync("has another release, --initial-shards");

@@ -85,7 +85,7 @@ public sealed class ClusterTests
     [Fact]
     public async Task Without_a_majority_a_node_says_so_within_the_deadline_and_is_not_ready()
     {
-        await using TestCluster cluster = TestCluster.Make(3, shards: 2);
+        await using TestCluster cluster = TestCluster.Make(3, shards: 2, TestCluster.NoWaiting);
         NodeUnderTest node = cluster.Nodes[0];
         node.Start();
         await Wait.UntilAsync("the node answers", async () => (await Client.Http.GetAsync(new Uri(node.Url, "/livez"))).IsSuccessStatusCode);

@@ -34,7 +34,7 @@ public sealed class LeaseReadTests
     [Trait("Stage", "long")]
     public async Task With_leases_a_node_of_another_election_timeout_takes_no_part()
     {
-        await using TestCluster cluster = TestCluster.Make(3, shards: 1, "--lease-reads", "true");
+        await using TestCluster cluster = TestCluster.Make(3, shards: 1, ["--lease-reads", "true", .. TestCluster.NoWaiting]);
         cluster.Nodes[0].Start();
         cluster.Nodes[1].Start();
         cluster.Nodes[2].Start(arguments: [.. cluster.Nodes[2].Arguments, "--election-timeout-ms", "900"]);

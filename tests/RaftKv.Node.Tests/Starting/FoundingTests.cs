@@ -5,7 +5,7 @@ using RaftKv.Node.Options;
 
 namespace RaftKv.Node.Tests.Starting;
 
-/// <summary>The decision of --wait-for-founders. Node n1 has disk 11 unless a test says otherwise.</summary>
+/// <summary>Whether an empty node bootstraps. Node n1 has disk 11 unless a test says otherwise.</summary>
 public sealed class FoundingTests
 {
     private const ulong Cluster = 7;
@@ -22,6 +22,25 @@ public sealed class FoundingTests
         Assert.IsType<FoundingStep.AskAgain>(Round(Empty("n2", 99), Empty("n3", 13)));
         Assert.IsType<FoundingStep.AskAgain>(Round(Empty("n2", 12), Empty("n3", 13)));
         Assert.Equal(s_disks, Assert.IsType<FoundingStep.Found>(Round(Empty("n2", 12), Empty("n3", 13))).Disks);
+    }
+
+    [Fact]
+    public void Two_empty_members_wait_for_the_third()
+    {
+        for (int round = 0; round < 3; round++) Assert.IsType<FoundingStep.Wait>(Round(Empty("n2", 12), null));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false, "--wait-for-founders", "false")]
+    public void A_node_waits_unless_it_is_told_not_to(bool waits, params string[] more) => Assert.Equal(
+        waits, OptionParser.Parse(["--name", "n1", "--data-dir", "d", "--join", "h:1", .. more], static _ => null)!.WaitForFounders);
+
+    [Fact]
+    public void A_member_with_data_of_another_cluster_refuses_the_start()
+    {
+        Assert.IsType<FoundingStep.Refuse>(Round(Running(s_disks) with { ClusterId = 1 }, null));
+        Assert.IsType<FoundingStep.Refuse>(Round(new ImportAgreement("n2", 1, isFrozen: true, 0).Own, null));
     }
 
     [Fact]
@@ -51,7 +70,7 @@ public sealed class FoundingTests
     public void It_says_what_it_waits_for()
     {
         Assert.StartsWith("cannot ask n3 at h:3: silent", ReasonFor(null), StringComparison.Ordinal);
-        Assert.Contains("--cluster-token", ReasonFor(Running(s_disks) with { ClusterId = 1 }), StringComparison.Ordinal);
+        Assert.Contains("--cluster-token", ReasonFor(Empty("n3", 13) with { ClusterId = 1 }), StringComparison.Ordinal);
         Assert.Contains("--initial-shards", ReasonFor(Empty("n3", 13) with { MapDigest = 1 }), StringComparison.Ordinal);
         Assert.Contains("--initial-shards", ReasonFor(Running(s_disks) with { MapDigest = 1 }), StringComparison.Ordinal);
         Assert.Contains("runs the cluster already", ReasonFor(Running([])), StringComparison.Ordinal);

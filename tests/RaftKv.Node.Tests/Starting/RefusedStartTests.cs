@@ -196,7 +196,7 @@ public sealed class RefusedStartTests
     [Trait("Stage", "long")]
     public async Task Swapped_ports_are_refused_at_every_start()
     {
-        await using TestCluster cluster = TestCluster.Make(2);
+        await using TestCluster cluster = TestCluster.Make(2, shards: 1, TestCluster.NoWaiting);
         NodeUnderTest node = cluster.Nodes[0];
         string[] swapped = [.. node.Arguments[..6], "--listen-client", $"127.0.0.1:{node.PeerPort}", "--listen-peer", $"127.0.0.1:{node.ClientPort}"];
         await AssertRefusedAsync(node, Usage, "the client port and the peer port are swapped", swapped);

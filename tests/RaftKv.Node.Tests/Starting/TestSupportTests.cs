@@ -9,7 +9,7 @@ public sealed class TestSupportTests
     [Trait("Stage", "long")]
     public async Task A_node_that_is_not_ready_is_shown_with_all_nodes_of_its_cluster()
     {
-        await using TestCluster cluster = TestCluster.Make(3);
+        await using TestCluster cluster = TestCluster.Make(3, shards: 1, TestCluster.NoWaiting);
         (NodeUnderTest n1, NodeUnderTest n2) = (cluster.Nodes[0], cluster.Nodes[1]);
         n1.Start();
         n2.Start(before: ["sh", "-c", "echo last words; exit 7"]);

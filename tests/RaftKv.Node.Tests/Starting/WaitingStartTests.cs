@@ -6,7 +6,7 @@ public sealed class WaitingStartTests
     [Fact, Trait("Stage", "long")]
     public async Task Founders_wait_for_each_other_and_two_empty_disks_serve_nothing()
     {
-        await using TestCluster cluster = TestCluster.Make(3, shards: 1, "--wait-for-founders", "true");
+        await using TestCluster cluster = TestCluster.Make(3, shards: 1);
         (NodeUnderTest n1, NodeUnderTest[] others) = (cluster.Nodes[0], cluster.Nodes[1..]);
         string reason = $"for all founders: cannot ask n1 at 127.0.0.1:{n1.PeerPort}";
         foreach (NodeUnderTest node in others) node.Start();

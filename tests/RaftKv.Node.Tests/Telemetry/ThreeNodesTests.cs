@@ -8,7 +8,7 @@ public sealed class ThreeNodesTests
     [Fact, Trait("Stage", "long")]
     public async Task A_node_says_why_it_is_not_ready_until_it_is()
     {
-        await using TestCluster cluster = TestCluster.Make(3, 2);
+        await using TestCluster cluster = TestCluster.Make(3, 2, TestCluster.NoWaiting);
         NodeUnderTest first = cluster.Nodes[0];
         first.Start();
         await Wait.UntilAsync("the node answers", async () => (await Client.Http.GetAsync(new Uri(first.Url, "/livez"))).IsSuccessStatusCode);

@@ -21,6 +21,9 @@ public sealed class TestCluster : IAsyncDisposable
     /// <summary>The options of a cluster whose shards count by themselves, as in release 1.1.</summary>
     public static string[] OwnRevisions => ["--revisions", "shard"];
 
+    /// <summary>The options of a cluster whose nodes bootstrap although some of them have never started.</summary>
+    public static string[] NoWaiting => ["--wait-for-founders", "false"];
+
     public NodeUnderTest[] Nodes { get; }
 
     public string DirectoryPath => _guardian.DirectoryPath;

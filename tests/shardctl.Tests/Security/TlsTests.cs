@@ -8,7 +8,7 @@ public sealed class TlsTests
     [Trait("Stage", "long")]
     public async Task Founders_meet_over_TLS_and_shardctl_names_what_is_wrong_with_its_own()
     {
-        await using TestCluster cluster = TestCluster.Make(3, 2, "--wait-for-founders", "true");
+        await using TestCluster cluster = TestCluster.Make(3, 2);
         SecureCluster secure = new(cluster);
         foreach (NodeUnderTest node in cluster.Nodes) secure.Start(node);
         foreach (NodeUnderTest node in cluster.Nodes) await secure.WaitReadyAsync(node);
