@@ -22,7 +22,7 @@ namespace RaftKv.Contracts;
 /// DIR/last-ready  when the node was last ready: see LastReady
 /// DIR/recovery    how far the node has come in a recovery: see RecoveryNote. Only the owner may read it
 /// DIR/recovering/ the stores that a recovery has prepared, laid out as DIR/shards/
-/// DIR/log/        the raft log's segments
+/// DIR/log/        the raft log's segments, and the file that keeps earlier releases out: see ReleaseMarker
 /// DIR/erased/     the raft log of a removed node that joins again, until it is deleted
 /// DIR/shards/     &lt;id&gt;/&lt;generation&gt;/, a store each. Its file "counts" has the key counts as of a clean stop
 /// DIR/quarantine/ the last few stores that differed from the other replicas of their shards

@@ -128,6 +128,12 @@ public static class Feature
     /// <summary>An operator may let a cluster's only shard split by itself.</summary>
     public static Release AutomaticFirstSplit => V1_6;
 
+    /// <summary>The settings may say that nobody has chosen the number of replicas.</summary>
+    public static Release DefaultReplicas => V1_7;
+
+    /// <summary>A node marks its data directory, so that earlier releases refuse to start on it.</summary>
+    public static Release ReleaseMarkers => V1_7;
+
     /// <summary>A forwarded Finish names the revision of its last Prepare, so that an earlier round of heartbeats may prove it.</summary>
     public static Release EarlyProofs => V1_6;
 }

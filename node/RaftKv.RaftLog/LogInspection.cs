@@ -105,7 +105,7 @@ public sealed class LogInspection
             }
         }
 
-        if (SegmentNames.NewestIn(name) is not null) return; // Not a file of the log, but a word about one.
+        if (SegmentNames.NewestIn(name) is not null || ReleaseMarker.IsOne(name)) return; // These files are empty.
         LogFileKind kind = SegmentNames.IsSegment(name) ? LogFileKind.Retired
             : SegmentNames.IsSpare(name) ? LogFileKind.Spare
             : name == SegmentNames.New ? LogFileKind.Leftover

@@ -12,7 +12,7 @@ internal static class SegmentNames
 
     public static string Of(ulong sequence) => Hex(sequence) + Extension;
 
-    public static bool IsSegment(string name) => name.EndsWith(Extension, StringComparison.Ordinal);
+    public static bool IsSegment(string name) => name.EndsWith(Extension, StringComparison.Ordinal) && !ReleaseMarker.IsOne(name);
 
     /// <summary>The sequence in a segment's name; null when it is not made by <see cref="Of"/>.</summary>
     public static ulong? SequenceOf(string name) =>

@@ -521,6 +521,21 @@ public enum Mutant
     /// <summary>An operator's number of replicas is stored as such while nodes may still go back to release 1.4.</summary>
     ReplicasFixedBeforeUpgrade,
 
+    /// <summary>An earlier release can start on a directory after the upgrade has become final.</summary>
+    FinalUpgradeLeavesNoMarker,
+
+    /// <summary>A node locks earlier releases out of its directory before the upgrade is final.</summary>
+    HeldUpgradeLeavesMarker,
+
+    /// <summary>A cluster that grows from one node keeps one copy of each key.</summary>
+    DefaultReplicasStay,
+
+    /// <summary>A cluster that began with --replicas 1 gets three replicas as it grows.</summary>
+    ChosenReplicasRise,
+
+    /// <summary>The state says that its replicas are a default while a node of 1.6 may read it.</summary>
+    DefaultReplicasRecordedBeforeUpgrade,
+
     /// <summary>A split-up is recorded while nodes may still go back to release 1.4.</summary>
     SplitUpBeforeUpgrade,
 

@@ -251,7 +251,7 @@ public sealed class StoppedNodeFixture : IAsyncLifetime
     internal Shardctl.Ended VerifiedWhileRunning { get; private set; } = new(0, "", "");
 
     /// <summary>The segments of its raft log, in order.</summary>
-    internal static string[] Segments(string directory) => [.. System.IO.Directory.GetFiles(Path.Combine(directory, "log"), "*.log").Order(StringComparer.Ordinal)];
+    internal static string[] Segments(string directory) => [.. System.IO.Directory.GetFiles(Path.Combine(directory, "log"), "0*.log").Order(StringComparer.Ordinal)];
 
     internal static string[] InStore(string directory, int shard, string pattern) => System.IO.Directory.GetFiles(Path.Combine(directory, "shards", $"{shard}", "1"), pattern);
 

@@ -37,11 +37,12 @@ internal static class NodeBoot
         Joiner? joiner, ILogger logger)
     {
         DataDirectory.RefuseIfRestoring(directory.Path); // Again, now that the directory is locked.
+        RollbackGuard.RefuseIfMarked(directory);
         directory.MoveIn();
         stores.DeleteCheckpoints();
         PosixDisk disk = PosixDisk.OpenDirectory(directory.Log);
         // A first start makes a segment before it makes a store, so stores without any segment are no leftovers of one.
-        if (disk.List().Count == 0 && stores.List() is { Count: > 0 } orphans)
+        if (disk.List().All(ReleaseMarker.IsOne) && stores.List() is { Count: > 0 } orphans)
             throw new StartRefusedException($"{directory.Shards} holds {orphans.Count} stores, but {directory.Log} holds no segment: the raft log was lost");
 
         RaftLogOptions sizes = options.Disk.Log(options.SegmentBytes, options.IsGiven(OptionTable.SegmentBytes));
@@ -225,8 +226,9 @@ internal static class NodeBoot
             RefuseIfRemoved(state, identity);
         }
 
+        RollbackGuard.Admit(directory, state);
         if (isJoined) Founders.CheckToken(options, directory, identity, map, state);
-        return new BootedNode(log, logDisk, recovered, identity, map, own, hints, initial, state);
+        return new BootedNode(log, logDisk, recovered, identity, map, own, hints, initial, state, directory.ReadReplicaOrigin());
     }
 
     private static void RefuseIfRemoved(ClusterState state, DiskIdentity identity)

@@ -86,7 +86,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         };
         Router router = new(routerOptions, node.Map, _host.Worker, _peers.Links);
         _lender = router.Pool.Lender;
-        _control = new NodeControl(start, _peers, _host, machines, router, _clock, OnState);
+        Action<ClusterState> guardRollback = new RollbackGuard(_directory, start.Node.State.Version).OnState;
+        _control = new NodeControl(start, _peers, _host, machines, router, _clock, guardRollback + OnState);
         _pumps = new PumpThreads(_host);
         _space = new DiskSpaceWatch(_directory.Path, options.Limits, _host.Worker, loggers.CreateLogger<DiskSpaceWatch>());
         ConnectionGate gate = new(_files.Connections);

@@ -16,7 +16,7 @@ public sealed class RottenLogTests
         // More than a leader keeps in memory: what the follower lacks has to be read back.
         string value = new('x', Value);
         for (int i = 0; i < 12; i++) Assert.Equal(Outcome.Applied, await Client.PutAsync(leader.Url, $"large-{i}", value));
-        string segment = Directory.GetFiles(Path.Combine(leader.Directory, "log"), "*.log").Order(StringComparer.Ordinal).First();
+        string segment = Directory.GetFiles(Path.Combine(leader.Directory, "log"), "0*.log").Order(StringComparer.Ordinal).First();
         Rot(segment, at: 2 * Value);
         behind.Start();
 
