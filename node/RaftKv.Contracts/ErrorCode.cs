@@ -118,6 +118,8 @@ public sealed class ErrorCode
     public static readonly ErrorCode Fenced = NotApplied("fenced", 409, GrpcStatus.FailedPrecondition, "The lock is not held with this token.");
     public static readonly ErrorCode MarkedCorrupt =
         NotApplied("marked-corrupt", 409, GrpcStatus.FailedPrecondition, "An operator has raised the CORRUPT alarm, which blocks writes.");
+    public static readonly ErrorCode ShardDisputed = NotApplied(
+        "shard-disputed", 409, GrpcStatus.FailedPrecondition, "The shard's replicas hold different data, so it serves only stale reads.");
     public static readonly ErrorCode IdempotencyWindowPassed = Unknown(
         "idempotency-window-passed", 409, GrpcStatus.FailedPrecondition, retryable: false,
         "The stored result has expired. This attempt was not applied, but an earlier one may have been.");
@@ -202,7 +204,7 @@ public sealed class ErrorCode
         KeyNotFound, NoSuchRoute, NoSuchShard, NoSuchNode, NoSuchOperation, NoSuchUser, NoSuchRole, NoSuchQuota, LeaseNotFound, NotHeld,
         MethodNotAllowed,
         SpansShards, ChangeRefused, ShardBusy, LeaseExists, LeaseElsewhere, LeaseFull, LockHeld, PlaceLost, Fenced, MarkedCorrupt,
-        IdempotencyWindowPassed, RevisionCompacted, ClusterReplaced, PreconditionFailed,
+        ShardDisputed, IdempotencyWindowPassed, RevisionCompacted, ClusterReplaced, PreconditionFailed,
         ValueTooLarge, BatchTooLarge,
         UnsupportedEncoding,
         IdempotencyKeyReused,

@@ -72,6 +72,7 @@ public sealed class ErrorCodeTests
     [InlineData("place-lost", 409, 9, "not-applied", false)]
     [InlineData("fenced", 409, 9, "not-applied", false)]
     [InlineData("marked-corrupt", 409, 9, "not-applied", false)]
+    [InlineData("shard-disputed", 409, 9, "not-applied", false)]
     [InlineData("idempotency-window-passed", 409, 9, "unknown", false)]
     [InlineData("revision-compacted", 410, 11, null, false)]
     [InlineData("cluster-replaced", 410, 11, null, false)]

@@ -3,6 +3,7 @@ using System.Collections.Immutable;
 using RaftKv.Checking;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.Raft;
 
@@ -26,6 +27,8 @@ internal sealed class SimCall : KvCall
     private const long FirstElectionsMicros = 3_000_000;
 
     private readonly World _world;
+    private readonly SimNode _node;
+    private readonly ClusterState? _knownBefore;
     private readonly Action<CallEnd, KvResponse> _onDone;
     private readonly long _begunAt;
     private readonly ulong _bootId;
@@ -39,6 +42,8 @@ internal sealed class SimCall : KvCall
         : base(request, operation, hash, deadline)
     {
         _world = world;
+        _node = node;
+        _knownBefore = node.Known;
         _onDone = onDone;
         _group = new GroupId(world.Map.ByHash(hash).Id);
         _floor = world.FloorOf(_group);
@@ -136,6 +141,7 @@ internal sealed class SimCall : KvCall
         response = merged;
         _world.Trace(() => $"answer to {Operation} of {response.Group}: {response.Error?.Code ?? "ok"}{(response.IsReplay ? " replayed" : "")}{(response.IsByLease ? " by lease" : "")} revision {response.Revision} at {response.Index}/{response.Term} by {response.Node} {response.Detail}");
         if (_world.Cluster is { } cluster) CheckAcrossChanges(cluster, response);
+        DisputeOracle.Check(_world, this, response, _knownBefore, _node.Known);
         if (HasReadRevision || SpansShards) response = response with { Index = default };
         if (response.IsReplay || response.Items.Any(item => item.IsReplay)) _world.CountReplay();
         else if (IsStaleRead && !SpansShards) CheckAge(response);

@@ -1028,6 +1028,12 @@ public enum Mutant
     /// <summary>A node does not stop its replica that differs.</summary>
     DifferingReplicaGoesOn,
 
+    /// <summary>A shard whose replicas differ keeps serving linearizable calls.</summary>
+    DisputedShardServes,
+
+    /// <summary>A range reads a disputed shard along with a healthy one.</summary>
+    DisputedShardPiggybacked,
+
     /// <summary>The store of a replica that differs is deleted like any other.</summary>
     DifferingStoreNotMarked,
 

@@ -43,7 +43,9 @@ public sealed class Diagnosis(ClusterCondition cluster)
         string sides = string.Join(" against ", mismatch.Sides.Select(side => string.Join(", ", side)));
         string differ = $"the replicas of shard {mismatch.Shard} differ ({sides})";
         return mismatch.IsDisputed
-            ? new(FindingKind.Disputed, $"{differ}, so its moves and splits pause", $"choose the right one with 'shardctl shard trust {mismatch.Shard} NODE'")
+            ? new(
+                FindingKind.Disputed, $"{differ}, so it serves only stale reads",
+                $"choose the right one with 'shardctl shard trust {mismatch.Shard} NODE'")
             : new(FindingKind.Disputed, $"{differ}; set aside and being replaced: {string.Join(", ", mismatch.SetAside)}");
     }
 

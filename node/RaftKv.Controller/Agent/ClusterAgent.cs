@@ -297,6 +297,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         _router.IsClosed = isLeaving && !state.Shards.Values.Any(shard => shard.IsOn(_options.Own.Id));
         _router.Alarms = new RaisedAlarms(
             state.Alarms.Any(alarm => alarm.Kind == AlarmKind.NoSpace), state.Alarms.Any(alarm => alarm.Kind == AlarmKind.Corrupt));
+        _router.Disputed = Verdicts.DisputedIn(state);
         _router.IsReopening = state.IsReopening;
 #if MUTANTS
         _router.IsReopening &= !Mutants.On(Mutant.ServedBeforeReopening);

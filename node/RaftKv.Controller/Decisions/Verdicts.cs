@@ -1,3 +1,4 @@
+using RaftKv.Kv;
 using RaftKv.MultiRaft;
 
 namespace RaftKv.Controller;
@@ -13,6 +14,24 @@ public static class Verdicts
         List<Comparison> found = [.. ShardsWithTwoHashes(view).Select(shard => OfChains(view, shard)).OfType<Comparison>()];
         if (found.Count == 0 && DeepChecks.Next(view) is { } next) found.Add(next);
         return found;
+    }
+
+    /// <summary>Returns the shards that wait for the operator, and those that still need the votes of a replica that is wrong.</summary>
+    public static DisputedShards DisputedIn(ClusterState state)
+    {
+        Dictionary<GroupId, string> reasons = [];
+        foreach (Comparison comparison in state.Comparisons.Values)
+        {
+            if (comparison.Mismatch is not { Stops: false }) continue;
+            if (!state.Shards.TryGetValue(comparison.Shard, out ShardRecord? shard)) continue;
+            string refusal = $"the replicas of shard {shard.Id.Value} differ, so it serves only stale reads until";
+            if (comparison.IsDisputed)
+                reasons[shard.Id] = $"{refusal} an operator runs 'shardctl shard trust {shard.Id.Value} NODE'";
+            else if (comparison.SetAside.Any(shard.Members.Contains))
+                reasons[shard.Id] = $"{refusal} the cluster has removed the wrong ones";
+        }
+
+        return new DisputedShards(reasons);
     }
 
     /// <summary>Whether the hashes of a member count: it runs, and has not been found wrong.</summary>

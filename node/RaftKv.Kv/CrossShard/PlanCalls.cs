@@ -155,6 +155,7 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
         PlanReads? reads = request.IsWrite ? null : _reads;
         reads?.OnSent();
         client?.WaitsFor = WaitReason.Step;
+        bool isAfterDecision = request.Operation == KvOperation.Resolve || HasCommitted;
         new InternalCall(host.Worker, request, hash, deadlineMicros, OnAnswer, reads?.Memory)
         {
             Client = client,
@@ -163,7 +164,8 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
             ExactRevision = readRevision,
             Horizon = Horizon,
             StepRevision = request.Operation == KvOperation.Finish && !IsShared ? StepRevision : 0,
-            AuthRevision = request.Operation == KvOperation.Resolve || HasCommitted ? null : client?.AuthRevision,
+            IsAfterDecision = isAfterDecision,
+            AuthRevision = isAfterDecision ? null : client?.AuthRevision,
             EndsWithoutLeader = client is { EndsWithoutLeader: true },
             ExpectedMicros = request.IsWrite ? host.Window.Busy.MicrosOf(host.Now, Map.ByHash(hash).Id) : 0,
         }.Post();

@@ -119,6 +119,8 @@ public sealed class Router : IRouter
 
     public RaisedAlarms Alarms { get; set; }
 
+    public DisputedShards Disputed { get; set; } = DisputedShards.None;
+
     /// <inheritdoc cref="WriteChain.NameOf"/>
     public Func<NodeId, string> NameOf { get => Writes.NameOf; set => Writes.NameOf = value; }
 
@@ -349,6 +351,12 @@ public sealed class Router : IRouter
         }
 
         if (Sequence.TryIntercept(now, call)) return;
+        if (Disputed.RefusalOf(call, NodeName) is { } refusal)
+        {
+            call.TryComplete(refusal);
+            return;
+        }
+
         ReadBarrier? barrier = Sequence.BarrierFor(call, shard);
         if (!_local.TryRun(now, call, barrier)) _forwarder.Forward(now, call, barrier);
     }

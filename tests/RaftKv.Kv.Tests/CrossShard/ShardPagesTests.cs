@@ -46,6 +46,15 @@ public sealed class ShardPagesTests
         _rig.ExpectAll(KvOperation.EtcdList, 3, 2);
     }
 
+    [Fact]
+    public void A_disputed_shard_gets_its_own_request()
+    {
+        _rig.SplitShard2();
+        _rig.Router.Disputed = new(new Dictionary<GroupId, string> { [new(3)] = "its replicas differ" });
+        new ShardPages(_rig.NewCalls(), Since).ReadAllAsync(s_range, Shards);
+        _rig.ExpectAll(KvOperation.EtcdList, 1, 2, 3);
+    }
+
     private static KvListChunk Counted(ulong count) => new(HashRange.Full, Since, null, count, []);
 
     private static KvResponse PageOf(ulong count) => new() { Value = new EtcdPiece(Counted(count), default).Encode() };

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Text;
 using System.Text.Json.Nodes;
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
@@ -32,8 +33,11 @@ public sealed class CheckVerbTests(ITestOutputHelper output)
         });
         Stopwatch time = Stopwatch.StartNew();
         await SaysAsync("put a 2", ExitCode.Ok, "");
-        await SaysAsync("status", ExitCode.Unhealthy, "differ (n1, n3 against n2), so its moves and splits pause");
+        await SaysAsync("status", ExitCode.Unhealthy, "differ (n1, n3 against n2), so it serves only stale reads");
         output.WriteLine($"a differing chain hash was found after {time.Elapsed}");
+        await SaysAsync("get a", null, "serves only stale reads until an operator runs 'shardctl shard trust 1 NODE'");
+        await ExpectOnlyStaleReadsAsync(n1);
+        await SaysAsync("get a --consistency stale", ExitCode.Ok, "2");
         await SaysAsync("shard split 1 --confirm", null, "'shardctl shard trust 1 NODE'");
         await SaysAsync("shard trust 1 n1", ExitCode.Ok, "set trust=n1 for shard 1, and set aside n2");
         await ExpectRebuiltAsync(n2);
@@ -80,6 +84,28 @@ public sealed class CheckVerbTests(ITestOutputHelper output)
             node.Start();
             await node.WaitReadyAsync();
         }
+    }
+
+    private async Task ExpectOnlyStaleReadsAsync(NodeUnderTest node)
+    {
+        (string Method, string Path, string Body)[] refused =
+        [
+            ("GET", "/v1/kv/a", ""), ("PUT", "/v1/kv/a", "3"), ("DELETE", "/v1/kv/a", ""), ("GET", "/v1/kv?prefix=", ""),
+            ("POST", "/v1/txn", """{"then":[{"op":"get","key":"a"}]}"""), ("POST", "/v3/kv/range", """{"key":"YQ=="}"""),
+            ("POST", "/v3/kv/put", """{"key":"YQ=="}"""), ("POST", "/v3/kv/range", """{"key":"AA==","range_end":"AA=="}"""),
+        ];
+        foreach (var (method, path, body) in refused)
+        {
+            RawResponse answer = await AskAsync(method, path, body);
+            output.WriteLine($"{method} {path}: {answer.Status} {answer.Text}");
+            Assert.Contains("shard-disputed", answer.Text, StringComparison.Ordinal);
+        }
+
+        Assert.Equal(200, (await AskAsync("GET", "/v1/kv?prefix=&consistency=stale", "")).Status);
+        Assert.Equal(200, (await AskAsync("POST", "/v3/kv/range", """{"key":"AA==","range_end":"AA==","serializable":true}""")).Status);
+
+        Task<RawResponse> AskAsync(string method, string path, string body) =>
+            RawHttp.OnceAsync(node.ClientPort, method, path, body.Length == 0 ? null : Encoding.UTF8.GetBytes(body));
     }
 
     /// <summary>A check is one entry in five seconds, whatever the load.</summary>

@@ -80,8 +80,15 @@ internal sealed class ShardPages(PlanCalls calls, ulong readRevision)
 #endif
         if (hasSplit) return null;
 
-        // A request of its own makes a lagging replica catch up.
+        // The router can refuse only the shard that a request is addressed to.
         GroupId group = new(shard.Id);
+        bool isDisputed = calls.Host.Router.Disputed.Contains(group);
+#if MUTANTS
+        isDisputed &= !Mutants.On(Mutant.DisputedShardPiggybacked);
+#endif
+        if (isDisputed) return null;
+
+        // A request of its own makes a lagging replica catch up.
         if (calls.Host.Worker.MachineOf(group) is KvStateMachine local) return local.CommittedRevision >= WatermarkOf(shard) ? 0 : null;
         if ((calls.Host.Router.NeighbourOf(group) ?? calls.Host.Router.LeaderHintOf(group)) is { } node) return node.Value;
         return shard.Replicas.Aggregate(0UL, static (nodes, replica) => nodes ^ replica.NodeId);

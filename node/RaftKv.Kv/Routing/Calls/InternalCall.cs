@@ -12,6 +12,9 @@ internal sealed class InternalCall(
     /// <summary>The client's call that waits for this one, or null for background work.</summary>
     public KvCall? Client { get; init; }
 
+    /// <summary>Whether this step only carries out a transaction's commit or abort, or reads the results of its commit.</summary>
+    public bool IsAfterDecision { get; init; }
+
     internal override PlanMemory? Plan => plan;
 
     public void Post() => worker.PostCompletion(this);

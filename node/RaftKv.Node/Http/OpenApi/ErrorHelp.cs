@@ -62,6 +62,7 @@ internal sealed record ErrorHelp(ErrorCode Error, string Fix, string Details = "
             "Check `etcdctl alarm list`, and find the reason before you disarm it. Never unfreeze a cluster that a "
             + "[migration](../operating/from-etcd.md) has already replaced.",
             "Reads still work. `shardctl etcd freeze` also raises this [alarm](etcd.md#alarms)."),
+        new(ErrorCode.ShardDisputed, "An operator must [choose the correct replica](../operating/replicas.md#a-disputed-shard)."),
         new(ErrorCode.IdempotencyWindowPassed,
             "Read the key. If this was a first attempt, check whether the client's clock is behind, or `shardctl status` reports [a "
             + "floor in the future](../operating/clocks.md#a-floor-in-the-future)."),
