@@ -12,6 +12,7 @@ namespace RaftKv.Contracts;
 /// DIR/joined      empty; says that this disk came by --join, and founds nothing
 /// DIR/bootstrapped empty; says that this disk began as an empty cluster, under release 1.5 or later
 /// DIR/founding    the id of a disk that waits for the other founders, in hex; deleted once the raft log has it
+/// DIR/replica-origin whether anybody chose the fewer than three replicas that the cluster began with: see ReplicaChoice
 /// DIR/restoring   there while a restore fills the directory, and after one that was cut off; no node starts on it
 /// DIR/denied      why this disk may not start again: a peer knows its name by another disk
 /// DIR/address     the peer address that the node last advertised, and the one that it listened on
@@ -90,6 +91,8 @@ public sealed class NodeLayout(string directory)
     internal string Imported => System.IO.Path.Combine(directory, "imported");
 
     internal string Bootstrapped => System.IO.Path.Combine(directory, "bootstrapped");
+
+    internal string ReplicaOrigin => System.IO.Path.Combine(directory, "replica-origin");
 
     internal string SnapshotSize => System.IO.Path.Combine(directory, "snapshot-size");
 

@@ -22,6 +22,8 @@ internal static class Conditions
         {
             UpgradeHold = statuses.Select(status => status.Cluster).OrderByDescending(cluster => cluster?.StateNumber)
                 .ThenBy(cluster => cluster?.UpgradeHold is null).FirstOrDefault()?.UpgradeHold,
+            ReplicasUnconfirmed = statuses.Select(status => status.Cluster)
+                .MaxBy(cluster => (cluster?.StateNumber, cluster?.ReplicasUnconfirmed))?.ReplicasUnconfirmed ?? false,
             OnlyShardSplits = statuses.Select(status => status.Cluster).MaxBy(cluster => cluster?.StateNumber)?.OnlyShardSplits ?? false,
             IsMixedUp = statuses.DistinctBy(status => status.ClusterId).Count() > 1,
             Backups =

@@ -28,6 +28,10 @@ internal sealed record PlaygroundSettings(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool Restored { get; init; }
 
+    /// <summary>Whether a single node was asked to keep one replica, even if others join it.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool KeepsOneReplica { get; init; }
+
     /// <summary>For the nodes. Null: their default.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public int? MaxValueBytes { get; init; }
@@ -50,6 +54,7 @@ internal sealed record PlaygroundSettings(
             request.Secure || found is { Secure: true })
         {
             Restored = found is { Restored: true },
+            KeepsOneReplica = found?.KeepsOneReplica ?? (nodes == 1 && request.Replicas is not null),
             MaxValueBytes = found?.MaxValueBytes,
         };
         if (found is not null && settings with { ClientPort = found.ClientPort } != found)

@@ -41,6 +41,7 @@ internal sealed class NodeRestore
         {
             IsFixed = plan.FirstRevision is not null,
             Continues = plan.Continues,
+            HasChosenReplicas = plan.ReplicasChosen == true,
         };
     }
 
@@ -138,5 +139,7 @@ internal sealed class NodeRestore
         RestoreDirectory.Write(layout.Peers, Encoding.UTF8.GetBytes(string.Concat(_plan.Nodes.Select(static peer => $"{peer}\n"))));
         RestoreDirectory.Write(layout.Cluster, StateFile.Encode(node.State, node.Identity.DiskId));
         RestoreDirectory.Write(layout.Access, AccessCodec.ToFile(node.Access));
+        ReplicaOrigin origin = _cluster.OriginIn(node.State);
+        if (origin != ReplicaOrigin.Unknown) RestoreDirectory.Write(layout.ReplicaOrigin, Encoding.UTF8.GetBytes($"{origin}\n"));
     }
 }

@@ -26,7 +26,10 @@ internal sealed class RestoreDirectory : IDisposable
 
     /// <summary>All that a restore makes, but for the lock and the marker. A folder named member is etcd's.</summary>
     private string[] Contents =>
-        [Layout.Log, Layout.Shards, Layout.Peers, Layout.Cluster, Layout.Access, .. new[] { Layout.Member }.Where(File.Exists)];
+    [
+        Layout.Log, Layout.Shards, Layout.Peers, Layout.Cluster, Layout.Access, Layout.ReplicaOrigin,
+        .. new[] { Layout.Member }.Where(File.Exists),
+    ];
 
     /// <summary>Throws <see cref="CommandException"/> unless the directory is absent, empty, or left by a restore that was cut off.</summary>
     public static RestoreDirectory Open(string path)

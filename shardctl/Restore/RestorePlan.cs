@@ -33,6 +33,9 @@ internal sealed record RestorePlan(
     /// <summary>Where the cluster reopens. Null: by the clock.</summary>
     public ulong? FirstRevision { get; init; }
 
+    /// <summary>True if the operator has asked for fewer than three replicas, which then stay as nodes join. Otherwise null.</summary>
+    public bool? ReplicasChosen { get; init; }
+
     /// <summary>What the nodes must be started with. Null: the default.</summary>
     public int? MaxValueBytes { get; init; }
 

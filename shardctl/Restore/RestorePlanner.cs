@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Unicode;
+using RaftKv.Backup;
 using RaftKv.Backup.Etcd;
 using RaftKv.Contracts;
 using RaftKv.Controller;
@@ -28,7 +29,8 @@ internal sealed class RestorePlanner(Screen screen, OpenedSource source, DateTim
 
     public async Task<RestorePlan> PlanAsync(RestoreRequest request)
     {
-        int shards = request.Shards ?? source.Shards, replicas = request.Replicas ?? Math.Min(source.Data.Cluster.Settings.Replicas, request.Nodes.Count);
+        int shards = request.Shards ?? source.Shards;
+        int replicas = request.Replicas ?? NewCluster.DefaultReplicasFor(source.Data.Cluster.Settings, request.Nodes.Count);
         if (RestorePlan.FaultOf(request.Nodes, shards, replicas) is { } fault) throw new CommandException(ExitCode.Usage, fault);
         if (request.ContinueAt is { } last) CheckContinuation(last, ShardMap.Initial([.. request.Nodes.Select(static node => node.Name)], shards, replicas));
         else CheckReopening(request.FirstRevision);
@@ -39,6 +41,7 @@ internal sealed class RestorePlanner(Screen screen, OpenedSource source, DateTim
             RestorePlan.OwnFormat, NodeIdentity.FormatId(NodeRestore.RandomId()), source.Pin, source.Data.Revision, request.ContinueAt is not null, request.Nodes, shards, replicas)
         {
             FirstRevision = request.FirstRevision,
+            ReplicasChosen = request.Replicas < ClusterSettings.DefaultReplicas ? true : null,
             MaxValueBytes = request.MaxValueBytes,
         };
         plan = await plan.WithDiskBytesAsync(screen, source, CancellationToken.None);

@@ -23,7 +23,7 @@ internal static class RestoreVerb
     private static readonly Option<int?> s_shards =
         Count("--shards", "Number of shards, from 1 to 4096. [default: same as the source; 1 for etcd]");
     private static readonly Option<int?> s_replicas =
-        Count("--replicas", "Number of replicas per shard. [default: same as the source (3 for etcd), capped at the number of nodes]");
+        Count("--replicas", "Number of replicas per shard. [default: the source's choice, or 3; capped at the number of nodes]");
     private static readonly Option<ulong?> s_continueAt = Revision(
         "--continue-at", "Declare that the source stopped at this revision. This skips the revision bump, so watches and leases continue.");
     private static readonly Option<ulong?> s_firstRevision =

@@ -97,7 +97,7 @@ internal sealed partial class SimNode
     /// <summary>It speaks protocol 1 only, and must never have to apply an entry that a newer release has written by new rules.</summary>
     public bool IsOfFirstRelease => Protocol == Releases.First.Protocol;
 
-    public bool HoldsUpgrade => _world.Options.HoldsUpgrade && Protocol == Releases.Newest.Protocol;
+    public bool HoldsUpgrade => (_world.Options.HoldsUpgrade || _world.Options.GrowsWhileHeld) && Protocol == Releases.Newest.Protocol;
 
     /// <summary>The newest that its release speaks.</summary>
     public ushort Protocol { get; private set; } = Releases.Newest.Protocol;

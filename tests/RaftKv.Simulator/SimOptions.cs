@@ -205,6 +205,7 @@ internal sealed partial record SimOptions
         if (theme == SimTheme.ThinLinks) return DrawThinLinks(seed);
         if (theme == SimTheme.Installers) return DrawInstallers(seed, durationMicros);
         if (theme == SimTheme.Quotas) return DrawQuotas(seed, durationMicros);
+        if (theme == SimTheme.Growth) return DrawGrowth(seed, durationMicros);
         if (theme == SimTheme.FiniteDisks) return DrawFiniteDisks(seed, durationMicros);
         if (theme == SimTheme.Zones) return DrawZones(seed, durationMicros);
         if (theme == SimTheme.Crowds) return DrawCrowd(seed);

@@ -116,6 +116,9 @@ internal enum SimTheme
 
     /// <summary>Only asked for: writes fill disks of unequal sizes. See <see cref="Simulator.FiniteDisks"/>.</summary>
     FiniteDisks,
+
+    /// <summary>Only asked for: the cluster begins as one node, and the others join. See <see cref="GrowthOracle"/>.</summary>
+    Growth,
 }
 
 internal static class SimThemes
@@ -125,6 +128,7 @@ internal static class SimThemes
     [
         SimTheme.Backups, SimTheme.PlantedDifferences, SimTheme.OldDisks, SimTheme.Disasters, SimTheme.Crowds, SimTheme.GrayFailures,
         SimTheme.Merges, SimTheme.BusyOperations, SimTheme.ThinLinks, SimTheme.Installers, SimTheme.Quotas, SimTheme.FiniteDisks,
+        SimTheme.Growth,
     ];
 }
 

@@ -97,10 +97,21 @@ public sealed class PlaygroundStartTests : IDisposable
         Assert.Equal(["n1 2379 2380", "n2 2389 2390", "n3 2399 2400"], nodes.Select(node => $"{node.Name} {node.ClientPort} {node.PeerPort}"));
     }
 
+    [Theory]
+    [InlineData(null)]
+    [InlineData(1)]
+    public void A_single_node_is_given_a_number_of_replicas_only_on_request(int? replicas)
+    {
+        PlaygroundSettings settings = PlaygroundSettings.Resolve(new PlaygroundRequest(1, null, replicas, null), Data, Data);
+        PlaygroundNode[] nodes = PlaygroundNode.All(settings, Data);
+        string command = new NodeProgram("/bin/raftkv-node", settings, nodes).CommandLine(nodes[0]);
+        Assert.Equal(replicas is not null, command.Contains("--replicas", StringComparison.Ordinal));
+    }
+
     [Fact]
     public void The_printed_command_survives_a_shell_whatever_the_directory_is_called()
     {
-        PlaygroundSettings settings = new(1, 8, 1, 2379);
+        PlaygroundSettings settings = new(1, 8, 1, 2379) { KeepsOneReplica = true };
         PlaygroundNode[] nodes = PlaygroundNode.All(settings, "/a b/it's");
         Assert.Equal(
             @"/bin/raftkv-node --name n1 --data-dir '/a b/it'\''s/n1' --listen-client 127.0.0.1:2379 --listen-peer 127.0.0.1:2380 --initial-cluster n1=127.0.0.1:2380 --initial-shards 8 --replicas 1 >>'/a b/it'\''s/n1/node.log' 2>&1 &",

@@ -117,6 +117,9 @@ public sealed record ClusterKnowledge(
 
     /// <summary>Whether the cluster has one shard, which may split by itself.</summary>
     public bool OnlyShardSplits { get; init; }
+
+    /// <summary>Whether three or more nodes keep fewer than three replicas, and the cluster cannot tell who chose that.</summary>
+    public bool ReplicasUnconfirmed { get; init; }
 }
 
 /// <summary>Reports where a node is stuck in applying its log: the shard, the log index, and the duration so far.</summary>

@@ -17,6 +17,24 @@ public sealed record NewCluster(ulong Id, IReadOnlyList<string> Names, int Shard
     /// <summary>Whether the only shard may split by itself even if the source has not chosen that.</summary>
     public bool IsFirstSplitAutomatic { get; init; }
 
+    /// <summary>Whether the operator has asked for <see cref="Replicas"/>.</summary>
+    public bool HasChosenReplicas { get; init; }
+
+    /// <summary>Returns the replicas for a restore that names none. Only a recorded choice gives three nodes fewer than three.</summary>
+    public static int DefaultReplicasFor(ClusterSettings source, int nodes)
+    {
+        bool rises = source.AllReplicas != false && nodes >= ClusterSettings.DefaultReplicas;
+        return Math.Min(nodes, rises ? Math.Max(source.Replicas, ClusterSettings.DefaultReplicas) : source.Replicas);
+    }
+
+    /// <summary>Returns what the nodes' data directories must say of the replicas in the state from <see cref="StateFor"/>.</summary>
+    public ReplicaOrigin OriginIn(ClusterState state)
+    {
+        // A choice is in the state already. A plan of an earlier release does not say why it gives three nodes fewer replicas.
+        bool isDefault = state.Settings.AllReplicas is null && Names.Count < ClusterSettings.DefaultReplicas;
+        return isDefault ? ReplicaOrigin.Default : ReplicaOrigin.Unknown;
+    }
+
     /// <summary>Throws <see cref="ArgumentException"/> for names or counts that make no cluster.</summary>
     public ShardMap MapFor(SourceCluster source) =>
         new(ShardMap.Initial(Names, Shards, Replicas).Shards, source.LeaseReads, source.LeaseElectionMicros)
@@ -36,13 +54,16 @@ public sealed record NewCluster(ulong Id, IReadOnlyList<string> Names, int Shard
 
         // A restore to one node must not fix replicas at 1, or the members that join later would get no copies.
         int chosen = settings.AllReplicas == true ? Math.Min(Names.Count, ClusterSettings.MaxReplicas) : settings.Replicas;
+        bool? allReplicas = Replicas >= chosen ? settings.AllReplicas : null;
+        if (HasChosenReplicas && Replicas < ClusterSettings.DefaultReplicas) allReplicas = false;
         return ClusterState.Initial(MapFor(source.Cluster), Names) with
         {
             Number = Number,
             Settings = settings with
             {
                 Replicas = Replicas,
-                AllReplicas = Replicas >= chosen ? settings.AllReplicas : null,
+                AllReplicas = allReplicas,
+                HasDefaultReplicas = false,
                 ReplicasBeforeRemoval = 0,
                 IsFirstSplitAutomatic = IsFirstSplitAutomatic || settings.IsFirstSplitAutomatic,
                 Revisions = source.Cluster.Revisions,

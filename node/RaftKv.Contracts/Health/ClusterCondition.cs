@@ -17,6 +17,9 @@ public sealed record ClusterCondition(
     /// <summary>Whether the cluster has one shard, which may split by itself.</summary>
     public bool OnlyShardSplits { get; init; }
 
+    /// <summary>Whether three or more nodes keep fewer than three replicas, and the cluster cannot tell who chose that.</summary>
+    public bool ReplicasUnconfirmed { get; init; }
+
     /// <summary>For people: why endpoints have not answered.</summary>
     public IReadOnlyList<string> Failures { get; init; } = [];
 

@@ -27,8 +27,8 @@ public sealed class Diagnosis(ClusterCondition cluster)
     /// <summary>The problems, and then the warnings.</summary>
     public IReadOnlyList<Finding> Findings() =>
     [
-        .. Silences(), .. CutOffNodes(), .. ControllerWithoutMajority(), .. MissingVoters(), .. _answering.SelectMany(Faults),
-        .. NeededDisks(), .. Alarms(), .. (_rules?.Disputes ?? []).Select(Of), .. FutureFloors(),
+        .. Silences(), .. CutOffNodes(), .. ControllerWithoutMajority(), .. MissingVoters(), .. UnconfirmedReplicas(),
+        .. _answering.SelectMany(Faults), .. NeededDisks(), .. Alarms(), .. (_rules?.Disputes ?? []).Select(Of), .. FutureFloors(),
         .. Degradations().OrderByDescending(finding => finding.Kind.IsProblem), .. SkewedClocks(), .. SmallNodes(),
         .. LateNodes(), .. FullDisks(), .. FewReplicas(), .. FewControllers(), .. CriticalZones(), .. MixedReleases(),
         .. LargeOnlyShard(), .. OldBackup(), .. LateBackups(), .. HeldUpgrade(), .. SecurityAlarms(), .. PlainText(),
@@ -235,10 +235,22 @@ public sealed class Diagnosis(ClusterCondition cluster)
     private IEnumerable<Finding> FewReplicas()
     {
         int nodes = cluster.Members.Count;
-        if (_rules is not { Replicas: < 3 } || nodes < 2) yield break;
-        string loss = _rules.Replicas == 1 ? "a lost disk loses its keys" : "a shard stops when either of its voters fails";
-        string advice = $"{(nodes < 3 ? "add a node, and run" : "run")} 'shardctl config set replicas=3'";
-        yield return new(FindingKind.FewReplicas, $"the cluster has {nodes} nodes and replicas={_rules.Replicas}, so {loss}", advice);
+        if (_rules is not { Replicas: < 3 } || nodes < 2 || cluster.ReplicasUnconfirmed) yield break;
+        string advice = nodes < 3 ? "add a node" : "run 'shardctl config set replicas=3'";
+        yield return new(FindingKind.FewReplicas, RiskOfFew(_rules.Replicas), advice);
+    }
+
+    private IEnumerable<Finding> UnconfirmedReplicas()
+    {
+        if (_rules is null || !cluster.ReplicasUnconfirmed) yield break;
+        string advice = $"run 'shardctl config set replicas=3', or set replicas={_rules.Replicas} to confirm that you want this";
+        yield return new(FindingKind.UnconfirmedReplicas, RiskOfFew(_rules.Replicas), advice);
+    }
+
+    private string RiskOfFew(int replicas)
+    {
+        string loss = replicas == 1 ? "a lost disk loses its keys" : "a shard stops when either of its voters fails";
+        return $"the cluster has {cluster.Members.Count} nodes and replicas={replicas}, so {loss}";
     }
 
     private IEnumerable<Finding> FewControllers()

@@ -40,6 +40,10 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
         "voters-missing", "nodes.md#add-a-node",
         "A shard has fewer voters than the `replicas` setting.",
         "Wait for the running operations to finish. If there are none, add a node.");
+    public static readonly FindingKind UnconfirmedReplicas = Problem(
+        "replicas-unconfirmed", "shards.md#replicas",
+        "A cluster of three or more nodes has fewer than three replicas, and an earlier release did not record whether you chose that.",
+        "Run 'shardctl config set replicas=3', or set the present number to keep it.");
     public static readonly FindingKind Stopped = Problem(
         "replica-stopped", "disks.md#damaged-files",
         "A replica has stopped because its store is corrupt.",

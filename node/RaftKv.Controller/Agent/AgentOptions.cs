@@ -11,6 +11,9 @@ public sealed record AgentOptions(NodeFacts Own, ulong BootId)
     /// <summary>Whether this node keeps the cluster at its version until an operator finalizes the upgrade.</summary>
     public bool HoldsUpgrade { get; init; }
 
+    /// <summary>What this node's data directory says of the number of replicas that the cluster began with.</summary>
+    public ReplicaOrigin ReplicaOrigin { get; init; }
+
     /// <summary>The largest entry limit that this node has the memory for.</summary>
     public long EntryBytes { get; init; } = Kv.EntryLimit.MaxBytes;
 

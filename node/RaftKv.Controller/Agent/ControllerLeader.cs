@@ -120,6 +120,7 @@ internal sealed class ControllerLeader(
         if (upgrade.BeginsWithLargeShards(view.State))
             books.Settings = (books.Settings ?? view.State.Settings) with { MaxShardBytes = ClusterSettings.DefaultShardBytes };
         if (Upgrade.InheritsShardSize(view.State, version)) books.Settings = view.State.Settings with { IsShardSizeInherited = true };
+        ReplicaChoice.Update(view.State, options.ReplicaOrigin, books);
         if (view.State.IsAdopting) books.Since = TryEndAdoption(now, view.State);
         if (books.IsEmpty) books.Comparisons.AddRange(Verdicts.Of(view));
         if (!books.IsEmpty)
@@ -133,7 +134,7 @@ internal sealed class ControllerLeader(
         {
             CommandResult? earlier = _answered.FirstOrDefault(answered => answered.Id == request.Id).Result;
             string[] outdated = upgrade.OutdatedFor(now, view.State, request.Command.Kind);
-            Decision? decision = earlier is null ? new(view, request.Command, request.Id, outdated) : null;
+            Decision? decision = earlier is null ? new(view, request.Command, request.Id, outdated, options.ReplicaOrigin) : null;
             if (decision is { Change.IsEmpty: false })
             {
                 Propose(now, decision.Change, request, decision.Result);

@@ -10,11 +10,14 @@ public sealed partial class Decision
 
     private readonly ClusterView _view;
     private readonly ulong _requestId;
+    private readonly ReplicaOrigin _localOrigin;
 
     /// <param name="requestId">A repeated command with the same id finds the operation that it began. 0 for a dry run.</param>
     /// <param name="outdated">The nodes that are not known to run the release that the command needs.</param>
-    public Decision(ClusterView view, Command command, ulong requestId = 0, string[]? outdated = null)
+    /// <param name="localOrigin">See <see cref="AgentOptions.ReplicaOrigin"/>.</param>
+    public Decision(ClusterView view, Command command, ulong requestId = 0, string[]? outdated = null, ReplicaOrigin localOrigin = default)
     {
+        _localOrigin = localOrigin;
         _view = view;
         _requestId = requestId;
         Change = new ClusterChange(view.State.Number);
@@ -228,8 +231,8 @@ public sealed partial class Decision
             notes.Add($"{name}={TextOf(setting, value)}");
             if (isWrittenBack && (setting, value) == (Setting.Replicas, settings.Replicas)) continue;
             if (isWrittenBack && (setting, value) == (Setting.MaxShardBytes, settings.MaxShardBytes)) continue;
-            if (setting == Setting.Replicas && isByOperator && State.CanStoreAllReplicas())
-                settings = settings with { AllReplicas = isAll };
+            if (setting == Setting.Replicas && isByOperator && RecordsChoiceOfReplicas())
+                settings = settings with { AllReplicas = isAll, HasDefaultReplicas = false };
             settings = settings.With(setting, isAll ? Math.Max(settings.Replicas, Math.Min(State.ActiveNodes, max)) : value);
         }
 
@@ -247,6 +250,10 @@ public sealed partial class Decision
         Change.Settings = settings;
         return Begin(Recorded(OperationKind.Configure) with { Note = string.Join(", ", notes) });
     }
+
+    /// <summary>A default would overrule an unrecorded choice. No node before 1.6 has run a cluster that knows its default.</summary>
+    private bool RecordsChoiceOfReplicas() =>
+        State.CanStoreAllReplicas() || ReplicaChoice.OriginOf(State, _localOrigin) == ReplicaOrigin.Default;
 
     private CommandResult? RefusalOf(RevisionScope scope, bool isConfirmed)
     {

@@ -18,6 +18,8 @@ public sealed class MemberChanges(ClusterView view, ClusterChange change, Func<s
     internal static void Activate(ClusterState state, ClusterChange change, NodeRecord node, bool replicatesEverywhere)
     {
         if (replicatesEverywhere) RaiseReplicas(state, change);
+        if (state.Settings.HasDefaultReplicas)
+            change.Settings = ReplicaChoice.Raised(change.Settings ?? state.Settings, state.ActiveNodes + 1);
         NodeRecord active = node with { State = NodeState.Active };
         ClusterState after = state with { Settings = change.Settings ?? state.Settings, Nodes = state.Nodes.SetItem(node.Id, active) };
         bool catchesUp = state.Version >= Feature.Members.Version && !MemberList.HasCaughtUp(after, node.Id);

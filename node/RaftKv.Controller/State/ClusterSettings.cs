@@ -45,11 +45,17 @@ public sealed record ClusterSettings(int Replicas)
 
     public const int MaxReplicas = 9;
 
+    /// <summary>The number of replicas that a cluster with enough nodes has, unless somebody chooses another.</summary>
+    public const int DefaultReplicas = 3;
+
     /// <summary>
     /// Whether an operator has set <c>replicas</c> to <c>all</c> or to a number. While it is null, each node's <c>--replicas</c> decides
     /// whether <see cref="Replicas"/> follows the number of nodes.
     /// </summary>
     public bool? AllReplicas { get; init; }
+
+    /// <summary>Whether it is known that nobody has chosen <see cref="Replicas"/>. See <see cref="ReplicaChoice"/>.</summary>
+    public bool HasDefaultReplicas { get; init; }
 
     /// <summary>The operator's number if a removal has lowered it since, and otherwise 0. New members bring it back.</summary>
     public int ReplicasBeforeRemoval { get; init; }

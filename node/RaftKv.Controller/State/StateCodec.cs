@@ -17,7 +17,7 @@ namespace RaftKv.Controller;
 ///            format + 64: the unstarted members (list of <see cref="MemberEntry"/>) follow the operations
 /// state:     the change that makes it of nothing, with its number as the basis | last operation id u64 | last shard id u64
 /// settings:  replicas u32 | max shard bytes u64 | split load u64 | down after ms u64 | flags u8
-///            flags: 1 balance, 2 inherited size, 4 automatic first split
+///            flags: 1 balance, 2 inherited size, 4 automatic first split, 8 default replicas
 /// node:      facts | state u8 | joined at u64 | flags u8 | <see cref="MemberEntry"/>, if it has one
 ///            flags: 1 has moved, 2 is lost, 4 is released, 8 has a member entry, 16 is catching up
 /// facts:     name (text) | disk id u64 | peer address (text) | client url (text) | zone (text) | capacity u64 | election priority u8
@@ -226,7 +226,8 @@ public static class StateCodec
         writer.I64(settings.MaxShardBytes);
         writer.I64(settings.SplitLoad);
         writer.I64(settings.DownAfterMillis);
-        writer.U8((byte)((settings.Balance ? 1 : 0) | (settings.IsShardSizeInherited ? 2 : 0) | (settings.IsFirstSplitAutomatic ? 4 : 0)));
+        int flags = (settings.Balance ? 1 : 0) | (settings.IsShardSizeInherited ? 2 : 0) | (settings.IsFirstSplitAutomatic ? 4 : 0);
+        writer.U8((byte)(flags | (settings.HasDefaultReplicas ? 8 : 0)));
     }
 
     private static ClusterSettings ReadSettings(ref ByteReader reader)
@@ -238,12 +239,13 @@ public static class StateCodec
             DownAfterMillis = reader.I64(),
         };
         byte flags = reader.U8();
-        if (flags > 7) throw new MalformedException($"settings with the flags {flags}");
+        if (flags > 15) throw new MalformedException($"settings with the flags {flags}");
         return settings with
         {
             Balance = (flags & 1) != 0,
             IsShardSizeInherited = (flags & 2) != 0,
             IsFirstSplitAutomatic = (flags & 4) != 0,
+            HasDefaultReplicas = (flags & 8) != 0,
         };
     }
 

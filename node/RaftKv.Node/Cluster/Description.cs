@@ -49,17 +49,24 @@ internal sealed record Question(NodeFacts? Joiner = null, ulong ClusterId = 0, b
 /// <param name="Map">Of the cluster's first start.</param>
 /// <param name="Obstacle">Why the joiner is not admitted yet.</param>
 /// <param name="IsConflict">Another node has the joiner's name and is running, or has its address.</param>
-/// <remarks><code>cluster id u64 | map's file (block) | state (see StateCodec) | obstacle (text) | is conflict u8</code></remarks>
+/// <remarks>
+/// Release 1.6 neither sends nor reads the last field.
+/// <code>cluster id u64 | map's file (block) | state (see StateCodec) | obstacle (text) | is conflict u8 | replica origin u8</code>
+/// </remarks>
 internal sealed record Description(ulong ClusterId, ShardMap Map, ClusterState State, string Obstacle = "", bool IsConflict = false)
 {
+    /// <summary>What the answering node's data directory says. A joiner keeps it, because it may outlive the first nodes.</summary>
+    public ReplicaOrigin ReplicaOrigin { get; init; }
+
     /// <summary>Throws <see cref="MalformedException"/>.</summary>
     public static Description Decode(byte[] bytes)
     {
         ByteReader reader = new(bytes);
         try
         {
-            return new(
+            Description common = new(
                 reader.U64(), ShardMap.FromFile(reader.Block().Span), StateCodec.ReadState(ref reader), reader.Text(), reader.U8() != 0);
+            return reader.Remaining > 0 ? common with { ReplicaOrigin = reader.OneOf<ReplicaOrigin>() } : common;
         }
         catch (InvalidShardMapException invalid)
         {
@@ -75,6 +82,7 @@ internal sealed record Description(ulong ClusterId, ShardMap Map, ClusterState S
         StateCodec.Write(writer, State);
         writer.Text(Obstacle);
         writer.U8(IsConflict ? (byte)1 : (byte)0);
+        if (ReplicaOrigin != ReplicaOrigin.Unknown) writer.U8((byte)ReplicaOrigin);
         return writer.ToArray();
     }
 }

@@ -91,6 +91,7 @@ internal sealed partial class EtcdImport(NodeOptions options, BoundPorts ports, 
             cluster, source, options.Name, NodeBoot.RandomId(), log, stores, spool.NewReadOnceFile,
             bytes => onDone((written += bytes) / source.Bytes));
         built.WritePeers(founders);
+        built.WriteReplicaOrigin(cluster.OriginIn(node.State));
         built.WriteState(node.State, node.Identity.DiskId);
         built.WriteAccess(node.Access);
 

@@ -23,7 +23,7 @@ namespace RaftKv.Node.Cluster;
 /// <param name="Initial">Null on a disk that has joined.</param>
 internal sealed record BootedNode(
     SegmentedRaftLog Log, DiskCounters LogDisk, RecoveredLog Recovered, DiskIdentity Identity, ShardMap Map, NodeFacts Own,
-    IReadOnlyList<ClusterMember> Hints, ClusterState? Initial, ClusterState State);
+    IReadOnlyList<ClusterMember> Hints, ClusterState? Initial, ClusterState State, ReplicaOrigin ReplicaOrigin);
 
 /// <summary>The way from a locked directory to a recovered log: the first start makes an identity, every other one must match it.</summary>
 internal static class NodeBoot
@@ -138,8 +138,9 @@ internal static class NodeBoot
                 $"{directory.Path} holds no node yet: the first start needs --initial-cluster with it, or --join");
         if (options.Replicas > names.Length)
             throw new OptionException($"--replicas: '{options.Replicas}' is not a number from 1 to {names.Length}");
+        int replicas = options.Replicas ?? Math.Min(ClusterSettings.DefaultReplicas, names.Length);
         ShardMap initial = ShardMap.Initial(
-            names, options.ShardsFor(names.Length), options.Replicas ?? Math.Min(3, names.Length), options.LeaseReads,
+            names, options.ShardsFor(names.Length), replicas, options.LeaseReads,
             options.LeaseReads ? options.ScaledMicros(options.ElectionTimeoutMillis) : null);
         ShardMap map = new(initial.Shards, initial.LeaseReads, initial.LeaseElectionMicros)
         {
@@ -165,6 +166,8 @@ internal static class NodeBoot
 
         directory.BeginDisk(isJoined: false);
         directory.WriteBootstrapped();
+        bool isChosen = options is { Replicas: not null, ReplicatesEverywhere: false };
+        directory.WriteReplicaOrigin(ReplicaChoice.AtBootstrap(replicas, isChosen));
         directory.WritePeers(members);
         directory.WriteAccess(AccessState.Empty);
         return NodeBirth.Run(identity, map, log, stores);
@@ -179,6 +182,7 @@ internal static class NodeBoot
         foreach (var (group, generation) in stores.List()) stores.Delete(group, generation);
         stores.SyncDirectories();
         directory.BeginDisk(isJoined: true);
+        directory.WriteReplicaOrigin(cluster.ReplicaOrigin);
         DiskIdentity identity = new(cluster.ClusterId, IdOf(options.Name), RandomId(), options.Name, cluster.Map.ToFile());
         log.AddInitialised(identity);
         log.Commit();

@@ -28,7 +28,8 @@ internal sealed class StateExchange(BootedNode node, ControllerClient controller
     public async Task<Description> AnswerAsync(Question question)
     {
         ulong cluster = node.Identity.ClusterId;
-        if (question.Joiner is not { } joiner || question.ClusterId != cluster) return new Description(cluster, node.Map, controller.State);
+        if (question.Joiner is not { } joiner || question.ClusterId != cluster)
+            return new Description(cluster, node.Map, controller.State) { ReplicaOrigin = node.ReplicaOrigin };
         int timeoutMillis = (int)options.ExchangeTimeout.TotalMilliseconds / 3;
         Command join = new(CommandKind.Join) { Joiner = joiner, ReplicatesEverywhere = question.ReplicatesEverywhere };
         CommandResult result = await controller.AskAsync(join, timeoutMillis);

@@ -25,6 +25,7 @@ internal sealed class NodeControl
             WallClock = clock,
             Initial = node.Initial,
             HoldsUpgrade = options.HoldsUpgrade,
+            ReplicaOrigin = node.ReplicaOrigin,
             EntryBytes = options.Resources.EntryBytes,
             OnState = onState + (_ => signal.OnState()),
             Access = isBeforeUsers ? AccessState.Empty : directory.ReadAccess(),

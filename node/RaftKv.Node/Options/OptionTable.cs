@@ -183,9 +183,9 @@ internal static class OptionTable
         + "which splits by itself, and more begin with the default. Used only at bootstrap.");
     public static readonly OptionName Replicas = new(
         "replicas", "N", "3, or the number of nodes if there are fewer", "1 to the number of nodes, or all",
-        "The number of replicas per shard. A number is used only at bootstrap. With all, each start of a node raises the cluster's setting "
-        + "to the number of nodes, up to 9, and a removal through this node lowers it. "
-        + "It never rises above a number that you have set with shardctl.");
+        "The number of replicas per shard. A number is used only at bootstrap. Without one, a smaller cluster gets 3 with its third node. "
+        + "With all, each start of a node raises the cluster's setting to the number of nodes, up to 9, and a removal through this node "
+        + "lowers it. It never rises above a number that you have set with shardctl, or above a 1 or 2 from the bootstrap.");
     public static readonly OptionName History = new(
         "history", "DURATION", "the cluster's setting", "1s to 3650d, or until-compact",
         "How long old versions stay readable. The node gives the cluster this setting at each start, so use one value on all nodes.");

@@ -61,6 +61,10 @@ internal sealed record ClusterJson(
 
     /// <summary>It is left out unless it is true.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public bool? ReplicasUnconfirmed { get; init; }
+
+    /// <summary>It is left out unless it is true.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public bool? OnlyShardSplits { get; init; }
 }
 

@@ -242,6 +242,7 @@ internal sealed class NodeView(
             ForkedPeers = membership.Forked is { Length: > 0 } forked ? forked : null,
             UnheardPeers = unheard.IsEmpty ? null : [.. unheard.Select(NameOf)],
             UpgradeHold = controller.Hold,
+            ReplicasUnconfirmed = ReplicaChoice.IsUnconfirmed(state) ? true : null,
             OnlyShardSplits = state is { HasOneShard: true, SplitsByItself: true } ? true : null,
         };
     }

@@ -115,6 +115,7 @@ internal static class OverviewDocuments
             new ClusterRules(cluster.Replicas, cluster.WantedControllers, cluster.Controllers, cluster.Alarms, cluster.Disputes ?? []))
         {
             UpgradeHold = cluster.UpgradeHold,
+            ReplicasUnconfirmed = cluster.ReplicasUnconfirmed == true,
             OnlyShardSplits = cluster.OnlyShardSplits == true,
             BackupAgeMillis = backupAgeMillis,
             Backups = cluster.Backups ?? [],

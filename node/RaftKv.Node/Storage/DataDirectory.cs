@@ -60,6 +60,7 @@ internal sealed partial class DataDirectory : IDisposable
     [
         _layout.Joined, _layout.Cluster, _layout.Access, _layout.Peers, _layout.ListenedAt, _layout.Denied, _layout.Recovery,
         _layout.BackedUp, _layout.BackupDestinations, _layout.Imported, _layout.Bootstrapped, _layout.SnapshotSize, AddressFile,
+        _layout.ReplicaOrigin,
     ];
 
     /// <summary>Whether a node has begun to live in <paramref name="path"/>.</summary>
@@ -132,6 +133,17 @@ internal sealed partial class DataDirectory : IDisposable
 
     /// <summary>Sets <see cref="IsBootstrapped"/>. The next sync of the directory makes that durable.</summary>
     public void WriteBootstrapped() => File.WriteAllBytes(_layout.Bootstrapped, []);
+
+    public ReplicaOrigin ReadReplicaOrigin() =>
+        File.Exists(_layout.ReplicaOrigin) && Enum.TryParse(File.ReadAllText(_layout.ReplicaOrigin), out ReplicaOrigin origin)
+            ? origin
+            : ReplicaOrigin.Unknown;
+
+    /// <summary>Durably. An unknown origin needs no file.</summary>
+    public void WriteReplicaOrigin(ReplicaOrigin origin)
+    {
+        if (origin != ReplicaOrigin.Unknown) Replace(_layout.ReplicaOrigin, Encoding.UTF8.GetBytes($"{origin}\n"));
+    }
 
     public IReadOnlyList<string> ReadPeers() => File.Exists(_layout.Peers) ? File.ReadAllLines(_layout.Peers) : [];
 

@@ -96,6 +96,26 @@ public sealed partial class FormatTests
         Assert.Equal(restored, new NewCluster(1, ["n1", "n2", "n3", "n4"], 1, planned, 1).StateFor(source).Settings.AllReplicas);
     }
 
+    [Theory]
+    [InlineData(1, null, 1, null, 1, ReplicaOrigin.Default)]
+    [InlineData(1, null, 2, null, 1, ReplicaOrigin.Default)]
+    [InlineData(1, null, 3, null, 3, ReplicaOrigin.Unknown)]
+    [InlineData(3, false, 1, null, 1, ReplicaOrigin.Default)]
+    [InlineData(1, false, 1, null, 1, ReplicaOrigin.Chosen)]
+    [InlineData(1, false, 3, null, 1, ReplicaOrigin.Chosen)]
+    [InlineData(3, null, 1, 1, 1, ReplicaOrigin.Chosen)]
+    public void A_restore_keeps_few_replicas_only_if_somebody_has_chosen_them(
+        int saved, bool? isAll, int nodes, int? asked, int replicas, ReplicaOrigin origin)
+    {
+        ListedSource source = new() { Settings = new(saved) { AllReplicas = isAll, HasDefaultReplicas = isAll is null } };
+        string[] names = [.. Enumerable.Range(1, nodes).Select(static i => $"n{i}")];
+        int planned = asked ?? NewCluster.DefaultReplicasFor(source.Settings, nodes);
+        NewCluster cluster = new(1, names, 1, planned, 1) { HasChosenReplicas = asked is not null };
+        ClusterState state = cluster.StateFor(source);
+        Assert.Equal((replicas, origin), (state.Settings.Replicas, ReplicaChoice.OriginOf(state, cluster.OriginIn(state))));
+        Assert.False(state.Settings.HasDefaultReplicas);
+    }
+
     [Fact]
     public void Quotas_travel_into_the_restored_cluster_in_a_field_that_earlier_releases_skip()
     {

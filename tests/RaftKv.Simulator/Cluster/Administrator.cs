@@ -97,6 +97,7 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
             _ when world.Options.ChangesMembers => null,
             < 14 => new Command(CommandKind.Cancel) { OperationId = Any(State.Open)?.Id ?? State.LastOperationId + 1 },
             < 15 => Empty(),
+            < 16 when world.Growth is not null => null,
             < 16 => new Command(CommandKind.Configure) { Settings = [(Setting.Replicas, world.Options.Replicas + random.Below(2))] },
             < 17 when world.Dead is { IsOutside: false } dead => new Command(CommandKind.Remove) { Node = dead.Name },
             // Never less than the limits keep, which the clients' checks rely on.

@@ -155,6 +155,7 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
         EntryLimitOperator.Check(Newest, state);
         foreach (ClusterOperation operation in state.Operations) Check(state, operation);
         world.Members?.Check(Newest, state);
+        world.Growth?.Check(state);
         Newest = state;
         CheckSharedHistory();
     }

@@ -98,6 +98,7 @@ internal sealed partial class SimNode
             WallClock = ClusterClock!,
             Initial = _isFounder ? _world.Cluster!.Initial : null,
             HoldsUpgrade = HoldsUpgrade,
+            ReplicaOrigin = _world.Options.ReplicaOrigin,
             EntryBytes = EntryBytes,
             OnState = state =>
             {

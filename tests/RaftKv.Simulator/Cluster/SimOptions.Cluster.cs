@@ -299,6 +299,31 @@ internal sealed partial record SimOptions
         };
     }
 
+    /// <summary>What the nodes' data directories say in a world that grows from one node. It is unknown in all other worlds.</summary>
+    public ReplicaOrigin ReplicaOrigin { get; private init; }
+
+    /// <summary>Whether the cluster is bootstrapped with a hold, which lasts until its nodes have joined.</summary>
+    public bool GrowsWhileHeld => ReplicaOrigin != ReplicaOrigin.Unknown && Seed % 3 == 0;
+
+    private static SimOptions DrawGrowth(ulong seed, long durationMicros)
+    {
+        SplitMix random = new SplitMix(seed).Fork(68);
+        SimTheme[] themes = [SimTheme.CrossShard, SimTheme.Coordinators, SimTheme.Controller, SimTheme.FirstSplit];
+        SimOptions world = Draw(seed, durationMicros, themes[random.Below(themes.Length)]);
+        int nodes = Pick(random, 3, 3, 4, 5);
+        return world with
+        {
+            ReplicaOrigin = seed % 5 == 0 ? ReplicaOrigin.Chosen : ReplicaOrigin.Default,
+            Nodes = nodes,
+            Spares = nodes - 1,
+            Replicas = 1,
+            Settings = world.Settings! with { Replicas = 1 },
+            IsUpgraded = false,
+            HasRelease11 = false,
+            HasRecentRelease = false,
+        };
+    }
+
     /// <summary>See <see cref="QuotaOracle"/>.</summary>
     public bool HasQuotas { get; private init; }
 

@@ -138,6 +138,12 @@ public sealed class DiagnosisTests
         "warning: the cluster has 3 nodes and replicas=1, so a lost disk loses its keys; run 'shardctl config set replicas=3'",
         Findings(node => node with { Cluster = Known with { Replicas = 1 } }, voters: 1));
 
+    [Fact]
+    public void One_replica_that_nobody_is_known_to_have_chosen_is_a_problem() => Assert.Equal(
+        "problem: the cluster has 3 nodes and replicas=1, so a lost disk loses its keys; run 'shardctl config set replicas=3', "
+        + "or set replicas=1 to confirm that you want this",
+        Findings(node => node with { Cluster = Known with { Replicas = 1, ReplicasUnconfirmed = node.Node == "n2" } }, voters: 1));
+
     [Theory]
     [InlineData("merges")]
     [InlineData]

@@ -121,6 +121,8 @@ internal static class StatusFields
             new("forkedPeers", "Up to 16 members, present while the node refuses a process that runs on a copy of their data directory."),
             new("disputes", "Present only while an operator must choose among differing replicas. Each is like a deep check's `mismatch`."),
             new("upgradeHold", "Present only while a node holds an upgrade back, so that it can still be rolled back."),
+            new("replicasUnconfirmed",
+                "Present only while three or more nodes keep fewer than three replicas, and the cluster cannot tell who chose that."),
             new("onlyShardSplits", "Present only while the cluster has one shard, which may split by itself."),
             new("backups",
                 "Present only if the node knows of a backup destination. It has the same entries as `backups` in the "

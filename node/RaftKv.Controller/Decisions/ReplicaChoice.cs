@@ -1,0 +1,74 @@
+using RaftKv.MultiRaft;
+using static RaftKv.Controller.ClusterSettings;
+
+namespace RaftKv.Controller;
+
+/// <summary>Says where a cluster's number of replicas has come from. The names are on disk, and the numbers on the wire.</summary>
+public enum ReplicaOrigin : byte
+{
+    /// <summary>Releases up to 1.6 did not record it at a bootstrap or a restore.</summary>
+    Unknown,
+
+    /// <summary>The cluster had too few nodes for more, and nobody has asked for this number.</summary>
+    Default,
+    Chosen,
+}
+
+/// <summary>Raises a number of replicas that nobody has chosen to three, as soon as three nodes take replicas. Pure.</summary>
+/// <remarks>
+/// A new or restored cluster begins at an old version, and a hold keeps it there, so its state cannot say yet that the number is a default.
+/// Its nodes therefore keep the origin in their data directories, and pass it on to those that join. The controller's leader acts on what
+/// its own directory says, and records that in the state once all nodes can read it.
+/// </remarks>
+public static class ReplicaChoice
+{
+    /// <summary>Returns what a first node must remember. Three replicas or more never need to grow.</summary>
+    public static ReplicaOrigin AtBootstrap(int replicas, bool isChosen)
+    {
+        if (replicas >= DefaultReplicas) return ReplicaOrigin.Unknown;
+        return isChosen ? ReplicaOrigin.Chosen : ReplicaOrigin.Default;
+    }
+
+    /// <param name="local">What this node's data directory says.</param>
+    public static ReplicaOrigin OriginOf(ClusterState state, ReplicaOrigin local)
+    {
+        if (state.Settings.AllReplicas is not null) return ReplicaOrigin.Chosen;
+        if (state.Settings.HasDefaultReplicas) return ReplicaOrigin.Default;
+
+        // A bootstrap gives fewer replicas than it could only on request. A restore may have inherited the number.
+        int initialMembers = state.Members.Count(static node => node.JoinedAt == 0);
+        bool wasRequested = state.Reopening is null && state.Settings.Replicas < Math.Min(DefaultReplicas, initialMembers);
+        return wasRequested ? ReplicaOrigin.Chosen : local;
+    }
+
+    /// <summary>Tells whether the cluster could have three replicas, has fewer, and cannot tell whether anybody wanted that.</summary>
+    public static bool IsUnconfirmed(ClusterState state) =>
+        CouldGrow(state.Settings, state.ActiveNodes) && OriginOf(state, ReplicaOrigin.Unknown) == ReplicaOrigin.Unknown;
+
+    /// <summary>Records the origin, and raises a default. Call this last, because it builds on the change's version and settings.</summary>
+    public static void Update(ClusterState state, ReplicaOrigin local, ClusterChange change)
+    {
+        ClusterSettings before = change.Settings ?? state.Settings;
+        if (before.Replicas >= DefaultReplicas || before.AllReplicas is not null) return;
+        bool isUpgraded = Math.Max(state.Version, change.Version) >= Feature.DefaultReplicas.Version;
+        ReplicaOrigin origin = OriginOf(state, local);
+#if MUTANTS
+        isUpgraded |= Mutants.On(Mutant.DefaultReplicasRecordedBeforeUpgrade);
+        if (Mutants.On(Mutant.ChosenReplicasRise)) origin = ReplicaOrigin.Default;
+        if (Mutants.On(Mutant.DefaultReplicasStay)) return;
+#endif
+        ClusterSettings after = before;
+        if (origin == ReplicaOrigin.Default && isUpgraded) after = after with { HasDefaultReplicas = true };
+        if (origin == ReplicaOrigin.Default) after = Raised(after, state.ActiveNodes);
+
+        // Release 1.6 reads a choice, and no earlier one has run a cluster whose directories know the origin.
+        if (origin == ReplicaOrigin.Chosen && (isUpgraded || local == ReplicaOrigin.Chosen)) after = after with { AllReplicas = false };
+        if (after != before) change.Settings = after;
+    }
+
+    /// <summary>Returns what a default becomes with this many active nodes. Two replicas tolerate no more failures than one.</summary>
+    internal static ClusterSettings Raised(ClusterSettings settings, int nodes) =>
+        CouldGrow(settings, nodes) ? settings with { Replicas = DefaultReplicas } : settings;
+
+    private static bool CouldGrow(ClusterSettings settings, int nodes) => settings.Replicas < DefaultReplicas && nodes >= DefaultReplicas;
+}
