@@ -16,13 +16,12 @@ internal sealed class ListReader(
 {
     public const long MaxWaitingBytes = 4 * Limits.Mebi;
 
-    /// <summary>A count that always takes longer than the history lasts must end with an error.</summary>
-    private const int MaxRestarts = 3;
-
     private readonly AnswerMemory _memory = new(caller);
+
+    /// <summary>A count has no deadline as a whole. If it always takes longer than the history lasts, it must still end.</summary>
+    private readonly long _restartsUntil = caller.Deadline;
     private KvListPlan _plan = newPlan();
     private long _hurriesAt = long.MaxValue;
-    private int _restarts;
 
     /// <inheritdoc cref="KvListPlan.Revision"/>
     public ulong? Revision => _plan.Revision;
@@ -91,8 +90,7 @@ internal sealed class ListReader(
     /// <summary>A client that has named no revision, and has received no key yet, need not hear of a compaction.</summary>
     private bool TryRestartAtNewerRevision()
     {
-        if (!_plan.IsOvertaken || _restarts == MaxRestarts) return false;
-        _restarts++;
+        if (!_plan.IsOvertaken || BootClock.NowMicros >= _restartsUntil) return false;
         _plan = newPlan();
         Current = default;
         _memory.Drop(_memory.UsedBytes);

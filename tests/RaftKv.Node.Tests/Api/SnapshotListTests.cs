@@ -53,6 +53,23 @@ public sealed class SnapshotListTests(OneShard one, EightShards eight) : IClassF
         Assert.Equal("b=new d=new", Shown(await node.DoAsync("GET /v1/kv?prefix=ended/&cursor=ZW5kZWQvYQ")));
     }
 
+    /// <summary>Each large value takes a read of its own, so compactions fall between the reads of one page.</summary>
+    [Fact]
+    public async Task A_first_page_starts_again_if_a_compaction_overtakes_it()
+    {
+        for (int i = 0; i < 4; i++) await eight.Node.DoAsync($"PUT /v1/kv/overtaken/{i}", new string('x', 700_000));
+        using EtcdClient etcd = new(eight.Node.Url);
+        Task compacting = CompactAsync();
+        while (!compacting.IsCompleted)
+            Assert.Equal(4, (await eight.Node.DoAsync("GET /v1/kv?prefix=overtaken/", null, ("RaftKv-Timeout", "25000"))).Number("count"));
+        await compacting;
+
+        async Task CompactAsync()
+        {
+            for (int i = 0; i < 50; i++) await etcd.CallAsync(new CompactionRequest { Revision = await etcd.PutAsync("overtaking") });
+        }
+    }
+
     [Theory]
     [InlineData(1), InlineData(8)]
     public async Task Empty_pages_and_counts_have_a_revision_too(int shards)

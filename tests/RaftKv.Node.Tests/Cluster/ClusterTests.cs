@@ -136,7 +136,7 @@ public sealed class ClusterTests
         await cluster.Nodes[0].KillAsync();
         foreach (NodeUnderTest node in cluster.Others(cluster.Nodes[0]))
         {
-            await Wait.UntilAsync("every shard has a leader again", async () => (await Client.Http.GetAsync(new Uri(node.Url, "/v1/kv?countOnly"))).IsSuccessStatusCode);
+            await Wait.UntilAsync("every shard has a leader again", async () => (await Client.Http.GetAsync(new Uri(node.Url, "/v1/kv?countOnly&scan"))).IsSuccessStatusCode);
             Assert.Equal(keys, await ListAsync(node));
             string gets = string.Join(',', keys.Select(key => $$"""{"op":"get","key":"{{key}}"}"""));
             RawResponse read = await PostAsync(node, "/v1/batch", $$"""{"operations":[{{gets}}]}""");

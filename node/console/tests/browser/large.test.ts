@@ -109,6 +109,22 @@ test("an edit names a revision beyond 2^53 exactly", async (page) => {
     assert.equal(put.headers()["if-match"], `"${revision}"`);
 });
 
+test("a list whose revision is compacted can be started again", async (page) => {
+    const items = Array.from({ length: 60 }, (_, i) => ({ key: `k${100 + i}`, revision: 2, version: 1 }));
+    const compacted = { code: "revision-compacted", title: "Compacted.", detail: "", retryable: false };
+    await page.route("**/v1/kv?keysOnly*", (route) =>
+        route.request().url().endsWith("&revision=7")
+            ? route.fulfill({ status: 410, contentType: "application/problem+json", json: compacted })
+            : route.fulfill({ json: { items, more: false, revision: 7 } }),
+    );
+    await page.goto("#/keys");
+    await sees(page, "k100");
+    await press(page, "Next");
+    await sees(page, "The revision of this list has been compacted.");
+    await press(page, "List again");
+    await sees(page, "k100");
+});
+
 test("of 100,000 leases the page reads only the first", async (page) => {
     const leases = Array.from({ length: 100_000 }, (_, i) => ({ id: `${i}`.padStart(16, "0"), ttl: 60, remainingMillis: 30_000 }));
     await page.route("**/v1/leases", (route) => route.fulfill({ json: { leases } }));

@@ -67,6 +67,15 @@ public sealed class KeyRingTests(SequencedNode node)
     }
 
     [Fact]
+    public async Task The_keys_are_read_by_a_scan_which_needs_no_sequencer()
+    {
+        await using FakeNode fake = new(new FakeReply(200, """{"items":[{"key":"ring/a","value":"<key/>"}]}"""));
+        using RaftKvClient client = new(new RaftKvClientOptions { Endpoints = [fake.Endpoint], Timeout = Wait.Limit });
+        Assert.Single(new RaftKvXmlRepository(client, "ring/").GetAllElements());
+        Assert.EndsWith("&scan", Assert.Single(fake.Requests).Target, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_missing_client_is_named()
     {
         using ServiceProvider services =
