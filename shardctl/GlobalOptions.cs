@@ -36,7 +36,7 @@ internal static class GlobalOptions
         Description = "Timeout for each request, including retries: 0.01 to 60 seconds. Units such as 500ms also work. "
             + "'export', 'import', 'du', 'del --prefix' and 'list --count-only' have a longer default of 30.",
         HelpName = "SECONDS",
-        CustomParser = argument => Quantity.MillisWithMinutes.TryParse(argument.Tokens[0].Value) / 1000.0 ?? SecondsOf(argument),
+        CustomParser = SecondsOf,
         DefaultValueFactory = _ => 5,
     };
 
@@ -81,7 +81,9 @@ internal static class GlobalOptions
         string text = argument.Tokens[0].Value;
         if (text is ['+' or '-', ..]) return WholeNumber(argument);
         if (kind.TryParseWhole(text, unit) is <= int.MaxValue and var count) return (int)count;
-        argument.AddError($"{NameOf(argument)} {text}: must be a whole number, or a multiple of {kind.Format(unit)} with its unit.");
+        string advice = kind == Quantity.Millis ? Quantity.AdviceOn(text) : "";
+        argument.AddError(
+            $"{NameOf(argument)} {text}: must be a whole number, or a multiple of {kind.Format(unit)} with its unit{advice}.");
         return 0;
     };
 

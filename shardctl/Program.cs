@@ -69,7 +69,6 @@ internal static class Program
             return ExitCode.Usage;
         }
 
-        foreach (string warning in AmbiguousDurations.WarningsOf(result)) screen.Complain($"warning: {warning}");
         int exitCode = await InvokeAsync(result, screen);
         if (EtcdctlHints.ForFailure(result, exitCode) is { } advice) screen.Complain(advice);
         return exitCode;

@@ -21,13 +21,11 @@ internal sealed partial class Quantity
     { BareUnit = 1 };
 
     /// <summary>Refuses a capital M, which means minutes to some programs and months to systemd.</summary>
-    public static readonly Quantity Millis = Durations(capitalM: 0);
-
-    /// <summary>Reads a capital M as minutes. It is only for the options that have always done so, which warn of it.</summary>
-    public static readonly Quantity MillisWithMinutes = Durations(Minute);
-
-    /// <summary>Reads a capital M as the longest month.</summary>
-    public static readonly Quantity MillisWithMonths = Durations(31 * Day);
+    public static readonly Quantity Millis =
+        new([("d", Day), ("h", 60 * Minute), ("m", Minute), ("s", Second), ("ms", 1)], [("w", 7 * Day), ("min", Minute)])
+        {
+            RefusesCapitalM = true,
+        };
 
     private readonly (string Name, long Factor)[] _written;
     private readonly Dictionary<string, long> _factors;
@@ -41,7 +39,7 @@ internal sealed partial class Quantity
 
     private long? BareUnit { get; init; }
 
-    private long? CapitalM { get; init; }
+    private bool RefusesCapitalM { get; init; }
 
     /// <summary>Returns null if the text is no word for true or false. The case does not matter.</summary>
     public static bool? TryParseBoolean(string text) => text.Trim().ToUpperInvariant() switch
@@ -52,9 +50,13 @@ internal sealed partial class Quantity
     };
 
     /// <summary>Returns what to add to the refusal of a duration. It is empty unless the text has a capital M as a unit.</summary>
-    public static string AdviceOn(string duration) => Millis.TryParse(duration) is null && MillisWithMinutes.TryParse(duration) is not null
-        ? "; a capital M could mean months, so write the unit in lower case"
-        : "";
+    public static string AdviceOn(string duration) =>
+        duration.Contains('M', StringComparison.Ordinal) && LooksLikeDuration(duration.TrimStart('+', '-'))
+            ? "; a capital M could mean months, so write 30d for a month, 1m for a minute or 1ms for a millisecond"
+            : "";
+
+    /// <summary>Whether the text is a duration with its unit, or would be one without its capital M.</summary>
+    public static bool LooksLikeDuration(string text) => Millis.TryParse(text.Replace('M', 'm')) is not null;
 
     /// <summary>
     /// Returns bytes or milliseconds, without the fraction of one. Null if the text is no such quantity, or does not fit into 63 bits.
@@ -77,13 +79,6 @@ internal sealed partial class Quantity
         return $"{value / factor}{name}";
     }
 
-    /// <param name="capitalM">What the unit M means; 0 refuses every unit with that letter.</param>
-    private static Quantity Durations(long capitalM) =>
-        new([("d", Day), ("h", 60 * Minute), ("m", Minute), ("s", Second), ("ms", 1)], [("w", 7 * Day), ("min", Minute)])
-        {
-            CapitalM = capitalM,
-        };
-
     private static bool IsBare(string text) => !text.AsSpan().ContainsAnyExceptInRange('.', '9');
 
     private static decimal? NumberOf(string text) =>
@@ -94,12 +89,11 @@ internal sealed partial class Quantity
     private decimal? TryParseTerms(string text)
     {
         Match match = Terms().Match(text);
-        if (!match.Success || (CapitalM == 0 && text.Contains('M', StringComparison.Ordinal))) return null;
+        if (!match.Success || (RefusesCapitalM && text.Contains('M', StringComparison.Ordinal))) return null;
         decimal sum = 0;
         foreach (var (digits, unit) in match.Groups["number"].Captures.Zip(match.Groups["unit"].Captures))
         {
             if (!_factors.TryGetValue(unit.Value, out long factor)) return null;
-            if (unit.Value == "M") factor = CapitalM ?? factor;
             if (NumberOf(digits.Value) is not { } number || number > (long.MaxValue - sum) / factor) return null;
             sum += number * factor;
         }

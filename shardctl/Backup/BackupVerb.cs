@@ -27,7 +27,7 @@ internal static class BackupVerb
         Quantity.Bytes, 16 * Limits.Kibi, 1024 * Limits.Gibi);
 
     private static readonly Option<long?> s_baseEvery =
-        Amount("--base-every", "TIME", "Maximum interval between full backups (bases). [default: 1d]", Quantity.MillisWithMinutes, Second,
+        Amount("--base-every", "TIME", "Maximum interval between full backups (bases). [default: 1d]", Quantity.Millis, Second,
             365 * Day);
 
     private static readonly Option<long?> s_logEvery =
@@ -35,7 +35,7 @@ internal static class BackupVerb
             "--log-every", "TIME",
             "Interval between incremental backups (logs). A disaster loses about one interval of writes. "
                 + "The agent writes one sooner when changes reach 64 MiB. [default: 10s]",
-            Quantity.MillisWithMinutes, Second / 10, 3_600 * Second);
+            Quantity.Millis, Second / 10, 3_600 * Second);
 
     private static readonly Option<bool> s_live = new("--live")
     {
@@ -43,15 +43,8 @@ internal static class BackupVerb
             + "Every key that has not changed since the latest backup must match.",
     };
 
-    public static Option<long?> Keep { get; } =
-        Amount("--keep", "TIME", "Retention period: how far back you can restore. [default: 7d]", Quantity.MillisWithMinutes, Second,
-            LongestKeep);
-
-    /// <summary>A deletion cannot be undone, so a capital M gets the longer of its two readings.</summary>
-    public static TimeSpan RetentionOf(ParseResult line) => TimeSpan.FromMilliseconds(
-        line.GetResult(Keep) is { Tokens: [var given] }
-            ? Math.Min(Quantity.MillisWithMonths.TryParse(WithoutRate(given.Value)) ?? LongestKeep, LongestKeep)
-            : 7 * Day);
+    private static readonly Option<long?> s_keep =
+        Amount("--keep", "TIME", "Retention period: how far back you can restore. [default: 7d]", Quantity.Millis, Second, LongestKeep);
 
     public static Command Create() => new("backup", "Back up a cluster's keys, leases, users and settings, and verify backups.")
     {
@@ -60,7 +53,7 @@ internal static class BackupVerb
             [s_rate, DestinationName.Option, .. GlobalOptions.All]),
         Verb(
             "run", "Run the backup agent, which backs up every change and deletes expired files until you stop it.", RunAsync,
-            [Keep, s_baseEvery, s_logEvery, s_rate, DestinationName.Option, .. GlobalOptions.All]),
+            [s_keep, s_baseEvery, s_logEvery, s_rate, DestinationName.Option, .. GlobalOptions.All]),
         Verb("list", "Show the time ranges that a backup can restore.", ListAsync, [BackupPlace.ClusterId, GlobalOptions.Output]),
         Verb(
             "verify", "Read a whole backup and check that it can be restored.", VerifyAsync,
@@ -131,7 +124,7 @@ internal static class BackupVerb
         if (place.File is not null) throw new CommandException(ExitCode.Usage, $"{place.Shown} is one file, and run writes many: name a folder or s3://BUCKET/PREFIX");
         (bool isJson, Screen screen, IReadOnlyList<ClientEndpoint> endpoints) = (GlobalOptions.IsJson(line), line.Screen, GlobalOptions.EndpointsOf(line));
         AgentSettings settings = new(
-            RetentionOf(line), TimeIn(s_baseEvery, Day), TimeIn(s_logEvery, 10 * Second), RateIn(line),
+            TimeIn(s_keep, 7 * Day), TimeIn(s_baseEvery, Day), TimeIn(s_logEvery, 10 * Second), RateIn(line),
             DestinationName.OfAgent(line, place));
         using NodeClient client = ClusterSource.ClientOf(line);
         using StopSignals signals = new();
@@ -261,7 +254,8 @@ internal static class BackupVerb
         {
             string text = argument.Tokens[0].Value;
             if (unit.TryParse(WithoutRate(text)) is { } value && value >= least && value <= most) return value;
-            argument.AddError($"{name} {text}: must be from {unit.Format(least)} to {unit.Format(most)}, with its unit.");
+            string advice = unit == Quantity.Millis ? Quantity.AdviceOn(text) : "";
+            argument.AddError($"{name} {text}: must be from {unit.Format(least)} to {unit.Format(most)}, with its unit{advice}.");
             return null;
         }
     }

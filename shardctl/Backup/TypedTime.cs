@@ -13,9 +13,10 @@ internal static partial class TypedTime
     public static DateTimeOffset Parse(string text, DateTimeOffset now)
     {
         text = text.Trim();
-        if (text.StartsWith('-') && Quantity.MillisWithMinutes.TryParse(text[1..]) is { } ago)
+        if (text.StartsWith('-') && Quantity.Millis.TryParse(text[1..]) is { } ago)
             return ago <= now.ToUnixTimeMilliseconds() ? now.AddMilliseconds(-ago) : throw new FormatException("is before 1970");
-        if (Iso().Match(text) is not { Success: true, Groups: var parts }) throw new FormatException($"must be a time like {Examples}");
+        if (Iso().Match(text) is not { Success: true, Groups: var parts })
+            throw new FormatException($"must be a time like {Examples}{Quantity.AdviceOn(text)}");
 
         // Whoever restores is often not in the zone of the machine, and an hour's error may restore the very damage.
         if (!parts["zone"].Success) throw new FormatException($"has no time zone; write it like {Examples}");

@@ -41,7 +41,7 @@ internal static class Change
     public static string[] WithWaitValue(string[] words) =>
     [
         .. words.Select((word, i) =>
-            word == Wait.Name && Quantity.MillisWithMinutes.TryParse(words.ElementAtOrDefault(i + 1) ?? "") is null
+            word == Wait.Name && !Quantity.LooksLikeDuration(words.ElementAtOrDefault(i + 1) ?? "")
                 ? $"{word}={Forever}"
                 : word),
     ];
@@ -103,9 +103,9 @@ internal static class Change
     {
         string text = argument.Tokens[0].Value;
         if (text == Forever) return Timeout.InfiniteTimeSpan;
-        long? millis = Quantity.MillisWithMinutes.TryParse(text) ?? Quantity.MillisWithMinutes.TryParse(text + "s");
+        long? millis = Quantity.Millis.TryParse(text) ?? Quantity.Millis.TryParse(text + "s");
         if (millis > 0 && millis <= LongestWait.TotalMilliseconds) return TimeSpan.FromMilliseconds(millis.Value);
-        argument.AddError($"--wait={text}: must be a duration from 1ms to {LongestWait.Days}d, such as 90s or 10m.");
+        argument.AddError($"--wait={text}: must be a duration from 1ms to {LongestWait.Days}d, such as 90s or 10m{Quantity.AdviceOn(text)}.");
         return null;
     }
 }

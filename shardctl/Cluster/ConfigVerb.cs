@@ -8,8 +8,6 @@ namespace RaftKv.Shardctl.Cluster;
 /// <summary><c>shardctl config get|set</c>. The controller checks the limits of values.</summary>
 internal static class ConfigVerb
 {
-    public const string Pairs = "name=value";
-
     private const string UntilCompact = "until-compact", Duration = "a duration";
     private const long EveryNode = Controller.ClusterSettings.EveryNode;
 
@@ -27,7 +25,7 @@ internal static class ConfigVerb
             config => config.FirstSplit ?? "manual", text => Controller.FirstSplits.TryParse(text) is { } isAuto ? isAuto ? 1 : 0 : null,
             (request, value) => request with { FirstSplit = Controller.FirstSplits.WordOf(value != 0) }),
         new("down-after", "a node that is silent for so long is replaced", $"{Duration} such as 90s or 5m",
-            config => Quantity.Millis.Format(config.DownAfterMillis), Quantity.MillisWithMinutes.TryParse,
+            config => Quantity.Millis.Format(config.DownAfterMillis), Quantity.Millis.TryParse,
             (request, value) => request with { DownAfterMillis = value }),
         new("balance", "replicas and leaders move to even out the nodes", "on or off",
             config => config.Balance ? "on" : "off", text => Quantity.TryParseBoolean(text) switch { true => 1, false => 0, null => null },
@@ -37,7 +35,7 @@ internal static class ConfigVerb
             (request, value) => request with { Leaders = value == 0 ? "gather" : "spread" }),
         new("history", "old versions are kept for so long", $"{Duration} such as 10m or 7d, or {UntilCompact}",
             config => (config.HistoryMillis ?? Limits.Default.HistoryMillis) is not 0 and var millis ? Quantity.Millis.Format(millis) : UntilCompact,
-            text => text == UntilCompact ? 0 : Quantity.MillisWithMinutes.TryParse(text) is not 0 and var millis ? millis : null,
+            text => text == UntilCompact ? 0 : Quantity.Millis.TryParse(text) is not 0 and var millis ? millis : null,
             (request, value) => request with { HistoryMillis = value }),
         new("history-revisions", "and through so many revisions", "a whole number",
             config => $"{config.HistoryRevisions ?? Limits.Default.HistoryRevisions}", Count,
@@ -58,7 +56,7 @@ internal static class ConfigVerb
     public static Command Create()
     {
         Argument<string?> name = new("name") { Description = "Print only this setting's value.", Arity = ArgumentArity.ZeroOrOne };
-        Argument<string[]> pairs = new(Pairs)
+        Argument<string[]> pairs = new("name=value")
         {
             Description = "Settings such as 'replicas=3|all', 'max-shard-size=1GiB', 'split-load=20000', 'first-split=auto|manual', "
                 + "'down-after=5m', 'balance=on|off', 'leaders=gather|spread', 'history=10m|until-compact', 'history-revisions=10000', "
@@ -74,11 +72,6 @@ internal static class ConfigVerb
                 session.Client.SetConfigAsync(Parse(session.Line.GetValue(pairs)!) with { DryRun = isDryRun, Confirm = session.Line.GetValue(confirm) })),
         };
     }
-
-    public static IEnumerable<(string Name, string Text)> DurationsIn(IEnumerable<string> pairs) =>
-        from pair in pairs.Select(static text => text.Split('=', 2))
-        where s_settings.Any(setting => setting.Name == pair[0] && setting.Form.StartsWith(Duration, StringComparison.Ordinal))
-        select (pair[0], pair[^1]);
 
     private static async Task GetAsync(Session session, string? name)
     {
@@ -105,7 +98,8 @@ internal static class ConfigVerb
             if (pair.Split('=', 2) is not [var name, var text]) throw Wrong($"'{pair}' is not name=value, such as down-after=5m");
             Setting setting = Find(name);
             if (!given.Add(name)) throw Wrong($"{name} is given twice");
-            request = setting.Set(request, setting.TryParse(text) ?? throw Wrong($"{pair}: must be {setting.Form}"));
+            string advice = setting.Form.StartsWith(Duration, StringComparison.Ordinal) ? Quantity.AdviceOn(text) : "";
+            request = setting.Set(request, setting.TryParse(text) ?? throw Wrong($"{pair}: must be {setting.Form}{advice}"));
         }
 
         return request;

@@ -90,8 +90,12 @@ internal static class AuthVerb
     {
         const long Second = 1_000, Year = 365 * TimeSpan.MillisecondsPerDay;
         string text = session.Line.GetValue(s_age)!;
-        if ((text == "0" ? 0 : Quantity.MillisWithMinutes.TryParse(text)) is not ({ } millis and (0 or (>= Second and <= Year))))
-            throw new CommandException(ExitCode.Usage, $"duration {text}: must be 0, or from 1s to 365d with its unit");
+        if ((text == "0" ? 0 : Quantity.Millis.TryParse(text)) is not ({ } millis and (0 or (>= Second and <= Year))))
+        {
+            throw new CommandException(
+                ExitCode.Usage, $"duration {text}: must be 0, or from 1s to 365d with its unit{Quantity.AdviceOn(text)}");
+        }
+
         return session.ChangeAsync(
             millis == 0 ? "nodes go by their rights, however old those are" : $"nodes refuse users when their rights are older than {Quantity.Millis.Format(millis)}",
             users => users.SetMaxAgeAsync(TimeSpan.FromMilliseconds(millis)));

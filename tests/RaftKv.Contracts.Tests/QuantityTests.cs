@@ -40,13 +40,16 @@ public sealed class QuantityTests
         [30, 300, 2, null, null],
         ((string[])["30", "5m", "2000ms", "500ms", "1.5"]).Select(text => Quantity.Millis.TryParseWhole(text, 1_000)));
 
-    [Fact]
-    public void A_capital_M_is_a_time_only_where_it_was_before() => Assert.Equal(
-        [null, null, 60_000, 31 * Quantity.Day],
-        [
-            Quantity.Millis.TryParse("1M"), Quantity.Millis.TryParse("1MS"), Quantity.MillisWithMinutes.TryParse("1M"),
-            Quantity.MillisWithMonths.TryParse("1M"),
-        ]);
+    [Theory]
+    [InlineData("1M")]
+    [InlineData("1h5M")]
+    [InlineData("10MIN")]
+    [InlineData("500MS")]
+    public void A_capital_M_is_no_unit_of_time(string text)
+    {
+        Assert.Null(Quantity.Millis.TryParse(text));
+        Assert.Contains("30d for a month, 1m for a minute", Quantity.AdviceOn(text), StringComparison.Ordinal);
+    }
 
     [Fact]
     public void Booleans_have_the_spellings_of_etcd() => Assert.Equal(

@@ -54,6 +54,7 @@ refuses_mistakes() {
   expect_exit 1 'clusterId' install_chart --set-string clusterId=12ab
   expect_exit 1 'use the value holdUpgrade' install_chart --set options.hold-upgrade=true
   expect_exit 1 'give exactly one' install_chart --set backup.enabled=true
+  expect_exit 1 'write 30d for a month' render "${s3[@]}" --set backup.s3Secret=s3,backup.keep=1M
   expect_exit 1 'no credentials' install_chart "${s3[@]}" --set 'backup.extraArgs={--s3-region=eu-west-1}'
   expect_exit 1 'set backup.serviceAccount.create' install_chart "${s3[@]}" --set backup.s3Secret=s3,backup.serviceAccount.annotations.a=b
   expect 'serviceAccountName: "mine"' render "${s3[@]}" --set backup.serviceAccount.name=mine

@@ -146,7 +146,13 @@ internal static class RunVerb
         Description = description,
         HelpName = "N",
         CustomParser = argument =>
-            kind.TryParseWhole(argument.Tokens[0].Value, unit) is <= int.MaxValue and var count ? (int)count : Whole(argument),
+        {
+            string text = argument.Tokens[0].Value;
+            long? count = kind.TryParseWhole(text, unit);
+            if (count <= int.MaxValue) return (int)count;
+            argument.AddError($"'{text}' is not a whole number{(kind == Quantity.Millis ? Quantity.AdviceOn(text) : "")}.");
+            return null;
+        },
     };
 
     /// <summary>Reads a duration, and returns it in the unit that a bare number has.</summary>

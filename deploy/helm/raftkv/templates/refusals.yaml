@@ -31,6 +31,9 @@
 {{- if and (.Values.backup.serviceAccount).annotations (not .Values.backup.serviceAccount.create) }}
 {{- fail "backup.serviceAccount.annotations apply only to an account that the chart creates: set backup.serviceAccount.create" }}
 {{- end }}
+{{- if contains "M" .Values.backup.keep }}
+{{- fail (printf "backup.keep is %q: a capital M could mean months, so write 30d for a month or 1m for a minute" .Values.backup.keep) }}
+{{- end }}
 {{- if not .Values.backup.keySecret }}
 {{- fail "backup.keySecret is empty: name a secret whose key backup.key has 32 random bytes" }}
 {{- end }}
