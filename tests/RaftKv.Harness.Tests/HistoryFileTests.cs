@@ -1,7 +1,6 @@
 using RaftKv.Checking;
 using RaftKv.Checking.Histories;
 using RaftKv.Harness.Histories;
-using RaftKv.Harness.Plans;
 
 namespace RaftKv.Harness.Tests;
 
@@ -33,11 +32,8 @@ public sealed class HistoryFileTests : IDisposable
     [InlineData("", false)]
     [InlineData(",\"revisions\":\"shard\"", false)]
     [InlineData(",\"revisions\":\"cluster\"", true)]
-    public async Task A_plan_or_history_has_one_sequence_only_if_it_says_so(string member, bool hasOneSequence)
+    public async Task A_history_has_one_sequence_only_if_it_says_so(string member, bool hasOneSequence)
     {
-        File.WriteAllText(_path, $$"""{"workload":"bank"{{member}}}""");
-        Assert.Equal(hasOneSequence, PlanFile.Read(_path).Plan.HasOneSequence);
-
         File.WriteAllLines(_path, [$$"""{"format":"raftkv-history","version":1,"workload":"bank"{{member}}}""", """{"calls":0}"""]);
         Assert.Equal(hasOneSequence, (await JepsenStyle.RunAsync("check", _path)).Output.Contains("sequence", StringComparison.Ordinal));
     }

@@ -31,9 +31,9 @@ public sealed class PlanFileTests : IDisposable
     }
 
     [Theory]
-    [InlineData("", "revisions seed")]
-    [InlineData(",\"seed\":1", "revisions")]
-    [InlineData(",\"revisions\":\"shard\"", "", "--seed", "1")]
+    [InlineData("", "seed")]
+    [InlineData(",\"seed\":1", "")]
+    [InlineData("", "", "--seed", "1")]
     public async Task A_run_warns_of_the_fields_whose_absence_surprises(string members, string warned, params string[] flags)
     {
         // The run ends at once, because its directory cannot be made.
@@ -41,6 +41,15 @@ public sealed class PlanFileTests : IDisposable
         (_, _, string error) = await JepsenStyle.RunAsync(["run", Plan, "--out", "/proc/none", .. flags]);
         Assert.Equal(warned,
             string.Join(' ', error.Split('\n').Where(line => line.Contains("warning: without")).Select(line => line.Split('"')[1])));
+    }
+
+    [Theory]
+    [InlineData("", true)]
+    [InlineData(",\"revisions\":\"shard\"", false)]
+    public void A_plan_has_one_sequence_like_a_node_unless_it_says_otherwise(string member, bool hasOneSequence)
+    {
+        File.WriteAllText(Plan, $$"""{"workload":"bank"{{member}}}""");
+        Assert.Equal(hasOneSequence, PlanFile.Read(Plan).Plan.HasOneSequence);
     }
 
     [Fact]

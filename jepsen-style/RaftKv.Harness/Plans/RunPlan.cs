@@ -16,14 +16,14 @@ namespace RaftKv.Harness.Plans;
 /// <param name="NodeOptions">Further flags of every node, such as <c>--snapshot-entries</c>.</param>
 /// <param name="Namespaces">Gives each node its own network namespace, even if no fault needs it.</param>
 /// <param name="FaultSeconds">How long each fault is active. Null: some seconds, at random.</param>
-/// <param name="Revisions"><c>cluster</c> or <c>shard</c>. Plans from before the setting lack it, and mean <c>shard</c>.</param>
+/// <param name="Revisions"><c>cluster</c>, which is a node's default, or <c>shard</c>.</param>
 /// <param name="Secure">TLS on both ports, and clients that are a user, even if no fault needs it.</param>
 /// <param name="Replicas">The replicas of each shard, if there are that many nodes.</param>
 /// <param name="Zones">The nodes take this many zone labels in turn, and links between zones are slow. With 0 they have no labels.</param>
 internal sealed record RunPlan(
     string Workload, int Nodes = 3, int Shards = 4, ImmutableArray<string> Faults = default, double Seconds = 60, double Rate = 300, int Concurrency = 10, int Seed = 1,
     int TimeoutMillis = 2_000, ImmutableArray<string> NodeOptions = default, bool Namespaces = false, double? FaultSeconds = null,
-    string Revisions = RunPlan.OwnRevisions, bool Secure = false, int Replicas = 3, int Zones = 0)
+    string Revisions = RunPlan.SharedRevisions, bool Secure = false, int Replicas = 3, int Zones = 0)
 {
     public const string SharedRevisions = "cluster";
     public const string OwnRevisions = "shard";
@@ -41,7 +41,7 @@ internal sealed record RunPlan(
     public bool HasAutomaticFirstSplit => NodeOptions.Contains(AutomaticShards);
 
     /// <summary>A plan for a cluster as new nodes make it.</summary>
-    public static RunPlan Of(string workload) => new RunPlan(workload, Revisions: SharedRevisions).Complete();
+    public static RunPlan Of(string workload) => new RunPlan(workload).Complete();
 
     /// <summary>Reads the value of <c>--faults</c>.</summary>
     public static ImmutableArray<string> FaultsIn(string names) =>

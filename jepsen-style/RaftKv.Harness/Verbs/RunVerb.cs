@@ -107,9 +107,6 @@ internal static class RunVerb
             };
             plan = plan.Checked();
 
-            // Plans of earlier releases lack these fields, and must keep their meaning.
-            if (file?.Has("revisions") == false && result.GetValue(revisions) is null)
-                screen.Complain("""warning: without "revisions": "cluster", a plan runs revisions=shard, where no call spans shards""");
             if (file?.Has("seed") == false && result.GetValue(seed) is null)
                 screen.Complain("""warning: without "seed", every run of a plan has seed 1; vary it with --seed""");
             return await RunAsync(screen, plan, result.GetValue(output)!, result.GetValue(keep));
