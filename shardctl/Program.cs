@@ -25,6 +25,10 @@ internal static class Program
 
     public static Task<int> Main(string[] arguments)
     {
+#if MUTANTS
+        if (Environment.GetEnvironmentVariable("RAFTKV_MUTANT") is { Length: > 0 } name)
+            Raft.Mutants.Active = Enum.Parse<Raft.Mutant>(name);
+#endif
         if (arguments is ["supervise", .. var command]) return Supervisor.RunAsync(command);
         if (OperatingSystem.IsWindows()) ShowUtf8();
         Screen screen = Screen.OfProcess("shardctl");
@@ -196,7 +200,8 @@ internal static class Program
         return complaint + Spelling.Suggest(word, command.Subcommands.Select(verb => verb.Name));
     }
 
-    private static IEnumerable<string> OptionsOf(Command command) => command.Options.SelectMany(option => option.Aliases.Append(option.Name));
+    private static IEnumerable<string> OptionsOf(Command command) =>
+        command.Options.Where(option => !option.Hidden).SelectMany(option => option.Aliases.Append(option.Name));
 
     private static string PathOf(Command command) => string.Join(' ', command.Parents.OfType<Command>().Select(PathOf).Append(command.Name));
 }

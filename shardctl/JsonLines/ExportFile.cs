@@ -1,5 +1,5 @@
-using System.Buffers.Text;
 using RaftKv.CommandLine.Native;
+using RaftKv.Contracts;
 using RaftKv.Shardctl.Native;
 
 namespace RaftKv.Shardctl.JsonLines;
@@ -14,14 +14,18 @@ internal sealed class ExportFile
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
     private readonly string _path;
-    private readonly bool _isResumed;
 
-    private ExportFile(string path, bool isResumed) => (_path, _isResumed) = (path, isResumed);
+    /// <summary>The length of the key lines in the part that this export resumes; 0 if it resumes none.</summary>
+    private readonly long _keptBytes;
+
+    private ExportFile(string path, long keptBytes) => (_path, _keptBytes) = (path, keptBytes);
+
+    public bool IsResumed => _keptBytes > 0;
 
     public string PartialPath => _path + PartialSuffix;
 
     /// <summary>Whether a file with content stands there now, and the export begins anew.</summary>
-    public bool ReplacesContent => !_isResumed && new FileInfo(_path) is { Exists: true, Length: > 0 };
+    public bool ReplacesContent => !IsResumed && new FileInfo(_path) is { Exists: true, Length: > 0 };
 
     /// <summary>Whether a name stands for a device, a pipe or an open descriptor. These are written in place.</summary>
     public static bool IsStream(string name) => FileKind.IsSpecial(name) || Path.GetFullPath(name).Split('/') is ["", "proc", ..]
@@ -33,18 +37,22 @@ internal sealed class ExportFile
     {
         FileInfo named = new(name);
         string path = named.LinkTarget is null ? name : named.ResolveLinkTarget(returnFinalTarget: true)!.FullName;
-        ExportFile file = new(path, isResumed: cursor is not null && File.Exists(path + PartialSuffix));
-        if (file._isResumed && await LastCursorAsync(file.PartialPath) is var last && last != cursor)
+        string partial = path + PartialSuffix;
+        if (CursorText.TryParse(cursor ?? "", out byte[] key, out ulong? revision) && File.Exists(partial))
         {
-            string how = last is null ? "does not end with a whole key; export again without --cursor" : $"resumes with --cursor {last}";
-            throw new CommandException(ExitCode.Usage, $"--cursor {cursor}: {file.PartialPath} {how}");
+            var (last, keptBytes) = await LastKeyAsync(partial);
+            if (key.AsSpan().SequenceEqual(last)) return new ExportFile(path, keptBytes);
+            string how = last is null
+                ? "does not end with a whole key; export again without --cursor"
+                : $"resumes with --cursor {CursorText.Format(last, revision)}";
+            throw new CommandException(ExitCode.Usage, $"--cursor {cursor}: {partial} {how}");
         }
 
+        ExportFile file = new(path, keptBytes: 0);
         if (cursor is null || !file.ReplacesContent) return file;
         throw new CommandException(
             ExitCode.Usage,
-            $"--cursor {cursor}: there is no {file.PartialPath} to resume, and the later keys alone would replace {name}; "
-            + $"name another file, or append with >>{ShellWord.Quote(name)}");
+            $"--cursor {cursor}: there is no {partial} to resume, and the later keys alone would replace {name}; name another file");
     }
 
     /// <summary>
@@ -54,17 +62,17 @@ internal sealed class ExportFile
     {
         // The rename would replace a file that its owner has protected from writes.
         if (File.Exists(_path)) File.OpenHandle(_path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite).Dispose();
-        FileMode how = _isResumed ? FileMode.Append : FileMode.Create;
+        FileMode how = IsResumed ? FileMode.Open : FileMode.Create;
         FileStreamOptions options = new() { Mode = how, Access = FileAccess.Write, Share = PrivateFiles.Exclusive, BufferSize = 0 };
-        if (OperatingSystem.IsWindows()) return new FileStream(PartialPath, options);
+        if (OperatingSystem.IsWindows()) return AfterKeptKeys(new FileStream(PartialPath, options));
 
         // The part is private from its first moment, because whoever has opened a file can still read it after a change of its mode.
-        options.UnixCreateMode = OwnerOnly;
+        if (!IsResumed) options.UnixCreateMode = OwnerOnly;
         bool isNew = !File.Exists(PartialPath);
         FileStream part = new(PartialPath, options);
         UnixFileMode? mode = File.Exists(_path) ? File.GetUnixFileMode(_path) : isNew ? null : OwnerOnly;
         if (mode is { } wanted && wanted != File.GetUnixFileMode(part.SafeFileHandle)) File.SetUnixFileMode(part.SafeFileHandle, wanted);
-        return part;
+        return AfterKeptKeys(part);
     }
 
     /// <param name="part">What <see cref="Open"/> has returned, still open.</param>
@@ -75,20 +83,34 @@ internal sealed class ExportFile
         Durable.SyncNameOf(_path);
     }
 
-    /// <summary>Null if the last line is not a whole key.</summary>
-    private static async Task<string?> LastCursorAsync(string path)
+    /// <summary>Removes the line with which the earlier export has failed.</summary>
+    private FileStream AfterKeptKeys(FileStream part)
+    {
+        part.SetLength(_keptBytes);
+        part.Position = _keptBytes;
+        return part;
+    }
+
+    /// <summary>Returns the last key, and where its line ends. The key is null if that line is not whole.</summary>
+    private static async Task<(byte[]? Key, long End)> LastKeyAsync(string path)
     {
         await using FileStream input = InputFile.Open(path);
         using LineReader lines = new(input);
         try
         {
             ReadOnlyMemory<byte> last = default;
-            while (await lines.ReadAsync(CancellationToken.None) is { } line) last = lines.IsCutOff ? default : line;
-            return Base64Url.EncodeToString(KeyLine.Parse(last).Key);
+            long end = 0;
+            while (await lines.ReadAsync(CancellationToken.None) is { } line && ExportMarks.FailureIn(line.Span) is null)
+            {
+                last = lines.IsCutOff ? default : line;
+                end += line.Length + 1;
+            }
+
+            return (KeyLine.Parse(last).Key, end);
         }
         catch (FormatException)
         {
-            return null;
+            return default;
         }
     }
 }

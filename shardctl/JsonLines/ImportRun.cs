@@ -35,8 +35,7 @@ internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoin
 
     public KeyProgress Progress => progress;
 
-    /// <summary>The last line that was not blank is an <see cref="EndMark"/>.</summary>
-    public bool HasEndMark { get; private set; }
+    public InputCheck Input { get; } = new();
 
     /// <summary>The first line that is not known to be stored. Import can resume there: to store a value once more does no harm.</summary>
     public long NextLine { get; private set; } = 1;
@@ -71,9 +70,8 @@ internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoin
         {
             while (await lines.ReadAsync(stop) is { } line)
             {
-                if (line.Span.Trim(" \t\r"u8).IsEmpty) continue;
-                HasEndMark = EndMark.Is(line.Span);
-                if (lines.Line < from || HasEndMark) continue;
+                bool isKey = Input.Add(line.Span);
+                if (!isKey || lines.Line < from) continue;
                 KeyLine content = KeyLine.Parse(line, lines.IsCutOff);
                 return new NumberedLine(lines.Line, DropsLeases ? content with { Lease = null } : content);
             }

@@ -13,6 +13,11 @@ internal static class ImportVerb
     private static readonly Option<bool> s_withoutLeases =
         new("--without-leases") { Description = "Store keys that name a lease as permanent keys." };
 
+    private static readonly Option<bool> s_allowPartial = new("--allow-partial")
+    {
+        Description = "Succeed even if the input is empty, comes from a failed export, or lacks the last line of its export.",
+    };
+
     private static readonly Option<bool> s_dryRun = new("--dry-run")
     {
         Description = "Write nothing, and print the action for each key: 'create', 'overwrite', 'keep' or 'skip'. "
@@ -32,14 +37,14 @@ internal static class ImportVerb
         Option<bool> requireEndMark = new("--require-end-mark")
         {
             Description = "Fail unless the input ends with the trailer from 'export --end-mark'. "
-                + "Use this to detect a failed export in a pipe.",
+                + "Use this if a filter such as jq stands between export and import.",
         };
         Command command = new(
             "import",
             "Import keys from JSON Lines as written by 'export', such as {\"key\":\"a\",\"value\":\"b\"}. "
             + "Existing values are overwritten, unless you pass --if-absent.")
         {
-            file, from, requireEndMark, s_ifAbsent, s_withoutLeases, s_dryRun,
+            file, from, requireEndMark, s_ifAbsent, s_withoutLeases, s_allowPartial, s_dryRun,
         };
         command.SetAction((result, _) => RunAsync(result.Screen, result, result.GetValue(file)!, result.GetValue(from), result.GetValue(requireEndMark)));
         return command;
@@ -68,8 +73,8 @@ internal static class ImportVerb
         if (isJson) screen.Line(OutputJson.Write(Describe(), OutputJson.OfKey.CopyOutput));
         if (import.LeaseEnded > 0)
         {
-            screen.Complain($"warning: keys that are skipped because their lease has ended or takes no new keys: {import.LeaseEnded}; "
-                + "--without-leases stores them as permanent keys");
+            screen.Complain($"warning: keys that are skipped because their lease is not in this cluster or takes no new keys: "
+                + $"{import.LeaseEnded}; --without-leases stores them as permanent keys");
         }
 
         if (failure is not null)
@@ -79,9 +84,11 @@ internal static class ImportVerb
                 failure.ExitCode, $"{failure.Message}; the lines before are stored, resume with --from {import.NextLine}");
         }
 
-        if (requiresEndMark && !import.HasEndMark)
+        string? problem = result.GetValue(s_allowPartial) ? null : import.Input.Problem;
+        string stored = isDryRun ? "" : $"; {progress.KeysAre} stored";
+        if (problem is not null) throw new CommandException(ExitCode.Error, $"{problem}{stored}; {s_allowPartial.Name} accepts such input");
+        if (requiresEndMark && !import.Input.HasEndMark)
         {
-            string stored = isDryRun ? "" : $"; {progress.KeysAre} stored";
             throw new CommandException(
                 ExitCode.Error, $"the input has no end mark: the export has failed, or ran without --end-mark{stored}");
         }

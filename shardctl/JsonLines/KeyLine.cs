@@ -11,14 +11,15 @@ namespace RaftKv.Shardctl.JsonLines;
 /// A key with its value as export writes it and import reads it, one JSON object on a line:
 /// <code>{"key":"users/1","value":"ada","ttl":300}</code>
 /// Bytes that are not UTF-8 are <c>keyBase64</c> and <c>valueBase64</c>, as in the HTTP API. The ttl is what is left, in seconds; a key
-/// without one has no such member. A key that is attached to a lease may have its id as <c>lease</c>.
+/// without one has no such member. A key that is attached to a lease has its id as <c>lease</c>.
 /// </summary>
 internal readonly record struct KeyLine(byte[] Key, byte[] Value, long? TtlSeconds)
 {
     private const string NotUtf8 = "is not UTF-8; save the file as UTF-8";
 
     /// <summary>Text outside ASCII stays as it is, for people who read the file.</summary>
-    private static readonly JsonWriterOptions s_writing = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping, SkipValidation = true };
+    public static JsonWriterOptions Writing { get; } =
+        new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping, SkipValidation = true };
 
     public int Bytes => Key.Length + Value.Length;
 
@@ -28,19 +29,20 @@ internal readonly record struct KeyLine(byte[] Key, byte[] Value, long? TtlSecon
 
     public TimeSpan? Ttl => TtlSeconds is { } seconds ? TimeSpan.FromSeconds(seconds) : null;
 
-    public void Write(IBufferWriter<byte> output)
+    /// <param name="mark">White space for the end of the object: see <see cref="ExportMarks"/>.</param>
+    public void Write(IBufferWriter<byte> output, ReadOnlySpan<byte> mark = default)
     {
-        using (Utf8JsonWriter json = new(output, s_writing))
+        using (Utf8JsonWriter json = new(output, Writing))
         {
             json.WriteStartObject();
             Write(json, "key", Key);
             Write(json, "value", Value);
             if (TtlSeconds is { } ttl) json.WriteNumber("ttl", ttl);
             if (Lease is { } lease) json.WriteString("lease", lease.ToString());
-            json.WriteEndObject();
         }
 
-        output.Write("\n"u8);
+        output.Write(mark);
+        output.Write("}\n"u8);
     }
 
     /// <summary>Throws <see cref="FormatException"/> with a message for people.</summary>

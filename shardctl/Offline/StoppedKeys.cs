@@ -8,10 +8,10 @@ using RaftKv.RaftLog.Posix;
 
 namespace RaftKv.Shardctl.Offline;
 
-/// <summary>What an export has left out of a data directory.</summary>
+/// <summary>What an export could not read in a data directory, or could not prove.</summary>
 /// <param name="Lacking">The hashes of which the directory has no readable replica.</param>
-/// <param name="UncommittedEntries">In the raft log, and not known there to be committed.</param>
-/// <param name="UndecidedParts">Of transactions over shards. Their writes are not applied.</param>
+/// <param name="UncommittedEntries">Applied, although the raft log does not record them as committed.</param>
+/// <param name="UndecidedParts">Of cross-shard transactions with no decision in the directory. Their writes are not applied.</param>
 /// <param name="Damaged">Why replicas could not be read.</param>
 internal sealed record DirectoryGaps(LackingRange[] Lacking, long UncommittedEntries, int UndecidedParts, string[] Damaged);
 
@@ -19,6 +19,10 @@ internal sealed record DirectoryGaps(LackingRange[] Lacking, long UncommittedEnt
 internal sealed record LackingRange(string Start, string End);
 
 /// <summary>The keys of a stopped node: each replica's store, with the rest of its raft log applied in memory.</summary>
+/// <remarks>
+/// A write is acknowledged before the log records it as committed, so the whole log is applied. A shard's only member would commit all of
+/// it at its next start. Any other replica may lack acknowledged writes, or hold entries that a later leader has discarded.
+/// </remarks>
 internal sealed class StoppedKeys : IDisposable
 {
     private const int ReadBytes = 4 * Limits.Mebi;
@@ -31,6 +35,7 @@ internal sealed class StoppedKeys : IDisposable
     private readonly List<string> _damaged = [];
     private readonly List<(HashRange Range, KvStateMachine? Replica)> _pieces = [];
     private long _uncommitted;
+    private bool _hasOtherMembers;
 
     private StoppedKeys(StoppedNode node) => _node = node;
 
@@ -42,13 +47,12 @@ internal sealed class StoppedKeys : IDisposable
         _uncommitted, _replicas.Sum(replica => replica.Unfinished.Parts.Count), [.. _damaged]);
 
     /// <summary>Throws <see cref="CommandException"/>.</summary>
-    /// <param name="takesUncommitted">Applies the whole log.</param>
-    public static StoppedKeys Open(string path, bool takesUncommitted, Action<string> progress)
+    public static StoppedKeys Open(string path, Action<string> progress)
     {
         StoppedKeys keys = new(StoppedNode.Open(path));
         try
         {
-            return InspectVerb.Reading(() => keys.Load(takesUncommitted, progress));
+            return InspectVerb.Reading(() => keys.Load(progress));
         }
         catch (Exception failure)
         {
@@ -58,8 +62,37 @@ internal sealed class StoppedKeys : IDisposable
         }
     }
 
-    /// <summary>In byte order. Throws <see cref="StoreFailedException"/>.</summary>
+    /// <summary>What a stale export may have got wrong.</summary>
+    public IEnumerable<string> Warnings(ListQuery asked)
+    {
+        if (!_hasOtherMembers || asked.Consistency != ReadConsistency.Stale) yield break;
+        if (_uncommitted > 0) yield return $"log entries that are applied, but may never have been committed: {_uncommitted}";
+        int parts = Gaps.UndecidedParts;
+        if (parts > 0) yield return $"undecided parts of cross-shard transactions, whose writes are left out: {parts}";
+    }
+
+    /// <summary>
+    /// Lists the keys in byte order. Throws <see cref="StoreFailedException"/>, and <see cref="CommandException"/> if some may be missing.
+    /// It reports unreadable shards after the last key, so that the keys of the others can be rescued.
+    /// </summary>
     public IEnumerable<ListItem> List(ListQuery asked, CancellationToken stop)
+    {
+        if (_hasOtherMembers && asked.Consistency != ReadConsistency.Stale)
+        {
+            throw new CommandException(
+                ExitCode.Unhealthy,
+                "other nodes have replicas of this directory's shards, and may have acknowledged writes that it lacks; "
+                + "--consistency stale exports what it has");
+        }
+
+        foreach (ListItem item in Merge(asked, stop)) yield return item;
+        List<string> problems = [.. _damaged];
+        string ranges = string.Join(", ", Gaps.Lacking.Select(range => $"[{range.Start}, {range.End})"));
+        if (ranges.Length > 0) problems.Add($"the directory lacks the keys of the hashes {ranges}; export another node for them");
+        if (problems.Count > 0) throw new CommandException(ExitCode.Unhealthy, string.Join("; ", problems));
+    }
+
+    private IEnumerable<ListItem> Merge(ListQuery asked, CancellationToken stop)
     {
         byte[]? after = CursorText.TryParse(asked.Cursor ?? "", out byte[] key, out _) ? key : null;
         KvListQuery query = KvListQuery.Of(asked.Prefix.ToArray(), asked.Start.ToArray(), asked.End.ToArray(), after, false, false);
@@ -105,7 +138,7 @@ internal sealed class StoppedKeys : IDisposable
         }
     }
 
-    private StoppedKeys Load(bool takesUncommitted, Action<string> progress)
+    private StoppedKeys Load(Action<string> progress)
     {
         using ReadOnlyLog log = new(PosixDisk.OpenReadOnly(_node.Layout.Log));
         foreach (RecoveredGroup group in log.Recovered.Groups.Where(group => !group.Group.IsController && group.CommitPoint.Generation != 0))
@@ -113,7 +146,8 @@ internal sealed class StoppedKeys : IDisposable
             progress($"reading the log of shard {group.Group.Value}");
             try
             {
-                _replicas.Add(Replay(log, group, takesUncommitted));
+                // A child's own store has later writes than its parent's fork of the same version, and Tile takes the first.
+                _replicas.Insert(0, Replay(log, group));
             }
             catch (StoreFailedException failure)
             {
@@ -121,18 +155,28 @@ internal sealed class StoppedKeys : IDisposable
             }
         }
 
+        CommitDecidedParts();
         Tile();
+        NodeId? self = log.Recovered.Identity?.Node;
+        _hasOtherMembers = _pieces.Exists(piece => piece.Replica?.Configuration.Members.Any(member => member.Node != self) == true);
+#if MUTANTS
+        if (Mutants.On(Mutant.ExportTrustsOneReplica)) _hasOtherMembers = false;
+#endif
         return this;
     }
 
-    private KvStateMachine Replay(ReadOnlyLog log, RecoveredGroup group, bool takesUncommitted)
+    private KvStateMachine Replay(ReadOnlyLog log, RecoveredGroup group)
     {
         _stores.Add(_node.OpenStore(group.Group, group.CommitPoint.Generation));
         OverlayStore store = new(_stores[^1]);
         KvStateMachine replica = Over(store);
         LogIndex committed = LogIndex.Max(group.HardState.Commit, replica.Applied);
         if (group.LastIndex > committed) _uncommitted += (long)(group.LastIndex.Value - committed.Value);
-        for (LogIndex last = takesUncommitted ? group.LastIndex : committed; replica.Applied < last;)
+        LogIndex last = group.LastIndex;
+#if MUTANTS
+        if (Mutants.On(Mutant.ExportSkipsLogTail)) last = committed;
+#endif
+        while (replica.Applied < last)
         {
             Entry[] entries = log.Read(group.Group, replica.Applied.Next, last, ReadBytes);
             if (entries.Length == 0) throw new StoreDamagedException($"the store has applied {replica.Applied}, and the raft log lacks the next entry");
@@ -141,15 +185,39 @@ internal sealed class StoppedKeys : IDisposable
                 // The node may have stopped before it made the child. Then the state before the split has the child's keys.
                 if (replica.ChildOf(entry) is { } child && !log.Recovered.Tombstones.Any(removed => removed.Group == child))
                     _replicas.Add(Over(store.Fork()));
-                replica.Begin();
-                replica.Apply(entry, wantsResult: false);
-                replica.Commit();
+                Apply(replica, entry);
             }
         }
 
         return replica;
 
         KvStateMachine Over(OverlayStore rows) => new(group.Group, rows, Limits.Default, versionCacheBytes: 0);
+    }
+
+    /// <summary>A cross-shard transaction is acknowledged once its home shard has decided, maybe before the others learn of it.</summary>
+    private void CommitDecidedParts()
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.ExportSkipsDecidedParts)) return;
+#endif
+        ILookup<TxnId, TxnDecision> decisions =
+            _replicas.SelectMany(replica => replica.Unfinished.Decisions).ToLookup(kept => kept.Id, kept => kept.Decision);
+        foreach (KvStateMachine replica in _replicas)
+        {
+            foreach (OpenPart part in replica.Unfinished.Parts.Where(part => decisions.Contains(part.Id)))
+            {
+                Resolution commit = new(ResolutionKind.Commit, part.Id, replica.Meta.Range.Start, decisions[part.Id].First());
+                byte[] payload = commit.ToRequest().Encode();
+                Apply(replica, new Entry(replica.Applied.Next, replica.AppliedTerm, EntryKind.Command, 0, 0, 0, payload));
+            }
+        }
+    }
+
+    private static void Apply(KvStateMachine replica, in Entry entry)
+    {
+        replica.Begin();
+        replica.Apply(entry, wantsResult: false);
+        replica.Commit();
     }
 
     /// <summary>Around a split or a merge, two replicas may have a hash. The one with the higher version has its newer keys.</summary>

@@ -18,7 +18,8 @@ public sealed class MutantTableTests
     public void Every_named_test_exists() => Assert.All(s_rows.Where(row => row.Kind == "test"), row =>
     {
         string[] name = row.Catcher.Split('.');
-        Assert.Matches($@"public (void|async Task) {name[1]}\(", SourceOf(name[0], $"tests/RaftKv.{row.Place}.Tests/"));
+        string project = row.Place == "shardctl" ? row.Place : $"RaftKv.{row.Place}";
+        Assert.Matches($@"public (void|async Task) {name[1]}\(", SourceOf(name[0], $"tests/{project}.Tests/"));
     });
 
     [Fact]

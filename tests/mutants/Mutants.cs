@@ -854,6 +854,24 @@ public enum Mutant
     /// <summary>A backup leaves the deletes out of the changes that it reads.</summary>
     BackupDropsTombstone,
 
+    /// <summary>An export continues at a newer revision after a compaction.</summary>
+    ExportOutlivesItsRevision,
+
+    /// <summary>An export omits the leases of its keys, so an import makes them permanent.</summary>
+    ExportDropsLeases,
+
+    /// <summary>An import succeeds although its input lacks the last line of an export.</summary>
+    ImportAcceptsCutExport,
+
+    /// <summary>The export of a data directory omits the entries that its log does not record as committed.</summary>
+    ExportSkipsLogTail,
+
+    /// <summary>The export of a data directory omits the prepared writes of committed cross-shard transactions.</summary>
+    ExportSkipsDecidedParts,
+
+    /// <summary>The export of one replica's data directory passes for whole, although other voters may have later writes.</summary>
+    ExportTrustsOneReplica,
+
     /// <summary>A base ends with its scan, before the changes have reached the revision of the last page.</summary>
     BaseEndsEarly,
 

@@ -30,7 +30,7 @@ build() {
   mkdir -p "$output"
   {
     echo '<Solution>'
-    awk '{ print $2 == "test" ? "RaftKv." $3 ".Tests" : "RaftKv.Simulator" }' "$work/rows" | sort -u |
+    awk '{ print $2 == "test" ? "RaftKv." $3 ".Tests" : "RaftKv.Simulator" }' "$work/rows" | sed 's/^RaftKv.shardctl/shardctl/' | sort -u |
       sed 's|.*|<Project Path="../../tests/&/&.csproj" />|'
     echo '</Solution>'
   } >"$output/mutants.slnx"
@@ -41,6 +41,7 @@ build() {
 # run_tests MUTANT SUITE TEST... writes their output to $work/log.
 run_tests() {
   local mutant=$1 program=RaftKv.$2.Tests test filter=()
+  [ "$2" != shardctl ] || program=shardctl.Tests
   for test in "${@:3}"; do filter+=(-method "*.$test"); done
   RAFTKV_MUTANT=$mutant timeout 120 "$output/bin/$program/release/$program" -noColor "${filter[@]}" >"$work/log" 2>&1 </dev/null
 }
@@ -50,7 +51,7 @@ try_suite() {
   local suite=$1 tests mutant test size first
   mapfile -t tests < <(rows test | awk -v suite="$suite" '$2 == suite { print $3 }')
   size=${#tests[@]}
-  [ "$suite" != Node ] || size=9 # These tests start nodes, so only a few can share one time limit.
+  [[ $suite != Node && $suite != shardctl ]] || size=9 # These tests start nodes, so only a few can share one time limit.
   for ((first = 0; first < ${#tests[@]}; first += size)); do
     if ! run_tests "" "$suite" "${tests[@]:first:size}"; then
       echo "FAILED all mutants of $suite: its tests fail WITHOUT a mutant"

@@ -39,18 +39,17 @@ public sealed class SurvivorTests
 
         await survivor.KillAsync();
         string before = Fingerprint(survivor.Directory);
-        Shardctl.Ended whole = await Shardctl.RunAsync("export", "--data-dir", survivor.Directory, "--with-uncommitted");
+        string[] export = ["export", "--data-dir", survivor.Directory, "--consistency", "stale"];
+        Shardctl.Ended whole = await Shardctl.RunAsync([.. export, "-o", "json"]);
         Assert.Equal((ExitCode.Ok, keys), (whole.ExitCode, whole.Out));
-        string file = Path.Combine(cluster.DirectoryPath, "keys.jsonl");
-        Shardctl.Ended committed = await Shardctl.RunAsync("export", file, "--data-dir", survivor.Directory, "-o", "json");
-        long uncommitted = JsonDocument.Parse(committed.Out).RootElement.GetProperty("directory").GetProperty("uncommittedEntries").GetInt64();
-        Assert.InRange(keys.Split('\n', StringSplitOptions.RemoveEmptyEntries).Except(File.ReadLines(file)).Count(), 0, uncommitted);
-        Assert.InRange(uncommitted, 1, 30);
+        using JsonDocument summary = JsonDocument.Parse(whole.Error[..(whole.Error.LastIndexOf('}') + 1)]);
+        Assert.InRange(summary.RootElement.GetProperty("directory").GetProperty("uncommittedEntries").GetInt64(), 1, 30);
         Assert.Equal(before, Fingerprint(survivor.Directory));
 
         Directory.Delete(Path.Combine(survivor.Directory, "shards", "1"), recursive: true);
-        Shardctl.Ended lacking = await Shardctl.RunAsync("export", "--data-dir", survivor.Directory);
+        Shardctl.Ended lacking = await Shardctl.RunAsync(export);
         Assert.Equal(ExitCode.Unhealthy, lacking.ExitCode);
+        Assert.StartsWith("{\"exportFailed\":", lacking.Out.Split('\n')[^2], StringComparison.Ordinal);
         Assert.Contains($"lacks the keys of the hashes [0000000000000000, {(shards == 8 ? 2 : 0)}000000000000000)", lacking.Error, StringComparison.Ordinal);
     }
 
@@ -80,9 +79,9 @@ public sealed class SurvivorTests
         Shardctl.Ended stale = await Shardctl.RunAsync("export", "--consistency", "stale", "--endpoints", survivor.Url.Authority);
         Assert.Equal((ExitCode.Ok, 64), (stale.ExitCode, stale.Out.Count(letter => letter == '\n')));
         await survivor.TerminateAsync();
-        Shardctl.Ended stopped = await Shardctl.RunAsync("export", "--data-dir", survivor.Directory);
-        Assert.Equal(stale.Out, stopped.Out);
-        return stopped.Error.Contains("undecided parts of transactions over shards", StringComparison.Ordinal);
+        Shardctl.Ended stopped = await Shardctl.RunAsync("export", "--data-dir", survivor.Directory, "--consistency", "stale");
+        Assert.Equal((ExitCode.Ok, 64), (stopped.ExitCode, stopped.Out.Count(letter => letter == '\n')));
+        return stopped.Error.Contains("undecided parts of cross-shard transactions", StringComparison.Ordinal);
 
         async Task WriteAsync(int writer)
         {

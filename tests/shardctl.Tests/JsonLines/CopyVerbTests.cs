@@ -3,6 +3,7 @@ using System.Diagnostics;
 using System.Runtime.Versioning;
 using System.Text;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using RaftKv.Client;
 
 namespace RaftKv.Shardctl.Tests.JsonLines;
@@ -23,12 +24,12 @@ public sealed class CopyVerbTests : IDisposable
             {"items":[{"key":"a","value":"one","revision":5,"created":5,"version":1,"ttl":9},{"keyBase64":"wyg=","valueBase64":"AP8=","revision":12,"created":6,"version":3},
             {"key":"b","value":"","revision":13,"created":6,"version":3,"ttl":0}],"count":3,"more":false}
             """));
-        Shardctl.Ended exported = await Shardctl.RunAsync("export", File, "--prefix", "p", "--start", "s", "--end", "e", "--cursor", "YQ", "--endpoints", from.Endpoint.ToString());
+        Shardctl.Ended exported = await Shardctl.RunAsync("export", File, "--prefix", "p", "--start", "s", "--end", "e", "--cursor", "YQ", "--scan", "--endpoints", from.Endpoint.ToString());
         Assert.Equal((0, ""), (exported.ExitCode, exported.Error));
         Assert.Matches(@"^3 keys, 9B in [0-9.]+ s\n$", exported.Out);
-        Assert.Equal("/v1/kv?limit=1000&prefix=%70&start=%73&end=%65&withLeases&cursor=YQ",
+        Assert.Equal("/v1/kv?limit=1000&prefix=%70&start=%73&end=%65&withLeases&cursor=YQ&scan",
             Unescaped(from.Requests.Single().Target));
-        Assert.Equal("{\"key\":\"a\",\"value\":\"one\",\"ttl\":9}\n{\"keyBase64\":\"wyg=\",\"valueBase64\":\"AP8=\"}\n{\"key\":\"b\",\"value\":\"\",\"ttl\":1}\n", await System.IO.File.ReadAllTextAsync(File, TestContext.Current.CancellationToken));
+        Assert.Equal("{\"key\":\"a\",\"value\":\"one\",\"ttl\":9\t \t}\n{\"keyBase64\":\"wyg=\",\"valueBase64\":\"AP8=\"}\n{\"key\":\"b\",\"value\":\"\",\"ttl\":1 \t }\n", await System.IO.File.ReadAllTextAsync(File, TestContext.Current.CancellationToken));
 
         Store store = new();
         await using FakeNode to = new(store.Answer);
@@ -142,34 +143,69 @@ public sealed class CopyVerbTests : IDisposable
         await using FakeNode failing = FailingAfterOneKey();
         Shardctl.Complained(
             await Shardctl.RunAsync("export", File, "--endpoints", $"{failing.Endpoint}"), ExitCode.Unhealthy,
-            $"1 key is written to {File}.partial, and {File} is unchanged; resume with: export {File} --cursor YQ");
+            $"1 key is written to {File}.partial, and {File} is unchanged; resume with: export {File} --cursor YQ.7");
         Assert.Equal("older", System.IO.File.ReadAllText(File));
+        await using FakeNode to = new(new Store().Answer);
+        Shardctl.Complained(await ImportFileAsync($"{File}.partial"), ExitCode.Error, "the export has failed");
 
         await using FakeNode node = new(new FakeReply(200, """{"items":[{"key":"b","value":"two"}],"more":false}"""));
-        Shardctl.Complained(await ResumeAsync("Yg"), ExitCode.Usage, $"--cursor Yg: {File}.partial resumes with --cursor YQ");
-        Assert.Equal(0, (await ResumeAsync("YQ")).ExitCode);
-        Shardctl.Complained(await ResumeAsync("YQ"), ExitCode.Usage, $"the later keys alone would replace {File}");
-        Assert.Equal([Line("a", "one"), Line("b", "two")], System.IO.File.ReadAllLines(File));
+        Shardctl.Complained(await ResumeAsync("Yg.7"), ExitCode.Usage, $"--cursor Yg.7: {File}.partial resumes with --cursor YQ.7");
+        Assert.Equal(0, (await ResumeAsync("YQ.7")).ExitCode);
+        Assert.Contains("revision=7&", node.Requests.Single().Target, StringComparison.Ordinal);
+        Shardctl.Complained(await ResumeAsync("YQ.7"), ExitCode.Usage, $"the later keys alone would replace {File}");
+        Assert.Equal([Line("a", "one"), Line("b", "two")], KeyLines());
+        Assert.Equal(ExitCode.Ok, (await ImportFileAsync(File)).ExitCode);
         Assert.Equal((File, Private), (Directory.GetFiles(_directory).Single(), System.IO.File.GetUnixFileMode(File)));
 
         Task<Shardctl.Ended> ResumeAsync(string cursor) =>
             Shardctl.RunAsync("export", File, "--cursor", cursor, "--endpoints", $"{node.Endpoint}");
+
+        Task<Shardctl.Ended> ImportFileAsync(string path) => Shardctl.RunAsync("import", path, "--endpoints", $"{to.Endpoint}");
     }
 
     [Theory]
-    [InlineData("revision=7", 410, "revision-compacted", "warning: revision 7 cannot be read")]
-    [InlineData("revision=", 400, "unknown-parameter", "")]
-    [InlineData("revision=", 409, "spans-shards", "")]
-    public async Task An_export_goes_on_without_its_revision_where_a_node_refuses_that(string refused, int status, string code, string warning)
+    [InlineData(410, "revision-compacted", "; --scan exports without one revision")]
+    [InlineData(503, "no-leader", "; --scan exports without one revision; --consistency stale exports without a quorum")]
+    public async Task An_export_that_loses_its_revision_fails_and_names_the_option_that_needs_none(int status, string code, string remedy)
     {
-        await using FakeNode node = new(request =>
-            request.Target.Contains(refused, StringComparison.Ordinal) ? FakeReply.Problem(status, code, "not-applied", retryable: false)
-            : request.Target.Contains("cursor", StringComparison.Ordinal) ? new(200, """{"items":[{"key":"b","value":"two"}],"more":false}""")
-            : new(200, $$"""{"items":[{"key":"a","value":"one"}],"more":true,"cursor":"YQ"{{(warning.Length > 0 ? ""","revision":7""" : "")}}}"""));
+        await using FakeNode node = RefusingRevisions("revision=7", status, code);
         Shardctl.Ended ended = await Shardctl.RunAsync("export", File, "--endpoints", $"{node.Endpoint}");
-        Assert.Equal([Line("a", "one"), Line("b", "two")], System.IO.File.ReadAllLines(File));
-        Assert.Contains(warning, ended.Error, StringComparison.Ordinal);
+        Shardctl.Complained(ended, status == 410 ? ExitCode.Error : ExitCode.Unhealthy, remedy);
+        Assert.False(System.IO.File.Exists(File));
+
+        Assert.Equal(ExitCode.Ok, (await Shardctl.RunAsync("export", File, "--scan", "--endpoints", $"{node.Endpoint}")).ExitCode);
+        Assert.Equal([Line("a", "one"), Line("b", "two")], KeyLines());
+    }
+
+    [Fact]
+    public async Task With_per_shard_revisions_an_export_needs_no_option_and_resumes_by_its_cursor()
+    {
+        await using FakeNode node = RefusingRevisions("revision=", 409, "spans-shards");
+        Shardctl.Ended ended = await Shardctl.RunAsync("export", File, "--endpoints", $"{node.Endpoint}");
+        Assert.Equal((ExitCode.Ok, ""), (ended.ExitCode, ended.Error));
+        Assert.Equal([Line("a", "one"), Line("b", "two")], KeyLines());
         Assert.DoesNotContain("at revision", ended.Out, StringComparison.Ordinal);
+        Assert.Equal(Line("b", "two") + "\n", (await Shardctl.RunAsync("export", "--cursor", "YQ", "--endpoints", $"{node.Endpoint}")).Out);
+    }
+
+    [Fact]
+    public async Task An_export_does_not_resume_at_another_revision()
+    {
+        await using FakeNode node = new(new FakeReply(200, """{"items":[{"key":"b","value":"two"}],"more":false,"revision":8}"""));
+        Shardctl.Ended ended = await Shardctl.RunAsync("export", File, "--cursor", "YQ", "--endpoints", $"{node.Endpoint}");
+        Shardctl.Complained(ended, ExitCode.Usage, "--cursor YQ names no revision");
+    }
+
+    [Fact]
+    public async Task A_resumed_export_that_finds_no_further_key_is_whole()
+    {
+        await using FakeNode failing = FailingAfterOneKey();
+        await using FakeNode empty = new(new FakeReply(200, """{"items":[],"more":false}"""));
+        await using FakeNode to = new(new Store().Answer);
+        await Shardctl.RunAsync("export", File, "--endpoints", $"{failing.Endpoint}");
+        await Shardctl.RunAsync("export", File, "--scan", "--cursor", "YQ", "--endpoints", $"{empty.Endpoint}");
+        Shardctl.Ended imported = await Shardctl.RunAsync("import", File, "--endpoints", $"{to.Endpoint}");
+        Assert.StartsWith("1 key, ", imported.Out, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -179,7 +215,7 @@ public sealed class CopyVerbTests : IDisposable
             ? FakeReply.Problem(410, "revision-compacted", "not-applied", retryable: false)
             : new(200, """{"items":[{"key":"a","value":"one"}],"more":true,"cursor":"YQ","revision":7}"""));
         Shardctl.Ended ended = await Shardctl.RunAsync("export", File, "--revision", "7", "--endpoints", $"{node.Endpoint}");
-        Shardctl.Complained(ended, ExitCode.Error, "export --from BACKUP --to-revision 7\n");
+        Shardctl.Complained(ended, ExitCode.Error, "export --from BACKUP --to-revision 7;");
         Assert.False(System.IO.File.Exists(File));
 
         await using FakeNode failing = FailingAfterOneKey();
@@ -200,15 +236,11 @@ public sealed class CopyVerbTests : IDisposable
     }
 
     [Fact]
-    public async Task An_export_warns_if_an_older_node_cannot_tell_the_leases()
+    public async Task An_export_records_leases()
     {
-        await using FakeNode node = new(request => request.Target.Contains("withLeases", StringComparison.Ordinal)
-            ? FakeReply.Problem(400, "unknown-parameter", "not-applied", retryable: false)
-            : new(200, """{"items":[{"key":"a","value":"one"}],"more":false,"revision":7}"""));
-        Shardctl.Ended ended = await Shardctl.RunAsync("export", "--revision", "7", "--endpoints", $"{node.Endpoint}");
-        Assert.Equal((0, Line("a", "one") + "\n"), (ended.ExitCode, ended.Out));
-        Assert.Contains("leased keys may become permanent", ended.Error, StringComparison.Ordinal);
-        Assert.EndsWith("revision=7", node.Requests[^1].Target, StringComparison.Ordinal);
+        const string Leased = """{"key":"a","value":"one","lease":"00000000000000ff"}""";
+        await using FakeNode node = new(new FakeReply(200, $$"""{"items":[{{Leased}}],"more":false}"""));
+        Assert.Equal(Leased + "\n", (await Shardctl.RunAsync("export", "--endpoints", $"{node.Endpoint}")).Out);
     }
 
     [Theory]
@@ -239,18 +271,46 @@ public sealed class CopyVerbTests : IDisposable
     }
 
     [Fact]
-    public async Task With_the_end_mark_an_import_fails_when_its_export_has()
+    public async Task An_import_fails_when_its_export_has()
     {
+        await using FakeNode empty = new(new FakeReply(200, """{"items":[],"more":false}"""));
         await using FakeNode whole = new(new FakeReply(200, """{"items":[{"key":"a","value":"one"}],"more":false}"""));
         await using FakeNode failing = FailingAfterOneKey();
         await using FakeNode to = new(new Store().Answer);
         Assert.Equal(0, (await PipeAsync(whole.Endpoint)).ExitCode);
-        Shardctl.Complained(await PipeAsync(failing.Endpoint), ExitCode.Error, "no end mark: the export has failed");
+        Assert.Equal(0, (await PipeAsync(empty.Endpoint)).ExitCode);
+        Shardctl.Complained(await PipeAsync(failing.Endpoint), ExitCode.Error, "the export has failed (export: ");
         Shardctl.Complained(await PipeAsync(FakeNode.Nobody()), ExitCode.Error, "0 keys are stored");
+        Assert.Equal(0, (await PipeAsync(failing.Endpoint, "--allow-partial")).ExitCode);
 
-        async Task<Shardctl.Ended> PipeAsync(ClientEndpoint from) => await Shardctl.RunAsync(
-            (await Shardctl.RunAsync("export", "--end-mark", "--endpoints", $"{from}")).Out,
-            ["import", "-", "--require-end-mark", "--endpoints", $"{to.Endpoint}"]);
+        async Task<Shardctl.Ended> PipeAsync(ClientEndpoint from, params string[] options) => await Shardctl.RunAsync(
+            (await Shardctl.RunAsync("export", "--endpoints", $"{from}")).Out,
+            ["import", "-", .. options, "--endpoints", $"{to.Endpoint}"]);
+    }
+
+    /// <summary>A killed exporter, a full disk and a broken download all leave some prefix.</summary>
+    [Fact]
+    public async Task An_export_that_is_cut_at_any_byte_is_refused()
+    {
+        await using FakeNode from = new(new FakeReply(
+            200, """{"items":[{"key":"a","value":"1"},{"key":"b","value":"2"},{"key":"c","value":"3"}],"more":false}"""));
+        await using FakeNode to = new(new Store().Answer);
+        string whole = (await Shardctl.RunAsync("export", "--endpoints", $"{from.Endpoint}")).Out.TrimEnd('\n');
+        for (int length = 0; length < whole.Length; length++)
+            Assert.Equal(ExitCode.Error, (await ImportAsync(to, whole[..length])).ExitCode);
+        Assert.Equal(ExitCode.Ok, (await ImportAsync(to, whole.ReplaceLineEndings("\r\n"), whole)).ExitCode);
+        Shardctl.Complained(await ImportAsync(to, whole.Split('\n')[0], whole), ExitCode.Error, "--allow-partial");
+    }
+
+    [Fact]
+    public async Task The_end_mark_is_required_on_request()
+    {
+        await using FakeNode from = new(new FakeReply(200, """{"items":[{"key":"a","value":"one"}],"more":false}"""));
+        await using FakeNode to = new(new Store().Answer);
+        string marked = (await Shardctl.RunAsync("export", "--end-mark", "--endpoints", $"{from.Endpoint}")).Out;
+        string[] import = ["import", "-", "--require-end-mark", "--endpoints", $"{to.Endpoint}"];
+        Assert.Equal(ExitCode.Ok, (await Shardctl.RunAsync(marked, import)).ExitCode);
+        Shardctl.Complained(await Shardctl.RunAsync(Line("a", "one"), import), ExitCode.Error, "no end mark");
     }
 
     /// <summary>Without them the others would be all keys of the cluster.</summary>
@@ -275,13 +335,27 @@ public sealed class CopyVerbTests : IDisposable
     [InlineData("--cursor ?: must be the cursor of an earlier answer", "export", "--cursor", "?")]
     [InlineData("export --from does not know --endpoints", "export", "--from", "backups")]
     [InlineData("export without --from does not know --to-time", "export", "--to-time", "2026-12-24 18:00Z")]
+    [InlineData("export --scan does not know --revision", "export", "--revision", "7", "--scan")]
     [InlineData("a stale export does not know --revision", "export", "--revision", "7", "--consistency", "stale")]
     public async Task A_wrong_command_line_ends_with_2(string text, params string[] arguments) =>
         Shardctl.Complained(await Shardctl.RunAsync([.. arguments, "--endpoints", FakeNode.Nobody().ToString()]), ExitCode.Usage, text);
 
+    /// <summary>Has the keys a and b on two pages, and refuses each request that contains <paramref name="refused"/>.</summary>
+    private static FakeNode RefusingRevisions(string refused, int status, string code) => new(request =>
+    {
+        if (request.Target.Contains(refused, StringComparison.Ordinal))
+            return FakeReply.Problem(status, code, "not-applied", headers: ("Retry-After", "60"));
+        if (request.Target.Contains("cursor", StringComparison.Ordinal))
+            return new(200, """{"items":[{"key":"b","value":"two"}],"more":false}""");
+        string revision = request.Target.Contains("revision=", StringComparison.Ordinal) ? ""","revision":7""" : "";
+        return new(200, $$"""{"items":[{"key":"a","value":"one"}],"more":true,"cursor":"YQ"{{revision}}}""");
+    });
+
     private static FakeNode FailingAfterOneKey() => new(request => request.Target.Contains("cursor", StringComparison.Ordinal)
         ? FakeReply.Problem(503, "no-leader", "not-applied", headers: ("Retry-After", "60"))
-        : new FakeReply(200, """{"items":[{"key":"a","value":"one"}],"more":true,"cursor":"YQ"}"""));
+        : new FakeReply(200, """{"items":[{"key":"a","value":"one"}],"more":true,"cursor":"YQ","revision":7}"""));
+
+    private string[] KeyLines() => [.. System.IO.File.ReadLines(File).Select(line => JsonNode.Parse(line)!.ToJsonString())];
 
     private static string Line(string key, string value) => $$"""{"key":"{{key}}","value":"{{value}}"}""";
 

@@ -65,15 +65,11 @@ public sealed partial class RestoreKeysTests(GuardedNode node) : IClassFixture<G
         Shardctl.Ended imported = await ImportAsync(lost, "--if-absent", "-o", "json");
         JsonNode counts = JsonNode.Parse(imported.Out)!;
         Assert.Equal((2, 1, 1), ((int)counts["keys"]!, (int)counts["existing"]!, (int)counts["leaseEnded"]!));
-        Assert.Contains("skipped because their lease has ended or takes no new keys: 1", imported.Error, StringComparison.Ordinal);
+        Assert.Contains("their lease is not in this cluster or takes no new keys: 1", imported.Error, StringComparison.Ordinal);
 
         // A line by itself goes as a put, and not in a batch.
-        foreach (string line in lost.Split('\n')) await ImportAsync(line, "--if-absent");
+        foreach (string line in lost.Split('\n')) await ImportAsync(line, "--if-absent", "--allow-partial");
         Assert.Equal(["a/1 old", "a/2 new", $"a/held old {lease}"], await KeysAsync("a/"));
-
-        Shardctl.Ended plain = await node.RunAsAsync("root", "export --prefix a/");
-        Assert.DoesNotContain("lease", plain.Out, StringComparison.Ordinal);
-        Assert.Contains("an import will make permanent: 1", plain.Error, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -109,7 +105,7 @@ public sealed partial class RestoreKeysTests(GuardedNode node) : IClassFixture<G
 
     private async Task<string[]> KeysAsync(string prefix) =>
     [
-        .. (await node.RunAsAsync("root", $"export --prefix {prefix} --with-leases")).Out.Split('\n', StringSplitOptions.RemoveEmptyEntries)
+        .. (await node.RunAsAsync("root", $"export --prefix {prefix}")).Out.Split('\n', StringSplitOptions.RemoveEmptyEntries)
             .Select(line => JsonNode.Parse(line)!).Select(key => $"{key["key"]} {key["value"]} {key["lease"]}".TrimEnd()),
     ];
 }

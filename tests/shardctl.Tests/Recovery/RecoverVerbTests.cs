@@ -154,8 +154,9 @@ public sealed class RecoverVerbTests : IAsyncDisposable
         Assert.Equal(1, (await MetricsText.OfAsync(frozen))["raftkv_recovery_frozen"]);
         await dying.KillAsync();
         await frozen.KillAsync();
-        Shardctl.Ended exported = await Shardctl.RunAsync("export", _shop.PathOf("n2.jsonl"), "--data-dir", frozen.Directory, "--with-uncommitted");
-        Assert.Equal((ExitCode.Unhealthy, Contracts.HashRange.SplitFull(4).Take(2).Sum(KeysIn)), (exported.ExitCode, File.ReadLines(_shop.PathOf("n2.jsonl")).Count()));
+        Shardctl.Ended exported = await Shardctl.RunAsync("export", _shop.PathOf("n2.jsonl"), "--data-dir", frozen.Directory, "--consistency=stale");
+        int rescued = File.ReadLines(_shop.PathOf("n2.jsonl.partial")).Count(line => line.StartsWith("{\"key", StringComparison.Ordinal));
+        Assert.Equal((ExitCode.Unhealthy, Contracts.HashRange.SplitFull(4).Take(2).Sum(KeysIn)), (exported.ExitCode, rescued));
         frozen.Start();
         await UntilPlanAsync("n1,n4", plan => plan.Error.Contains("repeat 'recover apply' with that plan", StringComparison.Ordinal));
         JsonNode edited = JsonNode.Parse(planned)!;

@@ -42,7 +42,8 @@ public sealed class ReplacedClusterTests(SequencedNode other)
         foreach (string[] verb in (string[][])[["watch", "replaced/a"], ["export"]])
         {
             Shardctl.Ended ended = await Shardctl.RunAsync([.. verb, "--cluster-identity", seen.Cluster!, "--endpoints", endpoint]);
-            Shardctl.Complained(ended, ExitCode.Error, "the cluster was replaced");
+            Assert.Equal(ExitCode.Error, ended.ExitCode);
+            Assert.Contains("the cluster was replaced", ended.Error, StringComparison.Ordinal);
         }
     }
 
