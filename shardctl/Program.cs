@@ -29,6 +29,7 @@ internal static class Program
         if (Environment.GetEnvironmentVariable("RAFTKV_MUTANT") is { Length: > 0 } name)
             Raft.Mutants.Active = Enum.Parse<Raft.Mutant>(name);
 #endif
+        if (arguments is [CommandGuard.Verb, var pipe, _, ..]) return Task.FromResult(CommandGuard.Run(pipe, arguments[2..]));
         if (arguments is ["supervise", .. var command]) return Supervisor.RunAsync(command);
         if (OperatingSystem.IsWindows()) ShowUtf8();
         Screen screen = Screen.OfProcess("shardctl");

@@ -6,27 +6,18 @@ using RaftKv.CommandLine.Native;
 namespace RaftKv.Shardctl.Coordination;
 
 /// <summary>A command that shares this process's input and output, and gets its signals. Thread-safe.</summary>
-/// <remarks>Only Linux has /proc. On other systems the family stays empty, so <see cref="EndAsync"/> kills the tree at once.</remarks>
 internal sealed class ChildCommand : IDisposable
 {
     private const int Hangup = 1, Interrupt = 2, Quit = 3, Terminate = 15;
 
-    /// <summary>The exit code of a shell that cannot find a program.</summary>
-    private const int NoSuchProgram = 127;
-
     /// <summary>SIGUSR1 and SIGUSR2.</summary>
     private static readonly int[] UserSignals = OperatingSystem.IsWindows() ? [] : OperatingSystem.IsLinux() ? [10, 12] : [30, 31];
-
-    private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(20);
 
     private readonly Lock _lock = new();
     private readonly CancellationTokenSource _interrupted = new();
     private readonly PosixSignalRegistration[] _registrations;
-    private Process? _process;
+    private IRunningCommand? _command;
     private bool _isDisposed;
-
-    /// <summary>The command and its descendants since the first signal. A shell dies at once, and leaves its children running.</summary>
-    private List<ProcessEntry> _family = [];
 
     public ChildCommand() => _registrations =
     [
@@ -34,66 +25,53 @@ internal sealed class ChildCommand : IDisposable
         Register(PosixSignal.SIGTERM, Terminate), .. UserSignals.Select(number => Register((PosixSignal)number, number)),
     ];
 
+    public static int[] ForwardedSignals => [Hangup, Interrupt, Quit, Terminate, .. UserSignals];
+
     /// <summary>Fires at a signal that comes before the command runs. <see cref="Interruption"/> is its number.</summary>
     public CancellationToken Interrupted => _interrupted.Token;
 
     public int Interruption { get; private set; }
 
-    /// <summary>Returns the exit code as a shell reports it. Throws <see cref="OperationCanceledException"/> if interrupted.</summary>
-    public async Task<int> RunAsync(string[] words, Dictionary<string, string> variables)
+    /// <summary>A terminal sends these to the command too. Many programs take a second Ctrl-C as the order to skip their cleanup.</summary>
+    public static bool IsFromKeyboard(int signal) => signal is Interrupt or Quit;
+
+    /// <summary>Starts a program with additional environment variables. Throws <see cref="CommandException"/>.</summary>
+    public static Process Start(string[] words, Dictionary<string, string> variables)
     {
-        // The shell looks the program up. .NET would prefer a file in the current directory to those of PATH, as only Windows should.
-        ProcessStartInfo start = OperatingSystem.IsWindows()
-            ? new(words[0], words[1..])
-            : new("/bin/sh", ["-c", "exec \"$@\"", "shardctl", .. words]);
+        ProcessStartInfo start = new(words[0], words[1..]);
         foreach (var (name, value) in variables) start.Environment[name] = value;
         if (!OperatingSystem.IsWindows()) Signals.LetChildrenEndAtBrokenPipes();
         try
         {
-            lock (_lock)
-            {
-                Interrupted.ThrowIfCancellationRequested();
-                _process = Process.Start(start)!;
-            }
+            return Process.Start(start)!;
         }
         catch (Exception failure) when (failure is Win32Exception or InvalidOperationException) // The second is for an empty name.
         {
-            throw new CommandException(OperatingSystem.IsWindows() ? NoSuchProgram : ExitCode.Error, failure.Message);
+            throw new CommandException(OperatingSystem.IsWindows() ? ShellExitCode.NoSuchProgram : ExitCode.Error, failure.Message);
+        }
+    }
+
+    /// <summary>Returns the exit code as a shell reports it. Throws <see cref="OperationCanceledException"/> if interrupted.</summary>
+    public async Task<int> RunAsync(string[] words, Dictionary<string, string> variables)
+    {
+        lock (_lock)
+        {
+            Interrupted.ThrowIfCancellationRequested();
+            _command = OperatingSystem.IsLinux() ? new GuardedCommand(words, variables) : new PlainCommand(words, variables);
         }
 
-        await _process.WaitForExitAsync(CancellationToken.None);
-        foreach (ProcessEntry orphan in Family()) Signals.SendTerminate(orphan.Id);
-        while (Family().Count > 0) await Task.Delay(LookEvery, CancellationToken.None);
-        return _process.ExitCode;
+        return await _command.WaitAsync();
     }
 
-    /// <summary>Sends SIGTERM to the command and its descendants, and SIGKILL to those that outlive <paramref name="grace"/>.</summary>
-    public async Task EndAsync(TimeSpan grace)
-    {
-        if (_process is null) return;
-        Stopwatch since = Stopwatch.StartNew();
-        foreach (ProcessEntry member in Family()) Signals.SendTerminate(member.Id);
-        while (Family().Count > 0 && since.Elapsed < grace) await Task.Delay(LookEvery, CancellationToken.None);
-        foreach (ProcessEntry member in Family()) Signals.SendKill(member.Id);
-        _process.Kill(entireProcessTree: true); // For a system without /proc.
-    }
+    /// <inheritdoc cref="IRunningCommand.EndAsync"/>
+    public Task EndAsync(TimeSpan grace) => _command?.EndAsync(grace) ?? Task.CompletedTask;
 
     public void Dispose()
     {
         lock (_lock) _isDisposed = true;
         foreach (PosixSignalRegistration registration in _registrations) registration.Dispose();
-        _process?.Dispose();
+        _command?.Dispose();
         _interrupted.Dispose();
-    }
-
-    /// <summary>Those that still live, with all that they have started since.</summary>
-    private List<ProcessEntry> Family()
-    {
-        lock (_lock)
-        {
-            if (_family.Count == 0 && _process is { HasExited: false } && ProcessEntry.TryRead(_process.Id) is { } root) _family = [root];
-            return _family.Count == 0 ? _family : _family = ProcessEntry.WithDescendants(_family);
-        }
     }
 
     private PosixSignalRegistration Register(PosixSignal signal, int number) => PosixSignalRegistration.Create(signal, context =>
@@ -105,19 +83,13 @@ internal sealed class ChildCommand : IDisposable
     private void OnSignal(int signal)
     {
         if (_isDisposed) return;
-        if (_process is null)
+        if (_command is not null)
         {
-            Interruption = signal;
-            _ = _interrupted.CancelAsync();
+            _command.Forward(signal);
             return;
         }
 
-        if (OperatingSystem.IsWindows()) return; // The console tells every process that is attached to it.
-        Family();
-
-        // The terminal sends Ctrl-C to the command too. Many programs take a second one as the order to skip their cleanup.
-        bool hasItAlready = signal is Interrupt or Quit
-            && (OperatingSystem.IsLinux() ? ProcessEntry.TryRead(_process.Id) is { IsInForeground: true } : !Console.IsInputRedirected);
-        if (!hasItAlready && !_process.HasExited) Signals.Send(_process.Id, signal);
+        Interruption = signal;
+        _ = _interrupted.CancelAsync();
     }
 }

@@ -10,9 +10,6 @@ namespace RaftKv.Shardctl.Coordination;
 /// <summary><c>shardctl lock NAME -- COMMAND</c>: runs a command while it holds a lock.</summary>
 internal static class LockVerb
 {
-    /// <summary>A shell reports an end by a signal as this plus the signal's number.</summary>
-    private const int Signalled = 128;
-
     public static Command Create()
     {
         Argument<string> name =
@@ -79,7 +76,8 @@ internal static class LockVerb
         }
         catch (OperationCanceledException) when (child.Interrupted.IsCancellationRequested)
         {
-            throw new CommandException(Signalled + child.Interruption, $"{name}: stopped while waiting; the command was not run");
+            throw new CommandException(
+                ShellExitCode.Signalled + child.Interruption, $"{name}: stopped while waiting; the command was not run");
         }
     }
 

@@ -22,14 +22,17 @@ internal sealed record ProcessEntry(int Id, int Parent, long StartTicks, bool Is
         }
     }
 
-    /// <summary>Those of <paramref name="known"/> that still live, and behind them all their descendants.</summary>
-    public static List<ProcessEntry> WithDescendants(List<ProcessEntry> known)
+    /// <summary>The living descendants of this process, parents first.</summary>
+    /// <param name="spared">Processes that are left out, together with their own descendants.</param>
+    public static List<ProcessEntry> Descendants(List<ProcessEntry> spared)
     {
         ILookup<int, ProcessEntry> children = Directory.EnumerateDirectories("/proc")
             .Select(path => int.TryParse(Path.GetFileName(path), out int id) ? TryRead(id) : null)
-            .OfType<ProcessEntry>().ToLookup(process => process.Parent);
-        List<ProcessEntry> family = known.FindAll(process => TryRead(process.Id)?.StartTicks == process.StartTicks);
-        HashSet<int> ids = [.. family.Select(process => process.Id)];
+            .OfType<ProcessEntry>()
+            .Where(process => !spared.Exists(other => other.Id == process.Id && other.StartTicks == process.StartTicks))
+            .ToLookup(process => process.Parent);
+        List<ProcessEntry> family = [.. children[Environment.ProcessId]];
+        HashSet<int> ids = [Environment.ProcessId, .. family.Select(process => process.Id)];
         for (int i = 0; i < family.Count; i++) family.AddRange(children[family[i].Id].Where(child => ids.Add(child.Id)));
         return family;
     }

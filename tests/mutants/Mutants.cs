@@ -872,6 +872,9 @@ public enum Mutant
     /// <summary>The export of one replica's data directory passes for whole, although other voters may have later writes.</summary>
     ExportTrustsOneReplica,
 
+    /// <summary>The command of <c>shardctl lock</c> keeps running after shardctl is killed.</summary>
+    CommandOutlivesLockHolder,
+
     /// <summary>A base ends with its scan, before the changes have reached the revision of the last page.</summary>
     BaseEndsEarly,
 

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using RaftKv.Client;
+using RaftKv.CommandLine.Native;
 using RaftKv.Shardctl.Coordination;
 
 namespace RaftKv.Shardctl.Tests.Coordination;
@@ -74,6 +75,39 @@ public sealed class CoordinationVerbTests(ShardedNode node)
         Assert.Null(ProcessEntry.TryRead(child));
     }
 
+    /// <summary>The daemon has left the command's session, lost its parent and ignores SIGTERM.</summary>
+    [Theory]
+    [InlineData("{killed}", false)]
+    [InlineData("{guard}", true)]
+    public async Task Killing_shardctl_or_its_guard_ends_the_command_and_a_daemon_that_it_started(string name, bool killsGuard)
+    {
+        const string Daemon = """setsid sh -c 'trap "" TERM; sleep 100 >/dev/null & echo $!'""";
+        using Process holder = Lock(name, $"echo $PPID $$ $({Daemon}); exec sleep 100");
+        int[] ids = [.. (await holder.StandardOutput.ReadLineAsync().WaitAsync(Wait.Limit))!.Split(' ').Select(int.Parse)];
+        Assert.All(ids, id => Assert.NotNull(ProcessEntry.TryRead(id)));
+        Signals.SendKill(killsGuard ? ids[0] : holder.Id);
+        await Wait.UntilAsync("all have ended", () => Task.FromResult(Array.TrueForAll(ids, id => ProcessEntry.TryRead(id) is null)));
+        Assert.Equal(137, (await EndAsync(holder)).ExitCode);
+    }
+
+    [Fact]
+    public async Task A_background_job_ends_before_the_lock_is_released()
+    {
+        using Process holder = Lock("{job}", "sleep 100 & echo $!; exit 3");
+        int job = int.Parse((await holder.StandardOutput.ReadLineAsync().WaitAsync(Wait.Limit))!);
+        Assert.Equal((3, ""), await EndAsync(holder));
+        Assert.Null(ProcessEntry.TryRead(job));
+    }
+
+    [Theory]
+    [InlineData("no-such-program", 127, "shardctl: no-such-program: No such file or directory\n")]
+    [InlineData("/", 126, "shardctl: /: Permission denied\n")]
+    public async Task A_program_that_cannot_run_has_the_exit_code_of_a_shell(string program, int exitCode, string error)
+    {
+        using Process holder = LockWithoutShell("{missing}", program);
+        Assert.Equal((exitCode, error), await EndAsync(holder));
+    }
+
     [Fact]
     public async Task A_signal_ends_the_wait_for_a_lock()
     {
@@ -92,9 +126,11 @@ public sealed class CoordinationVerbTests(ShardedNode node)
         return (process.ExitCode, error);
     }
 
-    private Process Lock(string name, string script)
+    private Process Lock(string name, string script) => LockWithoutShell(name, "sh", "-c", script);
+
+    private Process LockWithoutShell(string name, params string[] command)
     {
-        string[] arguments = ["lock", name, "--endpoints", node.Endpoint, "--ttl", "20", "--", "sh", "-c", script];
+        string[] arguments = ["lock", name, "--endpoints", node.Endpoint, "--ttl", "20", "--", .. command];
         string program = ShardctlUnderTest.Program;
         return Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true })!;
     }
