@@ -935,6 +935,9 @@ public enum Mutant
     /// <summary>An allow list of empty names counts as no list.</summary>
     EmptyAllowListAdmitsAll,
 
+    /// <summary>A node starts although a variable misspells an option.</summary>
+    MisspeltVariableIgnored,
+
     /// <summary>A metrics port with TLS serves a client whose certificate no trusted CA has signed.</summary>
     MetricsPortAdmitsAnyCertificate,
 

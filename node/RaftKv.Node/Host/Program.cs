@@ -45,7 +45,7 @@ internal static class Program
             if (arguments is [OptionSources.CheckReady, .. var others]) return await ReadyCheck.RunAsync(others);
             NodeOptions? options = EtcdCommand.ArgumentsIn(arguments) is { } ofEtcd
                 ? EtcdCommand.Parse(ofEtcd, IgnoredVariables.OfProcess(), MaintenanceCalls.EtcdVersion, Console.Out, StartCheck.Run)
-                : OptionParser.Parse(arguments, Environment.GetEnvironmentVariable);
+                : OptionParser.Parse(arguments, Environment.GetEnvironmentVariable, IgnoredVariables.OfProcess());
             return options is null ? Stopped : await RunAsync(ProcessMemory.Fit(options).With(DiskPlan.Of(options.DataDirectory)));
         }
         catch (OperationCanceledException)

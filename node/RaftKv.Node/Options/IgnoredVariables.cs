@@ -1,10 +1,11 @@
 using System.Collections;
 using System.Text.RegularExpressions;
+using RaftKv.Contracts;
 using RaftKv.Contracts.Tls;
 
 namespace RaftKv.Node.Options;
 
-/// <summary>Finds the environment variables that look like options but have no effect: misspelt ones, and those of etcd.</summary>
+/// <summary>Finds the environment variables that look like options but are none. It refuses misspelt ones, and warns of others.</summary>
 internal static partial class IgnoredVariables
 {
     private const string OwnPrefix = "RAFTKV_", EtcdPrefix = "ETCD_";
@@ -17,8 +18,24 @@ internal static partial class IgnoredVariables
         "ETCD_DIFF_SEEDS", "ETCD_DIFF_START", "ETCD_LOCK_KEY", "ETCD_LOCK_REV",
     ];
 
+    private static IEnumerable<string> Known => OptionTable.All.Append(OptionTable.ConfigFile).Select(static option => option.Variable);
+
     public static Dictionary<string, string> OfProcess() => Environment.GetEnvironmentVariables().Cast<DictionaryEntry>()
         .ToDictionary(static variable => (string)variable.Key, static variable => (string?)variable.Value ?? "");
+
+    /// <summary>Throws <see cref="OptionException"/> for a variable that differs from an option's by case, underscores or one letter.</summary>
+    public static void RefuseMisspelt(IReadOnlyDictionary<string, string> variables)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.MisspeltVariableIgnored)) return;
+#endif
+        foreach (var (name, value) in variables.OrderBy(static variable => variable.Key, StringComparer.Ordinal))
+        {
+            if (value.Length == 0 || Known.Contains(name) || IsOfOtherProgram(name, value)) continue;
+            if (MeantBy(name) is { } meant)
+                throw new OptionException($"the variable {ShownCertificate.Printable(name)} is no option; rename it to {meant}, or unset it");
+        }
+    }
 
     /// <param name="etcdNotes">See <see cref="NodeOptions.EtcdNotes"/>. They cover etcd's variables.</param>
     public static void Log(ILogger logger, IReadOnlyList<string>? etcdNotes)
@@ -29,46 +46,32 @@ internal static partial class IgnoredVariables
     }
 
     public static bool IsOfOtherProgram(string name, string value) =>
-        s_ofOtherPrograms.Contains(name) || ServiceLink().IsMatch($"{name}={value}");
+        s_ofOtherPrograms.Contains(name) || ClientSetting().IsMatch(name) || ServiceLink().IsMatch($"{name}={value}");
 
     /// <summary>Returns null if the variable needs no warning. A warning never quotes the value, which may be a secret.</summary>
     public static string? WarningFor(string name, string value)
     {
         string? prefix = Array.Find([OwnPrefix, EtcdPrefix], prefix => name.StartsWith(prefix, StringComparison.Ordinal));
-        if (prefix is null || value.Length == 0 || IsOfOtherProgram(name, value)) return null;
+        if (prefix is null || value.Length == 0 || Known.Contains(name) || IsOfOtherProgram(name, value)) return null;
         string setting = name[prefix.Length..];
-        if (setting.StartsWith('_')) return null; // RAFTKV__NAME is how .NET configures the client in an application.
-
-        OptionName? meant = NearestTo(setting);
-        if (meant?.Variable == name) return null;
-        if (meant?.Variable != OwnPrefix + setting) meant = EtcdFlags.FindByVariable(setting)?.Counterpart ?? meant;
+        string? meant = Known.Contains(OwnPrefix + setting) ? OwnPrefix + setting : EtcdFlags.FindByVariable(setting)?.Counterpart?.Variable;
         string reason = prefix == EtcdPrefix ? "only raftkv-node etcd reads etcd's variables" : "there is no such option";
-        string advice = meant is null ? "--help lists the options" : $"did you mean {meant.Variable}?";
+        string advice = meant is null ? "--help lists the options" : $"did you mean {meant}?";
         return $"The variable {ShownCertificate.Printable(name)} is ignored, because {reason}; {advice}";
     }
 
-    /// <summary>Returns null if every option is so different that naming it would mislead.</summary>
-    private static OptionName? NearestTo(string setting)
+    /// <summary>Returns the option's variable that this name nearly matches, or null.</summary>
+    private static string? MeantBy(string name)
     {
-        var (nearest, edits) = OptionTable.All.Append(OptionTable.ConfigFile)
-            .Select(option => (option, Edits: EditDistance(setting.ToUpperInvariant(), option.Variable[OwnPrefix.Length..])))
-            .MinBy(static candidate => candidate.Edits);
-        return edits <= Math.Max(2, setting.Length / 3) ? nearest : null;
+        string letters = EditDistance.LettersOf(name);
+        if (!letters.StartsWith(EditDistance.LettersOf(OwnPrefix), StringComparison.Ordinal)) return null;
+        return Known.Where(known => EditDistance.IsAtMostOne(letters, EditDistance.LettersOf(known)))
+            .MinBy(known => EditDistance.Between(letters, EditDistance.LettersOf(known)));
     }
 
-    /// <summary>Computes the Levenshtein distance, keeping one row of its table.</summary>
-    private static int EditDistance(string from, string to)
-    {
-        int[] row = [.. Enumerable.Range(0, to.Length + 1)];
-        foreach (char next in from)
-        {
-            int diagonal = row[0]++;
-            for (int i = 1; i < row.Length; i++)
-                (diagonal, row[i]) = (row[i], Math.Min(Math.Min(row[i], row[i - 1]) + 1, diagonal + (next == to[i - 1] ? 0 : 1)));
-        }
-
-        return row[^1];
-    }
+    /// <summary>Matches the variables with which .NET configures the client in an application, such as RaftKv__KeyFile.</summary>
+    [GeneratedRegex(@"\Araftkv(__[^_]+)+\z", RegexOptions.IgnoreCase)]
+    private static partial Regex ClientSetting();
 
     /// <summary>Matches NAME=VALUE as Kubernetes sets it for each service of a namespace, such as one named raftkv or etcd-client.</summary>
     [GeneratedRegex(@"\A\w+_(SERVICE_HOST=|SERVICE_PORT(_\w+)?=|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?=|PORT=(tcp|udp|sctp)://)")]

@@ -8,8 +8,14 @@ namespace RaftKv.Node.Options;
 internal static class OptionParser
 {
     /// <summary>Null if the command line asks for help. Throws <see cref="OptionException"/>.</summary>
-    public static NodeOptions? Parse(string[] arguments, Func<string, string?> variable) =>
-        OptionSources.Gather(arguments, variable) is { } given ? Check(given) : null;
+    /// <param name="environment">All variables, which are searched for misspelt options.</param>
+    public static NodeOptions? Parse(
+        string[] arguments, Func<string, string?> variable, IReadOnlyDictionary<string, string>? environment = null)
+    {
+        if (OptionSources.Gather(arguments, variable) is not { } given) return null;
+        if (environment is not null) IgnoredVariables.RefuseMisspelt(environment);
+        return Check(given);
+    }
 
     /// <summary>Throws <see cref="OptionException"/>.</summary>
     public static NodeOptions Check(Dictionary<string, GivenOption> given) => Check(new OptionReader(given)) with { Given = given };

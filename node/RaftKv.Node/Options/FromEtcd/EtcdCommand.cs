@@ -41,6 +41,7 @@ internal static class EtcdCommand
         else if (etcd.WantsVersion) output.WriteLine($"etcd Version: {etcdVersion}\nRaftKv release: {ReleaseNames.Own}");
         if (etcd.WantsHelp || etcd.WantsVersion) return null;
 
+        IgnoredVariables.RefuseMisspelt(variables);
         EtcdTranslation translation = new(etcd, OptionSources.Gather([], variables.GetValueOrDefault)!);
         NodeOptions options = OptionParser.Check(translation.Options) with { EtcdNotes = translation.Notes };
         if (!etcd.WantsConfig && !etcd.WantsCheck) return options;
