@@ -77,6 +77,8 @@ public sealed class ErrorCode
         NotApplied("permission-denied", 403, GrpcStatus.PermissionDenied, "The user lacks a required permission.");
     public static readonly ErrorCode ForeignOrigin =
         NotApplied("foreign-origin", 403, GrpcStatus.PermissionDenied, "The Origin header names another site.");
+    public static readonly ErrorCode ForeignHost =
+        NotApplied("foreign-host", 403, GrpcStatus.PermissionDenied, "The Host header is no name of this node.");
 
     // 404, 405: there is no such thing here.
     public static readonly ErrorCode KeyNotFound = Read("key-not-found", 404, GrpcStatus.Ok, "The key has no value.");
@@ -200,7 +202,7 @@ public sealed class ErrorCode
     [
         BadArgument, KeyEmpty, KeyTooLong, BadKeyEncoding, UnknownParameter, BadRevision, BadCondition, BadTtl,
         BadConsistency, BadCursor, BadDeadline, BadIdempotencyKey, IdempotencyKeyAhead,
-        Unauthenticated, PermissionDenied, ForeignOrigin,
+        Unauthenticated, PermissionDenied, ForeignOrigin, ForeignHost,
         KeyNotFound, NoSuchRoute, NoSuchShard, NoSuchNode, NoSuchOperation, NoSuchUser, NoSuchRole, NoSuchQuota, LeaseNotFound, NotHeld,
         MethodNotAllowed,
         SpansShards, ChangeRefused, ShardBusy, LeaseExists, LeaseElsewhere, LeaseFull, LockHeld, PlaceLost, Fenced, MarkedCorrupt,

@@ -51,6 +51,7 @@ public sealed class ErrorCodeTests
     [InlineData("unauthenticated", 401, 16, "not-applied", false)]
     [InlineData("permission-denied", 403, 7, "not-applied", false)]
     [InlineData("foreign-origin", 403, 7, "not-applied", false)]
+    [InlineData("foreign-host", 403, 7, "not-applied", false)]
     [InlineData("key-not-found", 404, 0, null, false)]
     [InlineData("no-such-route", 404, 12, "not-applied", false)]
     [InlineData("no-such-shard", 404, 5, "not-applied", false)]

@@ -54,6 +54,7 @@ starts() {
   curl --silent --show-error --fail --request PUT --data hello http://127.0.0.1:2379/v1/kv/greeting
   expect hello get 2399/v1/kv/greeting
   expect '<title>' get 2389/ui/
+  expect foreign-host curl --silent --header 'Host: news.example' http://127.0.0.1:2379/v1/kv/greeting
   expect '^127.0.0.1:2379$' compose port n1 2379
   wait_until 30 expect 'Not asked: n2, n3' shardctl status --endpoints n1:2379
   wait_until 30 compose exec --no-TTY n1 shardctl status

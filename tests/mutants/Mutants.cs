@@ -941,6 +941,12 @@ public enum Mutant
     /// <summary>A metrics port with TLS serves a client whose certificate no trusted CA has signed.</summary>
     MetricsPortAdmitsAnyCertificate,
 
+    /// <summary>An unsecured loopback node serves a page of any host name.</summary>
+    AnyHostServed,
+
+    /// <summary>Only Kestrel checks the header Host.</summary>
+    DirectPathServesAnyHost,
+
     /// <summary>A port looks for weak signatures in the chain that was built first, instead of the one that it accepts.</summary>
     RebuiltChainMayBeWeak,
 

@@ -21,9 +21,9 @@ internal abstract class LoadFault(string name, string summary) : Fault(name, Fau
     /// <summary>A connection breaks when another fault ends its node. Then it does not count.</summary>
     protected static bool IsBroken(Exception exception) => exception is SocketException or ObjectDisposedException or HttpRequestException or OperationCanceledException;
 
-    protected static string Put(string key, int length) => string.Create(CultureInfo.InvariantCulture, $"PUT /v1/kv/{key} HTTP/1.1\r\nHost: raftkv\r\nContent-Length: {length}\r\n\r\n");
+    protected static string Put(string key, int length) => string.Create(CultureInfo.InvariantCulture, $"PUT /v1/kv/{key} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {length}\r\n\r\n");
 
-    protected static string Get(string key) => $"GET /v1/kv/{key} HTTP/1.1\r\nHost: raftkv\r\n\r\n";
+    protected static string Get(string key) => $"GET /v1/kv/{key} HTTP/1.1\r\nHost: localhost\r\n\r\n";
 
     protected static HttpClient ClientOf(HarnessNode node, int seconds) => new() { BaseAddress = node.Client.Url, Timeout = TimeSpan.FromSeconds(seconds) };
 }
@@ -57,7 +57,7 @@ internal sealed class OverloadFault()
     private static readonly byte[] s_put =
     [
         .. Encoding.ASCII.GetBytes(
-            $"PUT /v1/kv/{Prefix}over HTTP/1.1\r\nHost: raftkv\r\nIf-None-Match: *\r\nRaftKv-Timeout: 250\r\n"
+            $"PUT /v1/kv/{Prefix}over HTTP/1.1\r\nHost: localhost\r\nIf-None-Match: *\r\nRaftKv-Timeout: 250\r\n"
             + $"Content-Length: {ValueBytes}\r\n\r\n"),
         .. new byte[ValueBytes],
     ];

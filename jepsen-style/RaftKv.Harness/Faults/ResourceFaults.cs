@@ -129,7 +129,7 @@ internal sealed class DescriptorsFault() : Fault("descriptors", FaultTrack.Proce
                 while (clients.Count < Clients)
                 {
                     clients.Add(await RawClient.ConnectAsync(node.Client)); // The kernel accepts these connections. The node still has to take them over.
-                    await clients[^1].SendAsync("GET /livez HTTP/1.1\r\nHost: raftkv\r\n\r\n", CancellationToken.None);
+                    await clients[^1].SendAsync("GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n", CancellationToken.None);
                 }
             }
             catch (SocketException)

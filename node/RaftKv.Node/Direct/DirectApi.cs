@@ -10,6 +10,7 @@ using RaftKv.Node.Etcd;
 using RaftKv.Node.Http;
 using RaftKv.Node.Native;
 using RaftKv.Node.Services;
+using RaftKv.Node.Sockets;
 using RaftKv.Node.Telemetry;
 using RaftKv.Node.Web;
 
@@ -23,8 +24,8 @@ namespace RaftKv.Node.Direct;
 /// <remarks>Any loop's thread. Hot path.</remarks>
 /// <param name="isOpen">False while every request must pass Kestrel, for example to be refused for want of a leader.</param>
 internal sealed class DirectApi(
-    Keys keys, Access access, KvAnswers answers, KvCalls etcd, NodeMetrics metrics, Limits limits, string nodeName, DateHeader date,
-    Func<bool> isOpen)
+    Keys keys, Access access, HostCheck hosts, KvAnswers answers, KvCalls etcd, NodeMetrics metrics, Limits limits, string nodeName,
+    DateHeader date, Func<bool> isOpen)
 {
     /// <summary>As gRPC's server says it.</summary>
     public static readonly Status Late = new(StatusCode.DeadlineExceeded, "Deadline Exceeded");
@@ -32,14 +33,21 @@ internal sealed class DirectApi(
     /// <summary>Comparisons and operations of a transaction.</summary>
     private const int MaxTxnKeys = 16;
 
-    /// <summary>Returns an API that leaves every request to Kestrel. A filter with it only counts the connection's streams.</summary>
-    public DirectApi Closed() => new(keys, access, answers, etcd, metrics, limits, nodeName, date, static () => false);
+    private bool IsLoopback { get; init; }
+
+    /// <summary>Returns the API of one port. That of a monitoring port leaves every request to Kestrel, and only counts streams.</summary>
+    public DirectApi For(ClientPort port) =>
+        new(keys, access, hosts, answers, etcd, metrics, limits, nodeName, date, port.IsForMonitoring ? static () => false : isOpen)
+        {
+            IsLoopback = port.IsLoopback,
+        };
 
     public bool TryPrepare(DirectFilter owner, RequestHead head, out DirectRequest request)
     {
         request = default;
         if (!head.IsPlain || !isOpen()) return false;
         if (owner.IdentityOf(head, access.State.Settings.IsEnabled) is not { } identity || !access.AllowsDirect(identity)) return false;
+        if (!AdmitsHost(head, identity)) return false;
         try
         {
             return head.IsGrpc ? TryPrepareGrpc(head, identity, out request) : TryPrepareHttp(head, identity, out request);
@@ -175,6 +183,14 @@ internal sealed class DirectApi(
             return call.IsWrite || response.ShardRevision is not null ? Status.DefaultSuccess : EtcdError.OldLeader;
         bool isLate = call.IsClientDeadline && call.CompletedAt >= call.DeadlineMicros;
         return isLate ? Late : EtcdError.Of(error, response.Detail);
+    }
+
+    private bool AdmitsHost(RequestHead head, Identity identity)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.DirectPathServesAnyHost)) return true;
+#endif
+        return identity.Origin is { IsTls: true } || hosts.Admits(head.Host, IsLoopback, needsUser: identity.Grants is not null);
     }
 
     private bool TryPrepareHttp(RequestHead head, Identity identity, out DirectRequest prepared)

@@ -32,7 +32,9 @@ internal sealed class RequestHead
     [ThreadStatic]
     private static RequestHead? t_shared;
     private readonly byte[] _credential = new byte[MaxBytes];
+    private readonly char[] _host = new char[MaxBytes];
     private int _credentialLength;
+    private int _hostLength;
     private bool _isHttp2;
     private bool _isUnderstood;
     private Field _seen;
@@ -73,6 +75,9 @@ internal sealed class RequestHead
 
     /// <summary>Empty if there is none.</summary>
     public ReadOnlySpan<byte> Credential => _credential.AsSpan(0, _credentialLength);
+
+    /// <summary>The header Host of HTTP/1.1. It is empty for HTTP/2.</summary>
+    public ReadOnlySpan<char> Host => _isHttp2 ? [] : _host.AsSpan(0, _hostLength);
 
     /// <summary>The headers that the API reads.</summary>
     public HeaderDictionary Parameters { get; } = [];
@@ -140,7 +145,7 @@ internal sealed class RequestHead
             case Field.Method: return TrySetMethod(value);
             case Field.Path: return TrySetTarget(value);
             case Field.Scheme: return value.SequenceEqual("http"u8) || value.SequenceEqual("https"u8);
-            case Field.Host: return IsHost(value);
+            case Field.Host: return IsHost(value) && Ascii.ToUtf16(value, _host, out _hostLength) == OperationStatus.Done;
             case Field.Connection: return !_isHttp2 && Ascii.EqualsIgnoreCase(value, "keep-alive"u8);
             case Field.Te: return value.SequenceEqual("trailers"u8);
             case Field.GrpcTimeout: return TrySetTimeout(value);

@@ -13,7 +13,7 @@ using RaftKv.Node.Web;
 namespace RaftKv.Node.Host;
 
 /// <summary>Finds who makes a request, and refuses a stranger before a body is read or a stream begins.</summary>
-internal sealed class Authentication(Access access, Logins logins, NodeView view, bool memberListNeedsNoUser)
+internal sealed class Authentication(Access access, Logins logins, NodeView view, HostCheck hosts, bool memberListNeedsNoUser)
 {
     /// <summary>Returns false if unauthenticated clients have too many HTTP/2 streams, and this one was reset as never begun.</summary>
     public static bool TryAdmitStream(HttpContext http, LoopConnection connection, Call call)
@@ -22,6 +22,16 @@ internal sealed class Authentication(Access access, Logins logins, NodeView view
         if (streams.IsAuthenticated || !HttpProtocol.IsHttp2(http.Request.Protocol) || streams.TryAdmit(WeightOf(http, call))) return true;
         http.RefuseStream();
         return false;
+    }
+
+    /// <summary>Throws <see cref="ApiException"/> for a request whose header Host names a foreign site.</summary>
+    public void CheckHost(HttpContext http, LoopConnection connection)
+    {
+        if (connection.Origin is { IsTls: true } || HttpProtocol.IsHttp2(http.Request.Protocol)) return;
+        ClientPort port = http.Features.GetRequiredFeature<ClientPort>();
+        bool needsUser = access.State.Settings.IsEnabled && !port.IsForMonitoring;
+        string host = http.Request.Headers.Host.ToString();
+        if (!hosts.Admits(host, port.IsLoopback, needsUser)) throw HostCheck.RefusalOf(host);
     }
 
     /// <summary>False: the request is refused in the terms of etcd's API. Throws <see cref="ApiException"/> for any other.</summary>

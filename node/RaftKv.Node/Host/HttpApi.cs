@@ -89,6 +89,7 @@ internal sealed partial class HttpApi(
         try
         {
             using IDisposable? attention = call.MayWaitForEver(target) ? connection.ForbidHalfClose() : null;
+            authentication.CheckHost(http, connection);
             bool isPreflight = origins.Admit(http, route);
             if (_isStopping && !call.IsProbe()) throw new ApiException(ErrorCode.ShuttingDown, $"node {nodeName} is stopping");
             if (connection.Origin is { IsRefusedAsPlain: true }) throw new ApiException(ErrorCode.BadArgument, Origin.PlainClientRefusal);
@@ -111,7 +112,8 @@ internal sealed partial class HttpApi(
         }
         catch (ApiException problem)
         {
-            if (problem.Error == ErrorCode.ForeignOrigin) authentication.OnRefused(http, target.Path, problem);
+            if (problem.Error == ErrorCode.ForeignOrigin || problem.Error == ErrorCode.ForeignHost)
+                authentication.OnRefused(http, target.Path, problem);
             RequestMemory.Release(http);
 
             // This precedes the response, because curl breaks off an upload when it sees an error status.

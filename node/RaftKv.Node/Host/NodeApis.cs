@@ -1,3 +1,4 @@
+using System.Net;
 using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
@@ -34,10 +35,13 @@ internal sealed class NodeApis
         KvCalls etcdKv = new(services.Keys, services.Transactions, services.Lists, services.Leases, headers, limits);
         EtcdMethods methods = CreateEtcdMethods(start, headers, etcdKv, StartLeaderMonitor(start.Options));
         Grpc = new GrpcApi(methods, new HealthCalls(services.View, limits, stopping), Security.Access);
-        Http = CreateHttpApi(start, peers.Membership, answers, methods, metrics);
+        HostCheck hosts = new(OwnNamesOf(start), start.Options.AllowedHosts);
+        Http = CreateHttpApi(start, peers.Membership, answers, methods, metrics, hosts);
         Direct = start.Options.DirectPath
-            ? new(services.Keys, Security.Access, answers, etcdKv, metrics, limits, name, Date, () => !Http.WantsAll && !router.HasNoLeader)
+            ? new(services.Keys, Security.Access, hosts, answers, etcdKv, metrics, limits, name, Date, IsDirectPathOpen)
             : null;
+
+        bool IsDirectPathOpen() => !Http.WantsAll && !router.HasNoLeader;
     }
 
     public DateHeader Date { get; }
@@ -49,6 +53,14 @@ internal sealed class NodeApis
     public DirectApi? Direct { get; }
 
     private NodeSecurity Security => _control.Security;
+
+    private static IEnumerable<string> OwnNamesOf(NodeStart start)
+    {
+        yield return start.Identity.Name;
+        yield return start.Node.Own.PeerAddress;
+        yield return Dns.GetHostName();
+        if (Uri.TryCreate(start.Node.Own.ClientUrl, UriKind.Absolute, out Uri? url)) yield return url.IdnHost;
+    }
 
     private LeaderMonitor StartLeaderMonitor(NodeOptions options)
     {
@@ -77,7 +89,8 @@ internal sealed class NodeApis
             leader);
     }
 
-    private HttpApi CreateHttpApi(NodeStart start, PeerMembership membership, KvAnswers answers, EtcdMethods methods, NodeMetrics metrics)
+    private HttpApi CreateHttpApi(
+        NodeStart start, PeerMembership membership, KvAnswers answers, EtcdMethods methods, NodeMetrics metrics, HostCheck hosts)
     {
         (Limits limits, DiskIdentity identity) = (_services.Limits, start.Identity);
         BodyReader bodies = new(limits);
@@ -102,7 +115,7 @@ internal sealed class NodeApis
             node: new(_services.View, _services.Monitoring.Overviews, _services.Diagnostics, Security.Access, bodies, limits),
             probes: new(_services.View, limits),
             Grpc, new JsonGateway(methods, bodies), new CrossOrigin(start.Options.AllowedOrigins),
-            new Authentication(Security.Access, Security.Logins, _services.View, start.Options.HasAnonymousMemberList),
+            new Authentication(Security.Access, Security.Logins, _services.View, hosts, start.Options.HasAnonymousMemberList),
             new(metrics, start.Loggers.CreateLogger<RequestTelemetry>()),
             identity.Name, start.Loggers.CreateLogger<HttpApi>());
     }

@@ -62,8 +62,11 @@ internal static class WebHost
         });
         return app;
 
-        Func<IFilteredConnection, ConnectionFilter> FilterOf(ClientPort port) =>
-            socket => DirectFilter.Of(socket, port.IsForMonitoring ? direct?.Closed() : direct);
+        Func<IFilteredConnection, ConnectionFilter> FilterOf(ClientPort port)
+        {
+            DirectApi? ofPort = direct?.For(port);
+            return socket => DirectFilter.Of(socket, ofPort);
+        }
     }
 
     private static SharedPortEndPoint EndPointOf(ClientPort port, bool isHttp2) =>

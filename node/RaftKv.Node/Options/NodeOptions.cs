@@ -156,6 +156,9 @@ internal sealed record NodeOptions
     /// <summary>As <see cref="WebOrigin.TryNormalize"/> writes them.</summary>
     public IReadOnlyList<string> AllowedOrigins { get; init; } = [];
 
+    /// <summary>Host names without ports. <c>*</c> stands for all.</summary>
+    public IReadOnlyList<string> AllowedHosts { get; init; } = [];
+
     public string ClusterToken { get; init; } = "";
 
     public int TickMillis { get; init; } = 50;

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Text;
 using RaftKv.Contracts;
 using RaftKv.Controller;
 
@@ -86,6 +87,7 @@ internal static class OptionParser
             OidcAuthorityFile = read.Path(OptionTable.OidcAuthorityFile),
             OidcTokenFile = read.Path(OptionTable.OidcTokenFile),
             AllowedOrigins = CheckOrigins(read),
+            AllowedHosts = CheckHosts(read),
             AuditLog = read.Path(OptionTable.AuditLog),
             TokenSeconds = (int)(read.Number(OptionTable.TokenLife) ?? defaults.TokenSeconds),
             HasAnonymousMemberList = read.IsTrue(OptionTable.AnonymousMemberList),
@@ -227,6 +229,16 @@ internal static class OptionParser
             .Select(text => WebOrigin.TryNormalize(text)
                 ?? throw read.Wrong(OptionTable.AllowOrigin, $"'{text}' is not http(s)://HOST[:PORT] in ASCII, without a path or a wildcard")),
     ];
+
+    private static string[] CheckHosts(OptionReader read)
+    {
+        string[] hosts = read.AllowList(OptionTable.AllowHost);
+        string? wrong = Array.Find(
+            hosts, static host => host != "*" && (Uri.CheckHostName(host) == UriHostNameType.Unknown || !Ascii.IsValid(host)));
+        return wrong is null
+            ? hosts
+            : throw read.Wrong(OptionTable.AllowHost, $"'{wrong}' is not a host name in ASCII, without a scheme, a port or a wildcard");
+    }
 
     private static RevisionScope CheckRevisions(OptionReader read) =>
         read.Text(OptionTable.Revisions) is not { } text ? RevisionScope.Cluster

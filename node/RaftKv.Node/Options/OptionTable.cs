@@ -136,6 +136,10 @@ internal static class OptionTable
         "allow-origin", "ORIGIN,…", "none", "origins such as https://app.example.com:8443, without wildcards",
         "Other origins whose pages may call the API from a browser (CORS). "
         + "The node rejects changes whose Origin header is neither listed here nor its own.");
+    public static readonly OptionName AllowHost = new(
+        "allow-host", "HOST,…", "none", "host names without ports, or * for all",
+        "Names that clients may use for this node over plain HTTP/1.1, besides addresses, localhost and the node's own names. "
+        + "The node rejects other names, which prevents DNS rebinding. Without this option, it checks only unsecured loopback ports.");
 
     public static readonly OptionName InitialCluster = new(
         "initial-cluster", "NAME=HOST:PORT,…", "the list from the previous start", null,
@@ -292,7 +296,7 @@ internal static class OptionTable
         InitialCluster, WaitForFounders, Join, MayFound, ClusterId, Rejoin, HoldUpgrade, StopDelay, StopNotifiesAllWatchers, Zone,
         TlsDirectory, ClientTlsDirectory, CertificateFile, KeyFile, AuthorityFile, ClientCertAuth, CertLogin,
         PeerCertificateFile, PeerKeyFile, PeerAuthorityFile, PeerIdentity, PeerCommonNames, PeerHostNames,
-        TlsMinVersion, TlsMaxVersion, CipherSuites, AllowInsecure, AllowOrigin,
+        TlsMinVersion, TlsMaxVersion, CipherSuites, AllowInsecure, AllowOrigin, AllowHost,
         OidcAuthorityFile, OidcTokenFile, AuditLog, TokenLife, SlidingTokens, AnonymousMemberList,
         InitialShards, Replicas, History, InitialHistory, HistoryRevisions, Revisions, LeaseReads, ClusterToken,
         TickMillis, HeartbeatMillis, ElectionTimeoutMillis, ElectionPriority, DiskStallTimeoutMillis, TimeScalePercent, MaxInflightBytes, SegmentBytes, SnapshotEntries, SnapshotBytes, CatchUpEntries,

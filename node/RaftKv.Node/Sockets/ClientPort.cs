@@ -11,4 +11,6 @@ internal sealed record ClientPort(Socket Socket, TlsPort? Tls, bool IsForMonitor
 {
     /// <summary>The bound address, which has the real port even if the options said port 0.</summary>
     public IPEndPoint Address { get; } = (IPEndPoint)Socket.LocalEndPoint!;
+
+    public bool IsLoopback => IPAddress.IsLoopback(Address.Address);
 }

@@ -125,7 +125,7 @@ public sealed class BadInputTests(SingleNode single)
     {
         using (TcpClient client = new("127.0.0.1", single.Node.ClientPort))
         {
-            await WriteAndReadToEndAsync(client, "PUT /v1/kv/early HTTP/1.1\r\nHost: test\r\nContent-Length: 100\r\n\r\nonly this"u8.ToArray());
+            await WriteAndReadToEndAsync(client, "PUT /v1/kv/early HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100\r\n\r\nonly this"u8.ToArray());
         }
 
         Assert.Equal(404, (await single.SendAsync("GET", "/v1/kv/early")).Status);
@@ -140,7 +140,7 @@ public sealed class BadInputTests(SingleNode single)
     public async Task A_body_that_comes_too_slowly_is_refused_at_the_deadline(string request, string header, string begin)
     {
         using RawHttp connection = new(single.Node.ClientPort);
-        RawResponse answer = await connection.SendRawAsync($"{request} HTTP/1.1\r\nHost: test\r\nRaftKv-Timeout: 100\r\n{header}\r\n\r\n{begin}");
+        RawResponse answer = await connection.SendRawAsync($"{request} HTTP/1.1\r\nHost: localhost\r\nRaftKv-Timeout: 100\r\n{header}\r\n\r\n{begin}");
         Assert.Equal((504, "deadline", "not-applied"), (answer.Status, answer.Code, answer.Json.GetProperty("outcome").GetString()));
         Assert.Contains("body", answer.Json.GetProperty("detail").GetString(), StringComparison.Ordinal);
         Assert.Equal(404, (await single.SendAsync("GET", "/v1/kv/slow")).Status);
@@ -151,10 +151,10 @@ public sealed class BadInputTests(SingleNode single)
     /// What Kestrel cannot parse it answers itself, before any of our code runs: with a status, no body, and the connection's end.
     /// </summary>
     [Theory]
-    [InlineData("GET /v1/kv/a%00b HTTP/1.1\r\nHost: x\r\n\r\n", 400)]
-    [InlineData("GET /v1/kv/a HTTP/1.1\r\nHost: x\r\nNo colon\r\n\r\n", 400)]
+    [InlineData("GET /v1/kv/a%00b HTTP/1.1\r\nHost: localhost\r\n\r\n", 400)]
+    [InlineData("GET /v1/kv/a HTTP/1.1\r\nHost: localhost\r\nNo colon\r\n\r\n", 400)]
     [InlineData("GET /v1/kv/a HTTP/1.1\r\n\r\n", 400)]
-    [InlineData("GET /v1/kv/a HTTP/9.9\r\nHost: x\r\n\r\n", 505)]
+    [InlineData("GET /v1/kv/a HTTP/9.9\r\nHost: localhost\r\n\r\n", 505)]
     public async Task What_is_no_HTTP_has_a_status_and_ends_the_connection(string request, int status)
     {
         using RawHttp connection = new(single.Node.ClientPort);
@@ -165,7 +165,7 @@ public sealed class BadInputTests(SingleNode single)
     [Fact]
     public async Task A_request_line_or_header_that_is_too_long_has_a_status_and_ends_the_connection()
     {
-        foreach (var (request, status) in new[] { ($"GET /v1/kv/{new string('x', 33_000)} HTTP/1.1\r\n", 414), ($"GET /v1/kv/a HTTP/1.1\r\nHost: x\r\nBig: {new string('x', 40_000)}\r\n\r\n", 431) })
+        foreach (var (request, status) in new[] { ($"GET /v1/kv/{new string('x', 33_000)} HTTP/1.1\r\n", 414), ($"GET /v1/kv/a HTTP/1.1\r\nHost: localhost\r\nBig: {new string('x', 40_000)}\r\n\r\n", 431) })
         {
             using RawHttp connection = new(single.Node.ClientPort);
             Assert.Equal((status, "close"), (await connection.SendRawAsync(request)) is var answer ? (answer.Status, answer.Headers["Connection"]) : default);
@@ -176,7 +176,7 @@ public sealed class BadInputTests(SingleNode single)
     public async Task A_chunk_that_is_none_is_a_problem_like_any_other()
     {
         using RawHttp connection = new(single.Node.ClientPort);
-        RawResponse answer = await connection.SendRawAsync("PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n");
+        RawResponse answer = await connection.SendRawAsync("PUT /v1/kv/a HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n");
         Assert.Equal((400, "bad-argument", "application/problem+json"), (answer.Status, answer.Code, answer.Headers["Content-Type"]));
     }
 

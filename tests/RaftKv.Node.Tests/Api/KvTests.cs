@@ -136,7 +136,7 @@ public sealed class KvTests(SingleNode single)
     public async Task The_absolute_form_of_a_target_is_understood()
     {
         await single.SendAsync("PUT", "/v1/kv/abs//olute", "x"u8.ToArray());
-        Assert.Equal("x", (await single.SendAsync("GET", "http://test/v1/kv/abs//olute")).Text);
+        Assert.Equal("x", (await single.SendAsync("GET", "http://localhost/v1/kv/abs//olute")).Text);
     }
 
     [Fact]

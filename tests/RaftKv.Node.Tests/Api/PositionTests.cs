@@ -47,7 +47,7 @@ public sealed class PositionTests(SingleNode single)
         RawResponse tooLarge = await single.SendAsync("PUT", "/v1/kv/placed", new byte[SingleNode.MaxValueBytes + 1]);
         Assert.Equal((413, OfShard), (tooLarge.Status, CarriedBy(tooLarge)));
         using RawHttp connection = new(single.Node.ClientPort);
-        RawResponse broken = await connection.SendRawAsync("PUT /v1/kv/placed HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n");
+        RawResponse broken = await connection.SendRawAsync("PUT /v1/kv/placed HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n");
         Assert.Equal((400, OfShard), (broken.Status, CarriedBy(broken)));
     }
 

@@ -56,7 +56,7 @@ public sealed class ManyConnectionsTests
         RawHttp[] slow = [.. Enumerable.Range(0, 300).Select(_ => new RawHttp(node.ClientPort))];
         try
         {
-            foreach (RawHttp connection in slow) await connection.WriteAsync($"PUT /v1/kv/slow HTTP/1.1\r\nHost: test\r\nContent-Length: {Announced}\r\nRaftKv-Timeout: 2000\r\n\r\nx");
+            foreach (RawHttp connection in slow) await connection.WriteAsync($"PUT /v1/kv/slow HTTP/1.1\r\nHost: localhost\r\nContent-Length: {Announced}\r\nRaftKv-Timeout: 2000\r\n\r\nx");
             byte[] large = new byte[Announced];
             Assert.Equal(200, (await RawHttp.OnceAsync(node.ClientPort, "PUT", "/v1/kv/large", large)).Status);
             RawResponse refused = await slow[0].ReadAsync();

@@ -44,7 +44,7 @@ public sealed class LockTests(OneShard shared) : IDisposable
         using (RawHttp connection = new(_node.ClientPort))
         using (_etcd.Open<LockRequest, LockResponse>(EtcdClient.Lock, "Lock", new() { Name = Bytes("leave"), Lease = lease }))
         {
-            await connection.WriteAsync($"POST /v1/locks/leave?lease={await _node.GrantAsync()} HTTP/1.1\r\nHost: test\r\n\r\n");
+            await connection.WriteAsync($"POST /v1/locks/leave?lease={await _node.GrantAsync()} HTTP/1.1\r\nHost: localhost\r\n\r\n");
             await _node.SeesWaitingAsync("leave", 2);
         }
 

@@ -49,7 +49,7 @@ public class DirectNode : IAsyncLifetime
         [0, .. BitConverter.GetBytes(System.Net.IPAddress.HostToNetworkOrder(message.CalculateSize())), .. message.ToByteArray()];
 
     internal static string Http1(string line, string? body = null, params (string Name, string Value)[] headers) =>
-        $"{line} HTTP/1.1\r\nHost: test\r\n{string.Concat(headers.Select(header => $"{header.Name}: {header.Value}\r\n"))}"
+        $"{line} HTTP/1.1\r\nHost: localhost\r\n{string.Concat(headers.Select(header => $"{header.Name}: {header.Value}\r\n"))}"
         + (body is null ? "\r\n" : $"Content-Length: {body.Length}\r\n\r\n{body}");
 
     internal async Task<double> CountDirectAsync()

@@ -27,7 +27,8 @@ internal sealed class FilteredClient : IFilteredConnection
     public FilteredClient()
     {
         KvCalls etcd = new(s_refusing, null!, null!, null!, null!, s_limits);
-        Api = new DirectApi(s_refusing, s_open, null!, etcd, null!, s_limits, "n1", new(TimeProvider.System), isOpen: () => ++Looks > 0);
+        Api = new DirectApi(
+            s_refusing, s_open, new([], []), null!, etcd, null!, s_limits, "n1", new(TimeProvider.System), isOpen: () => ++Looks > 0);
         Filter = _first = DirectFilter.Of(this, Api);
     }
 

@@ -38,14 +38,14 @@ public abstract class Http1SharingTests(DirectNode node)
     }
 
     [Theory]
-    [InlineData("Host: test\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nv\r\n0\r\n\r\n", 200)]
-    [InlineData("Host: test\nContent-Length: 1\n\nv", 200)]
-    [InlineData("Host: test\r\nContent-Length:\t1\r\n\r\nv", 200)]
-    [InlineData("Host: test\r\nConnection: close\r\n\r\n", 200)]
-    [InlineData("Host: test\r\nContent-Length: 0\r\nContent-Length: 1\r\n\r\nv", 400)]
-    [InlineData("Host: test\r\nContent-Length : 1\r\n\r\nv", 400)]
-    [InlineData("Host: test\r\nContent-Length: -1\r\n\r\n", 400)]
-    [InlineData("Host: test\r\nHost: test\r\n\r\n", 400)]
+    [InlineData("Host: localhost\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nv\r\n0\r\n\r\n", 200)]
+    [InlineData("Host: localhost\nContent-Length: 1\n\nv", 200)]
+    [InlineData("Host: localhost\r\nContent-Length:\t1\r\n\r\nv", 200)]
+    [InlineData("Host: localhost\r\nConnection: close\r\n\r\n", 200)]
+    [InlineData("Host: localhost\r\nContent-Length: 0\r\nContent-Length: 1\r\n\r\nv", 400)]
+    [InlineData("Host: localhost\r\nContent-Length : 1\r\n\r\nv", 400)]
+    [InlineData("Host: localhost\r\nContent-Length: -1\r\n\r\n", 400)]
+    [InlineData("Host: localhost\r\nHost: localhost\r\n\r\n", 400)]
     [InlineData("Host: test:port\r\n\r\n", 400)]
     [InlineData("Host: [::1\r\n\r\n", 400)]
     [InlineData("\r\n", 400)]
@@ -60,7 +60,7 @@ public abstract class Http1SharingTests(DirectNode node)
     [Theory]
     [InlineData("127.0.0.1:2379")]
     [InlineData("[::1]:2379")]
-    [InlineData("node-1")]
+    [InlineData("n1")]
     public async Task A_usual_host_is_served_directly(string host)
     {
         using RawHttp connection = await node.ConnectAsync();

@@ -83,13 +83,13 @@ internal sealed class HeavyLoad(params NodeUnderTest[] nodes) : IDisposable
             Get("/v1/watch?prefix=large/&prev"),
             Get("/v1/kv?prefix=large/"),
             string.Concat(Enumerable.Range(0, 16).Select(i => Get($"/v1/kv/large/{i}"))),
-            $"PUT /v1/kv/never HTTP/1.1\r\nHost: node\r\nContent-Length: {Limits.Mebi}\r\n\r\n{new string('x', Limits.Mebi - 1)}",
+            $"PUT /v1/kv/never HTTP/1.1\r\nHost: localhost\r\nContent-Length: {Limits.Mebi}\r\n\r\n{new string('x', Limits.Mebi - 1)}",
         ];
         foreach (NodeUnderTest node in nodes)
             for (int i = 0; i < each * requests.Length; i++)
                 Keep(new RawSocket(node.ClientPort)).Stream.Write(Encoding.ASCII.GetBytes(requests[i % requests.Length]));
 
-        static string Get(string path) => $"GET {path} HTTP/1.1\r\nHost: node\r\n\r\n";
+        static string Get(string path) => $"GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n";
     }
 
     /// <summary>Sends the batch until all its operations have succeeded.</summary>

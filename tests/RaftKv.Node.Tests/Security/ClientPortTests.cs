@@ -112,7 +112,7 @@ public sealed class ClientPortTests(TlsNode node)
         using RawSocket ofOtherCa = new(node.Port, node.As(foreign));
         new CertificateFolder(node.Directory) { Life = TimeSpan.FromSeconds(2) }.IssueUser("brief");
         using RawSocket brief = new(node.Port, node.As("brief"));
-        foreach (RawSocket watcher in (RawSocket[])[ofOtherCa, brief]) await watcher.Stream.WriteAsync("GET /v1/watch?key=k HTTP/1.1\r\nHost: t\r\n\r\n"u8.ToArray());
+        foreach (RawSocket watcher in (RawSocket[])[ofOtherCa, brief]) await watcher.Stream.WriteAsync("GET /v1/watch?key=k HTTP/1.1\r\nHost: localhost\r\n\r\n"u8.ToArray());
 
         await TrustAsync(node.Folder);
         await Task.WhenAll(EndOfAsync(ofOtherCa.Stream), EndOfAsync(brief.Stream));

@@ -77,11 +77,11 @@ public sealed class CrossOriginTests
         RawResponse overGrpc = two.Await(two.Ask("POST /etcdserverpb.KV/Put", put, DirectNode.AsGrpc, Foreign));
         Assert.Equal("7", overGrpc.Headers["grpc-status"]);
         Assert.StartsWith("foreign-origin", overGrpc.Headers["grpc-message"], StringComparison.Ordinal);
-        Assert.Equal(403, (await one.SendAsync("PUT", "/v1/kv/a", [], ("origin", "http://test"), Foreign)).Status);
+        Assert.Equal(403, (await one.SendAsync("PUT", "/v1/kv/a", [], ("origin", "http://localhost"), Foreign)).Status);
 
         RawResponse read = await one.SendAsync("GET", "/v1/kv/a", null, Foreign);
         Assert.Equal((etag, false), (read.Headers["ETag"], read.Headers.ContainsKey("Access-Control-Allow-Origin")));
-        foreach (string origin in (string[])["http://test", Listed])
+        foreach (string origin in (string[])["http://localhost", Listed])
         {
             RawResponse[] answers = [await one.SendAsync("PUT", "/v1/kv/a", [1], ("origin", origin)), two.Await(two.Ask("PUT /v1/kv/a", [2], ("origin", origin)))];
             Assert.All(answers, answer =>

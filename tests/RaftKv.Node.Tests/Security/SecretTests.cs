@@ -78,7 +78,7 @@ public sealed class SecretTests
         foreach (string header in (string[])[$"Authorization : Bearer {token}", $"Authorization {Session.Basic("pat", Password).Item2}"])
         {
             using RawHttp broken = new(new RawSocket(cluster.Nodes[0].ClientPort, cluster.Tls(null)));
-            told[$"malformed header {told.Count}"] = (await broken.SendRawAsync($"GET /v1/kv/pat/k HTTP/1.1\r\nHost: test\r\n{header}\r\n\r\n")).Text;
+            told[$"malformed header {told.Count}"] = (await broken.SendRawAsync($"GET /v1/kv/pat/k HTTP/1.1\r\nHost: localhost\r\n{header}\r\n\r\n")).Text;
         }
     }
 

@@ -37,7 +37,7 @@ internal sealed class RawHttp2 : IDisposable
 
     public string Scheme { get; init; } = "http";
 
-    public string Authority { get; init; } = "test";
+    public string Authority { get; init; } = "localhost";
 
     /// <summary>Whether a window is widened when all of it is used.</summary>
     public bool Widens { get; set; } = true;

@@ -152,8 +152,8 @@ public sealed class OverviewTests
         // With Basic a browser would open its own dialog over the console.
         RawResponse stranger = trio.As(null).Ask("GET /v1/overview");
         Assert.Equal((401, "Bearer"), (stranger.Status, stranger.Headers["WWW-Authenticate"]));
-        Assert.Equal(200, monitor.Ask("POST /v1/login", $"{{'name':'pat','password':'{GuardedCluster.Password}'}}", ("origin", "https://test")).Status);
-        Assert.Equal("foreign-origin", monitor.Ask("POST /v1/login", "{}", ("origin", "http://test")).Code);
+        Assert.Equal(200, monitor.Ask("POST /v1/login", $"{{'name':'pat','password':'{GuardedCluster.Password}'}}", ("origin", "https://localhost")).Status);
+        Assert.Equal("foreign-origin", monitor.Ask("POST /v1/login", "{}", ("origin", "http://localhost")).Code);
     }
 
     private static string Kinds(JsonElement overview) => string.Join(' ', overview.GetProperty("findings").EnumerateArray().Select(one => one.GetProperty("kind")));

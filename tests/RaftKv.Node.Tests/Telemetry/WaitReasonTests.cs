@@ -58,7 +58,7 @@ public sealed class WaitReasonTests(ITestOutputHelper output)
             // An upload that stalls holds the memory for its whole body.
             using RawHttp first = new(node.ClientPort), second = new(node.ClientPort);
             foreach (RawHttp upload in (RawHttp[])[first, second])
-                await upload.WriteAsync($"PUT /v1/kv/{key} HTTP/1.1\r\nHost: a\r\nContent-Length: 1500000\r\n\r\n{Secret,8_000}");
+                await upload.WriteAsync($"PUT /v1/kv/{key} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1500000\r\n\r\n{Secret,8_000}");
             await Client.PutAsync(node.Url, key, Secret.PadRight(400_000));
         });
     }

@@ -31,7 +31,7 @@ public sealed class RawHttp(RawSocket socket) : IDisposable
 
     public async Task<RawResponse> SendAsync(string method, string target, byte[]? body = null, params (string Name, string Value)[] headers)
     {
-        StringBuilder head = new($"{method} {target} HTTP/1.1\r\nHost: test\r\n");
+        StringBuilder head = new($"{method} {target} HTTP/1.1\r\nHost: localhost\r\n");
         foreach (var (name, value) in headers) head.Append(CultureInfo.InvariantCulture, $"{name}: {value}\r\n");
         if (body is not null && !headers.Any(header => header.Name == "Transfer-Encoding")) head.Append(CultureInfo.InvariantCulture, $"Content-Length: {body.Length}\r\n");
         Stream stream = Stream;

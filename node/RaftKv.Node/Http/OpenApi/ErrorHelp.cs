@@ -29,6 +29,8 @@ internal sealed record ErrorHelp(ErrorCode Error, string Fix, string Details = "
             + "[permission](../operating/users.md#required-permissions) that `detail` names."),
         new(ErrorCode.ForeignOrigin,
             "If you trust the site, add it to [`--allow-origin`](../operating/security.md#browsers) on every node."),
+        new(ErrorCode.ForeignHost,
+            "Use the node's address. If the name is yours, add it to [`--allow-host`](../operating/security.md#browsers)."),
         new(ErrorCode.KeyNotFound, "Treat the key as absent."),
         new(ErrorCode.NoSuchRoute, "Correct the path."),
         new(ErrorCode.NoSuchShard, "Look up the ID in `GET /v1/shards`."),
