@@ -1391,6 +1391,21 @@ public enum Mutant
     /// <summary>A write that cannot check If-Match or If-None-Match is applied regardless.</summary>
     WritesIgnoreConditions,
 
+    /// <summary>A write whose condition is null is applied without one.</summary>
+    NullGuardIgnored,
+
+    /// <summary>A delete is applied although its body may hold a condition.</summary>
+    UnreadBodyIgnored,
+
+    /// <summary>A write is applied although a header misspells a guard.</summary>
+    MisspeltGuardIgnored,
+
+    /// <summary>The idempotency key "undefined" counts as a real one.</summary>
+    PlaceholderGuardAccepted,
+
+    /// <summary>An admin change is applied although it cannot check its fence.</summary>
+    AdministrationIgnoresFence,
+
     /// <summary>A delete by prefix is applied although the lock of its fence is lost.</summary>
     PrefixDeleteIgnoresFence,
 

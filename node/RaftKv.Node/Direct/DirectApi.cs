@@ -200,6 +200,7 @@ internal sealed class DirectApi(
         Call call = Route.Find(target.Path)?.CallOf(head.Method, target) ?? Call.None;
         if (call is not (Call.Put or Call.Get or Call.Delete)) return false;
         KvOperation operation = call == Call.Put ? KvOperation.Put : call == Call.Get ? KvOperation.Get : KvOperation.Delete;
+        if (head.Parameters.Count > 0) GuardHeaders.CheckValues(head.Parameters);
         byte[] key = KvParameters.ReadKey(target, operation, limits);
         KvRequest request = KvParameters.ReadRequest(key, target, head.Parameters, operation, limits);
         if (head.Parameters.Count > 0 && Preconditions.Read(head.Parameters) != default)

@@ -5,6 +5,7 @@ using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Calls;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
 
@@ -94,10 +95,13 @@ internal sealed class EtcdMethods(
     public EtcdCall CallOf(ServerCallContext context, EtcdMethod method) =>
         Admit(EtcdCall.Of(context.GetHttpContext(), context.Deadline, limits, context.CancellationToken), method);
 
-    public EtcdCall Admit(EtcdCall call, EtcdMethod method) =>
-        call.RefusalOfConditions() is { } refusal && !s_mayBeReads.Contains(method.Name)
-            ? throw refusal
-            : leader.Admit(call, method.StaysOpen || method.Name == "Authenticate");
+    public EtcdCall Admit(EtcdCall call, EtcdMethod method)
+    {
+        if (call.RefusalOfConditions() is { } refusal && !s_mayBeReads.Contains(method.Name)) throw refusal;
+        bool isAdministration = method.Service is Cluster or Maintenance or Auth && !s_mayBeReads.Contains(method.Name);
+        if (isAdministration && GuardHeaders.RefusalOfFence(call.Http.Request.Headers) is { } unfenced) throw EtcdError.From(unfenced);
+        return leader.Admit(call, method.StaysOpen || method.Name == "Authenticate");
+    }
 
     /// <summary>The methods of the JSON gateway by their paths.</summary>
     public FrozenDictionary<string, EtcdMethod> ByJsonPath() => All.Where(method => method.JsonPath is not null).ToFrozenDictionary(method => method.JsonPath!, StringComparer.Ordinal);

@@ -35,6 +35,12 @@ internal static class CallExtensions
         _ => method is not ("GET" or "HEAD"),
     };
 
+    /// <summary>Whether the call is a change of the cluster, its users or a node. No shard applies it, so none can check a fence.</summary>
+    public static bool IsAdministration(this Call call, string method) =>
+        method is not ("GET" or "HEAD")
+        && call is Call.SetQuota or Call.RemoveQuota or Call.TransferLeader or Call.ForgetBackup or Call.Recovery or Call.SetLogLevel
+            or Call.Users or (>= Call.AdminNodes and <= Call.Cancel);
+
     /// <summary>Whether the call's endpoint reads the query itself. All other calls have no query parameters.</summary>
     public static bool HasParameters(this Call call) =>
         call is Call.Put or Call.Get or Call.Delete or Call.List or Call.Shards or Call.TopKeys or Call.Operations

@@ -27,7 +27,8 @@ internal sealed partial class HttpApi(
     KvEndpoint kv, BatchEndpoint batch, TxnEndpoint txn, ListEndpoint list, WatchEndpoint watch, LeaseEndpoint leases, LockEndpoint locks,
     BackupEndpoint backup, RecoveryEndpoint recovery, UsageEndpoint usage, DateHeader date,
     ShardsEndpoint shards, TransferEndpoint transfer, AdminEndpoint admin, UsersEndpoint users, NodeEndpoint node, ProbeEndpoint probes, GrpcApi grpc,
-    JsonGateway etcdJson, CrossOrigin origins, Authentication authentication, RequestTelemetry telemetry, string nodeName, ILogger<HttpApi> logger)
+    JsonGateway etcdJson, CrossOrigin origins, Authentication authentication, BodyReader bodies, RequestTelemetry telemetry,
+    string nodeName, ILogger<HttpApi> logger)
 {
     private static readonly TimeSpan LongestDrain = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Quiet = TimeSpan.FromMilliseconds(100);
@@ -95,6 +96,7 @@ internal sealed partial class HttpApi(
             if (connection.Origin is { IsRefusedAsPlain: true }) throw new ApiException(ErrorCode.BadArgument, Origin.PlainClientRefusal);
             if (!isPreflight && await authentication.TryAdmitAsync(http, target.Path, call))
             {
+                if (call != Call.None) await CheckGuardsAsync(http.Request, route!, call);
                 if (call.IsLongLived(target) && !http.TryAdmitLongLived()) throw new OperationCanceledException();
                 await (Documents.IsShown(http, call) ? ShowAsync(http, target, route, call) : AnswerAsync(http, target, route, call));
             }
@@ -161,6 +163,16 @@ internal sealed partial class HttpApi(
         // HTTP/2 has a frame for this, GOAWAY. The connection's other streams are still answered.
         if (HttpProtocol.IsHttp2(http.Request.Protocol)) http.Features.GetRequiredFeature<IConnectionLifetimeNotificationFeature>().RequestClose();
         else http.Response.Headers.Connection = "close";
+    }
+
+    /// <summary>Refuses a request that seems to have a guard which its endpoint would ignore.</summary>
+    private ValueTask CheckGuardsAsync(HttpRequest request, Route route, Call call)
+    {
+        GuardHeaders.CheckNames(request.Headers);
+        if (request.Method is "GET" or "HEAD") return default;
+        GuardHeaders.CheckValues(request.Headers);
+        if (call.IsAdministration(request.Method) && GuardHeaders.RefusalOfFence(request.Headers) is { } refusal) throw refusal;
+        return request.Method == "DELETE" || route.HasNoBody ? bodies.ExpectNoneAsync(request) : default;
     }
 
     private ValueTask ShowAsync(HttpContext http, RequestTarget target, Route? route, Call call) =>

@@ -116,7 +116,7 @@ internal sealed class NodeApis
             probes: new(_services.View, limits),
             Grpc, new JsonGateway(methods, bodies), new CrossOrigin(start.Options.AllowedOrigins),
             new Authentication(Security.Access, Security.Logins, _services.View, hosts, start.Options.HasAnonymousMemberList),
-            new(metrics, start.Loggers.CreateLogger<RequestTelemetry>()),
+            bodies, new(metrics, start.Loggers.CreateLogger<RequestTelemetry>()),
             identity.Name, start.Loggers.CreateLogger<HttpApi>());
     }
 }

@@ -27,6 +27,7 @@ internal static class Operations
         CheckCount(compare.Length + (json.Then?.Length ?? 0) + (json.Else?.Length ?? 0), limits);
         KvTxn txn = new([.. compare.Select((one, i) => Read(one, new Place("compare", i), limits))], ReadBranch(json.Then, "then", limits), ReadBranch(json.Else, "else", limits));
         CheckBytes(txn.Compare.Sum(one => (long)one.Key.Length + one.Value.Length) + txn.Then.Concat(txn.Else).Sum(SizeOf), limits);
+        if (json.HasNullCompare && txn.HasWrites) RefuseNull("compare");
         return txn;
     }
 
@@ -150,7 +151,17 @@ internal static class Operations
     {
         if (json.IfAbsent == true && json.IfRevision is not null) throw new ApiException(ErrorCode.BadCondition, $"{place}: ifAbsent and ifRevision exclude each other");
         if (json.IfAbsent == true) return (KvCondition.Absent, 0);
+        if (json is { IfRevision: null, NullCondition: { } name }) RefuseNull($"{place}: {name}");
         return json.IfRevision is null ? default : (KvCondition.RevisionIs, ReadRevision(json.IfRevision, "ifRevision", place));
+    }
+
+    /// <summary>Programs write null for a variable that is unset or NaN, so the caller may well have meant a condition.</summary>
+    private static void RefuseNull(string member)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.NullGuardIgnored)) return;
+#endif
+        throw new ApiException(ErrorCode.BadCondition, $"{member} is null; give it a value, or omit it to write without a condition");
     }
 
     private static ulong ReadRevision(ulong? revision, string name, Place place) => revision switch

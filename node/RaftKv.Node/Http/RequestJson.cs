@@ -16,7 +16,21 @@ namespace RaftKv.Node.Http;
 internal sealed record BatchRequestJson([property: Required] OperationJson[]? Operations);
 
 /// <summary>POST /v1/txn. If all comparisons hold the operations of <c>then</c> run, else those of <c>else</c>.</summary>
-internal sealed record TxnRequestJson(CompareJson[]? Compare, OperationJson[]? Then, OperationJson[]? Else);
+internal sealed record TxnRequestJson
+{
+    public CompareJson[]? Compare
+    {
+        get;
+        set => (field, HasNullCompare) = (value, value is null);
+    }
+
+    public OperationJson[]? Then { get; set; }
+
+    public OperationJson[]? Else { get; set; }
+
+    /// <summary>The document says null, which differs from omitting the member.</summary>
+    internal bool HasNullCompare { get; private set; }
+}
 
 /// <summary>
 /// POST /v1/admin/shards/{id}/transfer-leader. Without <c>to</c>, the voter that can take over soonest gets the leadership.
@@ -38,7 +52,23 @@ internal sealed record CompareJson(
 /// <summary>One put, get or delete. <c>ttl</c> is in seconds. <c>revision</c> is the one at which a get reads.</summary>
 internal sealed record OperationJson(
     [property: Required, AllowedValues("put", "get", "delete")] string? Op, string? Key, string? KeyBase64, string? Value,
-    string? ValueBase64, ulong? Ttl, ulong? Revision, ulong? IfRevision, bool? IfAbsent, string? Lease = null);
+    string? ValueBase64, ulong? Ttl, ulong? Revision, string? Lease = null)
+{
+    public ulong? IfRevision
+    {
+        get;
+        set => (field, NullCondition) = (value, value is null ? "ifRevision" : NullCondition);
+    }
+
+    public bool? IfAbsent
+    {
+        get;
+        set => (field, NullCondition) = (value, value is null ? "ifAbsent" : NullCondition);
+    }
+
+    /// <summary>The name of a condition for which the document says null, which differs from omitting it.</summary>
+    internal string? NullCondition { get; private set; }
+}
 
 /// <summary>POST /v1/leases. <c>ttl</c> is in seconds.</summary>
 internal sealed record GrantJson([property: Required] long? Ttl, string? Tag);

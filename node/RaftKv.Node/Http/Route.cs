@@ -64,9 +64,9 @@ internal sealed class Route
         new("/v1/login", ("POST", Call.Login)),
         new("/v1/whoami", ("GET", Call.Users)),
         Users("auth", "GET", "PATCH"),
-        Users("auth/rotate-key", "POST"),
+        new("/v1/admin/auth/rotate-key", ("POST", Call.Users)) { HasNoBody = true },
         Users("auth/oidc", "PUT", "DELETE"),
-        Users("auth/revoked/{id}", "PUT", "DELETE"),
+        new("/v1/admin/auth/revoked/{id}", ("PUT", Call.Users), ("DELETE", Call.Users)) { HasOneSegment = true, HasNoBody = true },
         Users("users", "GET", "POST"),
         Users("users/{name}", "GET", "PATCH", "DELETE"),
         Users("users/{name}/grant", "POST"),
@@ -116,6 +116,9 @@ internal sealed class Route
 
     /// <summary>It ends with a user's key, or a part of one.</summary>
     public bool HasKey { get; private init; }
+
+    /// <summary>None of its methods reads a body. On other routes that is true only of DELETE and the reads.</summary>
+    public bool HasNoBody { get; private init; }
 
     /// <summary>The parameter has no slash, so a misspelt verb behind it is not taken for a part of it.</summary>
     private bool HasOneSegment { get; init; }

@@ -50,10 +50,7 @@ internal sealed class TxnEndpoint(Transactions transactions, BodyReader bodies, 
         byte[] prefix = ListParameters.ReadKey(target.EncodedParameters([KvParameters.Prefix]), KvParameters.Prefix, limits);
         if (prefix.Length == 0) throw new ApiException(ErrorCode.KeyEmpty, "the prefix is empty, which would delete every key");
 
-        // A body of unknown length may still be empty, as when an HTTP/2 client ends its stream with a frame of its own.
         Caller caller = http.Caller(limits);
-        if (http.Request.ContentLength > 0 || !(await bodies.ReadDocumentAsync(http.Request, caller.Deadline)).IsEmpty)
-            throw new ApiException(ErrorCode.BadArgument, "a prefix delete takes no body; its only parameter is prefix, in the query");
         if (KvParameters.ReadIdempotencyKey(http.Request.Headers, limits).Key.Length > 0)
         {
             throw new ApiException(

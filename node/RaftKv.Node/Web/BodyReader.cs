@@ -23,6 +23,7 @@ internal sealed class BodyReader(Limits limits)
 {
     private const int MaxDiscardedBytes = 16 * Limits.Mebi;
     private const int UrgentDiscardMillis = 100;
+    private const int MaxBlankBytes = 64;
 
     /// <summary>A byte-order mark and white space.</summary>
     private static readonly byte[] s_beforeJson = [0xEF, 0xBB, 0xBF, .. " \t\r\n"u8];
@@ -73,6 +74,27 @@ internal sealed class BodyReader(Limits limits)
         return document;
     }
 
+    /// <summary>Refuses the body of a call that reads none, because it may hold a guard. A blank one, <c>{}</c> and <c>null</c> pass.</summary>
+    public async ValueTask ExpectNoneAsync(HttpRequest http)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.UnreadBodyIgnored)) return;
+#endif
+        if (!http.HttpContext.Features.GetRequiredFeature<IHttpRequestBodyDetectionFeature>().CanHaveBody) return;
+        long deadline = BootClock.DeadlineIn(KvParameters.ReadTimeoutMillis(http.Headers, limits));
+        try
+        {
+            if (IsBlank((await ReadDocumentAsync(http, deadline, MaxBlankBytes)).Span)) return;
+        }
+        catch (ApiException problem) when (problem.Error == ErrorCode.BatchTooLarge)
+        {
+            // The size is not what the caller must correct.
+        }
+
+        throw new ApiException(
+            ErrorCode.BadArgument, $"this {http.Method} takes no body; conditions belong in headers, and parameters in the query");
+    }
+
     /// <summary>Discards what an endpoint has not read of an HTTP/2 request's body. It never throws.</summary>
     /// <remarks>
     /// Kestrel resets a stream whose response ends before its request does. RFC 9113 §8.1 allows that, but curl 7.88 then reports a stream
@@ -84,6 +106,12 @@ internal sealed class BodyReader(Limits limits)
         && http.ContentLength is not > MaxDiscardedBytes && http.Headers.Expect.Count == 0
             ? DiscardAsync(http, isUrgent ? UrgentDiscardMillis : Limits.Default.DefaultDeadlineMillis)
             : default;
+
+    private static bool IsBlank(ReadOnlySpan<byte> document)
+    {
+        ReadOnlySpan<byte> json = document.Trim(s_beforeJson);
+        return json is [(byte)'{', .. var members, (byte)'}'] ? members.Trim(s_beforeJson).IsEmpty : json.IsEmpty || json.SequenceEqual("null"u8);
+    }
 
     private static async ValueTask DiscardAsync(HttpRequest http, int maxMillis)
     {

@@ -58,7 +58,8 @@ internal static class ApiParameters
     [
         Header("Idempotency-Key", Text,
             "Identifies the write, so that a retry is not applied again. Send 1 to 64 printable ASCII "
-            + "characters without spaces, preferably a UUIDv7. Quotes around them are ignored."),
+            + "characters without spaces, preferably a UUIDv7. Quotes around them are ignored. "
+            + "Placeholders such as `undefined` and `null` are refused."),
         Header("RaftKv-Idempotency-Window", Between(1_000, Limits.Default.IdempotencyWindowMillis),
             "Shortens the time for which the shard keeps the result, in milliseconds. Choose a window that covers all your retries, "
             + "and send the same value with each. The shard may keep the result longer."),

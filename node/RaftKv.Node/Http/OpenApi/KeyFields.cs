@@ -14,7 +14,8 @@ internal static class KeyFields
             new("value, valueBase64", "The value, which a put requires. Use `valueBase64` if it is not valid UTF-8."),
             new("ttl, lease", "A put can have either a `ttl` in seconds or a `lease`."),
             new("ifRevision, ifAbsent",
-                "Only in a batch: a put or delete can have either `ifRevision` or `ifAbsent: true` as its condition."),
+                "Only in a batch: a put or delete can have either `ifRevision` or `ifAbsent: true` as its condition. "
+                + "For a write without a condition, omit both: `null` is refused."),
             new("revision", "Only in a batch: a get reads the value at this revision."),
         ]),
         new(typeof(CompareJson),
