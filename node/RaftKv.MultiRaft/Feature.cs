@@ -24,6 +24,9 @@ public static class Feature
 
     public static Release Users => V1_2;
 
+    /// <summary>The settings of users may say which disks hold the token key, and for which issuer the OIDC bindings were made.</summary>
+    public static Release AccessHistory => V1_7;
+
     public static Release Alarms => V1_2;
 
     /// <summary>Backups, and the reopening of a cluster after a restore or a recovery.</summary>

@@ -52,7 +52,7 @@ internal static class NodeVerb
         return (name[..digitsAt], ulong.TryParse(name.AsSpan(digitsAt), out ulong number) ? number : null);
     }
 
-    /// <summary>A removed node keeps its certificate and the key of the tokens. Ask first, because it may be the only endpoint.</summary>
+    /// <summary>A removed node keeps its certificate, and a key that verifies tokens for a while. Ask first, because it may be the only endpoint.</summary>
     private static async Task<AdminResult<OperationInfo>> RemoveAsync(Session session, string node, bool isDryRun)
     {
         bool hasKey = (await session.Client.Users.WhoAmIAsync()).Value is { AuthEnabled: true };
@@ -60,7 +60,8 @@ internal static class NodeVerb
         if (removal.Value is null) return removal;
         if (session.Endpoints.Any(endpoint => endpoint.IsTls))
             session.Screen.Error.WriteLine($"{node} keeps its certificate. Once it is removed, run 'shardctl cert revoke DIR/{node}', unless other nodes share it.");
-        if (hasKey) session.Screen.Error.WriteLine($"{node} keeps the key of the tokens. Once it is removed, run 'shardctl auth rotate-key'.");
+        if (hasKey)
+            session.Screen.Error.WriteLine($"If {node} may be in the wrong hands, also run 'shardctl auth rotate-key' once it is removed.");
         return removal;
     }
 

@@ -959,6 +959,27 @@ public enum Mutant
     /// <summary>A sliding token never expires.</summary>
     IdleTokenLivesOn,
 
+    /// <summary>The token key stays when a node is removed.</summary>
+    RemovalKeepsTokenKey,
+
+    /// <summary>A removed node makes the key that replaces its own.</summary>
+    RemovedNodeMakesTokenKey,
+
+    /// <summary>A removed node can fetch the new token key while its links last.</summary>
+    RemovedNodeLearnsTokenKey,
+
+    /// <summary>A retired key counts for new tokens and recovery tokens, without an end.</summary>
+    RetiredKeySignsAnything,
+
+    /// <summary>A token of a retired key counts for as long as its connection lasts.</summary>
+    RetiredKeyLivesOnConnection,
+
+    /// <summary>The settings of users get fields that release 1.6 cannot read, although the upgrade is held.</summary>
+    AccessHistoryBeforeUpgrade,
+
+    /// <summary>The OIDC issuer can change while users are bound to its subjects.</summary>
+    BindingOutlivesIssuer,
+
     /// <summary>Unauthenticated clients may open as many streams as users may.</summary>
     AnonymousStreamsUnbounded,
 

@@ -1,4 +1,3 @@
-using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.Kv;
@@ -31,16 +30,13 @@ public sealed class BackupAnswers(ulong cluster, LiveMap map, ClusterState state
         return asked.Topic switch
         {
             BackupTopic.Head => await HeadAsync(asked),
-            BackupTopic.Access => PageOf([new BackupNote.Users(WithoutTokenKey(access))]),
+            BackupTopic.Access => PageOf([new BackupNote.Users(access.Reopened(access.Number))]),
             BackupTopic.Keys => await KeysAsync(asked),
             BackupTopic.Changes => await ChangesAsync(asked),
             BackupTopic.Leases => await LeasesAsync(asked),
             _ => PageOf([]),
         };
     }
-
-    private static AccessState WithoutTokenKey(AccessState all) =>
-        new(all.Number, [], all.Settings with { TokenKey = ByteString.Empty, IsKeyExposed = false }, all.Users, all.Roles);
 
     private static BackupRefusedException Behind(ulong found, ulong wanted) =>
         new(ErrorCode.NoLeader, $"this node has read revision {found}, and the backup has seen {wanted}");

@@ -168,7 +168,8 @@ public sealed class AccessAgent
                 Hear(_peers.OnTold(from, ref reader));
                 break;
             case ControlKind.AskAccess:
-                if (reader.U64() < Copy.State.Number) _links.Send([from], ControlKind.Access, writer => writer.Raw(Copy.State.Encoded));
+                if (reader.U64() < Copy.State.Number && MayLearnKey(from))
+                    _links.Send([from], ControlKind.Access, writer => writer.Raw(Copy.State.Encoded));
                 break;
             case ControlKind.Access:
                 Adopt(now, AccessCodec.Decode(reader.Rest));
@@ -190,6 +191,17 @@ public sealed class AccessAgent
     }
 
     private string[] NamesOf(Func<NodeId, bool> which) => [.. _cluster().Members.Where(node => which(node.Id)).Select(node => node.Name).Order(StringComparer.Ordinal)];
+
+    /// <summary>A removed node keeps its links for a moment, and must not fetch the key that has replaced its own.</summary>
+    private bool MayLearnKey(NodeId node)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.RemovedNodeLearnsTokenKey)) return true;
+#endif
+        if (Copy.State.Settings.KeyHistory is not { } history) return true;
+        ClusterState cluster = _cluster();
+        return cluster.Number >= history.AsOf && cluster.Nodes.GetValueOrDefault(node) is not { IsGone: true };
+    }
 
     private void Begin(long now, Call call)
     {

@@ -10,8 +10,11 @@ namespace RaftKv.Controller;
 /// file:     CRC-32C of the rest u32 | state
 /// state:    format u8 (1) | number u64 | ids of the last changes (list of u64) | settings | users (list) | roles (list)
 /// change:   129 u8 | basis u64 | id u64 | settings | users (list) | roles (list) | deleted users, deleted roles (lists of text)
-/// settings: enabled u8 | revision u64 | last user u64 | token key (block) | exposed u8 | max age ms i64
-///           | issuer, audience, claim (texts; optional) | revoked keys (list of text)
+/// settings: enabled u8 | revision u64 | last user u64 | token key (block) | flags u8 (1 exposed, 2 history)
+///           | max age ms i64 | issuer (optional) | revoked keys (list of text)
+///           | with flag 2, from cluster version 8 on: key history (optional) | issuer of the bindings (optional)
+/// issuer:   issuer, audience, claim (texts)
+/// history:  as of u64 | holders (list of u64) | first key (block) | list of: key (block) | retired at i64 | until i64
 /// user:     id u64 | name, password hash (texts) | generation u64 | roles (list of text) | flags u8 (1 audited, 2 lease limit)
 ///           | binding (text) | limits 4 × i64 | with flag 2, from cluster version 4 on: lease limit i64
 /// role:     name (text) | list of: rights u8 | key (block) | end (block)
@@ -24,6 +27,7 @@ public static class AccessCodec
 
     private const byte Format = 1;
     private const int IsAudited = 1, HasLeaseLimit = 2;
+    private const int IsKeyExposed = 1, HasHistory = 2;
 
     public static byte[] ToFile(AccessState state)
     {
@@ -92,29 +96,67 @@ public static class AccessCodec
 
     private static void Write(ByteWriter writer, AccessSettings settings, IReadOnlyList<UserRecord> users, IReadOnlyList<RoleRecord> roles)
     {
+        bool hasHistory = settings.KeyHistory is not null || settings.BindingIssuer is not null;
         writer.Flag(settings.IsEnabled);
         writer.U64(settings.Revision);
         writer.U64(settings.LastUserId);
         writer.Block(settings.TokenKey.Span);
-        writer.Flag(settings.IsKeyExposed);
+        writer.U8((byte)((settings.IsKeyExposed ? IsKeyExposed : 0) | (hasHistory ? HasHistory : 0)));
         writer.I64(settings.MaxAgeMillis);
-        writer.Optional(settings.Oidc, static (to, oidc) => Array.ForEach([oidc.Issuer, oidc.Audience, oidc.Claim], to.Text));
+        writer.Optional(settings.Oidc, Write);
         writer.List(settings.RevokedKeys, WriteText);
+        if (hasHistory)
+        {
+            writer.Optional(settings.KeyHistory, Write);
+            writer.Optional(settings.BindingIssuer, Write);
+        }
+
         writer.List(users, Write);
         writer.List(roles, Write);
     }
 
-    private static AccessSettings ReadSettings(ref ByteReader reader) => new()
+    private static AccessSettings ReadSettings(ref ByteReader reader)
     {
-        IsEnabled = reader.Flag(),
-        Revision = reader.U64(),
-        LastUserId = reader.U64(),
-        TokenKey = ReadBytes(ref reader),
-        IsKeyExposed = reader.Flag(),
-        MaxAgeMillis = reader.I64(),
-        Oidc = reader.Optional(static (ref from) => new OidcIssuer(from.Text(), from.Text(), from.Text())),
-        RevokedKeys = ReadNames(ref reader),
-    };
+        AccessSettings settings = new()
+        {
+            IsEnabled = reader.Flag(),
+            Revision = reader.U64(),
+            LastUserId = reader.U64(),
+            TokenKey = ReadBytes(ref reader),
+        };
+        byte flags = reader.U8();
+        if (flags > (IsKeyExposed | HasHistory)) throw new MalformedException($"settings with the flags {flags}");
+        settings = settings with
+        {
+            IsKeyExposed = (flags & IsKeyExposed) != 0,
+            MaxAgeMillis = reader.I64(),
+            Oidc = reader.Optional(ReadIssuer),
+            RevokedKeys = ReadNames(ref reader),
+        };
+        if ((flags & HasHistory) == 0) return settings;
+        return settings with { KeyHistory = reader.Optional(ReadKeyHistory), BindingIssuer = reader.Optional(ReadIssuer) };
+    }
+
+    private static void Write(ByteWriter writer, OidcIssuer oidc) => Array.ForEach([oidc.Issuer, oidc.Audience, oidc.Claim], writer.Text);
+
+    private static OidcIssuer ReadIssuer(ref ByteReader reader) => new(reader.Text(), reader.Text(), reader.Text());
+
+    private static void Write(ByteWriter writer, KeyHistory history)
+    {
+        writer.U64(history.AsOf);
+        writer.List(history.Holders, static (to, disk) => to.U64(disk));
+        writer.Block(history.FirstKey.Span);
+        writer.List(history.Retired, static (to, retired) =>
+        {
+            to.Block(retired.Key.Span);
+            to.I64(retired.RetiredAt);
+            to.I64(retired.Until);
+        });
+    }
+
+    private static KeyHistory ReadKeyHistory(ref ByteReader reader) => new(
+        reader.U64(), [.. reader.List(static (ref from) => from.U64())], ReadBytes(ref reader),
+        [.. reader.List(static (ref from) => new RetiredKey(ReadBytes(ref from), from.I64(), from.I64()))]);
 
     private static void Write(ByteWriter writer, UserRecord user)
     {

@@ -1,6 +1,8 @@
+using System.Diagnostics.CodeAnalysis;
 using Google.Protobuf;
 using RaftKv.Contracts.Admin;
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 
 namespace RaftKv.Controller;
 
@@ -74,6 +76,12 @@ public sealed record AccessSettings
 
     public bool LacksKey => IsEnabled && TokenKey.IsEmpty;
 
+    /// <summary>Null without a key, and until <see cref="Feature.AccessHistory"/> is available.</summary>
+    public KeyHistory? KeyHistory { get; init; }
+
+    /// <summary>The key that an operator has made last. The removal of a node changes only <see cref="TokenKey"/>.</summary>
+    public ByteString FirstKey => KeyHistory?.FirstKey ?? TokenKey;
+
     /// <summary>The key was made while links between nodes could be plain.</summary>
     public bool IsKeyExposed { get; init; }
 
@@ -82,8 +90,27 @@ public sealed record AccessSettings
 
     public OidcIssuer? Oidc { get; init; }
 
+    /// <summary>
+    /// While OIDC is off, the issuer for which the bindings were made. Its name is empty if they were made for whichever issuer comes next.
+    /// Null if that is not known.
+    /// </summary>
+    public OidcIssuer? BindingIssuer { get; init; }
+
     /// <inheritdoc cref="AuthInfo.RevokedKeys"/>
     public ImmutableSortedSet<string> RevokedKeys { get; init; } = ImmutableSortedSet.Create<string>(StringComparer.Ordinal);
+
+    /// <summary>Returns what a backup or a reopened cluster keeps. That has no key, and every release with users can read it.</summary>
+    public AccessSettings WithoutKeysAndHistory() =>
+        this with { TokenKey = ByteString.Empty, IsKeyExposed = false, KeyHistory = null, BindingIssuer = null };
+
+    /// <summary>Tells whether all nodes can read <see cref="KeyHistory"/> and <see cref="BindingIssuer"/>.</summary>
+    internal static bool MayHaveHistoryIn([NotNullWhen(true)] ClusterState? cluster)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.AccessHistoryBeforeUpgrade)) return cluster is not null;
+#endif
+        return cluster?.Version >= Feature.AccessHistory.Version;
+    }
 }
 
 /// <summary>An entry of shard 0. It takes effect only on the state that it was decided on, and so at most once.</summary>

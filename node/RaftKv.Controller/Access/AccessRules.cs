@@ -37,7 +37,8 @@ public sealed class AccessRefusedException(ErrorCode error, AccessRefusal refusa
 /// Decides changes of users and roles, by etcd's rules. Each method returns null if the state is as wanted already, and throws
 /// <see cref="AccessRefusedException"/>.
 /// </summary>
-public sealed class AccessRules(AccessState state)
+/// <param name="cluster">The newest state that the deciding node has. Without one, the settings get no history.</param>
+public sealed class AccessRules(AccessState state, ClusterState? cluster = null)
 {
     public const int MaxNameBytes = 256;
     public const int MaxRevokedKeys = 10_000;
@@ -45,7 +46,12 @@ public sealed class AccessRules(AccessState state)
     private const long MinAgeMillis = 1_000, MaxAgeMillis = 365 * 86_400_000L;
     private const long MaxLimit = 1_000_000_000_000;
 
+    /// <summary>See <see cref="AccessSettings.BindingIssuer"/>.</summary>
+    private static readonly OidcIssuer s_nextIssuer = new("", "", "");
+
     private AccessSettings Settings => state.Settings;
+
+    private UserRecord? BoundUser => state.Users.Values.FirstOrDefault(static user => user.Binding.Length > 0);
 
     public UserRecord User(string name) => state.Users.GetValueOrDefault(name)
         ?? throw new AccessRefusedException(ErrorCode.NoSuchUser, AccessRefusal.NoSuchUser, $"there is no user {Shown(name)}");
@@ -60,14 +66,34 @@ public sealed class AccessRules(AccessState state)
         if (Settings.IsEnabled) return null;
         if (!state.Users.TryGetValue(UserRecord.Root, out UserRecord? root)) throw Refused(AccessRefusal.NoRootUser, "there is no user 'root'; add it first");
         if (!root.Roles.Contains(RoleRecord.Root)) throw Refused(AccessRefusal.NoRootRole, "the user 'root' lacks the role 'root'; grant it first");
-        return new AccessChange(state.Number, Settings with { IsEnabled = true, TokenKey = tokenKey, IsKeyExposed = isExposed });
+        return new AccessChange(state.Number, WithKey(tokenKey, isExposed) with { IsEnabled = true });
     }
 
-    public AccessChange? Disable() => Set(Settings with { IsEnabled = false, TokenKey = ByteString.Empty, IsKeyExposed = false });
+    public AccessChange? Disable() =>
+        Set(Settings with { IsEnabled = false, TokenKey = ByteString.Empty, IsKeyExposed = false, KeyHistory = null });
 
     public AccessChange? RotateKey(ByteString tokenKey, bool isExposed) => Settings.IsEnabled
-        ? Set(Settings with { TokenKey = tokenKey, IsKeyExposed = isExposed })
+        ? Set(WithKey(tokenKey, isExposed))
         : throw Refused(AccessRefusal.NotEnabled, "authentication is off, so there is no key");
+
+    /// <summary>Records which disks hold the token key, and retires the key if one has left. etcd's auth revision stays.</summary>
+    /// <param name="retire">Returns a key as it would be retired now.</param>
+    public AccessChange? FollowMembers(ulong ownDisk, Func<ByteString, RetiredKey> retire, ByteString newKey, bool isExposed)
+    {
+        if (cluster is null || !KeyHistory.IsOutdated(Settings, cluster, ownDisk)) return null;
+        RetiredKey retired = retire(Settings.TokenKey);
+        KeyHistory history = KeyHistory.Begin(cluster, Settings.FirstKey)! with
+        {
+            Retired = [.. (Settings.KeyHistory?.Retired ?? []).Where(old => old.Until > retired.RetiredAt)],
+        };
+        if (!KeyHistory.HasLostHolder(Settings.KeyHistory, cluster)) return new(state.Number, Settings with { KeyHistory = history });
+        return new(state.Number, Settings with
+        {
+            TokenKey = newKey,
+            IsKeyExposed = Settings.IsKeyExposed || isExposed,
+            KeyHistory = history with { Retired = history.Retired.Add(retired) },
+        });
+    }
 
     public AccessChange? SetMaxAge(long millis) => millis is 0 or (>= MinAgeMillis and <= MaxAgeMillis)
         ? Set(Settings with { MaxAgeMillis = millis })
@@ -75,22 +101,25 @@ public sealed class AccessRules(AccessState state)
 
     public AccessChange? SetOidc(OidcIssuer? oidc)
     {
-        if (oidc is null) return Set(Settings with { Oidc = null });
+        if (oidc is null)
+        {
+            bool remembers = BoundUser is not null && AccessSettings.MayHaveHistoryIn(cluster);
+            return Settings.Oidc is null ? null : Set(Settings with { Oidc = null, BindingIssuer = remembers ? Settings.Oidc : null });
+        }
+
         CheckText("issuer", oidc.Issuer, MaxUrlBytes);
         CheckText("audience", oidc.Audience, MaxUrlBytes);
         CheckText("claim", oidc.Claim, MaxNameBytes);
-
-        // A binding does not record its claim, so it would admit whoever has the same value in the new one.
-        if (Settings.Oidc is { } old && old.Claim != oidc.Claim && state.Users.Values.FirstOrDefault(user => user.Binding.Length > 0) is { } bound)
-        {
-            throw Refused(
-                AccessRefusal.Other,
-                $"claim {Shown(oidc.Claim)}: the user {Shown(bound.Name)} is bound to a value of {Shown(old.Claim)}; remove all bindings first");
-        }
-
         bool isSafe = Uri.TryCreate(oidc.Issuer, UriKind.Absolute, out Uri? url) && url is { Query: "", Fragment: "", UserInfo: "" }
             && (url.Scheme == Uri.UriSchemeHttps || (url.Scheme == Uri.UriSchemeHttp && url.IsLoopback));
-        return isSafe ? Set(Settings with { Oidc = oidc }) : throw Bad($"issuer {Shown(oidc.Issuer)} is not a URL of https:// without a query");
+        if (!isSafe) throw Bad($"issuer {Shown(oidc.Issuer)} is not a URL of https:// without a query");
+        if (BoundUser is { } bound && MismatchOfBindings(oidc) is { } mismatch)
+        {
+            const string Remedy = "remove all bindings first, with 'shardctl user bind NAME --off'";
+            throw Refused(AccessRefusal.Other, $"the user {Shown(bound.Name)} is bound to {mismatch}; {Remedy}");
+        }
+
+        return Set(Settings with { Oidc = oidc, BindingIssuer = null });
     }
 
     public AccessChange? SetRevoked(string keyId, bool isRevoked)
@@ -126,7 +155,9 @@ public sealed class AccessRules(AccessState state)
         if (limits is not null) CheckLimits(limits);
         UserRecord user = old with { IsAudited = isAudited ?? old.IsAudited, Binding = binding ?? old.Binding, Limits = limits ?? old.Limits };
         if (passwordHash is not null) user = user with { PasswordHash = passwordHash, Generation = old.Generation + 1 };
-        return user == old ? null : Put(user);
+        if (user == old) return null;
+        bool precedesIssuer = user.Binding.Length > 0 && Settings.Oidc is null && BoundUser is null && AccessSettings.MayHaveHistoryIn(cluster);
+        return precedesIssuer ? Fitting(Next(Settings with { BindingIssuer = s_nextIssuer }) with { Users = [user] }) : Put(user);
     }
 
     public AccessChange? GrantRole(string name, string role)
@@ -209,6 +240,24 @@ public sealed class AccessRules(AccessState state)
     private static AccessRefusedException Refused(AccessRefusal refusal, string why) => new(ErrorCode.ChangeRefused, refusal, why);
 
     private static AccessRefusedException Bad(string why) => new(ErrorCode.BadArgument, AccessRefusal.Other, why);
+
+    /// <summary>A binding is a bare value, so under another issuer or claim it would admit whoever has the same value there.</summary>
+    private string? MismatchOfBindings(OidcIssuer wanted)
+    {
+        OidcIssuer? old = Settings.Oidc ?? Settings.BindingIssuer;
+        if (old is null) return "a value of an issuer that is no longer known";
+        if (old == s_nextIssuer) return null;
+
+        // A final slash does not change where the issuer's keys come from.
+        bool isSameIssuer = old.Issuer.TrimEnd('/') == wanted.Issuer.TrimEnd('/');
+#if MUTANTS
+        isSameIssuer |= Mutants.On(Mutant.BindingOutlivesIssuer);
+#endif
+        return isSameIssuer && old.Claim == wanted.Claim ? null : $"a value of {Shown(old.Claim)} from the issuer {Shown(old.Issuer)}";
+    }
+
+    private AccessSettings WithKey(ByteString key, bool isExposed) =>
+        Settings with { TokenKey = key, IsKeyExposed = isExposed, KeyHistory = KeyHistory.Begin(cluster, key) };
 
     private RoleRecord AddedRole(string name)
     {

@@ -40,8 +40,7 @@ public sealed class AccessState(
         field ??= users.Values.Where(static user => user.Binding.Length > 0).ToDictionary(static user => user.Binding, StringComparer.Ordinal);
 
     /// <summary>The same users and roles under another number. Nodes make a new key for tokens, because ids of users may be given again.</summary>
-    public AccessState Reopened(ulong newNumber) =>
-        new(newNumber, [], settings with { TokenKey = Google.Protobuf.ByteString.Empty, IsKeyExposed = false }, users, roles);
+    public AccessState Reopened(ulong newNumber) => new(newNumber, [], settings.WithoutKeysAndHistory(), users, roles);
 
     public UserRecord? UserOf(ulong id) => ById.GetValueOrDefault(id);
 

@@ -28,7 +28,11 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
             "expiry that uses fewer revisions", "a replicas setting that overrides --replicas", "shard split --up-to",
         ]),
         (Releases.V1_6, ["the setting first-split"]),
-        (Releases.V1_7, ["list cursors that carry their revision", "the guard against starting an earlier release"]),
+        (Releases.V1_7,
+        [
+            "list cursors that carry their revision", "the guard against starting an earlier release",
+            "a new token key after a node's removal", "OIDC bindings that outlast auth oidc --off",
+        ]),
     ];
 
     /// <summary>Returns the newest version that every node knows, or the current one while a node holds the upgrade.</summary>

@@ -26,10 +26,10 @@ internal sealed class AccessChanges
         {
             (_changes, OnChange) = (changes, onChange);
             changes._listeners[this] = true;
-            if (identity.Credential is not { EndsCalls: true } token) return;
+            if (identity.Credential is not { CallsEndAt: { } end } token) return;
 
             // It fires again, because a timer and the time of day may differ.
-            _expiry = new Timer(_ => onChange(), null, new(Math.Clamp((token.Expires - token.Now).Ticks, 0, s_longestWait.Ticks)), s_again);
+            _expiry = new Timer(_ => onChange(), null, new(Math.Clamp((end - token.Now).Ticks, 0, s_longestWait.Ticks)), s_again);
         }
 
         public Action OnChange { get; }

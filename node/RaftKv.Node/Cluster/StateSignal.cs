@@ -2,7 +2,7 @@ using RaftKv.Node.Native;
 
 namespace RaftKv.Node.Cluster;
 
-/// <summary>Wakes the calls that wait for this node to see a certain state of the cluster. Thread-safe.</summary>
+/// <summary>Wakes the calls that wait for this node to see a certain state of the cluster or of its users. Thread-safe.</summary>
 internal sealed class StateSignal
 {
     private TaskCompletionSource _next = NewSource();

@@ -29,7 +29,11 @@ internal sealed class NodeControl
             EntryBytes = options.Resources.EntryBytes,
             OnState = onState + (_ => signal.OnState()),
             Access = isBeforeUsers ? AccessState.Empty : directory.ReadAccess(),
-            OnAccess = state => Security!.OnState(state),
+            OnAccess = state =>
+            {
+                Security!.OnState(state);
+                signal.OnState();
+            },
         };
         ClusterAgent agent = new(agentOptions, node.State, router, host.Worker, machines, peers.Links);
         Controller = new ControllerClient(agent, host.Worker, signal);

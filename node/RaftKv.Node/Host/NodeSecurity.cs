@@ -27,8 +27,8 @@ internal sealed class NodeSecurity : IAsyncDisposable
         IssuerClient issuer = new(options.OidcAuthorityFile, options.OidcTokenFile);
         IssuerKeys issuerKeys = new(issuer, TimeSpan.FromMicroseconds(options.ScaledMicros(IssuerPauseMillis)), Access.Changes.Tell);
         Tokens tokens = new(TimeSpan.FromSeconds(options.TokenSeconds), options.HasSlidingTokens, issuerKeys, worker.ClusterClock!);
-        Logins = new Logins(Access, _passwords, tokens, audit);
-        Users = new Users(cluster, controller, peerPorts, Access, _passwords, issuerKeys, tls, audit);
+        Logins = new Logins(Access, cluster, _passwords, tokens, audit);
+        Users = new Users(cluster, controller, peerPorts, Access, _passwords, issuerKeys, tokens, tls, audit);
         _keeper = new CopyKeeper<AccessState>("The copy of users and roles", Install, Save, logger);
         Install(cluster.State);
         alarms.Add(() => [.. Users.Look(), .. _passwords.Look(cluster.State), .. issuerKeys.Look(cluster.State.Settings), .. auditLog?.Look() ?? []]);

@@ -29,8 +29,11 @@ internal sealed class Credential(CredentialKind kind)
     /// <summary>Of a password, and of the cluster's own token.</summary>
     public (ulong Id, ulong Generation) User { get; init; }
 
-    /// <summary>That has signed it, if the cluster has.</summary>
+    /// <summary>The key that has signed a recovery token. A login's token has <see cref="AccessSettings.FirstKey"/> here.</summary>
     public ByteString? Key { get; init; }
+
+    /// <summary>When its key stops counting, if that was already retired when the token was verified. UTC.</summary>
+    public DateTime? KeyExpires { get; init; }
 
     public (OidcIssuer Issuer, string Claim)? Foreign { get; init; }
 
@@ -51,9 +54,27 @@ internal sealed class Credential(CredentialKind kind)
     /// <summary>Whether its expiry also ends calls that have begun.</summary>
     public bool EndsCalls => kind is CredentialKind.Oidc or CredentialKind.Recovery;
 
+    /// <summary>When even the calls that have begun must end. Null if they outlast the token.</summary>
+    public DateTime? CallsEndAt
+    {
+        get
+        {
+#if MUTANTS
+            if (Raft.Mutants.On(Raft.Mutant.RetiredKeyLivesOnConnection) && !EndsCalls) return null;
+#endif
+            return EndsCalls ? Expires : KeyExpires;
+        }
+    }
+
     /// <summary>Why even the calls that have begun must end, or null. Hot path.</summary>
-    public string? WhyEnded => Signer is { IsWithdrawn: true } ? "the token's issuer has withdrawn its key"
-        : EndsCalls && Expires <= Now ? "the token has expired" : null;
+    public string? WhyEnded
+    {
+        get
+        {
+            if (Signer is { IsWithdrawn: true }) return "the token's issuer has withdrawn its key";
+            return CallsEndAt is { } end && end <= Now ? "the token has expired" : null;
+        }
+    }
 
     /// <summary>Whether a further request of its connection may rely on it. This extends a sliding token. Hot path.</summary>
     /// <param name="isEtcd">There the cluster's own token stays good unless it slides, because some clients log in only once.</param>
@@ -69,7 +90,7 @@ internal sealed class Credential(CredentialKind kind)
     /// <summary>Null if it counts no longer.</summary>
     public Grants? GrantsIn(AccessState state)
     {
-        if (Key is not null && Key != state.Settings.TokenKey) return null;
+        if (Key is not null && Key != (kind == CredentialKind.Recovery ? state.Settings.TokenKey : state.Settings.FirstKey)) return null;
         if (kind == CredentialKind.Recovery) return Grants.Recovery;
         UserRecord? user = Foreign is var (issuer, claim)
             ? issuer == state.Settings.Oidc ? state.UserBoundTo(claim) : null

@@ -14,6 +14,9 @@ internal sealed class Tokens(TimeSpan life, bool isSliding, IssuerKeys issuerKey
     private const int KeyBytes = 32;
     private const string Recovery = "recovery";
 
+    /// <summary>Nodes may go on signing with a retired key for this long, until they hear of the new one.</summary>
+    private const int SpreadSeconds = 3;
+
     /// <summary>An issuer's clock may be so far ahead of this node's.</summary>
     private static readonly TimeSpan s_skew = TimeSpan.FromMinutes(1);
 
@@ -24,6 +27,16 @@ internal sealed class Tokens(TimeSpan life, bool isSliding, IssuerKeys issuerKey
     private JsonWebTokenHandler Handler => field ??= new JsonWebTokenHandler();
 
     public static ByteString NewKey() => ByteString.CopyFrom(RandomNumberGenerator.GetBytes(KeyBytes));
+
+    public RetiredKey Retire(ByteString key)
+    {
+        long now = time.GetUtcNow().ToUnixTimeSeconds();
+        return new(key, now, now + SpreadSeconds + (long)life.TotalSeconds);
+    }
+
+    /// <summary>Tells whether a removal has just brought a new key, which other nodes may not have yet.</summary>
+    public bool IsKeyNew(AccessSettings settings) =>
+        settings.KeyHistory?.Retired is [.., var last] && time.GetUtcNow().ToUnixTimeSeconds() < last.RetiredAt + SpreadSeconds;
 
     public string Make(UserRecord user, ByteString key) => Handler.CreateToken(
         string.Create(CultureInfo.InvariantCulture, $$"""{"sub":"{{user.Id}}","gen":{{user.Generation}},"exp":{{(time.GetUtcNow() + life).ToUnixTimeSeconds()}}}"""),
@@ -36,7 +49,7 @@ internal sealed class Tokens(TimeSpan life, bool isSliding, IssuerKeys issuerKey
         JsonWebToken jwt = Parse(token) ?? throw Bad("the token is no JWT");
         if (jwt.Alg == SecurityAlgorithms.HmacSha256)
         {
-            await ValidateAsync(jwt, [new SymmetricSecurityKey(settings.TokenKey.ToByteArray())], "the cluster's current key");
+            DateTime? keyExpires = await ValidateOwnAsync(jwt, settings);
             ulong id = ulong.TryParse(jwt.Subject, CultureInfo.InvariantCulture, out ulong number) ? number : 0;
             (ulong, ulong) user = (id, jwt.TryGetPayloadValue("gen", out long generation) ? (ulong)generation : 0);
             SlidingExpiry? sliding = isSliding && jwt.Subject != Recovery ? _sliding.TryUse(user, jwt.ValidTo, NowFor(jwt)) : null;
@@ -45,7 +58,8 @@ internal sealed class Tokens(TimeSpan life, bool isSliding, IssuerKeys issuerKey
             {
                 Text = text,
                 User = user,
-                Key = settings.TokenKey,
+                Key = jwt.Subject == Recovery ? settings.TokenKey : settings.FirstKey,
+                KeyExpires = keyExpires,
                 Expires = jwt.ValidTo,
                 Clock = ClockOf(jwt),
                 Sliding = sliding,
@@ -101,6 +115,25 @@ internal sealed class Tokens(TimeSpan life, bool isSliding, IssuerKeys issuerKey
         jwt is { Alg: SecurityAlgorithms.HmacSha256, Subject: Recovery } ? TimeProvider.System : time;
 
     private DateTime NowFor(JsonWebToken jwt) => ClockOf(jwt).GetUtcNow().UtcDateTime;
+
+    /// <summary>Returns when the token's key stops counting, or null if it is the current key.</summary>
+    private async Task<DateTime?> ValidateOwnAsync(JsonWebToken jwt, AccessSettings settings)
+    {
+        Dictionary<SecurityKey, DateTime?> keys = new() { [new SymmetricSecurityKey(settings.TokenKey.ToByteArray())] = null };
+        foreach (RetiredKey retired in settings.KeyHistory?.Retired ?? [])
+        {
+            // A retired key counts only for a token that a login before its retirement could have returned.
+            DateTime until = DateTime.UnixEpoch.AddSeconds(retired.Until);
+            bool counts = jwt.Subject != Recovery && jwt.ValidTo <= until && NowFor(jwt) < until;
+#if MUTANTS
+            counts |= Raft.Mutants.On(Raft.Mutant.RetiredKeySignsAnything);
+#endif
+            if (counts) keys[new SymmetricSecurityKey(retired.Key.ToByteArray())] = until;
+        }
+
+        await ValidateAsync(jwt, keys.Keys, "the cluster's current key");
+        return keys[jwt.SigningKey];
+    }
 
     private async Task ValidateAsync(JsonWebToken jwt, IEnumerable<SecurityKey> keys, string signer)
     {

@@ -3,15 +3,17 @@ using System.Text.Unicode;
 using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.Node.Calls;
+using RaftKv.Node.Cluster;
 using RaftKv.Node.Native;
 using RaftKv.Node.Security;
 
 namespace RaftKv.Node.Services;
 
 /// <summary>Verifies passwords and tokens, and makes tokens. It writes nothing, so it needs no leader. Throws <see cref="ApiException"/>.</summary>
-internal sealed class Logins(Access access, Passwords passwords, Tokens tokens, Audit audit)
+internal sealed class Logins(Access access, AccessClient cluster, Passwords passwords, Tokens tokens, Audit audit)
 {
     private const string Basic = "Basic ", Bearer = "Bearer ";
+    private const int MaxSpreadMillis = 500;
 
     public TimeSpan TokenLife => tokens.Life;
 
@@ -24,7 +26,13 @@ internal sealed class Logins(Access access, Passwords passwords, Tokens tokens, 
         if (!state.Settings.IsEnabled) throw new ApiException(ErrorCode.ChangeRefused, "authentication is off") { Refusal = AccessRefusal.NotEnabled };
         if (caller.Identity.Origin?.Certificate?.Refusal is { } refusal) throw new ApiException(ErrorCode.Unauthenticated, refusal);
         ExpectKey(state);
-        return tokens.Make(await UserOfAsync(caller.Identity, state, name, password, deadline, caller.Gone), state.Settings.TokenKey);
+        UserRecord user = await UserOfAsync(caller.Identity, state, name, password, deadline, caller.Gone);
+
+        // A removal may have retired the key while the password was hashed. The client may take its token to any node at once.
+        AccessState newest = access.State;
+        if (newest.Settings.FirstKey == state.Settings.FirstKey) state = newest;
+        if (tokens.IsKeyNew(state.Settings)) await cluster.SpreadAsync(state.Number, BootClock.DeadlineIn(MaxSpreadMillis));
+        return tokens.Make(user, state.Settings.TokenKey);
     }
 
     /// <param name="unverified">The request, as far as it is known without the header.</param>

@@ -13,7 +13,7 @@ namespace RaftKv.Node.Services;
 /// <remarks>Reads come from this node's copy: a change is answered when all nodes have it.</remarks>
 internal sealed class Users(
     AccessClient cluster, ControllerClient controller, PeerPorts peerPorts, Access access, Passwords passwords, IssuerKeys issuerKeys,
-    NodeTls tls, Audit audit) : IDisposable
+    Tokens tokens, NodeTls tls, Audit audit) : IDisposable
 {
     /// <summary>Of a call's time, for its answer.</summary>
     private const long MarginMicros = 100_000;
@@ -128,31 +128,45 @@ internal sealed class Users(
             access.State.Settings.LacksKey ? rules.RotateKey(Tokens.NewKey(), tls.AllowsPlainPeers) : null;
     }
 
+    /// <summary>Replaces the token key whenever a node leaves the cluster. Every node tries to, and the first change counts.</summary>
+    public async Task FollowMembersAsync(ulong ownDisk, CancellationToken stopping)
+    {
+        const int WaitMillis = 3_600_000;
+        while (!stopping.IsCancellationRequested)
+        {
+            await controller.TryAwaitAsync(IsDue, BootClock.DeadlineIn(WaitMillis), stopping);
+            await BackgroundWork.RetryWhileAsync(IsDue, timeoutMillis =>
+            {
+                long deadline = BootClock.DeadlineIn(timeoutMillis);
+                return CommitAsync(Caller.OfNode(deadline), Follow, deadline);
+            });
+        }
+
+        bool IsDue() => !stopping.IsCancellationRequested && KeyHistory.IsOutdated(access.State.Settings, controller.State, ownDisk);
+
+        AccessChange? Follow(AccessRules rules) => rules.FollowMembers(ownDisk, tokens.Retire, Tokens.NewKey(), tls.AllowsPlainPeers);
+    }
+
     public Task<AccessChanged> SetMaxAgeAsync(Caller caller, long millis) =>
         ChangeAsync(caller, $"set the greatest age of rights to {millis} ms", rules => rules.SetMaxAge(millis));
 
     /// <summary>An issuer that cannot be read only causes a warning, because it may be set up after the cluster.</summary>
     public async Task<AccessChanged> SetOidcAsync(Caller caller, OidcIssuer? oidc)
     {
-        (AccessState before, long deadline) = (access.State, caller.Deadline - MarginMicros);
+        long deadline = caller.Deadline - MarginMicros;
         AccessChanged changed = await ChangeAsync(
             caller, oidc is null ? "take no OIDC tokens" : $"take the OIDC tokens of {Shown(oidc.Issuer)}", rules => rules.SetOidc(oidc));
         if (oidc is null) return changed;
 
-        List<string> warnings = [];
         try
         {
             TimeSpan wait = TimeSpan.FromMicroseconds(Math.Max(0, deadline - BootClock.NowMicros) / 2);
-            if (await issuerKeys.RefreshAsync(oidc.Issuer).WaitAsync(wait) is { } failure) warnings.Add(failure);
+            return await issuerKeys.RefreshAsync(oidc.Issuer).WaitAsync(wait) is { } failure ? changed with { Warnings = [failure] } : changed;
         }
         catch (TimeoutException)
         {
-            warnings.Add($"the OIDC issuer {oidc.Issuer} has not answered yet; see 'shardctl status'");
+            return changed with { Warnings = [$"the OIDC issuer {oidc.Issuer} has not answered yet; see 'shardctl status'"] };
         }
-
-        if (before.Settings.Oidc?.Issuer != oidc.Issuer && before.Users.Values.Any(static user => user.Binding.Length > 0))
-            warnings.Add($"existing bindings now match the claim {Shown(oidc.Claim)} of this issuer; check them with 'shardctl user list'");
-        return warnings.Count == 0 ? changed : changed with { Warnings = warnings };
     }
 
     public Task<AccessChanged> SetRevokedAsync(Caller caller, string keyId, bool isRevoked) =>
@@ -186,11 +200,11 @@ internal sealed class Users(
 
     private static ApiException Refused(string why) => new(ErrorCode.ChangeRefused, why);
 
-    private static T Decide<T>(AccessState state, Func<AccessRules, T> decide)
+    private T Decide<T>(AccessState state, Func<AccessRules, T> decide)
     {
         try
         {
-            return decide(new AccessRules(state));
+            return decide(new AccessRules(state, controller.State));
         }
         catch (AccessRefusedException refused)
         {

@@ -166,13 +166,15 @@ public sealed class OidcTests : IDisposable
     }
 
     [Fact]
-    public void Bindings_never_pass_to_another_claim_silently()
+    public void Bindings_never_pass_to_another_claim_or_issuer()
     {
         RawResponse refusal = _node.Root.Ask("PUT /v1/admin/auth/oidc", $"{{'issuer':'{_issuer.Url}','audience':'kv','claim':'email'}}");
         Assert.Equal(409, refusal.Status);
         Assert.Contains("'pat' is bound to a value of 'sub'", refusal.Member("detail"), StringComparison.Ordinal);
         _node.Root.Do("DELETE /v1/admin/auth/oidc");
-        Assert.Contains("existing bindings now match", Trust("email").Text, StringComparison.Ordinal);
+        Assert.Equal(409, _node.Root.Ask("PUT /v1/admin/auth/oidc", $"{{'issuer':'{_issuer.Url}/other','audience':'kv'}}").Status);
+        Trust("sub");
+        Assert.Equal("pat", Ask(Signer.Token(Claims())).Member("user"));
     }
 
     private string Claims(string? issuer = null, string audience = "'kv'", string subject = "'p-1'", int seconds = 600) =>

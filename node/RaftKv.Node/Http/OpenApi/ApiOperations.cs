@@ -273,7 +273,7 @@ internal static class ApiOperations
             "Rotates the token signing key, which invalidates all tokens that the cluster has issued."),
         Change<OidcIssuer>("PUT /v1/admin/auth/oidc", "setOidc",
             "Starts accepting tokens from an OIDC issuer. A token authenticates the user whose `binding` equals the value of the "
-            + "configured `claim` (`sub` by default)."),
+            + "configured `claim` (`sub` by default). While users are bound, another issuer or claim is refused."),
         Of<AccessChanged>("DELETE /v1/admin/auth/oidc", "deleteOidc", "Stops accepting OIDC tokens."),
         Of<AccessChanged>("PUT /v1/admin/auth/revoked/{id}", "revokeCertificates",
             "Revokes all certificates for a public key. `id` is the SHA-256 hash of that key, in hex.", KeyId),
