@@ -21,7 +21,8 @@ internal abstract class LoadFault(string name, string summary) : Fault(name, Fau
     /// <summary>A connection breaks when another fault ends its node. Then it does not count.</summary>
     protected static bool IsBroken(Exception exception) => exception is SocketException or ObjectDisposedException or HttpRequestException or OperationCanceledException;
 
-    protected static string Put(string key, int length) => string.Create(CultureInfo.InvariantCulture, $"PUT /v1/kv/{key} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {length}\r\n\r\n");
+    protected static string Put(string key, int length) =>
+        string.Create(CultureInfo.InvariantCulture, $"PUT /v1/kv/{key} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {length}\r\n\r\n");
 
     protected static string Get(string key) => $"GET /v1/kv/{key} HTTP/1.1\r\nHost: localhost\r\n\r\n";
 

@@ -156,7 +156,8 @@ public sealed class AccessRules(AccessState state, ClusterState? cluster = null)
         UserRecord user = old with { IsAudited = isAudited ?? old.IsAudited, Binding = binding ?? old.Binding, Limits = limits ?? old.Limits };
         if (passwordHash is not null) user = user with { PasswordHash = passwordHash, Generation = old.Generation + 1 };
         if (user == old) return null;
-        bool precedesIssuer = user.Binding.Length > 0 && Settings.Oidc is null && BoundUser is null && AccessSettings.MayHaveHistoryIn(cluster);
+        bool precedesIssuer =
+            user.Binding.Length > 0 && Settings.Oidc is null && BoundUser is null && AccessSettings.MayHaveHistoryIn(cluster);
         return precedesIssuer ? Fitting(Next(Settings with { BindingIssuer = s_nextIssuer }) with { Users = [user] }) : Put(user);
     }
 

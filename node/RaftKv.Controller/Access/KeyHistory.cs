@@ -2,7 +2,7 @@ using Google.Protobuf;
 
 namespace RaftKv.Controller;
 
-/// <summary>A token key that a removed node knows. It signs nothing any more, and verifies only until its last tokens have expired.</summary>
+/// <summary>A token key that a removed node knows. It signs nothing, and verifies only until its last tokens have expired.</summary>
 /// <param name="RetiredAt">In Unix seconds of the cluster's time.</param>
 /// <param name="Until">In Unix seconds of the cluster's time.</param>
 public sealed record RetiredKey(ByteString Key, long RetiredAt, long Until);
@@ -21,7 +21,8 @@ public sealed record KeyHistory(ulong AsOf, ImmutableSortedSet<ulong> Holders, B
     /// <summary>Tells whether the node with this disk should bring the history up to date with the cluster's members.</summary>
     public static bool IsOutdated(AccessSettings settings, ClusterState cluster, ulong ownDisk)
     {
-        if (settings.TokenKey.IsEmpty || !AccessSettings.MayHaveHistoryIn(cluster) || cluster.Number < settings.KeyHistory?.AsOf) return false;
+        if (settings.TokenKey.IsEmpty || !AccessSettings.MayHaveHistoryIn(cluster)) return false;
+        if (cluster.Number < settings.KeyHistory?.AsOf) return false;
         ImmutableSortedSet<ulong> disks = DisksOf(cluster);
 
         // A removed node would know the key that it makes.
@@ -40,7 +41,8 @@ public sealed record KeyHistory(ulong AsOf, ImmutableSortedSet<ulong> Holders, B
 #endif
         // Without a history, any node that has joined may have taken the name of a removed one.
         if (history is null) return cluster.Nodes.Values.Any(static node => node.IsGone || node.JoinedAt > 0);
-        return !history.Holders.IsSubsetOf(DisksOf(cluster)) || cluster.Nodes.Values.Any(node => node.IsGone && node.JoinedAt > history.AsOf);
+        return !history.Holders.IsSubsetOf(DisksOf(cluster))
+            || cluster.Nodes.Values.Any(node => node.IsGone && node.JoinedAt > history.AsOf);
     }
 
     private static ImmutableSortedSet<ulong> DisksOf(ClusterState cluster) =>

@@ -23,7 +23,7 @@ internal static partial class IgnoredVariables
     public static Dictionary<string, string> OfProcess() => Environment.GetEnvironmentVariables().Cast<DictionaryEntry>()
         .ToDictionary(static variable => (string)variable.Key, static variable => (string?)variable.Value ?? "");
 
-    /// <summary>Throws <see cref="OptionException"/> for a variable that differs from an option's by case, underscores or one letter.</summary>
+    /// <summary>Throws <see cref="OptionException"/> if a name differs from an option's by case, underscores or one letter.</summary>
     public static void RefuseMisspelt(IReadOnlyDictionary<string, string> variables)
     {
 #if MUTANTS
@@ -32,8 +32,8 @@ internal static partial class IgnoredVariables
         foreach (var (name, value) in variables.OrderBy(static variable => variable.Key, StringComparer.Ordinal))
         {
             if (value.Length == 0 || Known.Contains(name) || IsOfOtherProgram(name, value)) continue;
-            if (MeantBy(name) is { } meant)
-                throw new OptionException($"the variable {ShownCertificate.Printable(name)} is no option; rename it to {meant}, or unset it");
+            if (MeantBy(name) is not { } meant) continue;
+            throw new OptionException($"the variable {ShownCertificate.Printable(name)} is no option; rename it to {meant}, or unset it");
         }
     }
 
@@ -54,7 +54,8 @@ internal static partial class IgnoredVariables
         string? prefix = Array.Find([OwnPrefix, EtcdPrefix], prefix => name.StartsWith(prefix, StringComparison.Ordinal));
         if (prefix is null || value.Length == 0 || Known.Contains(name) || IsOfOtherProgram(name, value)) return null;
         string setting = name[prefix.Length..];
-        string? meant = Known.Contains(OwnPrefix + setting) ? OwnPrefix + setting : EtcdFlags.FindByVariable(setting)?.Counterpart?.Variable;
+        string own = OwnPrefix + setting;
+        string? meant = Known.Contains(own) ? own : EtcdFlags.FindByVariable(setting)?.Counterpart?.Variable;
         string reason = prefix == EtcdPrefix ? "only raftkv-node etcd reads etcd's variables" : "there is no such option";
         string advice = meant is null ? "--help lists the options" : $"did you mean {meant}?";
         return $"The variable {ShownCertificate.Printable(name)} is ignored, because {reason}; {advice}";

@@ -161,7 +161,8 @@ internal sealed class Users(
         try
         {
             TimeSpan wait = TimeSpan.FromMicroseconds(Math.Max(0, deadline - BootClock.NowMicros) / 2);
-            return await issuerKeys.RefreshAsync(oidc.Issuer).WaitAsync(wait) is { } failure ? changed with { Warnings = [failure] } : changed;
+            string? failure = await issuerKeys.RefreshAsync(oidc.Issuer).WaitAsync(wait);
+            return failure is null ? changed : changed with { Warnings = [failure] };
         }
         catch (TimeoutException)
         {

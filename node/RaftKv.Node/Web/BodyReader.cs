@@ -74,7 +74,7 @@ internal sealed class BodyReader(Limits limits)
         return document;
     }
 
-    /// <summary>Refuses the body of a call that reads none, because it may hold a guard. A blank one, <c>{}</c> and <c>null</c> pass.</summary>
+    /// <summary>Refuses the body of a call that reads none, because it may hold a guard. One that says nothing passes.</summary>
     public async ValueTask ExpectNoneAsync(HttpRequest http)
     {
 #if MUTANTS
@@ -110,7 +110,8 @@ internal sealed class BodyReader(Limits limits)
     private static bool IsBlank(ReadOnlySpan<byte> document)
     {
         ReadOnlySpan<byte> json = document.Trim(s_beforeJson);
-        return json is [(byte)'{', .. var members, (byte)'}'] ? members.Trim(s_beforeJson).IsEmpty : json.IsEmpty || json.SequenceEqual("null"u8);
+        if (json is [(byte)'{', .. var members, (byte)'}']) return members.Trim(s_beforeJson).IsEmpty;
+        return json.IsEmpty || json.SequenceEqual("null"u8);
     }
 
     private static async ValueTask DiscardAsync(HttpRequest http, int maxMillis)

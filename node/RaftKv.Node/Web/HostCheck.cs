@@ -8,8 +8,8 @@ namespace RaftKv.Node.Web;
 
 /// <summary>Stops DNS rebinding, in which a website points its own name at a node. The header Host of its requests has that name.</summary>
 /// <remarks>
-/// Browsers speak HTTP/2 only over TLS, where the certificate must match the name. So only plain HTTP/1 needs the check. Thread-safe, and on
-/// the hot path.
+/// Browsers speak HTTP/2 only over TLS, where the certificate must match the name. So only plain HTTP/1 needs the check. Thread-safe, and
+/// on the hot path.
 /// </remarks>
 /// <param name="ownNames">The node's names, each with or without a port.</param>
 /// <param name="listed">The names of --allow-host.</param>
@@ -18,7 +18,8 @@ internal sealed class HostCheck(IEnumerable<string> ownNames, IReadOnlyList<stri
     private static readonly SearchValues<char> s_addressChars = SearchValues.Create("0123456789.");
 
     private readonly HashSet<string>.AlternateLookup<ReadOnlySpan<char>> _names = ownNames.Concat(listed).Append("localhost")
-        .Select(static host => NameIn(host).ToString()).ToHashSet(StringComparer.OrdinalIgnoreCase).GetAlternateLookup<ReadOnlySpan<char>>();
+        .Select(static host => NameIn(host).ToString()).ToHashSet(StringComparer.OrdinalIgnoreCase)
+        .GetAlternateLookup<ReadOnlySpan<char>>();
 
     private readonly bool _allowsAll = listed.Contains("*");
 

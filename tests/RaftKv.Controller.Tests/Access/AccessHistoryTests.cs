@@ -144,7 +144,8 @@ public sealed class AccessHistoryTests
 
     private static ByteString Key(string text) => ByteString.CopyFromUtf8(text);
 
-    private void Set(NodeRecord node) => _cluster = _cluster with { Number = _cluster.Number + 1, Nodes = _cluster.Nodes.SetItem(node.Id, node) };
+    private void Set(NodeRecord node) =>
+        _cluster = _cluster with { Number = _cluster.Number + 1, Nodes = _cluster.Nodes.SetItem(node.Id, node) };
 
     private void Join(string name, ulong disk) => Set(new(new(name, disk), JoinedAt: _cluster.Number + 1));
 
@@ -157,8 +158,8 @@ public sealed class AccessHistoryTests
     private bool Follow(string newKey, ulong ownDisk = 1) =>
         Apply(rules => rules.FollowMembers(ownDisk, key => new(key, _now, _now + 60), Key(newKey), isExposed: false));
 
-    private void IsRefused(OidcIssuer oidc, string why) =>
-        Assert.Contains(why, Assert.Throws<AccessRefusedException>(() => Apply(rules => rules.SetOidc(oidc))).Message, StringComparison.Ordinal);
+    private void IsRefused(OidcIssuer oidc, string why) => Assert.Contains(
+        why, Assert.Throws<AccessRefusedException>(() => Apply(rules => rules.SetOidc(oidc))).Message, StringComparison.Ordinal);
 
     /// <summary>Returns whether there was a change. The change and the state pass through their encodings.</summary>
     private bool Apply(Func<AccessRules, AccessChange?> decide)

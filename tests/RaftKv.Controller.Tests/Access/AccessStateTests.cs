@@ -10,8 +10,10 @@ public sealed class AccessStateTests
 
     private static readonly AccessState s_full = After(
         rules => rules.AddUser("root", "hash"), rules => rules.GrantRole("root", "root"), rules => rules.AddRole("app"), rules => rules.GrantKeys("app", s_right),
-        rules => rules.AddUser("zoë", ""), rules => rules.GrantRole("zoë", "app"), rules => rules.SetOidc(new OidcIssuer("https://issuer.example", "kv")),
-        rules => rules.ChangeUser("zoë", "other", true, "sub", new UserLimits(1, 2, 3, 4)), rules => rules.SetRevoked(new string('a', 64), true), rules => rules.SetMaxAge(5_000),
+        rules => rules.AddUser("zoë", ""), rules => rules.GrantRole("zoë", "app"),
+        rules => rules.SetOidc(new OidcIssuer("https://issuer.example", "kv")),
+        rules => rules.ChangeUser("zoë", "other", true, "sub", new UserLimits(1, 2, 3, 4)),
+        rules => rules.SetRevoked(new string('a', 64), true), rules => rules.SetMaxAge(5_000),
         rules => rules.Enable(ByteString.CopyFromUtf8("key"), isExposed: true));
 
     [Fact]

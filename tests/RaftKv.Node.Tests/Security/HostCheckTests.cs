@@ -1,5 +1,6 @@
 using RaftKv.Node.Options;
 using RaftKv.Node.Tests.Direct;
+using RaftKv.Node.Tests.Support;
 using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Tests.Security;
@@ -26,7 +27,7 @@ public sealed class HostCheckTests(DirectNode node)
     [InlineData("proxy.example", true, true, false)]
     [InlineData("proxy.example, News.Example", true, false, true)]
     [InlineData("*", true, false, true)]
-    public void Other_ports_are_checked_only_if_the_operator_lists_names(string? listed, bool isLoopback, bool needsUser, bool isAdmitted) =>
+    public void Other_ports_are_checked_only_if_names_are_listed(string? listed, bool isLoopback, bool needsUser, bool isAdmitted) =>
         Assert.Equal(isAdmitted, new HostCheck([], Parse(listed).AllowedHosts).Admits(Foreign, isLoopback, needsUser));
 
     [Theory]
@@ -34,14 +35,16 @@ public sealed class HostCheckTests(DirectNode node)
     [InlineData("http://kv.example")]
     [InlineData("*.example")]
     [InlineData("bücher.example")]
-    public void The_option_takes_only_names(string text) =>
-        Assert.Contains($"'{text}' is not a host name", Assert.Throws<OptionException>(() => Parse(text)).Message, StringComparison.Ordinal);
+    public void The_option_takes_only_names(string text) => Assert.Contains(
+        $"'{text}' is not a host name", Assert.Throws<OptionException>(() => Parse(text)).Message, StringComparison.Ordinal);
 
     [Fact]
-    public void Etcds_whitelist_is_the_same_list() =>
-        Assert.Equal(
-            ["a.example", "10.0.0.1"],
-            EtcdCommand.Parse(["--host-whitelist", "a.example,10.0.0.1"], new Dictionary<string, string>(), "", TextWriter.Null)!.AllowedHosts);
+    public void Etcds_whitelist_is_the_same_list()
+    {
+        string[] flags = ["--host-whitelist", "a.example,10.0.0.1"];
+        NodeOptions options = EtcdCommand.Parse(flags, new Dictionary<string, string>(), "", TextWriter.Null)!;
+        Assert.Equal(["a.example", "10.0.0.1"], options.AllowedHosts);
+    }
 
     [Theory]
     [InlineData("GET /v1/kv/large")]

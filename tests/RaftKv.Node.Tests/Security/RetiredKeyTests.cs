@@ -27,8 +27,7 @@ public sealed class RetiredKeyTests
         AccessState after = Retire(tokens);
         Assert.NotNull((await VerifyAsync(tokens, token, after)).GrantsIn(after));
 
-        string recovery = TestSigner.Of(_oldKey.ToByteArray()).Token($"'sub':'recovery','exp':{TestSigner.In(600)}");
-        await IsRefusedAsync(recovery);
+        await IsRefusedAsync(RecoveryTokenOf(_oldKey));
         _clock.Now += s_life / 2;
         await IsRefusedAsync(tokens.Make(s_user, _oldKey));
         await VerifyAsync(tokens, token, after);
@@ -64,7 +63,7 @@ public sealed class RetiredKeyTests
         ByteString key = SettingsOf(leaving).TokenKey;
         (string, string) token = Session.Bearer(cluster.As(null, leaving).Login("pat", GuardedCluster.Password));
         Session user = cluster.With(token, staying);
-        Session thief = cluster.With(Session.Bearer(TestSigner.Of(key.ToByteArray()).Token($"'sub':'recovery','exp':{TestSigner.In(600)}")));
+        Session thief = cluster.With(Session.Bearer(RecoveryTokenOf(key)));
         thief.Do("GET /v1/whoami");
         RawHttp2.Exchange[] watches =
         [
@@ -76,7 +75,7 @@ public sealed class RetiredKeyTests
         leaving.ExpectExit();
         await cluster.SucceedsAsync($"POST /v1/admin/nodes/{leaving.Name}/remove", "{}");
         await Wait.UntilAsync("a new key", () => Task.FromResult(cluster.Nodes[..3].All(node => SettingsOf(node).TokenKey != key)));
-        await Wait.UntilAsync("the node has stopped", () => Task.FromResult(!leaving.IsRunning));
+        Assert.Equal(0, await leaving.WaitForExitAsync());
         Assert.Equal(key, SettingsOf(leaving).TokenKey);
         Assert.Equal((401, 401), (thief.Ask("GET /v1/whoami").Status, cluster.With(thief.Credential[0]).Ask("GET /v1/whoami").Status));
         cluster.With(token, cluster.Nodes[2]).Do("PUT /v1/kv/pat/k", "afterwards");
@@ -90,7 +89,11 @@ public sealed class RetiredKeyTests
     private static AccessSettings SettingsOf(NodeUnderTest node) =>
         AccessCodec.FromFile(File.ReadAllBytes(Path.Combine(node.Directory, "access"))).Settings;
 
-    private static AccessState StateOf(AccessSettings settings) => AccessState.Empty.With(new AccessChange(0, settings) { Users = [s_user] });
+    private static string RecoveryTokenOf(ByteString key) =>
+        TestSigner.Of(key.ToByteArray()).Token($"'sub':'recovery','exp':{TestSigner.In(600)}");
+
+    private static AccessState StateOf(AccessSettings settings) =>
+        AccessState.Empty.With(new AccessChange(0, settings) { Users = [s_user] });
 
     private static Task<Credential> VerifyAsync(Tokens tokens, string token, AccessState state) =>
         tokens.VerifyAsync(token, Encoding.ASCII.GetBytes(token), state.Settings, CancellationToken.None);
