@@ -110,6 +110,16 @@ internal sealed class GroupClock(GroupTimes times)
         return TimeAt(now);
     }
 
+    /// <summary>The group's time as this replica counts it, whether it leads, follows or hibernates; 0 if it does not know.</summary>
+    public ulong Estimate(long now, RaftGroup group)
+    {
+        bool isOfThisLog = _known.Term == group.TermAt(group.LastIndex);
+#if MUTANTS
+        isOfThisLog &= !Mutants.On(Mutant.TtlStandsStill);
+#endif
+        return isOfThisLog && _known.Term != Term.Zero ? TimeAt(now) : 0;
+    }
+
     public void OnStamped(long now) => _lastStampMicros = now;
 
     /// <summary>

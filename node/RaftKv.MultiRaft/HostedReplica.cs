@@ -126,6 +126,9 @@ internal sealed class HostedReplica(RaftGroup group, IStateMachine machine, Comm
     /// <summary>The configuration whose nodes are being watched.</summary>
     public Configuration? WatchedConfiguration { get; set; }
 
+    /// <inheritdoc cref="IStateMachine.SetReadTime"/>
+    public void RefreshReadTime(long now) => Machine.SetReadTime(Clock.Estimate(now, Group));
+
     /// <summary>A message of that replica came from there.</summary>
     public void NoteAddress(ReplicaId replica, NodeId node)
     {

@@ -74,6 +74,12 @@ public enum Mutant
     /// <summary>A new leader counts the group's time from the last stamp, and not from where the old leader was: keys live longer with each change of leader.</summary>
     TimeLostAtHandOver,
 
+    /// <summary>Reads count a key's remaining TTL from the last stamp, which may be a minute old.</summary>
+    TtlStandsStill,
+
+    /// <summary>An entry counts a remaining TTL from its replica's own estimate of the time, so the replicas diverge.</summary>
+    EntryUsesReadTime,
+
     /// <summary>The front repeats a write without an idempotency key although an attempt may have been applied.</summary>
     UnkeyedWriteRepeated,
 

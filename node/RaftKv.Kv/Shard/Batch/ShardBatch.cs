@@ -22,6 +22,7 @@ internal sealed class ShardBatch
 
     private readonly ByteWriter _value = new();
     private LogIndex _writtenApplied;
+    private ulong _readTimeMillis;
     private (long Bytes, ulong UntilMillis) _formerLimit;
 
     public ShardBatch(GroupId group, IOrderedStore store, Limits limits)
@@ -148,6 +149,19 @@ internal sealed class ShardBatch
         if (Mutants.On(Mutant.EntryLimitNotStored)) return;
 #endif
         Rows.Put([RowLayout.EntryLimitTag], limit.Encode());
+    }
+
+    /// <inheritdoc cref="IStateMachine.SetReadTime"/>
+    public void SetReadTime(ulong millis) => Volatile.Write(ref _readTimeMillis, millis);
+
+    /// <summary>Returns a version's remaining TTL, or 0 for none. An entry counts from its stamp, as it may store the result.</summary>
+    public ulong TtlLeftOf(in KeyVersion version)
+    {
+        bool usesStamp = IsApplying;
+#if MUTANTS
+        usesStamp &= !Mutants.On(Mutant.EntryUsesReadTime);
+#endif
+        return version.TtlLeft(usesStamp ? Meta.ShardTimeMillis : Math.Max(Meta.ShardTimeMillis, Volatile.Read(ref _readTimeMillis)));
     }
 
     public void BeginEntry(in Entry entry)

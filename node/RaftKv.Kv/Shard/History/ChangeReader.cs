@@ -140,7 +140,7 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
         ByteWriter encoded = t_event ??= new ByteWriter();
         encoded.Clear();
         if (version.IsDelete) encoded.Raw(DeleteType);
-        EtcdWire.WriteRow(encoded, Event.KvFieldNumber, key, version, RowLayout.ValueOf(row), wantsTtl ? version.TtlLeft(shard.Meta.ShardTimeMillis) : 0);
+        EtcdWire.WriteRow(encoded, Event.KvFieldNumber, key, version, RowLayout.ValueOf(row), wantsTtl ? shard.TtlLeftOf(version) : 0);
         int previousAt = encoded.Length;
         if (previous.Superseded != 0 && revision > shard.Meta.SweptRevision)
         {

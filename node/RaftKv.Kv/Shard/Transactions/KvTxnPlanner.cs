@@ -114,7 +114,7 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
         if (!found.HasValue) return default;
         ReadOnlySpan<byte> value = own is null ? default : own.Value.Span;
         valueBytes = own is null ? MeasureValue(key, found, wantsValue, out value) : value.Length;
-        KvTxnItem item = new(found.Revision, 0, found.Created, found.Version, true, found.TtlLeft(Now));
+        KvTxnItem item = new(found.Revision, 0, found.Created, found.Version, true, Shard.TtlLeftOf(found));
         return wantsValue && Shard.Answers.TryAddRow(valueBytes) ? item with { Value = value.ToArray() } : item;
     }
 

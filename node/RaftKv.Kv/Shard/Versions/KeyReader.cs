@@ -40,7 +40,7 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
 #endif
         if (versions.Read(key, revision == 0 ? shard.Past : revision, out KeyVersion found) is not { } value) return read;
         var (modified, _, created, version, _, lease) = found;
-        ulong ttl = revision == 0 ? found.TtlLeft(meta.ShardTimeMillis) : 0;
+        ulong ttl = revision == 0 ? shard.TtlLeftOf(found) : 0;
         return read with { Revision = modified, Created = created, Version = version, TtlMillis = ttl, Value = value, Lease = lease };
     }
 
@@ -123,7 +123,7 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
             if (!asked.KeysOnly && versions.Gauge is { } gauge && gauge.Skips(version.ValueBytes))
                 return gauge.Bytes <= asked.MaxBytes;
             ReadOnlySpan<byte> value = asked.KeysOnly ? default : scan.ValueOf(version);
-            ulong ttl = asked.WantsTtl ? version.TtlLeft(shard.Meta.ShardTimeMillis) : 0;
+            ulong ttl = asked.WantsTtl ? shard.TtlLeftOf(version) : 0;
             EtcdWire.WriteRow(etcdRows, RangeResponse.KvsFieldNumber, scan.Key, version, value, ttl);
             return true;
         }
@@ -137,7 +137,7 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
             bool isLeftOut = isTooLarge && valueBytes > 0;
             byte[] value = isLeftOut || valueBytes == 0 ? [] : scan.ValueOf(version).ToArray();
             KvRow row = new(scan.Key.ToArray(), version.Revision, version.Created, version.Version,
-                version.TtlLeft(shard.Meta.ShardTimeMillis), isLeftOut, value);
+                shard.TtlLeftOf(version), isLeftOut, value);
             rows.Add(asked.WantsLeases ? row with { Lease = version.Lease } : row);
             return true;
         }
