@@ -139,4 +139,7 @@ public static class Feature
 
     /// <summary>A forwarded Finish names the revision of its last Prepare, so that an earlier round of heartbeats may prove it.</summary>
     public static Release EarlyProofs => V1_6;
+
+    /// <summary>A put may keep the deadline and the lease of the version that it replaces.</summary>
+    public static Release KeepTtl => V1_7;
 }

@@ -39,7 +39,7 @@ public static class Releases
 
     public static Release V1_6 => new("1.6", Protocol: 8, Version: 7, Level: 5);
 
-    public static Release V1_7 => new("1.7", Protocol: 9, Version: 8, Level: 5);
+    public static Release V1_7 => new("1.7", Protocol: 9, Version: 8, Level: 6);
 
     public static Release First => V1_0;
 

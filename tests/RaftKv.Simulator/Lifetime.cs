@@ -34,6 +34,20 @@ internal sealed class Lifetime(World world, string name, ulong hash, long ttlMil
             $"{name} is still there {late} µs after its ttl of {TtlMicros} µs, and its shard may have lost {lost} µs");
     }
 
+    /// <summary>A read is sent now. The result is to be called with the remaining TTL that it shows, in ms.</summary>
+    public Action<ulong> BeginReadOfTtl()
+    {
+        long left = Math.Max(0, TtlMicros - ((world.Now - _toldAt) * world.SlowestClockPerMille / 1000));
+        return shownMillis =>
+        {
+            // The shard may lose time while the read is in flight.
+            long lost = LostBy(world, hash) - _lostBefore;
+            Invariant.Holds(
+                !world.Options.JudgesLateness || shownMillis <= (ulong)(left + LateMicros + lost) / 1000,
+                $"{name} shows {shownMillis} ms, but has {left} µs left, and its shard may have lost {lost} µs");
+        };
+    }
+
     /// <summary>Whether the ttl may have passed by the clock of some node.</summary>
     public bool MayHaveEnded
     {

@@ -225,6 +225,7 @@ internal sealed class SimCall : KvCall
         // A node that is about to be removed sends its clients elsewhere, as one does that stops.
         bool isFailure = response.Error is { HttpStatus: >= 429 } && response.Error != ErrorCode.ShuttingDown;
         isFailure &= response.Error != ErrorCode.QuotaExceeded;
+        isFailure &= !(response.Error == ErrorCode.UpgradeUnfinished && KvRequest.Decode(Request).TtlMillis == KvRequest.KeepTtl);
 
         // A backup asks for the changes of one shard's range. If a split comes first, its agent asks again for the new ranges.
         isFailure &= !(response.Error == ErrorCode.WrongShard && NamesRangeOfShard());

@@ -8,11 +8,15 @@ namespace RaftKv.Simulator;
 
 /// <summary>
 /// Puts keys of its own with a ttl and watches them go, as their <see cref="Lifetime"/> allows, and in the end for certain. Keys with a ttl
-/// are not in the histories that are checked for linearizability: their deletion has no client.
+/// are not in the histories that are checked for linearizability: their deletion has no client. Some are updated meanwhile, which must not
+/// move their deadline.
 /// </summary>
 internal sealed class TtlClient(World world, SplitMix random, int id)
 {
     private const long DeadlineMicros = 2_000_000;
+
+    /// <summary>Updates are rare, because some themes need a log with few stamps.</summary>
+    private const int UpdatesPerMillion = 50_000;
 
     private int _round;
 
@@ -38,16 +42,27 @@ internal sealed class TtlClient(World world, SplitMix random, int id)
         });
     }
 
+    /// <summary>The outcome does not matter: the key ends at the same time whether the put is applied, refused or lost.</summary>
+    private void Update(byte[] key, ulong revision)
+    {
+        KvRequest put = new(KvOperation.Put, key, new byte[8], KvCondition.RevisionIs, revision, KvRequest.KeepTtl);
+        SimCall.SendNew(world, random, put, KeyHash.Of(key), static _ => { });
+    }
+
     private void Watch(byte[] key, Lifetime life) => world.After(1 + random.Below(world.Options.JudgesLateness ? Lifetime.LateMicros : life.TtlMicros / 2), () =>
     {
         SimNode node = world.AnyNode(random);
         world.Trace(() => $"ttl client {id} asks {node.Name} for {life}");
         Action expectNotLate = life.BeginLook();
-        SimCall.Send(world, node, new KvRequest(KvOperation.Get, key).Encode(), key, DeadlineMicros, told =>
+        Action<ulong> expectCountedDown = life.BeginReadOfTtl();
+        SimCall.Send(world, node, new KvRequest(KvOperation.Get, key).Encode(), KeyHash.Of(key), DeadlineMicros, response =>
         {
+            RegisterOutcome told = SimCall.OutcomeOf(KvOperation.Get, response);
             if (told != RegisterOutcome.Absent)
             {
                 if (told.Kind == OutcomeKind.Ok) expectNotLate();
+                if (told.Kind == OutcomeKind.Ok) expectCountedDown(response.TtlMillis);
+                if (told.Kind == OutcomeKind.Ok && random.Chance(UpdatesPerMillion)) Update(key, response.Revision);
                 Watch(key, life);
                 return;
             }

@@ -80,6 +80,15 @@ public enum Mutant
     /// <summary>An entry counts a remaining TTL from its replica's own estimate of the time, so the replicas diverge.</summary>
     EntryUsesReadTime,
 
+    /// <summary>A put that should keep its key's deadline or lease makes the key permanent.</summary>
+    KeptTtlLost,
+
+    /// <summary>A put with keepTtl is logged below feature level 6, or sent to release 1.6, where it makes the key permanent.</summary>
+    TtlKeptBeforeUpgrade,
+
+    /// <summary>The client reports an update as rejected, although the lost attempt with keepTtl may have been applied.</summary>
+    FallbackRejectsLostWrite,
+
     /// <summary>The front repeats a write without an idempotency key although an attempt may have been applied.</summary>
     UnkeyedWriteRepeated,
 

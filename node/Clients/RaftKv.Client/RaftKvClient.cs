@@ -138,15 +138,17 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
         string operation = method == HttpMethod.Put ? "put" : "delete";
         WriteKey? writeKey = idempotencyKey is null ? MakeKey() : WriteKey.Named(idempotencyKey);
         RequestKind kind = writeKey is null ? RequestKind.Write : RequestKind.KeyedWrite;
-        Run run = await RunAsync(operation, kind, Request, cancellation, writeKey, key: key).ConfigureAwait(false);
+        KeepTtlQuery? keeping = condition.RepeatsExpiry ? new KeepTtlQuery(fallback: query) : null;
+        Run run = await RunAsync(operation, kind, Request, cancellation, writeKey, key: key, keeping: keeping).ConfigureAwait(false);
         HttpAttempt last = run.Last;
+        if (keeping?.HidesOutcome(last.Error) == true) run = run with { Outcome = RequestOutcome.Unknown };
         bool isReplay = last.Text("Idempotency-Replayed") == "true";
         if (run.Outcome == RequestOutcome.Applied) return new WriteResult(run.Outcome, last.Number("RaftKv-Revision"), last.Number("RaftKv-Prev-Revision"), 0, last.Position, null, isReplay);
         return new WriteResult(run.Outcome, 0, 0, last.Status == HttpStatusCode.PreconditionFailed ? last.ETag : 0, last.Position, last.Error, isReplay);
 
         HttpRequestMessage Request()
         {
-            HttpRequestMessage request = new(method, TargetOf(key) + query) { Content = new WriteContent(value) };
+            HttpRequestMessage request = new(method, TargetOf(key) + (keeping?.Text ?? query)) { Content = new WriteContent(value) };
             if (condition.IsIfAbsent) request.Headers.IfNoneMatch.Add(EntityTagHeaderValue.Any);
             else if (condition.Revision > 0) request.Headers.IfMatch.Add(new EntityTagHeaderValue(string.Create(CultureInfo.InvariantCulture, $"\"{condition.Revision}\"")));
             return Fenced(request);
@@ -180,10 +182,11 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     /// burst of other requests must not cause a lock to be lost or held longer. Nor must a dead shared connection, so they use HTTP/1.1.
     /// </param>
     /// <param name="batchSize">The number of operations in a batch or transaction, for its span.</param>
+    /// <param name="keeping">The query of a put that keeps its key's expiry.</param>
     private async Task<Run> RunAsync(
         string operation, RequestKind kind, Func<HttpRequestMessage> makeRequest, CancellationToken cancellation, WriteKey? writeKey = null,
         RequestPlanOptions? options = null, int? first = null, ReadOnlyMemory<byte> key = default, bool mayRenew = true,
-        bool skipsQueue = false, int batchSize = 0)
+        bool skipsQueue = false, int batchSize = 0, KeepTtlQuery? keeping = null)
     {
         Route[] any = _routes.Any;
         if (any.Length == 0) throw new ArgumentOutOfRangeException(null, "RaftKvClientOptions.Endpoints is empty: name at least one, such as 127.0.0.1:2379");
@@ -222,6 +225,12 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
             if (skipsQueue) request.Options.Set(EndpointLink.IsUrgent, true);
             sent = (step.Endpoint, NowMicros);
             last = await TryAsync(request, routes[step.Endpoint], step, proof, cancellation).ConfigureAwait(false);
+            if (keeping?.TryFallBack(last.Error) == true)
+            {
+                (step, telling) = (plan.Repeat(NowMicros), null);
+                continue;
+            }
+
             if (proof?.Failure is null) routes[step.Endpoint].IsSuspect = last.Status is 0 or >= HttpStatusCode.InternalServerError;
             if (last.IsUnauthenticated && mayRenew && _options.Credential is { CanRenew: true })
             {

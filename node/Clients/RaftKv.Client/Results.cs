@@ -18,6 +18,12 @@ public readonly record struct WriteCondition
     /// <summary>The revision that the key must have; 0 if any will do.</summary>
     public ulong Revision { get; private init; }
 
+    /// <summary>
+    /// Whether the put's TTL or lease only repeats that of <see cref="Revision"/>, so that the cluster should keep the exact original if it
+    /// can. As part of the condition, this passes through decorators of <see cref="IRaftKvClient"/>, and test doubles may ignore it.
+    /// </summary>
+    internal bool RepeatsExpiry { get; init; }
+
     /// <summary>The key's revision is <paramref name="revision"/>. An absent key has the revision 0.</summary>
     public static WriteCondition IfRevision(ulong revision) => revision == 0 ? IfAbsent : new() { Revision = revision };
 }

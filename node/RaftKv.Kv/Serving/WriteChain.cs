@@ -111,6 +111,17 @@ internal sealed class WriteChain
         return _context.KeyClock.RefusalOf(request) is { } refusal ? refusal with { Group = group } : null;
     }
 
+    /// <summary>Returns an error if a shard or node at this level would mistake <see cref="KvRequest.KeepTtl"/> for a TTL.</summary>
+    public KvResponse? RefusalOfKeepTtl(ReadOnlyMemory<byte> request, GroupId group, byte level)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.TtlKeptBeforeUpgrade)) return null;
+#endif
+        const string Why = "keepTtl works once the upgrade to 1.7 is final; until then, send the remaining ttl or the lease";
+        bool isTooEarly = level < Feature.KeepTtl.Level && KvRequest.KeepsTtl(request);
+        return isTooEarly ? KvResponse.Fail(ErrorCode.UpgradeUnfinished, Why, NodeName, group) : null;
+    }
+
     private RunStatus? HoldForPrefetch(long now, KvStateMachine? shard, Attempt write)
     {
         if (shard is null || !_worker.Prefetcher.Serves(shard) || !PrefetchPlanner.ReadsRows(write.Operation)) return null;
@@ -149,6 +160,7 @@ internal sealed class WriteChain
         // passed.
         write.Level = Math.Min(_worker.FeatureLevelOf(write.Group), write.Level);
         ReadOnlyMemory<byte> entry = write.Entry;
+        if (RefusalOfKeepTtl(entry, write.Group, write.Level) is { } tooEarly) return tooEarly;
         if (write.Level == Releases.First.Level)
         {
             if (AdaptToFirstRelease(ref entry, write.Group, "a member of the shard") is { } refusal) return refusal;

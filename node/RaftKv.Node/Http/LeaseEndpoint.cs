@@ -34,7 +34,7 @@ internal sealed class LeaseEndpoint(Leases leases, Renewals renewals, BodyReader
     {
         LeaseName lease = NameOf(http, id);
         Caller caller = http.Caller(limits);
-        bool isBackground = ListParameters.ReadFlag(BackgroundHeader, http.Request.Headers[BackgroundHeader]);
+        bool isBackground = KvParameters.ReadFlag(BackgroundHeader, http.Request.Headers[BackgroundHeader]);
         RenewalHint hint = isBackground ? RenewalHint.Background : RenewalHint.None;
         RenewalSource source = http.Features.GetRequiredFeature<RenewalSource>();
         using CancellationTokenSource timeout = new(caller.TimeoutMillis);

@@ -62,10 +62,6 @@ internal sealed record ListParameters(KvListQuery Query, long Limit, bool NamesR
         return KvParameters.TryReadNumber(text, most, out long limit) ? limit : throw KvParameters.NotUpTo(most, limit, ErrorCode.BadCursor, $"limit '{text}' is not a number");
     }
 
-    public static bool ReadFlag(Dictionary<string, string> parameters, string name) => ReadFlag(name, parameters.GetValueOrDefault(name));
-
-    /// <param name="value">The value of the parameter or header, or null if the request lacks it.</param>
-    public static bool ReadFlag(string name, string? value) => value is "" || (value is not null
-        && (Quantity.TryParseBoolean(value)
-            ?? throw new ApiException(ErrorCode.BadArgument, $"{name} '{value}' is neither true nor false")));
+    public static bool ReadFlag(Dictionary<string, string> parameters, string name) =>
+        KvParameters.ReadFlag(name, parameters.GetValueOrDefault(name));
 }

@@ -17,9 +17,10 @@ internal static class KvParameters
     /// <summary>The path of lists. A key follows it after a slash, or stands in the query under <see cref="Key64"/>.</summary>
     public const string Path = "/v1/kv";
     public const string Key64 = "key64", Prefix = "prefix";
+    private const string KeepTtl = "keepTtl";
     private const int MinIdempotencyWindowMillis = 1_000;
     private static readonly string[] s_readParameters = [Key64, "consistency", "revision"];
-    private static readonly string[] s_putParameters = [Key64, "ttl", "lease"];
+    private static readonly string[] s_putParameters = [Key64, "ttl", "lease", KeepTtl];
     private static readonly string[] s_deleteParameters = [Key64, Prefix];
 
     /// <summary>
@@ -30,7 +31,7 @@ internal static class KvParameters
         IReadOnlyDictionary<string, string> parameters = ReadQuery(target, operation);
         if (operation == KvOperation.Get) return new KvRequest(operation, key, Revision: ReadRevision(parameters), Consistency: ReadConsistency(parameters));
         var (idempotencyKey, window) = ReadIdempotencyKey(headers, limits);
-        return new KvRequest(operation, key, TtlMillis: ReadTtlMillis(parameters, limits), IdempotencyKey: idempotencyKey)
+        return new KvRequest(operation, key, TtlMillis: ReadTtlMillis(parameters, headers, limits), IdempotencyKey: idempotencyKey)
         {
             IdempotencyWindowMillis = window,
             Lease = LeaseText.ReadOfPut(parameters.GetValueOrDefault("lease"), parameters.ContainsKey("ttl")),
@@ -65,11 +66,27 @@ internal static class KvParameters
         throw new ApiException(ErrorCode.BadIdempotencyKey, $"RaftKv-Idempotency-Window: {text} is not a number of ms from {MinIdempotencyWindowMillis} to {limits.IdempotencyWindowMillis}");
     }
 
-    private static ulong ReadTtlMillis(IReadOnlyDictionary<string, string> parameters, Limits limits)
+    private static ulong ReadTtlMillis(IReadOnlyDictionary<string, string> parameters, IHeaderDictionary headers, Limits limits)
     {
+        if (ReadKeepTtl(parameters, headers)) return KvRequest.KeepTtl;
         if (!parameters.TryGetValue("ttl", out string? text)) return 0;
         return (ulong)ReadSeconds("ttl", text, limits.MaxTtlSeconds, ErrorCode.BadTtl) * 1000;
     }
+
+    private static bool ReadKeepTtl(IReadOnlyDictionary<string, string> parameters, IHeaderDictionary headers)
+    {
+        if (!ReadFlag(KeepTtl, parameters.GetValueOrDefault(KeepTtl))) return false;
+        if (parameters.ContainsKey("ttl") || parameters.ContainsKey("lease"))
+            throw new ApiException(ErrorCode.BadArgument, $"{KeepTtl} excludes ttl and lease");
+        if (headers.IfMatch.Count > 0) return true;
+        throw new ApiException(
+            ErrorCode.BadCondition, $"{KeepTtl} needs If-Match with a revision or *, so that an expired key is not created again");
+    }
+
+    /// <param name="value">The value of the parameter or header, or null if the request lacks it.</param>
+    public static bool ReadFlag(string name, string? value) => value is "" || (value is not null
+        && (Quantity.TryParseBoolean(value)
+            ?? throw new ApiException(ErrorCode.BadArgument, $"{name} '{value}' is neither true nor false")));
 
     /// <summary>Reads whole seconds from 1, with or without a unit. Throws <see cref="ApiException"/>.</summary>
     public static long ReadSeconds(string name, string text, long most, ErrorCode error)

@@ -19,6 +19,14 @@ public sealed class HeldUpgradeTests
         Assert.Contains("the setting first-split", features);
     }
 
+    [Fact]
+    public void A_hold_at_release_1_6_keeps_the_level_that_it_can_apply()
+    {
+        AgentNode node = HeldAt(Releases.V1_6.Version);
+        Assert.Equal(Releases.V1_6.Level, node.Host.Worker.FeatureLevelOf(AgentNode.Shard));
+        Assert.Contains("puts with keepTtl", Assert.IsType<UpgradeHold>(node.Agent.Hold).Waiting);
+    }
+
     [Theory]
     [InlineData(0)]
     [InlineData(1)]

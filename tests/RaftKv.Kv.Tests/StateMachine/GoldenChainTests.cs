@@ -33,6 +33,18 @@ public sealed class GoldenChainTests
     public void Entries_of_feature_level_5_leave_exactly_the_state_that_release_1_5_made_of_them() =>
         GoldenHex.AssertEqual("chain-level-5.txt", Chains(static i => i < 150 ? (byte)4 : (byte)5, maxEntryBytes: 900));
 
+    [Fact]
+    public void Entries_of_feature_level_6_leave_exactly_the_state_that_release_1_7_made_of_them() =>
+        GoldenHex.AssertEqual("chain-level-6.txt", Chains(static i => i < 150 ? (byte)5 : (byte)6, maxEntryBytes: 900));
+
+    /// <summary>Adds what level 6 has brought: puts that keep a key's deadline or lease.</summary>
+    private static byte[] CommandOfLevel6(in Entry entry, Random random)
+    {
+        KvRequest request = KvRequest.Decode(entry.Payload);
+        bool keepsTtl = request is { Operation: KvOperation.Put, Lease: 0 } && random.Next(2) == 0;
+        return keepsTtl ? (request with { TtlMillis = KvRequest.KeepTtl }).Encode() : entry.Payload.ToArray();
+    }
+
     /// <summary>Adds what level 4 has brought: entry limits, kept revisions, and a time of day that idempotency keys wait for.</summary>
     private static byte[] CommandOfLevel4(in Entry entry, ulong revision, Random random)
     {
@@ -66,6 +78,7 @@ public sealed class GoldenChainTests
                 ShardMeta before = machine.Meta;
                 Entry entry = entries.Next(before, levelAt(i));
                 if (before.FeatureLevel >= 4) entry = entry with { Payload = CommandOfLevel4(entry, before.Revision, random) };
+                if (before.FeatureLevel >= 6) entry = entry with { Payload = CommandOfLevel6(entry, random) };
                 machine.Begin();
                 object? result = machine.Apply(entry, wantsResult: true);
                 machine.Commit();

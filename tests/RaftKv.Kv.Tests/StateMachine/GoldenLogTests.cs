@@ -25,6 +25,7 @@ public sealed class GoldenLogTests
     [Theory]
     [InlineData(4)]
     [InlineData(5)]
+    [InlineData(6)]
     public void At_a_later_level_the_same_logs_leave_exactly_the_state_that_its_release_made_of_them(byte level) => GoldenHex.AssertEqual(
         $"chain-logs-level-{level}.txt", GoldenHex.Load("logs-level-3.txt").Select(log => (log.Key, ChainOf(log.Value, level))));
 

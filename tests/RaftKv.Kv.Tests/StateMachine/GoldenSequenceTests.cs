@@ -16,6 +16,7 @@ public sealed class GoldenSequenceTests
     [InlineData(3, "chain-sequence-level-3.txt")]
     [InlineData(4, "chain-sequence-level-4.txt")]
     [InlineData(5, "chain-sequence-level-5.txt")]
+    [InlineData(6, "chain-sequence-level-6.txt")]
     public void Cross_shard_entries_of_a_feature_level_leave_exactly_the_state_that_its_release_made_of_them(byte level, string file)
     {
         HashSet<string> seen = [];
@@ -68,6 +69,7 @@ public sealed class GoldenSequenceTests
                     case 0: Participate(); break;
                     case 1: Decide(); break;
                     case 2 when shard.Level >= 5: ExpireCounted(); break;
+                    case 3 when shard.Level >= 6: Apply(Put(lease: 0) with { TtlMillis = KvRequest.KeepTtl }); break;
                     default: Apply(SingleEntry()); break;
                 }
             }

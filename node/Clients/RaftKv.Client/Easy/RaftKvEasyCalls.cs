@@ -74,10 +74,11 @@ public static class RaftKvEasyCalls
         client.ListJsonAsync(prefix, TypeOf<T>(), cancellation);
 
     /// <summary>
-    /// Reads JSON, changes it, and writes it if nobody else has meanwhile; else it begins again. Returns what it has written. As after any
-    /// put, the key has only the ttl or lease that it gets here. One client's updates of a key take turns.
+    /// Reads JSON, changes it, and writes it if nobody else has meanwhile; else it begins again. Returns what it has written. The key
+    /// keeps its deadline or lease, unless it gets a ttl or a lease here. One client's updates of a key take turns.
     /// </summary>
     /// <param name="change">Gets the type's default for an absent key. It may run many times.</param>
+    /// <param name="ttl">Starts again with every update. <see cref="Timeout.InfiniteTimeSpan"/> makes the key permanent.</param>
     public static Task<T> UpdateAsync<T>(
         this IRaftKvClient client, string key, Func<T?, T> change, JsonTypeInfo<T> type, TimeSpan? ttl = null, LeaseId? lease = null,
         CancellationToken cancellation = default) => UpdateTurns.Of(client).RunAsync(key, async passTurn =>
@@ -87,11 +88,8 @@ public static class RaftKvEasyCalls
             GetResult read = (await client.GetAsync(key, cancellation: cancellation).ConfigureAwait(false)).EnsureSuccess();
             T changed;
             using (UpdateTurns.PassIfStalled(passTurn)) changed = change(Read(key, read.Value, type));
-            (string value, WriteCondition unchanged) = (JsonSerializer.Serialize(changed, type), WriteCondition.IfRevision(read.Revision));
-            WriteResult written = await PutAsync(client, key, value, unchanged, ttl, lease, cancellation).ConfigureAwait(false);
-            if (written.Outcome == RequestOutcome.Rejected && written.Error?.Code == ErrorCode.PreconditionFailed.Code) continue;
-            written.EnsureSuccess();
-            return changed;
+            string value = JsonSerializer.Serialize(changed, type);
+            if (await TryReplaceAsync(client, key, read, value, ttl, lease, cancellation).ConfigureAwait(false)) return changed;
         }
     }, cancellation);
 
@@ -124,6 +122,23 @@ public static class RaftKvEasyCalls
     public static Task<PrefixMirror> MirrorAsync(
         this IRaftKvClient client, string prefix, bool optional = false, long maxBytes = 256 * Limits.Mebi, CancellationToken cancellation = default) =>
         PrefixMirror.OpenAsync(client, prefix, optional, maxBytes, cancellation);
+
+    /// <summary>Writes over the version that was read. Returns false if that version is gone.</summary>
+    private static async Task<bool> TryReplaceAsync(
+        IRaftKvClient client, string key, GetResult read, string value, TimeSpan? ttl, LeaseId? lease, CancellationToken cancellation)
+    {
+        bool keepsExpiry = ttl is null && lease is null && (read.Ttl is not null || read.Lease is not null);
+        if (keepsExpiry) (ttl, lease) = (read.Ttl, read.Lease);
+        if (ttl == Timeout.InfiniteTimeSpan) ttl = null;
+        WriteCondition unchanged = WriteCondition.IfRevision(read.Revision) with { RepeatsExpiry = keepsExpiry };
+        WriteResult written = await PutAsync(client, key, value, unchanged, ttl, lease, cancellation).ConfigureAwait(false);
+
+        // A lease that has ended since the read has taken the key with it.
+        string? refusal = written.Outcome == RequestOutcome.Rejected ? written.Error?.Code : null;
+        if (refusal == ErrorCode.PreconditionFailed.Code || (keepsExpiry && refusal == ErrorCode.LeaseNotFound.Code)) return false;
+        written.EnsureSuccess();
+        return true;
+    }
 
     private static Task<WriteResult> PutAsync(
         IRaftKvClient client, string key, string value, WriteCondition condition, TimeSpan? ttl, LeaseId? lease, CancellationToken cancellation) => (ttl, lease) switch

@@ -251,7 +251,9 @@ internal sealed class Forwarder(
             return KvResponse.Fail(ErrorCode.UnknownParameter, Why, options.NodeName, call.Group);
         }
 
-        if (call.Operation == KvOperation.KeepRevision && Releases.OfProtocol(links.ProtocolOf(node)).Level < call.Info.Level)
+        byte level = Releases.OfProtocol(links.ProtocolOf(node)).Level;
+        if (call.IsWrite && writes.RefusalOfKeepTtl(request, call.Group, level) is { } tooEarly) return tooEarly;
+        if (call.Operation == KvOperation.KeepRevision && level < call.Info.Level)
             return KvResponse.Fail(ErrorCode.UpgradeUnfinished, "the shard's leader runs an older release", options.NodeName, call.Group);
         if (call.Info.ForOlderNode is { } rewrite && links.ProtocolOf(node) < Feature.Sequence.Protocol) request = rewrite(request);
         if (links.ProtocolOf(node) >= Feature.Etcd.Protocol) return null;

@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Runtime.InteropServices;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 
@@ -329,6 +330,17 @@ internal readonly record struct KeyVersion(ulong Revision, bool IsDelete, ulong 
     {
         ulong deadline = ttlMillis == 0 ? 0 : nowMillis + Math.Min(ttlMillis, ulong.MaxValue - nowMillis);
         return new KeyVersion(revision, false, HasValue ? Created : revision, HasValue ? Version + 1 : 1, deadline, lease);
+    }
+
+    /// <summary>The version that this put makes of this one, at the shard's time and by the rules of its feature level.</summary>
+    public KeyVersion Next(ulong revision, in ShardMeta meta, in KvRequest put)
+    {
+        bool keepsTtl = put.TtlMillis == KvRequest.KeepTtl && meta.FeatureLevel >= Feature.KeepTtl.Level;
+#if MUTANTS
+        keepsTtl &= !Mutants.On(Mutant.KeptTtlLost);
+#endif
+        KeyVersion next = Next(revision, meta.ShardTimeMillis, put.TtlMillis, put.Lease);
+        return keepsTtl ? next with { DeadlineMillis = DeadlineMillis, Lease = Lease } : next;
     }
 
     /// <summary>0 is for ever. A version is visible until its expiry is applied, so at least a millisecond is left.</summary>

@@ -16,8 +16,6 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
 
     public KvTxnItem[] Items { get; private set; } = [];
 
-    private ulong Now => Shard.Meta.ShardTimeMillis;
-
     public override List<bool> Judge() => [txn.Compare.All(compare => ExceededBudget is null && Holds(compare))];
 
     public override void Plan(List<bool> path, ulong revision)
@@ -124,7 +122,7 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
         KeyVersion current = Versions.Find(write.Key.Span);
         bool isPut = write.Operation == KvOperation.Put;
         if (!isPut && !current.HasValue) return default;
-        KeyVersion next = isPut ? current.Next(revision, Now, write.TtlMillis, write.Lease) : KeyVersion.Deleted(revision);
+        KeyVersion next = isPut ? current.Next(revision, Shard.Meta, write) : KeyVersion.Deleted(revision);
         Writes.Add(new TxnWrite(write.Key, current, next, isPut ? write.Value : default));
         return new KvTxnItem(revision, current.LiveRevision, next.Created, next.Version, current.HasValue);
     }

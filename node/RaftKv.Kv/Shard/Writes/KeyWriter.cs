@@ -46,7 +46,7 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
         if (request.Operation == KvOperation.Delete && !current.HasValue) return new(null, shard.Meta.Revision, 0, 0, 0, false, epoch);
         KeyVersion next = request.Operation switch
         {
-            KvOperation.Put => current.Next(shard.Revisions.Take(), shard.Meta.ShardTimeMillis, request.TtlMillis, request.Lease),
+            KvOperation.Put => current.Next(shard.Revisions.Take(), shard.Meta, request),
             KvOperation.Delete => KeyVersion.Deleted(shard.Revisions.Take()),
             _ => throw shard.Unknown(request.Operation),
         };

@@ -70,6 +70,7 @@ internal static class ApiParameters
     [
         Query("ttl", Between(1, Limits.Default.MaxTtlSeconds), "Deletes the key after this many seconds."),
         Query("lease", HexId, "Deletes the key when this lease ends. You cannot combine it with `ttl`."),
+        Query("keepTtl", Flag, "Keeps the key's deadline or lease. It needs `If-Match`, and excludes `ttl` and `lease`."),
         .. Conditions,
         .. OfWrite,
     ];

@@ -21,7 +21,7 @@ const pathOf = (key: Bytes) => `kv?key64=${base64url(key)}`;
 /** Null if the key has no value. The value of `known` is not sent again while it is current. */
 export async function readKey(
     key: Bytes,
-    signal: AbortSignal,
+    signal: AbortSignal | undefined,
     at: { revision?: Revision | null; known?: Entry | null } = {},
 ): Promise<Entry | null> {
     const path = pathOf(key) + (at.revision ? `&revision=${encodeURIComponent(at.revision)}` : "");
@@ -50,10 +50,21 @@ const conditionOf = (read: Entry | null) => ({
     "Idempotency-Key": `console-${base64url(crypto.getRandomValues(new Uint8Array(18)))}`,
 });
 
-/** Writes only if the key is still as it was read. A bare put would make the key permanent, so its lease or time to live is sent again. */
-export function putKey(key: Bytes, value: Bytes, read: Entry | null) {
-    const life = read?.lease ? `&lease=${read.lease}` : read?.ttlSeconds ? `&ttl=${read.ttlSeconds}` : "";
-    return json(pathOf(key) + life, { method: "PUT", body: value, headers: conditionOf(read) });
+/** Writes only if the key is still as it was read. The key keeps its lease or deadline. */
+export async function putKey(key: Bytes, value: Bytes, read: Entry | null) {
+    const put = (query: string) => json(pathOf(key) + query, { method: "PUT", body: value, headers: conditionOf(read) });
+    if (!read?.lease && !read?.ttlSeconds) return put("");
+    try {
+        return await put("&keepTtl");
+    } catch (thrown) {
+        // Release 1.6 does not know the parameter, and later releases refuse it until the upgrade is final.
+        if (!["unknown-parameter", "upgrade-unfinished"].includes(asApiError(thrown).code)) throw thrown;
+    }
+    if (read.lease) return put(`&lease=${read.lease}`);
+
+    // The editor may have been open for long. If the key has changed meanwhile, the condition fails whatever the TTL is.
+    const current = await readKey(key, undefined, { known: read });
+    return put(`&ttl=${current?.ttlSeconds ?? read.ttlSeconds}`);
 }
 
 export const deleteKey = (key: Bytes, read: Entry) => json(pathOf(key), { method: "DELETE", headers: conditionOf(read) });

@@ -122,18 +122,27 @@ test("an edit whose answer is lost is called unknown", async (page) => {
     await sees(page, "It has your text already.");
 });
 
-test("an edit keeps the key's lease or time to live", async (page) => {
-    const lease = await grant();
-    await cluster.put("leased", "old", `&lease=${lease}`);
-    await cluster.put("timed", "old", "&ttl=500");
-    for (const key of ["leased", "timed"]) {
-        await edit(page, key, `new ${key}`);
+for (const refusal of [null, "unknown-parameter", "upgrade-unfinished"])
+    test(`an edit keeps the key's lease or deadline, when keepTtl is answered with ${refusal ?? "success"}`, async (page) => {
+        const problem = { status: 400, contentType: "application/problem+json", json: { code: refusal, title: "Too early." } };
+        if (refusal) await page.route(/&keepTtl/, (route) => route.fulfill(problem));
+        const lease = await grant();
+        await cluster.put("leased", "old", `&lease=${lease}`);
+        await edit(page, "leased", "new leased");
         await press(page, "Save");
-        await sees(shownValue(page), `new ${key}`);
-    }
-    assert.equal((await cluster.call("GET", "kv/leased")).headers.get("RaftKv-Lease"), lease);
-    assert.ok((await cluster.call("GET", "kv/timed")).headers.has("RaftKv-Ttl"));
-});
+        await sees(shownValue(page), "new leased");
+        assert.equal((await cluster.call("GET", "kv/leased")).headers.get("RaftKv-Lease"), lease);
+
+        const ttl = async () => Number((await cluster.call("GET", "kv/timed")).headers.get("RaftKv-Ttl"));
+        await cluster.put("timed", "old", "&ttl=500");
+        await edit(page, "timed", "new timed");
+        const opened = await ttl();
+        while ((await ttl()) > opened - 3) await page.waitForTimeout(200);
+        await press(page, "Save");
+        await sees(shownValue(page), "new timed");
+        const saved = await ttl();
+        assert.ok(saved > 0 && saved <= opened - 3, `${saved} s are left, and were ${opened} s when the editor opened`);
+    });
 
 test("markup in a key and a value stays text", async (page) => {
     const [key, value] = ["<img src=x onerror=alert(1)>", "</code><script>alert(1)</script><h1>&amp;"];

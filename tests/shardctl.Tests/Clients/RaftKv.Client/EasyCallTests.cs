@@ -40,6 +40,25 @@ public sealed class EasyCallTests(SequencedNode node)
     }
 
     [Fact]
+    public async Task An_update_keeps_the_lease_until_it_is_told_to_drop_it()
+    {
+        await using Lease lease = await _kv.KeepLeaseAsync(ShardedNode.Long);
+        await _kv.PutJsonAsync("registration", 1, lease: lease.Id);
+        await _kv.UpdateAsync<int>("registration", n => n + 1);
+        Assert.Equal(lease.Id, (await _kv.GetAsync("registration")).Lease);
+        await _kv.UpdateAsync<int>("registration", n => n + 1, ttl: Timeout.InfiniteTimeSpan);
+        Assert.True(await _kv.GetAsync("registration") is { Version: 3, Lease: null, Ttl: null });
+    }
+
+    /// <summary>Updates that sent the remaining TTL would round it up each time, and keep the key alive.</summary>
+    [Fact]
+    public async Task A_key_expires_however_often_it_is_updated()
+    {
+        await _kv.PutJsonAsync("attempts", 1, ttl: TimeSpan.FromSeconds(2));
+        await Wait.UntilAsync("the count begins again", async () => await _kv.UpdateAsync<int>("attempts", n => n + 1) == 1);
+    }
+
+    [Fact]
     public async Task Updates_at_once_each_count_once() =>
         Assert.Equal(Enumerable.Range(1, 20), (await Task.WhenAll(Enumerable.Range(0, 20).Select(_ => _kv.UpdateAsync<int>("counter", n => n + 1)))).Order());
 

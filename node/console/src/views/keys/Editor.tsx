@@ -61,7 +61,8 @@ export function Editor({ path, read, onClose }: { path: Bytes; read: Entry; onCl
                 <p class="faint">
                     {plain === null && `This value has bytes that are no plain text, so it is written with escapes: ${escapesHint} `}
                     {base && `It is saved only if the key is still at revision ${base.revision}.`}
-                    {base?.lease ? " The key keeps its lease." : base?.ttlSeconds ? ` It then expires in ${base.ttlSeconds} s.` : ""}
+                    {base?.lease && " The key keeps its lease."}
+                    {base?.ttlSeconds && " The key keeps its deadline."}
                 </p>
                 {conflicts > 0 && (
                     <Loaded of={theirs}>

@@ -1,0 +1,33 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Client;
+
+/// <summary>
+/// The query of a put that keeps its key's deadline or lease. It asks for <c>keepTtl</c>, and falls back to the remaining TTL or the lease
+/// if the cluster cannot do that yet. Owned by one request.
+/// </summary>
+/// <remarks>Both forms share one idempotency key, so at most one is applied, even if an attempt of the first was lost.</remarks>
+internal sealed class KeepTtlQuery(string fallback)
+{
+    private bool _hasFallenBack;
+
+    public string Text => _hasFallenBack ? fallback : "&keepTtl";
+
+    /// <summary>Release 1.6 does not know the parameter, and later releases refuse it until the upgrade is final.</summary>
+    public bool TryFallBack(RequestError? error)
+    {
+        bool isUnsupported = error?.Code == ErrorCode.UnknownParameter.Code || error?.Code == ErrorCode.UpgradeUnfinished.Code;
+        if (_hasFallenBack || !isUnsupported) return false;
+        _hasFallenBack = true;
+        return true;
+    }
+
+    /// <summary>Tells whether the fallback was refused because a lost attempt with <c>keepTtl</c> had reached the shard.</summary>
+    public bool HidesOutcome(RequestError? error)
+    {
+#if MUTANTS
+        if (ClientMutants.On("FallbackRejectsLostWrite")) return false;
+#endif
+        return _hasFallenBack && error?.Code == ErrorCode.IdempotencyKeyReused.Code;
+    }
+}
