@@ -69,6 +69,8 @@ public sealed class ErrorCode
     public static readonly ErrorCode IdempotencyKeyAhead = NotApplied(
         "idempotency-key-ahead", 400, GrpcStatus.InvalidArgument,
         "The timestamp in a UUIDv7 idempotency key is too far in the future.");
+    public static readonly ErrorCode LockBlocked = NotApplied(
+        "lock-blocked", 400, GrpcStatus.FailedPrecondition, "A key that no contender wrote blocks the lock or election.");
 
     // 401, 403.
     public static readonly ErrorCode Unauthenticated =
@@ -201,7 +203,7 @@ public sealed class ErrorCode
     public static readonly ImmutableArray<ErrorCode> All =
     [
         BadArgument, KeyEmpty, KeyTooLong, BadKeyEncoding, UnknownParameter, BadRevision, BadCondition, BadTtl,
-        BadConsistency, BadCursor, BadDeadline, BadIdempotencyKey, IdempotencyKeyAhead,
+        BadConsistency, BadCursor, BadDeadline, BadIdempotencyKey, IdempotencyKeyAhead, LockBlocked,
         Unauthenticated, PermissionDenied, ForeignOrigin, ForeignHost,
         KeyNotFound, NoSuchRoute, NoSuchShard, NoSuchNode, NoSuchOperation, NoSuchUser, NoSuchRole, NoSuchQuota, LeaseNotFound, NotHeld,
         MethodNotAllowed,

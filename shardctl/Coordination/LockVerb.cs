@@ -97,7 +97,7 @@ internal static class LockVerb
         }
     }
 
-    /// <summary>Names the holder's key, which may be data that someone has put below the lock's name. Null if none is known.</summary>
+    /// <summary>Names the holder's key. Null if none is known.</summary>
     private static async Task<string?> HolderAsync(RaftKvClient client, string name, CancellationToken stop)
     {
         try
@@ -105,7 +105,7 @@ internal static class LockVerb
             if (await client.GetHolderAsync(name, stop) is not { } holder) return null;
             byte[] escaped = Encoding.ASCII.GetBytes($"{holder.Fence}".Split(':', 2)[1].Replace("+", "%2B", StringComparison.Ordinal));
             string key = KeyInput.Shown(WebUtility.UrlDecodeToBytes(escaped, 0, escaped.Length));
-            return $" (key {key}{(holder.Lease is null ? ", which has no lease" : "")})";
+            return $" (key {key})";
         }
         catch (Exception failure) when (failure is RaftKvException or ArgumentException)
         {

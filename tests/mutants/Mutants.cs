@@ -479,6 +479,9 @@ public enum Mutant
     /// <summary>A contender that finds nobody before it does not look whether its own key is still there.</summary>
     LockGivenAfterLeaseEnded,
 
+    /// <summary>A key that no contender wrote is shown as the holder of a lock, and contenders wait for it.</summary>
+    PlainKeyHoldsLock,
+
     /// <summary>A call for a lock's holder takes the answer of a read that began before the call.</summary>
     EarlierReadOfHolderShared,
 

@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using RaftKv.Client;
+using RaftKv.Contracts;
 
 namespace RaftKv.Extensions;
 
@@ -11,7 +12,7 @@ public abstract class LeaderService(IRaftKvClient client, string election, ILogg
 {
     private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
 
-    /// <summary>A refused credential or right needs a person, and repeating a wrong password slows down the user's logins.</summary>
+    /// <summary>A refused name, credential or right needs a person, and repeating a wrong password slows down the user's logins.</summary>
     private static readonly TimeSpan s_pauseAfterRefusal = TimeSpan.FromSeconds(30);
 
     /// <summary>How long the others wait for a leader that has died or hangs: 10 s by default.</summary>
@@ -42,7 +43,7 @@ public abstract class LeaderService(IRaftKvClient client, string election, ILogg
             catch (Exception failure) when (((failure as RaftKvException)?.Error ?? (failure as ListFailedException)?.Error) is { } error)
             {
                 logger.CampaignsAgain(election, error, error.Code);
-                if (error.Status is 401 or 403) pause = s_pauseAfterRefusal;
+                if (error.Status is 401 or 403 || error.Code == ErrorCode.LockBlocked.Code) pause = s_pauseAfterRefusal;
             }
 
             await Task.Delay(pause, stoppingToken).ConfigureAwait(false);

@@ -1,3 +1,4 @@
+using System.Globalization;
 using Google.Protobuf;
 using RaftKv.Contracts.Etcd;
 
@@ -16,6 +17,23 @@ public sealed class LockQueue(ReadOnlyMemory<byte> name)
     public ByteString Prefix => _start;
 
     public EtcdRange Keys => EtcdRange.Of(_start, _end);
+
+    /// <summary>Whether every key under the name counts as a contender, as in etcd. Otherwise other keys are reported as errors.</summary>
+    public bool AcceptsAnyKey { get; init; }
+
+    /// <summary>Tells whether a key of the queue may be shown as the holder, or waited for. Any other key still blocks the lock.</summary>
+    /// <remarks>A contender's key is named after its lease: in hex, or in decimal by the npm package etcd3.</remarks>
+    public bool IsContender(KeyValue key)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.PlainKeyHoldsLock)) return true;
+#endif
+        if (AcceptsAnyKey) return true;
+        return key.Lease != 0 && (key.Key == KeyOf(key.Lease) || Names(NumberStyles.AllowHexSpecifier) || Names(NumberStyles.None));
+
+        bool Names(NumberStyles style) =>
+            long.TryParse(key.Key.Span[_start.Length..], style, CultureInfo.InvariantCulture, out long id) && id == key.Lease;
+    }
 
     /// <summary>The id is written as Go's <c>%x</c> writes it.</summary>
     public ByteString KeyOf(long lease) =>

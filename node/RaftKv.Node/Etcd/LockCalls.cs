@@ -38,14 +38,14 @@ internal sealed class LockCalls(EtcdHeaders headers, Locks locks, KvCalls kv)
 
     public async Task<LeaderResponse> LeaderAsync(LeaderRequest request, EtcdCall call)
     {
-        Holding holding = await locks.HoldingAsync(call.Short, locks.QueueOf(request.Name.Memory)).WaitAsync(call.Gone);
+        Holding holding = await locks.HoldingAsync(call.Short, QueueOf(request.Name)).WaitAsync(call.Gone);
         return holding.Holder is null ? throw new RpcException(EtcdError.NoLeaderOfElection) : ResponseOf(holding);
     }
 
     public async Task ObserveAsync(LeaderRequest request, EtcdAnswers answers, EtcdCall call)
     {
         using CancellationTokenSource end = call.UntilGoneOrStopping();
-        LockQueue queue = locks.QueueOf(request.Name.Memory);
+        LockQueue queue = QueueOf(request.Name);
         RequestMemory.Release(call.Http);
         await foreach (Holding holding in locks.ObserveAsync(call.Caller, queue, end.Token))
         {
@@ -57,7 +57,7 @@ internal sealed class LockCalls(EtcdHeaders headers, Locks locks, KvCalls kv)
 
     private async Task<Holding> AcquireAsync(CampaignRequest request, EtcdCall call)
     {
-        Contender contender = new(locks.QueueOf(request.Name.Memory), request.Lease, request.Value, call.ReadFence())
+        Contender contender = new(QueueOf(request.Name), request.Lease, request.Value, call.ReadFence())
         {
             OnEntered = () => RequestMemory.Release(call.Http),
         };
@@ -66,6 +66,8 @@ internal sealed class LockCalls(EtcdHeaders headers, Locks locks, KvCalls kv)
         if (!call.Http.Response.HasStarted) call.Http.Response.Headers[LeaseText.FenceHeader] = LeaseText.Of(LockQueue.PlaceOf(held.Holder!));
         return held;
     }
+
+    private LockQueue QueueOf(ByteString name) => locks.QueueOf(name.Memory, acceptsAnyKey: true);
 
     private static Fence PlaceOf(LeaderKey? leader) =>
         leader is null ? throw new RpcException(EtcdError.LeaderKeyMissing) : new Fence(leader.Key.Memory, (ulong)leader.Rev);

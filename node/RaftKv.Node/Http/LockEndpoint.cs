@@ -87,7 +87,7 @@ internal sealed class LockEndpoint(Locks locks, BodyReader bodies, Limits limits
     {
         body.Bytes("key", holder.Key.Span);
         body.Bytes("value", holder.Value.Span);
-        if (holder.Lease != 0) body.Json.WriteString("lease", LeaseText.Of(holder.Lease));
+        body.Json.WriteString("lease", LeaseText.Of(holder.Lease));
         body.Json.WriteNumber("token", holder.CreateRevision);
         body.Json.WriteString("fence", LeaseText.Of(LockQueue.PlaceOf(holder)));
     }

@@ -71,10 +71,11 @@ internal sealed class Locks(
 
     private long Deadline => BootClock.DeadlineIn(limits.DefaultDeadlineMillis);
 
-    public LockQueue QueueOf(ReadOnlyMemory<byte> name)
+    /// <param name="acceptsAnyKey">See <see cref="LockQueue.AcceptsAnyKey"/>.</param>
+    public LockQueue QueueOf(ReadOnlyMemory<byte> name, bool acceptsAnyKey = false)
     {
         ApiException.ThrowIf(KeyRefusal.OfLength(name.Length, limits, "the name", SuffixBytes));
-        LockQueue queue = new(name);
+        LockQueue queue = new(name) { AcceptsAnyKey = acceptsAnyKey };
         shards.Resolve(queue.Keys.Hash, count =>
             $"this cluster has {count} shards, so the name {ApiException.Show(name.Span)} needs a {{tag}}: the same as its "
             + "lease, and as the keys that it guards. Or set revisions=cluster");
@@ -132,6 +133,7 @@ internal sealed class Locks(
             TxnResponse one = await ReadAsync(caller, oldest.Key, deadline);
             if (LockQueue.KeyIn(one) is not { } holder || holder.CreateRevision != oldest.CreateRevision) continue;
             ChargeBytes(caller, queue, holder.Value);
+            DemandContender(queue, holder);
             return new Holding(holder, all.Responses[0].ResponseRange.Count - 1, one.Header);
         }
     }
@@ -168,6 +170,7 @@ internal sealed class Locks(
             {
                 if (change.Kv.Key != (leader ??= change.Kv.Key)) continue;
                 if (change.Type == Event.Types.EventType.Delete) break;
+                DemandContender(queue, change.Kv);
                 told = change.Kv.ModRevision;
                 yield return new Holding(change.Kv, 0, new ResponseHeader { Revision = told }) { Source = events };
             }
@@ -368,6 +371,7 @@ internal sealed class Locks(
     {
         Backoff backoff = new();
         IDisposable? watcher = null;
+        bool hasCheckedHolder = queue.AcceptsAnyKey;
         try
         {
             while (true)
@@ -379,8 +383,14 @@ internal sealed class Locks(
                     Task<TxnResponse> looking = _reads.LookAsync(queue, place, backoff.TimeoutMillis(limits), patience);
                     TxnResponse look = await looking.WaitAsync(backoff.HasFailed ? patience : default);
                     if (LockQueue.KeyIn(look) is not { } before) return look;
+                    DemandContender(queue, before);
                     backoff.Reset();
                     patience.ThrowIfCancellationRequested(); // A contender that does not wait needs no watcher.
+
+                    // etcd's contenders wait behind any key, so the one before this may be blocked itself.
+                    bool isFurtherBack = look.Responses[0].ResponseRange.Count > 2;
+                    if (isFurtherBack && !hasCheckedHolder) await FindHolderAsync(queue).WaitAsync(patience);
+                    hasCheckedHolder = true;
                     watcher ??= watches.ReserveFor(client);
                     WatchQuery[] deletes = [DeletesOf(before.Key.Memory), DeletesOf(place.Key)];
                     using Subscription events = watches.SubscribeFor(client);
@@ -426,11 +436,25 @@ internal sealed class Locks(
 
     private async Task<ApiException> HeldByOtherAsync(LockQueue queue) => new(
         ErrorCode.LockHeld,
-        LockQueue.KeyIn(await _reads.HolderAsync(queue, Deadline)) is { } holder
-            ? $"the key {ApiException.Show(holder.Key.Span)} holds it" + (holder.Key == queue.KeyOf(holder.Lease)
-                ? ""
-                : $", because every key under {ApiException.Show(queue.Prefix.Span)} counts as a contender; give the lock another name")
-            : "it was held");
+        await FindHolderAsync(queue) is { } holder ? $"the key {ApiException.Show(holder.Key.Span)} holds it" : "it was held");
+
+    /// <summary>Returns the oldest key without its value, or null if there is none. Throws if that key is no contender.</summary>
+    private async Task<KeyValue?> FindHolderAsync(LockQueue queue)
+    {
+        KeyValue? oldest = LockQueue.KeyIn(await _reads.HolderAsync(queue, Deadline));
+        if (oldest is not null) DemandContender(queue, oldest);
+        return oldest;
+    }
+
+    /// <summary>Such a key cannot be skipped: etcd's clients wait for it, and it may be a holder's key that has lost its lease.</summary>
+    private static void DemandContender(LockQueue queue, KeyValue key)
+    {
+        if (queue.IsContender(key)) return;
+        throw new ApiException(
+            ErrorCode.LockBlocked,
+            $"the key {ApiException.Show(key.Key.Span)} is not a contender, but the lock keeps its queue under "
+            + $"{ApiException.Show(queue.Prefix.Span)}; give the lock another name, or delete the key");
+    }
 
     private static ApiException PlaceLost(KeyValue own) =>
         new(ErrorCode.PlaceLost, $"the key {ApiException.Show(own.Key.Span)} is gone: its lease has ended, or it was released");

@@ -158,7 +158,8 @@ public sealed class NewcomerTests(SingleNode single)
         await Node.PutAsync("%7Bconfig%7D/a");
         RawResponse answer = await Node.AskAsync($"POST /v1/locks/%7Bconfig%7D?wait=0&lease={await Node.GrantAsync("config")}");
         Assert.Equal(
-            "the key '{config}/a' holds it, because every key under '{config}/' counts as a contender; give the lock another name",
+            "the key '{config}/a' is not a contender, but the lock keeps its queue under '{config}/'; "
+            + "give the lock another name, or delete the key",
             answer.Member("detail"));
     }
 }

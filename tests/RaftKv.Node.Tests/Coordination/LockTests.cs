@@ -78,14 +78,6 @@ public sealed class LockTests(OneShard shared) : IDisposable
     }
 
     [Fact]
-    public async Task Any_key_below_the_name_is_a_contender()
-    {
-        await _node.PutAsync("shared/data");
-        Assert.Matches(
-            "'shared/data' holds it", (await _node.AskAsync($"POST /v1/locks/shared?lease={await _node.GrantAsync()}&wait=0")).Text);
-    }
-
-    [Fact]
     public async Task Observers_of_both_apis_see_each_leader_and_its_values()
     {
         using ServerEvents http = await ServerEvents.OpenAsync(_node, "/v1/elections/boss?observe");

@@ -119,6 +119,17 @@ public sealed class CoordinationVerbTests(ShardedNode node)
         Assert.Equal(0, (await node.Client.GetHolderAsync("{wait}"))!.Waiting);
     }
 
+    [Fact]
+    public async Task A_plain_key_under_the_name_is_named_and_is_never_the_holder()
+    {
+        await node.Client.PutStringAsync("{data}/17", "invoice");
+        using Process blocked = Lock("{data}", "true");
+        var (exitCode, error) = await EndAsync(blocked);
+        Assert.Equal(ExitCode.Usage, exitCode);
+        Assert.Contains("the key '{data}/17' is not a contender", error, StringComparison.Ordinal);
+        Assert.Equal("lock-blocked", (await Assert.ThrowsAsync<RaftKvException>(() => node.Client.GetHolderAsync("{data}"))).Error.Code);
+    }
+
     private static async Task<(int ExitCode, string Error)> EndAsync(Process process)
     {
         string error = await process.StandardError.ReadToEndAsync().WaitAsync(Wait.Limit);

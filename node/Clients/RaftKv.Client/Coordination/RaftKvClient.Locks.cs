@@ -159,7 +159,7 @@ public sealed partial class RaftKvClient
         return await first.ConfigureAwait(false);
     }
 
-    /// <summary>Returns when the contender holds the lock, or has no place in the queue.</summary>
+    /// <summary>Returns when the contender holds the lock, has no place in the queue, or is blocked by another key.</summary>
     private async Task<HttpAttempt> CheckQueueAsync(Contender contender, string path, Route route, CancellationToken cancellation)
     {
         while (true)
@@ -167,6 +167,7 @@ public sealed partial class RaftKvClient
             await Task.Delay(_options.Timeout, _time, cancellation).ConfigureAwait(false);
             HttpAttempt look = (await ReadAsync("lock get", path, cancellation).ConfigureAwait(false)).Last;
             if (look.Error is null && HolderOf(look).Lease == contender.Lease.Id) return look;
+            if (look.Error?.Code == ErrorCode.LockBlocked.Code) return look;
             if (await GetAsync(contender.Key, cancellation: cancellation).ConfigureAwait(false) is { Error: null, Value: null })
                 return HttpAttempt.Failed(route.Endpoint, AttemptResult.Lost, "no answer in time");
         }

@@ -23,6 +23,7 @@ internal sealed record ErrorHelp(ErrorCode Error, string Fix, string Details = "
         new(ErrorCode.IdempotencyKeyAhead,
             "Synchronize the [clocks](../operating/clocks.md) with NTP.",
             "The client's clock is more than a minute ahead of the cluster's time."),
+        new(ErrorCode.LockBlocked, "Give the lock another name, or delete the key that `detail` names."),
         new(ErrorCode.Unauthenticated, "Log in again, and test the credentials with `shardctl auth whoami`.", "`detail` gives the reason."),
         new(ErrorCode.PermissionDenied,
             "Check `shardctl user get NAME` and `shardctl role get ROLE`, and grant the "
