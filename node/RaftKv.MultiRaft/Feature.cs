@@ -32,6 +32,9 @@ public static class Feature
     /// <summary>Backups, and the reopening of a cluster after a restore or a recovery.</summary>
     public static Release Backups => V1_2;
 
+    /// <summary>The cluster's state has a random identity, which tells its backups from those of other clusters.</summary>
+    public static Release BackupIdentity => V1_7;
+
     public static Release ReplicaChecks => V1_2;
 
     /// <summary>A node names its release and its peers' log positions, and exchanges monitoring data.</summary>

@@ -15,9 +15,15 @@ internal sealed record PointOutput(DateTimeOffset Time, ulong? Revision, Cluster
 /// <param name="Bytes">Of the keys and values in it.</param>
 internal sealed record FileOutput(string File, string Cluster, PointOutput Point, long Keys, long Changes, long Bytes, long FileBytes)
 {
+    /// <summary>The ID that <c>status</c> shows. <see cref="Cluster"/> is the name of the backup's directory.</summary>
+    public required string ClusterId { get; init; }
+
     public static FileOutput Of(SavedFile saved) => new(
         saved.Path, NodeIdentity.FormatId(saved.Index.Cluster), PointOutput.Of(saved.Index.Last), saved.Index.Keys, saved.Index.Changes,
-        saved.Index.KeyBytes + saved.Index.ChangeBytes, saved.Length);
+        saved.Index.KeyBytes + saved.Index.ChangeBytes, saved.Length)
+    {
+        ClusterId = NodeIdentity.FormatId(saved.Index.Origin.ClusterId),
+    };
 }
 
 /// <summary>A period that no agent observed. Its changes are in the backup, but their times are not.</summary>
@@ -32,6 +38,9 @@ internal sealed record IntervalOutput(PointOutput From, PointOutput To, IReadOnl
 
 internal sealed record ClusterBackupOutput(string Cluster, int Files, long FileBytes, IReadOnlyList<FileOutput> Bases, IReadOnlyList<IntervalOutput> Restorable)
 {
+    /// <summary>The ID that <c>status</c> shows, or null if no file can be read.</summary>
+    public string? ClusterId { get; init; }
+
     /// <summary>verify: how many keys exist at the newest point.</summary>
     public long? Keys { get; init; }
 
@@ -49,6 +58,7 @@ internal sealed record ClusterBackupOutput(string Cluster, int Files, long FileB
             [.. catalog.Bases.Select(static file => FileOutput.Of(new SavedFile(file.Path, file.Stored.Length, file.Index)))],
             [.. survey.Intervals.Select(IntervalOutput.Of)])
         {
+            ClusterId = catalog.ClusterId is { } id ? NodeIdentity.FormatId(id) : null,
             UncheckedLogs = survey.UncheckedLogs,
         };
     }
@@ -95,7 +105,9 @@ internal static class BackupText
 
     public static void Draw(Screen screen, ClusterBackupOutput backup)
     {
-        screen.Line($"cluster {backup.Cluster}: {Count(backup.Bases.Count, "base")} in {Count(backup.Files, "file")} of {StatusVerb.Size(backup.FileBytes)}", "bold");
+        string id = backup.ClusterId is null || backup.ClusterId == backup.Cluster ? "" : $" (ID {backup.ClusterId})";
+        string size = $"{Count(backup.Bases.Count, "base")} in {Count(backup.Files, "file")} of {StatusVerb.Size(backup.FileBytes)}";
+        screen.Line($"cluster {backup.Cluster}{id}: {size}", "bold");
         if (backup.Restorable.Count == 0)
         {
             screen.Line("nothing can be restored, because there is no base that can be read", "red");

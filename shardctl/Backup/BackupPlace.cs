@@ -24,7 +24,7 @@ internal sealed record BackupPlace(string Location, IBackupStore Store, string? 
 
     public static readonly Option<string> ClusterId = new("--cluster")
     {
-        Description = "The id of the cluster to select, if the location holds backups of several clusters.",
+        Description = "The cluster to select, as 'shardctl backup list' shows it, if the location holds backups of several.",
         HelpName = "ID",
     };
 
@@ -66,10 +66,10 @@ internal sealed record BackupPlace(string Location, IBackupStore Store, string? 
     /// <param name="onUnreadable">See <see cref="BackupCatalog.Load"/>.</param>
     public IReadOnlyList<BackupCatalog> Catalogs(ulong? cluster, Action<BackupException>? onUnreadable = null)
     {
-        IReadOnlyList<BackupCatalog> found = File is null ? BackupCatalog.Load(Store, Key, cluster, onUnreadable)
+        IReadOnlyList<BackupCatalog> found = File is null ? Load(cluster, onUnreadable)
             : Store.List() is [var file] ? [BackupCatalog.Of(Store, file, Key)]
             : throw Usage($"{Shown}: there is no such file");
-        if (found.Count > 0 && found[0].Cluster == (cluster ?? found[0].Cluster)) return found;
+        if (found.Count > 0 && (cluster is null || found[0].Cluster == cluster || found[0].ClusterId == cluster)) return found;
         if (cluster is { } id) throw Usage($"{Shown} has no backup of cluster {NodeIdentity.FormatId(id)}");
         if (S3 is null && !Directory.Exists(Location)) throw Usage($"{Shown}: there is no such file or folder");
         bool isOfCluster = HashRange.TryParseBound(Path.GetFileName(Location.TrimEnd('/')), out _);
@@ -77,12 +77,40 @@ internal sealed record BackupPlace(string Location, IBackupStore Store, string? 
     }
 
     /// <summary>Of the cluster that is named, or of the only one.</summary>
-    public BackupCatalog Catalog(ulong? cluster, Action<BackupException>? onUnreadable = null) =>
-        cluster is null && File is null && BackupCatalog.ClustersIn(Store) is { Count: > 1 } several
-        ? throw Usage($"{Shown} has backups of the clusters {string.Join(", ", several.Select(NodeIdentity.FormatId))}: choose one with {ClusterId.Name}")
-        : Catalogs(cluster, onUnreadable)[0];
+    public BackupCatalog Catalog(ulong? cluster, Action<BackupException>? onUnreadable = null)
+    {
+        if (File is not null || BackupCatalog.ClustersIn(Store).Count < 2) return Catalogs(cluster, onUnreadable)[0];
+
+        // Only the files can tell whether two directories are one cluster's.
+        List<BackupException> unreadable = [];
+        IReadOnlyList<BackupCatalog> found = Catalogs(cluster, unreadable.Add);
+        if (found is [var only]) return Catalogs(only.Cluster, onUnreadable)[0];
+        if (found.All(static one => one.Bases.Count == 0) && unreadable.Find(static one => one.IsBadRequest) is { } wrongKey)
+            throw wrongKey;
+        throw Usage($"{Shown} has backups of the clusters {string.Join(", ", found.Select(Describe))}: choose one with {ClusterId.Name}");
+    }
+
+    /// <summary>Returns a running cluster's identity, or its ID if the location has only a backup under that.</summary>
+    public ulong ClusterOf(BackupOrigin live)
+    {
+        IReadOnlyList<ulong> held = File is null ? BackupCatalog.ClustersIn(Store) : [Catalog(null).Cluster];
+        return held.Contains(live.ClusterId) && !held.Contains(live.Cluster) ? live.ClusterId : live.Cluster;
+    }
 
     public void Dispose() => Store.Dispose();
+
+    private static string Describe(BackupCatalog catalog) => NodeIdentity.FormatId(catalog.Cluster)
+        + (catalog.Bases.Count == 0 ? "" : $" (last base at {RestorePoint.Show(catalog.Bases[^1].Last.Time)})");
+
+    /// <summary>A cluster ID stands for every backup of that ID, unless it names a directory that is a backup of its own.</summary>
+    private IReadOnlyList<BackupCatalog> Load(ulong? cluster, Action<BackupException>? onUnreadable)
+    {
+        IReadOnlyList<BackupCatalog> named = BackupCatalog.Load(Store, Key, cluster, onUnreadable);
+        if (cluster is null || named is [{ Bases: [.., { Origin.Identity: not 0 }] }]) return named;
+        IReadOnlyList<BackupCatalog> all = BackupCatalog.Load(Store, Key, null, static _ => { });
+        if (all.Any(one => one.Cluster == cluster)) return named;
+        return [.. all.Where(one => one.ClusterId == cluster).SelectMany(one => BackupCatalog.Load(Store, Key, one.Cluster, onUnreadable))];
+    }
 
     private static CommandException Usage(string message) => new(ExitCode.Usage, message);
 

@@ -25,6 +25,9 @@ internal sealed record OpenedBackup(BackupPin Pin, IRestoreSource Source, Backup
     /// <summary>See <see cref="BackupCatalog.Highest"/>. 0 if the point was not chosen, but given by a plan.</summary>
     public ulong Highest { get; init; }
 
+    /// <summary>The origin of the newest file that the point needs.</summary>
+    public required BackupOrigin Origin { get; init; }
+
     public void Dispose() => Place.Dispose();
 }
 
@@ -82,15 +85,20 @@ internal static class BackupSources
             BackupCatalog catalog = place.Catalog(cluster, unreadable.Add);
             if (catalog.Bases.Count == 0 && unreadable is [var first, ..]) throw first;
             int bases = unreadable.Count;
-            RestorePoint point = revision is { } wanted ? RestorePoint.AtRevision(catalog, wanted)
-                : time is { } at ? RestorePoint.AtTime(catalog, at)
-                : RestorePoint.Newest(catalog);
+            RestorePoint point;
+            try
+            {
+                point = revision is { } wanted ? RestorePoint.AtRevision(catalog, wanted)
+                    : time is { } at ? RestorePoint.AtTime(catalog, at)
+                    : RestorePoint.Newest(catalog);
+            }
+            catch (BackupException) when (time is not null && unreadable.Count > bases)
+            {
+                throw unreadable[bases];
+            }
 
-            // The end of the readable logs must not stand in for a later point.
-            bool isAtEnd = revision is null && !(catalog.ChainOf(point.Chain.Base).End.Time >= time);
-            if (isAtEnd && unreadable.Count > bases) throw unreadable[bases];
-            if (isAtEnd && time is { } asked)
-                Warn($"the logs end at {RestorePoint.Show(point.Mark.Time)}, so writes from then until {RestorePoint.Show(asked)} are missing; an agent may still save them");
+            // The end of the readable logs must not stand in for the newest point.
+            if (revision is null && time is null && unreadable.Count > bases) throw unreadable[bases];
             foreach (BackupException failure in unreadable) Warn($"left out: {failure.Message}");
             return point;
         });
@@ -110,7 +118,8 @@ internal static class BackupSources
         {
             IReadOnlyList<BackupFile> files = place.File is null ? BackupCatalog.OpenNamed(place.Store, pin.Files, place.Key) : place.Catalog(null).Bases;
             BackupChain? chain = files is [{ Index.IsBase: true }, ..] && files.Skip(1).All(static file => !file.Index.IsBase) ? BackupChain.Join(files[0], files.Skip(1)) : null;
-            bool isSame = chain is not null && files.All(file => file.Index.Cluster == pin.Cluster) && chain.Restores(pin.Point.Position)
+            bool isSame = chain is not null && chain.Base.Index.Cluster == pin.Cluster && chain.Restores(pin.Point.Position)
+                && files.All(file => file.Origin.ClusterId == chain.Base.Origin.ClusterId)
                 && chain.Files.Count() == pin.Files.Count && (pin.Files.Count > 1 || chain.Base.Last == pin.Point);
             return isSame ? new RestorePoint(chain!, pin.Point)
                 : throw new CommandException(ExitCode.Usage, $"{place.Shown} is not the backup of the plan, which is at {RestorePoint.Show(pin.Point)}; make a new plan");
@@ -142,7 +151,11 @@ internal static class BackupSources
                 S3Region = place.S3?.Region,
                 S3Addressing = place.S3?.Addressing,
             };
-            return new OpenedBackup(pin, new BackupRestoreSource(point), place) { Highest = point.Highest };
+            return new OpenedBackup(pin, new BackupRestoreSource(point), place)
+            {
+                Highest = point.Highest,
+                Origin = point.Chain.Files.Last().Origin,
+            };
         }
         catch
         {

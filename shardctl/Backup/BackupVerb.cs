@@ -77,7 +77,8 @@ internal static class BackupVerb
 
     private static async Task<int> SaveAsync(ParseResult line, BackupPlace place)
     {
-        if (place is { File: not null, S3: null }) ExpectReplaceable(place);
+        if (place is { File: not null, S3: null } && !Directory.Exists(Path.GetDirectoryName(place.Location)))
+            throw new CommandException(ExitCode.Usage, $"{place.Shown}: its folder does not exist");
         using NodeClient client = await ClusterSource.ConnectAsync(line);
         using StopSignals signals = new();
         place.Retries?.Stop = signals.Stop;
@@ -86,16 +87,7 @@ internal static class BackupVerb
         try
         {
             if (place.S3 is null) place.Store.AbortStaleUploads();
-            saved = await WithProgressAsync(line.Screen, "saving", async report =>
-            {
-                BaseSaver saver = new(source, place, RateIn(line))
-                {
-                    OnProgress = done => report(done.Share),
-                    OnRestart = why => line.Screen.Complain($"warning: {why}"),
-                };
-                if (place.File is null) await saver.CheckFolderAsync();
-                return await saver.SaveAsync(cluster: 0, signals.Stop);
-            });
+            saved = await WithProgressAsync(line.Screen, "saving", report => SaveBaseAsync(line, source, place, report, signals.Stop));
         }
         catch (OperationCanceledException) when (signals.Stop.IsCancellationRequested)
         {
@@ -109,14 +101,29 @@ internal static class BackupVerb
         return ExitCode.Ok;
     }
 
-    /// <summary>A slip of the hand must not replace the key, or any other file, with a backup.</summary>
-    private static void ExpectReplaceable(BackupPlace place)
+    /// <summary>Begins again if the cluster's origin changes meanwhile, as it does twice during an upgrade from release 1.6.</summary>
+    private static async Task<SavedFile> SaveBaseAsync(
+        ParseResult line, ClusterSource source, BackupPlace place, Action<double> report, CancellationToken stop)
     {
-        if (!Directory.Exists(Path.GetDirectoryName(place.Location))) throw new CommandException(ExitCode.Usage, $"{place.Shown}: its folder does not exist");
-        if (place.Store.List() is not [{ Length: > 0 } file]) return;
-        Span<byte> start = stackalloc byte[(int)Math.Min(8, file.Length)];
-        place.Store.Read(file.Name, 0, start);
-        if (!BackupFile.HasMagic(start)) throw new CommandException(ExitCode.Usage, $"{place.Shown} exists and is no backup, so it is not replaced");
+        SaveTarget target = new(source, place);
+        for (int attempt = 1; ; attempt++)
+        {
+            OriginGuard guard = new(await target.CheckAsync());
+            BaseSaver saver = new(source, place, RateIn(line))
+            {
+                OnProgress = done => report(done.Share),
+                OnRestart = why => line.Screen.Complain($"warning: {why}"),
+                BeforeCommit = () => target.CheckFileAsync(guard.Origin), // Another job may have written the file meanwhile.
+            };
+            try
+            {
+                return await saver.SaveAsync(guard, stop);
+            }
+            catch (BackupRefusedException changed) when (changed.IsOriginChanged && attempt < BaseTaking.MaxAttempts)
+            {
+                saver.OnRestart($"the base begins again: {changed.Message}");
+            }
+        }
     }
 
     private static async Task<int> RunAsync(ParseResult line, BackupPlace place)
@@ -176,7 +183,8 @@ internal static class BackupVerb
         if (!isLive) GlobalOptions.Refuse(line, $"verify without {s_live.Name}", GlobalOptions.All.Except([GlobalOptions.Output]));
         using NodeClient? client = isLive ? await ClusterSource.ConnectAsync(line) : null;
         ClusterSource? cluster = client is null ? null : new(client, GlobalOptions.EndpointsOf(line), BasePatience, CancellationToken.None);
-        ulong? liveId = cluster is null ? null : (await cluster.AskAsync(new BackupQuestion(BackupTopic.Head, BackupPlace.ClusterIn(line) ?? 0))).Cluster;
+        BackupQuestion head = new(BackupTopic.Head, BackupPlace.ClusterIn(line) ?? 0);
+        ulong? liveId = cluster is null ? null : place.ClusterOf(BackupOrigin.Of(await cluster.AskAsync(head)));
         SortedSet<string> problems = new(StringComparer.Ordinal);
         List<ClusterBackupOutput> clusters = await WithProgressAsync(line.Screen, "verifying", async report =>
         {

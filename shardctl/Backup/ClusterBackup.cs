@@ -9,10 +9,11 @@ namespace RaftKv.Shardctl.Backup;
 /// that it needs to resume is in the store.
 /// </summary>
 internal sealed class ClusterBackup(
-    ulong cluster, IBackupSource logSource, Func<CancellationToken, IBackupSource> baseSource, BackupPlace place, AgentSettings settings,
-    AgentMonitor monitor, DestinationReporter reporter, Action<AgentEvent> tell)
+    OriginGuard guard, IBackupSource logSource, Func<CancellationToken, IBackupSource> baseSource, BackupPlace place,
+    AgentSettings settings, AgentMonitor monitor, DestinationReporter reporter, Action<AgentEvent> tell)
 {
     private const long MaxLogBytes = 64 * Limits.Mebi;
+    private const int MaxNamedFiles = 10;
 
     /// <summary>Logs below this are quickly restored, however small their base is.</summary>
     private const long LeastLogsForBase = 256 * Limits.Mebi;
@@ -30,6 +31,11 @@ internal sealed class ClusterBackup(
     private long _bytesSinceBase;
     private Task<SavedFile?>? _chore;
     private TimeSpan _baseAllowedAt, _tidyAt;
+
+    private ulong Cluster => guard.Origin.Cluster;
+
+    /// <summary>Whether a new base would prove more about its cluster than the newest one does.</summary>
+    private bool IsBaseOutdated => _base!.Cluster != Cluster || (_base.Origin.IsAnonymous && !guard.Origin.IsAnonymous);
 
     private bool IsRestorable => _base is not null && _unbrokenFrom is not null && _base.Last.Position.Covers(_unbrokenFrom);
 
@@ -56,16 +62,12 @@ internal sealed class ClusterBackup(
         }
     }
 
-    /// <summary>Finds where the files in the store end.</summary>
-    public void Resume()
+    /// <summary>Finds where the cluster's files end.</summary>
+    /// <param name="catalog">See <see cref="BackupClaim.Continued"/>.</param>
+    public void Resume(BackupCatalog? catalog)
     {
-        // Files of another key would be kept for ever, and make the folder unreadable with either key.
-        void OnUnreadable(BackupException failure) =>
-            tell(failure.IsBadRequest ? throw failure : new(AgentEventKind.Warning, failure.Message));
-
-        place.Store.Create(static () => "").Dispose(); // Fails now if the folder cannot be written.
-        string title = $"the backup of cluster {NodeIdentity.FormatId(cluster)}";
-        if (BackupCatalog.Load(place.Store, place.Key, cluster, OnUnreadable) is not [{ Bases: [.., var newest] } catalog])
+        string title = $"the backup of cluster {NodeIdentity.FormatId(Cluster)}";
+        if (catalog is not { Bases: [.., var newest] })
         {
             tell(new(AgentEventKind.Start, $"{title} begins in {place.Shown}"));
             return;
@@ -94,7 +96,8 @@ internal sealed class ClusterBackup(
     {
         try
         {
-            ClusterFollower follower = new(logSource, new TakingOptions(static () => DateTimeOffset.UtcNow), cluster, _position);
+            TakingOptions options = new(static () => DateTimeOffset.UtcNow);
+            ClusterFollower follower = new(guard.Guard(logSource), options, Cluster, _position);
             while (true) await WriteLogAsync(follower, stop);
         }
         catch (BackupRefusedException lost) when (lost.IsHistoryLost && IsRestorable && _position?.Covers(_unbrokenFrom!) == false)
@@ -122,7 +125,7 @@ internal sealed class ClusterBackup(
         // A store may ask for the name in the middle of a step. The name has the step's goal, so the log must end with that step.
         string? name = null;
         using IBackupUpload upload =
-            place.Store.Create(() => name = BackupName.Make(cluster, _position, follower.Position!, DateTimeOffset.UtcNow, follower.Seen));
+            place.Store.Create(() => name = BackupName.Make(Cluster, _position, follower.Position!, DateTimeOffset.UtcNow, follower.Seen));
         BackupWriter writer = new(upload, place.Key);
         TimeSpan pause = settings.LogEvery < MarkEvery ? settings.LogEvery : MarkEvery;
         (TimeSpan end, bool hasMark) = (_clock.Elapsed + settings.LogEvery, false);
@@ -148,7 +151,7 @@ internal sealed class ClusterBackup(
 
     private void Commit(IBackupUpload upload, BackupWriter writer)
     {
-        BackupIndex index = writer.Finish(cluster, _position);
+        BackupIndex index = writer.Finish(guard.Origin, _position);
         SavedFile saved = new(place.Store.PathOf(upload.Commit()), writer.Length, index);
         (_position, _bytesSinceBase) = (index.Last.Position, _bytesSinceBase + index.ChangeBytes);
         tell(new(AgentEventKind.Log, $"{index.Changes} changes up to {RestorePoint.Show(index.Last)}", FileOutput.Of(saved)));
@@ -168,7 +171,7 @@ internal sealed class ClusterBackup(
         }
 
         // A base that a wrong clock has dated in the future must not put off the next one.
-        bool wantsBase = !IsRestorable || (DateTimeOffset.UtcNow - _base!.Last.Time).Duration() >= settings.BaseEvery
+        bool wantsBase = !IsRestorable || IsBaseOutdated || (DateTimeOffset.UtcNow - _base!.Last.Time).Duration() >= settings.BaseEvery
             || _bytesSinceBase > Math.Max(LeastLogsForBase, _base.KeyBytes);
         if (_clock.Elapsed >= _tidyAt && IsRestorable)
         {
@@ -213,7 +216,7 @@ internal sealed class ClusterBackup(
                 tell(new(AgentEventKind.Warning, warning));
             },
         };
-        SavedFile saved = await saver.SaveAsync(cluster, stop);
+        SavedFile saved = await saver.SaveAsync(guard, stop);
         tell(new(AgentEventKind.Base, BackupText.Of(saved), FileOutput.Of(saved)));
         return saved;
     }
@@ -223,12 +226,15 @@ internal sealed class ClusterBackup(
     {
         DateTimeOffset own = DateTimeOffset.UtcNow;
         DateTimeOffset since = (clusterTime < own ? clusterTime.Value : own) - settings.Keep;
-        foreach (BackupCatalog catalog in BackupCatalog.Load(place.Store, place.Key, cluster, Warn))
+        foreach (BackupCatalog catalog in BackupCatalog.Load(place.Store, place.Key, Cluster, Warn))
         {
-            if (_retention.Apply(catalog, since) is > 0 and var count)
-                tell(new(
-                    AgentEventKind.Deleted,
-                    $"deleted {BackupText.Count(count, "file")} that no point since {RestorePoint.Show(since)} needs"));
+            var (deleted, left) = _retention.Apply(catalog, guard.Origin, since);
+            string expired = $"that no point since {RestorePoint.Show(since)} needs";
+            if (deleted > 0) tell(new(AgentEventKind.Deleted, $"deleted {BackupText.Count(deleted, "file")} {expired}"));
+            if (left.Count == 0) continue;
+            string names = string.Join(", ", left.Count <= MaxNamedFiles ? left : [.. left.Take(MaxNamedFiles - 1), "…", left[^1]]);
+            string count = BackupText.Count(left.Count, "file");
+            tell(new(AgentEventKind.Warning, $"retention leaves {count} {expired}, {BackupAgent.Unproven}: {names}"));
         }
 
         try

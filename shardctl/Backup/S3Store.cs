@@ -50,6 +50,9 @@ internal sealed class S3Store : IBackupStore
     /// <summary>Larger parts, except the first, are gathered in a temporary file.</summary>
     public long MaxPartBytesInMemory { get; set; } = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 4;
 
+    /// <summary>Whether the service must refuse an upload to a name that exists.</summary>
+    public bool NeverReplaces { get; set; }
+
     public static bool IsForbidden(IOException failure) => failure.InnerException is AmazonServiceException { StatusCode: HttpStatusCode.Forbidden };
 
     /// <summary>The size of the part that follows this many others.</summary>
@@ -212,6 +215,8 @@ internal sealed class S3Store : IBackupStore
 
         private string Id => (_id ??= new(Begin)).Value;
 
+        private string? Condition => store.NeverReplaces ? "*" : null;
+
         private int Parts => _sent.Count + _sending.Count;
 
         public void Write(ReadOnlySpan<byte> bytes)
@@ -233,6 +238,13 @@ internal sealed class S3Store : IBackupStore
             {
                 if (_id is null) store.Call(Name, PutAsync);
                 else store.Call(Name, CompleteAsync);
+            }
+            catch (IOException failure) when (failure.InnerException is AmazonS3Exception { StatusCode: HttpStatusCode.PreconditionFailed })
+            {
+                throw new IOException(
+                    $"{store.PathOf(Name)} exists, and may be the backup of another cluster; "
+                    + "to replace it, allow s3:ListBucket and s3:GetObject",
+                    failure.InnerException);
             }
             catch (IOException failure) when (!S3Retries.IsPermanent(failure) || IsUploadGone(failure))
             {
@@ -295,11 +307,18 @@ internal sealed class S3Store : IBackupStore
             Key = Key,
             InputStream = ContentOf(_part),
             MD5Digest = DigestOf(_part),
+            IfNoneMatch = Condition,
             UseChunkEncoding = false,
         });
 
-        private Task<CompleteMultipartUploadResponse> CompleteAsync() =>
-            store._client.CompleteMultipartUploadAsync(new() { BucketName = store._bucket, Key = Key, UploadId = Id, PartETags = _sent });
+        private Task<CompleteMultipartUploadResponse> CompleteAsync() => store._client.CompleteMultipartUploadAsync(new()
+        {
+            BucketName = store._bucket,
+            Key = Key,
+            UploadId = Id,
+            PartETags = _sent,
+            IfNoneMatch = Condition,
+        });
 
         private string Begin() => store.Call(Name, () => store._client.InitiateMultipartUploadAsync(store._bucket, Key)).UploadId;
 

@@ -91,8 +91,7 @@ internal static class RecoverVerb
         Assessment found = new(reports);
         if (found.HasController && !found.Losses.Any())
             throw new RecoveryRefusedException("every shard has its majority, so nothing needs to be given up; use 'shardctl node remove' for a dead node");
-        if (backup is not null && backup.Pin.Cluster != reports[0].ClusterId)
-            throw new RecoveryRefusedException($"the backup is of cluster {backup.Pin.Cluster:x16}, this is {reports[0].ClusterId:x16}");
+        if (backup is not null) ExpectOwn(backup.Origin, BackupOrigin.Of(reports[0].ClusterId, found.State));
         if (!line.GetValue(s_empty) && backup is null && found.Losses.FirstOrDefault(static loss => loss.Source is null) is { } gone)
             throw new RecoveryRefusedException($"no replica of the hashes {gone.Range} survives; name a backup by --from, or give those keys up with --empty");
 
@@ -105,6 +104,14 @@ internal static class RecoverVerb
         foreach (string text in statement.Lines(DateTimeOffset.UtcNow)) Tell(line, text);
         Tell(line, "Nothing is changed yet. To go on: shardctl recover apply PLAN --accept-loss");
         line.Screen.Line(JsonSerializer.Serialize(statement, RecoveryJson.Default.RecoveryStatement));
+    }
+
+    private static void ExpectOwn(BackupOrigin backup, BackupOrigin cluster)
+    {
+        if (!cluster.Disowns(backup)) return;
+        throw new RecoveryRefusedException(backup.Cluster == cluster.Cluster
+            ? $"the backup is of another cluster with the same ID, {cluster.Cluster:x16}"
+            : $"the backup is of cluster {backup.Cluster:x16}, this is {cluster.Cluster:x16}");
     }
 
     private static async Task ApplyAsync(ParseResult line, NodeSurvivors nodes, NodeClient looker)

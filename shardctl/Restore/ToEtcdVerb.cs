@@ -14,7 +14,9 @@ internal static class ToEtcdVerb
     private static readonly Option<bool> s_reopen = new("--reopen")
     {
         Description = "Bump the snapshot's revision above all earlier ones, so that every watcher has to list its keys again. "
-            + "Keys keep their revisions, and leases can still be renewed. This machine's clock must be correct.",
+            + "Keys keep their revisions, and leases can still be renewed. This machine's clock must be correct. "
+            + "With false, etcd reuses the revisions after the snapshot's, and a watcher's cache can stay wrong forever.",
+        DefaultValueFactory = static _ => true,
     };
 
     public static Command Create()
@@ -45,10 +47,12 @@ internal static class ToEtcdVerb
         if (source.CountsByShard) line.Screen.Error.WriteLine("warning: the shards counted their own revisions, so equal revisions of two keys are unrelated");
         RestoreDirectory.DemandFreeSpace(folder, Copies * source.Bytes);
 
-        ulong revision = line.GetValue(s_reopen) ? ReopenedRevision(source, DateTimeOffset.UtcNow) : source.Data.Revision;
+        bool reopens = line.GetValue(s_reopen);
+#if MUTANTS
+        reopens &= !Raft.Mutants.On(Raft.Mutant.SnapshotForEtcdReusesRevisions);
+#endif
+        ulong revision = reopens ? ReopenedRevision(source, DateTimeOffset.UtcNow) : source.Data.Revision;
         long keys = await WriteAsync(line.Screen, source, revision, path, folder);
-        if (!line.GetValue(s_reopen))
-            line.Screen.Error.WriteLine($"warning: without {s_reopen.Name}, a client that resumes its watch on this snapshot may keep a stale cache");
         EtcdFileOutput output = new(path, revision, keys, new FileInfo(path).Length, Math.Round(clock.Elapsed.TotalSeconds, 3));
         line.Screen.Line(isJson
             ? OutputJson.Write(output, RestoreJson.Readable.EtcdFileOutput)
@@ -59,9 +63,8 @@ internal static class ToEtcdVerb
     /// <summary>The same as for a restored cluster of ours. The snapshot is compacted there, so no earlier watch can resume.</summary>
     private static ulong ReopenedRevision(OpenedSource source, DateTimeOffset now)
     {
-        if (source.ClockProblemAt(now) is null) return Controller.Reopening.RevisionAt(now.ToUnixTimeMilliseconds());
-        throw new CommandException(
-            ExitCode.Precondition, $"{s_reopen.Name}: this machine's clock, {now:u}, is behind {source.Name}, which is at revision {source.Reached}");
+        if (source.ClockProblemAt(now) is not { } problem) return Controller.Reopening.RevisionAt(now.ToUnixTimeMilliseconds());
+        throw new CommandException(ExitCode.Precondition, $"{problem}; set the clock, or reuse revisions with {s_reopen.Name} false");
     }
 
     /// <summary>FILE.partial becomes FILE when it is complete and on the disk. Only its owner may read it, because it has the passwords' hashes.</summary>

@@ -77,7 +77,7 @@ public sealed class BaseTakingTests
         using IBackupUpload upload = store.Create(() => "base.rkb");
         BackupWriter writer = new(upload, key: null);
         await new BaseTaking(_source, options).RunAsync(writer, _ => { });
-        return writer.Finish(cluster: 1, after: null);
+        return writer.Finish(BackupOrigin.Anonymous(1), after: null);
     }
 
     private sealed record Asked(BackupQuestion Question, TaskCompletionSource<BackupPage> Page)

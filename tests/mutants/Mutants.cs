@@ -899,6 +899,33 @@ public enum Mutant
     /// <summary>A base that has failed returns while pages are in flight, which then write to its file.</summary>
     FailedScanLeavesPagesInFlight,
 
+    /// <summary>The cluster's identity is recorded while nodes may still go back to a release that cannot read it.</summary>
+    IdentityRecordedBeforeUpgrade,
+
+    /// <summary>Each leader of the controller gives the cluster a new identity.</summary>
+    EachLeaderChoosesIdentity,
+
+    /// <summary>A node answers the questions of a backup that names another cluster.</summary>
+    NodeServesBackupOfAnotherCluster,
+
+    /// <summary>A backup file counts as the cluster's own because it has the same cluster ID.</summary>
+    ClusterIdProvesOwnership,
+
+    /// <summary>The backup of an earlier release is continued or replaced without a look at its keys.</summary>
+    AnonymousBackupIsNotCompared,
+
+    /// <summary>A backup includes files that appeared in the directory of its cluster ID after it had left that.</summary>
+    LaterFilesCountAsEarlier,
+
+    /// <summary>A restore joins the logs of another cluster to its base.</summary>
+    LogsOfAnotherClusterJoin,
+
+    /// <summary>A running backup goes on although another cluster answers.</summary>
+    BackupFollowsReplacedCluster,
+
+    /// <summary>A time shortly after the logs stop gets their last mark.</summary>
+    UncoveredTimeIsRestored,
+
     /// <summary>A restore takes the spreads of leases only from the scan of its base, and not from the changes.</summary>
     SpreadsLackChanges,
 
@@ -970,6 +997,12 @@ public enum Mutant
 
     /// <summary>A snapshot without a quorum is attempted although the cluster has several shards.</summary>
     StaleSnapshotSpansShards,
+
+    /// <summary>A node without a quorum gives a snapshot although no operator has allowed that.</summary>
+    StaleSnapshotUnasked,
+
+    /// <summary>A backup is converted for etcd without a revision bump, although nobody has asked for that.</summary>
+    SnapshotForEtcdReusesRevisions,
 
     /// <summary>A possibly stale snapshot keeps the alerts about backups quiet.</summary>
     StaleSnapshotCountsAsBackup,

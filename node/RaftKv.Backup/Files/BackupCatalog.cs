@@ -9,25 +9,28 @@ public sealed class BackupCatalog
     private readonly IBackupStore _store;
     private readonly byte[]? _key;
     private readonly Action<BackupException>? _onUnreadable;
-    private readonly List<(StoredFile File, BackupName Name)> _logs;
+    private readonly List<(StoredFile File, BackupName Name)> _files = [];
     private readonly Dictionary<StoredFile, BackupFile?> _opened = [];
+    private List<(StoredFile File, BackupName Name)> _logs = [];
 
-    private BackupCatalog(IBackupStore store, ulong cluster, byte[]? key, Action<BackupException>? onUnreadable, List<(StoredFile File, BackupName Name)> files)
-    {
+    private BackupCatalog(IBackupStore store, ulong cluster, byte[]? key, Action<BackupException>? onUnreadable) =>
         (_store, Cluster, _key, _onUnreadable) = (store, cluster, key, onUnreadable);
-        _logs = [.. files.Where(static one => !one.Name.IsBase).OrderBy(static one => one.Name.Last).ThenBy(static one => one.Name.Suffix, StringComparer.Ordinal)];
-        Bases = InOrder(Open(files.Where(static one => one.Name.IsBase)));
-        (FileCount, Bytes) = (files.Count, files.Sum(static one => one.File.Length));
-    }
 
+    /// <summary>See <see cref="BackupOrigin.Cluster"/>.</summary>
     public ulong Cluster { get; }
 
+    /// <summary>The cluster ID that its files record, or null if none of them can be read.</summary>
+    public ulong? ClusterId => Origins.FirstOrDefault()?.ClusterId;
+
+    /// <summary>The files from before the cluster had its identity that the catalog includes, or null if there are none.</summary>
+    public EarlierFiles? Earlier { get; private set; }
+
     /// <summary>The oldest first.</summary>
-    public IReadOnlyList<BackupFile> Bases { get; private init; }
+    public IReadOnlyList<BackupFile> Bases { get; private set; } = [];
 
-    public int FileCount { get; private init; }
+    public int FileCount { get; private set; }
 
-    public long Bytes { get; private init; }
+    public long Bytes { get; private set; }
 
     /// <summary>The highest revision that any file shows, whether it can be restored or not.</summary>
     public ulong Highest => Bases.Select(static file => file.Last.Position.Highest).Concat(_logs.Select(static log => log.Name.Last)).DefaultIfEmpty().Max();
@@ -38,20 +41,41 @@ public sealed class BackupCatalog
     /// <summary>The logs in the order of <see cref="Logs"/>, including those that cannot be opened.</summary>
     internal IReadOnlyList<(StoredFile File, BackupName Name)> NamedLogs => _logs;
 
+    /// <summary>Covers the names of all its files.</summary>
+    internal EarlierFiles Extent =>
+        new(_files.Max(static one => one.Name.Last), _files.Max(static one => one.Name.Time ?? DateTimeOffset.UnixEpoch));
+
+    /// <summary>The origins of the bases, and then of the newest log. Whoever needs that log reports if it cannot be read.</summary>
+    internal IEnumerable<BackupOrigin> Origins =>
+        Bases.Concat(_logs.TakeLast(1).Select(log => TryOpen(log).File).OfType<BackupFile>()).Select(static file => file.Origin);
+
     /// <summary>A catalogue for each cluster that has files in the store.</summary>
     /// <param name="cluster">Only of this one; null: of all.</param>
     /// <param name="onUnreadable">Hears of each file that cannot be opened, which is then left out. Null: that throws.</param>
-    public static IReadOnlyList<BackupCatalog> Load(IBackupStore store, byte[]? key, ulong? cluster, Action<BackupException>? onUnreadable = null) =>
-    [
-        .. from file in store.List()
-           let name = BackupName.TryParse(file.Name)
-           where name is not null && name.Cluster == (cluster ?? name.Cluster)
-           group (file, name) by name.Cluster into files
-           orderby files.Key
-           select new BackupCatalog(store, files.Key, key, onUnreadable, [.. files]),
-    ];
+    public static IReadOnlyList<BackupCatalog> Load(
+        IBackupStore store, byte[]? key, ulong? cluster, Action<BackupException>? onUnreadable = null)
+    {
+        ILookup<ulong, (StoredFile File, BackupName Name)> directories = (
+            from file in store.List()
+            let name = BackupName.TryParse(file.Name)
+            where name is not null
+            select (File: file, Name: name)).ToLookup(static one => one.Name.Cluster);
+        List<BackupCatalog> catalogs = [];
+        foreach (var files in directories.Where(files => files.Key == (cluster ?? files.Key)).OrderBy(static files => files.Key))
+        {
+            BackupCatalog catalog = new(store, files.Key, key, onUnreadable);
+            catalog.Add(files);
+            if (directories.Count > 1) catalog.AddEarlier(directories);
+            catalogs.Add(catalog);
+        }
 
-    /// <summary>The clusters that have files in the store. No file is read.</summary>
+        // A directory whose files are all the earlier ones of another is no backup of its own.
+        HashSet<StoredFile> included =
+            [.. catalogs.SelectMany(one => one._files.Where(file => file.Name.Cluster != one.Cluster)).Select(static one => one.File)];
+        return catalogs.FindAll(catalog => !catalog._files.TrueForAll(one => included.Contains(one.File)));
+    }
+
+    /// <summary>The directories that have files in the store. No file is read.</summary>
     public static IReadOnlyList<ulong> ClustersIn(IBackupStore store) =>
         [.. store.List().Select(static file => BackupName.TryParse(file.Name)?.Cluster).OfType<ulong>().Distinct().Order()];
 
@@ -68,7 +92,7 @@ public sealed class BackupCatalog
     {
         BackupFile file = new(store, stored, key);
         if (!file.Index.IsBase) throw new BackupException($"{file.Path} is a log, which needs its base: name the folder of the backup") { IsBadRequest = true };
-        return new BackupCatalog(store, file.Index.Cluster, key, null, []) { Bases = [file], FileCount = 1, Bytes = stored.Length };
+        return new BackupCatalog(store, file.Index.Cluster, key, null) { Bases = [file], FileCount = 1, Bytes = stored.Length };
     }
 
     /// <param name="until">Logs that only go beyond this base may be left out; null: none.</param>
@@ -87,6 +111,29 @@ public sealed class BackupCatalog
     internal IEnumerable<BackupFile> Open(IEnumerable<StoredFile> files) =>
         Open(files.Select(static file => (file, BackupName.TryParse(file.Name)!)));
 
+    /// <summary>Opens the files that are not among these.</summary>
+    internal IEnumerable<BackupFile> OpenAfter(EarlierFiles earlier) => Open(_files.Where(one => !earlier.Include(one.Name)));
+
+    private void Add(IEnumerable<(StoredFile File, BackupName Name)> files)
+    {
+        _files.AddRange(files);
+        _logs =
+        [
+            .. _files.Where(static one => !one.Name.IsBase)
+                .OrderBy(static one => one.Name.Last).ThenBy(static one => one.Name.Suffix, StringComparer.Ordinal),
+        ];
+        Bases = InOrder(Open(_files.Where(static one => one.Name.IsBase)));
+        (FileCount, Bytes) = (_files.Count, _files.Sum(static one => one.File.Length));
+    }
+
+    /// <summary>Adds the files from before the cluster had its identity, if its own files record them.</summary>
+    private void AddEarlier(ILookup<ulong, (StoredFile File, BackupName Name)> directories)
+    {
+        if (Origins.MaxBy(static one => one.Earlier?.Time) is not { Earlier: { } earlier } origin) return;
+        Earlier = earlier;
+        Add(directories[origin.ClusterId].Where(one => earlier.Include(one.Name)));
+    }
+
     private static List<BackupFile> InOrder(IEnumerable<BackupFile> bases) =>
         [.. bases.OrderBy(static file => file.Last.Position.Highest).ThenBy(static file => file.Last.Time)];
 
@@ -104,12 +151,12 @@ public sealed class BackupCatalog
         }
     }
 
-    private (StoredFile, BackupFile?, BackupException?) TryOpen((StoredFile File, BackupName Name) named)
+    private (StoredFile Stored, BackupFile? File, BackupException? Failure) TryOpen((StoredFile File, BackupName Name) named)
     {
         try
         {
             BackupFile file = new(_store, named.File, _key);
-            if ((file.Index.Cluster, file.Index.IsBase) == (Cluster, named.Name.IsBase)) return (named.File, file, null);
+            if ((file.Index.Cluster, file.Index.IsBase) == (named.Name.Cluster, named.Name.IsBase)) return (named.File, file, null);
             string what = $"a {(file.Index.IsBase ? "base" : "log")} of cluster {NodeIdentity.FormatId(file.Index.Cluster)}";
             return (named.File, null, new BackupException($"{file.Path} is {what}, which its name denies"));
         }

@@ -12,9 +12,9 @@ public sealed record BackupChain(BackupFile Base, IReadOnlyList<BackupFile> Logs
     /// <summary>Of keys and values, as far as they are read for a restore.</summary>
     public long Bytes => Files.Sum(static file => file.Index.KeyBytes + file.Index.ChangeBytes);
 
-    /// <param name="logs">In any order. Those that add nothing to the base or lie beyond a gap are left out.</param>
+    /// <param name="logs">In any order. Those that add nothing, lie beyond a gap or are another cluster's are left out.</param>
     public static BackupChain Join(BackupFile start, IEnumerable<BackupFile> logs) =>
-        new(start, Joining(start.Last, logs, static log => (log.Index.After!, log.Last)));
+        new(start, Joining(start.Last, logs.Where(log => MayJoin(start.Origin, log.Origin)), static log => (log.Index.After!, log.Last)));
 
     /// <summary>Whether a log that ends at this mark adds something to a base: versions, or the knowledge that there were none.</summary>
     public static bool Follows(TimeMark log, TimeMark start) =>
@@ -40,6 +40,15 @@ public sealed record BackupChain(BackupFile Base, IReadOnlyList<BackupFile> Logs
     /// <summary>Whether it has every version up to this position, and none after it in its base.</summary>
     public bool Restores(ClusterPosition position) => position.Covers(Base.Last.Position)
         && Logs.Aggregate(Base.Last.Position, static (reach, log) => reach.Max(log.Last.Position)).Covers(position);
+
+    /// <summary>Files with an identity have a directory of their own, but two clusters without one may have written to the same.</summary>
+    private static bool MayJoin(BackupOrigin start, BackupOrigin log)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.LogsOfAnotherClusterJoin)) return true;
+#endif
+        return log.Identity != 0 || !start.Disowns(log);
+    }
 
     internal static TimeMark EndOf(TimeMark start, IEnumerable<TimeMark> ends) =>
         ends.Where(mark => mark.Position.Covers(start.Position)).Aggregate(start, Later);

@@ -48,6 +48,8 @@ public sealed class BackupFile
 
     public TimeMark Last => Index.Last;
 
+    public BackupOrigin Origin => Index.Origin;
+
     /// <summary>For messages.</summary>
     public string Path => _store.PathOf(Stored.Name);
 

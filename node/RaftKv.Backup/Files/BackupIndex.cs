@@ -20,6 +20,7 @@ public sealed record BlockRun(
 }
 
 /// <summary>The last block of a file, as JSON: what the file restores, and where its other blocks begin.</summary>
+/// <param name="Cluster">See <see cref="BackupOrigin.Cluster"/>.</param>
 /// <param name="After">A log has every version after this position. Null for a base, which needs no other file.</param>
 /// <param name="Last">The file's last mark. A base restores only that.</param>
 /// <param name="Keys">How many the scan of a base has found.</param>
@@ -31,6 +32,13 @@ public sealed record BackupIndex(
     /// <summary>Whether the base notes the <see cref="LeaseSpreads"/> of its runs, which those of release 1.5 and older do not.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool HasSpreads { get; init; }
+
+    /// <summary>This is null if the origin is anonymous.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public BackupOrigin? Source { get; init; }
+
+    [JsonIgnore]
+    public BackupOrigin Origin => Source ?? BackupOrigin.Anonymous(Cluster);
 
     [JsonIgnore]
     public bool IsBase => After is null;

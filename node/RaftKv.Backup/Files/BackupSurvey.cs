@@ -128,7 +128,7 @@ public sealed record BackupSurvey(IReadOnlyList<RestorableInterval> Intervals, i
                let between = byTime.Skip(i - 1).Take(3).SelectMany(file => marks.GetValueOrDefault(file.Stored, []))
                    .Where(mark => mark.Time >= start && mark.Time <= end).OrderBy(static mark => mark.Time).ToList()
                from pair in between.Zip(between.Skip(1))
-               where !RestorePoint.IsKnown(pair.Second.Time, pair.First, pair.Second)
+               where !RestorePoint.IsObserved(pair.First, pair.Second)
                select pair,
         ];
     }

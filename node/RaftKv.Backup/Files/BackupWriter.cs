@@ -57,16 +57,17 @@ public sealed class BackupWriter(IBackupUpload output, byte[]? key, int blockByt
 
     /// <summary>Writes the rest and the index. The last note must be a mark, and all runs must be complete.</summary>
     /// <param name="after">Where a log begins; null for a base.</param>
-    public BackupIndex Finish(ulong cluster, ClusterPosition? after)
+    public BackupIndex Finish(BackupOrigin origin, ClusterPosition? after)
     {
         foreach (BackupNote.Mark spreads in _spreads.NotesAt(_last!)) OnNote(spreads);
         Flush(_changes, BlockKind.Changes, _changeBlocks);
         Flush(_notes, BlockKind.Notes, _noteBlocks);
         BackupIndex index = new(
-            cluster, after, _last!, Keys, KeyBytes, Changes, ChangeBytes, [.. _runs.OrderBy(static run => run.Start)],
+            origin.Cluster, after, _last!, Keys, KeyBytes, Changes, ChangeBytes, [.. _runs.OrderBy(static run => run.Start)],
             _changeBlocks, _noteBlocks)
         {
             HasSpreads = after is null,
+            Source = origin.ForIndex(),
         };
         Span<byte> trailer = stackalloc byte[BlockSeal.TrailerBytes];
         BinaryPrimitives.WriteInt64LittleEndian(trailer, WriteBlock(JsonSerializer.SerializeToUtf8Bytes(index, IndexJson.Default.BackupIndex), BlockKind.Index));

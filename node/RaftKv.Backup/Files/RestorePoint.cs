@@ -6,7 +6,7 @@ namespace RaftKv.Backup;
 /// <param name="Mark">For a revision between two marks it has the time of the later one.</param>
 public sealed record RestorePoint(BackupChain Chain, TimeMark Mark)
 {
-    /// <summary>An agent marks each second. A time further than this from the last mark before it was not observed.</summary>
+    /// <summary>An agent marks each second. The time between two marks that are further apart than this was not observed.</summary>
     internal static readonly TimeSpan MaxMarkAge = TimeSpan.FromSeconds(10);
 
     /// <summary>The <see cref="BackupCatalog.Highest"/> revision of the catalog that the point was chosen from, or 0 without one.</summary>
@@ -30,7 +30,7 @@ public sealed record RestorePoint(BackupChain Chain, TimeMark Mark)
         return mark is null ? throw Gap($"revision {revision}", chain?.End, next) : At(catalog, chain!, mark with { Position = goal });
     }
 
-    /// <summary>The last mark at or before the time.</summary>
+    /// <summary>The last mark at or before the time, if the backup covers that time.</summary>
     public static RestorePoint AtTime(BackupCatalog catalog, DateTimeOffset time)
     {
         var (chain, next) = Around(catalog, start => start.Time <= time);
@@ -43,21 +43,30 @@ public sealed record RestorePoint(BackupChain Chain, TimeMark Mark)
             else if (next is null || mark.Time < next.Time) next = mark;
         }
 
-        return IsKnown(time, before, next) ? At(catalog, chain, before) : throw Gap(Show(time), before, next);
+        // Lists and errors round the time of a mark up, and what they show must choose that mark.
+        bool isCovered = time == before.Time || time == RoundedUp(before.Time)
+            || (next is not null && chain.Restores(next.Position) && IsObserved(before, next));
+#if MUTANTS
+        isCovered |= Raft.Mutants.On(Raft.Mutant.UncoveredTimeIsRestored) && time - before.Time <= MaxMarkAge;
+#endif
+        return isCovered ? At(catalog, chain, before) : throw Gap(Show(time), before, next);
     }
 
     /// <summary>Rounded up to a second. So the time of a mark, as it is shown, chooses that mark or a later one.</summary>
     public static string Show(DateTimeOffset time) =>
-        time.AddTicks(TimeSpan.TicksPerSecond - 1).UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss'Z'", CultureInfo.InvariantCulture);
+        RoundedUp(time).UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss'Z'", CultureInfo.InvariantCulture);
 
     public static string Show(TimeMark mark) => $"{mark.Position} at {Show(mark.Time)}";
 
-    /// <summary>Whether the marks on both sides of a time tell what the cluster held at that time.</summary>
-    internal static bool IsKnown(DateTimeOffset time, TimeMark before, TimeMark? next) =>
-        time - before.Time <= MaxMarkAge || before.Position.Equals(next?.Position);
+    /// <summary>Whether two consecutive marks tell what the cluster held between them.</summary>
+    internal static bool IsObserved(TimeMark before, TimeMark next) =>
+        next.Time - before.Time <= MaxMarkAge || before.Position.Equals(next.Position);
 
     internal static IEnumerable<TimeMark> MarksOf(IEnumerable<BackupFile> logs) =>
         BackupFile.ReadNotes(logs).OfType<BackupNote.Mark>().Select(static note => note.Value);
+
+    private static DateTimeOffset RoundedUp(DateTimeOffset time) =>
+        DateTimeOffset.FromUnixTimeSeconds(time.AddTicks(TimeSpan.TicksPerSecond - 1).ToUnixTimeSeconds());
 
     private static RestorePoint At(BackupCatalog catalog, BackupChain chain, TimeMark mark) =>
         new(chain.UpTo(mark), mark) { Highest = catalog.Highest };

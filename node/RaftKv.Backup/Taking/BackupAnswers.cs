@@ -18,9 +18,14 @@ public sealed class BackupAnswers(ulong cluster, LiveMap map, ClusterState state
     /// <summary>Throws <see cref="BackupRefusedException"/>, and <see cref="MalformedException"/> for a bad cursor.</summary>
     public async Task<BackupPage> AnswerAsync(BackupQuestion asked)
     {
-        if (asked.Cluster != 0 && asked.Cluster != cluster)
+        bool isMeant = asked.Cluster == 0 || asked.Cluster == cluster || asked.Cluster == state.Identity;
+#if MUTANTS
+        isMeant |= Raft.Mutants.On(Raft.Mutant.NodeServesBackupOfAnotherCluster);
+#endif
+        if (!isMeant)
         {
-            string detail = $"this node is of cluster {NodeIdentity.FormatId(cluster)}, and the backup of {NodeIdentity.FormatId(asked.Cluster)}";
+            string own = NodeIdentity.FormatId(BackupOrigin.Of(cluster, state).Cluster);
+            string detail = $"this node is of cluster {own}, and the backup of {NodeIdentity.FormatId(asked.Cluster)}";
             throw new BackupRefusedException(ErrorCode.BadArgument, detail);
         }
 
@@ -62,7 +67,8 @@ public sealed class BackupAnswers(ulong cluster, LiveMap map, ClusterState state
             FenceFloor = state.Reopening?.FenceFloor ?? 0,
         };
         TimeMark mark = new(Time, new ClusterPosition(steps), isShared, shards.Shards.Length);
-        return PageOf([new BackupNote.Settings(settings), new BackupNote.Mark(mark)]) with { Number = access.Number };
+        BackupPage head = PageOf([new BackupNote.Settings(settings), new BackupNote.Mark(mark)]);
+        return head with { Number = access.Number, Next = BackupOrigin.Of(cluster, state).Encode() };
     }
 
     private async Task<BackupPage> KeysAsync(BackupQuestion asked)

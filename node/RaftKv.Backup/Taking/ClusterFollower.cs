@@ -101,7 +101,7 @@ public sealed class ClusterFollower(IBackupSource source, TakingOptions options,
     {
         ulong shared = Position is { } known && known.Lowest == known.Highest ? known.Lowest : 0;
         BackupPage head = await source.AskAsync(new BackupQuestion(BackupTopic.Head, Cluster) { After = shared });
-        Cluster = head.Cluster;
+        if (Cluster == 0) Cluster = BackupOrigin.Of(head).Cluster;
         if (BackupRecords.NotesOf(head.Records) is not [BackupNote.Settings settings, BackupNote.Mark mark])
             throw new MalformedException("a head without settings and a position");
         ClusterTime = mark.Value.Time > DateTimeOffset.UnixEpoch ? mark.Value.Time : null;

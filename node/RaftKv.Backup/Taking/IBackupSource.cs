@@ -43,7 +43,7 @@ public enum BackupTopic : byte
 }
 
 /// <summary>The body of POST /v1/admin/backup.</summary>
-/// <param name="Cluster">The node refuses if it is of another cluster. 0: any.</param>
+/// <param name="Cluster">The node refuses unless this is its cluster's identity or ID, or 0.</param>
 /// <remarks>
 /// <code>format u8 (1) | topic u8 | cluster u64 | hash start u64 | hash end u64 | after u64 | last u64 | age ms u64 | max bytes u32 | cursor</code>
 /// </remarks>
@@ -104,7 +104,7 @@ public sealed record BackupPage(ulong Cluster, ReadOnlyMemory<byte> Records)
     /// <summary>The hashes that it speaks of. They begin where those of the question begin.</summary>
     public HashRange Covered { get; init; }
 
-    /// <summary>The cursor of the next page of these hashes. Empty: there is none.</summary>
+    /// <summary>The cursor of the next page of these hashes, if there is one. A head has its <see cref="BackupOrigin"/> here.</summary>
     public ReadOnlyMemory<byte> Next { get; init; }
 
     /// <summary>
@@ -149,6 +149,9 @@ public sealed class BackupRefusedException(ErrorCode error, string detail) : Exc
     public ErrorCode Error { get; } = error;
 
     public bool IsHistoryLost => Error == ErrorCode.RevisionCompacted;
+
+    /// <summary>The cluster is not the one that the backup began with, or has got its identity since.</summary>
+    public bool IsOriginChanged => Error == ErrorCode.ClusterReplaced;
 
     /// <summary>One history never goes back. Going on would mix two in one folder, and retention would delete the newer one.</summary>
     public static BackupRefusedException OfOtherHistory(string cluster, string backup) => new(

@@ -121,6 +121,7 @@ internal sealed class ControllerLeader(
             books.Settings = (books.Settings ?? view.State.Settings) with { MaxShardBytes = ClusterSettings.DefaultShardBytes };
         if (Upgrade.InheritsShardSize(view.State, version)) books.Settings = view.State.Settings with { IsShardSizeInherited = true };
         ReplicaChoice.Update(view.State, options.ReplicaOrigin, books);
+        books.Identity = upgrade.NewIdentity(view.State, version);
         if (view.State.IsAdopting) books.Since = TryEndAdoption(now, view.State);
         if (books.IsEmpty) books.Comparisons.AddRange(Verdicts.Of(view));
         if (!books.IsEmpty)

@@ -32,6 +32,7 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
         [
             "list cursors that carry their revision", "the guard against starting an earlier release",
             "a new token key after a node's removal", "OIDC bindings that outlast auth oidc --off", "puts with keepTtl",
+            "a backup directory for each cluster",
         ]),
     ];
 
@@ -59,6 +60,19 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
 #endif
         return isNew && state.Settings.MaxShardBytes == ClusterSettings.InitialShardBytes && HoldOf(state) is null
             && !state.Members.Any(node => links.ProtocolOf(node.Id) is > 0 and var spoken && spoken < Feature.LargeShards.Protocol);
+    }
+
+    /// <summary>Returns the identity to record with the next change, or null if the cluster has one or may not store it yet.</summary>
+    public ulong? NewIdentity(ClusterState state, byte nextVersion)
+    {
+        (bool isMissing, bool isStorable) = (state.Identity == 0, nextVersion >= Feature.BackupIdentity.Version);
+#if MUTANTS
+        isMissing |= Mutants.On(Mutant.EachLeaderChoosesIdentity) && state.Identity != options.BootId;
+        isStorable |= Mutants.On(Mutant.IdentityRecordedBeforeUpgrade);
+#endif
+
+        // The core has no randomness of its own, and the boot id is random.
+        return isMissing && isStorable ? options.BootId : null;
     }
 
     /// <summary>Tells whether the next version would otherwise change how a cluster of an earlier release splits and merges.</summary>

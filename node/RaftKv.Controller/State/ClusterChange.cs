@@ -9,6 +9,9 @@ public sealed class ClusterChange(ulong basis)
     /// <summary>0 leaves the cluster's version as it is.</summary>
     public byte Version { get; set; }
 
+    /// <summary>Null leaves <see cref="ClusterState.Identity"/> as it is.</summary>
+    public ulong? Identity { get; set; }
+
     public ClusterSettings? Settings { get; set; }
 
     /// <summary>All that are raised afterwards. Null leaves them as they are.</summary>
@@ -32,7 +35,7 @@ public sealed class ClusterChange(ulong basis)
     public List<ClusterOperation> Operations { get; init; } = [];
 
     public bool IsEmpty => Version == 0 && Settings is null && Alarms is null && Since is null && Reopening is null && Unstarted is null
-        && Comparisons.Count + Nodes.Count + Shards.Count + Operations.Count == 0;
+        && Identity is null && Comparisons.Count + Nodes.Count + Shards.Count + Operations.Count == 0;
 
     /// <summary>Adds a planned operation and gives it its ids.</summary>
     public ClusterOperation Begin(ClusterState state, ClusterOperation planned, long wallMillis)

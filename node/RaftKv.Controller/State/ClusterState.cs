@@ -23,6 +23,12 @@ public sealed record ClusterState(ClusterSettings Settings)
 
     public byte Version { get; init; } = 1;
 
+    /// <summary>
+    /// A random number that never changes, and tells this cluster from one with the same token and node names. It is 0 until the cluster
+    /// has the version of <see cref="Feature.BackupIdentity"/>. A recovery keeps it, and a restored cluster gets its own.
+    /// </summary>
+    public ulong Identity { get; init; }
+
     public ulong LastOperationId { get; init; }
 
     public ulong LastShardId { get; init; }
@@ -237,6 +243,7 @@ public sealed record ClusterState(ClusterSettings Settings)
         {
             Number = number,
             Version = Math.Max(Version, change.Version),
+            Identity = change.Identity ?? Identity,
             LastOperationId = changed.Append(LastOperationId).Max(),
             LastShardId = ids.Select(id => id.Value).Append(LastShardId).Max(),
             Unstarted = change.Unstarted ?? Unstarted,

@@ -15,6 +15,7 @@ namespace RaftKv.Controller;
 ///                      | list of <see cref="Quota"/>
 ///            format 6, only if the settings have it: the same | all replicas u8 | replicas before a removal u8
 ///            format + 64: the unstarted members (list of <see cref="MemberEntry"/>) follow the operations
+///            format + 32: the identity u64 follows the operations and the unstarted members
 /// state:     the change that makes it of nothing, with its number as the basis | last operation id u64 | last shard id u64
 /// settings:  replicas u32 | max shard bytes u64 | split load u64 | down after ms u64 | flags u8
 ///            flags: 1 balance, 2 inherited size, 4 automatic first split, 8 default replicas
@@ -41,11 +42,15 @@ public static class StateCodec
     /// <summary>Entries that begin with 128 or more are of other kinds: see <see cref="ControllerMachine"/>.</summary>
     private const byte UnstartedFlag = 64;
 
+    /// <summary>Since <see cref="Feature.BackupIdentity"/>.</summary>
+    private const byte IdentityFlag = 32;
+
     public static void Write(ByteWriter writer, ClusterState state)
     {
         Write(writer, new ClusterChange(state.Number)
         {
             Version = state.Version,
+            Identity = state.Identity == 0 ? null : state.Identity,
             Settings = state.Settings,
             Since = state.Since,
             Reopening = state.Reopening,
@@ -80,7 +85,8 @@ public static class StateCodec
             : hasRecovery ? RecoveryFormat
             : hasSequence ? SequenceFormat
             : isExtended ? ExtendedFormat : Format;
-        writer.U8(change.Unstarted is null ? format : (byte)(format | UnstartedFlag));
+        int flags = (change.Unstarted is null ? 0 : UnstartedFlag) | (change.Identity is null ? 0 : IdentityFlag);
+        writer.U8((byte)(format | flags));
         writer.U64(change.Basis);
         writer.U8(change.Version);
         writer.Optional(change.Settings, Write);
@@ -88,6 +94,7 @@ public static class StateCodec
         writer.List(change.Shards, Write);
         writer.List(change.Operations, Write);
         if (change.Unstarted is { } unstarted) writer.List(unstarted, MemberEntry.Write);
+        if (change.Identity is { } identity) writer.U64(identity);
         if (!isExtended) return;
         writer.Optional(change.Alarms, static (to, alarms) => to.List(alarms, Alarm.Write));
         writer.Optional(change.Settings?.History, static (to, rule) => rule.Write(to));
@@ -109,7 +116,7 @@ public static class StateCodec
     public static ClusterChange ReadChange(ref ByteReader reader)
     {
         byte first = reader.U8();
-        int format = first & ~UnstartedFlag;
+        int format = first & ~(UnstartedFlag | IdentityFlag);
         if (format is < Format or > ReplicasFormat)
             throw new MalformedException($"cluster state of format {first}, this build knows {Format} to {ReplicasFormat}");
         ClusterChange change = new(reader.U64())
@@ -119,7 +126,8 @@ public static class StateCodec
             Nodes = reader.List(ReadNode),
             Shards = reader.List(ReadShard),
             Operations = reader.List(ReadOperation),
-            Unstarted = first == format ? null : reader.List(MemberEntry.Read),
+            Unstarted = (first & UnstartedFlag) == 0 ? null : reader.List(MemberEntry.Read),
+            Identity = (first & IdentityFlag) == 0 ? null : reader.U64(),
         };
         if (format == Format) return change;
         change.Alarms = reader.Optional<IReadOnlyList<Alarm>>(static (ref from) => from.List(Alarm.Read));

@@ -28,6 +28,10 @@ internal sealed class SnapshotCall(EtcdHeaders headers, EtcdSnapshots snapshots,
             // etcd's texts for these would not say what to do.
             throw new RpcException(new Status(StatusCode.ResourceExhausted, refusal.Message));
         }
+        catch (ApiException refusal) when (refusal.Error == ErrorCode.ChangeRefused)
+        {
+            throw new RpcException(new Status(StatusCode.Unavailable, refusal.Message));
+        }
     }
 
     private async Task SendAsync(Stream file, ResponseHeader header, EtcdAnswers answers, EtcdCall call, Caller caller)

@@ -76,7 +76,7 @@ internal sealed class NodeApis
         TimeSpan snapshotPatience = TimeSpan.FromMicroseconds(start.Options.ScaledMicros(SnapshotCall.PatienceMillis));
         EtcdSnapshots snapshots = new(
             _services.Backups, access, _services.Shards, _services.SnapshotSpace, start.Directory.Path, limits,
-            start.Loggers.CreateLogger<EtcdSnapshots>());
+            start.Options.GivesStaleSnapshots, start.Loggers.CreateLogger<EtcdSnapshots>());
         return new EtcdMethods(
             limits, kv,
             new(headers, _services.View, _services.Members, access, start.Directory.ReadImportedClientUrls()),

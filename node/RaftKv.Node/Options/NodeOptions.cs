@@ -115,6 +115,8 @@ internal sealed record NodeOptions
     /// <summary>Whether the cluster keeps its version until an operator finalizes the upgrade.</summary>
     public bool HoldsUpgrade { get; init; }
 
+    public bool GivesStaleSnapshots { get; init; }
+
     /// <summary>For how long the node sends its clients away after a signal, before it begins to stop.</summary>
     public TimeSpan StopDelay { get; init; }
 

@@ -101,6 +101,7 @@ internal static class OptionParser
             ClusterId = CheckClusterId(read),
             Rejoins = CheckSwitch(read, OptionTable.Rejoin, OptionTable.Join),
             HoldsUpgrade = read.IsTrue(OptionTable.HoldUpgrade),
+            GivesStaleSnapshots = read.IsTrue(OptionTable.StaleSnapshots),
             StopDelay = TimeSpan.FromMilliseconds(read.Number(OptionTable.StopDelay) ?? 0),
             StopNotifiesAllWatchers = read.IsTrue(OptionTable.StopNotifiesAllWatchers),
             Zone = CheckZone(read),

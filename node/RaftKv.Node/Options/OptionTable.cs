@@ -165,6 +165,10 @@ internal static class OptionTable
     public static readonly OptionName Rejoin = new(
         "rejoin", "true|false", "false", null,
         "If this node was removed from its cluster, delete its data at the next start and join again through --join.");
+    public static readonly OptionName StaleSnapshots = new(
+        "stale-snapshots", "true|false", "false", null,
+        "Without a quorum, answer etcdctl snapshot save from this node's replica, which may lack acknowledged writes. "
+        + "Set it only to rescue the data of a lone survivor. The cluster must have one shard.");
     public static readonly OptionName HoldUpgrade = new(
         "hold-upgrade", "true|false", "false", null,
         "Keep the cluster's data readable by the earlier release until `shardctl upgrade finalize`, so that nodes can go back to it. "
@@ -294,6 +298,7 @@ internal static class OptionTable
     [
         Name, DataDirectory, ListenClient, ListenPlain, ListenMetrics, ListenMetricsTls, ListenPeer, AdvertiseClient, AdvertisePeer,
         InitialCluster, WaitForFounders, Join, MayFound, ClusterId, Rejoin, HoldUpgrade, StopDelay, StopNotifiesAllWatchers, Zone,
+        StaleSnapshots,
         TlsDirectory, ClientTlsDirectory, CertificateFile, KeyFile, AuthorityFile, ClientCertAuth, CertLogin,
         PeerCertificateFile, PeerKeyFile, PeerAuthorityFile, PeerIdentity, PeerCommonNames, PeerHostNames,
         TlsMinVersion, TlsMaxVersion, CipherSuites, AllowInsecure, AllowOrigin, AllowHost,

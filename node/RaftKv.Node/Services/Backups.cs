@@ -35,7 +35,7 @@ internal sealed class Backups(
     {
         try
         {
-            return await AnswerAsync(caller, BackupQuestion.Decode(question));
+            return await AnswerAsync(caller, BackupQuestion.Decode(question), awaitsIdentity: true);
         }
         catch (MalformedException malformed)
         {
@@ -61,11 +61,15 @@ internal sealed class Backups(
         });
     }
 
-    private async Task<BackupPage> AnswerAsync(Caller caller, BackupQuestion asked)
+    /// <param name="awaitsIdentity">
+    /// Whether to ask the controller for an identity that this node has not heard of. A new cluster gets it a moment after it has started.
+    /// </param>
+    private async Task<BackupPage> AnswerAsync(Caller caller, BackupQuestion asked, bool awaitsIdentity = false)
     {
         // Each base and each start of an agent asks for the users. So the audit log gets a line for those, and not one for each page.
         access.CheckBackup(caller, $"backup: {AdminJson.WordOf(asked.Topic)}", isAlwaysAudited: asked.Topic == BackupTopic.Access);
-        await controller.HasVersionAsync(Feature.Backups.Version, caller.RemainingMillis / 2); // BackupAnswers refuses an older one.
+        Release wanted = awaitsIdentity && asked.Cluster != clusterId ? Feature.BackupIdentity : Feature.Backups;
+        await controller.HasVersionAsync(wanted.Version, caller.RemainingMillis / 2); // BackupAnswers refuses a version without backups.
 
         // The answer would have a position from after the reopening, and settings that do not tell of it.
         ClusterState state = controller.State;

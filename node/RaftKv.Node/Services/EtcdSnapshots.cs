@@ -10,8 +10,9 @@ namespace RaftKv.Node.Services;
 /// <summary>Makes snapshots in etcd's format, one at a time: it takes a base, and writes it to a spool file. Any thread.</summary>
 /// <remarks>Each sorted copy of the keys is freed while the next is written, so the disk holds about one copy at any time.</remarks>
 /// <param name="directory">Where the spool lies.</param>
+/// <param name="allowsStale">Whether the operator has asked for snapshots without a quorum.</param>
 internal sealed partial class EtcdSnapshots(
-    Backups backups, Access access, ShardResolver shards, SnapshotSpace space, string directory, Limits limits,
+    Backups backups, Access access, ShardResolver shards, SnapshotSpace space, string directory, Limits limits, bool allowsStale,
     ILogger<EtcdSnapshots> logger)
 {
     /// <summary>A snapshot leaves one in this many of the spare bytes to the puts that arrive meanwhile.</summary>
@@ -43,6 +44,19 @@ internal sealed partial class EtcdSnapshots(
         if (Raft.Mutants.On(Raft.Mutant.StaleSnapshotSpansShards)) shardCount = 1;
 #endif
         return shardCount == 1 && (failure == ErrorCode.NoLeader || failure == ErrorCode.Deadline);
+    }
+
+    /// <summary>Throws <see cref="ApiException"/> unless stale snapshots are allowed. etcdctl cannot tell one from a current one.</summary>
+    public static void DemandConsent(bool allowsStale)
+    {
+#if MUTANTS
+        allowsStale |= Raft.Mutants.On(Raft.Mutant.StaleSnapshotUnasked);
+#endif
+        if (allowsStale) return;
+        throw new ApiException(
+            ErrorCode.ChangeRefused,
+            "this node reaches no quorum, so its snapshot could lack acknowledged writes; ask another member, or, if the others are lost "
+            + "for good, run 'shardctl recover' or restart this node with RAFTKV_STALE_SNAPSHOTS=true");
     }
 
     /// <summary>Throws <see cref="ApiException"/>. When it ends, the disk space and the turn are free again.</summary>
@@ -88,6 +102,7 @@ internal sealed partial class EtcdSnapshots(
 
     private async Task SendStaleAsync(Caller caller, Func<Stream, ulong, Task> send)
     {
+        DemandConsent(allowsStale);
         using Spool spool = NewSpool();
         var (file, revision) = await MakeAsync(caller with { ReadsReplicaAsIs = true, NeedsClusterRevision = false }, spool);
         PossiblyStale(revision);

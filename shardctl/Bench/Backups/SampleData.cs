@@ -82,7 +82,7 @@ internal sealed record SampleData(int Keys, int ValueBytes)
 
         run.Complete();
         writer.OnNote(new BackupNote.Mark(new TimeMark(DateTimeOffset.UtcNow, ClusterPosition.At((ulong)Keys + 1), IsShared: true, Shards: 1)));
-        writer.Finish(cluster: 1, after: null);
+        writer.Finish(BackupOrigin.Anonymous(1), after: null);
         return store.PathOf(upload.Commit());
     }
 

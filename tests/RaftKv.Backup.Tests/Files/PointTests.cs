@@ -7,7 +7,7 @@ namespace RaftKv.Backup.Tests;
 /// <summary>Which points a set of files restores, what verify finds in them, and which of them retention deletes.</summary>
 public sealed class PointTests
 {
-    private readonly SampleBackup _backup = new();
+    private readonly SampleBackup _backup = new() { Origin = Identified };
 
     /// <summary>Revisions 10 to 14 in the seconds 0 to 100, a gap, and 20 to 21 in the seconds 200 to 210.</summary>
     private string[] WithGap() =>
@@ -56,12 +56,29 @@ public sealed class PointTests
     [InlineData(1.999, 11, "alice")]
     [InlineData(2, 13, "bob")]
     [InlineData(40, 13, "bob")] // No mark is near, but those on both sides agree.
-    [InlineData(105, 14, "bob")]
+    [InlineData(100, 14, "bob")]
     public void A_time_restores_nothing_later(double seconds, ulong revision, string user)
     {
         WithGap();
         BackupRestoreSource source = new(RestorePoint.AtTime(_backup.Catalog, Start.AddSeconds(seconds)));
         Assert.Equal((revision, user), (source.Revision, source.Cluster.Access.Users.Keys.Single()));
+    }
+
+    [Theory]
+    [InlineData(5.5, 11, null)]
+    [InlineData(6, 11, null)] // The error and the list show the mark of 5.5 s like this.
+    [InlineData(5.7, 0, "the nearest points are revision 11 at 2026-12-24 18:00:06Z and revision 12 at 2026-12-24 18:01:00Z")]
+    [InlineData(62, 0, "the nearest points are revision 12 at 2026-12-24 18:01:00Z and revision 20 at 2026-12-24 18:01:05Z")]
+    [InlineData(65.1, 0, "its newest point is revision 20 at 2026-12-24 18:01:05Z")]
+    public void A_time_just_after_the_logs_stop_is_refused(double seconds, ulong revision, string? refusal)
+    {
+        _backup.Base(Mark(0, 10));
+        _backup.Log(10, new BackupNote.Mark(new(Start.AddSeconds(5.5), ClusterPosition.At(11), true, 2)));
+        _backup.Log(11, Mark(60, 12));
+        _backup.Base(Mark(65, 20));
+        RestorePoint Choose() => RestorePoint.AtTime(_backup.Catalog, Start.AddSeconds(seconds));
+        if (refusal is null) Assert.Equal(revision, Choose().Mark.Position.Highest);
+        else Assert.EndsWith(refusal, Refusal(Choose), StringComparison.Ordinal);
     }
 
     [Fact]
@@ -124,8 +141,8 @@ public sealed class PointTests
         string[] files = WithGap();
         List<string> deleted = [];
         _backup.Store.OnDelete = deleted.Add;
-        Assert.Equal(0, new Retention(_backup.Store).Apply(_backup.Catalog, Start.AddSeconds(199)));
-        Assert.Equal(3, new Retention(_backup.Store).Apply(_backup.Catalog, Start.AddSeconds(205)));
+        Assert.Equal(0, new Retention(_backup.Store).Apply(_backup.Catalog, Identified, Start.AddSeconds(199)).Deleted);
+        Assert.Equal(3, new Retention(_backup.Store).Apply(_backup.Catalog, Identified, Start.AddSeconds(205)).Deleted);
         Assert.Equal(files[..3], deleted);
         Assert.Equal("c=v@20/20/1 d=v@21/21/1", KeysAt(RestorePoint.Newest(_backup.Catalog)));
     }
@@ -135,14 +152,14 @@ public sealed class PointTests
     {
         WithGap();
         _backup.Base(new[] { Put("c", 20, 20, 1) }, Mark(-1_000, 21));
-        Assert.Equal(0, new Retention(_backup.Store).Apply(_backup.Catalog, Start.AddSeconds(100)));
+        Assert.Equal(0, new Retention(_backup.Store).Apply(_backup.Catalog, Identified, Start.AddSeconds(100)).Deleted);
     }
 
     [Fact]
     public void Retention_deletes_nothing_if_the_base_that_would_stay_is_damaged()
     {
         _backup.Store.Files[WithGap()[^1]][60] ^= 1;
-        Assert.Throws<BackupException>(() => new Retention(_backup.Store).Apply(_backup.Catalog, Start.AddDays(1)));
+        Assert.Throws<BackupException>(() => new Retention(_backup.Store).Apply(_backup.Catalog, Identified, Start.AddDays(1)));
         Assert.Equal(5, _backup.Store.Files.Count);
     }
 

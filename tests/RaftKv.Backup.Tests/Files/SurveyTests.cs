@@ -9,7 +9,7 @@ namespace RaftKv.Backup.Tests;
 /// <summary>What a listing says about a backup, and how few files it reads for that.</summary>
 public sealed class SurveyTests
 {
-    private readonly SampleBackup _backup = new();
+    private readonly SampleBackup _backup = new() { Origin = Identified };
     private readonly ConcurrentDictionary<string, bool> _read = [];
 
     public SurveyTests() => _backup.Store.OnRead = name => _read[name] = true;
@@ -67,7 +67,7 @@ public sealed class SurveyTests
         foreach (DateTimeOffset time in Enumerable.Range(0, 163).Select(second => Start.AddSeconds(second)))
         {
             bool isListed = Survey(readsAll).Intervals[0].Interruptions
-                .Any(one => time > one.From.Time.AddSeconds(10) && time < one.To.Time);
+                .Any(one => time > one.From.Time && time < one.To.Time);
             Assert.Equal(isListed, Record.Exception(() => RestorePoint.AtTime(_backup.Catalog, time)) is BackupException);
         }
     }
@@ -130,7 +130,7 @@ public sealed class SurveyTests
         for (int i = 0; i < 100; i++) _backup.Log((ulong)i, Mark(i + 1, (ulong)i + 1));
         _backup.Base(Mark(200, 100));
         _backup.Store.OnDelete = _ => throw new IOException("locked");
-        Assert.Throws<IOException>(() => new Retention(_backup.Store).Apply(_backup.Catalog, Start.AddDays(1)));
+        Assert.Throws<IOException>(() => new Retention(_backup.Store).Apply(_backup.Catalog, Identified, Start.AddDays(1)));
         Assert.Equal(2, _read.Count);
     }
 

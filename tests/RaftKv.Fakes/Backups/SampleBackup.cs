@@ -23,7 +23,12 @@ public sealed class SampleBackup(byte[]? key = null)
         FenceFloor = 2,
     };
 
+    public static readonly BackupOrigin Identified = new(Cluster, Identity: 0x1d, Disks: ["d1"]);
+
     public MemoryStore Store { get; } = new();
+
+    /// <summary>What the next files record. By default they are those of release 1.6.</summary>
+    public BackupOrigin Origin { get; set; } = BackupOrigin.Anonymous(Cluster);
 
     public BackupCatalog Catalog => BackupCatalog.Load(Store, key, cluster: null).Single();
 
@@ -57,7 +62,7 @@ public sealed class SampleBackup(byte[]? key = null)
     public string Write(ClusterPosition? after, params object[] items)
     {
         TimeMark last = ((BackupNote.Mark)items[^1]).Value;
-        using IBackupUpload upload = Store.Create(() => BackupName.Make(Cluster, after, last.Position, last.Time));
+        using IBackupUpload upload = Store.Create(() => BackupName.Make(Origin.Cluster, after, last.Position, last.Time));
         BackupWriter writer = new(upload, key, blockBytes: 40);
         foreach (object item in items)
         {
@@ -67,7 +72,7 @@ public sealed class SampleBackup(byte[]? key = null)
             if (item is (HashRange hashes, KeyRecord[] keys)) WriteRun(writer, hashes, keys);
         }
 
-        writer.Finish(Cluster, after);
+        writer.Finish(Origin, after);
         return upload.Commit();
     }
 

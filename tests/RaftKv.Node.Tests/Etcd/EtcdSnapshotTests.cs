@@ -17,6 +17,8 @@ namespace RaftKv.Node.Tests.Etcd;
 /// <summary>The limits of the call Snapshot. shardctl.Tests gives its file to a real etcd.</summary>
 public sealed class EtcdSnapshotTests
 {
+    private static readonly string[] s_stale = ["--stale-snapshots", "true"];
+
     [Fact]
     public void A_snapshot_is_refused_above_its_limit()
     {
@@ -177,13 +179,36 @@ public sealed class EtcdSnapshotTests
         Assert.False(EtcdSnapshots.MayBeStale(ErrorCode.Overloaded, shardCount: 1));
     }
 
+    [Fact]
+    public void A_stale_snapshot_is_given_only_on_request()
+    {
+        EtcdSnapshots.DemandConsent(allowsStale: true);
+        Assert.Throws<ApiException>(() => EtcdSnapshots.DemandConsent(allowsStale: false));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(true, "--reopen")]
+    [InlineData(false, "--reopen", "false")]
+    public async Task A_converted_backup_reuses_revisions_only_on_request(bool isBumped, params string[] options)
+    {
+        DirectoryInfo directory = Directory.CreateTempSubdirectory("to-etcd-");
+        string saved = DocumentExamples.PathOf("tests/RaftKv.Backup.Tests/Golden/base-v1.rkb");
+        string converted = Path.Combine(directory.FullName, "a.db");
+        using Process shardctl = Process.Start(ShardctlUnderTest.Program, ["backup", "to-etcd", saved, converted, .. options]);
+        await shardctl.WaitForExitAsync();
+        ulong revision = new EtcdSnapshot(new MemoryStream(await File.ReadAllBytesAsync(converted))).Revision;
+        directory.Delete(recursive: true);
+        Assert.Equal(isBumped, revision > 1UL << 40);
+    }
+
     [Theory, Trait("Stage", "long")]
     [InlineData(true, false)]
     [InlineData(false, false)]
     [InlineData(false, true)]
     public async Task A_survivor_gives_a_snapshot_that_is_logged_as_stale_and_is_no_backup(bool hasLed, bool restarts)
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(3);
+        await using TestCluster cluster = await TestCluster.StartAsync(3, 1, restarts ? [] : s_stale);
         await cluster.SettledAsync();
         NodeUnderTest leader = await cluster.LeaderAsync(), survivor = hasLed ? leader : cluster.Others(leader).First();
         using EtcdClient writer = new(survivor.Url), etcd = new(survivor.Url);
@@ -193,8 +218,10 @@ public sealed class EtcdSnapshotTests
         await Task.WhenAll(cluster.Others(survivor).Select(node => node.KillAsync()));
         if (restarts)
         {
+            RpcException refusal = await Assert.ThrowsAsync<RpcException>(() => SaveAsync(etcd));
+            Assert.Contains("RAFTKV_STALE_SNAPSHOTS=true", refusal.Status.Detail, StringComparison.Ordinal);
             await survivor.TerminateAsync();
-            survivor.Start();
+            survivor.Start(before: ["env", "RAFTKV_STALE_SNAPSHOTS=true"]);
             await Wait.UntilAsync("it answers", async () => (await survivor.AskAsync("GET /v1/status")).Status == 200);
         }
 

@@ -142,7 +142,7 @@ internal sealed class MovingStore(Scenario scenario, KubeadmFiles tls)
 
     public async Task MoveToEtcdAsync(string snapshot)
     {
-        await scenario.RunAsync(Shardctl, "backup", "to-etcd", snapshot, "reopened.db", "--reopen");
+        await scenario.RunAsync(Shardctl, "backup", "to-etcd", snapshot, "reopened.db");
         await KillAsync();
         foreach (Member member in _members)
         {

@@ -15,6 +15,9 @@ namespace RaftKv.Simulator;
 internal sealed class BackupClient(World world, CoordinationOracle oracle, SplitMix random, MemoryStore store)
 {
     private const int PointsOfEachBase = 2;
+
+    /// <summary>The files record no origin, like those of release 1.6, so only their keys tell whose they are.</summary>
+    private static readonly BackupOrigin s_anonymous = BackupOrigin.Anonymous(SimBackupSource.Cluster);
     private readonly SimBackupSource _source = new(world, random.Fork(1));
     private int _bases;
 
@@ -130,13 +133,22 @@ internal sealed class BackupClient(World world, CoordinationOracle oracle, Split
                 continue;
             }
 
-            writer.Finish(SimBackupSource.Cluster, after: null);
-            upload.Commit();
+            writer.Finish(s_anonymous, after: null);
+            string name = upload.Commit();
             _bases++;
+            if (random.Chance(300_000)) await RecognizeAsync(name);
             _source.IsCancelled = world.IsQuiet;
         }
 
         oracle.Unsettled.Remove(this);
+    }
+
+    /// <summary>Splits, merges, compactions and later writes must not make a cluster take its own base for another cluster's.</summary>
+    private async Task RecognizeAsync(string name)
+    {
+        BackupChain chain = new(BackupCatalog.OpenNamed(store, [name], key: null)[0], []);
+        BackupOwner owner = await new BackupOwnership(_source, s_anonymous) { SampledAtEachEnd = 3 }.OwnerOfAsync(chain);
+        Invariant.Holds(owner != BackupOwner.AnotherCluster, $"the cluster disowns its base at {chain.End.Position}");
     }
 
     private async Task WriteLogsAsync()
@@ -169,7 +181,7 @@ internal sealed class BackupClient(World world, CoordinationOracle oracle, Split
                 continue;
             }
 
-            BackupIndex index = writer.Finish(SimBackupSource.Cluster, saved);
+            BackupIndex index = writer.Finish(s_anonymous, saved);
             upload.Commit();
             saved = index.Last.Position;
         }

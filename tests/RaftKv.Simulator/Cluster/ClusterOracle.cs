@@ -152,6 +152,13 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
             Invariant.Holds(world.HasHadFaults || world.Nodes.TrueForAll(node =>
                 node.Protocol >= Releases.OfVersion(state.Version).Protocol), "an older node is shut out");
         if (state.Version > Newest.Version) world.Upgrader?.OnVersionRaised(Newest.Version);
+
+        // The survivors of a disaster may not have heard of the identity.
+        bool mayLackIdentity = Newest.Identity == 0 || (world.IsRecovered && state.Identity == 0);
+        Invariant.Holds(mayLackIdentity || state.Identity == Newest.Identity, "the cluster's identity has changed");
+        Invariant.Holds(
+            (state.Identity != 0) == (state.Version >= Feature.BackupIdentity.Version),
+            $"the cluster has the identity {state.Identity:x} at version {state.Version}");
         EntryLimitOperator.Check(Newest, state);
         foreach (ClusterOperation operation in state.Operations) Check(state, operation);
         world.Members?.Check(Newest, state);

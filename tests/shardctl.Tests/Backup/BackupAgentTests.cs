@@ -78,8 +78,8 @@ public sealed class BackupAgentTests : IDisposable
 
         // One endpoint of another cluster is passed over.
         using NodeClient asker = new(Wait.Limit);
-        ulong oldId = (await SourceOf(asker, old).AskAsync(new(BackupTopic.Head, 0))).Cluster;
-        Assert.Equal(oldId, (await SourceOf(asker, restored, old).AskAsync(new(BackupTopic.Head, oldId))).Cluster);
+        ulong oldId = BackupOrigin.Of(await SourceOf(asker, old).AskAsync(new(BackupTopic.Head, 0))).Cluster;
+        Assert.Equal(oldId, BackupOrigin.Of(await SourceOf(asker, restored, old).AskAsync(new(BackupTopic.Head, oldId))).Cluster);
 
         await Task.WhenAll(old.KillAsync(), restored.KillAsync());
         await using NodeUnderTest moved =

@@ -49,8 +49,8 @@ public sealed class BaseSaverTests : IDisposable
     {
         Source source = new(_time, slowPage);
         using BackupPlace place = new(_folder.Root, new FolderStore(_folder.Root), null, null, null);
-        Task<SavedFile> saving =
-            new BaseSaver(source, place, new ScanRate(Rate)) { Time = _time }.SaveAsync(cluster: 0, CancellationToken.None);
+        Task<SavedFile> saving = new BaseSaver(source, place, new ScanRate(Rate)) { Time = _time }
+            .SaveAsync(new OriginGuard(BackupOrigin.Anonymous(1)), CancellationToken.None);
         while (!saving.IsCompleted) _time.Advance(TimeSpan.FromMilliseconds(50));
         Assert.Equal(Pages, (await saving).Index.Keys);
         return source.Seconds;

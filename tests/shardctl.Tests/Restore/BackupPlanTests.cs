@@ -41,12 +41,16 @@ public sealed class BackupPlanTests : IDisposable
         await PlanAsync("--to-revision", "11", "--first-revision", "13"), ExitCode.Usage, "must be above the source's revision, 13");
 
     [Theory]
-    [InlineData("13", false)]
-    [InlineData("18", true)]
-    public async Task A_time_after_the_last_log_is_restored_with_a_warning(string second, bool warns)
+    [InlineData("restore", "plan")]
+    [InlineData("export", "--from")]
+    [InlineData("du", "--from")]
+    public async Task A_time_after_the_last_log_is_refused_with_the_last_one_that_works(params string[] command)
     {
-        Shardctl.Ended planned = await PlanAsync("--to-time", $"2026-12-24 18:00:{second}Z", "--first-revision", "14", "-o", "json");
-        Assert.Equal((0, warns), (planned.ExitCode, planned.Error.Contains("the logs end at 2026-12-24 18:00:13Z", StringComparison.Ordinal)));
+        Shardctl.Ended refused = await RunAsync("2026-12-24 18:00:14Z");
+        Shardctl.Complained(refused, ExitCode.Usage, "its newest point is revision 13 at 2026-12-24 18:00:13Z");
+        Assert.Equal(0, (await RunAsync("2026-12-24 18:00:13Z")).ExitCode);
+
+        Task<Shardctl.Ended> RunAsync(string time) => Shardctl.RunAsync([.. command, _folder.Root, "--to-time", time]);
     }
 
     [Fact]

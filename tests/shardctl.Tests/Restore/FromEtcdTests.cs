@@ -66,9 +66,10 @@ public sealed partial class FromEtcdTests : IAsyncDisposable
         foreach (bool reopens in (bool[])[false, true])
         {
             string name = reopens ? "reopened" : "plain";
+            string[] options = reopens ? [] : ["--reopen", "false"];
             Shardctl.Ended written = await Shardctl.RunAsync(
-                ["backup", "to-etcd", _shop.PathOf("all.rkb"), _shop.PathOf($"{name}.db"), "--key-file", key, "-o", "json", .. reopens ? (string[])["--reopen"] : []]);
-            Assert.Equal((0, !reopens), (written.ExitCode, written.Error.Contains("stale cache", StringComparison.Ordinal)));
+                ["backup", "to-etcd", _shop.PathOf("all.rkb"), _shop.PathOf($"{name}.db"), "--key-file", key, "-o", "json", .. options]);
+            Assert.Equal(0, written.ExitCode);
             var (etcd, _) = await _shop.StartEtcdAsync(name, $"{name}.db");
             Assert.Equal(await _shop.KeysAsync(ours), await _shop.KeysAsync(etcd));
             Assert.Equal(await UsersAndLeasesAsync(ours, lease), await UsersAndLeasesAsync(etcd, lease));
