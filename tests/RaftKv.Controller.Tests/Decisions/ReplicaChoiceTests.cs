@@ -1,4 +1,3 @@
-using RaftKv.Fakes.Scheduling;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 
