@@ -25,6 +25,9 @@ internal static class CommandGuard
 
     private static readonly TimeSpan KillEvery = TimeSpan.FromMilliseconds(20);
 
+    /// <summary>A filter such as tee needs a moment after the command's exit to write the last of its output.</summary>
+    private static readonly TimeSpan LeftoverGrace = TimeSpan.FromSeconds(2);
+
     public static int Run(string pipe, string[] words)
     {
         int descriptor = int.Parse(pipe, CultureInfo.InvariantCulture);
@@ -65,10 +68,16 @@ internal static class CommandGuard
         {
             if (id != command || result is not null) continue;
             result = exitCode;
-            TerminateDescendants();
+            new Thread(TerminateLeftovers) { IsBackground = true }.Start();
         }
 
         return result ?? ExitCode.Error;
+    }
+
+    private static void TerminateLeftovers()
+    {
+        Thread.Sleep(LeftoverGrace);
+        TerminateDescendants();
     }
 
     private static void FollowOrders(int descriptor, int command)

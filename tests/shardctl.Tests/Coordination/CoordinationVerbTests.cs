@@ -99,6 +99,16 @@ public sealed class CoordinationVerbTests(ShardedNode node)
         Assert.Null(ProcessEntry.TryRead(job));
     }
 
+    /// <summary>The filter stands for tee or logger, which still have the script's last lines to write when it exits.</summary>
+    [Fact]
+    public async Task A_filter_of_the_commands_output_may_finish()
+    {
+        const string Filter = "while kill -0 $$ 2>/dev/null; do sleep 0.01; done; sleep 0.1; cat";
+        using Process holder = LockWithoutShell("{filter}", "bash", "-c", $"exec > >({Filter}); echo last; exit 3");
+        Assert.Equal("last\n", await holder.StandardOutput.ReadToEndAsync().WaitAsync(Wait.Limit));
+        Assert.Equal((3, ""), await EndAsync(holder));
+    }
+
     [Theory]
     [InlineData("no-such-program", 127, "shardctl: no-such-program: No such file or directory\n")]
     [InlineData("/", 126, "shardctl: /: Permission denied\n")]
