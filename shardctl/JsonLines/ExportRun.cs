@@ -70,7 +70,7 @@ internal sealed class ExportRun(KeySource source, IReadOnlyList<ClientEndpoint> 
             Cursor = null;
             return incomplete;
         }
-        catch (Exception failure) when (failure is StoreFailedException or BackupException)
+        catch (Exception failure) when (failure is StoreFailedException or BackupException or IOException && !writer.IsWriting)
         {
             return new(ExitCode.Error, failure.Message);
         }

@@ -24,6 +24,9 @@ internal sealed class ExportWriter(KeyProgress progress, Screen screen, string n
     /// <summary>Nobody reads the output any more, as in <c>export | head</c>.</summary>
     public bool IsAbandoned { get; private set; }
 
+    /// <summary>A write has begun and not ended, so an exception comes from the output.</summary>
+    public bool IsWriting { get; private set; }
+
     public async ValueTask AddAsync(ListItem item)
     {
         ReleaseHeld(isLast: false);
@@ -79,10 +82,12 @@ internal sealed class ExportWriter(KeyProgress progress, Screen screen, string n
     {
         if (name != ExportVerb.StandardStream) _opened ??= Open();
         Stream output = _opened ?? screen.Bytes;
+        IsWriting = true;
         await output.WriteAsync(file is null && screen.IsTerminal
             ? Encoding.UTF8.GetBytes(TerminalText.EscapeLines(Encoding.UTF8.GetString(_waiting.WrittenSpan)))
             : _waiting.WrittenMemory);
         await output.FlushAsync();
+        IsWriting = false;
         IsAbandoned = _waitingKeys > 0 && _opened is null && screen.IsAbandoned;
         _waiting.ResetWrittenCount();
         progress.Add(_waitingKeys, _waitingBytes);

@@ -5,6 +5,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using RaftKv.Client;
+using RaftKv.Shardctl.JsonLines;
 
 namespace RaftKv.Shardctl.Tests.JsonLines;
 
@@ -286,6 +287,25 @@ public sealed class CopyVerbTests : IDisposable
         async Task<Shardctl.Ended> PipeAsync(ClientEndpoint from, params string[] options) => await Shardctl.RunAsync(
             (await Shardctl.RunAsync("export", "--endpoints", $"{from}")).Out,
             ["import", "-", .. options, "--endpoints", $"{to.Endpoint}"]);
+    }
+
+    /// <summary>The base of a backup is read while its keys are written, so S3 or a disk may fail after some of them.</summary>
+    [Fact]
+    public async Task An_export_whose_source_cannot_be_read_to_its_end_says_so_in_its_last_line()
+    {
+        using MemoryStream output = new();
+        Screen screen = new("shardctl", Stream.Null, output, Stream.Null);
+        ExportWriter writer = new(new KeyProgress(screen, static _ => { }, TimeProvider.System), screen, "-", file: null);
+        ExportRun run = new(static (_, _) => Keys().ToAsyncEnumerable(), [], writer);
+        await run.RunAsync(ListQuery.OfPrefix(""), addsEndMark: false, CancellationToken.None);
+        Assert.Equal(ExitCode.Error, run.Failure!.ExitCode);
+        Assert.EndsWith("}\n{\"exportFailed\":\"S3 is gone\"}\n", Encoding.UTF8.GetString(output.ToArray()), StringComparison.Ordinal);
+
+        static IEnumerable<ListItem> Keys()
+        {
+            yield return new("a"u8.ToArray(), "one"u8.ToArray(), 2, 2, 1, null, Position.None);
+            throw new IOException("S3 is gone");
+        }
     }
 
     /// <summary>A killed exporter, a full disk and a broken download all leave some prefix.</summary>
