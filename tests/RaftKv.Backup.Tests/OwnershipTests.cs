@@ -113,6 +113,17 @@ public sealed class OwnershipTests
     }
 
     [Fact]
+    public void Retention_names_the_expired_files_while_the_nodes_run_an_earlier_release()
+    {
+        BackupOrigin cluster = BackupOrigin.Anonymous(Cluster);
+        string[] expired = WriteBaseAndLog(cluster);
+        _backup.Base(Mark(9, 20));
+        RetentionResult result = new Retention(_backup.Store).Apply(_backup.Catalog, cluster, Start.AddDays(1));
+        Assert.Equal(0, result.Deleted);
+        Assert.Equal(expired, result.Left);
+    }
+
+    [Fact]
     public async Task A_running_backup_stops_when_the_cluster_is_replaced_or_gets_its_identity()
     {
         OriginGuard guard = new(s_held);

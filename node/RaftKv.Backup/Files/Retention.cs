@@ -18,7 +18,10 @@ public sealed class Retention(IBackupStore store)
     public RetentionResult Apply(BackupCatalog catalog, BackupOrigin cluster, DateTimeOffset since)
     {
         // The bases are in the order of revisions. One from a host whose clock is behind must not end those before it.
-        if (catalog.Bases.TakeWhile(file => file.Last.Time <= since).LastOrDefault(IsOwn) is not { } kept) return new(0, []);
+        IEnumerable<BackupFile> oldEnough = catalog.Bases.TakeWhile(file => file.Last.Time <= since);
+
+        // An anonymous cluster owns no file, but its expired files must still be named.
+        if (oldEnough.LastOrDefault(file => cluster.IsAnonymous || IsOwn(file)) is not { } kept) return new(0, []);
         BackupFile[] bases = [.. catalog.Bases.TakeWhile(file => file != kept)];
         IEnumerable<BackupFile> logs = catalog.Open(catalog.NamedLogs.Select(static log => log.File).Where(file => !_left.Contains(file)))
             .TakeWhile(log => !BackupChain.Follows(log.Last, kept.Last));
