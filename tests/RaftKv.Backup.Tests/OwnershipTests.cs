@@ -89,6 +89,23 @@ public sealed class OwnershipTests
         Assert.Contains("has the backup of another cluster", refusal.Message, StringComparison.Ordinal);
     }
 
+    /// <summary>Its base would be the newest. A restore would choose it, and an agent of release 1.6 would delete all others.</summary>
+    [Fact]
+    public async Task A_held_cluster_adds_nothing_to_a_backup_in_which_it_recognizes_no_key()
+    {
+        Source twin = new(s_heldTwin, [Put("b", 50_000, 50_000, 1)]) { IsCompacted = true };
+        _backup.Origin = BackupOrigin.Anonymous(Cluster);
+        _backup.Base(Mark(0, 5));
+        Assert.NotNull((await ClaimTwinAsync()).Unclaimed); // A backup without keys has nothing to recognize.
+
+        WriteBaseAndLog(BackupOrigin.Anonymous(Cluster));
+        BackupRefusedException refusal = await Assert.ThrowsAsync<BackupRefusedException>(ClaimTwinAsync);
+        Assert.Contains("may be that of another cluster", refusal.Message, StringComparison.Ordinal);
+
+        Task<BackupClaim> ClaimTwinAsync() =>
+            BackupClaim.OfAsync(twin, s_heldTwin, _backup.Store, key: null, static failure => throw failure);
+    }
+
     [Fact]
     public void A_restore_leaves_out_the_logs_of_a_held_twin()
     {

@@ -920,6 +920,9 @@ public enum Mutant
     /// <summary>A restore joins the logs of another cluster to its base.</summary>
     LogsOfAnotherClusterJoin,
 
+    /// <summary>A cluster without an identity adds its files to a backup in which it recognizes no key.</summary>
+    UnprovenDirectoryIsShared,
+
     /// <summary>A running backup goes on although another cluster answers.</summary>
     BackupFollowsReplacedCluster,
 

@@ -10,7 +10,7 @@ public sealed record BackupClaim(BackupOrigin Origin, BackupCatalog? Continued)
     /// <summary>The files in the directory of the cluster ID, if they are not known to be this cluster's.</summary>
     public BackupCatalog? Unclaimed { get; private init; }
 
-    /// <summary>Throws <see cref="BackupRefusedException"/> if the cluster has no identity, and another one uses its directory.</summary>
+    /// <summary>Throws <see cref="BackupRefusedException"/> if the cluster has no identity, and another may use its directory.</summary>
     /// <param name="onUnreadable">See <see cref="BackupCatalog.Load"/>.</param>
     public static async Task<BackupClaim> OfAsync(
         IBackupSource source, BackupOrigin cluster, IBackupStore store, byte[]? key, Action<BackupException> onUnreadable)
@@ -39,30 +39,38 @@ public sealed record BackupClaim(BackupOrigin Origin, BackupCatalog? Continued)
     }
 
     /// <summary>Release 1.6 must still find the files, so they go to the directory of the cluster ID.</summary>
+    /// <remarks>Files without an origin join any others there, so a backup that may be another cluster's is refused too.</remarks>
     private static async Task<BackupClaim> WithoutIdentityAsync(
         IBackupSource source, BackupOrigin cluster, BackupCatalog? found, IBackupStore store)
     {
-        BackupOwner owner = await OwnerOfAsync(source, cluster, found);
-        if (owner == BackupOwner.Unknown) return new(cluster, null) { Unclaimed = found };
+        BackupOwner? owner = await OwnerOfAsync(source, cluster, found);
+#if MUTANTS
+        if (owner == BackupOwner.Unknown && Raft.Mutants.On(Raft.Mutant.UnprovenDirectoryIsShared)) owner = null;
+#endif
+        if (owner is null) return new(cluster, null) { Unclaimed = found };
         if (owner == BackupOwner.ThisCluster) return new(cluster, found);
+        string whose = owner == BackupOwner.Unknown ? "a backup that may be that" : "the backup";
         throw new BackupRefusedException(
             ErrorCode.ChangeRefused,
-            $"{store.PathOf(NodeIdentity.FormatId(cluster.ClusterId))} has the backup of another cluster with the same ID; use another "
+            $"{store.PathOf(NodeIdentity.FormatId(cluster.ClusterId))} has {whose} of another cluster with the same ID; use another "
             + "location, or finalize this cluster's upgrade, which gives it a directory of its own");
     }
 
-    private static async Task<BackupOwner> OwnerOfAsync(IBackupSource source, BackupOrigin cluster, BackupCatalog? catalog)
+    /// <summary>Returns null if nothing proves an owner, and the files have no keys that could be compared.</summary>
+    private static async Task<BackupOwner?> OwnerOfAsync(IBackupSource source, BackupOrigin cluster, BackupCatalog? catalog)
     {
-        if (catalog is null) return BackupOwner.Unknown;
+        if (catalog is null) return null;
         if (catalog.Origins.Any(cluster.Disowns)) return BackupOwner.AnotherCluster;
-        if (catalog.Bases.Count == 0) return catalog.Origins.Any(cluster.Owns) ? BackupOwner.ThisCluster : BackupOwner.Unknown;
+        if (catalog.Bases.Count == 0) return catalog.Origins.Any(cluster.Owns) ? BackupOwner.ThisCluster : null;
         try
         {
-            return await new BackupOwnership(source, cluster).OwnerOfAsync(catalog.ChainOf(catalog.Bases[^1]));
+            BackupChain chain = catalog.ChainOf(catalog.Bases[^1]);
+            BackupOwner owner = await new BackupOwnership(source, cluster).OwnerOfAsync(chain);
+            return owner == BackupOwner.Unknown && chain.Bytes == 0 ? null : owner;
         }
         catch (BackupException damaged) when (!damaged.IsBadRequest)
         {
-            return BackupOwner.Unknown;
+            return null;
         }
     }
 }
