@@ -551,6 +551,9 @@ public enum Mutant
     /// <summary>A cluster that began with --replicas 1 gets three replicas as it grows.</summary>
     ChosenReplicasRise,
 
+    /// <summary>The number of replicas that a member's removal has lowered stays so when its replacement joins.</summary>
+    LoweredReplicasCountAsChosen,
+
     /// <summary>The state says that its replicas are a default while a node of 1.6 may read it.</summary>
     DefaultReplicasRecordedBeforeUpgrade,
 

@@ -36,7 +36,11 @@ public static class ReplicaChoice
         if (state.Settings.HasDefaultReplicas) return ReplicaOrigin.Default;
 
         // A bootstrap gives fewer replicas than it could only on request. A restore may have inherited the number.
-        int initialMembers = state.Members.Count(static node => node.JoinedAt == 0);
+        // Only active nodes count, because under --replicas all a removal lowers the number while its node is still a member.
+        int initialMembers = state.Members.Count(static node => node is { JoinedAt: 0, State: NodeState.Active });
+#if MUTANTS
+        if (Mutants.On(Mutant.LoweredReplicasCountAsChosen)) initialMembers = state.Members.Count(static node => node.JoinedAt == 0);
+#endif
         bool wasRequested = state.Reopening is null && state.Settings.Replicas < Math.Min(DefaultReplicas, initialMembers);
         return wasRequested ? ReplicaOrigin.Chosen : local;
     }

@@ -92,6 +92,22 @@ public sealed class ReplicaChoiceTests
         Assert.Equal((1, false), (Replicas, State.Settings.AllReplicas));
     }
 
+    [Fact]
+    public void A_number_that_a_removal_has_lowered_is_no_choice()
+    {
+        _local = ReplicaOrigin.Unknown;
+        _script.Run("nodes b c; ask set Replicas 3");
+        Reach(Releases.V1_7);
+        Command removal = new(CommandKind.Remove) { Node = "c", ReplicatesEverywhere = true };
+        _script.Cluster.Commit(new Decision(_script.Cluster.View(), removal).Change);
+        Update();
+        Assert.Equal(2, Replicas);
+
+        Command join = new(CommandKind.Join) { Joiner = new NodeFacts("d", 7, "d:1"), ReplicatesEverywhere = true };
+        _script.Cluster.Commit(new Decision(_script.Cluster.View(), join).Change);
+        Assert.Equal(3, Replicas);
+    }
+
     private void Reach(Release release) => Update(release.Version);
 
     private void Join(params string[] names)
