@@ -1,3 +1,4 @@
+using Google.Protobuf;
 using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.Raft;
@@ -12,6 +13,7 @@ internal sealed class RightsOracle(World world)
     private readonly Dictionary<ulong, AccessState> _states = [];
     private readonly HashSet<string> _neverAdded = [];
     private readonly List<(ulong Number, long At, HashSet<string> Excused)> _answered = [];
+    private readonly HashSet<(NodeFacts Disk, ByteString Key)> _knownKeys = [];
     private AccessState _newest = AccessState.Empty;
 
     public static EtcdRange Keys { get; } = EtcdRange.OfPrefix("rights/"u8.ToArray());
@@ -30,6 +32,7 @@ internal sealed class RightsOracle(World world)
         Invariant.Holds(state.Settings.Revision == state.Number + 1, $"rights {state.Number} have the revision {state.Settings.Revision}: a change was lost");
         Invariant.Holds(!state.Users.Keys.Any(_neverAdded.Contains), $"rights {state.Number} have a user that was said not to be added");
         if (state.Number > _newest.Number) _newest = state;
+        if (!state.Settings.TokenKey.IsEmpty) _knownKeys.Add((node.Facts, state.Settings.TokenKey));
         Copied?.Invoke(node);
     }
 
@@ -70,9 +73,13 @@ internal sealed class RightsOracle(World world)
         }
     }
 
-    /// <summary>Null when all copies are the newest one.</summary>
+    /// <summary>Null when all copies are the newest one, and no removed disk has its token key.</summary>
     public string? Unsettled() => _newest.Number == 0 ? "rights have never changed"
         : world.Nodes.FirstOrDefault(node => node.Access?.Copy is { } copy && (!copy.IsCurrent || copy.State.Number < _newest.Number)) is { } behind
             ? $"{behind.Name} lacks rights {_newest.Number}"
-            : null;
+            : ExposureOfKey();
+
+    private string? ExposureOfKey() => _knownKeys
+        .Where(known => known.Key == _newest.Settings.TokenKey && Admission.HasRemoved(world.Cluster!.Newest, known.Disk))
+        .Select(static known => $"a removed disk of {known.Disk.Name} has the token key").FirstOrDefault();
 }
