@@ -75,7 +75,8 @@ public sealed class SecondBootstrapTests
     {
         await using EtcdSite site = new(3);
         var (n1, n2, stray) = (site.Members[0], site.Members[1], site.Members[2]);
-        await site.StartNodesAsync(n1, stray);
+        foreach (NodeUnderTest member in (NodeUnderTest[])[n1, stray]) site.StartNode(member, ["env", "RAFTKV_WAIT_FOR_FOUNDERS=false"]);
+        foreach (NodeUnderTest member in (NodeUnderTest[])[n1, stray]) await member.WaitReadyAsync();
         await site.CtlAsync(n1, $"snapshot save {site.PathOf("night.db")}");
         await EtcdSite.StopAsync(n1, stray);
         if (kind == "restored") await site.RestoreAsync(n1, site.PathOf("night.db"), namesMembers: false);
