@@ -1,6 +1,7 @@
 using RaftKv.Backup;
 using RaftKv.Backup.Etcd;
 using RaftKv.Contracts;
+using RaftKv.Controller;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Node.Options;
 using RaftKv.Node.Sockets;
@@ -91,7 +92,7 @@ internal sealed partial class EtcdImport(NodeOptions options, BoundPorts ports, 
             cluster, source, options.Name, NodeBoot.RandomId(), log, stores, spool.NewReadOnceFile,
             bytes => onDone((written += bytes) / source.Bytes));
         built.WritePeers(founders);
-        built.WriteReplicaOrigin(cluster.OriginIn(node.State));
+        built.WriteReplicaOrigin(ReplicaChoice.AtBootstrap(cluster.Replicas, options.HasChosenReplicas));
         built.WriteState(node.State, node.Identity.DiskId);
         built.WriteAccess(node.Access);
 

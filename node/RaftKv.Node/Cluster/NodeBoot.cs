@@ -166,8 +166,7 @@ internal static class NodeBoot
 
         directory.BeginDisk(isJoined: false);
         directory.WriteBootstrapped();
-        bool isChosen = options is { Replicas: not null, ReplicatesEverywhere: false };
-        directory.WriteReplicaOrigin(ReplicaChoice.AtBootstrap(replicas, isChosen));
+        directory.WriteReplicaOrigin(ReplicaChoice.AtBootstrap(replicas, options.HasChosenReplicas));
         directory.WritePeers(members);
         directory.WriteAccess(AccessState.Empty);
         return NodeBirth.Run(identity, map, log, stores);

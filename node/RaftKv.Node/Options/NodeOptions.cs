@@ -139,6 +139,9 @@ internal sealed record NodeOptions
     /// <summary>Whether every node is to hold a replica of every shard, as the members of an etcd cluster do.</summary>
     public bool ReplicatesEverywhere { get; init; }
 
+    /// <summary>Whether the operator has asked for a number of replicas.</summary>
+    public bool HasChosenReplicas => Replicas is not null && !ReplicatesEverywhere;
+
     /// <summary>The cluster's setting <c>history</c>, where 0 keeps versions until a client compacts.</summary>
     public long? HistoryMillis { get; init; }
 

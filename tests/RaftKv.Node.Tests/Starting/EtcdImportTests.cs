@@ -102,6 +102,20 @@ public sealed class EtcdImportTests
     }
 
     [Fact]
+    public async Task A_single_member_keeps_the_one_replica_that_its_options_ask_for()
+    {
+        await using EtcdSite site = new(1);
+        NodeUnderTest member = site.Members[0];
+        await site.StartEtcdAsync();
+        await site.SetFrozenAsync(true);
+        await EtcdSite.StopAsync(member);
+        site.StartNode(member, ["env", "RAFTKV_REPLICAS=1"]);
+        await member.WaitReadyAsync();
+        await Wait.UntilAsync("the number is recorded as a choice", async () =>
+            (bool?)JsonNode.Parse(await Client.Http.GetStringAsync($"{member.Url}v1/admin/config"))!["allReplicas"] == false);
+    }
+
+    [Fact]
     public async Task A_member_that_missed_the_swap_fails_the_health_check_and_is_named_in_refusals()
     {
         await using EtcdSite site = new(3);
