@@ -7,7 +7,7 @@ namespace RaftKv.Node.Http;
 
 /// <summary>What a client asks of a list.</summary>
 /// <param name="Limit">The largest number of keys, from 1.</param>
-/// <param name="NamesRevision">Whether the request has the parameter <c>revision</c>, so that it must fail if it gets no snapshot.</param>
+/// <param name="NamesRevision">Whether the request asks for a revision that its cursor lacks, and must fail without a snapshot.</param>
 internal sealed record ListParameters(KvListQuery Query, long Limit, bool NamesRevision, ListCursor? Cursor)
 {
     private static readonly string[] s_known =
@@ -30,7 +30,10 @@ internal sealed record ListParameters(KvListQuery Query, long Limit, bool NamesR
         };
         query = query with { Revision = ReadRevision(parameters, query, cursor) };
         long limit = ReadLimit(parameters, isStream ? long.MaxValue : limits.MaxListKeys);
-        return new ListParameters(query, limit, parameters.ContainsKey("revision"), cursor);
+
+        // A cursor's revision stays valid when an only shard splits, even if its children count their own revisions from then on.
+        bool namesRevision = parameters.ContainsKey("revision") && cursor is not { Revision: > 0 };
+        return new ListParameters(query, limit, namesRevision, cursor);
 
         KvListQuery QueryAfter(byte[]? key) => KvListQuery.Of(prefix, start, end, key, keysOnly, countOnly);
     }

@@ -102,6 +102,22 @@ public sealed class SnapshotListTests(OneShard one, EightShards eight) : IClassF
         Assert.Equal("b=old c=old", Shown(await held.Nodes[0].DoAsync(rest)));
     }
 
+    /// <summary>The C# client and the console send the revision of the first page beside the cursor.</summary>
+    [Fact]
+    [Trait("Stage", "long")]
+    public async Task A_list_outlasts_the_split_of_an_only_shard_that_counts_its_own_revisions()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 1, "--revisions", "shard");
+        NodeUnderTest node = cluster.Nodes[0];
+        await node.ControlledAsync();
+        RawResponse first = await FirstPageAsync(node, "split/");
+        await ChangeAsync(node, "split/");
+        await node.OrderAsync("/v1/admin/shards/1/split", """{"confirm":true}""");
+        string named = $"GET /v1/kv?prefix=split/&revision={first.Number("revision")}";
+        await Wait.UntilAsync("two shards", async () => (await node.AskAsync(named)).Status == 409);
+        Assert.Equal("b=old c=old", Shown(await node.DoAsync($"{named}&cursor={first.Member("cursor")}")));
+    }
+
     private static async Task<RawResponse> FirstPageAsync(NodeUnderTest node, string prefix)
     {
         foreach (char name in "abc") await node.DoAsync($"PUT /v1/kv/{prefix}{name}", "old");
