@@ -39,6 +39,7 @@ public sealed class RecipeTests
         with ThreadPoolExecutor(5) as pool:
             killed = pool.submit(sys.stdin.readline)
             list(pool.map(work, range(4)))
+        increment("Gäste")
         put("{{Prefix}}Ende", "ß")
         last = next(keys for keys in config if "{{Prefix}}Ende" in keys)
 
@@ -71,6 +72,7 @@ public sealed class RecipeTests
         await call("DELETE", pathOf("{{Prefix}}0"));
         await config.next();
         await Promise.all([0, 1, 2, 3].map(work));
+        await increment("Gäste");
         await put("{{Prefix}}Ende", "ß");
         let last;
         for await (last of config) if (last.has("{{Prefix}}Ende")) break;
@@ -103,6 +105,8 @@ public sealed class RecipeTests
             await survivor.DoAsync("POST /v1/batch", JsonSerializer.Serialize(new { operations }));
         }
 
+        string expiring = $"/v1/kv/{Uri.EscapeDataString("Gäste")}";
+        await survivor.DoAsync($"PUT {expiring}?ttl=1h", "7");
         JsonElement result = JsonElement.Parse(
             await RunAsync([.. command, $"{CodeOf(language, cluster)}\n{(language == "python" ? Python : JavaScript)}"], cluster.Nodes[0]));
 
@@ -114,6 +118,8 @@ public sealed class RecipeTests
         string[] values = await Task.WhenAll(((string[])["Zähler", "Zoë", "Åke", "Bücher"])
             .Select(async key => (await survivor.DoAsync($"GET /v1/kv/{Uri.EscapeDataString(key)}")).Text));
         Assert.Equal(["40", "1", "99", $"{new string('é', 40)}!"], values);
+        RawResponse counted = await survivor.DoAsync($"GET {expiring}");
+        Assert.Equal(("8", true), (counted.Text, counted.Headers.ContainsKey("RaftKv-Ttl")));
     }
 
     private static string CodeOf(string language, TestCluster cluster) => Regex.Replace(
