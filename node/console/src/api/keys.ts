@@ -69,14 +69,14 @@ export async function putKey(key: Bytes, value: Bytes, read: Entry | null) {
 
 export const deleteKey = (key: Bytes, read: Entry) => json(pathOf(key), { method: "DELETE", headers: conditionOf(read) });
 
-export function listKeys(prefix: Bytes, from: Position, limit: number, signal: AbortSignal) {
+export function listKeys(prefix: Bytes, from: Position, limit: number, signal: AbortSignal, isScan = false) {
     const resume = (from.start ? `&start=${percentEncoded(from.start)}` : "") + (from.cursor ? `&cursor=${from.cursor}` : "");
-    const at = from.revision ? `&revision=${from.revision}` : "";
+    const at = (from.revision ? `&revision=${from.revision}` : "") + (isScan ? "&scan" : "");
     return json<KeyList>(`kv?keysOnly&limit=${limit}&prefix=${percentEncoded(prefix)}${resume}${at}`, { signal });
 }
 
-export const listFolder = (prefix: Bytes, from: Position, signal: AbortSignal) =>
-    folderPage(prefix, from, (position) => listKeys(prefix, position, 200, signal));
+export const listFolder = (prefix: Bytes, from: Position, isScan: boolean, signal: AbortSignal) =>
+    folderPage(prefix, from, (position) => listKeys(prefix, position, 200, signal, isScan));
 
 export interface Versions {
     /** The newest first. Each has only the beginning of its value. */

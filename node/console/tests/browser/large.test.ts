@@ -125,6 +125,19 @@ test("a list whose revision is compacted can be started again", async (page) => 
     await sees(page, "k100");
 });
 
+test("without the sequencer, a folder can be scanned", async (page) => {
+    const noLeader = { code: "no-leader", title: "No leader is known.", detail: "", retryable: true };
+    await page.route("**/v1/kv?keysOnly*", (route) =>
+        route.request().url().endsWith("&scan")
+            ? route.fulfill({ json: { items: [{ key: "scanned", revision: 2, version: 1 }], more: false } })
+            : route.fulfill({ status: 503, contentType: "application/problem+json", json: noLeader }),
+    );
+    await page.goto("#/keys");
+    await press(page, "Scan instead");
+    await sees(page, "scanned");
+    await sees(page, "This is a scan");
+});
+
 test("of 100,000 leases the page reads only the first", async (page) => {
     const leases = Array.from({ length: 100_000 }, (_, i) => ({ id: `${i}`.padStart(16, "0"), ttl: 60, remainingMillis: 30_000 }));
     await page.route("**/v1/leases", (route) => route.fulfill({ json: { leases } }));

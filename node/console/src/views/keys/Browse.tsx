@@ -9,7 +9,7 @@ import { to } from "../../logic/links";
 import { ByteText } from "../../parts/ByteText";
 import { Lookup } from "../../parts/Controls";
 import { Loaded } from "../../parts/Loaded";
-import { Card, Empty } from "../../parts/Page";
+import { Card, Empty, Notice } from "../../parts/Page";
 import { Pager, Table } from "../../parts/Table";
 import { go } from "../../state/page";
 import { session } from "../../state/session";
@@ -35,7 +35,13 @@ export const Browse = ({ prefix }: { prefix: Bytes }) => (
 
 function Folder({ prefix }: { prefix: Bytes }) {
     const [pages, setPages] = useState<Position[]>([]);
-    const load = useLoad(`page ${pages.length}`, (signal) => listFolder(prefix, pages.at(-1) ?? {}, signal), 5000);
+    const [isScan, setIsScan] = useState(false);
+    const name = `${isScan ? "scan" : "snapshot"} page ${pages.length}`;
+    const load = useLoad(name, (signal) => listFolder(prefix, pages.at(-1) ?? {}, isScan, signal), 5000);
+    const scan = () => {
+        setPages([]);
+        setIsScan(true);
+    };
     const next = load.data?.next;
     const folderBytes = parents(prefix).at(-1)?.length ?? 0;
     const nameOf = ({ path }: Row) => (path.length > folderBytes ? path.slice(folderBytes) : path);
@@ -58,6 +64,19 @@ function Folder({ prefix }: { prefix: Bytes }) {
     return (
         <Card>
             {prefix.length > 0 && <Crumbs path={prefix} />}
+            {isScan && (
+                <Notice tone="warning" title="This is a scan.">
+                    It may show a part of a transaction.
+                </Notice>
+            )}
+            {!isScan && load.error?.code === "no-leader" && (
+                <Notice tone="warning" title="A snapshot needs the sequencer.">
+                    A scan needs only the shards.{" "}
+                    <button type="button" onClick={scan}>
+                        Scan instead
+                    </button>
+                </Notice>
+            )}
             <Loaded of={load} withRefusal={<Readable linkOf={to.keys} />}>
                 {({ rows }) =>
                     rows.length > 0 ? (
