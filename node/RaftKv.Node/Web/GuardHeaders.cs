@@ -26,8 +26,12 @@ internal static class GuardHeaders
     private static readonly FrozenSet<string> s_known =
         s_standard.Concat(s_ofRequests).Concat(s_ofResponses).ToFrozenSet(StringComparer.OrdinalIgnoreCase);
 
+    /// <summary>A caller may also take the conditions of a batch for headers.</summary>
     private static readonly (string Name, string Letters)[] s_guards =
-        [.. s_standard.Append(LeaseText.FenceHeader).Select(static name => (name, EditDistance.LettersOf(name)))];
+    [
+        .. s_standard.Append(LeaseText.FenceHeader).Select(static name => (name, EditDistance.LettersOf(name))),
+        ("If-Match", "ifrevision"), ("If-None-Match", "ifabsent"),
+    ];
 
     /// <summary>Programs print these for a variable that has no value.</summary>
     private static readonly FrozenSet<string>.AlternateLookup<ReadOnlySpan<char>> s_placeholders = FrozenSet.Create(
@@ -51,7 +55,7 @@ internal static class GuardHeaders
         }
     }
 
-    /// <summary>Refuses a write whose guard is what a program makes of an unset variable. Hot path.</summary>
+    /// <summary>Refuses a write whose guard is a date, or what a program makes of an unset variable. Hot path.</summary>
     public static void CheckValues(IHeaderDictionary headers)
     {
 #if MUTANTS
@@ -61,6 +65,10 @@ internal static class GuardHeaders
 
         // If-Match needs no check, because such a tag fails the write.
         RefusePlaceholder(headers, "If-None-Match", ErrorCode.BadCondition);
+
+        // If-Match overrides the date (RFC 9110 §13.1.4).
+        if (headers.IfUnmodifiedSince.Count > 0 && headers.IfMatch.Count == 0)
+            throw new ApiException(ErrorCode.BadCondition, "If-Unmodified-Since cannot be checked: keys have no date; use If-Match");
     }
 
     /// <summary>Returns the refusal of a change of the cluster or its users, which cannot check a fence, or null if it has none.</summary>

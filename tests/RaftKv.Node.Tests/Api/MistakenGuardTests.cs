@@ -83,6 +83,8 @@ public sealed partial class MistakenGuardTests(DirectNode node)
     [InlineData("RaftKv-If-Revision", "requests may have RaftKv-Fence, ")]
     [InlineData("IfMatch", "did you mean If-Match?")]
     [InlineData("If-Non-Match", "did you mean If-None-Match?")]
+    [InlineData("If-Revision", "did you mean If-Match?")]
+    [InlineData("ifAbsent", "did you mean If-None-Match?")]
     [InlineData("Idempotence-Key", "did you mean Idempotency-Key?")]
     public async Task A_misspelt_header_is_refused(string name, string advice) =>
         IsRefused(name, await AskAsync("PUT /v1/kv/mistaken", "v", (name, "1")), $"the header {name} is unknown; {advice}");
@@ -107,6 +109,7 @@ public sealed partial class MistakenGuardTests(DirectNode node)
     [Theory]
     [InlineData("raftkv-fence-token", "1:k", "is unknown")]
     [InlineData("idempotency-key", "undefined", "unset variable")]
+    [InlineData("if-unmodified-since", "Sat, 29 Oct 1994 19:43:31 GMT", "use If-Match")]
     public async Task Every_write_refuses_a_mistaken_header(string name, string value, string detail)
     {
         foreach (string line in Writes()) IsRefused(line, await AskAsync(line, "{}", (name, value)), detail);
@@ -137,6 +140,14 @@ public sealed partial class MistakenGuardTests(DirectNode node)
         Assert.Equal(200, (await AskAsync("PUT /v1/kv/mistaken", "v", headers)).Status);
         Assert.Equal(200, (await AskAsync("POST /v1/leases", "{'ttl':5}", [.. headers, ("RaftKv-Fence", "1:k")])).Status);
         Assert.Equal(200, (await AskAsync("GET /v1/kv/mistaken", null, ("Idempotency-Key", "undefined"))).Status);
+    }
+
+    [Fact]
+    public async Task A_date_passes_beside_the_condition_that_overrides_it()
+    {
+        await AskAsync("PUT /v1/kv/dated", "v");
+        (string, string)[] headers = [("If-Match", "*"), ("If-Unmodified-Since", "Sat, 29 Oct 1994 19:43:31 GMT")];
+        Assert.Equal(200, (await AskAsync("PUT /v1/kv/dated", "w", headers)).Status);
     }
 
     [Fact]

@@ -64,10 +64,11 @@ public sealed class NewcomerTests(SingleNode single)
     }
 
     [Fact]
-    public async Task Reads_and_date_headers_are_as_before()
+    public async Task Reads_ignore_conditions_that_a_write_would_refuse()
     {
+        await Node.PutAsync("dated");
         Assert.Equal(
-            200, (await single.SendAsync("PUT", "/v1/kv/dated", [1], ("If-Unmodified-Since", "Sat, 29 Oct 1994 19:43:31 GMT"))).Status);
+            200, (await single.SendAsync("GET", "/v1/kv/dated", null, ("If-Unmodified-Since", "Sat, 29 Oct 1994 19:43:31 GMT"))).Status);
         Assert.Equal(200, (await single.SendAsync("GET", "/v1/kv/dated", null, ("If-None-Match", "\"*\""))).Status);
         Assert.Equal(200, (await single.PostAsync("/v3/kv/range", """{"key":"YQ=="}""", ("If-Match", "\"1\""))).Status);
         foreach (var (path, (read, _)) in s_bodies) Assert.Equal(200, (await single.PostAsync(path, read, ("If-None-Match", "*"))).Status);
