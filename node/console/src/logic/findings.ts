@@ -26,7 +26,7 @@ export const kindsBySubject = {
     ],
     nodes: ["no-controller", "sequencer-silent", "zone-critical", "mixed-releases", "upgrade-held"],
     shard: ["no-leader", "voters-missing", "replica-stopped", "replica-stalled", "replicas-differ", "transaction-stuck"],
-    shards: ["few-replicas", "large-only-shard"],
+    shards: ["few-replicas", "replicas-unconfirmed", "large-only-shard"],
     operations: ["few-controllers"],
     quotas: ["quota-full", "quota-near"],
     backups: ["old-backup", "backup-behind", "backup-missing"],
