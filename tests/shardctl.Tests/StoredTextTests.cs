@@ -26,7 +26,10 @@ public sealed class StoredTextTests(ShardedNode node)
         ];
         List<string> shown = [.. await Task.WhenAll(lines.Select(line => Shardctl.OnTerminalAsync(200, ["--endpoints", node.Endpoint, .. line])))];
         shown.Add((await node.RunAsync($"lock {folder} --wait 0 -- true")).Error);
-        Assert.Contains($"(key base64:{Convert.ToBase64String(Encoding.UTF8.GetBytes(key))}, ", shown[^1], StringComparison.Ordinal);
+        Assert.Contains("is not a contender", shown[^1], StringComparison.Ordinal);
+        await using var held = await node.Client.AcquireLockAsync(key);
+        shown.Add((await Shardctl.RunAsync("lock", key, "--wait", "0", "--endpoints", node.Endpoint, "--", "true")).Error);
+        Assert.Contains("(key base64:", shown[^1], StringComparison.Ordinal);
         shown.Add((await Shardctl.RunAsync($"{{\"{JsonEncodedText.Encode(text)}\":1}}", ["import", "-", "--endpoints", node.Endpoint])).Error);
         Assert.All(shown, output => Assert.Matches(@"\A[\t\n -~─-╿]+\z", output));
         Assert.Equal(text, (await Shardctl.RunAsync("get", key, "--endpoints", node.Endpoint)).Out);

@@ -68,7 +68,12 @@ public sealed class FenceTests(OneShard shared)
         RawResponse held = await _node.DoAsync($"POST /v1/elections/inner?lease={lease:x}");
         string place = $"/v1/elections/inner?lease={lease:x}&token={held.Member("token")}";
         string[] lines = [$"POST /v1/locks/more?lease={lease:x}", $"PUT {place}", $"DELETE {place}", $"DELETE /v1/leases/{lease:x}"];
-        foreach (string line in lines) Assert.Equal("fenced", (await _node.AskAsync(line, "v", ("RaftKv-Fence", Lost))).Code);
+        foreach (string line in lines)
+        {
+            string? body = line.StartsWith("DELETE", StringComparison.Ordinal) ? null : "v";
+            Assert.Equal("fenced", (await _node.AskAsync(line, body, ("RaftKv-Fence", Lost))).Code);
+        }
+
         Assert.Matches("fenced: ", await CallAsync(new LockRequest { Name = Bytes("more"), Lease = lease }, Lost));
         Assert.Matches("fenced: ", await CallAsync(new UnlockRequest { Key = Bytes(held.Member("key")) }, Lost));
         Assert.Matches("fenced: ", await CallAsync(new LeaseRevokeRequest { ID = lease }, Lost));
