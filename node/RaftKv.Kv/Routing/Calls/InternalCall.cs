@@ -20,8 +20,8 @@ internal sealed class InternalCall(
     public void Post() => worker.PostCompletion(this);
 
     /// <summary>
-    /// The router holds a call until its next tick. The callback leads to the results of the whole plan, which must not outlive their
-    /// reservation, so the call lets go of it.
+    /// The router holds a call until the next sweep of its active calls. The callback leads to the results of the whole plan, which must
+    /// not outlive their reservation, so the call lets go of it.
     /// </summary>
     protected override void OnCompleted(KvResponse response)
     {
