@@ -21,6 +21,16 @@ public sealed class ReplacedClusterTests
     }
 
     [Fact]
+    public async Task A_watch_that_reconnects_outlasts_a_dispute()
+    {
+        const string Later = Created + "event: change\nid: 5\ndata: {\"events\":[{\"op\":\"delete\",\"key\":\"k\"}]}\n\n";
+        Queue<FakeReply> replies = new([new(200, Created), Refusal(409, "shard-disputed"), new(200, Later) { IsUnfinished = true }]);
+        await using FakeNode node = new(_ => replies.Dequeue());
+        using RaftKvClient client = ClientOf(node);
+        Assert.Equal(5UL, (await client.WatchAsync(WatchQuery.OfKey("k")).FirstAsync()).Revision);
+    }
+
+    [Fact]
     public async Task An_older_node_that_has_not_reached_the_resumed_revision_is_of_another_cluster()
     {
         await using FakeNode node = new(request => IsResumed(request) ? Refusal(400, "bad-revision") : new(200, Created));

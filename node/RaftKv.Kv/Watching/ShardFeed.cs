@@ -272,6 +272,9 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         });
         if (error == ErrorCode.Overloaded) return;
         IsCutOff = true;
+
+        // A disputed shard has a leader, and every node refuses it, so the client would gain nothing by moving.
+        if (error == ErrorCode.ShardDisputed) return;
         foreach (Watcher watcher in _watchers.ToArray().Where(watcher => watcher.Query.NeedsLeader))
             watcher.Cancel(new WatchEnd(ErrorCode.NoLeader, "this node cannot reach the shard's leader: go on at another", watcher.Next));
     }

@@ -202,6 +202,11 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
             {
                 return await watches.HeadAsync(caller with { Gone = end }, keys);
             }
+            catch (ApiException problem) when (problem.Error == ErrorCode.ShardDisputed)
+            {
+                // etcd's clients take a refused watcher for final, so it waits until the operator has decided.
+                await Task.Delay(Watches.RetryPause, end);
+            }
             catch (ApiException problem) when (problem.Error.Retryable)
             {
                 call.ThrowUnlessPatient(problem.Error);

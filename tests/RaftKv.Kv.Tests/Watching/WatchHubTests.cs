@@ -155,6 +155,18 @@ public sealed class WatchHubTests : IDisposable
         Assert.Single(Assert.Single(Drain(patient)).Events);
     }
 
+    [Fact]
+    public void A_dispute_pauses_even_a_watch_that_needs_a_leader()
+    {
+        WatchStream stream = Watch(s_all with { NeedsLeader = true });
+        _reads[0].OnAnswer(KvResponse.Fail(ErrorCode.ShardDisputed, ""));
+        _reads[1].OnAnswer(KvResponse.Fail(ErrorCode.ShardDisputed, ""));
+        _reads.Clear();
+        Assert.Empty(Drain(stream));
+        _shard.Put("a");
+        Assert.Single(Assert.Single(Drain(stream)).Events);
+    }
+
     [Theory]
     [InlineData(1, 0)]
     [InlineData(200, 0)]

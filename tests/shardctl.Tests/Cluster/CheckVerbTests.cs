@@ -36,12 +36,15 @@ public sealed class CheckVerbTests(ITestOutputHelper output)
         await SaysAsync("status", ExitCode.Unhealthy, "differ (n1, n3 against n2), so it serves only stale reads");
         output.WriteLine($"a differing chain hash was found after {time.Elapsed}");
         await SaysAsync("get a", null, "serves only stale reads until an operator runs 'shardctl shard trust 1 NODE'");
+        Task<string?> watchCreation = CreateEtcdWatchAsync(n1);
         await ExpectOnlyStaleReadsAsync(n1);
         await SaysAsync("get a --consistency stale", ExitCode.Ok, "2");
         await SaysAsync("shard split 1 --confirm", null, "'shardctl shard trust 1 NODE'");
         await SaysAsync("shard trust 1 n1", ExitCode.Ok, "set trust=n1 for shard 1, and set aside n2");
         await ExpectRebuiltAsync(n2);
         await SaysAsync("get a", ExitCode.Ok, "2");
+        JsonNode created = JsonNode.Parse((await watchCreation)!)!["result"]!;
+        Assert.Equal((true, null), ((bool?)created["created"], (bool?)created["canceled"]));
 
         Task<Shardctl.Ended> RunAsync(string line) => Shardctl.RunAsync([.. line.Split(' '), "--endpoints", n1.Url.Authority]);
 
@@ -84,6 +87,17 @@ public sealed class CheckVerbTests(ITestOutputHelper output)
             node.Start();
             await node.WaitReadyAsync();
         }
+    }
+
+    /// <summary>Returns the first response to a new watcher.</summary>
+    private static async Task<string?> CreateEtcdWatchAsync(NodeUnderTest node)
+    {
+        using HttpClient http = new();
+        using HttpRequestMessage request = new(HttpMethod.Post, new Uri(node.Url, "/v3/watch"));
+        request.Content = new StringContent("""{"create_request":{"key":"YQ=="}}""");
+        using HttpResponseMessage response = await http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
+        using StreamReader lines = new(await response.Content.ReadAsStreamAsync());
+        return await lines.ReadLineAsync();
     }
 
     private async Task ExpectOnlyStaleReadsAsync(NodeUnderTest node)

@@ -47,7 +47,8 @@ public sealed partial class RaftKvClient
                     throw Ended(failure.Error with { Code = ErrorCode.ClusterReplaced.Code, Detail = detail }, oldest: 0);
                 }
 
-                if (!failure.MayPassLater) throw Ended(failure.Error, (ulong)(HttpAttempt.TryReadProblem(run.Last.Body)?.Limit ?? 0));
+                bool isPaused = failure.MayPassLater || failure.Error.Code == ErrorCode.ShardDisputed.Code;
+                if (!isPaused) throw Ended(failure.Error, (ulong)(HttpAttempt.TryReadProblem(run.Last.Body)?.Limit ?? 0));
                 isRenewed = false; // The new token may expire before a node is back.
                 Reconnecting(failure.Error);
                 continue;
