@@ -10,6 +10,9 @@ internal static partial class IgnoredVariables
 {
     private const string OwnPrefix = "RAFTKV_", EtcdPrefix = "ETCD_";
 
+    /// <summary>This is the only setting of the .NET client that nearly matches an option of the node.</summary>
+    private const string ClientKeyFile = "RaftKv__KeyFile";
+
     /// <summary>These belong to shardctl, etcdctl, the samples, the Compose file and the tests, from which a node may inherit them.</summary>
     private static readonly string[] s_ofOtherPrograms =
     [
@@ -31,7 +34,8 @@ internal static partial class IgnoredVariables
 #endif
         foreach (var (name, value) in variables.OrderBy(static variable => variable.Key, StringComparer.Ordinal))
         {
-            if (value.Length == 0 || Known.Contains(name) || IsOfOtherProgram(name, value)) continue;
+            if (value.Length == 0 || Known.Contains(name) || s_ofOtherPrograms.Contains(name) || IsServiceLink(name, value)) continue;
+            if (name.Equals(ClientKeyFile, StringComparison.OrdinalIgnoreCase)) continue;
             if (MeantBy(name) is not { } meant) continue;
             throw new OptionException($"the variable {ShownCertificate.Printable(name)} is no option; rename it to {meant}, or unset it");
         }
@@ -46,7 +50,7 @@ internal static partial class IgnoredVariables
     }
 
     public static bool IsOfOtherProgram(string name, string value) =>
-        s_ofOtherPrograms.Contains(name) || ClientSetting().IsMatch(name) || ServiceLink().IsMatch($"{name}={value}");
+        s_ofOtherPrograms.Contains(name) || ClientSetting().IsMatch(name) || IsServiceLink(name, value);
 
     /// <summary>Returns null if the variable needs no warning. A warning never quotes the value, which may be a secret.</summary>
     public static string? WarningFor(string name, string value)
@@ -60,6 +64,8 @@ internal static partial class IgnoredVariables
         string advice = meant is null ? "--help lists the options" : $"did you mean {meant}?";
         return $"The variable {ShownCertificate.Printable(name)} is ignored, because {reason}; {advice}";
     }
+
+    private static bool IsServiceLink(string name, string value) => ServiceLink().IsMatch($"{name}={value}");
 
     /// <summary>Returns the option's variable that this name nearly matches, or null.</summary>
     private static string? MeantBy(string name)

@@ -9,6 +9,7 @@ public sealed class IgnoredVariableTests
     [InlineData("RAFTKV_tls_dir", "RAFTKV_TLS_DIR")]
     [InlineData("raftkv_tls_dir", "RAFTKV_TLS_DIR")]
     [InlineData("RAFTKV__TLS_DIR", "RAFTKV_TLS_DIR")]
+    [InlineData("RAFTKV__TLS__DIR", "RAFTKV_TLS_DIR")]
     [InlineData("RAFT_KV_TLS_DIR", "RAFTKV_TLS_DIR")]
     [InlineData("RAFTKV_TSL_DIR", "RAFTKV_TLS_DIR")]
     [InlineData("RAFTKV_TLS_DIRS", "RAFTKV_TLS_DIR")]
@@ -30,6 +31,8 @@ public sealed class IgnoredVariableTests
     [Theory]
     [InlineData("ETCD_BIN ETCD_TLSDIR RAFTKV_NODE RAFTKV_HOME RAFTKV_LOCK RAFTKV_LEASE RAFTKV_FENCE RAFTKV_TOKEN RAFTKV_MEMORY")]
     [InlineData("RAFTKV_PORT RAFTKV_SERVICE_HOST RAFTKV_PEER_SERVICE_PORT RAFTKV_PORT_2379_TCP RaftKv__KeyFile RAFTKV__KEYFILE")]
+    [InlineData("RaftKv__Endpoints RaftKv__TlsDirectory RaftKv__CaFile RaftKv__CertificateFile RaftKv__User RaftKv__Password")]
+    [InlineData("RaftKv__TokenFile RaftKv__Timeout RaftKv__ConnectTimeout RaftKv__MaxRequestsAtOnce RaftKv__FollowMap RaftKv__DisableHttp2")]
     [InlineData("RAFTKV_MODE RAFTKV_TLS RAFTKV_LOG_DIR RAFTKV_VERSION RAFT_NAME RAFTKV_TLS_DIR")]
     public void Other_variables_do_not_stop_the_start(string names)
     {
