@@ -32,6 +32,9 @@ public static class ReleaseMarker
     /// <summary>Returns the release that the log needs if that is later than this one, and otherwise null.</summary>
     public static Version? LaterReleaseOf(IDisk log)
     {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.LaterMarkerIgnored)) return null;
+#endif
         Version? needed = log.List().Max(ReleaseIn);
         return needed > Version.Parse(Releases.Newest.Name) ? needed : null;
     }

@@ -134,6 +134,9 @@ internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoin
     private async Task StoreAsync(NumberedLine line, CancellationToken stop)
     {
         KeyLine put = line.Content;
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.ImportDropsLeases)) put = put with { Lease = null };
+#endif
         WriteResult written = put.Lease is { } lease
             ? await client.PutAsync(put.Key, put.Value, lease, Condition, cancellation: stop)
             : await client.PutAsync(put.Key, put.Value, Condition, put.Ttl, cancellation: stop);

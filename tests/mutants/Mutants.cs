@@ -83,7 +83,7 @@ public enum Mutant
     /// <summary>A put that should keep its key's deadline or lease makes the key permanent.</summary>
     KeptTtlLost,
 
-    /// <summary>A put with keepTtl is logged below feature level 6, or sent to release 1.6, where it makes the key permanent.</summary>
+    /// <summary>A put with keepTtl is logged below feature level 6, where it makes the key permanent.</summary>
     TtlKeptBeforeUpgrade,
 
     /// <summary>The client reports an update as rejected, although the lost attempt with keepTtl may have been applied.</summary>
@@ -1483,6 +1483,30 @@ public enum Mutant
 
     /// <summary>An admin change is applied although it cannot check its fence.</summary>
     AdministrationIgnoresFence,
+
+    /// <summary>A node starts on a directory that a later release has marked as its own.</summary>
+    LaterMarkerIgnored,
+
+    /// <summary>A node starts in a cluster whose version it does not know.</summary>
+    LaterVersionAdmitted,
+
+    /// <summary>A bare + in a query counts as a plus sign, although the client may mean a space.</summary>
+    BarePlusAccepted,
+
+    /// <summary>A number counts as a cursor, so a list skips keys.</summary>
+    OffsetCountsAsCursor,
+
+    /// <summary>A put with keepTtl may create an expired key again, as a permanent one.</summary>
+    KeptTtlNeedsNoCondition,
+
+    /// <summary>A put with keepTtl is forwarded to release 1.6, where it makes the key permanent.</summary>
+    KeptTtlSentToOlderNode,
+
+    /// <summary>An import makes leased keys permanent without being asked to.</summary>
+    ImportDropsLeases,
+
+    /// <summary>A shard serves again while replicas that the operator has set aside still vote.</summary>
+    WrongVotersServe,
 
     /// <summary>A delete by prefix is applied although the lock of its fence is lost.</summary>
     PrefixDeleteIgnoresFence,

@@ -11,7 +11,7 @@ public sealed class DisputedShards(IReadOnlyDictionary<GroupId, string> reasons)
 
     public static DisputedShards None { get; } = new(new Dictionary<GroupId, string>());
 
-    internal bool Contains(GroupId shard) => !_isEmpty && reasons.ContainsKey(shard);
+    public bool Contains(GroupId shard) => !_isEmpty && reasons.ContainsKey(shard);
 
     /// <summary>Returns the answer to a call that was routed to such a shard, or null if it may run. This is on the hot path.</summary>
     internal KvResponse? RefusalOf(KvCall call, string node)

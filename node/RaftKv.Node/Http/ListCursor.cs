@@ -31,7 +31,13 @@ internal sealed record ListCursor(string Text, byte[] Key, ulong Revision)
         return KeyRefusal.Of(key, limits) is null && !isBeyond && !isStray ? cursor : throw cursor.Refusal;
     }
 
-    private static bool IsNumber(string text) => text.All(char.IsAsciiDigit);
+    private static bool IsNumber(string text)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.OffsetCountsAsCursor)) return false;
+#endif
+        return text.All(char.IsAsciiDigit);
+    }
 
     private static ApiException RefusalOf(string text)
     {

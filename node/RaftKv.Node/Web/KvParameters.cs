@@ -78,6 +78,9 @@ internal static class KvParameters
         if (!ReadFlag(KeepTtl, parameters.GetValueOrDefault(KeepTtl))) return false;
         if (parameters.ContainsKey("ttl") || parameters.ContainsKey("lease"))
             throw new ApiException(ErrorCode.BadArgument, $"{KeepTtl} excludes ttl and lease");
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.KeptTtlNeedsNoCondition)) return true;
+#endif
         if (headers.IfMatch.Count > 0) return true;
         throw new ApiException(
             ErrorCode.BadCondition, $"{KeepTtl} needs If-Match with a revision or *, so that an expired key is not created again");

@@ -56,7 +56,11 @@ internal readonly struct RequestTarget
     /// <summary>The same, but the values stay encoded. It is for parameters that are bytes: see <see cref="DecodePercent"/>.</summary>
     public Dictionary<string, string> EncodedParameters(ReadOnlySpan<string> known)
     {
-        if (Query.Contains('+')) throw new ApiException(ErrorCode.BadArgument, BarePlus);
+        bool isAmbiguous = Query.Contains('+');
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.BarePlusAccepted)) isAmbiguous = false;
+#endif
+        if (isAmbiguous) throw new ApiException(ErrorCode.BadArgument, BarePlus);
         Dictionary<string, string> parameters = [];
         foreach (string part in Query.Split('&', StringSplitOptions.RemoveEmptyEntries))
         {

@@ -59,6 +59,17 @@ public sealed class VerdictTests
     }
 
     [Theory]
+    [InlineData("123", true)]
+    [InlineData("12-", false)]
+    public void A_trusted_shard_serves_only_if_its_wrong_replicas_can_be_stopped(string hashes, bool isRefused)
+    {
+        Report(hashes, areOld: true);
+        Assert.True(Verdicts.DisputedIn(_view.State).Contains(S1));
+        Ask(new Command(CommandKind.Trust) { Shard = S1, Node = "b" });
+        Assert.Equal(isRefused, Verdicts.DisputedIn(_view.State).Contains(S1));
+    }
+
+    [Theory]
     [InlineData(86_399_000, true)]
     [InlineData(86_400_000, false)]
     public void A_second_mismatch_within_a_day_is_disputed(long laterMillis, bool isDisputed)

@@ -252,6 +252,9 @@ internal sealed class Forwarder(
         }
 
         byte level = Releases.OfProtocol(links.ProtocolOf(node)).Level;
+#if MUTANTS
+        if (Mutants.On(Mutant.KeptTtlSentToOlderNode)) level = Releases.Newest.Level;
+#endif
         if (call.IsWrite && writes.RefusalOfKeepTtl(request, call.Group, level) is { } tooEarly) return tooEarly;
         if (call.Operation == KvOperation.KeepRevision && level < call.Info.Level)
             return KvResponse.Fail(ErrorCode.UpgradeUnfinished, "the shard's leader runs an older release", options.NodeName, call.Group);
