@@ -13,7 +13,7 @@ export DOTNET_NOLOGO = 1
 export DOTNET_CLI_TELEMETRY_OPTOUT = 1
 
 .DEFAULT_GOAL := help
-.PHONY: help build up test-quick test test-long stress faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen-quick jepsen jepsen-all soak bad-days failover changes kill-table microbench console console-test dist dist-test image release deploy-test audit fmt clean
+.PHONY: help build up test-quick test test-long stress upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen-quick jepsen jepsen-all soak bad-days kill-table microbench console console-test dist dist-test image release deploy-test audit fmt clean
 
 ### Everyday work
 
@@ -69,10 +69,6 @@ test-long: ## Run the long stages on the last commit: searches, simulator, nativ
 ## real-programs, console, io-searches, mutants, dist-test. A stage that has passed at this commit is skipped
 ## ONLY=clusters selects one stage, and ONLY=failed those that have failed; FRESH=1 starts over
 	@tests/long.sh $(ONLY)
-
-faults: ## Test the last commit's nodes with full disks, stalled clients, and a failure of each sync and write
-## Takes about ten minutes and requires strace
-	@FRESH=1 tests/long.sh faults
 
 upgrade-test: ## Test rolling upgrades from releases 1.1 to 1.6 under load, and rollbacks; builds those releases from git once
 	@dotnet build shardctl --configuration Release --verbosity quiet
@@ -147,20 +143,22 @@ audit: ## Fail if NuGet has a security advisory for a dependency; other builds o
 ### Measurements
 
 bench: ## Benchmark RaftKv against PEER=etcd (or dotnext, dotnext-durable, none); charts go to out/bench
-## BENCH="puts gets" selects benchmarks; bin/shardctl bench compare --help lists them all
+## BENCH="puts gets" selects benchmarks; bin/raftkv-compare run --help lists them all
 ## ROUNDS=5, DURATION=10 (seconds), CLIENTS=64,256, SCALE=10, ETCD=program; pass other flags in OPTIONS
 	@tests/deps.sh run
-	@build/build.sh programs
-	$(if $(filter dotnext%,$(PEER) $(or $(BENCH),dotnext)),@dotnet build shardctl/Bench/DotNextKv --configuration Release --verbosity quiet)
-	$(if $(filter client secure-client,$(BENCH)),@shardctl/Bench/ClientLoad/build.sh)
-	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && shardctl=$(if $(filter backup% recovery,$(BENCH)),$$(build/build.sh release-shardctl),bin/shardctl) && \
-		exec "$$shardctl" bench compare $(BENCH) $(if $(PEER),--peer $(PEER)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(DURATION),--seconds $(DURATION)) $(if $(ETCD),--etcd $(ETCD)) \
-		$(if $(CLIENTS),--clients $(CLIENTS)) $(if $(SCALE),--scale $(SCALE)) --charts $(or $(OUT),out/bench) $(OPTIONS)
+	@build/build.sh compare
+	$(if $(filter dotnext%,$(PEER) $(or $(BENCH),dotnext)),@dotnet build tests/RaftKv.Compare/DotNextKv --configuration Release --verbosity quiet)
+	$(if $(filter client secure-client,$(BENCH)),@tests/RaftKv.Compare/ClientLoad/build.sh)
+	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && \
+		$(if $(filter backup% recovery,$(BENCH)),RAFTKV_SHARDCTL=$$(build/build.sh release-shardctl) && export RAFTKV_SHARDCTL &&) \
+		exec bin/raftkv-compare run $(BENCH) $(if $(PEER),--peer $(PEER)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
+		$(if $(DURATION),--seconds $(DURATION)) $(if $(ETCD),--etcd $(ETCD)) $(if $(CLIENTS),--clients $(CLIENTS)) \
+		$(if $(SCALE),--scale $(SCALE)) --charts $(or $(OUT),out/bench) $(OPTIONS)
 
 profile: ## Profile the nodes of a running make up under load, using perf; the flame graph goes to out/profile
 ## CLIENTS=64, PROTOCOL=http1, DURATION=5 (seconds); pass other flags in OPTIONS
-	@test -x bin/shardctl || build/build.sh programs # A build would replace files of the running nodes.
-	@exec bin/shardctl bench profile $(if $(CLIENTS),--clients $(CLIENTS)) $(if $(PROTOCOL),--protocol $(PROTOCOL)) \
+	@test -x bin/raftkv-compare || build/build.sh compare # A later build could replace files of the running nodes.
+	@exec bin/raftkv-compare profile $(if $(CLIENTS),--clients $(CLIENTS)) $(if $(PROTOCOL),--protocol $(PROTOCOL)) \
 		$(if $(DURATION),--seconds $(DURATION)) $(if $(OUT),--out $(OUT)) $(OPTIONS)
 
 bad-days: ## Measure sick nodes, slow disks and links, overload and mass expiry, compared with etcd; about 90 minutes, as root
@@ -169,18 +167,6 @@ bad-days: ## Measure sick nodes, slow disks and links, overload and mass expiry,
 	@$(MAKE) --no-print-directory build
 	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/jepsen-style bad-days $(if $(CASES),--cases '$(CASES)') \
 		$(if $(REPS),--reps $(REPS)) $(if $(ETCD),--etcd $(ETCD)) $(if $(FRESH),--fresh)
-
-failover: ## Measure how long writes stall when a leader fails, compared with etcd
-## REPS=20, FAULTS=kill,pause,isolate,stop,hang. An interrupted run resumes; FRESH=1 starts over
-	@tests/deps.sh test
-	@$(MAKE) --no-print-directory build
-	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/jepsen-style failover $(if $(REPS),--reps $(REPS)) $(if $(FAULTS),--faults $(FAULTS)) $(if $(SEED),--seed $(SEED)) $(if $(FRESH),--fresh)
-
-changes: ## Measure how clients are affected by splits, merges, moves and rebuilds of large shards, and by 1,000 small changes
-## ROUNDS=3; takes about 30 minutes; pass other flags in OPTIONS
-	@tests/deps.sh run
-	@$(MAKE) --no-print-directory build
-	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/jepsen-style changes $(if $(ROUNDS),--rounds $(ROUNDS)) $(OPTIONS)
 
 microbench: ## Benchmark each stage of the write path in isolation; FILTER=*Persist* selects one
 	@dotnet build tests/RaftKv.Benchmarks --configuration Release --verbosity quiet

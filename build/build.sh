@@ -3,6 +3,7 @@
 #
 #   build/build.sh programs   raftkv-node and shardctl, as fast as possible: what make up starts
 #   build/build.sh harness    raftkv-node and jepsen-style, likewise
+#   build/build.sh compare    raftkv-compare, which make bench and make profile run
 #   build/build.sh all        the whole solution, with every check of the compiler
 #   build/build.sh release    the native raftkv-node of a release; prints its file. make bench measures it, and make test-long tests it
 #   build/build.sh release-shardctl   the same for shardctl, which the benches of backups measure
@@ -23,7 +24,7 @@ link_programs() {
   link shardctl/release/shardctl shardctl
 }
 
-# quickly SOLUTION_FILTER NAMES
+# quickly PROJECT_OR_SOLUTION_FILTER NAMES
 quickly() {
   local options=(--configuration Release --verbosity minimal)
   # Analyzers and documentation files take half of a first build. In a tree that was built with them they stay: leaving
@@ -51,12 +52,18 @@ harness() {
   link RaftKv.Harness/release/jepsen-style jepsen-style
 }
 
+compare() {
+  quickly tests/RaftKv.Compare raftkv-compare
+  link RaftKv.Compare/release/raftkv-compare raftkv-compare
+}
+
 all() {
   local now
   now=$(sources)
   dotnet build RaftKv.sln --configuration Release --verbosity quiet
   link_programs
   link RaftKv.Harness/release/jepsen-style jepsen-style
+  link RaftKv.Compare/release/raftkv-compare raftkv-compare
   echo "$now" >"$stamp"
 }
 
@@ -69,8 +76,8 @@ release() {
 }
 
 case "${1:-}" in
-  programs | harness | all) "$1" ;;
+  programs | harness | compare | all) "$1" ;;
   release) release node/RaftKv.Node ;;
   release-shardctl) release shardctl ;;
-  *) echo "usage: build/build.sh programs|harness|all|release|release-shardctl" >&2; exit 2 ;;
+  *) echo "usage: build/build.sh programs|harness|compare|all|release|release-shardctl" >&2; exit 2 ;;
 esac

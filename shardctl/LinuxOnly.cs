@@ -18,7 +18,6 @@ internal static class LinuxOnly
         string? instead = verb switch
         {
             "playground" => "run 'docker compose up' in a clone (see docs/start-containers.md)",
-            "bench compare" or "bench profile" => "run it on a Linux host",
             "bench" => "run it on a Linux host, or beside the playground: docker compose run --rm shardctl bench",
             "inspect" or "verify" or "restore apply" or "auth recover" or "export --data-dir" =>
                 $"run it on a Linux host, or in the image: docker run --rm --entrypoint shardctl {image} {verb} ...",

@@ -142,7 +142,6 @@ internal sealed record TransferOutput(ulong Shard, string Leader, ulong Term, ul
 [JsonSerializable(typeof(InspectOutput))]
 [JsonSerializable(typeof(VerifyOutput))]
 [JsonSerializable(typeof(LoadOutput))]
-[JsonSerializable(typeof(CompareOutput))]
 internal sealed partial class OutputJson : JsonSerializerContext
 {
     /// <summary>For documents about keys: members that are null are left out.</summary>

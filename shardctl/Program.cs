@@ -38,18 +38,21 @@ internal static class Program
         return Task.FromResult(ExitCode.Usage);
     }
 
-    public static async Task<int> RunAsync(string[] arguments, Screen screen)
+    public static Task<int> RunAsync(string[] arguments, Screen screen) => RunAsync(Root, arguments, screen);
+
+    /// <summary>Parses the arguments as a command below <paramref name="root"/>, runs it, and reports its failure.</summary>
+    public static async Task<int> RunAsync(RootCommand root, string[] arguments, Screen screen)
     {
         // A key may begin with @, which would otherwise name a response file.
         ParserConfiguration parser = new() { ResponseFileTokenReplacer = null };
-        IList<Option> options = Root.Parse(arguments, parser).CommandResult.Command.Options;
+        IList<Option> options = root.Parse(arguments, parser).CommandResult.Command.Options;
         if (Switches.Normalize(arguments, options.OfType<Option<bool>>().Select(static option => option.Name)) is { } complaint)
         {
             screen.Complain(complaint);
             return ExitCode.Usage;
         }
 
-        ParseResult result = Root.Parse(options.Contains(Change.Wait) ? Change.WithWaitValue(arguments) : arguments, parser);
+        ParseResult result = root.Parse(options.Contains(Change.Wait) ? Change.WithWaitValue(arguments) : arguments, parser);
         if (!OperatingSystem.IsLinux() && LinuxOnly.RefusalOf(result) is { } refusal)
         {
             screen.Complain(refusal);

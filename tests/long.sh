@@ -176,8 +176,8 @@ long_native() {
 # The tests that make test leaves out by their trait, run as it runs the others.
 long_clusters() {
   local name
-  check build-DotNextKv build shardctl/Bench/DotNextKv || true # Not in the solution: only a benchmark needs it.
-  check build-ClientLoad shardctl/Bench/ClientLoad/build.sh || true
+  check build-DotNextKv build tests/RaftKv.Compare/DotNextKv || true # Not in the solution: only a benchmark needs it.
+  check build-ClientLoad tests/RaftKv.Compare/ClientLoad/build.sh || true
   # The tests that need these would build them beside tests that measure time.
   check build-release-1.1 build/released-node.sh d19a109 || true
   check build-release-1.5 build/released-node.sh fe0e255c || true

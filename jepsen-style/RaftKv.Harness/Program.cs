@@ -16,7 +16,7 @@ internal static class Program
         Command[] commands =
         [
             RunVerb.Create(screen), SuiteVerb.CreateTour(screen), SuiteVerb.CreateMatrix(screen), SuiteVerb.CreateSoak(screen),
-            BadDaysVerb.Create(screen), FailoverVerb.Create(screen), ChangesVerb.Create(screen), ListVerb.Create(screen),
+            BadDaysVerb.Create(screen), ListVerb.Create(screen),
             CheckVerb.Create(screen), ReportVerb.Create(screen), CleanVerb.Create(screen),
         ];
         foreach (Command command in commands) root.Subcommands.Add(command);

@@ -47,6 +47,10 @@ internal static class BenchVerb
         HelpName = "PID,...",
     };
 
+    /// <summary>The options that describe the load, apart from its duration.</summary>
+    internal static Option[] LoadOptions =>
+        [s_target, s_protocol, s_clients, s_connections, s_valueBytes, s_keys, s_reads, s_seed, s_fill, s_idempotencyKeys];
+
     public static Command Create()
     {
         Command command = new(
@@ -57,9 +61,6 @@ internal static class BenchVerb
         {
             s_target, s_protocol, s_clients, s_connections, s_valueBytes, s_keys, s_reads, s_seconds, s_warmUp, s_seed, s_fill, s_idempotencyKeys, s_serverPids,
         };
-        command.Subcommands.Add(BenchCompareVerb.Create());
-        command.Subcommands.Add(BenchProfileVerb.Create(
-            s_target, s_protocol, s_clients, s_connections, s_valueBytes, s_keys, s_reads, s_seed, s_fill, s_idempotencyKeys));
         command.SetAction((result, cancellation) => RunAsync(result.Screen, result, cancellation));
         return command;
     }
@@ -149,53 +150,6 @@ internal static class BenchVerb
 
     private static int ProcessIdOf(string text) =>
         int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int id) && Directory.Exists($"/proc/{id}") ? id : throw new CommandException(ExitCode.Usage, $"--server-pids: there is no process '{text}'");
-
-    /// <summary>Makes the directory before the measurement, so that a wrong name wastes none. Null when the option has no value.</summary>
-    internal static string? OutputDirectory(ParseResult result, Option<string> option)
-    {
-        if (result.GetValue(option) is not { } directory) return null;
-        try
-        {
-            Directory.CreateDirectory(directory);
-            return directory;
-        }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
-        {
-            throw new CommandException(ExitCode.Usage, $"{option.Name} {directory}: {exception.Message}");
-        }
-    }
-
-    /// <summary>Runs a verb that ends what it started when a signal stops it.</summary>
-    /// <param name="stopped">What to say after such a signal.</param>
-    internal static async Task<int> RunUntilStoppedAsync(Func<CancellationToken, Task> run, string stopped)
-    {
-        using StopSignals signals = new();
-        try
-        {
-            await run(signals.Stop);
-            return ExitCode.Ok;
-        }
-        catch (OperationCanceledException) when (signals.Stop.IsCancellationRequested)
-        {
-            throw new CommandException(ExitCode.Error, stopped);
-        }
-        catch (Exception failure) when (failure is LoadException or NodeUnreachableException or UnauthorizedAccessException)
-        {
-            throw new CommandException(failure is NodeUnreachableException ? ExitCode.CannotConnect : ExitCode.Error, failure.Message);
-        }
-    }
-
-    internal static TimeSpan DurationOf(ParseResult result, Option<double> option, double maxSeconds = LoadPlan.MaxSeconds) =>
-        result.GetValue(option) is > 0 and var seconds && seconds <= maxSeconds
-            ? TimeSpan.FromSeconds(seconds)
-            : throw new CommandException(
-                ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be above 0 and at most {maxSeconds}");
-
-    internal static TimeSpan WarmUpOf(ParseResult result, Option<double> option) =>
-        result.GetValue(option) is >= 0 and <= LoadPlan.MaxSeconds and var seconds
-            ? TimeSpan.FromSeconds(seconds)
-            : throw new CommandException(
-                ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be from 0 to {LoadPlan.MaxSeconds}");
 
     /// <param name="parser">By default, it reads a plain number.</param>
     internal static Option<int> Whole(string name, string description, int value, Func<ArgumentResult, int>? parser = null) => new(name)

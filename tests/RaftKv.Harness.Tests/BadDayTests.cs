@@ -1,6 +1,5 @@
 using System.Text.Json.Nodes;
 using RaftKv.Harness.BadDays;
-using RaftKv.Harness.Failover;
 
 namespace RaftKv.Harness.Tests;
 

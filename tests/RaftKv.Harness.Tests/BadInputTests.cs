@@ -14,8 +14,6 @@ public sealed class BadInputTests : IDisposable
     [InlineData("fault 'upgrade': not yet, it needs nodes of two releases in one run", "run", "register", "--faults", "upgrade")]
     [InlineData("fault 'merge' needs --revisions cluster", "run", "register", "--faults", "merge", "--revisions", "shard")]
     [InlineData("drain needs 4 nodes", "run", "register", "--faults", "drain")]
-    [InlineData("--clients 1: must be from 2 to 1000", "changes", "--clients", "1")]
-    [InlineData("leave nothing to measure", "changes", "--shard-mib", "0", "--changes", "0", "--merge-mib", "0")]
     [InlineData("ring needs 5 nodes", "run", "register", "--faults", "ring")]
     [InlineData("nodes 99: must be from 1 to 9", "run", "register", "--nodes", "99")]
     [InlineData("concurrency 0: must be from 1 to 1000", "run", "register", "--concurrency", "0")]
@@ -30,19 +28,14 @@ public sealed class BadInputTests : IDisposable
     [InlineData("--time 5s: too short for 1 process faults", "run", "register", "--time", "5s", "--faults", "kill")]
     [InlineData("no-such.json: Could not find file", "run", "no-such.json")]
     [InlineData("no-such.jsonl: Could not find file", "check", "no-such.jsonl")]
-    [InlineData("there is no fault 'sigh' of leaders; there are kill, pause, isolate, stop, hang", "failover", "--faults", "kill,sigh")]
     [InlineData("--cases 'sick/4' matches no case; jepsen-style bad-days --list shows them", "bad-days", "--cases", "crowd,sick/4")]
     [InlineData("--reps 0: must be from 1 to 100", "bad-days", "--reps", "0")]
-    [InlineData("--faults names none", "failover", "--faults", ",")]
-    [InlineData("--reps 0: must be from 1 to 10000", "failover", "--reps", "0")]
-    [InlineData("--shards 999: must be from 1 to 256", "failover", "--shards", "999")]
-    [InlineData("--peer zookeeper: must be etcd or none", "failover", "--peer", "zookeeper")]
-    [InlineData("--etcd no-such-program: this is no etcd", "failover", "--etcd", "no-such-program", "--faults", "kill")]
-    [InlineData("--protocol spdy: must be http1 or http2", "failover", "--protocol", "spdy")]
-    [InlineData("--output yaml: must be table or json", "failover", "-o", "yaml")]
+    [InlineData("--peer zookeeper: must be etcd or none", "bad-days", "--peer", "zookeeper", "--cases", "load")]
+    [InlineData("--etcd no-such-program: this is no etcd", "bad-days", "--etcd", "no-such-program", "--cases", "load")]
+    [InlineData("--output yaml: must be table or json", "bad-days", "-o", "yaml", "--cases", "load")]
     public async Task Is_named(string named, params string[] arguments)
     {
-        bool makesFiles = arguments[0] is "run" or "failover";
+        bool makesFiles = arguments[0] is "run" or "bad-days";
         (int exitCode, _, string error) = await JepsenStyle.RunAsync(makesFiles ? [.. arguments, "--out", _directory.FullName] : arguments);
         Assert.Equal(ExitCode.Usage, exitCode);
         string line = Assert.Single(error.Split('\n', StringSplitOptions.RemoveEmptyEntries));

@@ -17,7 +17,7 @@ public sealed class ProjectReferenceTests
         .SkipWhile(line => line != "## Projects").Skip(1).TakeWhile(line => !line.StartsWith('#'))
         .Where(line => line.StartsWith("| `", StringComparison.Ordinal))
         .Select(line => line.Split('|', StringSplitOptions.TrimEntries))
-        .ToDictionary(cells => NameOf(cells[1].Trim('`') + ".csproj"), cells => cells[3] == "–" ? [] : cells[3].Split(", ").Select(name => Prefix + name).ToArray());
+        .ToDictionary(cells => NameOf(cells[1].Trim('`') + ".csproj"), cells => cells[3] == "–" ? [] : cells[3].Split(", ").Select(name => name == "shardctl" ? name : Prefix + name).ToArray());
 
     /// <summary>Only benchmarks need these programs and their packages. tests/long.sh builds them.</summary>
     private static readonly string[] OutsideTheSolution = ["DotNextKv", "ClientLoad"];

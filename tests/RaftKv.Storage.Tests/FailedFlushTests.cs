@@ -40,7 +40,7 @@ public sealed partial class FailedFlushTests : IDisposable
 
     [Theory]
     [InlineData(TableFiles.ManyRows, "signal=KILL", "MANIFEST")]
-    [InlineData(TableFiles.ManyRows, "signal=KILL", "", Explicit = true)] // Long: make faults runs these.
+    [InlineData(TableFiles.ManyRows, "signal=KILL", "", Explicit = true)] // The long stage "faults" runs these.
     [InlineData(TableFiles.ManyRows, "error=EIO", "", Explicit = true)]
     [InlineData(10, "error=ENOSPC", "", Explicit = true)]
     public async Task Wherever_a_flush_ends_the_store_opens_with_all_of_it_or_none(int revisions, string fault, string file)

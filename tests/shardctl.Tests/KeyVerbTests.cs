@@ -314,8 +314,6 @@ public sealed class KeyVerbTests
     [InlineData("--data-dir: the name is empty", "playground", "--data-dir", "")]
     [InlineData("data-dir: the name is empty", "inspect", "")]
     [InlineData("data-dir: the name is empty", "verify", "")]
-    [InlineData("--dir: the name is empty", "bench", "compare", "--dir", "")]
-    [InlineData("--etcd: the name is empty", "bench", "compare", "--etcd", "")]
     [InlineData("--key64 A: must be base64url", "del", "--key64", "A")]
     [InlineData("the key is empty", "get", "--key64", "")]
     [InlineData("'nowhere' is not host:port", "get", "k", "--endpoints", "nowhere")]

@@ -2,7 +2,6 @@ using System.Collections.Immutable;
 using RaftKv.Bench;
 using RaftKv.Bench.Calls;
 using RaftKv.Harness.Cluster;
-using RaftKv.Harness.Failover;
 using RaftKv.Harness.Faults;
 
 namespace RaftKv.Harness.BadDays;
@@ -51,7 +50,7 @@ internal abstract class BadDay(string name, ClusterShape shape)
 
     public virtual FaultNeeds Needs => shape.HasNamespaces ? FaultNeeds.Root | FaultNeeds.Namespaces : FaultNeeds.Nothing;
 
-    public abstract Task<Observation> RunAsync(FailoverCluster cluster, CancellationToken stop);
+    public abstract Task<Observation> RunAsync(MeasuredCluster cluster, CancellationToken stop);
 
     /// <summary>Returns the names of the figures that miss their goal, or null if the goal needs a run of etcd that is missing.</summary>
     public abstract IEnumerable<string>? Misses(Medians medians);

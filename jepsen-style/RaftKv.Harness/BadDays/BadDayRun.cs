@@ -2,7 +2,6 @@ using System.Text.Json.Serialization;
 using RaftKv.Bench;
 using RaftKv.Bench.Calls;
 using RaftKv.Harness.Cluster;
-using RaftKv.Harness.Failover;
 using RaftKv.Harness.Runs;
 
 namespace RaftKv.Harness.BadDays;
@@ -23,7 +22,7 @@ internal sealed class BadDayRun(Comparison comparison, StepProgress progress)
     private static readonly string s_harnessBuild =
         string.Concat(((Type[])[typeof(BadDay), typeof(Crowd)]).Select(type => type.Module.ModuleVersionId.ToString("N")[..4]));
 
-    /// <summary>Returns all results, including those of earlier runs. Throws <see cref="FailoverFailedException"/>.</summary>
+    /// <summary>Returns all results, including those of earlier runs. Throws <see cref="MeasurementFailedException"/>.</summary>
     public async Task<IReadOnlyList<BadDayResult>> RunAsync(BadDay[] days, int repetitions, CancellationToken stop)
     {
         BadDayResult[] earlier = [.. JsonLines.Read(comparison.ResultsFile, BadDayJson.Default.BadDayResult)];
@@ -32,13 +31,13 @@ internal sealed class BadDayRun(Comparison comparison, StepProgress progress)
             .. from number in Enumerable.Range(1, repetitions)
                from day in days
                from system in comparison.Systems
-               where day.RunsOnEtcd || system == RaftKvFailover.Name
+               where day.RunsOnEtcd || system == MeasuredRaftKv.Name
                select (number, day, system),
         ];
         List<BadDayResult> results = [];
         foreach ((int number, BadDay day, string system) in plan)
         {
-            string build = $"{(system == RaftKvFailover.Name ? comparison.Build : comparison.EtcdVersion)}, harness {s_harnessBuild}";
+            string build = $"{(system == MeasuredRaftKv.Name ? comparison.Build : comparison.EtcdVersion)}, harness {s_harnessBuild}";
             BadDayResult? result = earlier.FirstOrDefault(old => (old.Case, old.Build, old.Number) == (day.Name, build, number));
             if (result is null)
             {
@@ -57,10 +56,10 @@ internal sealed class BadDayRun(Comparison comparison, StepProgress progress)
     private async Task<Observation> ObserveAsync(BadDay day, string system, int number, CancellationToken stop)
     {
         string directory = Path.Combine(comparison.Directory, $"{day.Name.Replace('/', '-')}-{number}");
-        FailoverCluster? cluster = null;
+        MeasuredCluster? cluster = null;
         try
         {
-            cluster = await comparison.StartAsync(system, directory, day.Shape, LoadProtocol.EtcdGrpc, seed: number, stop);
+            cluster = await comparison.StartAsync(system, directory, day.Shape, seed: number, stop);
             Observation observation = await day.RunAsync(cluster, stop);
             stop.ThrowIfCancellationRequested();
             return cluster.Nodes.Select(node => node.Surprise()).OfType<string>().FirstOrDefault() is { } surprise
@@ -68,9 +67,9 @@ internal sealed class BadDayRun(Comparison comparison, StepProgress progress)
                 : observation;
         }
         catch (Exception failure) when (!stop.IsCancellationRequested && failure is
-            NodeDiedException or ToolFailedException or LoadException or OperationCanceledException or FailoverFailedException)
+            NodeDiedException or ToolFailedException or LoadException or OperationCanceledException or MeasurementFailedException)
         {
-            throw new FailoverFailedException($"{day.Name} on {system}: {failure.Message}; the logs are in {directory}");
+            throw new MeasurementFailedException($"{day.Name} on {system}: {failure.Message}; the logs are in {directory}");
         }
         finally
         {
@@ -78,3 +77,6 @@ internal sealed class BadDayRun(Comparison comparison, StepProgress progress)
         }
     }
 }
+
+/// <summary>A case could not be measured. The message says why.</summary>
+internal sealed class MeasurementFailedException(string message) : Exception(message);

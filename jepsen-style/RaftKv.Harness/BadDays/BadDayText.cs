@@ -3,7 +3,6 @@ using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using RaftKv.Bench;
-using RaftKv.Harness.Failover;
 
 namespace RaftKv.Harness.BadDays;
 
@@ -30,8 +29,8 @@ internal static class BadDayText
 
         BadDayRow RowOf(BadDay day)
         {
-            const string Own = RaftKvFailover.Name;
-            Medians medians = new(MediansOf(day.Name, Own)!, MediansOf(day.Control, Own), MediansOf(day.Name, EtcdFailover.Name));
+            const string Own = MeasuredRaftKv.Name;
+            Medians medians = new(MediansOf(day.Name, Own)!, MediansOf(day.Control, Own), MediansOf(day.Name, MeasuredEtcd.Name));
             return new BadDayRow(day.Name, medians.Own, medians.Etcd, day.Misses(medians)?.ToList());
         }
 

@@ -1,7 +1,6 @@
 using RaftKv.Bench.Calls;
 using RaftKv.Client;
 using RaftKv.Harness.Cluster;
-using RaftKv.Harness.Failover;
 
 namespace RaftKv.Harness.BadDays;
 
@@ -27,7 +26,7 @@ internal sealed class CatchUp() : BadDay("catch-up", new ClusterShape(Members: 3
 
     public override IReadOnlyList<string> Columns => [Seconds, Degraded, Sent, Failed];
 
-    public override async Task<Observation> RunAsync(FailoverCluster cluster, CancellationToken stop)
+    public override async Task<Observation> RunAsync(MeasuredCluster cluster, CancellationToken stop)
     {
         HarnessNode leader = (await cluster.SettledAsync(stop)).Sequencer;
         HarnessNode late = cluster.Nodes.First(node => node != leader);
@@ -35,11 +34,11 @@ internal sealed class CatchUp() : BadDay("catch-up", new ClusterShape(Members: 3
         ClientEndpoint[] servers = [.. others.Select(node => node.Client)];
         await late.StopAsync(Timeout);
         LoggedCall[] puts = await new LargePuts(servers, clients: 8, ValueBytes).RunAsync(Puts, TimeSpan.MaxValue, stop);
-        if (FailuresIn(puts) > 0) throw new FailoverFailedException($"{FailuresIn(puts)} of {Puts} puts failed before the catch-up");
+        if (FailuresIn(puts) > 0) throw new MeasurementFailedException($"{FailuresIn(puts)} of {Puts} puts failed before the catch-up");
 
         await using SteadyCalls calls = await SteadyCalls.StartAsync(servers, Rate, stop);
         await cluster.Network!.LimitReceivingAsync(late.Index, Megabits);
-        ulong[] missed = await cluster.AppliedAsync(leader, stop) ?? throw new FailoverFailedException($"{leader.Name} does not answer");
+        ulong[] missed = await cluster.AppliedAsync(leader, stop) ?? throw new MeasurementFailedException($"{leader.Name} does not answer");
         (TimeSpan begun, int degradedBefore) = (calls.Log.Now, DegradationsOf(others));
         late.Start();
         while (calls.Log.Now - begun < Timeout && !await HasCaughtUpAsync()) await Task.Delay(LookInterval, stop);

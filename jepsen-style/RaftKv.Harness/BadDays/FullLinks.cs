@@ -1,7 +1,6 @@
 using RaftKv.Bench.Calls;
 using RaftKv.Client;
 using RaftKv.Harness.Cluster;
-using RaftKv.Harness.Failover;
 
 namespace RaftKv.Harness.BadDays;
 
@@ -22,7 +21,7 @@ internal sealed class FullLinks(int megabits, int clients, int valueBytes)
 
     public override IReadOnlyList<string> Columns => [Elections, FailedLarge, FailedSmall, SmallP50, Throughput, EndedLeases];
 
-    public override async Task<Observation> RunAsync(FailoverCluster cluster, CancellationToken stop)
+    public override async Task<Observation> RunAsync(MeasuredCluster cluster, CancellationToken stop)
     {
         foreach (HarnessNode node in cluster.Nodes) await cluster.Network!.LimitSendingAsync(node.Index, megabits);
         Leadership before = await cluster.SettledAsync(stop);

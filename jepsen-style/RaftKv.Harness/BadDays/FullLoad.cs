@@ -1,5 +1,4 @@
 using RaftKv.Bench;
-using RaftKv.Harness.Failover;
 
 namespace RaftKv.Harness.BadDays;
 
@@ -16,11 +15,17 @@ internal sealed class FullLoad() : BadDay("load", new ClusterShape(Members: 3, D
 
     public override bool RunsOnEtcd => false;
 
-    public override async Task<Observation> RunAsync(FailoverCluster cluster, CancellationToken stop)
+    public override async Task<Observation> RunAsync(MeasuredCluster cluster, CancellationToken stop)
     {
         Leadership before = await cluster.SettledAsync(stop);
         Tally tally = new();
-        LoadPlan plan = new() { Protocol = LoadProtocol.EtcdGrpc, Endpoints = cluster.Load.Endpoints, Clients = 256, Connections = 9 };
+        LoadPlan plan = new()
+        {
+            Protocol = LoadProtocol.EtcdGrpc,
+            Endpoints = [.. cluster.Nodes.Select(node => node.Client)],
+            Clients = 256,
+            Connections = 9,
+        };
         await using (Load load = Load.Start(plan))
         {
             load.CountInto(tally);

@@ -1,7 +1,6 @@
 using RaftKv.Bench.Calls;
 using RaftKv.Bench.Native;
 using RaftKv.Client;
-using RaftKv.Harness.Failover;
 
 namespace RaftKv.Harness.BadDays;
 
@@ -26,7 +25,7 @@ internal sealed class MassExpiry(int keysOfLease, int shards) : BadDay(NameOf(ke
 
     public override bool RunsOnEtcd => Shape.Shards == 1;
 
-    public override async Task<Observation> RunAsync(FailoverCluster cluster, CancellationToken stop)
+    public override async Task<Observation> RunAsync(MeasuredCluster cluster, CancellationToken stop)
     {
         ClientEndpoint server = (await cluster.SettledAsync(stop)).Sequencer.Client;
         await using SteadyCalls calls = await SteadyCalls.StartAsync(cluster.Nodes.Select(node => node.Client), Rate, stop);
@@ -54,7 +53,7 @@ internal sealed class MassExpiry(int keysOfLease, int shards) : BadDay(NameOf(ke
         if (medians.Own[Failed] > 0) yield return Failed;
     }
 
-    private static TimeSpan CpuOf(FailoverCluster cluster) =>
+    private static TimeSpan CpuOf(MeasuredCluster cluster) =>
         cluster.Nodes.Aggregate(TimeSpan.Zero, (sum, node) => sum + ProcessClock.Read(node.ProcessId));
 
     private static string NameOf(int keysOfLease, int shards) => $"expiry/{keysOfLease}/{shards}";

@@ -1,7 +1,6 @@
 using RaftKv.Bench;
 using RaftKv.Bench.Calls;
 using RaftKv.Client;
-using RaftKv.Harness.Failover;
 
 namespace RaftKv.Harness.BadDays;
 
@@ -31,14 +30,14 @@ internal sealed class Overload(CallKind kind)
 
     public override IReadOnlyList<string> Columns => [Clients, Peak, Share, Failed, Afterwards];
 
-    public override async Task<Observation> RunAsync(FailoverCluster cluster, CancellationToken stop)
+    public override async Task<Observation> RunAsync(MeasuredCluster cluster, CancellationToken stop)
     {
         await cluster.SettledAsync(stop);
         ClientEndpoint[] servers = [.. cluster.Nodes.Select(node => node.Client)];
         await CrowdAsync(servers, s_steps[0], Ramp, WarmUp, stop);
         (int saturating, double peak) = await SaturateAsync(servers, stop);
         double before = await LatencyAsync(servers, stop)
-            ?? throw new FailoverFailedException("steady calls fail even before the crowd arrives, so there is nothing to compare with");
+            ?? throw new MeasurementFailedException("steady calls fail even before the crowd arrives, so there is nothing to compare with");
 
         int clients = Factor * saturating;
 

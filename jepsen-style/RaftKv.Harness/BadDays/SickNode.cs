@@ -1,6 +1,5 @@
 using RaftKv.Bench.Calls;
 using RaftKv.Harness.Cluster;
-using RaftKv.Harness.Failover;
 using RaftKv.Harness.Faults;
 
 namespace RaftKv.Harness.BadDays;
@@ -28,7 +27,7 @@ internal sealed class SickNode(int members, Sickness? sickness, bool hitsLeader)
 
     public override FaultNeeds Needs => sickness?.Needs ?? FaultNeeds.Nothing;
 
-    public override async Task<Observation> RunAsync(FailoverCluster cluster, CancellationToken stop)
+    public override async Task<Observation> RunAsync(MeasuredCluster cluster, CancellationToken stop)
     {
         HarnessNode leader = (await cluster.SettledAsync(stop)).Sequencer;
         HarnessNode[] followers = [.. cluster.Nodes.Where(node => node != leader)];

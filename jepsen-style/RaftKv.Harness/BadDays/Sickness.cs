@@ -1,7 +1,6 @@
 using System.Globalization;
 using RaftKv.Bench.Calls;
 using RaftKv.Harness.Cluster;
-using RaftKv.Harness.Failover;
 using RaftKv.Harness.Faults;
 
 namespace RaftKv.Harness.BadDays;
@@ -11,7 +10,7 @@ namespace RaftKv.Harness.BadDays;
 /// <param name="Make">Gets the node at the other end, in case the fault is of one link.</param>
 /// <param name="IsOfOneLink">Whether both ends count as healthy, so that clients keep calling them.</param>
 internal sealed record Sickness(
-    string Name, string Summary, Func<HarnessNode, LeaderFault> Make, FaultNeeds Needs = FaultNeeds.Nothing, bool IsOfOneLink = false)
+    string Name, string Summary, Func<HarnessNode, MemberFault> Make, FaultNeeds Needs = FaultNeeds.Nothing, bool IsOfOneLink = false)
 {
     private const int DelayMillis = 200;
 
@@ -19,10 +18,10 @@ internal sealed record Sickness(
 
     public static IReadOnlyList<Sickness> All { get; } =
     [
-        new("kill", "The process gets SIGKILL.", _ => new LeaderKill()),
-        new("pause", "The process gets SIGSTOP.", _ => new LeaderPause()),
+        new("kill", "The process gets SIGKILL.", _ => new MemberKill()),
+        new("pause", "The process gets SIGSTOP.", _ => new MemberPause()),
         new("stutter", "SIGSTOP and SIGCONT let the process run for only 50 ms of every 300 ms.", _ => new Stutter()),
-        new("isolate", "The node is cut off from all others.", _ => new LeaderIsolation()),
+        new("isolate", "The node is cut off from all others.", _ => new MemberIsolation()),
         new("slow-network", $"All of the node's links take {DelayMillis} ms in each direction.",
             _ => new BadLinks(new LinkState(Delay: Delay), (cluster, node) => cluster.LinksOf(node))),
         new("cut-link", "The node's link to one follower is cut in both directions.",
@@ -33,15 +32,15 @@ internal sealed record Sickness(
             other => BadLinks.Between(other, new LinkState(Delay: Delay)), IsOfOneLink: true),
         new("slow-disk", $"Each of the node's syncs takes {DelayMillis} ms longer.",
             _ => new SlowSyncs(Delay), FaultNeeds.Root | FaultNeeds.Strace),
-        new("hung-disk", "The node's file system is frozen.", _ => new LeaderDiskHang(), FaultNeeds.Root | FaultNeeds.Image),
+        new("hung-disk", "The node's file system is frozen.", _ => new MemberDiskHang(), FaultNeeds.Root | FaultNeeds.Image),
     ];
 
     /// <summary>
-    /// Holds the faults for a time, and then until the open calls have ended. Throws <see cref="FailoverFailedException"/> if a fault has
+    /// Holds the faults for a time, and then until the open calls have ended. Throws <see cref="MeasurementFailedException"/> if a fault has
     /// not taken effect.
     /// </summary>
     public static async Task EndureAsync(
-        FailoverCluster cluster, (HarnessNode Node, LeaderFault Fault)[] faults, SteadyCalls calls, TimeSpan time, CancellationToken stop)
+        MeasuredCluster cluster, (HarnessNode Node, MemberFault Fault)[] faults, SteadyCalls calls, TimeSpan time, CancellationToken stop)
     {
         FaultBite[] bites;
         try
@@ -55,23 +54,23 @@ internal sealed record Sickness(
         }
 
         if (bites.FirstOrDefault(bite => !bite.HasBitten) is { } missed)
-            throw new FailoverFailedException($"the fault had no effect on {missed.Target}");
+            throw new MeasurementFailedException($"the fault had no effect on {missed.Target}");
     }
 }
 
 /// <summary>Some links are cut or slow.</summary>
-internal sealed class BadLinks(LinkState state, Func<FailoverCluster, HarnessNode, IEnumerable<Link>> choose) : LeaderFault
+internal sealed class BadLinks(LinkState state, Func<MeasuredCluster, HarnessNode, IEnumerable<Link>> choose) : MemberFault
 {
     public static BadLinks Between(HarnessNode other, LinkState state) =>
         new(state, (cluster, node) => [cluster.LinkBetween(node, other), cluster.LinkBetween(other, node)]);
 
-    public override Task StrikeAsync(FailoverCluster cluster, HarnessNode leader)
+    public override Task StrikeAsync(MeasuredCluster cluster, HarnessNode leader)
     {
         foreach (Link link in choose(cluster, leader)) link.Set(state);
         return Task.CompletedTask;
     }
 
-    public override Task<FaultBite> HealAsync(FailoverCluster cluster, HarnessNode leader)
+    public override Task<FaultBite> HealAsync(MeasuredCluster cluster, HarnessNode leader)
     {
         foreach (Link link in choose(cluster, leader)) link.Set(LinkState.Healthy);
         long affected = choose(cluster, leader).Sum(link => link.Counters.Held + link.Counters.Delayed);
@@ -80,11 +79,11 @@ internal sealed class BadLinks(LinkState state, Func<FailoverCluster, HarnessNod
 }
 
 /// <summary>strace attaches to the running process and delays each of its syncs.</summary>
-internal sealed class SlowSyncs(TimeSpan delay) : LeaderFault
+internal sealed class SlowSyncs(TimeSpan delay) : MemberFault
 {
     private LoggedProcess? _strace;
 
-    public override Task StrikeAsync(FailoverCluster cluster, HarnessNode leader)
+    public override Task StrikeAsync(MeasuredCluster cluster, HarnessNode leader)
     {
         _strace = leader.StartTool(
             "strace", "-f", "-qq", "-o", LogOf(leader), "-p", leader.ProcessId.ToString(CultureInfo.InvariantCulture),
@@ -92,7 +91,7 @@ internal sealed class SlowSyncs(TimeSpan delay) : LeaderFault
         return Task.CompletedTask;
     }
 
-    public override async Task<FaultBite> HealAsync(FailoverCluster cluster, HarnessNode leader)
+    public override async Task<FaultBite> HealAsync(MeasuredCluster cluster, HarnessNode leader)
     {
         if (_strace is null) return FaultBite.Missed(leader.Name);
         await _strace.TerminateAsync();
@@ -104,20 +103,20 @@ internal sealed class SlowSyncs(TimeSpan delay) : LeaderFault
 }
 
 /// <summary>The process runs for only 50 ms of every 300 ms, as on an overcommitted host.</summary>
-internal sealed class Stutter : LeaderFault
+internal sealed class Stutter : MemberFault
 {
     private static readonly TimeSpan Stopped = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan Running = TimeSpan.FromMilliseconds(50);
     private Task<int> _pauses = Task.FromResult(0);
     private volatile bool _isHealed;
 
-    public override Task StrikeAsync(FailoverCluster cluster, HarnessNode leader)
+    public override Task StrikeAsync(MeasuredCluster cluster, HarnessNode leader)
     {
         _pauses = PauseRepeatedlyAsync(leader);
         return Task.CompletedTask;
     }
 
-    public override async Task<FaultBite> HealAsync(FailoverCluster cluster, HarnessNode leader)
+    public override async Task<FaultBite> HealAsync(MeasuredCluster cluster, HarnessNode leader)
     {
         _isHealed = true;
         return FaultBite.Of(leader.Name, await _pauses > 1);

@@ -1,6 +1,5 @@
 using RaftKv.Bench.Calls;
 using RaftKv.Harness.Cluster;
-using RaftKv.Harness.Failover;
 using RaftKv.Harness.Faults;
 
 namespace RaftKv.Harness.BadDays;
@@ -21,7 +20,7 @@ internal sealed class SlowCluster(bool areDisks, int millis)
 
     public override FaultNeeds Needs => areDisks ? FaultNeeds.Root | FaultNeeds.Strace : FaultNeeds.Nothing;
 
-    public override async Task<Observation> RunAsync(FailoverCluster cluster, CancellationToken stop)
+    public override async Task<Observation> RunAsync(MeasuredCluster cluster, CancellationToken stop)
     {
         await cluster.SettledAsync(stop);
         await using SteadyCalls calls = await SteadyCalls.StartAsync(cluster.Nodes.Select(node => node.Client), Rate, stop);
@@ -38,7 +37,7 @@ internal sealed class SlowCluster(bool areDisks, int millis)
 
     private static string P50Of(CallKind kind) => $"{kind.ToString().ToLowerInvariant()} p50 ms";
 
-    private LeaderFault NewFault() => areDisks
+    private MemberFault NewFault() => areDisks
         ? new SlowSyncs(TimeSpan.FromMilliseconds(millis))
         : new BadLinks(new LinkState(Delay: TimeSpan.FromMilliseconds(millis)), (cluster, node) => cluster.LinksOf(node));
 }

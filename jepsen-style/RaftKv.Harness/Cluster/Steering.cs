@@ -9,7 +9,6 @@ namespace RaftKv.Harness.Cluster;
 internal sealed class Steering(IEnumerable<HarnessNode> nodes, TimeSpan grace, CancellationToken stop) : IDisposable
 {
     public const int NotFound = 404;
-    private const long QuietCpuMicros = 200_000;
     private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(200);
     private readonly RaftKvClient[] _clients = [.. nodes.Select(ClientOf)];
     private int _turn;
@@ -92,16 +91,6 @@ internal sealed class Steering(IEnumerable<HarnessNode> nodes, TimeSpan grace, C
         return WaitAsync(
             $"{node.Name} to be ready", () => node.Surprise() is { } end ? throw new NodeDiedException(end) : node.IsReadyAsync());
     }
-
-    /// <summary>Waits for a second in which the nodes use hardly any processor time.</summary>
-    public Task WaitForQuietAsync(HarnessNode[] watched) => WaitAsync("the end of background work", async () =>
-    {
-        long before = CpuMicros();
-        await Task.Delay(TimeSpan.FromSeconds(1), stop);
-        return CpuMicros() - before < QuietCpuMicros;
-
-        long CpuMicros() => watched.Where(node => node.IsRunning).Sum(node => ProcessFigures.Read(node.ProcessId).CpuMicros);
-    });
 
     public void Dispose()
     {

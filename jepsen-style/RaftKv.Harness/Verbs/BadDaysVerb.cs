@@ -1,6 +1,5 @@
 using System.CommandLine;
 using RaftKv.Harness.BadDays;
-using RaftKv.Harness.Failover;
 using RaftKv.Harness.Faults;
 using RaftKv.Harness.Plans;
 

@@ -1,12 +1,12 @@
 using System.CommandLine;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
-using RaftKv.Harness.Failover;
+using RaftKv.Harness.BadDays;
 using RaftKv.Harness.Runs;
 
 namespace RaftKv.Harness.Verbs;
 
-/// <summary>The options that all verbs share which measure RaftKv beside etcd and can resume.</summary>
+/// <summary>The options of bad-days that say what is compared, and where the results go.</summary>
 internal sealed class ComparisonOptions(string defaultDirectory)
 {
     private readonly Option<string> _peer = new("--peer")
@@ -65,7 +65,7 @@ internal sealed class ComparisonOptions(string defaultDirectory)
         {
             throw new CommandException(ExitCode.Unknown, "stopped; the same command resumes from here");
         }
-        catch (FailoverFailedException failure)
+        catch (MeasurementFailedException failure)
         {
             throw new CommandException(ExitCode.Unknown, $"{failure.Message}; the same command resumes from here");
         }

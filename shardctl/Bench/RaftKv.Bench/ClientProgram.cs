@@ -5,7 +5,7 @@ using RaftKv.Bench.Native;
 
 namespace RaftKv.Bench;
 
-/// <summary>Controls a process of <c>shardctl/Bench/ClientLoad</c>, which makes a load through a client library.</summary>
+/// <summary>Controls a process of <c>tests/RaftKv.Compare/ClientLoad</c>, which makes a load through a client library.</summary>
 /// <remarks>Not thread-safe. Disposing it ends the process.</remarks>
 public sealed class ClientProgram : IAsyncDisposable
 {

@@ -89,7 +89,7 @@ public sealed class FailedSyncTests
     }
 
     /// <summary>One start after the other fails somewhere else, each on what the one before has left.</summary>
-    [Fact(Explicit = true)] // Long: make faults runs it.
+    [Fact(Explicit = true)] // The long stage "faults" runs it.
     public async Task Whichever_sync_of_a_first_start_fails_it_ends_before_it_serves_and_a_later_start_gets_through()
     {
         await using TestCluster cluster = TestCluster.Make(1);

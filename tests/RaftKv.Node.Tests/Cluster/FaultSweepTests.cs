@@ -4,7 +4,7 @@ using RaftKv.Node.Tests.Support;
 namespace RaftKv.Node.Tests.Cluster;
 
 /// <summary>
-/// Every sync and every write to a file that a node makes in its first minutes, made to fail in a life of its own (make faults):
+/// Every sync and every write to a file that a node makes in its first minutes, made to fail in a life of its own:
 /// <see cref="FailedSyncTests"/> has those that stand for the others.
 /// </summary>
 public sealed partial class FaultSweepTests(ITestOutputHelper output)

@@ -39,7 +39,7 @@ public sealed class FullDiskRemedyTests
 
     private NodeUnderTest Asked => _cluster.Nodes.First(node => node.IsRunning);
 
-    [Theory(Explicit = true)] // Long: make faults runs it.
+    [Theory(Explicit = true)] // The long stage "faults" runs it.
     [MemberData(nameof(Table))]
     public async Task The_quorum_survives_and_puts_return_once_it_has_free_space(Full which, Remedy remedy)
     {

@@ -11,7 +11,7 @@ public sealed class FullDiskTests
     private static readonly string[] s_options = ["--min-free-disk-bytes", $"{Floor}", "--min-free-disk-percent", "0", "--segment-bytes", "1048576"];
     private static readonly string s_value = Convert.ToHexString(new byte[64 * 1024]);
 
-    [Fact(Explicit = true)] // Long: make faults runs it.
+    [Fact(Explicit = true)] // The long stage "faults" runs it.
     public async Task A_lone_node_below_the_floor_refuses_puts_and_goes_on_with_all_else_until_there_is_room_again()
     {
         await using TestCluster cluster = TestCluster.Make(1, 1, s_options);
@@ -52,7 +52,7 @@ public sealed class FullDiskTests
         Assert.Equal(("1", null), (await Client.GetAsync(full.Url, "after"), await Client.GetAsync(full.Url, "refused")));
     }
 
-    [Fact(Explicit = true)] // Long: make faults runs it.
+    [Fact(Explicit = true)] // The long stage "faults" runs it.
     public async Task A_follower_whose_disk_is_full_to_the_brim_stops_and_has_everything_when_it_comes_back_with_room()
     {
         await using TestCluster cluster = TestCluster.Make(3, 1, s_options);

@@ -10,7 +10,7 @@ public sealed class ManyConnectionsTests
     private const int Files = 1_100;
     private const int Flood = 1_000;
 
-    [Fact(Explicit = true)] // Long: make faults runs it.
+    [Fact(Explicit = true)] // The long stage "faults" runs it.
     public async Task Clients_cannot_take_the_files_that_log_stores_and_peers_need()
     {
         // Segments roll and logs are cut all the time, for which files are opened.

@@ -5,7 +5,7 @@ public sealed class RottenLogTests
 {
     private const int Value = 1_000_000;
 
-    [Fact(Explicit = true)] // Long: make faults runs it.
+    [Fact(Explicit = true)] // The long stage "faults" runs it.
     public async Task A_leader_that_reads_rot_back_for_a_follower_stops_and_names_it()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);

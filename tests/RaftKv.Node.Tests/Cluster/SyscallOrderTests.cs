@@ -100,7 +100,7 @@ public sealed class SyscallOrderTests
     }
 
     // Files, then their directories, then the record that names them, and only then does the store before it go.
-    [Fact(Explicit = true)] // Long: make faults runs it.
+    [Fact(Explicit = true)] // The long stage "faults" runs it.
     public async Task A_snapshots_files_and_directories_are_synced_before_the_log_names_them_and_the_old_store_goes_after_that()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3, 1, "--snapshot-entries", "20", "--catch-up-entries", "0");

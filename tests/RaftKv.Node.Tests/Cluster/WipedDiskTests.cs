@@ -67,7 +67,7 @@ public sealed class WipedDiskTests
         Assert.Equal(3, founder.Output.Split('\n').Count(line => line.Contains("node n2 has met n1 with disk", StringComparison.Ordinal)));
     }
 
-    [Fact(Explicit = true)] // Long: make faults runs it.
+    [Fact(Explicit = true)] // The long stage "faults" runs it.
     public async Task A_node_with_a_swapped_directory_is_refused_and_ends_and_does_not_take_the_others_with_it()
     {
         // The directories of two clusters with the same names: it knows the others by other disks, and denies them as they deny it.

@@ -124,7 +124,7 @@ public abstract class SlowClientTests(DirectNode node)
         Assert.Equal(ClientBudgets.MaxStreamsPerConnection, client.MaxStreams);
     }
 
-    /// <summary>Long for the memory that it takes: make faults runs it.</summary>
+    /// <summary>Long for the memory that it takes, so the stage "faults" runs it.</summary>
     [Fact(Explicit = true)]
     public async Task A_range_may_be_larger_than_the_share_of_a_connection()
     {

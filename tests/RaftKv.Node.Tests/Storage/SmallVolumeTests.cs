@@ -36,7 +36,7 @@ public sealed class SmallVolumeTests
         Assert.Equal(memtables * Mebi, new DiskPlan(volume * Mebi).MaxMemtableBytes(limits));
     }
 
-    [Theory(Explicit = true)] // Long: make faults runs it.
+    [Theory(Explicit = true)] // The long stage "faults" runs it.
     [InlineData(1)]
     [InlineData(8)]
     public async Task A_volume_that_puts_have_filled_takes_puts_again_after_its_keys_are_deleted(int shards)

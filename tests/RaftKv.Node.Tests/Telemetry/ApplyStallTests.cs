@@ -5,7 +5,7 @@ namespace RaftKv.Node.Tests.Telemetry;
 
 public sealed class ApplyStallTests
 {
-    [Fact(Explicit = true)] // Long: make faults runs it.
+    [Fact(Explicit = true)] // The long stage "faults" runs it.
     public async Task A_read_of_the_store_that_hangs_shows_in_log_metric_status_and_readiness_until_it_ends()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1);

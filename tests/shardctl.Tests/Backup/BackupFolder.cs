@@ -5,7 +5,7 @@ using System.Text.Json;
 using RaftKv.Backup;
 using RaftKv.Contracts;
 using RaftKv.Shardctl.Backup;
-using RaftKv.Shardctl.Bench.Servers;
+using RaftKv.Compare.Servers;
 
 namespace RaftKv.Shardctl.Tests.Backup;
 

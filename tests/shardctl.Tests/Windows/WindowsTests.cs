@@ -104,8 +104,6 @@ public sealed class WindowsTests : IClassFixture<Wine>
     [Theory]
     [InlineData("playground", "playground needs Linux; run 'docker compose up' in a clone")]
     [InlineData("bench", "bench needs Linux; run it on a Linux host, or beside the playground")]
-    [InlineData("bench compare", "bench compare needs Linux; run it on a Linux host")]
-    [InlineData("bench profile", "bench profile needs Linux; run it on a Linux host")]
     [InlineData("inspect data", "inspect needs Linux; " + InImage)]
     [InlineData("verify data", "verify needs Linux; " + InImage)]
     [InlineData("restore apply plan.json", "restore apply needs Linux; " + InImage)]

@@ -22,7 +22,6 @@ public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellat
 
     /// <summary>etcd allows 128 operations in a transaction.</summary>
     private const int PutsOfTransaction = 125;
-    private const int KeysOfDelete = 10_000;
     private const int PutsAtOnce = 100;
     private static readonly TimeSpan CatchUpPatience = TimeSpan.FromMinutes(10);
     private readonly GrpcConnection _connection = new(server, tls: login?.Tls) { Token = login?.Token };
@@ -107,31 +106,12 @@ public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellat
         Expect("keys", Math.Min(keys, rows), answer.Kvs.Count);
     }
 
-    /// <summary>Writes the keys with the numbers below <paramref name="keys"/>, and deletes them.</summary>
-    public async Task LeaveDeletedAsync(string prefix, int keys)
-    {
-        for (int first = 0; first < keys; first += KeysOfDelete)
-        {
-            int count = Math.Min(KeysOfDelete, keys - first);
-            await PutInBulkAsync(prefix, first, count);
-            DeleteRangeRequest delete = new() { Key = KeyOf(prefix, first), RangeEnd = KeyOf(prefix, first + count) };
-            Expect("deleted keys", count, (await CallAsync(Kv + "DeleteRange", delete, DeleteRangeResponse.Parser)).Deleted);
-        }
-    }
-
     /// <summary>Gives up all history, and returns when the server has removed it.</summary>
     public async Task CompactAsync()
     {
         // The deletes of the oldest readable revision stay, so that revision must be a later one.
         long revision = await PutEachAsync("compacted/", keys: 1, valueBytes: 0);
         await CallAsync(Kv + "Compact", new CompactionRequest { Revision = revision, Physical = true }, CompactionResponse.Parser);
-    }
-
-    /// <summary>Reads the first key with the prefix, which must have this number.</summary>
-    public async Task ReadFirstAsync(string prefix, int number)
-    {
-        RangeResponse answer = await CallAsync(Kv + "Range", Range(prefix, limit: 1), RangeResponse.Parser);
-        Expect("first keys", 1, answer.Kvs.Count(row => row.Key == KeyOf(prefix, number)));
     }
 
     /// <summary>Reads all keys with the prefix, as of a revision, or now if that is 0.</summary>
