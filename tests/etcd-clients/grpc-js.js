@@ -3,7 +3,7 @@ const path = require('path');
 const grpc = require('@grpc/grpc-js');
 const loader = require('@grpc/proto-loader');
 
-const protos = path.join(__dirname, '../../node/RaftKv.Contracts/Protos');
+const protos = path.join(__dirname, '../../node/RaftKv.Contracts.Etcd/Protos');
 const definition = loader.loadSync('etcd/rpc.proto', { includeDirs: [protos], keepCase: true, longs: String, bytes: String, enums: String });
 const { KV } = grpc.loadPackageDefinition(definition).etcdserverpb;
 const client = new KV(process.argv[2].replace('http://', ''), grpc.credentials.createInsecure());

@@ -1,11 +1,9 @@
-using System.ComponentModel;
 using RaftKv.Contracts;
 
 namespace RaftKv.Client;
 
 /// <summary>What became of one attempt of a request.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum AttemptResult
+internal enum AttemptResult
 {
     /// <summary>Done: 2xx, or a read of a key that is definitely absent.</summary>
     Answered,
@@ -48,8 +46,7 @@ public enum AttemptResult
 }
 
 /// <summary>From an HTTP answer to what it says of the attempt.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class AttemptClassifier
+internal static class AttemptClassifier
 {
     /// <param name="status">The HTTP status.</param>
     /// <param name="code">The member <c>code</c> of the problem document, null if there was none.</param>

@@ -1,10 +1,7 @@
-using System.ComponentModel;
-
 namespace RaftKv.Client;
 
 /// <summary>Whether a request has an effect, and so may be repeated.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum RequestKind
+internal enum RequestKind
 {
     /// <summary>It has none.</summary>
     Read,
@@ -17,8 +14,7 @@ public enum RequestKind
 }
 
 /// <summary>How a request is tried. Times are in µs. Invariants: Endpoints ≥ 1; 0 &lt; BackoffMin ≤ BackoffMax; Timeout &gt; 0.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record RequestPlanOptions
+internal sealed record RequestPlanOptions
 {
     /// <summary>How many nodes there are to ask; the plan speaks of them as 0…Endpoints − 1.</summary>
     public required int Endpoints { get; init; }
@@ -58,8 +54,7 @@ public sealed record RequestPlanOptions
 /// <param name="ServerTimeoutMillis">
 /// What to tell the server; ends before <paramref name="AbandonAtMicros"/>, so that its own honest answer arrives. ≥ 1.
 /// </param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct PlanStep(RequestOutcome? Outcome, int Endpoint = 0, long SendAtMicros = 0, long AbandonAtMicros = 0, int ServerTimeoutMillis = 0)
+internal readonly record struct PlanStep(RequestOutcome? Outcome, int Endpoint = 0, long SendAtMicros = 0, long AbandonAtMicros = 0, int ServerTimeoutMillis = 0)
 {
     /// <summary>
     /// An attempt that has no connection by now is <see cref="AttemptResult.NoConnection"/>. SendAt &lt; ConnectBy ≤ AbandonAt.
@@ -88,8 +83,7 @@ public readonly record struct PlanStep(RequestOutcome? Outcome, int Endpoint = 0
 /// <remarks>
 /// Owned by one request; not thread-safe. Call <see cref="Start"/> once, then <see cref="OnAttempt"/> after each attempt.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class RequestPlan
+internal sealed class RequestPlan
 {
     /// <summary>The least time worth another attempt, unless a quarter of the timeout is less.</summary>
     private const long MinRetryMicros = 100_000;

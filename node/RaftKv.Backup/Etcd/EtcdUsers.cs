@@ -4,6 +4,7 @@ using System.Text.RegularExpressions;
 using System.Text.Unicode;
 using Google.Protobuf;
 using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
 using RaftKv.Controller;
 using RaftKv.MultiRaft.Wire;
 

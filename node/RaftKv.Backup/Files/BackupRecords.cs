@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
 using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.MultiRaft.Wire;

@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;

@@ -1,4 +1,4 @@
-namespace RaftKv.Contracts;
+namespace RaftKv.Contracts.Etcd;
 
 /// <summary>Reads the fields of a protobuf message in place, without copying or allocating. Hot path.</summary>
 /// <remarks>
@@ -6,7 +6,7 @@ namespace RaftKv.Contracts;
 /// Google.Protobuf's parser would copy every key and value.
 /// </remarks>
 /// <param name="malformed">Creates the exception to throw for malformed input, given a description of the problem.</param>
-internal ref struct ProtoReader(ReadOnlySpan<byte> message, Func<string, Exception> malformed)
+public ref struct ProtoReader(ReadOnlySpan<byte> message, Func<string, Exception> malformed)
 {
     private const int VarintType = 0, LengthDelimitedType = 2;
 
