@@ -66,6 +66,7 @@ internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoin
     /// <summary>The next line with a key; null at the end.</summary>
     private async Task<NumberedLine?> ReadAsync(long from, CancellationToken stop)
     {
+        lines.FirstNeeded = from;
         try
         {
             while (await lines.ReadAsync(stop) is { } line)

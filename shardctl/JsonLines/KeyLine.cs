@@ -15,8 +15,6 @@ namespace RaftKv.Shardctl.JsonLines;
 /// </summary>
 internal readonly record struct KeyLine(byte[] Key, byte[] Value, long? TtlSeconds)
 {
-    private const string NotUtf8 = "is not UTF-8; save the file as UTF-8";
-
     /// <summary>Text outside ASCII stays as it is, for people who read the file.</summary>
     public static JsonWriterOptions Writing { get; } =
         new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping, SkipValidation = true };
@@ -51,7 +49,6 @@ internal readonly record struct KeyLine(byte[] Key, byte[] Value, long? TtlSecon
     {
         if (line.Span.TrimStart(" \t"u8).StartsWith("["u8)) throw new FormatException("begins a JSON array; import reads an object on each line, as in {\"key\":\"a\",\"value\":\"b\"}");
         using JsonDocument document = ParseJson(line, isCutOff);
-        if (!Utf8.IsValid(line.Span)) throw new FormatException(NotUtf8);
         JsonElement root = document.RootElement;
         if (root.ValueKind != JsonValueKind.Object) throw new FormatException($"is {Name(root)}; each line is an object with a key and a value");
         byte[]? key = null;
@@ -95,7 +92,6 @@ internal readonly record struct KeyLine(byte[] Key, byte[] Value, long? TtlSecon
                     : "ends before its JSON does; import reads one object a line, as 'jq -c .' writes them");
             }
 
-            if (!Utf8.IsValid(line.Span)) throw new FormatException(NotUtf8);
             // The framework puts the place after the reason, and counts from 0.
             throw new FormatException($"is no JSON at byte {exception.BytePositionInLine + 1}: {exception.Message.Split(" LineNumber:")[0].TrimEnd('.')}");
         }

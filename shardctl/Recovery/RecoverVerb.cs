@@ -194,12 +194,11 @@ internal static class RecoverVerb
             : done.Thawed.Count == 0 ? "No node is frozen." : $"Thawed {string.Join(", ", done.Thawed)}. Nothing was changed.");
     }
 
-    /// <summary>A byte order mark says the encoding, as when PowerShell has saved the file.</summary>
     private static (RecoveryStatement, RecoveryPlan) Read(string path)
     {
         try
         {
-            string text = File.ReadAllText(path);
+            string text = UserText.ReadFile(path);
             if (string.IsNullOrWhiteSpace(text)) throw new JsonException("it is empty; has 'recover plan' failed?");
             RecoveryStatement statement = JsonSerializer.Deserialize(text, RecoveryJson.Default.RecoveryStatement) ?? throw new JsonException("it is null");
             return (statement, statement.ToPlan());

@@ -1,4 +1,3 @@
-using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using RaftKv.Backup;
@@ -43,9 +42,10 @@ internal sealed record RestorePlan(
     public static RestorePlan Read(string path, Screen screen)
     {
         using Stream file = path == "-" ? screen.Input : InputFile.Open(path);
-        string text = TextOf(file);
         try
         {
+            string text = UserText.ReadAll(file, MaxChars);
+            if (string.IsNullOrWhiteSpace(text)) throw Wrong("it is empty; has 'restore plan' failed?");
             using JsonDocument document = JsonDocument.Parse(text);
             if (document.RootElement is not { ValueKind: JsonValueKind.Object } root || !root.TryGetProperty("source", out _))
                 throw Wrong("it names no source");
@@ -54,11 +54,14 @@ internal sealed record RestorePlan(
             RestorePlan plan = root.Deserialize(RestoreJson.Readable.RestorePlan)!;
             return plan.Fault() is { } fault ? throw Wrong(fault) : plan;
         }
+        catch (FormatException wrong)
+        {
+            throw Wrong(wrong.Message);
+        }
         catch (JsonException wrong)
         {
             throw Wrong(
-                string.IsNullOrWhiteSpace(text) ? "it is empty; has 'restore plan' failed?"
-                : wrong.Path is null ? $"line {wrong.LineNumber + 1} is no JSON"
+                wrong.Path is null ? $"line {wrong.LineNumber + 1} is no JSON"
                 : wrong.Path == "$" ? "a member is missing"
                 : $"{wrong.Path.TrimStart('$', '.')} is unknown, incomplete or of a wrong type");
         }
@@ -109,23 +112,6 @@ internal sealed record RestorePlan(
         {
             throw failure;
         }
-    }
-
-    /// <summary>By its byte order mark. Without one, UTF-16 shows by the zeros between its characters.</summary>
-    private static string TextOf(Stream file)
-    {
-        using MemoryStream bytes = new();
-        byte[] piece = new byte[64 * Limits.Kibi];
-        for (int read; bytes.Length < MaxChars && (read = file.Read(piece)) > 0;) bytes.Write(piece, 0, read);
-        Encoding guess = bytes.GetBuffer().AsSpan(0, (int)bytes.Length) switch
-        {
-            [not 0, 0, ..] => Encoding.Unicode,
-            [0, not 0, ..] => Encoding.BigEndianUnicode,
-            _ => Encoding.UTF8,
-        };
-        bytes.Position = 0;
-        using StreamReader reader = new(bytes, guess, detectEncodingFromByteOrderMarks: true);
-        return reader.ReadToEnd();
     }
 
     private string? Fault() =>

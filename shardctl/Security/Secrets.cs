@@ -1,5 +1,5 @@
 using System.CommandLine;
-using System.Text;
+using RaftKv.Contracts;
 
 namespace RaftKv.Shardctl.Security;
 
@@ -41,14 +41,14 @@ internal static class Secrets
     /// <summary>Reads one line, without a byte order mark and the blank lines around it. Spaces within the line count.</summary>
     private static string Read(Stream stream, string source)
     {
-        using StreamReader reader = new(stream, Encoding.UTF8, detectEncodingFromByteOrderMarks: true, leaveOpen: true);
+        using StreamReader reader = UserText.Open(stream);
         char[] buffer = new char[MaxChars + 1];
         int length = reader.ReadBlock(buffer);
         string text = new string(buffer, 0, length).TrimEnd('\r', '\n');
         if (Array.FindAll(text.Split('\r', '\n'), static line => !string.IsNullOrWhiteSpace(line)) is [var only]) text = only;
         string? fault = length > MaxChars ? $"has more than {MaxChars} characters"
             : text.Length == 0 ? "is empty"
-            : text.AsSpan().ContainsAny('\uFFFD', '\0') ? "is not UTF-8 text"
+            : !UserText.IsText(reader, text) ? "is not UTF-8 text"
             : text.AsSpan().ContainsAny('\r', '\n') ? "has more than one line" : null;
         return fault is null ? text : throw Usage($"{source} {fault}");
     }

@@ -5,7 +5,7 @@ using System.Text.Json.Serialization.Metadata;
 using RaftKv.Checking;
 using RaftKv.Checking.Disasters;
 using RaftKv.Checking.Histories;
-using RaftKv.Harness.Plans;
+using RaftKv.Contracts;
 
 namespace RaftKv.Harness.Histories;
 
@@ -80,7 +80,8 @@ internal static class HistoryReader
     /// <summary>Reads all of it. Throws <see cref="HistoryFileException"/>, and what opening a file throws.</summary>
     public static (HistoryHead Head, List<ClientCall> Calls) Read(string path)
     {
-        using StreamReader file = new(path);
+        using FileStream stream = File.OpenRead(path);
+        using StreamReader file = UserText.Open(stream);
         int number = 1;
         HistoryHead head = Parse(file, file.ReadLine() ?? "", number, HistoryJson.Default.HistoryHead);
         if (head.Format != HistoryHead.FormatName) throw new HistoryFileException("line 1: not the head of a RaftKv history");
@@ -154,6 +155,7 @@ internal static class HistoryReader
 
     private static T Parse<T>(StreamReader file, string line, int number, JsonTypeInfo<T> type)
     {
+        if (!UserText.IsText(file, line)) throw new HistoryFileException($"line {number} {UserText.Refusal}");
         try
         {
             return JsonSerializer.Deserialize(line, type) ?? throw new HistoryFileException($"line {number}: null");
@@ -161,7 +163,7 @@ internal static class HistoryReader
         catch (JsonException mistake)
         {
             bool isCut = number > 1 && mistake.InnerException is JsonException && file.EndOfStream;
-            throw isCut ? Cut($"in line {number}") : new HistoryFileException($"line {number}: {JsonMistake.Describe(mistake)}");
+            throw isCut ? Cut($"in line {number}") : new HistoryFileException($"line {number}: {mistake.Message}");
         }
     }
 }

@@ -4,40 +4,35 @@ using RaftKv.Contracts;
 
 namespace RaftKv.Harness.Plans;
 
-/// <summary>A plan as someone has written it. Its fields may have the names and the values of the flags of <c>run</c>.</summary>
+/// <summary>A plan as someone has written it. Its fields have the names and the values of the flags of <c>run</c>.</summary>
 internal sealed class PlanFile
 {
     private static readonly JsonDocumentOptions s_lenient =
         new() { CommentHandling = JsonCommentHandling.Skip, AllowTrailingCommas = true };
 
-    /// <summary>These flags have other names than their fields.</summary>
-    private static readonly Dictionary<string, string> s_fieldOfFlag = new()
+    /// <summary>Reports and histories store these fields under other names than their flags.</summary>
+    private static readonly Dictionary<string, string> s_flagOfField = new()
     {
-        ["time"] = "seconds",
-        ["fault-time"] = "faultSeconds",
-        ["timeout-ms"] = "timeoutMillis",
-        ["node-option"] = "nodeOptions",
+        ["seconds"] = "time",
+        ["faultSeconds"] = "fault-time",
+        ["timeoutMillis"] = "timeout-ms",
+        ["nodeOptions"] = "node-option",
     };
 
     private readonly JsonObject _fields = [];
 
     private PlanFile(JsonElement plan)
     {
-        string[] known = [.. PlanJson.Default.RunPlan.Properties.Where(static one => one.Get is not null).Select(static one => one.Name)];
+        Dictionary<string, string> fieldOfFlag = PlanJson.Default.RunPlan.Properties.Where(static one => one.Get is not null)
+            .ToDictionary(static one => s_flagOfField.GetValueOrDefault(one.Name, one.Name), static one => one.Name);
         foreach (JsonProperty member in plan.EnumerateObject())
         {
-            string field = s_fieldOfFlag.GetValueOrDefault(member.Name, member.Name);
-            if (!known.Contains(field))
-                throw Wrong($"there is no member '{member.Name}'; a plan has {string.Join(", ", known.Select(WithFlag))}");
-            if (field != member.Name && plan.TryGetProperty(field, out _))
-                throw Wrong($"'{member.Name}' and '{field}' are the same member");
+            if (!fieldOfFlag.TryGetValue(member.Name, out string? field))
+                throw Wrong($"there is no member '{member.Name}'; a plan has {string.Join(", ", fieldOfFlag.Keys)}");
             _fields[field] = ValueOf(field, member);
         }
 
         Plan = _fields.Deserialize(PlanJson.Default.RunPlan)!.Complete();
-
-        static string WithFlag(string field) =>
-            s_fieldOfFlag.FirstOrDefault(pair => pair.Value == field).Key is { } flag ? $"{field} (or {flag})" : field;
     }
 
     public RunPlan Plan { get; }
@@ -45,27 +40,17 @@ internal sealed class PlanFile
     /// <summary>Throws <see cref="CommandException"/> that names what is wrong.</summary>
     public static PlanFile Read(string path)
     {
-        JsonDocument? document = null;
         try
         {
-            // This honors the byte order mark of UTF-8 and UTF-16, which editors and shells on Windows write.
-            document = JsonDocument.Parse(File.ReadAllText(path), s_lenient);
+            using JsonDocument document = JsonDocument.Parse(UserText.ReadFile(path), s_lenient);
             return document.RootElement.ValueKind == JsonValueKind.Object
                 ? new(document.RootElement)
                 : throw Wrong("a plan is a JSON object");
         }
-        catch (JsonException mistake)
-        {
-            throw Wrong(
-                document is null ? $"{JsonMistake.PlaceIn(path, mistake)}: this is no JSON" : $"{path}: {JsonMistake.Describe(mistake)}");
-        }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException or CommandException)
+        catch (Exception exception) when (
+            exception is IOException or UnauthorizedAccessException or FormatException or JsonException or CommandException)
         {
             throw Wrong($"{path}: {exception.Message}");
-        }
-        finally
-        {
-            document?.Dispose();
         }
     }
 

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using System.Text.Json;
-using RaftKv.Harness.Plans;
 using RaftKv.Harness.Reports;
 
 namespace RaftKv.Harness.Verbs;
@@ -33,11 +32,7 @@ internal static class ReportVerb
         {
             throw new CommandException(ExitCode.Usage, $"there is no {json}: a run writes it when it ends, and not if it is stopped");
         }
-        catch (JsonException mistake)
-        {
-            throw new CommandException(ExitCode.Usage, JsonMistake.Describe(json, mistake));
-        }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException or JsonException)
         {
             throw new CommandException(ExitCode.Usage, $"{json}: {exception.Message}");
         }

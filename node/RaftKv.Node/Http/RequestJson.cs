@@ -120,8 +120,6 @@ internal sealed partial class RequestJson : JsonSerializerContext
     {
         string place = PlaceOf(exception);
         if (document.IsEmpty) return $"the body is empty, {place}";
-        if (document is [0x1F, 0x8B, ..]) return "the body is compressed with gzip; send it uncompressed";
-        if (document is [0xFF, 0xFE, ..] or [0xFE, 0xFF, ..] or [_, 0, ..] or [0, ..]) return "the body is UTF-16 or UTF-32; send it as UTF-8";
         if (!Utf8.IsValid(document)) return $"the body is not UTF-8, {place}; send it as UTF-8";
         if (UnknownMemberIn(exception) is { } member)
             return $"the body has an unknown member '{member}', {place}{MembersBeside(member, type, exception.Path)}";

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Help;
 using System.Text.Json;
+using RaftKv.Contracts;
 
 namespace RaftKv.Node.Options;
 
@@ -70,13 +71,9 @@ internal static class OptionSources
         if (path.Length == 0) throw new OptionException($"{flag}: it is empty");
         try
         {
-            // ReadAllText goes by the byte-order mark, if there is one: editors and shells on Windows write UTF-8 and UTF-16 with it. Where
-            // bytes are no text it puts U+FFFD, and a directory would get another name.
-            string text = File.ReadAllText(path);
-            return text.Contains('\uFFFD', StringComparison.Ordinal)
-                ? throw new OptionException($"{flag} {path}: not UTF-8; save it as UTF-8") : text;
+            return UserText.ReadFile(path);
         }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException or FormatException)
         {
             throw new OptionException($"{flag} {path}: {exception.Message.ReplaceLineEndings(" ")}");
         }

@@ -9,9 +9,9 @@ public sealed class RequestJsonTests
 {
     [Theory]
     [InlineData("latin1", false, "the body is not UTF-8, at operations[0].value")]
-    [InlineData("utf-16", true, "the body is UTF-16 or UTF-32; send it as UTF-8")]
-    [InlineData("utf-16", false, "the body is UTF-16 or UTF-32; send it as UTF-8")]
-    [InlineData("utf-16BE", false, "the body is UTF-16 or UTF-32; send it as UTF-8")]
+    [InlineData("utf-16", true, "the body is not UTF-8")]
+    [InlineData("utf-16", false, "the body is not UTF-8")]
+    [InlineData("utf-16BE", false, "the body is not UTF-8")]
     public void Another_encoding_is_named(string name, bool hasMark, string why)
     {
         Encoding encoding = Encoding.GetEncoding(name);

@@ -49,16 +49,10 @@ public sealed class KeyLineTests
     public void What_is_wrong_with_a_line_is_said(string line, string why) =>
         Assert.StartsWith(why, Assert.Throws<FormatException>(() => KeyLine.Parse(Encoding.UTF8.GetBytes(line))).Message, StringComparison.Ordinal);
 
-    [Fact]
-    public void Text_of_a_legacy_code_page_is_not_guessed() =>
-        Assert.Equal("is not UTF-8; save the file as UTF-8", Assert.Throws<FormatException>(() => KeyLine.Parse(Encoding.Latin1.GetBytes("""{"key":"ü","value":""}"""))).Message);
-
     [Theory]
     [InlineData("utf-8", false)]
     [InlineData("utf-8", true)]
-    [InlineData("utf-16", false)]
     [InlineData("utf-16", true)]
-    [InlineData("utf-16BE", false)]
     [InlineData("utf-16BE", true)]
     [InlineData("utf-32", true)]
     public async Task A_file_is_read_in_the_encoding_that_it_was_saved_in(string name, bool hasMark)
@@ -77,12 +71,38 @@ public sealed class KeyLineTests
         Assert.Equal(["a", "b"], await LinesOf(reader), StringComparer.Ordinal);
     }
 
-    [Fact]
-    public async Task A_compressed_file_is_called_so()
+    [Theory]
+    [InlineData("610AFC0A", 2)] // Latin-1.
+    [InlineData("EFBBBF610A620AC30A", 3)] // UTF-8 with a byte order mark, and half a character.
+    [InlineData("61000A00", 1)] // UTF-16 without a byte order mark.
+    [InlineData("FFFE61000A0000D80A00", 2)] // UTF-16 with half a surrogate pair.
+    [InlineData("1F8B080000", 1)] // gzip.
+    public async Task Anything_else_is_refused_with_its_line(string hex, int line)
     {
-        using LineReader reader = new(new MemoryStream([0x1F, 0x8B, 8, 0, 0]));
+        using LineReader reader = new(new MemoryStream(Convert.FromHexString(hex)));
         FormatException refusal = await Assert.ThrowsAsync<FormatException>(() => LinesOf(reader));
-        Assert.EndsWith("compressed; use: zcat FILE | shardctl import -", refusal.Message, StringComparison.Ordinal);
+        Assert.Equal((line, "is not UTF-8; save the file as UTF-8 text"), (reader.Line, refusal.Message));
+    }
+
+    [Fact]
+    public async Task A_file_that_ends_within_a_character_may_be_cut_off()
+    {
+        using LineReader reader = new(new MemoryStream([(byte)'a', 0xC3]));
+        Assert.Contains("may be cut off", (await Assert.ThrowsAsync<FormatException>(() => LinesOf(reader))).Message);
+    }
+
+    [Fact]
+    public async Task A_skipped_line_need_not_be_text()
+    {
+        using LineReader reader = new(new MemoryStream([0xFC, .. "\na\n"u8])) { FirstNeeded = 2 };
+        Assert.Equal("a", (await LinesOf(reader))[1]);
+    }
+
+    [Fact]
+    public async Task A_replacement_character_that_was_stored_is_text()
+    {
+        using LineReader reader = new(new MemoryStream("a\uFFFDb\n"u8.ToArray()));
+        Assert.Equal(["a\uFFFDb"], await LinesOf(reader), StringComparer.Ordinal);
     }
 
     [Theory]

@@ -97,7 +97,7 @@ public sealed class RestoreVerbTests : IAsyncDisposable
     {
         string text = (await PlanAsync()).Out, file = _shop.PathOf("plan.json");
         Screen screen = new("shardctl", Stream.Null, Stream.Null, Stream.Null);
-        foreach (Encoding encoding in (Encoding[])[new UTF8Encoding(true), Encoding.Unicode, Encoding.BigEndianUnicode, new UnicodeEncoding(false, false)])
+        foreach (Encoding encoding in (Encoding[])[new UTF8Encoding(true), Encoding.Unicode, Encoding.BigEndianUnicode, Encoding.UTF32])
         {
             File.WriteAllText(file, text.ReplaceLineEndings("\r\n"), encoding);
             Assert.Equal(text, OutputJson.Write(RestorePlan.Read(file, screen), RestoreJson.Readable.RestorePlan) + "\n");
