@@ -70,10 +70,10 @@ test-long: ## Run the long stages on the last commit: searches, simulator, nativ
 ## ONLY=clusters selects one stage, and ONLY=failed those that have failed; FRESH=1 starts over
 	@tests/long.sh $(ONLY)
 
-upgrade-test: ## Test rolling upgrades from releases 1.1 to 1.6 under load, and rollbacks; builds those releases from git once
+upgrade-test: ## Test rolling upgrades from 1.6, rollbacks, and the data of each earlier release; builds the releases from git once
 	@dotnet build shardctl --configuration Release --verbosity quiet
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
-	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class '*.UpgradeTests' -showLiveOutput
+	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class '*.Upgrade.*' -showLiveOutput
 
 real-programs: ## Run Kubernetes, Patroni, Vault, CoreDNS and Traefik from PATH against real nodes, through a kill and restarts
 ## ONLY=Vault selects one program (also Kubernetes, Patroni, CoreDns or Traefik),

@@ -154,7 +154,6 @@ internal static class ClusterReport
         }
     }
 
-    /// <summary>A node before release 1.4 does not know the call, and its cluster has no quotas.</summary>
     private static async Task<string[]> QuotaWarningsAsync(NodeClient client, ClientEndpoint node, CancellationToken cancellation)
     {
         try
@@ -191,7 +190,7 @@ internal static class ClusterReport
         Zone = MembersIn(answers).FirstOrDefault(told => told.Name == member.Name && told.Zone is not null)?.Zone,
     };
 
-    /// <summary>A node of a release up to 1.1 does not say its own, and a silent one cannot. Its peers know it from the handshake.</summary>
+    /// <summary>A silent node cannot say its release, but its peers know it from the handshake.</summary>
     private static string? ToldRelease(string node, IEnumerable<EndpointAnswer> answers) =>
         MembersIn(answers).FirstOrDefault(member => member.Name == node && member.Release is not null)?.Release;
 

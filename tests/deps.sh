@@ -5,7 +5,7 @@
 #   tests/deps.sh release to build the native programs for this machine: gcc, which links them
 #   tests/deps.sh dist    also for the other platform: its gcc, and qemu-user to try them
 #   tests/deps.sh test    the tools that tests use: Debian's packages, and clients of etcd from npm
-#   tests/deps.sh long    also what only make test-long uses: fscrypt, Prometheus, Wine, and all of the above
+#   tests/deps.sh long    also what only make test-long uses: fscrypt, Prometheus, Wine, the RocksDB that release 1.0 loads, and all of the above
 #
 # As root, it installs Debian's packages. For any user, it puts npm's packages, etcd and Prometheus into artifacts/. If something is still
 # missing then, it prints the command that installs it and exits with 2. When nothing is missing it says nothing and touches neither apt nor
@@ -50,6 +50,7 @@ missing_packages() {
   have_command shellcheck || echo shellcheck
   have_command mkfs.ext4 || echo e2fsprogs
   [ "$what" != long ] || have_command fscrypt || echo fscrypt
+  [ "$what" != long ] || compgen -G '/usr/lib/*/librocksdb.so.*' >/dev/null || echo librocksdb-dev
   [ "$what" != long ] || have_command promtool || echo prometheus
   [ "$what" != long ] || [ "$(uname -m)" != x86_64 ] || have_command wine || echo wine
 }

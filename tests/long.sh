@@ -179,7 +179,7 @@ long_clusters() {
   check build-DotNextKv build tests/RaftKv.Compare/DotNextKv || true # Not in the solution: only a benchmark needs it.
   check build-ClientLoad tests/RaftKv.Compare/ClientLoad/build.sh || true
   # The tests that need these would build them beside tests that measure time.
-  check build-release-1.1 build/released-node.sh d19a109 || true
+  check build-release-1.6 build/released-node.sh f068a3fc || true
   check build-release-1.5 build/released-node.sh fe0e255c || true
   check build-shardctl-1.5 build/released-node.sh fe0e255c shardctl || true
   for name in $(all_suites); do
@@ -194,7 +194,7 @@ long_console() {
 }
 
 long_faults() {
-  explicit_tests faults RaftKv.Node.Tests -class- '*.EtcdDiffTests' -class- '*.UpgradeTests' -class- '*.RealPrograms.*'
+  explicit_tests faults RaftKv.Node.Tests -class- '*.EtcdDiffTests' -class- '*.Upgrade.*' -class- '*.RealPrograms.*'
   explicit_tests faults-of-stores RaftKv.Storage.Tests
 }
 
@@ -248,7 +248,7 @@ long_simulator() {
   done
 }
 
-long_upgrade_test() { explicit_tests upgrade-test RaftKv.Node.Tests -class '*.UpgradeTests'; }
+long_upgrade_test() { explicit_tests upgrade-test RaftKv.Node.Tests -class '*.Upgrade.*'; }
 
 long_real_programs() { explicit_tests real-programs RaftKv.Node.Tests -class '*.RealPrograms.*' -failSkips; }
 

@@ -30,7 +30,6 @@ public sealed class ClusterClock : TimeProvider
     private readonly List<long> _origins = [];
     private long? _majority;
     private volatile Verdict _verdict;
-    private volatile bool _hasOlderPeer;
 
     public ClusterClock(TimeProvider wall, Func<long> monotonicMicros)
     {
@@ -60,9 +59,6 @@ public sealed class ClusterClock : TimeProvider
     /// <summary>Whether the time comes from a majority, present or past.</summary>
     public bool IsConfirmed => _verdict.IsConfirmed;
 
-    /// <summary>Whether further heartbeats are likely to confirm the time. Peers of release 1.3 or older report no clock.</summary>
-    public bool AwaitsPeers => !IsConfirmed && !_hasOlderPeer;
-
     private long WallMillis => _wall.GetUtcNow().ToUnixTimeMilliseconds();
 
     private long MonotonicMillis => _monotonicMicros() / 1000;
@@ -77,8 +73,6 @@ public sealed class ClusterClock : TimeProvider
         if (!isPrompt && Math.Abs(reading.UnixMillis - WallMillis) > ToleranceMillis / 2) return;
         _peers[peer] = (reading.UnixMillis - (now / 1000), reading.IsConfirmed, now + validMicros);
     }
-
-    internal void OnOlderPeer() => _hasOlderPeer = true;
 
     internal void Forget(NodeId peer) => _peers.Remove(peer);
 

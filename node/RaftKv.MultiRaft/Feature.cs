@@ -40,9 +40,6 @@ public static class Feature
     /// <summary>A node names its release and its peers' log positions, and exchanges monitoring data.</summary>
     public static Release Monitoring => V1_2;
 
-    /// <summary>A node says what has become of a forwarded request.</summary>
-    public static Release Inquiries => V1_2;
-
     /// <summary>
     /// With one sequence, a lease id is unique in the cluster. A guest row names the user who caused it, and a split drops the copies of
     /// leases that a half does not need.
@@ -54,9 +51,6 @@ public static class Feature
 
     public static Release LeaseLimits => V1_3;
 
-    /// <summary>A list may return the keys' leases.</summary>
-    public static Release ListedLeases => V1_3;
-
     /// <summary>The cursors that nodes give to clients may carry the revision of their list.</summary>
     public static Release CursorRevisions => V1_7;
 
@@ -65,14 +59,9 @@ public static class Feature
 
     public static Release Merges => V1_3;
 
-    /// <summary>A node reads its other shards of a range along with the one that it was asked for.</summary>
-    public static Release Piggybacks => V1_3;
-
     public static Release PrefixComparisons => V1_3;
 
     public static Release HealthReports => V1_3;
-
-    public static Release HeldUpgrades => V1_3;
 
     /// <summary>An Expire carries the cluster's time, and an idempotency record stays until that time has passed its key.</summary>
     public static Release ClusterTime => V1_4;
@@ -95,12 +84,6 @@ public static class Feature
     /// <summary>Quotas may be set, and every node can add up its keys by folder.</summary>
     public static Release Quotas => V1_4;
 
-    /// <summary>A forwarded read limits the size of its answer, and a full node has its peers retry.</summary>
-    public static Release Allowances => V1_4;
-
-    /// <summary>A node returns receipts, and accepts every kind of frame on both channels.</summary>
-    public static Release FlowControl => V1_4;
-
     /// <summary>The setting <c>leaders</c> applies, and nodes report on their leadership.</summary>
     public static Release Gathering => V1_4;
 
@@ -112,9 +95,6 @@ public static class Feature
 
     /// <summary>A hello describes the sender's log, so that a fork is noticed.</summary>
     public static Release LogHistories => V1_4;
-
-    /// <summary>A report of health lists the peers that the sender suspects.</summary>
-    public static Release Suspects => V1_4;
 
     /// <summary>An Expire may say how many revisions are reserved for it.</summary>
     public static Release CountedExpiry => V1_5;
@@ -139,9 +119,6 @@ public static class Feature
 
     /// <summary>A node marks its data directory, so that earlier releases refuse to start on it.</summary>
     public static Release ReleaseMarkers => V1_7;
-
-    /// <summary>A forwarded Finish names the revision of its last Prepare, so that an earlier round of heartbeats may prove it.</summary>
-    public static Release EarlyProofs => V1_6;
 
     /// <summary>A put may keep the deadline and the lease of the version that it replaces.</summary>
     public static Release KeepTtl => V1_7;

@@ -170,16 +170,10 @@ public sealed partial class GroupWorker
                 continue;
             }
 
-            ushort protocol = _links.ProtocolOf(node);
-            if (protocol > 0 && protocol < Feature.ClusterTime.Protocol) ClusterClock?.OnOlderPeer();
-            _health.Watch(now, node, mayBeSilent: protocol > 0 && protocol < Feature.Controller.Protocol);
+            _health.Watch(now, node);
             byte[] heartbeat = _nodes.HeartbeatTo(
                 now, node, _options.BootId, condition | _space.ConditionFor(node), _stoppedVersion, _cluster?.MapNumber ?? 0,
-                _options.Lives?.Position ?? default,
-                protocol >= Feature.HealthReports.Protocol
-                    ? _health.ReportTo(node, withSuspects: protocol >= Feature.Suspects.Protocol)
-                    : null,
-                protocol >= Feature.ClusterTime.Protocol ? wallClock : null);
+                _options.Lives?.Position ?? default, _health.ReportTo(node), wallClock);
             if (_links.Send(node, heartbeat) != SendStatus.Queued) _options.Observer.OnHeartbeatNotSent(node);
         }
     }
@@ -192,7 +186,7 @@ public sealed partial class GroupWorker
         _health.OnHeartbeat(now, from, news.Health, news.RoundTripMicros, news.HasRestarted);
         if (news.WallClock is { } reading)
             ClusterClock?.OnHeartbeat(now, from, reading, news.MaxDelayMicros, validMicros: 4 * _options.ElectionTimeoutMicros);
-        if (ClusterClock is { AwaitsPeers: true }) CompareClocks(now);
+        if (ClusterClock is { IsConfirmed: false }) CompareClocks(now);
         if (news.RoundTripMicros is { } micros)
         {
             _options.Observer.OnRoundTrip(from, micros);

@@ -109,12 +109,6 @@ public sealed class NodeLives
                 return null;
             }
 
-            // Releases up to 1.3 send no history. But such a node exits instead of answering if it lacks what this node has seen of it.
-            bool isChecked = other.History is not null || other.Addressee == default;
-#if MUTANTS
-            if (Mutants.On(Mutant.UncheckedAccuserBelieved)) isChecked = true;
-#endif
-            if (!isChecked) return null;
             _isDenied = true;
         }
 
@@ -124,7 +118,7 @@ public sealed class NodeLives
             + $"back. If that is lost, {Advice.Rejoin}";
     }
 
-    /// <summary>No node goes back to release 1.1 any more, which cannot read the record.</summary>
+    /// <summary>Call this once the cluster has left version 2, whose log has no such record.</summary>
     internal void AllowRecords()
     {
         lock (_lock) _mayRecord = true;

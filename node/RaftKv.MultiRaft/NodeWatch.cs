@@ -19,10 +19,8 @@ internal readonly record struct NodeNews(
     /// <summary>A newer heartbeat seems to have overtaken this one, so only <see cref="Position"/> is set.</summary>
     public bool IsOvertaken { get; init; }
 
-    /// <summary>This is null if the node runs release 1.2 or older.</summary>
     public HealthReport? Health { get; init; }
 
-    /// <summary>This is null if the node runs release 1.3 or older.</summary>
     public ClockReading? WallClock { get; init; }
 
     /// <summary>The heartbeat was in transit for at most this long. This is null until the node has heard a heartbeat from here.</summary>
@@ -41,10 +39,10 @@ internal enum NodeCondition : byte
     /// <summary>It is about to stop.</summary>
     Leaving = 2,
 
-    /// <summary>Its disk is below its floor. Nodes of release 1.1 and before never say so.</summary>
+    /// <summary>Its disk is below its floor.</summary>
     DiskFull = 4,
 
-    /// <summary>Its disk is below half of its floor. Nodes of release 1.5 and before never say this, or the next two.</summary>
+    /// <summary>Its disk is below half of its floor.</summary>
     DiskCritical = 8,
 
     /// <summary>Its disk is critical, and a quorum needs it. See <see cref="SpaceGuard"/>.</summary>

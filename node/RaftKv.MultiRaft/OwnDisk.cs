@@ -48,7 +48,8 @@ public sealed class OwnDisk(ulong diskId, string name, int peers)
             bool areMost = peers > 1 && 2 * _deniers.Count > peers;
             if (!isAdmitted && !areMost) return null;
             return $"this directory has disk {diskId:x16}, but node {other.Name} has met {name} with disk {other.MetDiskId:x16}: the data directory was lost or swapped, and this node may not vote again under its name"
-                + $". Mount the original volume. If that is lost, {Advice.Rejoin}";
+                + ". If clients have written to this node meanwhile, save their keys with 'shardctl export --data-dir'. "
+                + $"Mount the original volume. If that is lost, {Advice.Rejoin}";
         }
     }
 }

@@ -18,9 +18,6 @@ internal sealed class PeerOutbox(IPeerLinks links, PeerChannel channel = PeerCha
     /// <summary>Encodes <paramref name="message"/> for its addressee's node.</summary>
     public void Add(GroupId group, NodeId node, in Message message)
     {
-        // An older build would make a replica of shard 0, and could not open its store.
-        if (group.IsController && links.ProtocolOf(node) < Feature.Controller.Protocol) return;
-        if (message.Kind == MessageKind.CommitNotice && links.ProtocolOf(node) < Feature.Pairs.Protocol) return;
         ByteWriter frame = FrameFor(node);
         if (frame.Length == 0) PeerFrame.Begin(frame, FrameKind.RaftMessages);
         RaftMessageCodec.Write(frame, group, message);

@@ -13,8 +13,8 @@ namespace RaftKv.MultiRaft;
 /// open the newer state.</item>
 /// <item>A leader writes at the level that its shard has reached, or at the newest that every member's protocol knows. Levels from 2 on
 /// also wait for the cluster version. So the first entry after an upgrade has become final raises the level.</item>
-/// <item>A leader may write at an older level than its shard's, if it has not applied the raising entry yet, or an older node has
-/// forwarded the request. Such entries are applied by the shard's level.</item>
+/// <item>A leader may write at an older level than its shard's, if it has not applied the raising entry yet, or a node of the
+/// previous release has forwarded the request. Such entries are applied by the shard's level.</item>
 /// </list>
 /// </param>
 public readonly record struct Release(string Name, ushort Protocol, byte Version, byte Level);
@@ -43,12 +43,20 @@ public static class Releases
 
     public static Release First => V1_0;
 
+    /// <summary>Nodes of earlier releases are refused. Their data still opens.</summary>
+    public static Release OldestPeer => V1_6;
+
     public static Release Newest => V1_7;
 
     private static readonly Release[] s_all = [V1_0, BeforeController, V1_1, V1_2, V1_3, V1_4, V1_5, V1_6, V1_7];
 
     /// <summary>Returns the newest release that this build and a peer of this protocol both know.</summary>
     public static Release OfProtocol(ushort protocol) => s_all[Math.Clamp(protocol - 1, 0, s_all.Length - 1)];
+
+    /// <summary>Says why a node of a release before <see cref="OldestPeer"/> is refused, and what to do.</summary>
+    public static string RefusalOf(string node, string release) =>
+        $"{node} runs RaftKv {release}, and {Newest.Name} works only beside {OldestPeer.Name} or later: upgrade every node to "
+        + $"{OldestPeer.Name} first, or stop all nodes and start them with {Newest.Name}";
 
     /// <summary>Returns the oldest release that may run in a cluster of this version.</summary>
     public static Release OfVersion(byte version)

@@ -31,9 +31,6 @@ internal static class CloseReason
     /// <summary>The peer was restarted. Its old process was at the other end of this connection.</summary>
     public const string PeerRestarted = "peer_restarted";
 
-    /// <summary>A connection for snapshots that has carried none for a long time.</summary>
-    public const string Idle = "idle";
-
     public const string Stopping = "stopping";
 
     /// <summary>A fault of this node.</summary>

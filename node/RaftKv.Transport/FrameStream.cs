@@ -8,17 +8,13 @@ internal static class FrameStream
 {
     /// <summary>
     /// Takes the next frame off the front of <paramref name="buffer"/>. False if it has not arrived completely. The size that a frame
-    /// declares is checked as soon as its header is there. Throws <see cref="MalformedException"/>, also for a frame that belongs on the
-    /// other channel: a snapshot among the messages would delay them, and the channels exist to prevent that. Close the connection then.
+    /// declares is checked as soon as its header is there. Throws <see cref="MalformedException"/>. Close the connection then.
     /// </summary>
-    /// <param name="channel">Null if the peer has flow control, and chooses the channel for each frame.</param>
-    public static bool TryRead(ref ReadOnlySequence<byte> buffer, PeerChannel? channel, out FrameKind kind, out byte[] body)
+    public static bool TryRead(ref ReadOnlySequence<byte> buffer, out FrameKind kind, out byte[] body)
     {
         if (!PeerFrame.TryRead(ref buffer, out kind, out body)) return false;
         if (kind == FrameKind.Hello) throw new MalformedException("a second Hello");
         if (!Enum.IsDefined(kind) || kind == FrameKind.Exchange) throw new MalformedException($"frame kind {(byte)kind}");
-        if (channel is not null && PeerFrame.ChannelOf(kind) != channel)
-            throw new MalformedException($"a frame of kind {kind} on the channel for {channel}");
         return true;
     }
 }

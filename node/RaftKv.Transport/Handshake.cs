@@ -54,7 +54,7 @@ internal static class Handshake
     /// </summary>
     public static async Task<Hello> ReceiveAsync(PipeReader input, CancellationToken cancel)
     {
-        var (kind, body) = await ReceiveFirstAsync(input, cancel);
+        var (kind, body, _) = await ReceiveFirstAsync(input, cancel);
         ThrowIfRefusal(kind, body);
         return Parse(body);
     }
@@ -76,7 +76,8 @@ internal static class Handshake
     }
 
     /// <summary>The same for an acceptor, whose first frame may also be a <see cref="PeerExchange"/>.</summary>
-    public static async Task<(FrameKind Kind, byte[] Body)> ReceiveFirstAsync(PipeReader input, CancellationToken cancel)
+    public static async Task<(FrameKind Kind, byte[] Body, bool IsTooOld)> ReceiveFirstAsync(
+        PipeReader input, CancellationToken cancel)
     {
         while (true)
         {
@@ -86,8 +87,9 @@ internal static class Handshake
             CheckBeginning(buffer);
             if (PeerFrame.TryRead(ref buffer, out FrameKind kind, out byte[] body))
             {
+                bool isTooOld = PeerFrame.IsTooOld(read.Buffer);
                 input.AdvanceTo(buffer.Start);
-                return (kind, body);
+                return (kind, body, isTooOld);
             }
 
             input.AdvanceTo(buffer.Start, buffer.End);

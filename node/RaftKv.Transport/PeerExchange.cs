@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using System.Net.Sockets;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Transport;
@@ -12,12 +13,16 @@ namespace RaftKv.Transport;
 /// </remarks>
 public static class PeerExchange
 {
+    private const string OldReleases = "1.5 or earlier";
+
     private static ReadOnlySpan<byte> LineEnd => "\r\n"u8;
 
     /// <summary>
     /// Throws <see cref="IOException"/> if no answer comes, and <see cref="MalformedException"/> if what answers is no peer port.
     /// </summary>
-    public static async Task<byte[]> AskAsync(string host, int port, byte[] question, TransportOptions options, CancellationToken cancel)
+    /// <param name="acceptsAnyRelease">Without it, the answer of a release that is too old to be a peer counts as none.</param>
+    public static async Task<byte[]> AskAsync(
+        string host, int port, byte[] question, TransportOptions options, CancellationToken cancel, bool acceptsAnyRelease = false)
     {
         using CancellationTokenSource deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
         PeerConnection? connection = null;
@@ -26,7 +31,7 @@ public static class PeerExchange
             connection = await PeerDialer.ConnectAsync(host, port, options, cancel);
             deadline.CancelAfter(options.ExchangeTimeout);
             await SendAsync(connection.Output, question, deadline.Token);
-            return await ReceiveAsync(connection.Input, deadline.Token);
+            return await ReceiveAsync(connection.Input, acceptsAnyRelease, deadline.Token);
         }
         catch (Exception failure) when (failure is SocketException or ArgumentException or OperationCanceledException)
         {
@@ -45,15 +50,25 @@ public static class PeerExchange
     /// </summary>
     public static async Task AnswerAsync(Stream connection, IPeerIdentity? asker, Func<byte[], byte[]?> answer, CancellationToken cancel)
     {
-        var (kind, body) = await Handshake.ReceiveFirstAsync(PipeReader.Create(connection), cancel);
+        var (kind, body, _) = await Handshake.ReceiveFirstAsync(PipeReader.Create(connection), cancel);
         if (asker?.Refusal is { } refusal) await Handshake.SendRefusalAsync(PipeWriter.Create(connection), refusal, cancel);
         else if (kind == FrameKind.Exchange && answer(ContentOf(body)) is { } content) await SendAsync(PipeWriter.Create(connection), content, cancel);
     }
 
-    internal static async Task AnswerAsync(PeerConnection connection, byte[] body, IMembership membership, TransportOptions options)
+    /// <param name="isTooOld">See <see cref="PeerFrame.IsTooOld"/>. Such a node must not become a member, because it could never connect.</param>
+    internal static async Task AnswerAsync(
+        PeerConnection connection, byte[] body, bool isTooOld, IMembership membership, TransportOptions options)
     {
         using CancellationTokenSource deadline = new(options.ExchangeTimeout);
-        await SendAsync(connection.Output, await membership.AnswerAsync(ContentOf(body), connection.Identity).WaitAsync(deadline.Token), deadline.Token);
+        byte[] question = ContentOf(body);
+        if (isTooOld && !membership.AnswersAnyRelease(question))
+        {
+            await Handshake.SendRefusalAsync(connection.Output, Releases.RefusalOf("this node", OldReleases), deadline.Token);
+            return;
+        }
+
+        byte[] answer = await membership.AnswerAsync(question, connection.Identity).WaitAsync(deadline.Token);
+        await SendAsync(connection.Output, answer, deadline.Token);
     }
 
     private static async Task SendAsync(PipeWriter output, byte[] content, CancellationToken cancel)
@@ -66,7 +81,7 @@ public static class PeerExchange
         await output.WriteAsync(frame.WrittenMemory, cancel);
     }
 
-    private static async Task<byte[]> ReceiveAsync(PipeReader input, CancellationToken cancel)
+    private static async Task<byte[]> ReceiveAsync(PipeReader input, bool acceptsAnyRelease, CancellationToken cancel)
     {
         while (true)
         {
@@ -76,11 +91,12 @@ public static class PeerExchange
             if (PeerFrame.TryRead(ref buffer, out FrameKind kind, out byte[] body))
             {
                 Handshake.ThrowIfRefusal(kind, body);
+                if (!acceptsAnyRelease && PeerFrame.IsTooOld(read.Buffer)) throw new IOException(Releases.RefusalOf("it", OldReleases));
                 return kind == FrameKind.Exchange ? ContentOf(body) : throw new MalformedException($"an answer of kind {(byte)kind}");
             }
 
             input.AdvanceTo(buffer.Start, buffer.End);
-            if (read.IsCompleted) throw new EndOfStreamException("closed without an answer: it is starting or stopping, or runs an older release");
+            if (read.IsCompleted) throw new EndOfStreamException("closed without an answer: it is starting or stopping");
         }
     }
 

@@ -1,6 +1,5 @@
 using System.IO.Pipelines;
 using System.Net;
-using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 
@@ -9,7 +8,7 @@ namespace RaftKv.Transport;
 /// <summary>
 /// One channel to one peer: its connection, the queue in front of it, and what is known of the peer. It dials, shakes hands, and sends what
 /// is queued until the connection ends. Then it waits and dials again. The channel for messages is always kept up. The bulk channel is
-/// dialled when there is something to send. If it carries only snapshots, it is closed when there has been nothing for a long time.
+/// dialled when there is something to send.
 /// </summary>
 /// <remarks>
 /// <see cref="Send"/>, <see cref="BootId"/> and the listener's calls may come from any thread. The rest belongs to the loop in
@@ -21,6 +20,9 @@ internal sealed class PeerLink(
     Hello own, PeerAddress[] addresses, PeerChannel channel, TransportOptions options, TransportMetrics metrics, TransportLog log,
     TimeProvider time, IMembership membership, SendBudget budget, Func<PeerLink?> messages) : IDisposable
 {
+    /// <summary>This is far above the pause between two dials, and above the time that a restart takes.</summary>
+    private static readonly TimeSpan TooOldMemory = TimeSpan.FromMinutes(1);
+
     /// <summary>A frame for snapshots may come before the loop has begun.</summary>
     private readonly SendQueue _queue = channel == PeerChannel.Bulk
         ? new(options.MaxQueuedBulkFrames, options.MaxQueuedBulkBytes, isOpen: true, budget)
@@ -42,7 +44,7 @@ internal sealed class PeerLink(
     private volatile string _clientUrl = "";
     private volatile string _release = "";
     private long? _lastHint;
-    private long _usedAt;
+    private long _refusedAsOldAt;
     private long _receivedAt;
     private long _connections;
     private volatile Failure? _failure;
@@ -77,7 +79,9 @@ internal sealed class PeerLink(
         get { lock (_gate) return _accepted?.Remote; }
     }
 
-    public bool HasFlowControl => _protocol >= Feature.FlowControl.Protocol;
+    /// <inheritdoc cref="IPeerLinks.IsTooOld"/>
+    /// <remarks>Each dial that finds such a peer renews this.</remarks>
+    public bool IsTooOld => Volatile.Read(ref _refusedAsOldAt) is not 0 and var at && time.GetElapsedTime(at) < TooOldMemory;
 
     public bool IsUp => Volatile.Read(ref _dialled) is not null;
 
@@ -94,7 +98,6 @@ internal sealed class PeerLink(
     /// <summary>Queues a frame. A frame that is dropped is counted.</summary>
     public SendStatus Send(ReadOnlySpan<byte> frame)
     {
-        if (IsOnDemand) Volatile.Write(ref _usedAt, time.GetTimestamp());
         string? reason = frame.Length > TransportOptions.MaxFrameBytes ? DropReason.TooLarge : _queue.TryAdd(frame);
         if (reason is null) return SendStatus.Queued;
         metrics.Dropped(_peer.Name, channel, reason);
@@ -138,8 +141,7 @@ internal sealed class PeerLink(
     }
 
     /// <summary>
-    /// Ends the dialled connection. Receipts come over the peer's message connection, so that one ends too if it is silent: release 1.4
-    /// would not replace it by itself.
+    /// Ends the dialled connection. Receipts come over the peer's message connection, so that one ends too if it is silent.
     /// </summary>
     public void OnStalled(TimeSpan silence)
     {
@@ -193,6 +195,7 @@ internal sealed class PeerLink(
             HoldsUpgrade = hello.HoldsUpgrade;
             EntryBytes = hello.EntryBytes;
             _protocol = Handshake.Protocol(own, hello);
+            Volatile.Write(ref _refusedAsOldAt, 0);
             _clientUrl = hello.ClientUrl;
             _release = hello.Release;
             stale = _dialledHello?.BootId != hello.BootId ? _dialled : null;
@@ -203,6 +206,12 @@ internal sealed class PeerLink(
         stale?.Abort(CloseReason.PeerRestarted);
         if (down) Hint();
         CloseUnwanted();
+    }
+
+    /// <summary>Call this for each refused hello from the peer, whichever side has dialled.</summary>
+    public void OnRefused(Hello hello)
+    {
+        if (hello.Node == _peer.Node && Hello.IsTooOld(own, hello)) Volatile.Write(ref _refusedAsOldAt, time.GetTimestamp());
     }
 
     public void OnReceived() => Volatile.Write(ref _receivedAt, time.GetTimestamp());
@@ -352,6 +361,7 @@ internal sealed class PeerLink(
         }
 
         if (refusal is null) return true;
+        OnRefused(answer);
         log.RefusedDialled(_peer, refusal, isBehind: reason == RefuseReason.NotAdmitted && answer.MapNumber > membership.MapNumber);
         metrics.Refused(_peer.Name, Direction.Dialled, reason);
         if (answer.Node == _peer.Node && Handshake.DiffersOnlyInOrigin(own, answer)) membership.OnOtherOrigin(answer);
@@ -370,7 +380,7 @@ internal sealed class PeerLink(
         using (stopping.UnsafeRegister(static state => ((PeerConnection)state!).Abort(CloseReason.Stopping), connection))
         {
             List<Task<string>> running = [DrainAsync(connection), WatchAsync(connection)];
-            if (IsOnDemand) running.Add(HasFlowControl ? TrimAsync(ended.Token) : IdleAsync(ended.Token));
+            if (IsOnDemand) running.Add(TrimAsync(ended.Token));
             var replacing = ReplaceAsync(connection, ended.Token);
             connection.Abort(await await Task.WhenAny(running));
             reason = connection.AbortReason!;
@@ -412,12 +422,13 @@ internal sealed class PeerLink(
             HoldsUpgrade = hello.HoldsUpgrade;
             EntryBytes = hello.EntryBytes;
             _protocol = Handshake.Protocol(own, hello);
+            Volatile.Write(ref _refusedAsOldAt, 0);
             _clientUrl = hello.ClientUrl;
             _release = hello.Release;
             if (_hint.CurrentCount > 0) _hint.Wait(0, CancellationToken.None); // the link is up, so there is nothing to hurry for
         }
 
-        _queue.Open(IsOnDemand ? null : () => options.Greeting(Handshake.Protocol(own, hello)));
+        _queue.Open(IsOnDemand ? null : options.Greeting);
         if (!IsOnDemand) log.LinkUp(_peer, Handshake.Protocol(own, hello), hello.BootId);
         if (_connections > 1) metrics.Reconnected(_peer.Name, channel);
         metrics.Opened(_peer.Name, channel, Direction.Dialled);
@@ -431,7 +442,7 @@ internal sealed class PeerLink(
         bool hasFailed = reason is CloseReason.TimedOut or CloseReason.Stalled
             || (reason is CloseReason.Reset or CloseReason.ClosedByPeer && QueuedBytes > 0);
         if (hasFailed && _dialledHello!.BootId == messages()?.BootId) NoteFailure();
-        if (reason is not (CloseReason.Stopping or CloseReason.Idle or CloseReason.Replaced or CloseReason.Stalled))
+        if (reason is not (CloseReason.Stopping or CloseReason.Replaced or CloseReason.Stalled))
             log.LinkDown(_peer, reason);
         if (reason != CloseReason.Replaced) metrics.Dropped(_peer.Name, channel, DropReason.LinkLost, _queue.Discard());
         metrics.Closed(_peer.Name, channel, Direction.Dialled, reason);
@@ -462,26 +473,6 @@ internal sealed class PeerLink(
         }
     }
 
-    /// <summary>
-    /// Waits until nothing has been sent for <see cref="TransportOptions.BulkIdleTimeout"/>, or the connection has ended.
-    /// </summary>
-    private async Task<string> IdleAsync(CancellationToken ended)
-    {
-        try
-        {
-            while (true)
-            {
-                TimeSpan left = options.BulkIdleTimeout - time.GetElapsedTime(Volatile.Read(ref _usedAt));
-                if (left <= TimeSpan.Zero && _queue.Bytes == 0) return CloseReason.Idle;
-                await Task.Delay(left > TimeSpan.Zero ? left : options.BulkIdleTimeout, time, ended);
-            }
-        }
-        catch (OperationCanceledException)
-        {
-            return CloseReason.Idle; // The connection ended for another reason, which is the one that counts.
-        }
-    }
-
     /// <summary>Frees the buffers that bursts leave behind, until the connection has ended for a reason of its own.</summary>
     private async Task<string> TrimAsync(CancellationToken ended)
     {
@@ -491,7 +482,7 @@ internal sealed class PeerLink(
             _drain!.Trim();
         }
 
-        return CloseReason.Idle;
+        return CloseReason.Stopping; // The connection has its reason already.
     }
 
     /// <summary>Reads from the connection to notice its end. The peer sends nothing on it.</summary>

@@ -169,11 +169,11 @@ internal sealed class PeerListener(
         try
         {
             if (await StrayHttp.BeginsAsync(connection.Input, deadline.Token)) return (null, true);
-            var (kind, body) = await Handshake.ReceiveFirstAsync(connection.Input, deadline.Token);
+            var (kind, body, isTooOld) = await Handshake.ReceiveFirstAsync(connection.Input, deadline.Token);
             if (connection.Identity?.Refusal is { } unproved) throw new PeerRefusedException(unproved);
             if (kind == FrameKind.Exchange)
             {
-                await PeerExchange.AnswerAsync(connection, body, membership, options);
+                await PeerExchange.AnswerAsync(connection, body, isTooOld, membership, options);
                 return (null, false);
             }
 
@@ -190,6 +190,7 @@ internal sealed class PeerListener(
             await Handshake.SendAsync(connection.Output, Handshake.HelloTo(hello.Node, own, membership), deadline.Token);
             if (refusal is not null)
             {
+                link?.OnRefused(hello);
                 Refuse(connection, hello, reason, refusal);
                 if (Handshake.DiffersOnlyInOrigin(own, hello)) membership.OnOtherOrigin(hello);
                 return (null, false);
@@ -234,7 +235,7 @@ internal sealed class PeerListener(
     /// <summary>Delivers frames until the connection ends. Returns the reason of the end.</summary>
     private async Task<string> ReceiveAsync(PeerLink link, PeerConnection connection)
     {
-        if (link.Channel == PeerChannel.Messages || link.HasFlowControl) connection.InlineReads?.Begin();
+        connection.InlineReads?.Begin();
         try
         {
             while (true)
@@ -258,8 +259,7 @@ internal sealed class PeerListener(
     private void Deliver(PeerLink link, ref ReadOnlySequence<byte> buffer, PeerConnection connection)
     {
         TransportMetrics.Traffic? received = null;
-        PeerChannel? channel = link.HasFlowControl ? null : link.Channel;
-        while (connection.AbortReason is null && FrameStream.TryRead(ref buffer, channel, out FrameKind kind, out byte[] body))
+        while (connection.AbortReason is null && FrameStream.TryRead(ref buffer, out FrameKind kind, out byte[] body))
         {
             // The frame is counted first, so that the metrics never lag behind its effects.
             received ??= metrics.ReceivedFrom(link.Peer.Name, link.Channel);

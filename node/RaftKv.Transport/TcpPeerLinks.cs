@@ -110,10 +110,10 @@ public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
 
     /// <inheritdoc/>
     public bool IsCrowded(NodeId node) => LinkTo(node, PeerChannel.Messages) is { } messages
-        && (messages.IsCrowded || (messages.HasFlowControl && LinkTo(node, PeerChannel.Bulk) is { IsCrowded: true }));
+        && (messages.IsCrowded || LinkTo(node, PeerChannel.Bulk) is { IsCrowded: true });
 
     /// <inheritdoc/>
-    public bool HasFlowControl(NodeId node) => LinkTo(node, PeerChannel.Messages) is { HasFlowControl: true };
+    public bool HasFlowControl(NodeId node) => ProtocolOf(node) > 0;
 
     /// <inheritdoc/>
     /// <remarks>
@@ -121,7 +121,7 @@ public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
     /// arrive or the heartbeats stop too.
     /// </remarks>
     public SendStatus SendData(NodeId to, ReadOnlySpan<byte> frame) =>
-        LinkTo(to, PeerChannel.Messages) is { IsUp: true, HasFlowControl: true }
+        LinkTo(to, PeerChannel.Messages) is { IsUp: true }
         && LinkTo(to, PeerChannel.Bulk) is { HasFailedAlone: false } bulk && bulk.Send(frame) is not SendStatus.Unreachable and var status
             ? status
             : Send(to, frame);
@@ -141,6 +141,9 @@ public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
 
     /// <inheritdoc/>
     public ushort ProtocolOf(NodeId node) => _links.TryGetValue((node, PeerChannel.Messages), out PeerLink? link) ? link.Protocol : (ushort)0;
+
+    /// <inheritdoc/>
+    public bool IsTooOld(NodeId node) => LinkTo(node, PeerChannel.Messages) is { IsTooOld: true };
 
     /// <inheritdoc/>
     public bool HoldsUpgrade(NodeId node) => _links.TryGetValue((node, PeerChannel.Messages), out PeerLink? link) && link.HoldsUpgrade;

@@ -11,8 +11,8 @@ public sealed record TransportOptions
     /// <summary>Null: peers are dialled in plain text.</summary>
     public IPeerTls? Tls { get; init; }
 
-    /// <summary>Makes the first frame of a connection, or none, for the protocol that both sides speak. Snapshots' connections have none.</summary>
-    public Func<ushort, byte[]> Greeting { get; init; } = static _ => [];
+    /// <summary>Makes the first frame of a connection, or none. Bulk connections have none.</summary>
+    public Func<byte[]> Greeting { get; init; } = static () => [];
 
     /// <summary>How many frames may wait for one peer or be on their way to it. Further ones are dropped.</summary>
     public int MaxQueuedFrames { get; init; } = 4096;
@@ -31,9 +31,6 @@ public sealed record TransportOptions
 
     /// <summary>The limit of the <see cref="SendBudget"/>, which all peers and both channels share.</summary>
     public long MaxTotalQueuedBytes { get; init; } = 128 * 1024 * 1024;
-
-    /// <summary>A bulk connection to a peer without flow control is closed when it has carried nothing for this long.</summary>
-    public TimeSpan BulkIdleTimeout { get; init; } = TimeSpan.FromSeconds(60);
 
     /// <summary>
     /// If the bulk connection to a peer fails while the message connection still works, bulk data takes the message connection for this

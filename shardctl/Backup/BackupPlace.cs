@@ -87,7 +87,8 @@ internal sealed record BackupPlace(string Location, IBackupStore Store, string? 
         if (found is [var only]) return Catalogs(only.Cluster, onUnreadable)[0];
         if (found.All(static one => one.Bases.Count == 0) && unreadable.Find(static one => one.IsBadRequest) is { } wrongKey)
             throw wrongKey;
-        throw Usage($"{Shown} has backups of the clusters {string.Join(", ", found.Select(Describe))}: choose one with {ClusterId.Name}");
+        string choice = cluster is null ? "choose one" : $"they share the ID {cluster:x16}, so choose one of these names";
+        throw Usage($"{Shown} has backups of the clusters {string.Join(", ", found.Select(Describe))}: {choice} with {ClusterId.Name}");
     }
 
     /// <summary>Returns a running cluster's identity, or its ID if the location has only a backup under that.</summary>

@@ -41,21 +41,6 @@ internal sealed class ClusterSource(NodeClient client, IReadOnlyList<ClientEndpo
     /// <summary>Throws <see cref="BackupRefusedException"/> if history is lost, and <see cref="CommandException"/> for all else.</summary>
     public async Task<BackupPage> AskAsync(BackupQuestion question)
     {
-        BackupPage page = await AskAnyNodeAsync(question);
-
-        // A node of release 1.2 drops the destination of a report. The newer nodes would then take that destination to be behind.
-        bool namesDestination = question is { Topic: BackupTopic.Saved, Cursor.IsEmpty: false };
-        for (int asked = 1; namesDestination && page.Number == 0 && asked < endpoints.Count; asked++)
-        {
-            _choice.Leave(_choice.For(question));
-            page = await AskAnyNodeAsync(question);
-        }
-
-        return page;
-    }
-
-    private async Task<BackupPage> AskAnyNodeAsync(BackupQuestion question)
-    {
         (byte[] body, int node, long askedAt) = (question.Encode(), _choice.For(question), Stopwatch.GetTimestamp());
         Dictionary<int, NodeUnreachableException> failures = [];
         while (true)
@@ -139,7 +124,7 @@ internal sealed class ClusterSource(NodeClient client, IReadOnlyList<ClientEndpo
         _ when failure.Code == ErrorCode.RevisionCompacted.Code => new BackupRefusedException(ErrorCode.RevisionCompacted, failure.Message),
         _ when failure.Code == ErrorCode.ChangeRefused.Code => new CommandException(ExitCode.Precondition, failure.Message),
         _ when failure.Code == ErrorCode.NoSuchRoute.Code || failure.Code == ErrorCode.UpgradeUnfinished.Code =>
-            new CommandException(ExitCode.Unhealthy, $"{failure.Message}; backups need release 1.2 on all nodes, so finish the upgrade first"),
+            new CommandException(ExitCode.Unhealthy, $"{failure.Message}; finish the upgrade first"),
         _ => null,
     };
 }

@@ -45,7 +45,7 @@ internal static class ForgetVerb
         if (failures.Exists(static failure => failure is { IsListening: true, Code: null }))
             throw new CommandException(ExitCode.OutcomeUnknown, $"the outcome is unknown, and it is safe to repeat the command: {reasons}");
         throw failures.Exists(static failure => failure.IsListening)
-            ? new CommandException(ExitCode.Unhealthy, $"no node of release 1.3 or later has taken the request: {reasons}")
+            ? new CommandException(ExitCode.Unhealthy, $"no node has taken the request: {reasons}")
             : new CommandException(ExitCode.CannotConnect, $"cannot connect to {reasons}");
     }
 

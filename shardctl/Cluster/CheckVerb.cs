@@ -9,7 +9,6 @@ namespace RaftKv.Shardctl.Cluster;
 /// <summary><c>shardctl shard check</c> and <c>shard trust</c>: compare a shard's replicas, and choose among those that differ.</summary>
 internal static class CheckVerb
 {
-    private const string Feature = "the comparison of replicas";
 
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan SayEvery = TimeSpan.FromSeconds(5);
@@ -37,7 +36,7 @@ internal static class CheckVerb
 
     private static async Task CheckAsync(Session session, ulong shard)
     {
-        CheckInfo begun = session.ValueOf(await session.Client.CheckShardAsync(shard), feature: Feature);
+        CheckInfo begun = session.ValueOf(await session.Client.CheckShardAsync(shard));
         CheckInfo check = await session.Screen.WithSpinnerAsync($"shard {shard}", spinner => FollowAsync(session, begun, new(session.Screen, spinner)));
         session.Show(check, ClusterJson.Readable.CheckInfo, Draw);
         if (check.State == "equal") return;
@@ -69,7 +68,7 @@ internal static class CheckVerb
 
                 // A replica that is set aside may be on the node that answers, or have led: the next look finds its way.
                 AdminResult<CheckInfo> seen = await session.Client.GetCheckAsync(check.Shard, signals.Stop);
-                check = seen.Error is { Status: 503 or 504 } ? check : session.ValueOf(seen, feature: Feature);
+                check = seen.Error is { Status: 503 or 504 } ? check : session.ValueOf(seen);
             }
 
             return check;

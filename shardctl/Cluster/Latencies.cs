@@ -13,7 +13,7 @@ internal sealed record SlowCalls(double P99Millis, string LargestWait)
         + "'shardctl node list' shows each disk's sync time, and docs/operating/monitoring.md#why-is-it-slow explains the waits.";
 }
 
-/// <summary>The parts of <c>GET /v1/overview</c> that tell why a cluster is slow. Earlier releases lack some or all of them.</summary>
+/// <summary>The parts of <c>GET /v1/overview</c> that tell why a cluster is slow.</summary>
 internal sealed record Latencies(Latencies.Member[]? Nodes = null, Latencies.Series? History = null)
 {
     private const int RecentSteps = 5;

@@ -33,9 +33,8 @@ internal sealed class Session(Screen screen, ParseResult line) : IDisposable
 
     /// <summary>Throws <see cref="CommandException"/> if there is no answer.</summary>
     /// <param name="look">The verb that shows whether a change was made.</param>
-    /// <param name="feature">What a release lacks that does not know the call.</param>
-    public T ValueOf<T>(AdminResult<T> result, string look = "op list", string feature = "the controller")
-        where T : class => result.Value ?? throw Failure(result.Outcome, result.Error!, look, feature);
+    public T ValueOf<T>(AdminResult<T> result, string look = "op list")
+        where T : class => result.Value ?? throw Failure(result.Outcome, result.Error!, look);
 
     /// <summary>Writes the document with <c>-o json</c>, and else lets <paramref name="draw"/> show it.</summary>
     public void Show<T>(T document, JsonTypeInfo<T> type, Action<Screen, T> draw)
@@ -46,24 +45,14 @@ internal sealed class Session(Screen screen, ParseResult line) : IDisposable
 
     public void Dispose() => Client.Dispose();
 
-    private CommandException Failure(RequestOutcome outcome, RequestError error, string look, string feature)
+    private CommandException Failure(RequestOutcome outcome, RequestError error, string look)
     {
         Command command = line.CommandResult.Command;
         string verb = $"{command.Parents.First().Name} {command.Name}";
         if (outcome == RequestOutcome.Unknown)
             return new(ExitCode.OutcomeUnknown, $"{verb}: outcome unknown ({error}); look at 'shardctl {look}' before you repeat it");
-
-        // An older release takes the last word of /v1/admin/shards/merge or /split for a shard's id, which cannot be posted to.
-        bool isTakenForShard = error.Status == 405 && verb is "shard merge" or "shard split";
-        feature = verb switch
-        {
-            "shard merge" => "merges",
-            "shard split" when isTakenForShard => "--up-to",
-            "upgrade finalize" => "--hold-upgrade",
-            _ => feature,
-        };
-        return isTakenForShard || error.Code == ErrorCode.NoSuchRoute.Code
-            ? new(ExitCode.Unhealthy, $"{verb}: {error.Endpoint} runs a release without {feature}; upgrade all nodes first")
+        return error.Code == ErrorCode.NoSuchRoute.Code || error.Code == ErrorCode.MethodNotAllowed.Code
+            ? new(ExitCode.Unhealthy, $"{verb}: {error.Endpoint} runs an older release, which lacks this call; upgrade all nodes first")
             : Outcomes.Failure(outcome, error, verb, Endpoints);
     }
 }

@@ -69,7 +69,7 @@ internal static class LeaseVerb
         LeasesRevoked all = new(0, More: true);
         while (all.More)
         {
-            LeasesRevoked some = session.ValueOf(await revokeSome(session.Client.Users), look: "lease list", feature: "revoking by owner");
+            LeasesRevoked some = session.ValueOf(await revokeSome(session.Client.Users), look: "lease list");
             all = some with { Revoked = all.Revoked + some.Revoked };
             if (all.More) await session.Screen.Error.WriteLineAsync($"{all.Revoked} leases revoked so far");
         }

@@ -4,8 +4,8 @@ namespace RaftKv.Shardctl.Restore;
 
 /// <summary>Decides whether a disk has the space for the restore of some nodes.</summary>
 /// <remarks>
-/// The plan's estimate ignores compression, so for small keys it can exceed what release 1.5 demanded. A disk between the two figures gets
-/// a warning instead of a refusal, unless uneven shards give it more keys and values than it holds, which that release could not restore.
+/// The plan's estimate ignores compression, so for small keys it can exceed the real need. A disk below the estimate, but above a
+/// rough multiple of the source, gets a warning instead of a refusal, unless uneven shards give it more keys and values than it holds.
 /// </remarks>
 /// <param name="map">The plan's shard map.</param>
 /// <param name="sourceBytes">The bytes of the source's keys and values.</param>

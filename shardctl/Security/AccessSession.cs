@@ -23,7 +23,7 @@ internal static class AccessSession
     }
 
     public static async Task<T> AskAsync<T>(this Session session, Func<UserAdmin, Task<AdminResult<T>>> ask)
-        where T : class => session.ValueOf(await ask(session.Client.Users), look: LookOf(session), feature: "users");
+        where T : class => session.ValueOf(await ask(session.Client.Users), look: LookOf(session));
 
     /// <summary>Makes the changes in order, and says which nodes have not confirmed the last one. That one includes the others.</summary>
     /// <param name="done">The message that is printed on success.</param>

@@ -102,7 +102,7 @@ internal static class QuotaVerb
         Show(session, await session.Client.RemoveQuotaAsync(prefix), $"{NameOf(prefix)} is removed");
 
     private static async Task ListAsync(Session session) =>
-        session.Show(session.ValueOf(await session.Client.ListQuotasAsync(), feature: "quotas"), ClusterJson.Readable.QuotaInfos, Draw);
+        session.Show(session.ValueOf(await session.Client.ListQuotasAsync()), ClusterJson.Readable.QuotaInfos, Draw);
 
     private static long? LimitOf(Session session, Option<string?> option, Func<string, long?> parse, string form) =>
         session.Line.GetValue(option) is not { } text ? null
@@ -111,7 +111,7 @@ internal static class QuotaVerb
     private static string NameOf(byte[] prefix) => $"the quota of {(prefix.Length == 0 ? "all keys" : KeyInput.Shown(prefix))}";
 
     private static void Show(Session session, AdminResult<OperationInfo> answer, string text) => session.Show(
-        session.ValueOf(answer, look: "quota list", feature: "quotas"), ClusterJson.Readable.OperationInfo,
+        session.ValueOf(answer, look: "quota list"), ClusterJson.Readable.OperationInfo,
         (screen, _) => screen.Line(text));
 
     private static void Draw(Screen screen, QuotaInfos list)

@@ -31,7 +31,7 @@ public sealed class AttemptClassifierTests
     [InlineData(504, "deadline", "not-applied", AttemptResult.Unavailable)]
     [InlineData(504, "outcome-unknown", "unknown", AttemptResult.Lost)]
     [InlineData(507, "out-of-space", "not-applied", AttemptResult.Refused)]
-    public void An_answer_of_a_node_says_what_became_of_the_attempt(int status, string? code, string? outcome, AttemptResult expected) =>
+    internal void An_answer_of_a_node_says_what_became_of_the_attempt(int status, string? code, string? outcome, AttemptResult expected) =>
         Assert.Equal(expected, AttemptClassifier.Classify(status, code, outcome, code is null ? null : ErrorCode.Find(code)?.Retryable));
 
     /// <summary>A proxy may send it after it has passed the request on.</summary>

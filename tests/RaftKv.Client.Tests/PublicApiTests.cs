@@ -1,3 +1,4 @@
+using System.Reflection;
 using System.Runtime.CompilerServices;
 using RaftKv.Caching;
 using RaftKv.Contracts;

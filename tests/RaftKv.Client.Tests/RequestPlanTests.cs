@@ -36,7 +36,7 @@ public sealed class RequestPlanTests
     [InlineData(RequestKind.KeyedWrite, AttemptResult.NoConnection, null)]
     [InlineData(RequestKind.KeyedWrite, AttemptResult.Mistimed, null)]
     [InlineData(RequestKind.Write, AttemptResult.Mistimed, RequestOutcome.Rejected)]
-    public void Only_what_can_do_no_harm_is_tried_again(RequestKind kind, AttemptResult result, RequestOutcome? expected)
+    internal void Only_what_can_do_no_harm_is_tried_again(RequestKind kind, AttemptResult result, RequestOutcome? expected)
     {
         RequestPlan plan = new(kind, Three, 0, seed: 1);
         PlanStep first = plan.Start(Begin);
@@ -80,7 +80,7 @@ public sealed class RequestPlanTests
     [InlineData(AttemptResult.Lost, null)]
     [InlineData(AttemptResult.NoConnection, null)]
     [InlineData(AttemptResult.Mistimed, RequestOutcome.Unknown)]
-    public void After_a_lost_attempt_a_keyed_write_is_what_is_known_of_all_attempts(AttemptResult second, RequestOutcome? expected)
+    internal void After_a_lost_attempt_a_keyed_write_is_what_is_known_of_all_attempts(AttemptResult second, RequestOutcome? expected)
     {
         RequestPlan plan = new(RequestKind.KeyedWrite, Three, 0, seed: 1);
         plan.Start(Begin);
@@ -139,7 +139,7 @@ public sealed class RequestPlanTests
     [InlineData(AttemptResult.NotSent)]
     [InlineData(AttemptResult.Unavailable)]
     [InlineData(AttemptResult.Overloaded)]
-    public void A_write_that_nobody_takes_is_rejected_at_the_deadline(AttemptResult always)
+    internal void A_write_that_nobody_takes_is_rejected_at_the_deadline(AttemptResult always)
     {
         (RequestOutcome outcome, long end, int attempts) = Run(RequestKind.Write, Three, always, attemptMicros: 10_000);
         Assert.Equal(RequestOutcome.Rejected, outcome);
@@ -301,7 +301,7 @@ public sealed class RequestPlanTests
     [InlineData(RequestKind.Read)]
     [InlineData(RequestKind.Write)]
     [InlineData(RequestKind.KeyedWrite)]
-    public void Random_attempts_never_break_the_rules(RequestKind kind)
+    internal void Random_attempts_never_break_the_rules(RequestKind kind)
     {
         for (int seed = 0; seed < 2000; seed++)
         {

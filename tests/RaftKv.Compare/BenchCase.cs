@@ -1,7 +1,7 @@
 using RaftKv.Bench;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare;
+namespace RaftKv.Comparisons;
 
 /// <summary>A load, and the cluster it is put on.</summary>
 /// <param name="Load">What it is called in the tables.</param>

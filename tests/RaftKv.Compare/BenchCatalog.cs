@@ -1,8 +1,8 @@
 using System.Collections.Immutable;
-using RaftKv.Compare.Servers;
-using RaftKv.Compare.Suites;
+using RaftKv.Comparisons.Servers;
+using RaftKv.Comparisons.Suites;
 
-namespace RaftKv.Compare;
+namespace RaftKv.Comparisons;
 
 /// <summary>One benchmark.</summary>
 /// <param name="Description">Its workload, as the help shows it.</param>

@@ -1,9 +1,9 @@
 using System.Collections.Immutable;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare;
+namespace RaftKv.Comparisons;
 
 /// <summary>
 /// Puts several loads on several clusters, in turn, several times over. Only one cluster runs at a time; the processes of the others are

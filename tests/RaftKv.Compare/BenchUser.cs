@@ -1,8 +1,8 @@
 using System.Security.Cryptography;
 using RaftKv.Bench;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare;
+namespace RaftKv.Comparisons;
 
 /// <summary>The user whose token a load sends to a cluster with TLS. A cluster without TLS gets no user and no token.</summary>
 internal sealed class BenchUser(CancellationToken cancellation)

@@ -3,7 +3,7 @@ using System.Text.Json.Serialization;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 
-namespace RaftKv.Compare;
+namespace RaftKv.Comparisons;
 
 // These records are the output of -o json. A value is null if it is unknown or does not apply, and each ratio is taken within a round.
 

@@ -1,6 +1,6 @@
 using System.CommandLine;
 
-namespace RaftKv.Compare;
+namespace RaftKv.Comparisons;
 
 /// <summary>The program behind <c>make bench</c> and <c>make profile</c>. It parses and fails as shardctl does.</summary>
 internal static class CompareProgram

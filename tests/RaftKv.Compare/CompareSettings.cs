@@ -1,7 +1,7 @@
-using RaftKv.Compare.Servers;
-using RaftKv.Compare.Suites;
+using RaftKv.Comparisons.Servers;
+using RaftKv.Comparisons.Suites;
 
-namespace RaftKv.Compare;
+namespace RaftKv.Comparisons;
 
 /// <summary>How a comparison is to be made.</summary>
 /// <param name="Rounds">How often each load is measured; ≥ 1.</param>

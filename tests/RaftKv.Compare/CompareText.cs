@@ -1,7 +1,7 @@
 using System.Globalization;
-using RaftKv.Compare.Suites;
+using RaftKv.Comparisons.Suites;
 
-namespace RaftKv.Compare;
+namespace RaftKv.Comparisons;
 
 /// <summary>Shows the results of benchmarks as tables.</summary>
 internal static class CompareText

@@ -1,9 +1,9 @@
 using System.Diagnostics;
 using RaftKv.Bench.Costs;
 using RaftKv.Bench.Native;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare;
+namespace RaftKv.Comparisons;
 
 /// <summary>
 /// Measures the processor time that the servers of each system spend on a call. Both are filled and warmed up at the same time, which does

@@ -1,8 +1,8 @@
 using System.Diagnostics;
 using RaftKv.Bench.Meters;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare;
+namespace RaftKv.Comparisons;
 
 /// <summary>Measures who keeps the cores busy, from its creation on.</summary>
 internal sealed class CpuWatch(BenchCluster cluster)

@@ -1,4 +1,4 @@
-namespace RaftKv.Compare;
+namespace RaftKv.Comparisons;
 
 /// <summary>Draws the loads of a bench as bars: throughput on the left, p99 on the right. Both scales begin at zero.</summary>
 internal static class LoadChart

@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
 using RaftKv.Bench;
 
-namespace RaftKv.Compare;
+namespace RaftKv.Comparisons;
 
 /// <summary>How many clients a load has, and whether they share a few connections.</summary>
 internal readonly record struct LoadShape(int Clients, bool IsShared);

@@ -2,9 +2,9 @@ using System.CommandLine;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 using RaftKv.Client;
-using RaftKv.Compare.Profile;
+using RaftKv.Comparisons.Profile;
 
-namespace RaftKv.Compare;
+namespace RaftKv.Comparisons;
 
 /// <summary><c>raftkv-compare profile</c> shows where the nodes of a running playground spend their CPU time under a load.</summary>
 internal static class ProfileVerb

@@ -2,12 +2,12 @@ using System.CommandLine;
 using System.Globalization;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
+using RaftKv.Comparisons.Servers;
+using RaftKv.Comparisons.Suites;
 using RaftKv.Contracts;
-using RaftKv.Compare.Servers;
-using RaftKv.Compare.Suites;
 using RaftKv.Shardctl.Playground;
 
-namespace RaftKv.Compare;
+namespace RaftKv.Comparisons;
 
 /// <summary>
 /// <c>raftkv-compare run</c> starts three RaftKv nodes and three servers of a peer in a temporary directory, and measures one beside

@@ -1,6 +1,6 @@
 using System.Xml.Linq;
 
-namespace RaftKv.Compare;
+namespace RaftKv.Comparisons;
 
 /// <summary>A picture of boxes and text on white. Lengths are pixels from the top left corner.</summary>
 internal sealed class Svg

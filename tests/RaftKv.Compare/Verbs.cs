@@ -2,7 +2,7 @@ using System.CommandLine;
 using RaftKv.Bench;
 using RaftKv.Client;
 
-namespace RaftKv.Compare;
+namespace RaftKv.Comparisons;
 
 /// <summary>What the two verbs share.</summary>
 internal static class Verbs

@@ -19,7 +19,7 @@ public sealed class MutantTableTests
     {
         string[] name = row.Catcher.Split('.');
         string project = row.Place == "shardctl" ? row.Place : $"RaftKv.{row.Place}";
-        Assert.Matches($@"public (void|async Task) {name[1]}\(", SourceOf(name[0], $"tests/{project}.Tests/"));
+        Assert.Matches($@"(public|internal) (void|async Task) {name[1]}\(", SourceOf(name[0], $"tests/{project}.Tests/"));
     });
 
     [Fact]

@@ -1,6 +1,5 @@
 using RaftKv.Contracts;
 using RaftKv.Kv;
-using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
 
@@ -19,7 +18,7 @@ internal static class CountOracle
                 Check(node, machine, (machine.Meta.CompactRevision + machine.Meta.Revision) / 2);
                 Check(node, machine, machine.Meta.Revision);
                 machine.Flush();
-                if (node.Protocol >= Releases.V1_5.Protocol) machine.SaveCounts();
+                machine.SaveCounts();
             }
             catch (StoreDamagedException)
             {

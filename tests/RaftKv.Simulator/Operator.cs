@@ -100,9 +100,7 @@ internal sealed class Operator(World world, SplitMix random)
 
     private MemberChange[] AddLearner(RaftGroup group)
     {
-        // A node of the first release can only join others of it: it does not know what newer ones write.
-        bool hasOldMember = group.Configuration.Members.Any(member => world.NodeOf(member.Node).IsOfFirstRelease);
-        SimNode[] free = [.. world.Nodes.Where(node => group.Configuration.Members.All(member => member.Node != node.Id) && node != world.Dead && (hasOldMember || !node.IsOfFirstRelease))];
+        SimNode[] free = [.. world.Nodes.Where(node => group.Configuration.Members.All(member => member.Node != node.Id) && node != world.Dead)];
         return free.Length == 0 ? [] : [MemberChange.AddLearner(free[(int)random.Below(free.Length)].Id)];
     }
 }

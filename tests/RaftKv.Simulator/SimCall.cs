@@ -90,8 +90,7 @@ internal sealed class SimCall : KvCall
     public static void SendNew(World world, SplitMix random, KvRequest request, ulong hash, Action<KvResponse> onDone)
     {
         SimNode node = world.AnyNode(random);
-        if (node.IsOfFirstRelease) world.After(10, () => onDone(KvResponse.Fail(ErrorCode.UpgradeUnfinished, "no such call")));
-        else SendTogether(world, node, request.Encode(), hash, onDone);
+        SendTogether(world, node, request.Encode(), hash, onDone);
     }
 
     /// <summary>Sends a request on keys of <see cref="World.Prefix"/>. Without tags, a node refuses it while its shards count by themselves.</summary>

@@ -129,11 +129,10 @@ internal sealed class SimClient(World world, SplitMix random, PlannedRequests? p
     }
 
     /// <summary>
-    /// Encoded, with the idempotency key in quotes or not. To the first release that makes two keys, so while there are nodes of it the
-    /// client keeps to one.
+    /// Encoded, with the idempotency key in quotes or not.
     /// </summary>
     private byte[] Spelled(KvRequest asked) =>
-        (asked.IdempotencyKey.IsEmpty || world.Options.IsUpgraded || _naming.Below(2) == 0 ? asked : asked with { IdempotencyKey = IdempotencyKey.Quoted(asked.IdempotencyKey.Span) }).Encode();
+        (asked.IdempotencyKey.IsEmpty || _naming.Below(2) == 0 ? asked : asked with { IdempotencyKey = IdempotencyKey.Quoted(asked.IdempotencyKey.Span) }).Encode();
 
     /// <summary>The real client adopts the time in a node's Date header, even if its own clock is right.</summary>
     private long DateErrorMillisOf(SimNode node) => node.ClusterClock?.ForKeys.GetUtcNow().ToUnixTimeMilliseconds() - world.WallMillis ?? 0;

@@ -13,7 +13,7 @@ internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
 {
     private PeerDisks? _peerDisks;
 
-    /// <summary>Detects that a node runs on an older copy of its disk. It is null on releases before 1.2.</summary>
+    /// <summary>Detects that a node runs on an older copy of its disk. It is null until the first start.</summary>
     public NodeLives? Lives { get; private set; }
 
     /// <summary>Whether every peer has met this node, and would therefore notice a replaced disk.</summary>
@@ -27,20 +27,20 @@ internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
         : world.Nodes.Select(member => member.Id);
 
     private Hello Hello => new(
-        Releases.First.Protocol, Releases.Newest.Protocol, SimNode.ClusterId, 0, node.Id, node.Storage.DiskId, node.BootId, default,
+        Releases.OldestPeer.Protocol, Releases.Newest.Protocol, SimNode.ClusterId, 0, node.Id, node.Storage.DiskId, node.BootId, default,
         node.Name);
 
     /// <summary>Loads what a starting node has stored about its peers and its own earlier runs.</summary>
     public void Open(SegmentedRaftLog log)
     {
         _peerDisks = PeerDisks.Open(node.Storage.Meta);
-        Lives = node.Protocol < Feature.Budget.Protocol ? null : LivesOf(log);
+        Lives = LivesOf(log);
     }
 
     public Hello HelloTo(SimNode peer) => Hello with
     {
         SeenPosition = Lives?.PositionOf(peer.Id) ?? default,
-        History = node.Protocol >= Feature.ClusterTime.Protocol ? Lives?.History : null,
+        History = Lives?.History,
     };
 
     public void ForgetPeers() => _peerDisks = null;
@@ -52,7 +52,7 @@ internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
     public SendStatus SendData(NodeId to, ReadOnlySpan<byte> frame) => Send(to, PeerChannel.Bulk, frame);
 
     /// <inheritdoc/>
-    public bool HasFlowControl(NodeId peer) => ProtocolOf(peer) >= Feature.FlowControl.Protocol;
+    public bool HasFlowControl(NodeId peer) => true;
 
     /// <inheritdoc/>
     public bool IsCrowded(NodeId peer) => world.Memory.HasCrowdedLinks(node) || world.Network.IsCrowded(node, peer);
@@ -74,7 +74,7 @@ internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
 
     public bool HoldsUpgrade(NodeId peer) => world.NodeOf(peer).HoldsUpgrade;
 
-    public long EntryBytesOf(NodeId peer) => ProtocolOf(peer) == 0 ? 0 : world.NodeOf(peer).EntryBytes;
+    public long EntryBytesOf(NodeId peer) => world.NodeOf(peer).EntryBytes;
 
     /// <summary>Receives a frame. The frame may be corrupt, which the production codec must detect.</summary>
     public void Deliver(SimNode from, byte[] frame)
@@ -111,10 +111,6 @@ internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
 
     private SendStatus Send(NodeId to, PeerChannel channel, ReadOnlySpan<byte> frame)
     {
-        FrameKind kind = (FrameKind)frame[8];
-        bool isUnderstood = HasFlowControl(to) || (kind < FrameKind.ReceiptRequest && PeerFrame.ChannelOf(kind) == channel);
-        isUnderstood &= kind != FrameKind.NeighbourPositions || ProtocolOf(to) >= Feature.NeighbourAnswers.Protocol;
-        Invariant.Holds(isUnderstood, $"{node.Name} sends an older release a frame of kind {kind} on the channel {channel}");
         if (node.LivesOracle.PutBack is not null) return SendStatus.Unreachable;
         byte[] bytes = frame.ToArray();
         node.LivesOracle.OnSent(bytes);

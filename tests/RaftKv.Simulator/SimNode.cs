@@ -37,9 +37,7 @@ internal sealed partial class SimNode
         Links = new SimLinks(world, this);
         _isFounder = index < world.Options.Nodes - world.Options.Spares;
         (IsOutside, _saved) = (!_isFounder, world.Cluster?.Initial);
-        if (_isFounder && world.Options.IsUpgraded) Protocol = Releases.First.Protocol;
-        if (_isFounder && world.Options.HasRelease11) Protocol = Feature.Controller.Protocol;
-        if (_isFounder && world.Options.HasRecentRelease) Protocol = world.Options.RecentProtocol;
+        if (_isFounder && (world.Options.HasRecentRelease || world.Options.HasRelease11)) Protocol = Releases.OldestPeer.Protocol;
         if (Protocol < Releases.Newest.Protocol)
             world.After(1 + random.Fork(9).Below(world.Options.DurationMicros / 2), () => RestartWith(Releases.Newest.Protocol));
     }
@@ -94,10 +92,7 @@ internal sealed partial class SimNode
 
     public bool IsRunning => Host is not null;
 
-    /// <summary>It speaks protocol 1 only, and must never have to apply an entry that a newer release has written by new rules.</summary>
-    public bool IsOfFirstRelease => Protocol == Releases.First.Protocol;
-
-    public bool HoldsUpgrade => (_world.Options.HoldsUpgrade || _world.Options.GrowsWhileHeld) && Protocol == Releases.Newest.Protocol;
+    public bool HoldsUpgrade => _world.Options.HoldsUpgrade || _world.Options.GrowsWhileHeld;
 
     /// <summary>The newest that its release speaks.</summary>
     public ushort Protocol { get; private set; } = Releases.Newest.Protocol;

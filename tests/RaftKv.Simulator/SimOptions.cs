@@ -93,7 +93,7 @@ internal sealed partial record SimOptions
         Settings is not null && !(HasBusyOperations || HasThinLinks || IsCounting)
         && (HasBulkClient || new SplitMix(Seed).Fork(832).Below(3) == 0);
 
-    /// <summary>The founders begin with release 1.1, and are upgraded one by one. Only in worlds with a controller.</summary>
+    /// <summary>The cluster has the data formats of release 1.1, and all nodes hold that upgrade. Only in worlds with a controller.</summary>
     public bool HasRelease11 { get; private init; }
 
     public ValuePlacement Placement { get; private init; } = ValuePlacement.Default;
@@ -128,7 +128,7 @@ internal sealed partial record SimOptions
 
     /// <summary>Whether wall clocks are set wrong. That needs three members at all times, most of which compare their clocks.</summary>
     public bool HasWrongClocks =>
-        Replicas >= 3 && !(IsUpgraded || HasRelease11 || HasRecentRelease || HasDisaster || HasThinLinks || IsCounting)
+        Replicas >= 3 && !(HasRelease11 || HasRecentRelease || HasDisaster || HasThinLinks || IsCounting)
         && !ChangesMembers && new SplitMix(Seed).Fork(890).Below(3) > 0;
 
     /// <summary>Whether calls must wait for memory. Worlds that judge speed, or whose answers are huge, have enough of it.</summary>
@@ -187,9 +187,6 @@ internal sealed partial record SimOptions
 
     /// <summary>Chance that STEP is not run for a while between its look at the clock and its work, on nodes with leases.</summary>
     public int StaleClockChance { get; private init; }
-
-    /// <summary>Whether the nodes run the first release at first, and are upgraded one by one.</summary>
-    public bool IsUpgraded { get; private init; }
 
     /// <summary>How soon a group without requests goes to sleep.</summary>
     public long HibernateAfterMicros { get; private init; }
@@ -274,8 +271,6 @@ internal sealed partial record SimOptions
         var anyTheme = (SimTheme)random.Below((int)SimTheme.HandOvers + 1);
         SimTheme chosen = (theme >= SimTheme.Controller ? null : theme) ?? anyTheme;
         SimOptions world = drawn.Within(chosen, random);
-        // A replica without others would not know that it is old.
-        world = world with { IsUpgraded = world.Replicas > 1 && new SplitMix(seed).Fork(17).Below(4) == 0 };
         if (chosen == SimTheme.Etcd || random.Below(4) == 0) world = world with { EtcdClients = 3 };
         SplitMix leases = new SplitMix(seed).Fork(5);
         bool hasLeases = chosen == SimTheme.Leases || (chosen != SimTheme.StaleLeaders && leases.Chance(250_000));
@@ -346,14 +341,14 @@ internal sealed partial record SimOptions
         (HasUsers ? "users; " : "") +
         (HasWrongClocks ? "wrong wall clocks; " : "") +
         (GrayFault is null ? "" : $"{GrayFault} stays; ") +
-        (HasRecentRelease ? $"upgraded from protocol {RecentProtocol}{(HoldsUpgrade ? " with a hold" : "")}; " : "") +
+        (HasRecentRelease ? $"upgraded from version {RecentVersion}{(HoldsUpgrade ? " with a hold" : "")}; " : "") +
         (HasSmallNode ? "one small node; " : "") +
         (HasSmallWindow ? "small windows; " : "") +
         (InlineAnswerBytes is { } inline ? $"inline answers of {inline} bytes; " : "") +
         (HasBackups ? "backups; " : "") +
         (HasSequence ? $"one sequence{(FirstScope is null ? " later" : "")}{(IsUntagged ? ", no tags" : "")}; " : "") +
         (Settings is null ? "" : $"a controller with {Settings}, {Spares} spares, {Zones} zones, rounds of {RoundMillis} ms; ") +
-        $"clock ±{ClockRateSpreadPerMille} ‰{(HasLeases ? ", leases" : "")}{(IsUpgraded ? ", upgraded" : "")}{(HasRelease11 ? ", upgraded from 1.1" : "")}{(HasBulkClient ? ", long keys" : "")}; assassin {AssassinChance} ppm; a fault every {FaultIntervalMicros / 1000} ms of " +
+        $"clock ±{ClockRateSpreadPerMille} ‰{(HasLeases ? ", leases" : "")}{(HasRelease11 ? ", upgraded from 1.1" : "")}{(HasBulkClient ? ", long keys" : "")}; assassin {AssassinChance} ppm; a fault every {FaultIntervalMicros / 1000} ms of " +
         string.Join(' ', Enum.GetValues<Fault>().Where(fault => FaultWeights[(int)fault] > 0));
 
     /// <summary>An event takes about 130 bytes. So queues overflow, memory forgets, and a revision may take several reads.</summary>

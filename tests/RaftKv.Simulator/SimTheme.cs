@@ -39,7 +39,7 @@ internal enum SimTheme
     PlannedChanges,
     NewDisks,
 
-    /// <summary>Only asked for: nothing happens but that nodes are upgraded, not all of which share a group.</summary>
+    /// <summary>Only asked for: nothing happens but an upgrade that is held at the formats of release 1.1.</summary>
     Upgrades,
 
     /// <summary>Only asked for: followers need snapshots all the time, and leases keep a split's child from electing for a second.</summary>
@@ -50,9 +50,6 @@ internal enum SimTheme
 
     /// <summary>Only asked for: a controller, and a <see cref="BulkClient"/>. One drawn world in ten has that client too.</summary>
     Bulk,
-
-    /// <summary>Only asked for: as <see cref="Upgrades"/>, from release 1.1.</summary>
-    UpgradesFrom11,
 
     /// <summary>
     /// Several shards share one sequence from the start, and all kinds of clients span them. Every other drawn world with a controller is of

@@ -21,7 +21,7 @@ internal sealed class StrayCopy(World world, SimNode node, DiskCopy copy, NodeLi
         if (node.LivesOracle != copy.Of || _copiedAt == default) return;
         foreach (SimNode peer in world.Nodes.Where(peer => peer.IsRunning && peer.LivesOracle.PutBack is null))
         {
-            if (copy.Of.HasSeenLaterState(peer, copy) && peer.Protocol >= Feature.ClusterTime.Protocol && peer.Links.Admits(node))
+            if (copy.Of.HasSeenLaterState(peer, copy) && peer.Links.Admits(node))
                 Greet(peer, peer.Links.Lives!, drillBatches);
         }
     }

@@ -154,6 +154,8 @@ public sealed class FakeNode : IAsyncDisposable
         StringBuilder head = new();
         head.Append(CultureInfo.InvariantCulture, $"HTTP/1.1 {reply.Status} Fake\r\nContent-Length: {length}\r\n");
         if (reply.IsOfNode && reply.Headers.All(header => header.Name != "RaftKv-Node")) head.Append("RaftKv-Node: fake\r\n");
+        bool isWatch = reply.Body.StartsWith("event:", StringComparison.Ordinal);
+        if (isWatch && reply.Headers.All(header => header.Name != "RaftKv-Cluster")) head.Append("RaftKv-Cluster: fake\r\n");
         foreach (var (name, value) in reply.Headers) head.Append(CultureInfo.InvariantCulture, $"{name}: {value}\r\n");
         head.Append("\r\n");
         await stream.WriteAsync((byte[])[.. Encoding.ASCII.GetBytes(head.ToString()), .. body], _stop.Token);

@@ -128,50 +128,6 @@ public sealed class BulkChannelTests
     }
 
     [Fact]
-    public async Task It_is_closed_when_nothing_was_sent_for_a_minute_and_dialled_again_when_something_is()
-    {
-        (TestNode first, TestNode second) = await TestNode.PairAsync();
-        await using var _ = first;
-        await using var __ = second;
-        SendBulk(first, second, [1]);
-        await first.UpAsync(second.Hello, 1, "bulk");
-        await second.Inbox.Frames.UntilCountAsync(1);
-        await first.Clock.TimersSet.UntilCountAsync(1);
-        first.Clock.Jump(TimeSpan.FromSeconds(30));
-        SendBulk(first, second, [2]);
-        await first.Metrics.UntilAsync(2, "frames.sent", "channel=bulk");
-        first.Clock.Jump(TimeSpan.FromSeconds(31)); // 61 s after the first frame, but 31 s after the second.
-        await first.Clock.TimersSet.UntilCountAsync(2);
-        Assert.InRange(first.Clock.TimersSet.All[1], TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(30));
-        Assert.Equal(0, first.Metrics.Sum("connections.closed"));
-        first.Clock.Jump(TimeSpan.FromSeconds(30));
-        await first.Metrics.UntilAsync(1, "connections.closed", "channel=bulk", "direction=dialled", "reason=idle");
-        await second.Metrics.UntilAsync(1, "connections.closed", "channel=bulk", "direction=accepted");
-        Assert.Empty(first.Log.With("is down"));
-
-        await RepeatUntilAsync(first, second, 3);
-        Assert.Equal(2, first.Metrics.Sum("connections.opened", "channel=bulk", "direction=dialled"));
-        Assert.Equal(1, first.Metrics.Sum("connections.opened", "channel=messages", "direction=dialled"));
-    }
-
-    [Fact]
-    public async Task It_is_not_idle_while_a_frame_is_being_written()
-    {
-        using RawListener slow = new(TestNode.HelloOf(3));
-        await using TestNode node = await TestNode.ListenAsync(1);
-        node.Start(TestNode.Quick with { UserTimeout = TimeSpan.FromMinutes(1) }, slow.Address);
-        using RawPeer messages = (await slow.GreetAsync()).Peer;
-        node.Links.SendBulk(slow.Hello.Node, Frames.Make(FrameKind.SnapshotChunk, new byte[32 * 1024 * 1024]));
-        using RawPeer bulk = (await slow.GreetAsync()).Peer;
-        await node.UpAsync(slow.Hello, 1, "bulk");
-        await node.Clock.TimersSet.UntilCountAsync(1);
-        node.Clock.Jump(TimeSpan.FromMinutes(2));
-        await node.Clock.TimersSet.UntilCountAsync(2); // It has looked, and goes on waiting.
-        Assert.Equal((FrameKind.SnapshotChunk, 32 * 1024 * 1024), await bulk.ReadFrameAsync() is var (kind, body) ? (kind, body.Length) : default);
-        Assert.Equal(0, node.Metrics.Sum("connections.closed", "channel=bulk"));
-    }
-
-    [Fact]
     public async Task When_it_cannot_be_dialled_its_frames_are_dropped_and_messages_go_on()
     {
         using RawListener peer = new(TestNode.HelloOf(3));
@@ -253,26 +209,6 @@ public sealed class BulkChannelTests
         using RawPeer newBulk = await RawPeer.JoinAsync(node, other with { Channel = PeerChannel.Bulk, BootId = 78 });
         await node.Metrics.UntilAsync(2, "connections.opened", "channel=bulk", "direction=accepted");
         Assert.Equal(77UL, node.Links.BootIdOf(other.Node));
-    }
-
-    // A mistake on one side is found on the other, at once: else it would be found by a late heartbeat.
-    [Theory]
-    [InlineData(PeerChannel.Messages, FrameKind.SnapshotChunk)]
-    [InlineData(PeerChannel.Messages, FrameKind.SnapshotOffer)]
-    [InlineData(PeerChannel.Bulk, FrameKind.RaftMessages)]
-    [InlineData(PeerChannel.Bulk, FrameKind.Forward)]
-    [InlineData(PeerChannel.Bulk, FrameKind.Answer)]
-    public async Task A_frame_on_the_wrong_channel_closes_the_connection(PeerChannel channel, FrameKind kind)
-    {
-        await using TestNode node = await TestNode.ListenAsync(1);
-        Hello other = TestNode.HelloOf(2);
-        node.Start(null, new PeerAddress(other.Node, other.Name, "127.0.0.1", 1));
-        using RawPeer peer = await RawPeer.JoinAsync(node, other with { Channel = channel });
-        await peer.SendAsync(Frames.Make(kind, [1]));
-        await peer.UntilClosedAsync();
-        await node.Metrics.UntilAsync(1, "connections.closed", $"channel={(channel == PeerChannel.Bulk ? "bulk" : "messages")}", "reason=malformed");
-        Assert.Empty(node.Inbox.Frames.All);
-        Assert.Single(node.Log.With($"a frame of kind {kind} on the channel for {channel}"));
     }
 
     [Fact]

@@ -1,4 +1,3 @@
-using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Transport.Tests;
@@ -8,25 +7,23 @@ public sealed class BulkDataTests
 {
     private static readonly byte[] s_entries = Frames.Make(FrameKind.RaftMessages, new byte[100]);
 
-    [Theory]
-    [InlineData(6, "bulk")]
-    [InlineData(5, "messages")]
-    public async Task Data_takes_the_bulk_channel_only_to_a_peer_that_accepts_it_there(ushort protocol, string channel)
+    [Fact]
+    public async Task Data_takes_the_bulk_channel()
     {
-        await using TestNode node = await TestNode.ListenAsync(HelloOf(1));
-        await using TestNode peer = await TestNode.ListenAsync(HelloOf(2) with { ProtocolMax = protocol });
+        await using TestNode node = await TestNode.ListenAsync(TestNode.HelloOf(1));
+        await using TestNode peer = await TestNode.ListenAsync(TestNode.HelloOf(2));
         TestNode.StartPair(node, peer);
         await node.UpAsync(peer);
         node.Links.SendData(peer.Hello.Node, s_entries);
         await peer.Inbox.Frames.UntilCountAsync(1);
-        await peer.Metrics.UntilAsync(1, "frames.received", $"channel={channel}");
+        await peer.Metrics.UntilAsync(1, "frames.received", "channel=bulk");
     }
 
     [Fact]
     public async Task Data_takes_the_other_channel_when_only_the_bulk_channel_fails()
     {
-        using RawListener peer = new(HelloOf(2));
-        await using TestNode node = await TestNode.ListenAsync(HelloOf(1));
+        using RawListener peer = new(TestNode.HelloOf(2));
+        await using TestNode node = await TestNode.ListenAsync(TestNode.HelloOf(1));
         node.Start(TestNode.Quick with { UserTimeout = TimeSpan.FromMinutes(1) }, peer.Address);
         using RawPeer messages = (await peer.GreetAsync()).Peer;
         using RawPeer back = await RawPeer.JoinAsync(node, peer.Hello);
@@ -44,8 +41,8 @@ public sealed class BulkDataTests
     [Fact]
     public async Task Data_takes_the_other_channel_until_the_bulk_channel_may_dial_again()
     {
-        using RawListener peer = new(HelloOf(2));
-        await using TestNode node = await TestNode.ListenAsync(HelloOf(1));
+        using RawListener peer = new(TestNode.HelloOf(2));
+        await using TestNode node = await TestNode.ListenAsync(TestNode.HelloOf(1));
         node.Start(TestNode.Quick with { MinBackoff = TimeSpan.FromHours(1), MaxBackoff = TimeSpan.FromHours(1) }, peer.Address);
         using RawPeer messages = (await peer.GreetAsync()).Peer;
         await node.UpAsync(peer.Hello);
@@ -63,8 +60,8 @@ public sealed class BulkDataTests
     [InlineData(false)]
     public async Task A_reset_starts_a_detour_only_if_the_connection_led_to_the_current_process(bool isCurrent)
     {
-        using RawListener peer = new(HelloOf(2));
-        await using TestNode node = await TestNode.ListenAsync(HelloOf(1));
+        using RawListener peer = new(TestNode.HelloOf(2));
+        await using TestNode node = await TestNode.ListenAsync(TestNode.HelloOf(1));
         node.Start(TestNode.Quick with { UserTimeout = TimeSpan.FromMinutes(1) }, peer.Address);
         using RawPeer messages = (await peer.GreetAsync()).Peer;
         using RawPeer back = await RawPeer.JoinAsync(node, peer.Hello);
@@ -83,8 +80,8 @@ public sealed class BulkDataTests
     [Fact]
     public async Task A_stalled_bulk_connection_starts_a_detour_and_a_stalled_message_connection_ends_both_directions()
     {
-        using RawListener peer = new(HelloOf(2));
-        await using TestNode node = await TestNode.ListenAsync(HelloOf(1));
+        using RawListener peer = new(TestNode.HelloOf(2));
+        await using TestNode node = await TestNode.ListenAsync(TestNode.HelloOf(1));
         node.Start(TestNode.Quick with { UserTimeout = TimeSpan.FromMinutes(1) }, peer.Address);
         using RawPeer messages = (await peer.GreetAsync()).Peer;
         using RawPeer back = await RawPeer.JoinAsync(node, peer.Hello);
@@ -108,6 +105,4 @@ public sealed class BulkDataTests
         Assert.Equal(2, node.Links.StateOf(peer.Hello.Node, PeerChannel.Messages).Connection);
         Assert.Equal(2, node.Log.With("no progress for 7 s").Length);
     }
-
-    private static Hello HelloOf(int number) => TestNode.HelloOf(number) with { ProtocolMax = Feature.FlowControl.Protocol };
 }

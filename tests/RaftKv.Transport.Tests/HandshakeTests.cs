@@ -9,7 +9,7 @@ public sealed class HandshakeTests
     public static TheoryData<string, string> Rules => new()
     {
         { "cluster", "belongs to cluster" },
-        { "protocol", "speaks protocol 2–3, this node 1–1" },
+        { "protocol", "speaks protocol 200–300, this node 8–" },
         { "map", "another initial shard map" },
         { "addressee", "means to reach node" },
         { "identity", "has the same node id as this node" },
@@ -161,7 +161,7 @@ public sealed class HandshakeTests
     private static Hello Break(Hello hello, string rule) => rule switch
     {
         "cluster" => hello with { ClusterId = 0xC2 },
-        "protocol" => hello with { ProtocolMin = 2, ProtocolMax = 3 },
+        "protocol" => hello with { ProtocolMin = 200, ProtocolMax = 300 },
         "map" => hello with { MapDigest = 0xD2 },
         "addressee" => hello with { Addressee = new NodeId(9) },
         _ => hello with { Node = new NodeId(1) },

@@ -40,7 +40,7 @@ public sealed class MembershipTests
     public async Task A_hello_has_the_map_number_and_a_connection_ends_when_it_is_no_longer_kept()
     {
         using RawListener listener = new(TestNode.HelloOf(2));
-        await using TestNode node = await TestNode.ListenAsync(TestNode.HelloOf(1) with { ProtocolMax = 3, PeerAddress = "one:1" });
+        await using TestNode node = await TestNode.ListenAsync(TestNode.HelloOf(1) with { PeerAddress = "one:1" });
         Members members = new();
         node.Membership = members;
         node.Start(null, listener.Address);

@@ -26,7 +26,7 @@ public sealed class MutatedFrameTests
             bool isTaken = Mutations.Parses<MalformedException>(() =>
             {
                 ReadOnlySequence<byte> rest = new(input);
-                while (FrameStream.TryRead(ref rest, PeerChannel.Messages, out FrameKind kind, out byte[] body)) read.Add(Frames.Make(kind, body));
+                while (FrameStream.TryRead(ref rest, out FrameKind kind, out byte[] body)) read.Add(Frames.Make(kind, body));
             });
             Assert.All(read, frame => Assert.Contains(sent, one => one.SequenceEqual(frame)));
             return isTaken;

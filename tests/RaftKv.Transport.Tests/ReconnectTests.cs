@@ -40,7 +40,7 @@ public sealed class ReconnectTests
         {
             await using TestNode second = await TestNode.ListenAsync(2, port);
             second.Start(null, first.Address);
-            if (life == 1) first.Start(TestNode.Quick with { Greeting = _ => Frames.Make(FrameKind.RaftMessages, [++greetings]) }, second.Address);
+            if (life == 1) first.Start(TestNode.Quick with { Greeting = () => Frames.Make(FrameKind.RaftMessages, [++greetings]) }, second.Address);
             port = second.Port;
             await first.UpAsync(second, times: life);
             first.Send(second, [9]);

@@ -2,6 +2,7 @@ using System.Net;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -53,7 +54,9 @@ internal sealed class TestNode : IAsyncDisposable
     public MetricProbe Metrics => _metrics!;
 
     /// <summary>What the node "n(number)" of the tests' cluster says; every call is another start of its process.</summary>
-    public static Hello HelloOf(int number) => new(1, 1, 0xC1, 0xD1, new NodeId((ulong)number), 0xAA, (ulong)Random.Shared.NextInt64(1, long.MaxValue), default, $"n{number}");
+    public static Hello HelloOf(int number) => new(
+        Releases.OldestPeer.Protocol, Releases.Newest.Protocol, 0xC1, 0xD1, new NodeId((ulong)number), 0xAA,
+        (ulong)Random.Shared.NextInt64(1, long.MaxValue), default, $"n{number}");
 
     public static Task<TestNode> ListenAsync(int number, int port = 0) => ListenAsync(HelloOf(number), port);
 

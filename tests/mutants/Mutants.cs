@@ -845,9 +845,6 @@ public enum Mutant
     /// <summary>A node does not check a peer's history, and leaves it to an older copy to exit.</summary>
     OlderCopyAdmitted,
 
-    /// <summary>A node exits on the word of a dialler of release 1.3, whose own history nobody has checked.</summary>
-    UncheckedAccuserBelieved,
-
     /// <summary>A second process under the name of a connected peer replaces its connection.</summary>
     SecondProcessTakesLink,
 
@@ -1507,6 +1504,12 @@ public enum Mutant
 
     /// <summary>A shard serves again while replicas that the operator has set aside still vote.</summary>
     WrongVotersServe,
+
+    /// <summary>A node of a release before 1.6 is admitted as a peer.</summary>
+    OldPeerAdmitted,
+
+    /// <summary>A node of a release before 1.6 may join, and a node joins the cluster of such a release.</summary>
+    OldNodeJoins,
 
     /// <summary>A delete by prefix is applied although the lock of its fence is lost.</summary>
     PrefixDeleteIgnoresFence,

@@ -1,4 +1,3 @@
-using System.Collections.Immutable;
 using System.Globalization;
 using RaftKv.Client;
 using RaftKv.Contracts;
@@ -35,7 +34,7 @@ internal sealed class MeasuredRaftKv : MeasuredCluster
     public static async Task<MeasuredCluster> StartAsync(
         string program, string directory, ClusterShape shape, int seed, CancellationToken stop)
     {
-        RunPlan plan = RunPlan.Of("failover") with { Nodes = shape.Members, Shards = shape.Shards, Seed = seed };
+        RunPlan plan = RunPlan.Of("bad-days") with { Nodes = shape.Members, Shards = shape.Shards, Seed = seed };
         MadeThings made = MadeThings.Begin(string.Create(CultureInfo.InvariantCulture, $"{Environment.ProcessId}-{Path.GetFileName(directory)}-{Name}"));
         FaultNeeds needs = shape.HasImages ? FaultNeeds.Image : FaultNeeds.Nothing;
         if (shape.HasNamespaces) needs |= FaultNeeds.Namespaces;

@@ -1,4 +1,3 @@
-using RaftKv.Bench.Meters;
 using RaftKv.Client;
 using RaftKv.Contracts.Admin;
 

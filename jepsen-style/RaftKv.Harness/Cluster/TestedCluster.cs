@@ -178,7 +178,7 @@ internal sealed class TestedCluster : IAsyncDisposable
         bool isDirect = false, TimeSpan? startTimeout = null)
     {
         RunNetwork? network = needs.HasFlag(FaultNeeds.Namespaces) ? await RunNetwork.ChooseAsync(plan.Nodes) : null;
-        if (!plan.HasOneSequence && await KnowsRevisionsAsync(program))
+        if (!plan.HasOneSequence)
             plan = plan with { NodeOptions = [.. plan.NodeOptions, $"{RevisionsFlag}={plan.Revisions}"] };
         TestedCluster cluster = new(plan, program, directory, needs, network, made, isDirect) { KeepsData = keepsData };
         try
@@ -238,10 +238,6 @@ internal sealed class TestedCluster : IAsyncDisposable
         if (Network is not null) isGone &= await TryAsync("the network", Network.DeleteAsync());
         if (isGone) _made.Forget();
     }
-
-    /// <summary>Releases up to 1.1 refuse the flag. Their shards always count by themselves.</summary>
-    private static async Task<bool> KnowsRevisionsAsync(string program) =>
-        (await Shell.ReadAsync(program, "--help")).Contains(RevisionsFlag, StringComparison.Ordinal);
 
     private static async Task<bool> TryAsync(string what, Task removal)
     {

@@ -6,6 +6,7 @@ using RaftKv.Checking;
 using RaftKv.Checking.Disasters;
 using RaftKv.Checking.Histories;
 using RaftKv.Contracts;
+using RaftKv.Harness.Plans;
 
 namespace RaftKv.Harness.Histories;
 

@@ -60,11 +60,11 @@ internal sealed record RunPlan(
         Bounds.Check("zones", Zones, 0, Nodes);
         Bounds.Check("concurrency", Concurrency, 1, MaxConcurrency);
         Bounds.Check("rate", Rate, 1, 1_000_000);
-        Bounds.Check("seconds (--time)", Seconds, 1, 7 * 24 * 3600);
-        Bounds.Check("timeoutMillis (--timeout-ms)", TimeoutMillis, 10, 60_000);
+        Bounds.Check("time", Seconds, 1, 7 * 24 * 3600);
+        Bounds.Check("timeout-ms", TimeoutMillis, 10, 60_000);
         if (HasAutomaticFirstSplit && (Shards != 1 || Nodes > 5 || !HasOneSequence))
             throw new CommandException(ExitCode.Usage, $"{AutomaticShards} needs --shards 1, --revisions cluster and at most 5 nodes");
-        if (FaultSeconds is { } each) Bounds.Check("faultSeconds (--fault-time)", each, 0.1, Seconds);
+        if (FaultSeconds is { } each) Bounds.Check("fault-time", each, 0.1, Seconds);
         return Revisions is SharedRevisions or OwnRevisions
             ? this
             : throw new CommandException(ExitCode.Usage, $"revisions {Revisions}: must be {SharedRevisions} or {OwnRevisions}");

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text.Json;
+using RaftKv.Contracts;
 using RaftKv.Harness.Reports;
 
 namespace RaftKv.Harness.Verbs;
@@ -20,7 +21,7 @@ internal static class ReportVerb
         string json = Path.Combine(directory, "report.json");
         try
         {
-            string text = File.ReadAllText(json);
+            string text = UserText.ReadFile(json);
             if (JsonSerializer.Deserialize(text, ReportJson.Default.ReportData) is not { } report) throw new CommandException(ExitCode.Usage, $"{json}: null is no report");
             string page = Path.GetFullPath(Path.Combine(directory, "report.html"));
             File.WriteAllText(page, ReportFiles.Page(text));
@@ -32,7 +33,7 @@ internal static class ReportVerb
         {
             throw new CommandException(ExitCode.Usage, $"there is no {json}: a run writes it when it ends, and not if it is stopped");
         }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException or JsonException)
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException or JsonException or FormatException)
         {
             throw new CommandException(ExitCode.Usage, $"{json}: {exception.Message}");
         }

@@ -91,10 +91,10 @@ public enum CompareTarget
     /// <summary>Whether the key exists: 1 if it does, and 0 otherwise.</summary>
     Exists,
 
-    /// <summary>The number of keys that start with the comparison's key. Nodes before release 1.3 refuse it.</summary>
+    /// <summary>The number of keys that start with the comparison's key.</summary>
     PrefixCount,
 
-    /// <summary>The highest revision among the keys that start with the comparison's key, or 0. Nodes before 1.3 refuse it.</summary>
+    /// <summary>The highest revision among the keys that start with the comparison's key, or 0.</summary>
     PrefixRevision,
 }
 
@@ -186,7 +186,7 @@ public sealed record ListQuery(ReadOnlyMemory<byte> Prefix = default, ReadOnlyMe
     /// </summary>
     public ReadConsistency Consistency { get; init; }
 
-    /// <summary>Whether each item reports its <see cref="ListItem.Lease"/>. Nodes before release 1.3 refuse such a list.</summary>
+    /// <summary>Whether each item reports its <see cref="ListItem.Lease"/>.</summary>
     public bool WithLeases { get; init; }
 
     /// <summary>Creates a query that lists all keys that start with <paramref name="prefix"/>.</summary>

@@ -11,7 +11,7 @@ public sealed record NodeStatus(
     string Node, string NodeId, string ClusterId, string? ClientUrl, string? PeerAddress, long UptimeMillis, ImmutableArray<GroupStatus> Groups,
     ProcessStatus? Process = null, RaftLogStatus? RaftLog = null)
 {
-    /// <summary>Such as 1.2.0. Null from releases up to 1.1.</summary>
+    /// <summary>The node's release, such as 1.7.0.</summary>
     public string? Release { get; init; }
 
     /// <summary>Replicas that do nothing any more, because their stores are damaged.</summary>
@@ -20,7 +20,7 @@ public sealed record NodeStatus(
     /// <summary>The state of the node's data disk, or null if the node does not report it.</summary>
     public DiskStatus? Disk { get; init; }
 
-    /// <summary>Null from releases up to 1.1.</summary>
+    /// <summary>What the node knows of the controller and its settings.</summary>
     public ClusterKnowledge? Cluster { get; init; }
 
     /// <summary>Null unless the node has been at one entry or read for seconds. It applies and reads nothing else meanwhile.</summary>
@@ -29,10 +29,10 @@ public sealed record NodeStatus(
     /// <summary>The shards whose voter on the node is behind and has made no progress for ten seconds, or null if there are none.</summary>
     public IReadOnlyList<ulong>? StalledShards { get; init; }
 
-    /// <summary>Why the node's leaders move to other nodes, or null if it is healthy or runs release 1.2 or older.</summary>
+    /// <summary>Why the node's leaders move to other nodes, or null if it is healthy.</summary>
     public Contracts.Health.Degradation? Degradation { get; init; }
 
-    /// <summary>How the node's clock differs from the others, or null if it agrees or the node runs release 1.3 or older.</summary>
+    /// <summary>How the node's clock differs from the others, or null if it agrees.</summary>
     public Contracts.Health.ClockSkew? ClockSkew { get; init; }
 
     /// <summary>This is null unless the node is too small for the cluster's entry limit.</summary>
@@ -53,7 +53,7 @@ public sealed record NodeStatus(
     /// <summary>Null unless the shards share one sequence of revisions.</summary>
     public SequenceStatus? Sequence { get; init; }
 
-    /// <summary>Null from releases up to 1.1.</summary>
+    /// <summary>The state of the node's TLS and authentication.</summary>
     public SecurityStatus? Security { get; init; }
 }
 
@@ -106,7 +106,7 @@ public sealed record ClusterKnowledge(
     /// <summary>The kinds of alarm that clients of etcd's API have raised: NOSPACE or CORRUPT.</summary>
     public IReadOnlyList<string>? Alarms { get; init; }
 
-    /// <summary>The destinations of backups. It is null if the node knows none, or runs release 1.2.</summary>
+    /// <summary>The destinations of backups. It is null if the node knows none.</summary>
     public IReadOnlyList<Contracts.Health.BackupDestination>? Backups { get; init; }
 
     /// <summary>Shards whose replicas differ, and that wait for an operator. Null if there is none.</summary>
@@ -168,10 +168,10 @@ public sealed record NodeList(ImmutableArray<NodeMember> Nodes);
 /// <param name="BootId">Null when the node that answers has never spoken with it.</param>
 public sealed record NodeMember(string Name, string Id, string PeerAddress, string? ClientUrl, string? BootId, bool IsSelf)
 {
-    /// <summary>Null when the node that answers has never spoken with it, or is of a release up to 1.1.</summary>
+    /// <summary>Null when the node that answers has never spoken with it.</summary>
     public string? Release { get; init; }
 
-    /// <summary>The node's zone. It is null if the node has none, and from releases up to 1.4.</summary>
+    /// <summary>The node's zone. It is null if the node has none.</summary>
     public string? Zone { get; init; }
 }
 

@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using System.Text;
-using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.MultiRaft.Wire;

@@ -1,5 +1,4 @@
 using System.Globalization;
-using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 
 namespace RaftKv.Backup.Etcd;

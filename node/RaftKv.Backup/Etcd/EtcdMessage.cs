@@ -1,5 +1,4 @@
 using System.Text;
-using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 
 namespace RaftKv.Backup.Etcd;

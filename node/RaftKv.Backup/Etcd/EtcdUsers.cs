@@ -3,7 +3,6 @@ using System.Text;
 using System.Text.RegularExpressions;
 using System.Text.Unicode;
 using Google.Protobuf;
-using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Controller;
 using RaftKv.MultiRaft.Wire;

@@ -12,7 +12,7 @@ public sealed class BackupAnswers(ulong cluster, LiveMap map, ClusterState state
 {
     private static readonly EtcdRange s_allKeys = EtcdRange.OfPrefix(default);
 
-    /// <summary>The cluster's time of day, for the mark of a head. Nodes of release 1.3 or older always send the default.</summary>
+    /// <summary>The cluster's time of day, for the mark of a head.</summary>
     public DateTimeOffset Time { get; init; } = DateTimeOffset.UnixEpoch;
 
     /// <summary>Throws <see cref="BackupRefusedException"/>, and <see cref="MalformedException"/> for a bad cursor.</summary>
@@ -88,14 +88,13 @@ public sealed class BackupAnswers(ulong cluster, LiveMap map, ClusterState state
     }
 
     /// <remarks>
-    /// The cursor is <c>revision u64 | item u32 | version u64</c>. The version is that of the shard that has counted the items. Release 1.2
-    /// leaves it out.
+    /// The cursor is <c>revision u64 | item u32 | version u64</c>. The version is that of the shard that has counted the items.
     /// </remarks>
     private async Task<BackupPage> ChangesAsync(BackupQuestion asked)
     {
         ByteReader cursor = new(asked.Cursor);
-        (ulong first, uint item) = asked.Cursor.IsEmpty ? (asked.After + 1, 0) : (cursor.U64(), cursor.U32());
-        ulong countedAt = cursor.Remaining > 0 ? cursor.U64() : 0;
+        (ulong first, uint item, ulong countedAt) =
+            asked.Cursor.IsEmpty ? (asked.After + 1, 0, 0) : (cursor.U64(), cursor.U32(), cursor.U64());
         HashRange hashes = asked.Hashes.IsFull && item == 0 && first >= map.Since ? asked.Hashes : FirstShardOf(asked.Hashes);
         ulong version = 0;
         ChangesChunk chunk = await ReadAsync();

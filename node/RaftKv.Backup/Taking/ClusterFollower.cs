@@ -49,7 +49,7 @@ public sealed class ClusterFollower(IBackupSource source, TakingOptions options,
     /// <summary>Every version up to here went to a sink. During a step it is that step's goal, unless the step has failed.</summary>
     public ClusterPosition? Position { get; private set; } = after;
 
-    /// <summary>The cluster's time of day at the last step, or null if the node runs release 1.3 or older.</summary>
+    /// <summary>The cluster's time of day at the last step, or null if the node has named none.</summary>
     public DateTimeOffset? ClusterTime { get; private set; }
 
     /// <summary>The highest revision that the cluster was seen to reach, even in a step that has failed.</summary>

@@ -3,8 +3,7 @@ using RaftKv.MultiRaft.Wire;
 namespace RaftKv.Backup;
 
 /// <summary>
-/// Names the destination of which a question of the topic <see cref="BackupTopic.Saved"/> speaks. It travels as that question's cursor,
-/// which release 1.2 neither sends nor reads.
+/// Names the destination of which a question of the topic <see cref="BackupTopic.Saved"/> speaks. It travels as that question's cursor.
 /// </summary>
 /// <param name="MaxAgeMillis">The backup is behind if its newest restorable point is older than this.</param>
 /// <param name="GapAfterMillis">
@@ -19,7 +18,7 @@ public sealed record DestinationReport(string Name, uint MaxAgeMillis, long GapA
     /// <summary>An agent with the default interval is behind after this time.</summary>
     public const uint ContinuousMaxAgeMillis = 120_000;
 
-    /// <summary>The <see cref="BackupQuestion.AgeMillis"/> of a destination that has no restorable point. Release 1.2 ignores it.</summary>
+    /// <summary>The <see cref="BackupQuestion.AgeMillis"/> of a destination that has no restorable point.</summary>
     public const ulong NoPoint = ulong.MaxValue;
 
     /// <summary>Names appear in terminals, metrics and commands, so they are short and plain. Returns null for a valid name.</summary>

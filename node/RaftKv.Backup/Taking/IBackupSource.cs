@@ -109,7 +109,7 @@ public sealed record BackupPage(ulong Cluster, ReadOnlyMemory<byte> Records)
 
     /// <summary>
     /// Of a head: the number of the node's users and roles. Of a size: the bytes. Of a report: 1 if its destination is kept. Of keys:
-    /// 1 if the node has no replica of their shard, which nodes of release 1.5 and older never say.
+    /// 1 if the node has no replica of their shard.
     /// </summary>
     public ulong Number { get; init; }
 

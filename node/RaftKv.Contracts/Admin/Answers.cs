@@ -81,7 +81,7 @@ public sealed record ClusterConfig(int Replicas, long MaxShardBytes, long SplitL
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public bool? AllReplicas { get; init; }
 
-    /// <summary>For how long superseded versions are kept; 0: until a client compacts. Nodes before release 1.2 do not say, nor the next two.</summary>
+    /// <summary>For how long superseded versions are kept; 0: until a client compacts.</summary>
     public long? HistoryMillis { get; init; }
 
     /// <summary>They are also kept through so many revisions of their shard.</summary>
@@ -90,13 +90,13 @@ public sealed record ClusterConfig(int Replicas, long MaxShardBytes, long SplitL
     /// <summary>But a shard keeps no more than this, in keys and values written.</summary>
     public long? MaxHistoryBytes { get; init; }
 
-    /// <summary>The most data that one log entry may read and write. Releases up to 1.3 do not have this setting.</summary>
+    /// <summary>The most data that one log entry may read and write.</summary>
     public long? MaxEntryBytes { get; init; }
 
-    /// <summary>Where leaders are placed: <c>gather</c> or <c>spread</c>. Releases up to 1.3 do not have this setting.</summary>
+    /// <summary>Where leaders are placed: <c>gather</c> or <c>spread</c>.</summary>
     public string? Leaders { get; init; }
 
-    /// <summary><c>cluster</c> if all shards share one sequence of revisions, or else <c>shard</c>. Nodes before release 1.2 do not say.</summary>
+    /// <summary><c>cluster</c> if all shards share one sequence of revisions, or else <c>shard</c>.</summary>
     public string? Revisions { get; init; }
 
     /// <summary>

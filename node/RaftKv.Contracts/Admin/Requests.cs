@@ -13,7 +13,7 @@ public record ChangeRequest
 /// <param name="Confirm">Split even the cluster's only shard. Without it, the refusal says what that changes.</param>
 public sealed record SplitRequest(string? At = null, bool ByLoad = false, bool Confirm = false) : ChangeRequest;
 
-/// <summary>Splits shards, as evenly as their boundaries allow, until there are <paramref name="UpTo"/>. It needs release 1.5.</summary>
+/// <summary>Splits shards, as evenly as their boundaries allow, until there are <paramref name="UpTo"/>.</summary>
 /// <param name="UpTo">At least the current number. Shard 0 does not count.</param>
 /// <param name="Confirm">Split even the cluster's only shard. Without it, the refusal says what that changes.</param>
 public sealed record SplitUpRequest(int UpTo, bool Confirm = false) : ChangeRequest;
@@ -33,7 +33,7 @@ public sealed record ConfigRequest(
     long? Replicas = null, long? MaxShardBytes = null, long? SplitLoad = null, long? DownAfterMillis = null, bool? Balance = null)
     : ChangeRequest
 {
-    /// <summary>True gives every node a replica of each shard, whatever <see cref="Replicas"/> is. It needs release 1.5.</summary>
+    /// <summary>True gives every node a replica of each shard, whatever <see cref="Replicas"/> is.</summary>
     public bool? AllReplicas { get; init; }
 
     public long? HistoryMillis { get; init; }
@@ -42,10 +42,10 @@ public sealed record ConfigRequest(
 
     public long? MaxHistoryBytes { get; init; }
 
-    /// <summary>The most data that one log entry may read and write. Releases up to 1.3 do not have this setting.</summary>
+    /// <summary>The most data that one log entry may read and write.</summary>
     public long? MaxEntryBytes { get; init; }
 
-    /// <summary>Where leaders are placed: <c>gather</c> or <c>spread</c>. Releases up to 1.3 do not have this setting.</summary>
+    /// <summary>Where leaders are placed: <c>gather</c> or <c>spread</c>.</summary>
     public string? Leaders { get; init; }
 
     /// <summary><c>cluster</c> or <c>shard</c>.</summary>

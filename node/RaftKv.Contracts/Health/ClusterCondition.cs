@@ -4,7 +4,7 @@ namespace RaftKv.Contracts.Health;
 
 /// <summary>What <see cref="Diagnosis"/> judges by. shardctl gathers it over the client ports, and a node over its links.</summary>
 /// <param name="Answers">Of the nodes that have told their condition.</param>
-/// <param name="Rules">Null if every node that answers is of a release up to 1.1.</param>
+/// <param name="Rules">Null if no answer has them.</param>
 public sealed record ClusterCondition(
     IReadOnlyList<MemberCondition> Members, IReadOnlyList<NodeCondition> Answers, IReadOnlyList<ShardCondition> Shards, ClusterRules? Rules)
 {
@@ -32,10 +32,10 @@ public sealed record ClusterCondition(
 /// <param name="IsSilent">It was asked, and gives no sign of life.</param>
 public sealed record MemberCondition(string Name, string? Release, bool IsSilent)
 {
-    /// <summary>It gives signs of life and knows the question, but has not answered in time.</summary>
+    /// <summary>It gives signs of life, but has not answered in time.</summary>
     public bool IsLate { get; init; }
 
-    /// <summary>The node's zone. It is null if the node has none, and from releases up to 1.4.</summary>
+    /// <summary>The node's zone. It is null if the node has none.</summary>
     public string? Zone { get; init; }
 }
 
@@ -58,7 +58,7 @@ public sealed record ClusterRules(
 public sealed record NodeCondition(
     string Node, IReadOnlyList<ulong> Stopped, IReadOnlyList<StuckCondition> Stuck, IReadOnlyList<SecurityCondition> Alarms)
 {
-    /// <summary>Null from releases up to 1.1.</summary>
+    /// <summary>The node's view of the controller's voters.</summary>
     public ControllerContact? Controllers { get; init; }
 
     public bool IsDiskStalled { get; init; }
@@ -68,7 +68,7 @@ public sealed record NodeCondition(
 
     /// <summary>
     /// The shards led by the node that refuse puts, by the name of each full node that causes it. It is null if there are none and the
-    /// node's own disk is not full, and from releases up to 1.5.
+    /// node's own disk is not full.
     /// </summary>
     public IReadOnlyDictionary<string, ulong[]>? RefusedPuts { get; init; }
 

@@ -14,6 +14,7 @@ public sealed class Diagnosis(ClusterCondition cluster)
 
     private const long LargeOnlyShardBytes = 8L << 30;
     private const int MaxNamedShards = 10;
+    private static readonly Version s_oldestRelease = new(1, 6);
     private const int MaxNamedQuotas = 5;
     private const long LongWaitMillis = 2_000;
 
@@ -28,6 +29,7 @@ public sealed class Diagnosis(ClusterCondition cluster)
     public IReadOnlyList<Finding> Findings() =>
     [
         .. Silences(), .. CutOffNodes(), .. ControllerWithoutMajority(), .. MissingVoters(), .. UnconfirmedReplicas(),
+        .. OldReleases(),
         .. _answering.SelectMany(Faults), .. NeededDisks(), .. Alarms(), .. (_rules?.Disputes ?? []).Select(Of), .. FutureFloors(),
         .. Degradations().OrderByDescending(finding => finding.Kind.IsProblem), .. SkewedClocks(), .. SmallNodes(),
         .. LateNodes(), .. FullDisks(), .. FewReplicas(), .. FewControllers(), .. CriticalZones(), .. MixedReleases(),
@@ -259,6 +261,14 @@ public sealed class Diagnosis(ClusterCondition cluster)
             yield return new(FindingKind.FewControllers, $"the controller has {_rules!.Controllers.Count} of {_rules.WantedControllers} voters");
     }
 
+    private IEnumerable<Finding> OldReleases() =>
+        from node in cluster.Members
+        let isUntold = _rules is null && _answering.Any(answer => answer.Node == node.Name)
+        where Version.TryParse(node.Release, out Version? release) ? release < s_oldestRelease : isUntold
+        select new Finding(
+            FindingKind.OldRelease,
+            $"{node.Name} runs RaftKv {node.Release ?? "1.1 or earlier"}, and this shardctl needs {s_oldestRelease} or later");
+
     private IEnumerable<Finding> MixedReleases()
     {
         string[] releases =
@@ -271,8 +281,7 @@ public sealed class Diagnosis(ClusterCondition cluster)
 
     private IEnumerable<Finding> HeldUpgrade()
     {
-        // A node of 1.5 that was started after the upgrade had become final reports a hold for which nothing waits.
-        if (cluster.UpgradeHold is not { Waiting.Count: > 0 } hold) yield break;
+        if (cluster.UpgradeHold is not { } hold) yield break;
         string text = $"the upgrade is held by {string.Join(", ", hold.Nodes)}, so nodes can go back to {hold.Release}, "
             + $"and these wait: {string.Join(", ", hold.Waiting)}";
         yield return new(FindingKind.HeldUpgrade, text, "'shardctl upgrade finalize' ends the hold");
@@ -310,10 +319,8 @@ public sealed class Diagnosis(ClusterCondition cluster)
             FindingKind.BackupBehind, $"the backup to {backup.Name} is more than {Amounts.Duration(backup.MaxAgeMillis)} behind"),
     });
 
-    /// <summary>A leader of a release up to 1.5 refuses puts exactly while its own disk is full.</summary>
-    private IEnumerable<(string Full, ulong Shard)> RefusalsBy(NodeCondition node) => node.RefusedPuts is { } refused
-        ? from full in refused from shard in full.Value select (full.Key, shard)
-        : from shard in cluster.Shards where node.MissedFloorBytes is not null && shard.Leader == node.Node select (node.Node, shard.Id);
+    private static IEnumerable<(string Full, ulong Shard)> RefusalsBy(NodeCondition node) =>
+        node.RefusedPuts?.SelectMany(full => full.Value, (full, shard) => (full.Key, shard)) ?? [];
 
     private string BelowFloor(string name) => $"the disk of {name} is below its floor"
         + (Array.Find(_answering, node => node.Node == name)?.MissedFloorBytes is { } floor ? $" of {Amounts.Size(floor)}" : "");

@@ -44,6 +44,10 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
         "replicas-unconfirmed", "shards.md#replicas",
         "A cluster of three or more nodes has fewer than three replicas, and an earlier release did not record whether you chose that.",
         "Run 'shardctl config set replicas=3', or set the present number to keep it.");
+    public static readonly FindingKind OldRelease = Problem(
+        "old-release", "upgrade.md",
+        "A node runs a release that this shardctl does not support, so the report may lack its problems.",
+        "Use the shardctl of that release, or upgrade the node.");
     public static readonly FindingKind Stopped = Problem(
         "replica-stopped", "disks.md#damaged-files",
         "A replica has stopped because its store is corrupt.",

@@ -49,7 +49,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         _links = new ControlLinks(options.Own.Id, worker, links);
         _peers = new Silences(options.Pace);
         _upgrade = new Upgrade(options, links, _peers);
-        _driver = new OperationDriver(options, worker, _links, router);
+        _driver = new OperationDriver(options, worker, router);
         router.Sequence.Link = _sequence = new SequenceAgent(options, worker, router.Sequence, _links, () => _state);
         _crossShard = new CrossShardCalls(router, worker, options.Limits);
         _merges = new MergeDriver(worker, _crossShard, _links);
@@ -99,7 +99,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     public ulong MapNumber => _state.Number;
 
     /// <inheritdoc/>
-    public byte MaxFeatureLevel => Math.Max(Feature.Etcd.Level, Releases.OfVersion(_state.Version).Level);
+    public byte MaxFeatureLevel => Releases.OfVersion(_state.Version).Level;
 
     public bool HasCalls => _router.HasCalls || _commands.HasCalls || _crossShard.HasCalls || Access.HasCalls || _quotas.IsCounting;
 
@@ -113,8 +113,8 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     public void Ask(long now, Command command, long deadlineMicros, Action<CommandResult> onDone) =>
         _commands.Ask(now, _state, command, deadlineMicros, onDone);
 
-    /// <summary>Returns the nodes whose release may be too old for the command. On the STEP thread.</summary>
-    public string[] OutdatedNodes(long now, CommandKind command) => _upgrade.OutdatedFor(now, _state, command);
+    /// <summary>Returns the nodes that are not known to run this release. On the STEP thread.</summary>
+    public string[] OutdatedNodes(long now) => _upgrade.Outdated(now, _state, Releases.Newest.Version);
 
     /// <inheritdoc cref="ControlLinks.SendMoveLeader"/>
     public void MoveLeader(LeaderMove move, Term term) => _links.SendMoveLeader(move, term);
@@ -170,7 +170,6 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     public void OnTick(long now)
     {
         _peers.OnTick(now);
-        if (_state.Version < Feature.Controller.Version) HearOlderBuilds(now);
         Lead(now);
         if (!_hasFounded) TryFound(now);
         foreach (ClusterOperation open in _state.Open)
@@ -326,15 +325,5 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         ReplicaId own = initial.Shards[GroupId.Controller].Members.ReplicaOn(_options.Own.Id);
         if (_state.Shards[GroupId.Controller].Members.Contains(own))
             _worker.Found(now, GroupId.Controller, own, generation => _machines.MakeController(initial, generation));
-    }
-
-    /// <summary>They send heartbeats only to nodes that they share a group with. So their connection counts as a sign of life.</summary>
-    private void HearOlderBuilds(long now)
-    {
-#if MUTANTS
-        if (Mutants.On(Mutant.VersionRaisedBeforeAllUpgraded)) return;
-#endif
-        foreach (NodeRecord node in _state.Members)
-            if (!_links.Understands(node.Id) && _worker.IsConnected(node.Id)) _peers.OnHeard(now, node.Id);
     }
 }

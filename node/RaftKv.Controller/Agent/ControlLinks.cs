@@ -26,7 +26,7 @@ internal enum ControlKind : byte
     /// <summary>shard u64 | term u64 | node u64: the leader of that term should hand over to the node.</summary>
     MoveLeader = 6,
 
-    /// <summary>A <see cref="RevisionRequest"/>. This kind and the following ones go only to nodes of protocol 4.</summary>
+    /// <summary>A <see cref="RevisionRequest"/>.</summary>
     RevisionRequest = 7,
 
     /// <summary>A <see cref="RevisionAnswer"/>.</summary>
@@ -64,29 +64,22 @@ internal enum ControlKind : byte
     /// <summary>shard u64: it has applied the cluster's <see cref="Reopening"/>.</summary>
     Reopened = 18,
 
-    /// <summary>The body is a <see cref="Kv.FullTables"/>. This kind and the next one go only to nodes of protocol 5.</summary>
+    /// <summary>The body is a <see cref="Kv.FullTables"/>.</summary>
     FullTables = 19,
 
     /// <summary>shard u64 | epoch: the target of a merge has absorbed its source, and has this epoch now.</summary>
     Merged = 20,
 
-    /// <summary>shard u64 | term u64: an operator has chosen the leader of that term. This goes only to nodes of protocol 6.</summary>
+    /// <summary>shard u64 | term u64: an operator has chosen the leader of that term.</summary>
     PinLeader = 21,
 
-    /// <summary>The body is a <see cref="ShardUse"/>. This goes only to nodes of protocol 6.</summary>
+    /// <summary>The body is a <see cref="ShardUse"/>.</summary>
     QuotaUse = 22,
 }
 
 /// <summary>Sends control frames, also to this node itself. On the STEP thread.</summary>
 internal sealed class ControlLinks(NodeId own, GroupWorker worker, IPeerLinks links)
 {
-    /// <summary>
-    /// Whether a node has said that it knows the controller. An older build closes a connection at a frame it does not know.
-    /// </summary>
-    public bool Understands(NodeId node) => Speaks(node, Feature.Controller.Protocol);
-
-    public bool Speaks(NodeId node, ushort protocol) => node == own || links.ProtocolOf(node) >= protocol;
-
     /// <summary>0 if it is not known.</summary>
     public ulong BootIdOf(NodeId node) => links.BootIdOf(node);
 
@@ -116,7 +109,7 @@ internal sealed class ControlLinks(NodeId own, GroupWorker worker, IPeerLinks li
         foreach (NodeId node in nodes)
         {
             if (node == own) worker.OnFrame(own, FrameKind.Control, frame.Written[PeerFrame.HeaderBytes..].ToArray());
-            else if (Speaks(node, ProtocolOf(kind))) links.Send(node, frame.Written);
+            else links.Send(node, frame.Written);
         }
     }
 
@@ -127,12 +120,4 @@ internal sealed class ControlLinks(NodeId own, GroupWorker worker, IPeerLinks li
         writer.U64(term.Value);
         writer.U64(move.To.Value);
     });
-
-    private static ushort ProtocolOf(ControlKind kind) => kind switch
-    {
-        < ControlKind.RevisionRequest => Releases.V1_1.Protocol,
-        < ControlKind.FullTables => Releases.V1_2.Protocol,
-        < ControlKind.PinLeader => Releases.V1_3.Protocol,
-        _ => Releases.V1_4.Protocol,
-    };
 }

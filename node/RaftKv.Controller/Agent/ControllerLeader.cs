@@ -92,7 +92,7 @@ internal sealed class ControllerLeader(
         if (!isPlanned && (state.IsSplitting || !state.Shards.Keys.All(shard => shard.IsController || _reopened.Contains(shard)))) return false;
 
         // The time becomes a revision and a floor of idempotency keys, and neither ever falls. So other clocks get a moment to confirm it.
-        if (isPlanned && worker.ClusterClock is { AwaitsPeers: true } && state.Members.Any(node => worker.IsConnected(node.Id))
+        if (isPlanned && worker.ClusterClock is { IsConfirmed: false } && state.Members.Any(node => worker.IsConnected(node.Id))
             && now - (_awaitsClocksSince ??= now) < options.Pace.SuspectMillis * 1000) return false;
         long wallMillis = options.WallClock.GetUtcNow().ToUnixTimeMilliseconds();
         Propose(now, new ClusterChange(state.Number)
@@ -134,10 +134,11 @@ internal sealed class ControllerLeader(
         while (_waiting.TryDequeue(out Request? request))
         {
             CommandResult? earlier = _answered.FirstOrDefault(answered => answered.Id == request.Id).Result;
-            string[] outdated = upgrade.OutdatedFor(now, view.State, request.Command.Kind);
+            string[] outdated = upgrade.Outdated(now, view.State, Releases.Newest.Version);
             Decision? decision = earlier is null ? new(view, request.Command, request.Id, outdated, options.ReplicaOrigin) : null;
             if (decision is { Change.IsEmpty: false })
             {
+                decision.Change.Identity = upgrade.NewIdentity(view.State, decision.Change.Version);
                 Propose(now, decision.Change, request, decision.Result);
                 return;
             }

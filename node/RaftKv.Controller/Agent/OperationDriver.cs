@@ -7,7 +7,7 @@ namespace RaftKv.Controller;
 /// Takes the steps of open moves and splits, for the shards that this node leads. It needs no word from the controller, and its copy of the
 /// state may be old: each step is valid at one epoch only. On the STEP thread.
 /// </summary>
-internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, ControlLinks links, Router router)
+internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, Router router)
 {
     private readonly SortedDictionary<GroupId, Run> _runs = [];
 
@@ -111,7 +111,7 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
         if (move.State == OperationState.Cancelling) return Propose(now, move, stage == MoveStage.Swap ? [MemberChange.Remove(target)] : []);
         if (stage == MoveStage.AddLearner)
         {
-            if (!worker.IsAlive(now, move.To) || !links.Understands(move.To)) return $"node {state.NameOf(move.To)} to answer";
+            if (!worker.IsAlive(now, move.To)) return $"node {state.NameOf(move.To)} to answer";
 
             // The cluster's version does not wait for a node that is down, and that node may then be heard on its old connection.
 #if MUTANTS

@@ -58,8 +58,7 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
 #if MUTANTS
         isNew |= Mutants.On(Mutant.UpgradeRaisesShardSize);
 #endif
-        return isNew && state.Settings.MaxShardBytes == ClusterSettings.InitialShardBytes && HoldOf(state) is null
-            && !state.Members.Any(node => links.ProtocolOf(node.Id) is > 0 and var spoken && spoken < Feature.LargeShards.Protocol);
+        return isNew && state.Settings.MaxShardBytes == ClusterSettings.InitialShardBytes && HoldOf(state) is null;
     }
 
     /// <summary>Returns the identity to record with the next change, or null if the cluster has one or may not store it yet.</summary>
@@ -82,20 +81,7 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
 
     /// <summary>Returns the nodes that are not known to speak the version's protocol. A node that is down does not count.</summary>
     public string[] Outdated(long now, ClusterState state, byte version) =>
-    [
-        .. from node in state.Members
-        where node.Id != options.Own.Id && links.ProtocolOf(node.Id) < Releases.OfVersion(version).Protocol
-        where silences.MillisOf(now, node.Id) < state.Settings.DownAfterMillis
-        select node.Name,
-    ];
-
-    /// <summary>Returns the nodes that are not known to run the release that a merge, or the end of an upgrade, needs.</summary>
-    public string[] OutdatedFor(long now, ClusterState state, CommandKind command) => command switch
-    {
-        CommandKind.Finalize => Outdated(now, state, Releases.Newest.Version),
-        CommandKind.Merge or CommandKind.MergeDown => Outdated(now, state, Feature.Merges.Version),
-        _ => [],
-    };
+        [.. from node in state.Members where node.Id != options.Own.Id && IsOutdated(now, state, node.Id, version) select node.Name];
 
     /// <summary>Any thread may call this. A cluster of release 1.0 cannot be held, because it has no controller to finalize it.</summary>
     public UpgradeHold? HoldOf(ClusterState state)
@@ -105,5 +91,16 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
         if (holders.Select(static node => node.Name).Order(StringComparer.Ordinal).ToArray() is not [_, ..] names) return null;
         var later = s_releases.Where(one => one.Release.Version > state.Version);
         return new(Releases.OfVersion(state.Version).Name, names, [.. later.SelectMany(one => one.Features)]);
+    }
+
+    private bool IsOutdated(long now, ClusterState state, NodeId node, byte version)
+    {
+        // A node that is refused for its release is silent, but it runs, and this node must be able to go back to that release.
+        bool isTooOld = links.IsTooOld(node);
+#if MUTANTS
+        if (Mutants.On(Mutant.VersionRaisedBeforeAllUpgraded)) isTooOld = false;
+#endif
+        bool isDown = silences.MillisOf(now, node) >= state.Settings.DownAfterMillis;
+        return isTooOld || (!isDown && links.ProtocolOf(node) < Releases.OfVersion(version).Protocol);
     }
 }

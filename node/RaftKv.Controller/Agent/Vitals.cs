@@ -49,7 +49,7 @@ public sealed record Vitals(ImmutableArray<NodeId> HeardControllers, bool HearsC
         if (worker.ClusterClock is not { } clock) return [];
         long present = clock.ForKeys.GetUtcNow().ToUnixTimeMilliseconds() + ClusterClock.ToleranceMillis;
 
-        // Release 1.0 accepted any timestamp, even one after the year 9999.
+        // An entry of level 0 accepts any timestamp, even one after the year 9999.
         return
             from shard in worker.Machines.OfType<KvStateMachine>()
             where (long)shard.DedupFloorMillis > present

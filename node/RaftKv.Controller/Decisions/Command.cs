@@ -30,26 +30,26 @@ public enum CommandKind : byte
     /// <summary>Says that the shard's replica on the node is right.</summary>
     Trust,
 
-    /// <summary>Moves a held upgrade to the newest version. A controller before release 1.3 does not know it.</summary>
+    /// <summary>Moves a held upgrade to the newest version.</summary>
     Finalize,
 
-    /// <summary>Merges the shard with a neighbour. This kind and the next one need a controller of release 1.3.</summary>
+    /// <summary>Merges the shard with a neighbour.</summary>
     Merge,
 
     /// <summary>Merges shards until <see cref="Command.ShardCount"/> are left.</summary>
     MergeDown,
 
-    /// <summary>This kind and the next three have a <see cref="Command.Member"/>, and need a controller of release 1.4.</summary>
+    /// <summary>This kind and the next three have a <see cref="Command.Member"/>.</summary>
     AddMember,
     UpdateMember,
     PromoteMember,
     RemoveMember,
 
-    /// <summary>This kind and the next one have a <see cref="Command.Quota"/>, and need a controller of release 1.4.</summary>
+    /// <summary>This kind and the next one have a <see cref="Command.Quota"/>.</summary>
     SetQuota,
     RemoveQuota,
 
-    /// <summary>Splits shards until there are <see cref="Command.ShardCount"/>. It needs a controller of release 1.5.</summary>
+    /// <summary>Splits shards until there are <see cref="Command.ShardCount"/>.</summary>
     SplitUp,
 }
 
@@ -83,7 +83,7 @@ public sealed record Command(CommandKind Kind)
 
     /// <summary>
     /// The sender runs with <c>--replicas all</c>, so a command that changes the number of active nodes changes the setting
-    /// <c>replicas</c> with it. Release 1.3 does that only for a removal, and release 1.2 never does.
+    /// <c>replicas</c> with it.
     /// <see cref="ClusterSettings.AllReplicas"/> overrides this.
     /// </summary>
     public bool ReplicatesEverywhere { get; init; }
@@ -169,7 +169,7 @@ public sealed record Command(CommandKind Kind)
 /// <remarks>
 /// On the wire: error code (text; empty for none) | detail (text) | operation (optional) | census (optional) | the census's waiting disks
 /// (list of node u64) | its idle shards (list of shard u64) | its spread (cause u8 | load u64; both 0 for none) | member refusal u8.
-/// What is empty at the end is left out. Release 1.1 knows neither list, and release 1.3 knows nothing after them.
+/// What is empty at the end is left out.
 /// </remarks>
 public sealed record CommandResult(ErrorCode? Error, string Detail = "", ClusterOperation? Operation = null)
 {

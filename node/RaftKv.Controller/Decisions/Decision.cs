@@ -13,7 +13,7 @@ public sealed partial class Decision
     private readonly ReplicaOrigin _localOrigin;
 
     /// <param name="requestId">A repeated command with the same id finds the operation that it began. 0 for a dry run.</param>
-    /// <param name="outdated">The nodes that are not known to run the release that the command needs.</param>
+    /// <param name="outdated">The nodes that are not known to run this release, which only the end of an upgrade needs.</param>
     /// <param name="localOrigin">See <see cref="AgentOptions.ReplicaOrigin"/>.</param>
     public Decision(ClusterView view, Command command, ulong requestId = 0, string[]? outdated = null, ReplicaOrigin localOrigin = default)
     {
@@ -54,8 +54,8 @@ public sealed partial class Decision
             CommandKind.Move => OnNode(command.Node, from => OnNode(command.To, to => OnShard(command, shard => Move(shard, from, to)))),
             CommandKind.Split => OnShard(command, shard => Split(shard, command)),
             CommandKind.SplitUp => SplitUpTo(command.ShardCount, command.IsConfirmed),
-            CommandKind.Merge => OnShard(command, shard => RefusalOfMerging(outdated) ?? Merge(shard)),
-            CommandKind.MergeDown => MergeDownTo(command.ShardCount, outdated),
+            CommandKind.Merge => OnShard(command, shard => RefusalOfMerging() ?? Merge(shard)),
+            CommandKind.MergeDown => MergeDownTo(command.ShardCount),
             CommandKind.Configure => Configure(command.Settings, command.IsConfirmed, isByOperator: command.Node.Length == 0),
             CommandKind.RaiseAlarm or CommandKind.DisarmAlarm when command.Alarm is { } alarm =>
                 SetAlarm(alarm, isRaised: command.Kind == CommandKind.RaiseAlarm),
@@ -159,8 +159,7 @@ public sealed partial class Decision
             + "leases and locks need a {tag} too: the others are cancelled, and their leases run out. Confirm it with --confirm");
     }
 
-    private CommandResult? RefusalOfMerging(string[] outdated) =>
-        State.OpenResizing() is { } first ? BusyResizing(first) : Merges.RefusalOf(State, outdated);
+    private CommandResult? RefusalOfMerging() => State.OpenResizing() is { } first ? BusyResizing(first) : Merges.RefusalOf(State);
 
     private static CommandResult BusyResizing(ClusterOperation open)
     {
@@ -186,11 +185,11 @@ public sealed partial class Decision
         });
     }
 
-    private CommandResult MergeDownTo(int count, string[] outdated)
+    private CommandResult MergeDownTo(int count)
     {
         if (count < ClusterState.MinShardsAfterMerge)
             return new(ErrorCode.BadArgument, $"the number of shards is {count}, and must be at least {ClusterState.MinShardsAfterMerge}");
-        if (RefusalOfMerging(outdated) is { } refusal) return refusal;
+        if (RefusalOfMerging() is { } refusal) return refusal;
         if (count >= State.DataShards)
             return Refused($"the cluster has {State.DataShards} shards, so there is nothing to merge down to {count}");
         if (MergeDown.ObstacleTo(_view, count) is { } obstacle) return Refused(obstacle);

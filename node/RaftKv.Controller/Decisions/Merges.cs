@@ -7,16 +7,10 @@ namespace RaftKv.Controller;
 internal static class Merges
 {
     /// <summary>Returns why this cluster cannot merge any shards, or null if it can.</summary>
-    /// <param name="outdated">The nodes that are not known to run release 1.3 or later.</param>
-    public static CommandResult? RefusalOf(ClusterState state, string[] outdated)
+    public static CommandResult? RefusalOf(ClusterState state)
     {
-        if (state.Version < Feature.Merges.Version || outdated.Length > 0)
-        {
-            string why = outdated.Length > 0
-                ? $"these nodes are not known to run it: {string.Join(", ", outdated)}"
-                : "the upgrade is not final";
-            return CommandResult.TooEarly(state, $"a merge needs release 1.3, and {why}");
-        }
+        if (state.Version < Feature.Merges.Version)
+            return CommandResult.TooEarly(state, "shards can merge once the upgrade to 1.3 is final");
 
         string? refusal =
             state.DataShards <= ClusterState.MinShardsAfterMerge
@@ -47,7 +41,8 @@ internal static class Merges
             if (shard.Report?.Epoch != shard.Record.Epoch)
                 return $"shard {shard.Id.Value} has no leader that has reported its current state";
 
-            // A silent member may run an older release. Its shard would then refuse every step, and so the cancellation too.
+            // The leader may not have met a silent member, and so may keep an old level.
+            // Its shard would then refuse every step, and so the cancellation too.
             if (NodesOf(view, shard).FirstOrDefault(static node => node.Health == NodeHealth.Suspect) is { } silent)
                 return $"node {silent.Name}, which has a replica of shard {shard.Id.Value}, has not reported lately";
         }

@@ -86,7 +86,7 @@ public sealed record ReplicaStanding(
     public bool Holds(LogPlace entry) => entry.Index <= Applied.Index || (entry.Index <= Last.Index && PlaceOf(entry.Index) == entry);
 
     /// <remarks>
-    /// The stage of a merge shares a byte with <see cref="IsChanging"/>, so a report without a merge is as release 1.2 has it.
+    /// The stage of a merge shares a byte with <see cref="IsChanging"/>.
     /// </remarks>
     internal static ReplicaStanding Read(ref ByteReader reader)
     {

@@ -29,7 +29,7 @@ internal sealed class IdleShards(Pace pace)
         }
     }
 
-    /// <summary>Returns nothing until the upgrade is final, because release 1.2 does not expect the list in a census.</summary>
+    /// <summary>Returns nothing while the cluster has a version without merges.</summary>
     public HashSet<GroupId> At(long now, ClusterState state) => state.Version < Feature.Merges.Version ? [] :
     [
         .. from pair in _since

@@ -18,7 +18,7 @@ namespace RaftKv.Controller;
 ///         | only with flag 4: list of (shard u64 | replica u64 | index u64 | hash u64 | is old u8) | deep, optional
 /// deep:   id u64 | replica u64 | index u64 | bytes u64 | expected bytes u64 | hash (optional u64)
 /// flags:  1 closed; 4 has checks, from cluster version 3 on; 2 has stuck transactions, which only a cluster with one sequence can have;
-///         8 is not healthy, from cluster version 4 on; 16 is purging, which older releases ignore;
+///         8 is not healthy, from cluster version 4 on; 16 is purging;
 ///         32 has a leadership report, from cluster version 5 on; 64 has a neighbour round trip, from cluster version 6 on
 /// shard:  id u64 | term u64 | epoch | configuration | bytes u64 | live bytes u64 | middle hash u64 | list of (node u64 | lag u64) | text
 /// load:   shard u64 | reads u64 | writes u64 | list of (hash u64 | key (block) | reads u64 | writes u64)

@@ -60,7 +60,7 @@ public static class MergeExplanations
     }
 
     private static bool MayAdviseMerge(ClusterView view) =>
-        view.IdleShards.Count >= 2 * FewShards && Merges.RefusalOf(view.State, outdated: []) is null
+        view.IdleShards.Count >= 2 * FewShards && Merges.RefusalOf(view.State) is null
         && !view.State.Open.Any(static open => open.Kind == OperationKind.Merge || open.HasShardCount());
 
     /// <summary>Returns the idle shards whose lower neighbour is idle too.</summary>

@@ -26,8 +26,6 @@ internal sealed class SequenceAgent(
 
     private NodeId? LikelySequencer => worker.LeaderNodeOf(GroupId.Controller) ?? _answerer;
 
-    public bool KeepsSending => LikelySequencer is { } node && links.Speaks(node, Feature.Pairs.Protocol);
-
     public void Ask(RevisionRequest request, bool isRepeated) =>
         links.Send(Addressees(isRepeated), ControlKind.RevisionRequest, request.Write);
 

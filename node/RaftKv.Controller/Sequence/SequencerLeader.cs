@@ -51,11 +51,10 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
         if (!worker.TryRead(now, GroupId.Controller, proof)) proof.OnDropped();
     }
 
-    /// <summary>A node of release 1.3 asks again after each update, so it gets only one.</summary>
     public void OnAwaitUpdate(long now, NodeId from, SequencerPosition known)
     {
         _awaiting.RemoveAll(awaiting => awaiting.Node == from);
-        _awaiting.Add((from, known, links.Speaks(from, Feature.Pairs.Protocol) ? now + WatermarkUpdate.SubscriptionMicros : now));
+        _awaiting.Add((from, known, now + WatermarkUpdate.SubscriptionMicros));
     }
 
     /// <summary>

@@ -117,7 +117,7 @@ public static class EtcdTxn
         return ShapeOf(txn, maxOperations, ref left) ?? (IsKeyWrittenTwice(txn) ? EtcdRefusal.DuplicateKey : null);
     }
 
-    /// <summary>Whether a transaction, or a shard's part of it, has more operations than releases up to 1.3 accept.</summary>
+    /// <summary>Whether a transaction, or a shard's part of it, has more operations than level 3 allows.</summary>
     public static bool IsLong(TxnRequest txn)
     {
         int left = MaxOperationsInAll;

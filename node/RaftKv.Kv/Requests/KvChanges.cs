@@ -38,7 +38,7 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
 
     /// <summary>
     /// Asks for the keys that undecided transaction parts may write, if they were prepared before the revision. The request has the form
-    /// of one for the changes of the empty key, so a node of release 1.2 can serve it, and names no keys.
+    /// of one for the changes of the empty key, and names no keys.
     /// </summary>
     public static ChangesRequest Locks(HashRange hashes, ulong before) => new(hashes, default, before, 0);
 
@@ -64,10 +64,6 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
         KvConsistency consistency = Waits ? KvConsistency.Stale : KvConsistency.Linearizable;
         return new(KvOperation.Changes, default, writer.WrittenMemory, Consistency: consistency);
     }
-
-    /// <summary>An encoded request for changes, which must parse, without <see cref="Only"/>.</summary>
-    public static byte[] WithoutRanges(ReadOnlyMemory<byte> encoded) =>
-        (Decode(KvRequest.Decode(encoded).Value) with { Only = null }).ToRequest().Encode();
 
     /// <summary>Throws <see cref="MalformedException"/>.</summary>
     public static ChangesRequest Decode(ReadOnlyMemory<byte> bytes)

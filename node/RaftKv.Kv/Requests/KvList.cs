@@ -53,18 +53,11 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
     /// <summary>etcd's rows get the field <see cref="EtcdWire.TtlField"/>. Only from cluster version 3 on.</summary>
     public bool WantsTtl { get; init; }
 
-    /// <summary>The rows get their <see cref="KvRow.Lease"/>. A node before protocol 5 must not be asked for this.</summary>
+    /// <summary>The rows get their <see cref="KvRow.Lease"/>.</summary>
     public bool WantsLeases { get; init; }
 
     /// <summary>Further shards to read for an <see cref="KvOperation.EtcdList"/> at an exact read revision.</summary>
     public ImmutableArray<Piggyback> Piggybacks { get; init; } = [];
-
-    /// <summary>An encoded <see cref="KvOperation.EtcdList"/>, which must parse, as a node before protocol 4 reads it.</summary>
-    public static byte[] ForOlderNode(ReadOnlyMemory<byte> encoded) =>
-        Rewrite(encoded, static list => list with { CountsRest = false, MeasureOnly = false });
-
-    /// <summary>An encoded <see cref="KvOperation.EtcdList"/>, which must parse, as a node before protocol 5 reads it.</summary>
-    public static byte[] WithoutPiggybacks(ReadOnlyMemory<byte> encoded) => Rewrite(encoded, static list => list with { Piggybacks = [] });
 
     public byte[] Encode()
     {
@@ -114,12 +107,6 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
         for (int i = 0; i < shards.Length; i++) shards[i] = Piggyback.Read(ref reader);
         return ImmutableCollectionsMarshal.AsImmutableArray(shards);
     }
-
-    private static byte[] Rewrite(ReadOnlyMemory<byte> encoded, Func<KvListRequest, KvListRequest> change)
-    {
-        KvRequest request = KvRequest.Decode(encoded);
-        return (request with { Value = change(Decode(request.Value)).Encode() }).Encode();
-    }
 }
 
 /// <summary>One key of a list, with the version that stands at the list's revision.</summary>
@@ -136,8 +123,8 @@ public readonly record struct KvRow(
 /// <summary>A shard's answer to a <see cref="KvListRequest"/>.</summary>
 /// <param name="Covered">Of the hashes wanted those that the shard owns: it says nothing of others.</param>
 /// <param name="Revision">Of the state that was read.</param>
-/// <param name="Next">Where to go on: every key below it was looked at. It is the last of them and a zero; nodes of the first release say
-/// the first key that was not looked at. Null: there is none below the end.</param>
+/// <param name="Next">Where to go on: every key below it was looked at. It is the last of them and a zero.
+/// Null: there is none below the end.</param>
 /// <param name="Count">How many keys were found; <paramref name="Rows"/> are those that were not only counted.</param>
 /// <remarks>
 /// <code>

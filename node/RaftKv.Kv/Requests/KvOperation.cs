@@ -164,9 +164,6 @@ internal sealed record OperationInfo(OperationKind Kind, Release Since, Action<K
     /// <summary>Whether a sequenced shard must reserve a revision before it appends this operation.</summary>
     public bool NeedsRevision { get; private init; }
 
-    /// <summary>Rewrites an encoded request for a node before <see cref="Feature.Sequence"/>. Null: it needs no change.</summary>
-    public Func<ReadOnlyMemory<byte>, byte[]>? ForOlderNode { get; private init; }
-
     public static OperationInfo Of(KvOperation operation) =>
         s_byCode[(byte)operation] ?? throw new InvariantViolatedException($"operation {(byte)operation}, which Decode refuses");
 
@@ -222,8 +219,8 @@ internal sealed record OperationInfo(OperationKind Kind, Release Since, Action<K
         KvOperation.List => new(Read, Releases.First, r => KvListRequest.Decode(r.Value)),
         KvOperation.Transfer => new(Handover, Releases.First, ExpectNumber),
         KvOperation.EtcdRead => new(Read, Feature.Etcd, r => ExpectNoWrite(EtcdTxn.HasWrites(EtcdTxn.DecodeWhole(r.Value)))),
-        KvOperation.EtcdList => new(Read, Feature.Etcd, r => KvListRequest.Decode(r.Value)) { ForOlderNode = KvListRequest.ForOlderNode },
-        KvOperation.Changes => new(Read, Feature.Etcd, r => ChangesRequest.Decode(r.Value)) { ForOlderNode = ChangesRequest.WithoutRanges },
+        KvOperation.EtcdList => new(Read, Feature.Etcd, r => KvListRequest.Decode(r.Value)),
+        KvOperation.Changes => new(Read, Feature.Etcd, r => ChangesRequest.Decode(r.Value)),
         KvOperation.ReadLease or KvOperation.ListLeases => new(LeaderRead, Feature.Etcd, r => LeaseRequest.Decode(r)),
         _ => null,
     };

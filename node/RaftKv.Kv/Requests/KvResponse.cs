@@ -46,9 +46,7 @@ public sealed record KvResponse
     /// <summary>The revision of the value that a write replaced, or zero if there was none.</summary>
     public ulong PrevRevision { get; init; }
 
-    /// <summary>
-    /// The shard's revision in the state that a get was served from. It is null for other requests, and in answers from release 1.0.
-    /// </summary>
+    /// <summary>The shard's revision in the state that a get was served from. It is null for other requests.</summary>
     public ulong? ShardRevision { get; init; }
 
     /// <summary>The revision at which the key was created.</summary>
@@ -208,22 +206,6 @@ public sealed record KvResponse
         if (!IsOfThisAttemptOnly) return Items.IsEmpty ? this : this with { Items = [.. Items.Select(item => item.AfterUnknown())] };
         string detail = $"an earlier attempt may have been applied; the last one ended with {Error!.Code}: {Detail}";
         return this with { Error = ErrorCode.OutcomeUnknown, Detail = detail, Value = default, Exceeded = null };
-    }
-
-    /// <summary>Removes or replaces the fields and error codes that a node of release 1.0 does not understand.</summary>
-    /// <remarks>
-    /// A retry of an applied transaction returns the original result, but compaction may have removed values from that result. A 1.0 node
-    /// would show the missing values as empty, so it gets <c>outcome-unknown</c> instead.
-    /// </remarks>
-    public KvResponse ForFirstRelease()
-    {
-        if (IsReplay && Items.FirstOrDefault(item => item.Error == ErrorCode.RevisionCompacted) is { } gone)
-            return Fail(ErrorCode.OutcomeUnknown, $"it was applied, but {gone.Detail}", Node, Group);
-        KvResponse known = Error == ErrorCode.IdempotencyKeyAhead
-            ? this with { Error = ErrorCode.BadIdempotencyKey, ShardRevision = null }
-            : this with { ShardRevision = null, Lease = 0 };
-        bool hasNewerItems = Items.Any(item => item.Error == ErrorCode.IdempotencyKeyAhead || item.ShardRevision is not null);
-        return hasNewerItems ? known with { Items = [.. Items.Select(item => item.ForFirstRelease())] } : known;
     }
 
     /// <summary>

@@ -15,7 +15,7 @@ namespace RaftKv.Kv;
 /// | lease i64 (flag 8) | conflict (flag 16) | decision (flag 32) | deferred read (bit 2 of succeeded) | item count u32 | item…
 /// </code>
 /// A field marked "flag N" is present only if the bit with value N is set in the flags byte. Each item (one result of a batch or
-/// transaction) has this same layout. To keep the layout compatible with release 1.0, three properties reuse other fields:
+/// transaction) has this same layout. Three properties reuse other fields:
 /// <list type="bullet">
 /// <item><see cref="KvResponse.ShardRevision"/> replaces the previous revision when flag 4 is set.</item>
 /// <item><see cref="KvResponse.Exceeded"/> is stored in the value field of an error response, as two i64.</item>
@@ -37,7 +37,6 @@ internal static class KvResponseCodec
     private const byte DecisionFlag = 32;
     private const byte NoReadRevisionFlag = 64;
 
-    /// <summary>Release 1.2 ignores this flag.</summary>
     private const byte CongestedFlag = 128;
 
     /// <summary>This bit of the succeeded byte is set only for nodes that know feature level 4.</summary>

@@ -17,7 +17,7 @@ public enum KvTarget : byte
     /// <summary>1 or 0.</summary>
     Exists = 5,
 
-    /// <summary>The number of keys that start with the compared key. Release 1.2 knows neither this target nor the next.</summary>
+    /// <summary>The number of keys that start with the compared key. This target and the next need level 3.</summary>
     PrefixCount = 6,
 
     /// <summary>The highest mod revision among the keys that start with the compared key, or 0 if there are none.</summary>

@@ -123,7 +123,6 @@ public readonly record struct LeaseState(long Id, ulong TtlMillis, ulong Remaini
     /// </summary>
     public bool IsEnding => TtlMillis == 0 && RemainingMillis > 0;
 
-    /// <summary>Release 1.2 reads this answer as a lease that is gone.</summary>
     public static LeaseState Ending(long id) => new(id, 0, 1);
 
     /// <param name="user">See <see cref="KvRequest.User"/>.</param>

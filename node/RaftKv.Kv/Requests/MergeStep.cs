@@ -72,7 +72,7 @@ internal sealed record MergeStep(MergeStepKind Kind, ShardMerge Merge, ulong Bas
 /// <summary>A shard's answer to a <see cref="MergeStep"/>.</summary>
 /// <param name="IsDone">Whether the step has had its effect, now or earlier. Otherwise it must be sent again later.</param>
 /// <remarks>
-/// The numbers that accompany a page say what remains to be copied. Release 1.3 leaves them zero.
+/// The numbers that accompany a page say what remains to be copied.
 /// <code>is done u8 | base u64 | imported bytes u64 | version cursor | obstacle (text) | page</code>
 /// </remarks>
 internal sealed record MergeAnswer(bool IsDone)

@@ -69,7 +69,7 @@ public readonly record struct RevisionReservation(HashRange Hashes, ulong Revisi
 /// <remarks>
 /// <code>
 /// id u64 | position | list of (hash start u64 | hash end u64 | revision u64 | count u32)
-/// | optional, and ignored up to release 1.3: witness replica u64 | witness term u64 | proved in term u64
+/// | optional: witness replica u64 | witness term u64 | proved in term u64
 /// </code>
 /// </remarks>
 public sealed record RevisionRequest(ulong Id, SequencerPosition Known, IReadOnlyList<RevisionReservation> Reservations)

@@ -5,7 +5,7 @@ namespace RaftKv.Kv;
 /// <summary>Finds the deletes of a transaction that may take a put's key away, for <see cref="Verdict.FailsAfter"/>.</summary>
 /// <remarks>
 /// In a valid transaction, only a delete without an end can run before a put of the same key. One such delete stands for all that start
-/// below it, so a vote need name only the highest. Releases up to 1.3 do not know that, and get all deletes of the key.
+/// below it, so a vote need name only the highest. A transaction that is short enough for level 3 names all deletes of the key.
 /// </remarks>
 internal sealed class TxnDeletes
 {

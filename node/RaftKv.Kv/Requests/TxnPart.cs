@@ -41,7 +41,7 @@ public sealed record TxnPart(TxnId Id, ulong Version, ReadOnlyMemory<byte> Reque
 
     /// <summary>
     /// In an Evaluate: the revision that an applied transaction has seen, or zero. The shard reads there even after a compaction. This
-    /// property and the next reuse fields that releases up to 1.3 ignore in an Evaluate.
+    /// property and the next reuse fields that an Evaluate does not otherwise need.
     /// </summary>
     public ulong KeptRevision { get => Fingerprint; init => Fingerprint = value; }
 
@@ -50,7 +50,7 @@ public sealed record TxnPart(TxnId Id, ulong Version, ReadOnlyMemory<byte> Reque
 
     /// <summary>
     /// In a Prepare or a Finish: the attempt ends if it meets a lock, so the leader must not keep the keys free for it. This reuses a field
-    /// that releases up to 1.5 ignore there.
+    /// that they do not otherwise need.
     /// </summary>
     public bool Yields { get => Path is not null; init => Path = value ? [] : null; }
 

@@ -119,7 +119,7 @@ internal sealed record Verdict(ShardRefusal? Refusal, long WorkBytes, long Answe
     public long Rows { get => (long)Item.Version; init => Item = Item with { Version = (ulong)value }; }
 
     /// <summary>
-    /// For a delete of etcd's API: the number of its keys. It travels in the unused item, and releases up to 1.5 send none.
+    /// For a delete of etcd's API: the number of its keys. It travels in the unused item, and is null if they were not counted.
     /// </summary>
     public long? Deleted
     {

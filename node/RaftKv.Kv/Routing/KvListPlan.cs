@@ -144,8 +144,7 @@ public sealed class KvListPlan
     public bool EndsEarly => _isPage && _poorRounds >= MaxPoorRounds && Position is not null;
 
     /// <summary>
-    /// Every key up to here was taken, or is not there. Null: that is not known of any key yet, or not exactly (a node of the first release
-    /// answered), or a key below it waits to be taken.
+    /// Every key up to here was taken, or is not there. Null: that is not known of any key yet, or a key below it waits to be taken.
     /// </summary>
     public ReadOnlyMemory<byte>? Position
     {

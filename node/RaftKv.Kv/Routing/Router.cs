@@ -442,7 +442,7 @@ public sealed class Router : IRouter
         KvResponse response = answer.Response.AsAnswerTo(call.Operation);
         Sequence.Serializable.OnAnswer(response);
 
-        // An older peer knows no allowance, so its answer is dropped here if it does not fit.
+        // An answer may exceed the allowance that was reserved for it, and is then dropped if it does not fit.
         if (!call.IsWrite && !call.TryReserve(response.ValueBytes))
             response = KvResponse.Needing(response.ValueBytes, response.Node, response.Group);
         bool isNotThere = response.Error == ErrorCode.NoLeader && response.Conflict is null;

@@ -34,7 +34,7 @@ internal sealed class KeyClock(string nodeName, TimeProvider time, long maxAhead
     }
 
     /// <summary>
-    /// Returns an error if the request's key is too far ahead. Release 1.0 accepts any time, so requests that follow its rules need this.
+    /// Returns an error if the request's key is too far ahead. An entry of level 0 accepts any time, so it needs this.
     /// </summary>
     public KvResponse? RefusalOf(ReadOnlyMemory<byte> request)
     {

@@ -38,7 +38,7 @@ internal sealed class RequestRunner(ServingContext context, Timeouts timeouts, I
 
     public WriteChain Writes { get; } = new(context, timeouts, gate, tables);
 
-    /// <summary>Tells whether a full queue of the leader has refused a request. Older releases mark that only by these texts.</summary>
+    /// <summary>Tells whether a full queue of the leader has refused a request. Only these texts mark that.</summary>
     public static bool IsBusy(KvResponse answer) => answer.Error == ErrorCode.Overloaded && answer.Detail is Busy or InboxFull;
 
     public void OnTick(long now)

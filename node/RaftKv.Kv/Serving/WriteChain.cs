@@ -100,13 +100,13 @@ internal sealed class WriteChain
     }
 
     /// <summary>
-    /// Rewrites a request so that release 1.0 can handle it, or returns an error if that is impossible. That release does not check the
-    /// timestamp in an idempotency key, so this method does.
+    /// Rewrites a request as an entry of level 0, or returns an error if that is impossible. Such an entry does not check the timestamp in
+    /// an idempotency key, so this method does.
     /// </summary>
-    public KvResponse? AdaptToFirstRelease(ref ReadOnlyMemory<byte> request, GroupId group, string oldNode)
+    private KvResponse? AdaptToFirstRelease(ref ReadOnlyMemory<byte> request, GroupId group)
     {
         if (KvRequest.IsNewerThanFirstRelease(request))
-            return KvResponse.Fail(ErrorCode.UpgradeUnfinished, $"{oldNode} still runs the first release", NodeName, group);
+            return KvResponse.Fail(ErrorCode.UpgradeUnfinished, "the shard's leader has not met all members since the upgrade", NodeName, group);
         request = KvRequest.WithoutNotes(request);
         return _context.KeyClock.RefusalOf(request) is { } refusal ? refusal with { Group = group } : null;
     }
@@ -155,15 +155,13 @@ internal sealed class WriteChain
 
     private KvResponse? AdaptToOldestMember(Attempt write)
     {
-        // Release 1.0 does not forward the idempotency window that the client chose, so its requests are logged at level 0, which means an
-        // unknown window. At a higher level a missing window means the long default, and a retry could be applied after its real window had
-        // passed.
+        // A shard stays at its level until its leader has met every member, and the upgrade is final.
         write.Level = Math.Min(_worker.FeatureLevelOf(write.Group), write.Level);
         ReadOnlyMemory<byte> entry = write.Entry;
         if (RefusalOfKeepTtl(entry, write.Group, write.Level) is { } tooEarly) return tooEarly;
         if (write.Level == Releases.First.Level)
         {
-            if (AdaptToFirstRelease(ref entry, write.Group, "a member of the shard") is { } refusal) return refusal;
+            if (AdaptToFirstRelease(ref entry, write.Group) is { } refusal) return refusal;
             write.Entry = entry;
         }
         else if (KvRequest.HasIdempotencyKey(entry.Span) && _context.KeyClock.AheadMillis(entry) is > 0 and var ahead)
@@ -172,7 +170,7 @@ internal sealed class WriteChain
         }
 
         return write.Operation is KvOperation.Merge or KvOperation.KeepRevision && write.Level < OperationInfo.Of(write.Operation).Level
-            ? KvResponse.Fail(ErrorCode.UpgradeUnfinished, "a member of the shard runs an older release", NodeName, write.Group)
+            ? KvResponse.Fail(ErrorCode.UpgradeUnfinished, "the upgrade of the shard is not final", NodeName, write.Group)
             : null;
     }
 

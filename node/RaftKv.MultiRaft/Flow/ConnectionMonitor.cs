@@ -19,28 +19,19 @@ internal sealed class ConnectionMonitor(NodeId peer, HostOptions options, IPeerL
     private const int ChecksBeforeProbe = 2;
     private const long MinTimeoutMicros = 5_000_000;
 
-    /// <summary>Release 1.4 confirms only whole frames. Its link is assumed to deliver at least this much.</summary>
-    private const long MinBytesPerSecond = 16 * 1024;
-
     private readonly Lane[] _lanes = [new(PeerChannel.Messages), new(PeerChannel.Bulk)];
-
-    /// <summary>The peer's last process that has volunteered a receipt.</summary>
-    private ulong _volunteerBootId;
 
     public void OnReceipt(in Receipt receipt)
     {
-        if (receipt.IsVolunteered) Volatile.Write(ref _volunteerBootId, links.BootIdOf(peer));
         if (receipt.Channel <= PeerChannel.Bulk) _lanes[(int)receipt.Channel].HasReceipt = true;
     }
 
     /// <summary>Call this every <see cref="CheckMicros"/>.</summary>
     /// <param name="isAlive">Whether the peer's heartbeats arrive.</param>
     /// <param name="delayMicros">The time that a receipt usually takes.</param>
-    /// <param name="burstBytes">The most data in transit between two requests for a receipt.</param>
-    public void Check(long now, bool isAlive, long delayMicros, long burstBytes)
+    public void Check(long now, bool isAlive, long delayMicros)
     {
         long timeoutMicros = Math.Max(MinTimeoutMicros, 2 * options.ElectionTimeoutMicros) + delayMicros;
-        if (Volatile.Read(ref _volunteerBootId) != links.BootIdOf(peer)) timeoutMicros += burstBytes * 1_000_000 / MinBytesPerSecond;
 
         // If bytes arrive but no heartbeats, the receipts may be waiting behind a large frame too.
         bool areReceiptsDelayed = !isAlive && links.StateOf(peer, PeerChannel.Messages).Arrivals != _lanes[0].State.Arrivals;

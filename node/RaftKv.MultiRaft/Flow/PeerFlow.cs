@@ -143,7 +143,7 @@ public sealed class PeerFlow
 
     /// <summary>The bursts of both channels count for each connection, because bulk data may be on a detour.</summary>
     internal void CheckConnections(long now, bool isAlive) =>
-        Connections.Check(now, isAlive, Window.TargetMicros, _messages.BurstBytes + _bulk.BurstBytes);
+        Connections.Check(now, isAlive, Window.TargetMicros);
 
     internal void GiveTurns(long now)
     {
@@ -182,7 +182,7 @@ public sealed class PeerFlow
         Receipt receipt = new(_options.BootId, channel, transit.Asked, transit.Asked - transit.Confirmed, now);
         ReadOnlySpan<byte> frame = receipt.ToFrame(FrameKind.ReceiptRequest);
 
-        // The peer may have come back with an older release. Then, as without a connection, nothing is in transit any more.
+        // The peer may have been removed. Then, as without a connection, nothing is in transit any more.
         bool isConnected = _links.HasFlowControl(Node)
             && (channel == PeerChannel.Bulk ? _links.SendData(Node, frame) : _links.Send(Node, frame)) != SendStatus.Unreachable;
         if (isConnected) return;

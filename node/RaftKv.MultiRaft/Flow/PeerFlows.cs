@@ -26,7 +26,7 @@ public sealed class PeerFlows
     /// <summary>The time of STEP's current turn.</summary>
     internal long Now { get; set; }
 
-    /// <summary>Returns null for a peer without flow control. Its frames go straight to the links.</summary>
+    /// <summary>Returns null for a node that has not been met, or was removed. Its frames go straight to the links.</summary>
     public PeerFlow? To(NodeId node)
     {
 #if MUTANTS
@@ -60,7 +60,7 @@ public sealed class PeerFlows
             flow.OnTick(Now);
             if (nodes.IsAlive(Now, flow.Node)) backlog = Math.Max(backlog, flow.BacklogMicros);
 
-            // The peer was removed, or runs an older release now. Its flow stays until all waiters have had their turns.
+            // The peer was removed. Its flow stays until all waiters have had their turns.
             if (!_links.HasFlowControl(flow.Node) && flow.IsOpen) Remove(flow);
         }
 

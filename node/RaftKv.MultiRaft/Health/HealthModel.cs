@@ -68,11 +68,9 @@ internal sealed class HealthModel
 
     private long SilenceMicros => 2 * _unitMicros;
 
-    /// <param name="mayBeSilent">See <see cref="LinkHealth.MayBeSilent"/>.</param>
-    public void Watch(long now, NodeId peer, bool mayBeSilent = false)
+    public void Watch(long now, NodeId peer)
     {
-        if (!_links.TryGetValue(peer, out LinkHealth? link)) _links[peer] = link = new LinkHealth(now, SilenceMicros);
-        link.MayBeSilent = mayBeSilent;
+        if (!_links.ContainsKey(peer)) _links[peer] = new LinkHealth(now, SilenceMicros);
     }
 
     public void Forget(NodeId peer) => _links.Remove(peer);
@@ -87,8 +85,8 @@ internal sealed class HealthModel
         link.OnHeartbeat(now, report, roundTripMicros, hasRestarted);
     }
 
-    public HealthReport ReportTo(NodeId peer, bool withSuspects = true) =>
-        new(Verdict, _links[peer].IsSilent(_now), _reported, _isLogIdle) { Suspects = withSuspects ? [.. _suspects] : null };
+    public HealthReport ReportTo(NodeId peer) =>
+        new(Verdict, _links[peer].IsSilent(_now), _reported, _isLogIdle) { Suspects = [.. _suspects] };
 
     /// <summary>Returns the verdict that the peer last reported. A peer that reports none counts as healthy.</summary>
     public HealthVerdict VerdictOf(NodeId peer) => _links.GetValueOrDefault(peer)?.Report?.Verdict ?? default;
@@ -254,11 +252,7 @@ internal sealed class HealthModel
     /// <summary>Returns the peer's measure, or null if this node cannot compare itself with that peer.</summary>
     private long? MeasureOf(LinkHealth link, HealthCause cause)
     {
-        if (!link.IsHeard(_now)) return null;
-
-        // An older release reports no measures. It must still be able to take over from a node whose log hangs.
-        if (link.Report is not { } report) return cause == HealthCause.LogStalled ? 0 : null;
-
+        if (!link.IsHeard(_now) || link.Report is not { } report) return null;
         if (cause == HealthCause.SlowLink && _blame.IsOwnFault(_now, report)) return 0;
 
         // The peer at the other end of a slow link is no better, even if it has restarted and takes the delay for distance.

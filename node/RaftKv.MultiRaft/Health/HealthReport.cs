@@ -17,11 +17,10 @@ internal sealed record HealthReport(HealthVerdict Verdict, bool MissesAddressee,
     /// <summary>The size without the suspects.</summary>
     public const int Bytes = 12 + (4 * (int)HealthCause.LogStalled);
 
-    /// <summary>The peers whose links to the sender are <see cref="LinkHealth.IsSuspect"/>. This is null in protocol 5.</summary>
-    public NodeId[]? Suspects { get; init; }
+    /// <summary>The peers whose links to the sender are <see cref="LinkHealth.IsSuspect"/>.</summary>
+    public NodeId[] Suspects { get; init; } = [];
 
-    /// <summary>Release 1.3 names a bad link only in its verdict.</summary>
-    public bool HasBadLinkTo(NodeId node) => Suspects?.Contains(node) ?? (Verdict.IsDegraded && Verdict.Peer == node);
+    public bool HasBadLinkTo(NodeId node) => Suspects.Contains(node);
 
     public static HealthReport Read(ref ByteReader reader)
     {
@@ -30,7 +29,7 @@ internal sealed record HealthReport(HealthVerdict Verdict, bool MissesAddressee,
         bool isLogIdle = reader.Flag();
         HealthMeasures measures = default;
         foreach (HealthCause cause in HealthMeasures.Causes) measures.Set(cause, reader.U32());
-        NodeId[]? suspects = reader.Remaining > 0 ? new NodeId[reader.U8()] : null;
+        NodeId[] suspects = new NodeId[reader.U8()];
         foreach (ref NodeId suspect in suspects.AsSpan()) suspect = new NodeId(reader.U64());
         return new HealthReport(verdict, missesAddressee, measures, isLogIdle) { Suspects = suspects };
     }
@@ -41,7 +40,6 @@ internal sealed record HealthReport(HealthVerdict Verdict, bool MissesAddressee,
         writer.Flag(MissesAddressee);
         writer.Flag(IsLogIdle);
         foreach (HealthCause cause in HealthMeasures.Causes) writer.U32((uint)Measures.Of(cause));
-        if (Suspects is null) return;
         byte count = byte.CreateSaturating(Suspects.Length);
         writer.U8(count);
         foreach (NodeId suspect in Suspects.AsSpan(0, count)) writer.U64(suspect.Value);

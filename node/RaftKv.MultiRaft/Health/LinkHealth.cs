@@ -19,7 +19,7 @@ internal sealed class LinkHealth(long watchedSince, long silenceMicros)
 
     public long HeardAt { get; private set; } = watchedSince;
 
-    /// <summary>This is null until the peer is heard, and stays null if it runs release 1.2 or older.</summary>
+    /// <summary>This is null until the peer is heard.</summary>
     public HealthReport? Report { get; private set; }
 
     public RecentSamples Delays { get; } = new();
@@ -29,15 +29,12 @@ internal sealed class LinkHealth(long watchedSince, long silenceMicros)
     /// <summary>The shortest round trip of the last 30 to 60 minutes. This is null until one has been measured.</summary>
     public long? ShortestMicros => Math.Min(_shortest, _shortestBefore) is var shortest and < long.MaxValue ? shortest : null;
 
-    /// <summary>Release 1.0 sends heartbeats only to nodes that it shares a shard with, so its silence means nothing.</summary>
-    public bool MayBeSilent { get; set; }
-
     /// <summary>Whether the link has lately been cut or slow. This outlasts the good moments of a lossy or congested link.</summary>
     public bool IsSuspect { get; private set; }
 
     public bool IsHeard(long now) => _wasHeard && !IsSilent(now);
 
-    public bool IsSilent(long now) => !MayBeSilent && now - HeardAt >= silenceMicros;
+    public bool IsSilent(long now) => now - HeardAt >= silenceMicros;
 
     /// <summary>Whether heartbeats are lost in either direction.</summary>
     public bool IsCut(long now) => IsSilent(now) || Report is { MissesAddressee: true };

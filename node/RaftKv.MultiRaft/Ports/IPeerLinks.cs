@@ -36,7 +36,7 @@ public interface IPeerLinks
     /// <summary>Like <see cref="Send"/>, for the pieces of snapshots: on a connection of its own, so that they never delay a heartbeat.</summary>
     void SendBulk(NodeId to, ReadOnlySpan<byte> frame);
 
-    /// <summary>Whether the node returns receipts, and accepts what <see cref="SendData"/> sends.</summary>
+    /// <summary>Whether receipts can be expected from the node, which is so from its first handshake until it is no peer any more.</summary>
     bool HasFlowControl(NodeId node) => false;
 
     /// <summary>
@@ -61,6 +61,9 @@ public interface IPeerLinks
 
     /// <summary>The newest protocol that the node and this one both speak, as its last handshake said; 0 while there has been none.</summary>
     ushort ProtocolOf(NodeId node);
+
+    /// <summary>Whether the node has lately been refused for its release, and so is running although it is not heard.</summary>
+    bool IsTooOld(NodeId node) => false;
 
     /// <summary>
     /// See <see cref="Hello.HoldsUpgrade"/>. The answer is at least as new as an earlier one of <see cref="ProtocolOf"/>.

@@ -34,7 +34,7 @@ public interface IRaftLog : IDisposable
     /// <summary>The node's birth certificate; before it is durable, leftovers in the data directory are deleted.</summary>
     void AddInitialised(DiskIdentity identity);
 
-    /// <summary>Replaces the record of lives; at most once in a batch. Release 1.1 cannot read a log that has one.</summary>
+    /// <summary>Replaces the record of lives; at most once in a batch. It needs cluster version 3.</summary>
     void AddLives(LivesRecord lives);
 
     /// <summary>The number of the last batch that is durable. PERSIST only.</summary>

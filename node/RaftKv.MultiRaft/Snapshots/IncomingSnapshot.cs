@@ -67,8 +67,7 @@ internal sealed class IncomingSnapshot : IDisposable
         SnapshotFetch next = IsComplete ? new SnapshotFetch(Offer.Id, _file - 1, Offer.Files[^1].Length) : new SnapshotFetch(Offer.Id, _file, _offset);
 
         // A repeated request must stay ahead of the piece's receipt. Otherwise the sender would take the piece for lost.
-        if (links.HasFlowControl(Source)) links.Send(Source, next.ToFrame());
-        else links.SendBulk(Source, next.ToFrame());
+        links.Send(Source, next.ToFrame());
         _askedAtMicros = now;
         FetchAtMicros = now + _retry.Micros;
     }

@@ -43,7 +43,7 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
     /// <summary>Whether the node keeps the cluster at its version until an operator finalizes the upgrade.</summary>
     public bool HoldsUpgrade { get; init; }
 
-    /// <summary>What the sender's own Raft log contains. It is null from releases up to 1.3.</summary>
+    /// <summary>What the sender's own Raft log contains. It is null before protocol 6.</summary>
     public LogHistory? History { get; init; }
 
     /// <summary>The largest entry limit that the node has the memory for, or 0. It is sent only with a <see cref="History"/>.</summary>
@@ -65,21 +65,17 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
         writer.Text(ClientUrl);
         writer.U8((byte)Channel);
         writer.U64(MetDiskId);
-        if (ProtocolMax >= Feature.Controller.Protocol)
-        {
-            writer.U64(MapNumber);
-            writer.Text(PeerAddress);
-        }
-
-        if (ProtocolMax >= Feature.Monitoring.Protocol) writer.Text(Release);
-        if (ProtocolMax >= Feature.Monitoring.Protocol && (SeenPosition != default || HoldsUpgrade || History is not null))
-            SeenPosition.Write(writer);
-        if (HoldsUpgrade || History is not null) writer.U8(HoldsUpgrade ? (byte)1 : (byte)0);
+        writer.U64(MapNumber);
+        writer.Text(PeerAddress);
+        writer.Text(Release);
+        SeenPosition.Write(writer);
+        writer.Flag(HoldsUpgrade);
         History?.Write(writer);
         if (History is not null && EntryBytes != 0) writer.U64((ulong)EntryBytes);
         PeerFrame.Finish(writer);
     }
 
+    /// <summary>Reads the hello of any release, so that a refusal can name the node and its release.</summary>
     public static Hello Read(byte[] body)
     {
         ByteReader reader = new(body);
@@ -89,18 +85,27 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
         byte channel = reader.Remaining > 0 ? reader.U8() : (byte)0;
         if (channel > (byte)PeerChannel.Bulk) throw new MalformedException($"channel {channel}");
         ulong metDiskId = reader.Remaining > 0 ? reader.U64() : 0;
-        if (hello.ProtocolMax >= Feature.Controller.Protocol && reader.Remaining > 0)
+        if (hello.ProtocolMax >= Releases.V1_1.Protocol && reader.Remaining > 0)
             hello = hello with { MapNumber = reader.U64(), PeerAddress = reader.Text() };
-        if (hello.ProtocolMax >= Feature.Monitoring.Protocol && reader.Remaining > 0)
+        if (hello.ProtocolMax >= Releases.V1_2.Protocol && reader.Remaining > 0)
             hello = hello with { Release = reader.Text(), SeenPosition = DiskPosition.Read(ref reader) };
-        if (hello.ProtocolMax >= Feature.HeldUpgrades.Protocol && reader.Remaining > 0)
+        if (hello.ProtocolMax >= Releases.V1_3.Protocol && reader.Remaining > 0)
             hello = hello with { HoldsUpgrade = reader.U8() == 1 };
-        if (hello.ProtocolMax >= Feature.LogHistories.Protocol && reader.Remaining > 0)
+        if (hello.ProtocolMax >= Releases.V1_4.Protocol && reader.Remaining > 0)
             hello = hello with { History = LogHistory.Read(ref reader) };
-        if (hello.ProtocolMax >= Feature.EntryLimit.Protocol && reader.Remaining > 0)
+        if (hello.ProtocolMax >= Releases.V1_4.Protocol && reader.Remaining > 0)
             hello = hello with { EntryBytes = (long)reader.U64() };
         // A newer node may add fields behind these, and they are ignored. The versions are compared next.
         return hello with { ClientUrl = clientUrl, Channel = (PeerChannel)channel, MetDiskId = metDiskId };
+    }
+
+    /// <summary>Tells whether the other side is of this cluster, but of a release that this node no longer works with.</summary>
+    public static bool IsTooOld(Hello own, Hello other)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.OldPeerAdmitted)) return false;
+#endif
+        return other.ClusterId == own.ClusterId && other.ProtocolMax < own.ProtocolMin;
     }
 
     /// <summary>
@@ -109,7 +114,9 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
     public static string? Refusal(Hello own, Hello other)
     {
         if (other.ClusterId != own.ClusterId) return $"node {other.Name} belongs to cluster {other.ClusterId:x16}, this is cluster {own.ClusterId:x16}";
-        if (other.ProtocolMin > own.ProtocolMax || other.ProtocolMax < own.ProtocolMin)
+        if (IsTooOld(own, other))
+            return Releases.RefusalOf($"node {other.Name}", other.Release.Length > 0 ? other.Release : Releases.OfProtocol(other.ProtocolMax).Name);
+        if (other.ProtocolMin > own.ProtocolMax)
             return $"node {other.Name} speaks protocol {other.ProtocolMin}–{other.ProtocolMax}, this node {own.ProtocolMin}–{own.ProtocolMax}";
         if (other.MapDigest != own.MapDigest) return $"node {other.Name} has another initial shard map, or for lease reads another election timeout (digest {other.MapDigest:x16}, here {own.MapDigest:x16})";
         if (!other.Addressee.Equals(default) && other.Addressee != own.Node) return $"node {other.Name} means to reach node {other.Addressee}, this is {own.Name} ({own.Node})";

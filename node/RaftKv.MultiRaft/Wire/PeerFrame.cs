@@ -79,7 +79,7 @@ public enum PeerChannel : byte
 ///   4     4   CRC-32C over bytes 8… to the end of the body
 ///   8     1   kind (FrameKind)
 ///   9     1   frame format version, 1
-///  10     2   check of the length, u16 LE; zero from releases up to 1.5, which do not read it
+///  10     2   check of the length, u16 LE; zero before protocol 8
 ///  12     …   body
 /// </code>
 /// The CRC can tell a damaged length only when that many bytes have arrived. Until then, the frames behind it would vanish into its body
@@ -91,7 +91,7 @@ public static class PeerFrame
     public const int MaxBodyBytes = 64 * 1024 * 1024;
     public const byte FormatVersion = 1;
 
-    /// <summary>The only channel that frames of this kind may take before protocol 6.</summary>
+    /// <summary>Tells the frames of snapshots, which always count as bulk data, from all others.</summary>
     public static PeerChannel ChannelOf(FrameKind kind) =>
         kind is FrameKind.SnapshotOffer or FrameKind.SnapshotFetch or FrameKind.SnapshotChunk or FrameKind.SnapshotEnd ? PeerChannel.Bulk : PeerChannel.Messages;
 
@@ -141,6 +141,20 @@ public static class PeerFrame
         if (actual != expected) throw new MalformedException($"frame checksum {actual:x8}, expected {expected:x8}");
         buffer = buffer.Slice(HeaderBytes + length);
         return true;
+    }
+
+    /// <summary>
+    /// Tells whether the frame that begins here comes from a release before <see cref="Releases.OldestPeer"/>. Only the length's check
+    /// shows that in a frame without a protocol number. Its header must have arrived.
+    /// </summary>
+    public static bool IsTooOld(ReadOnlySequence<byte> buffer)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.OldNodeJoins)) return false;
+#endif
+        Span<byte> check = stackalloc byte[sizeof(ushort)];
+        buffer.Slice(10, check.Length).CopyTo(check);
+        return check is [0, 0];
     }
 
     /// <summary>The length's check is never zero. With a prime divisor, damage within 15 adjacent bits of the length changes it.</summary>

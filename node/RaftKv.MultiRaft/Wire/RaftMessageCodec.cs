@@ -11,8 +11,7 @@ namespace RaftKv.MultiRaft.Wire;
 /// entry:   term u64 | kind u8 | feature level u8 | stamp ms u64 | revision floor u64 | payload length u32 | payload
 /// </code>
 /// The first entry's index is the message's index + 1; the others follow. All integers are little-endian. A message of an unknown kind is
-/// skipped by its length. Bytes behind the last field are ignored: a newer node may add fields there. The first release ends before the
-/// time.
+/// skipped by its length. Bytes behind the last field are ignored: a newer node may add fields there.
 /// </remarks>
 public static class RaftMessageCodec
 {

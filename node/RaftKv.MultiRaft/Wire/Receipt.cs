@@ -12,9 +12,7 @@ internal readonly record struct Receipt(ulong BootId, PeerChannel Channel, long 
 {
     public const int Bytes = 33;
 
-    public bool IsVolunteered => this == Volunteered(Channel);
-
-    /// <summary>Answers no request, and says only that bytes have arrived on the channel. Release 1.4 ignores it as a late one.</summary>
+    /// <summary>Answers no request, and says only that bytes have arrived on the channel.</summary>
     public static Receipt Volunteered(PeerChannel channel) => new() { Channel = channel };
 
     public static Receipt Read(ReadOnlyMemory<byte> body)

@@ -11,7 +11,7 @@ namespace RaftKv.Node.Cluster;
 /// </remarks>
 internal sealed class ClusterTerm(ControllerClient controller, Hello own, IPeerLinks links)
 {
-    /// <summary>This is far above the shard terms that releases up to 1.3 reported, and fits 32 bits. No release may lower it.</summary>
+    /// <summary>This is far above any shard's term that a client may remember, and fits 32 bits. No release may lower it.</summary>
     private const ulong Fixed = 1_000_000_000;
 
     /// <summary>
@@ -22,5 +22,5 @@ internal sealed class ClusterTerm(ControllerClient controller, Hello own, IPeerL
 
     /// <summary>A new cluster serves before its controller has raised the version, and already has its term then.</summary>
     private bool AreAllUpgraded => !own.HoldsUpgrade && controller.State.Members.All(node =>
-        node.Id == own.Node || (links.ProtocolOf(node.Id) >= Feature.FixedTerm.Protocol && !links.HoldsUpgrade(node.Id)));
+        node.Id == own.Node || (links.ProtocolOf(node.Id) > 0 && !links.HoldsUpgrade(node.Id)));
 }

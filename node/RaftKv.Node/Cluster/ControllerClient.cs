@@ -36,8 +36,7 @@ internal sealed class ControllerClient(ClusterAgent agent, GroupWorker worker, S
     public MemoryShortfall? Shortfall => agent.Shortfall;
 
     /// <inheritdoc cref="ClusterAgent.OutdatedNodes"/>
-    public Task<string[]> OutdatedNodesAsync(CommandKind command) =>
-        worker.OnStepAsync<string[]>((now, done) => done(agent.OutdatedNodes(now, command)));
+    public Task<string[]> OutdatedNodesAsync() => worker.OnStepAsync<string[]>((now, done) => done(agent.OutdatedNodes(now)));
 
     /// <summary>Hands over a state that was fetched from another node. An older one changes nothing.</summary>
     public void Offer(ClusterState state) => worker.PostCompletion(state);

@@ -71,8 +71,9 @@ internal static class FounderMeeting
     {
         try
         {
-            byte[] answer = await PeerExchange
-                .AskAsync(member.Host, member.Port, [.. FounderState.Question], ports.Tls.Transport, ports.Wait.Stop).WaitAsync(timeout);
+            byte[] answer = await PeerExchange.AskAsync(
+                member.Host, member.Port, [.. FounderState.Question], ports.Tls.Transport, ports.Wait.Stop, acceptsAnyRelease: true)
+                .WaitAsync(timeout);
             return new FounderReply(member, FounderState.Decode(answer));
         }
         catch (Exception failure) when (failure is IOException or MalformedException or TimeoutException)

@@ -5,11 +5,10 @@ namespace RaftKv.Node.Cluster;
 
 /// <summary>What a node tells a founder that has not founded yet.</summary>
 /// <param name="IsEmpty">It has not founded either.</param>
-/// <param name="Disks">
-/// The disks by node name. An empty node names only its own, which is 0 during an import. Releases up to 1.4 leave out joined nodes.
-/// </param>
+/// <param name="Disks">The disks by node name. An empty node names only its own, which is 0 during an import.</param>
 /// <remarks>
-/// Release 1.1 takes the question for "describe", and answers with a <see cref="Description"/>. That begins with a cluster id, never 0.
+/// A cluster of any release must be recognized, or an empty node would bootstrap a second one. Release 1.1 answers with a
+/// <see cref="Description"/>, which begins with a cluster id, and never with 0.
 /// <code>
 /// question: 1 (describe) u8 | 1 u8
 /// answer:   0 u64 | cluster id u64 | first map's digest u64 | is empty u8 | count u32 | count × (name (text) | disk id u64)

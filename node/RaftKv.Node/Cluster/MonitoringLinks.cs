@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -39,9 +38,6 @@ internal sealed class MonitoringLinks(IPeerLinks links)
 
     /// <summary>Hears a peer's destinations of backups, and must not block. Set before the links start.</summary>
     public Action<ReadOnlyMemory<byte>> OnDestinations { get; set; } = static _ => { };
-
-    /// <summary>Releases up to 1.1 would close the connection at such a frame.</summary>
-    public bool Understands(NodeId peer) => links.ProtocolOf(peer) >= Feature.Monitoring.Protocol;
 
     /// <summary>Null if there is no link, or no answer in time.</summary>
     public async Task<byte[]?> AskAsync(NodeId peer, int steps, int timeoutMillis)
@@ -94,7 +90,7 @@ internal sealed class MonitoringLinks(IPeerLinks links)
     private bool TrySend(NodeId peer, ByteWriter frame)
     {
         PeerFrame.Finish(frame);
-        return Understands(peer) && links.Send(peer, frame.Written) == SendStatus.Queued;
+        return links.Send(peer, frame.Written) == SendStatus.Queued;
     }
 
     private async Task AnswerAsync(NodeId asker, ulong id, int steps)

@@ -26,7 +26,7 @@ internal sealed class PeerMembership(
     private readonly OwnDisk _ownDisk = new(node.Own.DiskId, node.Own.Name, node.State.Members.Count() - 1);
     private readonly ulong _joinedAt = node.State.Nodes[node.Own.Id].JoinedAt;
 
-    /// <summary>An import by release 1.4 leaves the file of the disk that it replaces, so the map is checked too.</summary>
+    /// <summary>An imported directory may still have the file of the disk that it has replaced, so the map is checked too.</summary>
     private readonly bool _isBootstrapped = directory.IsBootstrapped && !node.Map.IsRestored;
     private readonly TaskCompletionSource _removed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly ConcurrentDictionary<NodeId, ulong> _leavingDisks = [];
@@ -119,6 +119,9 @@ internal sealed class PeerMembership(
     public bool Keeps(Hello other) =>
         RefusalOf(other) is null
         || (_state.Nodes.GetValueOrDefault(other.Node)?.State == NodeState.Removed && _leavingDisks.GetValueOrDefault(other.Node) == other.DiskId);
+
+    /// <summary>An empty node that got no answer might bootstrap a second cluster.</summary>
+    public bool AnswersAnyRelease(byte[] question) => FounderState.Question.SequenceEqual(question);
 
     public async Task<byte[]> AnswerAsync(byte[] question, IPeerIdentity? asker)
     {

@@ -179,8 +179,7 @@ internal sealed class DirectApi(
 
     private static Status StatusOf(DirectCall call, KvResponse response)
     {
-        if (response.Error is not { } error)
-            return call.IsWrite || response.ShardRevision is not null ? Status.DefaultSuccess : EtcdError.OldLeader;
+        if (response.Error is not { } error) return Status.DefaultSuccess;
         bool isLate = call.IsClientDeadline && call.CompletedAt >= call.DeadlineMicros;
         return isLate ? Late : EtcdError.Of(error, response.Detail);
     }

@@ -42,7 +42,6 @@ internal static class EtcdError
 
     /// <summary>Clients resume a stream after this error, but not after "no leader".</summary>
     public static readonly Status Starting = new(StatusCode.Unavailable, "this node is starting and has not found a leader yet");
-    public static readonly Status OldLeader = Of(ErrorCode.UpgradeUnfinished, "the node that leads the shard still runs the first release");
 
     public static Status Of(EtcdRefusal refusal) => refusal switch
     {

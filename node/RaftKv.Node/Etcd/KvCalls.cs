@@ -180,7 +180,6 @@ internal sealed class KvCalls(Keys keys, Transactions transactions, Lists lists,
 
     public RangeResponse AnswerOfGet(RangeRequest request, KvResponse found)
     {
-        if (found.ShardRevision is null) throw new RpcException(EtcdError.OldLeader);
         List<KeyValue> rows = [];
         if (found.Existed && !request.CountOnly && EtcdRows.Passes(request, found.Created, found.Revision))
             rows.Add(EtcdRows.Row(request.Key, UnsafeByteOperations.UnsafeWrap(found.Value), found.Created, found.Revision, found.Version, found.Lease));

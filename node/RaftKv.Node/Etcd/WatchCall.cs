@@ -37,8 +37,7 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
     private bool _owesNotes;
     private long _nextId;
 
-    /// <param name="notifiesAllOnStop">A stopping node also sends progress to the watchers that have not asked for it.</param>
-    public static EtcdStream<IAsyncEnumerable<WatchRequest>> Of(EtcdHeaders headers, Watches watches, bool notifiesAllOnStop) =>
+    public static EtcdStream<IAsyncEnumerable<WatchRequest>> Of(EtcdHeaders headers, Watches watches) =>
         async (requests, answers, call) =>
         {
             answers.ExpectEvents();
@@ -49,7 +48,7 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
             }
             catch (Exception ended) when ((ended as RpcException ?? call.ErrorOf(ended))?.Status.Detail == EtcdError.Stopped.Detail)
             {
-                watch.TellLastProgress(notifiesAllOnStop);
+                watch.TellLastProgress();
                 throw;
             }
         };
@@ -82,10 +81,10 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
     }
 
     /// <summary>etcd sends progress only on request, so a client that has not asked may expect an event in every response.</summary>
-    private void TellLastProgress(bool includesUnasked)
+    private void TellLastProgress()
     {
         if (_owesNotes) return;
-        foreach (WatchNote note in _subscription.With(stream => stream.LastProgress(includesUnasked)))
+        foreach (WatchNote note in _subscription.With(stream => stream.LastProgress(includesUnasked: false)))
             answers.Write(ResponseOf(note, isFragment: false));
     }
 

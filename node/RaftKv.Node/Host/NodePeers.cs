@@ -22,10 +22,10 @@ internal sealed class NodePeers : IPeerReceiver
     {
         (BootedNode node, DiskIdentity identity, DataDirectory directory) = (start.Node, start.Identity, start.Directory);
         Addresses = new AddressBook(node.Hints);
-        Transport = start.Ports.Tls.Transport with { Greeting = protocol => protocol >= Feature.Users.Protocol ? Access!.Greeting() : [] };
+        Transport = start.Ports.Tls.Transport with { Greeting = () => Access!.Greeting() };
         Lives = new(identity.DiskId, start.BootId, node.Log.RecoveredLives, node.Log.LastBatch) { AwaitPeersMicros = awaitPeersMicros };
         Hello = new Hello(
-            Releases.First.Protocol, Releases.Newest.Protocol, identity.ClusterId, node.Map.Digest(), identity.Node, identity.DiskId,
+            Releases.OldestPeer.Protocol, Releases.Newest.Protocol, identity.ClusterId, node.Map.Digest(), identity.Node, identity.DiskId,
             start.BootId,
             default, identity.Name, node.Own.ClientUrl)
         {

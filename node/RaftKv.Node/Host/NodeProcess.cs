@@ -239,7 +239,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     /// <summary>A host often boots with a wrong clock, and its first responses must not pass that time on to clients.</summary>
     private async Task AwaitClocksAsync(long untilMicros)
     {
-        while (_clock.AwaitsPeers && BootClock.NowMicros < untilMicros) await Task.Delay(5);
+        while (!_clock.IsConfirmed && BootClock.NowMicros < untilMicros) await Task.Delay(5);
     }
 
     private long VersionCacheShare(int shards) => _resources.Memory.VersionCacheBytes / Math.Max(1, shards);

@@ -15,8 +15,8 @@ namespace RaftKv.Node.Options;
 /// responses and spare gRPC buffers (8 MiB each), and events saved for watchers that a compaction has overtaken (32 MiB).
 /// </para>
 /// <para>
-/// No limit on clients may be lower than in release 1.3, where most grew in a line from 0 at 256 MiB to their full value at 4 GiB. Values
-/// such as 666.7, 2_000.1 and 12.81 lie just above that line, so that rounding down never yields one less than it did there.
+/// Programs rely on most limits on clients being at least on a line from 0 at 256 MiB to their full value at 4 GiB. Values such as
+/// 666.7, 2_000.1 and 12.81 lie just above that line, so that rounding down never falls below it.
 /// </para>
 /// </remarks>
 /// <param name="memoryBytes">What the whole process may use. Null if there is no limit.</param>

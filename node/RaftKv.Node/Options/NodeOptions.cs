@@ -120,8 +120,6 @@ internal sealed record NodeOptions
     /// <summary>For how long the node sends its clients away after a signal, before it begins to stop.</summary>
     public TimeSpan StopDelay { get; init; }
 
-    public bool StopNotifiesAllWatchers { get; init; }
-
     /// <summary>Empty: the node is a zone of its own.</summary>
     public string Zone { get; init; } = "";
 

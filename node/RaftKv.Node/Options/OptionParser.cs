@@ -103,7 +103,6 @@ internal static class OptionParser
             HoldsUpgrade = read.IsTrue(OptionTable.HoldUpgrade),
             GivesStaleSnapshots = read.IsTrue(OptionTable.StaleSnapshots),
             StopDelay = TimeSpan.FromMilliseconds(read.Number(OptionTable.StopDelay) ?? 0),
-            StopNotifiesAllWatchers = read.IsTrue(OptionTable.StopNotifiesAllWatchers),
             Zone = CheckZone(read),
             InitialShards = CheckInitialShards(read) ?? defaults.InitialShards,
             IsFirstSplitAutomatic = read.Text(OptionTable.InitialShards)?.Trim() == "auto",

@@ -178,10 +178,6 @@ internal static class OptionTable
         "How long the node keeps serving after SIGTERM. "
         + "During this time it reports that it is not ready and closes each connection after the next response, so that clients move to "
         + "other nodes.");
-    public static readonly OptionName StopNotifiesAllWatchers = new(
-        "stop-notifies-all-watchers", "true|false", "false", null,
-        "When the node stops, send a final progress notification to all watchers of the etcd API, even those that have not asked for "
-        + "progress. Clients that expect an event in every response may fail.");
     public static readonly OptionName Zone = new(
         "zone", "NAME", "a zone of its own", "the same characters as --name",
         "The node's failure domain, such as a rack. The replicas of a shard are spread across zones.");
@@ -297,7 +293,7 @@ internal static class OptionTable
     public static readonly IReadOnlyList<OptionName> All =
     [
         Name, DataDirectory, ListenClient, ListenPlain, ListenMetrics, ListenMetricsTls, ListenPeer, AdvertiseClient, AdvertisePeer,
-        InitialCluster, WaitForFounders, Join, MayFound, ClusterId, Rejoin, HoldUpgrade, StopDelay, StopNotifiesAllWatchers, Zone,
+        InitialCluster, WaitForFounders, Join, MayFound, ClusterId, Rejoin, HoldUpgrade, StopDelay, Zone,
         StaleSnapshots,
         TlsDirectory, ClientTlsDirectory, CertificateFile, KeyFile, AuthorityFile, ClientCertAuth, CertLogin,
         PeerCertificateFile, PeerKeyFile, PeerAuthorityFile, PeerIdentity, PeerCommonNames, PeerHostNames,

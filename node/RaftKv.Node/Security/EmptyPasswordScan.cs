@@ -4,7 +4,7 @@ using RaftKv.Controller;
 
 namespace RaftKv.Node.Security;
 
-/// <summary>Finds the users whose password is empty, which etcd and release 1.2 allow. Only <see cref="SecurityAlarms"/> calls it.</summary>
+/// <summary>Finds the users whose password is empty, as old or imported data allows. Only <see cref="SecurityAlarms"/> calls it.</summary>
 /// <remarks>
 /// Only bcrypt can tell, and that is slow. So each hash is tried once, in the background, with at most a tenth of one core. The scan does
 /// not use the queue of <see cref="Passwords"/>, where it would delay logins.

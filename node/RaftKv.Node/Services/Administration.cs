@@ -95,13 +95,12 @@ internal sealed class Administration(
         command = command with { ReplicatesEverywhere = options.ReplicatesEverywhere };
         if (command.Kind == CommandKind.Trust) await ExpectComparingAsync(leftMillis);
 
-        // A controller of an older release drops a command that it does not know, and would seem to be down.
+        // Only this node can probe a merge, and a dry run of finalizing must name the outdated nodes too.
         ulong? oldestRevision = null;
-        if (command.Kind is CommandKind.Finalize or CommandKind.Merge or CommandKind.MergeDown or CommandKind.SplitUp
-            || command.Settings.Any(one => one is ( >= Setting.EntryBytes, _) or (_, ClusterSettings.EveryNode)))
+        if (command.Kind is CommandKind.Finalize or CommandKind.Merge or CommandKind.MergeDown)
         {
             ClusterView before = await ViewAsync(caller);
-            string[] outdated = await controller.OutdatedNodesAsync(command.Kind);
+            string[] outdated = await controller.OutdatedNodesAsync();
             CommandResult plan = Accepted(new Decision(before, command, outdated: outdated).Result);
             if (command.Kind == CommandKind.Merge) oldestRevision = await ProbeMergeAsync(caller, before.State, plan.Operation!);
             leftMillis = caller.RemainingMillis;
@@ -229,10 +228,7 @@ internal sealed class Administration(
 
     internal static CommandResult Accepted(CommandResult result) => result.Error is null ? result : throw ApiException.Of(result);
 
-    /// <summary>
-    /// A controller of release 1.1 drops a command that it does not know, and would seem to be down. A cluster that has just started may only
-    /// be about to raise its version, so this asks the controller first.
-    /// </summary>
+    /// <summary>A cluster that has just started may only be about to raise its version, so this asks the controller first.</summary>
     private async Task<bool> IsUpgradedAsync(int timeoutMillis, bool needsAnswer)
     {
         if (controller.State.Version < Feature.HistorySettings.Version && await controller.AskAsync(s_look, timeoutMillis) is var look

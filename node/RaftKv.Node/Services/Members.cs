@@ -50,7 +50,7 @@ internal sealed class Members(ControllerClient controller, NodeView view, Access
     /// <summary>Returns once the cluster can lose the member. If that takes too long, the removal goes on.</summary>
     public Task<ClusterState> RemoveAsync(Caller caller, ulong id)
     {
-        // A controller of an earlier release knows a node only by its name.
+        // Before the version that has members, the state knows a node only by its name.
         Command removal = CommandOf(CommandKind.RemoveMember, new(id));
         return OperateAsync(caller, ByName() ?? removal, async _ =>
         {
@@ -90,17 +90,8 @@ internal sealed class Members(ControllerClient controller, NodeView view, Access
             return State;
         });
 
-    private async Task SubmitAsync(Caller caller, Command command)
-    {
-        // A controller of an earlier release drops a command that it does not know, and would seem to be down.
-        if (command.Member is not null && State.Version < Feature.Members.Version)
-        {
-            CommandResult look = Administration.Accepted(await controller.AskAsync(new(CommandKind.Look), caller.RemainingMillis));
-            Administration.Accepted(new Decision(look.Census!.ToView(), command).Result);
-        }
-
+    private async Task SubmitAsync(Caller caller, Command command) =>
         Administration.Accepted(await controller.AskAsync(command, caller.RemainingMillis));
-    }
 
     /// <summary>Until the controller has begun, the members are the initial ones.</summary>
     private async Task RefreshAsync(Caller caller)

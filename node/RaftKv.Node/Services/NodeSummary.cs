@@ -14,7 +14,6 @@ internal sealed record NodeSummary(
     NodeCondition Condition, ulong[] Led, long LedBytes, long UptimeMillis, long ResidentBytes, CertificateJson[] Certificates,
     TrafficSample?[] Samples, long SampledMillisAgo)
 {
-    /// <summary>Releases up to 1.3 do not send this.</summary>
     public MemoryPartJson[]? Memory { get; init; }
 
     public static NodeSummary Of(StatusJson status, TrafficSample?[] samples, long sampledMillisAgo)

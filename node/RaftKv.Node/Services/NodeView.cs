@@ -137,7 +137,7 @@ internal sealed class NodeView(
         return new([.. controller.State.Members.OrderBy(node => node.Name, StringComparer.Ordinal).Select(NodeOf)]);
     }
 
-    /// <summary>The members that give signs of life. Release 1.0 sends heartbeats only within its groups, so its connection counts.</summary>
+    /// <summary>The members that give signs of life.</summary>
     public Task<HashSet<NodeId>> HeardAsync(int timeoutMillis) => AskStepAsync(timeoutMillis, now => HeardAt(now).ToHashSet());
 
     /// <summary>The members that are heard and still connected. A node whose process has just ended is heard for a moment longer.</summary>
@@ -213,9 +213,8 @@ internal sealed class NodeView(
         }
     }
 
-    private IEnumerable<NodeId> HeardAt(long now) => controller.State.Members.Select(node => node.Id).Where(node =>
-        host.Worker.IsAlive(now, node)
-        || (links.ProtocolOf(node) is > 0 and var protocol && protocol < Feature.Controller.Protocol && host.Worker.IsConnected(node)));
+    private IEnumerable<NodeId> HeardAt(long now) =>
+        controller.State.Members.Select(node => node.Id).Where(node => host.Worker.IsAlive(now, node));
 
     private ulong[] StalledShardsAt(long now) => [.. host.Worker.StalledGroups(now).Select(group => group.Value)];
 
@@ -309,7 +308,7 @@ internal sealed class NodeView(
 
         ulong boot = links.BootIdOf(node.Id);
         string? url = links.ClientUrlOf(node.Id) ?? (node.Facts.ClientUrl.Length > 0 ? node.Facts.ClientUrl : null);
-        string? release = ReleaseNames.OfPeer(links.ReleaseOf(node.Id), links.ProtocolOf(node.Id));
+        string? release = links.ReleaseOf(node.Id) is { Length: > 0 } named ? named : null;
         return new NodeJson(
             node.Name, node.Id.ToString(), addresses.AddressOf(node), url, boot == 0 ? null : Hex(boot), IsSelf: false, release, zone);
     }

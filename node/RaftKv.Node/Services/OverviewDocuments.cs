@@ -20,7 +20,7 @@ internal sealed record OverviewJson(
 /// <param name="Severity">problem or warning.</param>
 internal sealed record FindingJson(string Kind, string Severity, string Text, string Remedy, string Page);
 
-/// <param name="Answers">It has answered, or sends heartbeats. A node of a release up to 1.1 tells nothing more.</param>
+/// <param name="Answers">It has answered, or sends heartbeats.</param>
 internal sealed record MemberJson(
     string Name, bool Answers, string? ClientUrl, string? Release, long? UptimeMillis, long? ResidentBytes, CertificateJson[] Certificates)
 {
@@ -50,8 +50,7 @@ internal sealed record TrafficJson(
 
 /// <summary>What the node that gathers has learned of one member.</summary>
 /// <param name="IsHeard">It sends heartbeats.</param>
-/// <param name="IsAsked">Its release knows the question.</param>
-internal sealed record Gathered(NodeJson Node, bool IsHeard, bool IsAsked, NodeSummary? Summary)
+internal sealed record Gathered(NodeJson Node, bool IsHeard, NodeSummary? Summary)
 {
     public bool Answers => IsHeard || Summary is not null;
 }
@@ -107,7 +106,7 @@ internal static class OverviewDocuments
             [
                 .. members.Select(one => new MemberCondition(one.Node.Name, one.Node.Release, !one.Answers)
                 {
-                    IsLate = one.IsAsked && untold.Contains(one.Node.Name),
+                    IsLate = untold.Contains(one.Node.Name),
                     Zone = one.Node.Zone,
                 }),
             ],
@@ -148,13 +147,7 @@ internal static class OverviewDocuments
         ];
         long[][] all = [.. steps.Select(samples => CountsOf(samples, one => one.Latencies))];
         long[][] writes = [.. steps.Select(samples => CountsOf(samples, one => one.WriteLatencies))];
-
-        // Releases up to 1.5 do not tell which of their latencies belong to writes.
-        long[][] reads =
-        [
-            .. steps.Select((samples, step) => CountsOf(samples, one => one is { Writes: > 0, WriteLatencies: null } ? null : one.Latencies)
-                .Zip(writes[step], static (both, written) => both - written).ToArray()),
-        ];
+        long[][] reads = [.. all.Zip(writes, static (both, written) => both.Zip(written, static (sum, part) => sum - part).ToArray())];
         return new TrafficJson(
             TrafficRing.StepMillis, endsAt, Rate(one => one.Reads), Rate(one => one.Writes), Rate(one => one.Failures), At(all, 0.5),
             At(all, 0.99), [.. steps.Select(samples => samples.Max(one => one.Bytes))], WaitsOf(steps))

@@ -114,8 +114,7 @@ internal sealed class Overviews(
         Gathered[] members =
         [
             .. nodes.Zip(summaries, (node, summary) =>
-                new Gathered(
-                    node, heard.Contains(IdOf(node)), links.Understands(IdOf(node)), node.IsSelf ? SummaryOf(own, steps: 0) : summary)),
+                new Gathered(node, heard.Contains(IdOf(node)), node.IsSelf ? SummaryOf(own, steps: 0) : summary)),
         ];
 
         return (own, members);

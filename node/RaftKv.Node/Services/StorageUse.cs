@@ -52,9 +52,6 @@ internal sealed class StorageUse(RequestDispatcher dispatcher, Access access, Co
 #endif
         return access.ChangeAsync(caller, action, ChangeText.Of(command), async () =>
         {
-            // A controller of an earlier release drops a command that it does not know, and would seem to be down.
-            if (!await controller.HasVersionAsync(Feature.Quotas.Version, caller.RemainingMillis / 2)
-                && QuotaChanges.RefusalOf(controller.State, command) is { } refusal) Administration.Accepted(refusal);
             CommandResult result = Administration.Accepted(await controller.AskAsync(command, caller.RemainingMillis));
             await controller.SpreadAsync(caller.RemainingMillis / 2);
             return OperationDocuments.Recorded(result.Census!.State, result.Operation!);

@@ -8,16 +8,16 @@ namespace RaftKv.Node.Telemetry;
 /// <param name="Bytes">The size of the whole cluster's data. Only the controller's leader knows it.</param>
 internal sealed record TrafficSample(int Reads, int Writes, int Failures, int[]? Latencies, long? Bytes)
 {
-    /// <summary>The part of <see cref="Latencies"/> that belongs to writes. Null if there were none, and from releases up to 1.5.</summary>
+    /// <summary>The part of <see cref="Latencies"/> that belongs to writes. Null if there were none.</summary>
     public int[]? WriteLatencies { get; init; }
 
-    /// <summary>The syncs of the Raft log. They are 0 from releases up to 1.5.</summary>
+    /// <summary>The syncs of the Raft log.</summary>
     public int Syncs { get; init; }
 
     /// <summary>The time of all <see cref="Syncs"/> together.</summary>
     public long SyncMicros { get; init; }
 
-    /// <summary>The milliseconds that calls have waited, by the reason's label. Null if none has, and from releases up to 1.4.</summary>
+    /// <summary>The milliseconds that calls have waited, by the reason's label. Null if none has.</summary>
     public Dictionary<string, long>? WaitMillis
     {
         get => Waits.Length == 0 ? null : new(Waits);

@@ -1,7 +1,7 @@
 using System.Text.Json.Nodes;
 using RaftKv.Shardctl.Backup;
 
-namespace RaftKv.Compare.Backups;
+namespace RaftKv.Comparisons.Backups;
 
 /// <summary>What <c>backup run -o json</c> has printed so far. Its last line may be incomplete.</summary>
 internal sealed class AgentTranscript(string printed)

@@ -3,10 +3,10 @@ using System.Text.Json.Nodes;
 using RaftKv.Bench;
 using RaftKv.Bench.Costs;
 using RaftKv.Bench.Meters;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 using RaftKv.Shardctl.Playground;
 
-namespace RaftKv.Compare.Backups;
+namespace RaftKv.Comparisons.Backups;
 
 /// <summary>One server was restored from a file, started, read, and saved to that file again.</summary>
 /// <param name="Restore">All commands that it took.</param>

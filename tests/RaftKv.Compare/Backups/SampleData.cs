@@ -9,7 +9,7 @@ using RaftKv.Kv;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Shardctl.Backup;
 
-namespace RaftKv.Compare.Backups;
+namespace RaftKv.Comparisons.Backups;
 
 /// <summary>
 /// The keys of <see cref="KeySpace"/>, with values that compress like real objects: JSON with the same names each time, and random ids,

@@ -1,4 +1,4 @@
-namespace RaftKv.Compare.Profile;
+namespace RaftKv.Comparisons.Profile;
 
 /// <summary>Draws stacks as boxes. A function lies on its caller, is as wide as its samples, and has the colour of its part.</summary>
 internal static class FlameGraph

@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 
-namespace RaftKv.Compare.Profile;
+namespace RaftKv.Comparisons.Profile;
 
 /// <summary>Names the managed frames of one process.</summary>
 /// <remarks>

@@ -1,4 +1,4 @@
-namespace RaftKv.Compare.Profile;
+namespace RaftKv.Comparisons.Profile;
 
 /// <summary>Executable memory of a process, from Start to before End. It shows a file from Offset on.</summary>
 internal sealed record Mapping(ulong Start, ulong End, ulong Offset, string File)

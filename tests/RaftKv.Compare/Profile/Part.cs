@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 
-namespace RaftKv.Compare.Profile;
+namespace RaftKv.Comparisons.Profile;
 
 /// <summary>A row of the profile's table. Code belongs to a part by what it is, whichever thread runs it.</summary>
 /// <param name="Colour">In the flame graph.</param>

@@ -1,7 +1,7 @@
 using System.Text.RegularExpressions;
 using RaftKv.Bench;
 
-namespace RaftKv.Compare.Profile;
+namespace RaftKv.Comparisons.Profile;
 
 /// <summary>A function on a stack.</summary>
 /// <param name="Library">The name of its file, without the directory.</param>

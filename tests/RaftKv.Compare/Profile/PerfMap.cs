@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 using System.Net.Sockets;
 using RaftKv.Bench;
 
-namespace RaftKv.Compare.Profile;
+namespace RaftKv.Comparisons.Profile;
 
 /// <summary>The machine code of a managed method: the addresses from Start to before End.</summary>
 internal sealed record MethodCode(ulong Start, ulong End, string Signature);

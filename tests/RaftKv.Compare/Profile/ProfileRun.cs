@@ -2,7 +2,7 @@ using System.Diagnostics;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 
-namespace RaftKv.Compare.Profile;
+namespace RaftKv.Comparisons.Profile;
 
 /// <summary>What the nodes used in a span of time. The leader is first in the lists.</summary>
 internal sealed record ProfileSpan(Tally Tally, TimeSpan Elapsed, IReadOnlyList<ServerUse> Nodes, IReadOnlyList<long> ContextSwitches);

@@ -4,7 +4,7 @@ using RaftKv.Client;
 using RaftKv.Contracts;
 using RaftKv.Shardctl.Playground;
 
-namespace RaftKv.Compare.Profile;
+namespace RaftKv.Comparisons.Profile;
 
 /// <summary>The first shard of a running playground, and the nodes that hold it.</summary>
 /// <param name="Nodes">The leader is first.</param>

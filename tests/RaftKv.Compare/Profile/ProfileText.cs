@@ -1,4 +1,4 @@
-namespace RaftKv.Compare.Profile;
+namespace RaftKv.Comparisons.Profile;
 
 /// <summary>What <c>raftkv-compare profile</c> shows. A node's CPU time is divided among the parts as its samples are.</summary>
 internal static class ProfileText

@@ -5,7 +5,7 @@ using RaftKv.Bench.Meters;
 using RaftKv.Client;
 using RaftKv.Shardctl.Playground;
 
-namespace RaftKv.Compare.Servers;
+namespace RaftKv.Comparisons.Servers;
 
 /// <summary>The node that leads a shard. The leader of shard 0 is the sequencer.</summary>
 internal readonly record struct ShardLeader(ulong Shard, string Node);

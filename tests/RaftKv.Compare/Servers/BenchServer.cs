@@ -3,7 +3,7 @@ using RaftKv.Bench;
 using RaftKv.Bench.Native;
 using RaftKv.Client;
 
-namespace RaftKv.Compare.Servers;
+namespace RaftKv.Comparisons.Servers;
 
 /// <summary>A server that the comparison starts, stops, kills and starts again. It never ends a process that it did not start.</summary>
 /// <param name="http2">Where it speaks HTTP/2, if not at <paramref name="endpoint"/>.</param>

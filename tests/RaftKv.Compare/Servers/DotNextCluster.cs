@@ -5,7 +5,7 @@ using RaftKv.Bench.Meters;
 using RaftKv.Client;
 using RaftKv.Shardctl.Playground;
 
-namespace RaftKv.Compare.Servers;
+namespace RaftKv.Comparisons.Servers;
 
 /// <summary>Three nodes of a store on DotNext's Raft: the program of <c>tests/RaftKv.Compare/DotNextKv</c>, which says what a node does.</summary>
 internal sealed class DotNextCluster : BenchCluster

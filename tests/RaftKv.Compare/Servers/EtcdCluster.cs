@@ -3,7 +3,7 @@ using RaftKv.Bench.Meters;
 using RaftKv.Client;
 using RaftKv.Shardctl.Playground;
 
-namespace RaftKv.Compare.Servers;
+namespace RaftKv.Comparisons.Servers;
 
 /// <summary>etcd members with their default settings, except for a quota that lets a long load go on.</summary>
 internal sealed class EtcdCluster : BenchCluster

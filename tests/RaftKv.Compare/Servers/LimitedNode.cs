@@ -2,7 +2,7 @@ using RaftKv.Client;
 using RaftKv.Contracts;
 using RaftKv.Shardctl.Playground;
 
-namespace RaftKv.Compare.Servers;
+namespace RaftKv.Comparisons.Servers;
 
 /// <summary>A node that can run in a control group of 1 GiB, which also bounds its page cache. Disposing it keeps its data.</summary>
 internal sealed class LimitedNode : IAsyncDisposable

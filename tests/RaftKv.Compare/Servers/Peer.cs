@@ -1,4 +1,4 @@
-namespace RaftKv.Compare.Servers;
+namespace RaftKv.Comparisons.Servers;
 
 /// <summary>What RaftKv is compared with.</summary>
 /// <param name="Name">As <c>--peer</c> and the tables have it.</param>

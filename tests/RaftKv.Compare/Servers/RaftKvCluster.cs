@@ -5,7 +5,7 @@ using RaftKv.Contracts;
 using RaftKv.Shardctl.Playground;
 using RaftKv.Shardctl.Security;
 
-namespace RaftKv.Compare.Servers;
+namespace RaftKv.Comparisons.Servers;
 
 /// <summary>RaftKv nodes with their default settings, and at most three replicas of each shard.</summary>
 internal sealed class RaftKvCluster : BenchCluster

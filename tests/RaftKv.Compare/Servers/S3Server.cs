@@ -3,7 +3,7 @@ using RaftKv.Bench;
 using RaftKv.Client;
 using RaftKv.Shardctl.Playground;
 
-namespace RaftKv.Compare.Servers;
+namespace RaftKv.Comparisons.Servers;
 
 /// <summary>SeaweedFS on loopback ports, with one bucket and one user. Disposing it keeps its directory.</summary>
 internal sealed class S3Server : IAsyncDisposable

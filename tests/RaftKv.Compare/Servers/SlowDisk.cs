@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
 using RaftKv.Bench;
 
-namespace RaftKv.Compare.Servers;
+namespace RaftKv.Comparisons.Servers;
 
 /// <summary>The I/O of nodes. The reads exclude those of compactions.</summary>
 /// <param name="DiskReads">The reads that missed the page cache.</param>

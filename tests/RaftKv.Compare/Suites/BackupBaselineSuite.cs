@@ -1,10 +1,10 @@
 using System.Collections.Immutable;
 using RaftKv.Bench;
+using RaftKv.Comparisons.Backups;
+using RaftKv.Comparisons.Servers;
 using RaftKv.Contracts;
-using RaftKv.Compare.Backups;
-using RaftKv.Compare.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>Compares the backups of this build with those of a baseline, each taken by its own shardctl from its own nodes.</summary>
 internal sealed class BackupBaselineSuite(CompareSettings settings, StepProgress progress, CancellationToken cancellation)

@@ -1,9 +1,9 @@
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
-using RaftKv.Compare.Backups;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Backups;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>Compares the CPU time of a backup with that of etcd's snapshot, on stores that clients have written.</summary>
 internal static class BackupCpuSuite

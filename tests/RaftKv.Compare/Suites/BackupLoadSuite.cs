@@ -1,9 +1,9 @@
 using System.Collections.Immutable;
 using RaftKv.Bench;
-using RaftKv.Compare.Backups;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Backups;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>Backups with their default settings beside clients that put as fast as they can. The backup reads from the leader.</summary>
 internal static class BackupLoadSuite

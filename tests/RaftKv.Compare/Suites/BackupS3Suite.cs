@@ -1,8 +1,8 @@
 using RaftKv.Bench;
-using RaftKv.Compare.Backups;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Backups;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>Restores the same keys from a distant S3 service, with many shards and with few.</summary>
 internal static class BackupS3Suite

@@ -1,7 +1,7 @@
-using RaftKv.Compare.Backups;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Backups;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>
 /// Time, memory and size of backups. A round restores one server from a file, starts it, reads a key, and saves the file for the next round.

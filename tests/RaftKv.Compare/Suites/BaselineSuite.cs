@@ -1,8 +1,8 @@
 using RaftKv.Bench.Meters;
 using RaftKv.Bench.Streams;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>Compares this build of the node with another one, such as the last release, to find regressions.</summary>
 internal static class BaselineSuite

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using RaftKv.Bench.Costs;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>What it costs when many watchers of quiet keys resume far back, as they do after a reconnect.</summary>
 internal static class CatchUpSuite

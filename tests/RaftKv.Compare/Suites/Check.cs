@@ -1,6 +1,6 @@
 using RaftKv.Bench;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>Checks the correctness of what a benchmark has measured. The figures of a store that gives wrong results mean nothing.</summary>
 internal static class Check

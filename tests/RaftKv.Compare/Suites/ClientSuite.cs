@@ -1,9 +1,9 @@
 using System.Collections.Immutable;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>Puts and gets through the C# client, compared with the client of release 1.2 and with dotnet-etcd on etcd.</summary>
 internal static class ClientSuite

@@ -1,6 +1,6 @@
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>Puts beside the store on DotNext's Raft that syncs as RaftKv does, whatever the peer of the other benches is.</summary>
 internal static class DotNextSuite

@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>Linearizable gets from one shard, at its leader, beside the peer's.</summary>
 internal static class GetsSuite

@@ -1,8 +1,8 @@
 using System.Collections.Immutable;
 using RaftKv.Bench;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>Puts, or linearizable ranges of one key, over etcd's API. RaftKv and etcd get the same requests from the same client.</summary>
 internal static class GrpcSuite

@@ -1,8 +1,8 @@
 using RaftKv.Bench.Meters;
 using RaftKv.Bench.Streams;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>The memory of a server with many idle watchers. Each round has new clusters, because a used heap hides growth.</summary>
 internal static class IdleWatchersSuite

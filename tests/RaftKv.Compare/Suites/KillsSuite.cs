@@ -1,9 +1,9 @@
 using System.Diagnostics;
 using RaftKv.Bench;
 using RaftKv.Client;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>
 /// Kills a leader under load by kill -9, again and again, and measures how long no write to its shards succeeds. Clients are connected to

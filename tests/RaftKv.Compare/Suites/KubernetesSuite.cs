@@ -1,9 +1,9 @@
 using System.Collections.Immutable;
 using RaftKv.Bench.Meters;
 using RaftKv.Bench.Streams;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>A <see cref="KubernetesLoad"/> on RaftKv and on etcd.</summary>
 internal static class KubernetesSuite

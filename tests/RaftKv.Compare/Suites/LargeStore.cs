@@ -3,10 +3,10 @@ using RaftKv.Bench;
 using RaftKv.Bench.Calls;
 using RaftKv.Bench.Native;
 using RaftKv.CommandLine.Native;
+using RaftKv.Comparisons.Servers;
 using RaftKv.Contracts;
-using RaftKv.Compare.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>A directory with one node's <see cref="ScatteredKeys"/> that is kept between runs. Only a fill changes it.</summary>
 /// <param name="FillGibibytes">The node's memory during a fill.</param>

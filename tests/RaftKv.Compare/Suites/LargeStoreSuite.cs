@@ -3,11 +3,11 @@ using RaftKv.Bench;
 using RaftKv.Bench.Calls;
 using RaftKv.Bench.Costs;
 using RaftKv.Bench.Meters;
+using RaftKv.Comparisons.Backups;
+using RaftKv.Comparisons.Servers;
 using RaftKv.Contracts;
-using RaftKv.Compare.Backups;
-using RaftKv.Compare.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>The benchmark 'large' with --large-store: one node whose data exceeds its memory, on a slow disk.</summary>
 internal sealed class LargeStoreSuite(CompareSettings settings, SlowDisk disk, StepProgress progress, CancellationToken cancellation)

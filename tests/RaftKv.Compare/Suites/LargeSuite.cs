@@ -5,10 +5,10 @@ using RaftKv.Bench.Costs;
 using RaftKv.Bench.Meters;
 using RaftKv.Bench.Streams;
 using RaftKv.Client;
+using RaftKv.Comparisons.Servers;
 using RaftKv.Contracts.Admin;
-using RaftKv.Compare.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>
 /// A store beyond etcd's largest, beside one of a tenth its size. Both begin with two shards, since one never splits by itself, and split

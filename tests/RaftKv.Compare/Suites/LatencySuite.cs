@@ -1,7 +1,7 @@
 using RaftKv.Bench.Calls;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>
 /// How long one caller waits for each kind of call when the network sets the pace. No cluster is paused meanwhile: an idle one costs

@@ -1,7 +1,7 @@
 using RaftKv.Bench.Streams;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>
 /// The CPU that renewals of many leases cost. RaftKv has all its rounds before etcd: a held cluster would lose its leases.

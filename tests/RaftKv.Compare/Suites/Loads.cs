@@ -1,7 +1,7 @@
 using RaftKv.Bench;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>The loads of the comparison: 16-byte keys of 100,000, values of 256 bytes.</summary>
 internal static class Loads

@@ -1,8 +1,8 @@
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>Resident memory of servers that hold many keys: RaftKv, then etcd. Each is measured once, because writing takes minutes.</summary>
 /// <remarks>Random keys are read before the measurement. Otherwise RaftKv's cache would be empty, which it is not in use.</remarks>

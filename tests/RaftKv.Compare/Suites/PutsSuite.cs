@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>Puts to one shard, at its leader, beside the peer's; and what an idempotency key costs, which the peers do not have.</summary>
 internal static class PutsSuite
@@ -36,21 +36,6 @@ internal static class PutsSuite
             if (hasKeyed && followsPeer) yield return Keyed(one, keyed!);
             if (hasKeyed) followsPeer = !followsPeer;
         }
-    }
-
-    /// <param name="one">A case of RaftKv.</param>
-    internal static IEnumerable<FindingOutput> Judge(CaseOutput one, string? peer)
-    {
-        LoadOutput load = one.Rounds[0];
-        if (load.IdempotencyKeys) return [Findings.Throughput(one, KeyedGoal)];
-        double etcdGoal = load.Connections == load.Clients ? OwnConnectionsGoal : SharedConnectionsGoal;
-        IEnumerable<FindingOutput> besidePeer = peer switch
-        {
-            Peer.Etcd => Findings.ThroughputAndTail(one, etcdGoal, TailGoal),
-            Peer.DotNextDurable => [Findings.Throughput(one, DotNextGoal)],
-            _ => [],
-        };
-        return load.Clients == ClientsOfBytesGoal ? [.. besidePeer, BytesWritten(one)] : besidePeer;
     }
 
     /// <summary>Divides the bytes of all rounds by their puts. A median would leave out the rounds in which the store compacts.</summary>

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using RaftKv.Bench.Costs;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>
 /// What a range costs over overwritten and over large values, and what each kind of call costs three nodes with 1, 8 and 64 shards.

@@ -1,10 +1,10 @@
 using System.Diagnostics;
 using RaftKv.Bench;
 using RaftKv.Bench.Costs;
-using RaftKv.Compare.Backups;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Backups;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>Kills the leader and a follower of three nodes under load, and recovers the third. Each round has a new cluster.</summary>
 internal static class RecoverySuite

@@ -1,8 +1,8 @@
 using System.Collections.Immutable;
 using RaftKv.Bench;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>
 /// Whether more nodes make more puts. A control group holds each node to the same small share of a core, so that it stands for a machine.

@@ -2,9 +2,9 @@ using System.Collections.Immutable;
 using System.Globalization;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>Puts and gets over gRPC with TLS on both ports and a user's token: beside etcd with both, and beside RaftKv with neither.</summary>
 internal sealed class SecureSuite(CompareSettings settings, StepProgress progress, CancellationToken cancellation)

@@ -1,9 +1,9 @@
 using System.Collections.Immutable;
 using RaftKv.Bench;
 using RaftKv.Bench.Streams;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>What one sequence of revisions costs: beside shards that count by themselves, and beside one shard.</summary>
 internal sealed class SequenceSuite(CompareSettings settings, BenchRounds rounds, CancellationToken cancellation)
@@ -98,7 +98,7 @@ internal sealed class SequenceSuite(CompareSettings settings, BenchRounds rounds
         List<WatchResult> results = (await rounds.TurnsAsync(load, [cluster], _ => FanOutAsync()))[0];
         _figures.Add(new FigureOutput($"{load}: p99 ms", cluster.Name, SpreadOutput.Of(results, round => round.Delays.PercentileMicros(0.99) / 1e3)));
         Check.None($"{load}: events out of order", results.Sum(round => round.OutOfOrder));
-        _figures.Add(FigureOutput.Of($"{load}: events not delivered in time", cluster.Name, results.Sum(one => one.Expected - one.Delivered)));
+        Check.None($"{load}: missing or surplus events", results.Sum(round => Math.Abs(round.Expected - round.Delivered)));
 
         async Task<WatchResult> FanOutAsync()
         {

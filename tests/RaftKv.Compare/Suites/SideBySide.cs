@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>Measures RaftKv and a peer in the same way.</summary>
 internal static class SideBySide

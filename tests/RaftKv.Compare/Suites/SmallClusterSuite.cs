@@ -3,9 +3,9 @@ using RaftKv.Bench;
 using RaftKv.Bench.Costs;
 using RaftKv.Bench.Native;
 using RaftKv.Bench.Streams;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>
 /// Measures one shard and eight beside etcd, each on three nodes. The loads are light, so no cluster is paused, and the leaders stay.

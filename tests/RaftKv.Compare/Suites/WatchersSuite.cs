@@ -1,8 +1,8 @@
 using RaftKv.Bench.Meters;
 using RaftKv.Bench.Streams;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Compare.Suites;
+namespace RaftKv.Comparisons.Suites;
 
 /// <summary>Many watchers of one key that is put at a fixed rate. Each round runs twice: also with a watcher that never reads.</summary>
 internal static class WatchersSuite

@@ -52,14 +52,13 @@ public sealed class ClusterAgentTests
     }
 
     [Fact]
-    public void A_connected_node_of_release_1_0_holds_the_controller_back_although_it_sends_no_heartbeats()
+    public void A_node_that_is_refused_for_its_release_holds_the_upgrade_although_it_is_silent()
     {
         AgentNode node = new(state => state with { Settings = state.Settings with { DownAfterMillis = 2_000 } });
-        node.Links.OlderProtocols[AgentNode.N3] = 1;
-        node.Host.Worker.OnConnection(AgentNode.N3, bootId: 3);
+        node.Links.TooOld.Add(AgentNode.N3);
         node.Pass(10_000);
         Assert.Null(node.Host.Worker.Find(GroupId.Controller));
-        node.Links.OlderProtocols.Clear();
+        node.Links.TooOld.Clear();
         node.Pass(1_000);
         Assert.NotNull(node.Host.Worker.Find(GroupId.Controller));
     }
@@ -77,8 +76,10 @@ public sealed class ClusterAgentTests
     [Fact]
     public void A_move_to_a_node_that_has_missed_the_upgrade_waits_until_it_is_upgraded()
     {
-        AgentNode node = Serving();
-        node.Links.OlderProtocols[AgentNode.N2] = Feature.Controller.Protocol;
+        AgentNode node = new(state => state with { Version = Releases.Newest.Version });
+        node.Pass(ElectionMillis);
+        Assert.True(node.Put().IsApplied);
+        node.Links.OlderProtocols[AgentNode.N2] = Releases.V1_6.Protocol;
         ShardRecord shard = node.Agent.State.Shards[AgentNode.Shard];
         node.Learn(node.Agent.State with { Open = [ClusterOperation.Move(shard, from: default, AgentNode.N2, OperationReason.Operator)] });
         node.Pass(500, node.HearFromN2);

@@ -33,16 +33,13 @@ public sealed class HeldUpgradeTests
     public void A_final_upgrade_is_not_held_even_if_it_is_to_a_later_release(int later) =>
         Assert.Null(HeldAt((byte)(Releases.Newest.Version + later)).Agent.Hold);
 
-    [Theory]
-    [InlineData(CommandKind.Merge, "n2")]
-    [InlineData(CommandKind.MergeDown, "n2")]
-    [InlineData(CommandKind.Finalize, "n2 n3")]
-    public void A_node_of_release_1_3_prevents_finalizing_but_not_merging(CommandKind command, string outdated)
+    [Fact]
+    public void A_refused_node_and_one_of_the_previous_release_prevent_finalizing()
     {
         AgentNode node = HeldAt(Feature.Budget.Version);
-        node.Links.OlderProtocols[AgentNode.N2] = Feature.Budget.Protocol;
-        node.Links.OlderProtocols[AgentNode.N3] = Feature.UniqueLeases.Protocol;
-        Assert.Equal(outdated, string.Join(' ', node.Agent.OutdatedNodes(node.Now, command).Order(StringComparer.Ordinal)));
+        node.Links.TooOld.Add(AgentNode.N2);
+        node.Links.OlderProtocols[AgentNode.N3] = Releases.V1_6.Protocol;
+        Assert.Equal(["n2", "n3"], node.Agent.OutdatedNodes(node.Now).Order(StringComparer.Ordinal));
     }
 
     private static AgentNode HeldAt(byte version)

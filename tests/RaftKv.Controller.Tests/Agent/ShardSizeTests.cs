@@ -46,14 +46,11 @@ public sealed class ShardSizeTests
         Assert.Equal((Limits.Gibi, Releases.Newest.Version), (SizeAfterAWhile(node), node.Agent.State.Version));
     }
 
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void A_cluster_that_begins_held_or_with_an_older_member_keeps_the_older_size(bool isHeld)
+    [Fact]
+    public void A_cluster_that_begins_held_keeps_the_older_size()
     {
         AgentNode node = At(Feature.Budget.Version, number: 0);
-        if (isHeld) node.Links.UpgradeHolders.Add(AgentNode.N3);
-        else node.Links.OlderProtocols[AgentNode.N3] = Releases.OfVersion(Feature.ClusterTime.Version).Protocol;
+        node.Links.UpgradeHolders.Add(AgentNode.N3);
         Assert.Equal(Limits.Gibi, SizeAfterAWhile(node));
     }
 

@@ -45,10 +45,9 @@ public sealed class MergeTests
     }
 
     [Fact]
-    public void A_merge_needs_one_sequence_and_release_1_3_and_leaves_two_shards()
+    public void A_merge_needs_one_sequence_and_its_cluster_version_and_leaves_two_shards()
     {
         Command merge = Script.Parse(["merge", "2"]);
-        Assert.Contains("not known to run it: c", new Decision(_script.Cluster.View(), merge, outdated: ["c"]).Result.Detail);
         _script.Cluster.State = State with { Since = null, Settings = State.Settings with { Revisions = RevisionScope.Shard } };
         Assert.Contains("revisions=shard", _script.Ask(merge).Detail);
         _script.Cluster.State = State with { Version = Feature.Budget.Version };

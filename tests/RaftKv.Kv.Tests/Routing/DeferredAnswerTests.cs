@@ -131,17 +131,15 @@ public sealed class DeferredAnswerTests
     }
 
     [Theory]
-    [InlineData(7, LargeBytes, true)]
-    [InlineData(7, UsualBytes, false)]
-    [InlineData(5, LargeBytes, null)]
-    public void A_forwarded_write_is_deferred_only_for_a_node_that_knows_how(ushort protocol, int valueBytes, bool? isNeeded)
+    [InlineData(LargeBytes, true)]
+    [InlineData(UsualBytes, false)]
+    public void A_forwarded_write_defers_only_large_values(int valueBytes, bool isNeeded)
     {
         Rig rig = new();
         rig.Fill(files: 1, valueBytes);
-        rig.Node.Links.OlderProtocols[RouterNode.N2] = protocol;
         rig.Node.Forwarded(1, TxnOf(Swap("file0")));
         KvResponse answer = Assert.Single(rig.Node.TakeAnswers()).Response;
-        Assert.Equal((isNeeded, isNeeded == true), (answer.Deferred?.IsNeeded, answer.Value.IsEmpty));
+        Assert.Equal(((bool?)isNeeded, isNeeded), (answer.Deferred?.IsNeeded, answer.Value.IsEmpty));
     }
 
     [Fact]

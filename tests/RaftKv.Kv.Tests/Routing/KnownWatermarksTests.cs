@@ -45,21 +45,19 @@ public sealed class KnownWatermarksTests
         Assert.Equal((502UL, 500UL, 502UL), Known);
     }
 
-    [Theory]
-    [InlineData(true, 1)]
-    [InlineData(false, 2)]
-    public void Only_a_sequencer_that_sends_one_update_is_asked_again_after_it(bool keepsSending, int requests)
+    [Fact]
+    public void An_update_does_not_end_a_subscription()
     {
-        CountingLink link = Subscribe(keepsSending);
+        CountingLink link = Subscribe();
         Apply(Base, after: 103, (0, 105));
         _known.Subscribe(now: 99);
-        Assert.Equal(requests, link.Requests);
+        Assert.Equal(1, link.Requests);
     }
 
     [Fact]
     public void A_subscription_is_renewed_in_time_and_after_a_gap()
     {
-        CountingLink link = Subscribe(keepsSending: true);
+        CountingLink link = Subscribe();
         _known.Subscribe(now: 100);
         Assert.Equal(2, link.Requests);
         Apply(Base, after: 105, (0, 107));
@@ -67,9 +65,9 @@ public sealed class KnownWatermarksTests
         Assert.Equal((3, 103UL), (link.Requests, _known.Newest));
     }
 
-    private CountingLink Subscribe(bool keepsSending)
+    private CountingLink Subscribe()
     {
-        CountingLink link = new(keepsSending);
+        CountingLink link = new();
         _known.Link = link;
         Apply(Base, after: 0, (0, 103));
         _known.Subscribe(now: 0);
@@ -80,11 +78,9 @@ public sealed class KnownWatermarksTests
         new(begin, watermarks[^1].Revision), Since: 0,
         [.. watermarks.Select(watermark => new Watermark(s_map.Shards[watermark.Shard].Range, watermark.Revision))], after));
 
-    private sealed class CountingLink(bool keepsSending) : ISequencerLink
+    private sealed class CountingLink : ISequencerLink
     {
         public int Requests { get; private set; }
-
-        public bool KeepsSending => keepsSending;
 
         public void Ask(RevisionRequest request, bool isRepeated) => Assert.Fail("a subscription asks for revisions");
 

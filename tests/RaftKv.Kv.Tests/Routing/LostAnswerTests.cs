@@ -70,16 +70,13 @@ public sealed class LostAnswerTests
         Assert.Same(ErrorCode.OutcomeUnknown, Assert.Single(leader.TakeAnswers()).Response.Error);
     }
 
-    [Theory]
-    [InlineData(4, 3)]
-    [InlineData(3, 0)]
-    public void The_origin_inquires_twice_a_second_if_the_leader_knows_the_frame(ushort protocol, int inquiries)
+    [Fact]
+    public void The_origin_inquires_twice_a_second()
     {
         RouterNode node = RouterNode.FollowerOfN2();
-        node.Links.OlderProtocols[RouterNode.N2] = protocol;
         node.Put(deadlineMicros: Minute);
         for (int i = 0; i < 30; i++) node.Tick();
-        Assert.Equal(Enumerable.Repeat(Body(RouterNode.BootId, RouterNode.BootOf(RouterNode.N2), 1), inquiries), Inquiries(node));
+        Assert.Equal(Enumerable.Repeat(Body(RouterNode.BootId, RouterNode.BootOf(RouterNode.N2), 1), 3), Inquiries(node));
     }
 
     [Fact]

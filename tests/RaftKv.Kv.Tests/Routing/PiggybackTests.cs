@@ -73,14 +73,11 @@ public sealed class PiggybackTests
         Assert.Equal([KeyOf2, null], Read(newest, Shard(2, newest), Shard(3)));
     }
 
-    [Theory]
-    [InlineData(4, 0)]
-    [InlineData(7, 1)]
-    public void A_node_of_release_1_2_is_asked_for_one_shard_only(ushort protocol, int piggybacks)
+    [Fact]
+    public void A_forwarded_range_keeps_its_piggyback()
     {
         RouterNode node = new(ShardMap.Initial(["n2"], 2, 1));
         node.Knows(RouterNode.N2);
-        node.Links.OlderProtocols[RouterNode.N2] = protocol;
         InternalCall call = new(node.Host.Worker, ListOf(5, [Shard(2)]), hash: 0, node.Now + 5_000_000, static (_, _) => { })
         {
             ReadRevision = 5,
@@ -89,7 +86,7 @@ public sealed class PiggybackTests
         call.Post();
         node.Settle();
         ReadOnlyMemory<byte> sent = ReadBarrier.Unwrap(KvRequest.Decode(Assert.Single(node.TakeForwards()).Request).Value).Request;
-        Assert.Equal(piggybacks, KvListRequest.Decode(KvRequest.Decode(sent).Value).Piggybacks.Length);
+        Assert.Single(KvListRequest.Decode(KvRequest.Decode(sent).Value).Piggybacks);
     }
 
     private static Piggyback Shard(ulong id, ulong watermark = 0) => new(new GroupId(id), Version: 1, watermark);

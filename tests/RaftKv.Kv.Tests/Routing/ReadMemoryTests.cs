@@ -1,5 +1,4 @@
 using RaftKv.Contracts;
-using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using static RaftKv.Kv.Tests.Routing.RouterNode;
@@ -113,22 +112,6 @@ public sealed class ReadMemoryTests
         Assert.Equal((null, 0L), (next.Response, next.Memory.Bytes));
     }
 
-    [Fact]
-    public void An_older_peer_gets_no_allowance_and_its_answer_is_dropped_if_it_does_not_fit()
-    {
-        RouterNode node = FollowerOfN2(WithoutBypass);
-        node.Links.OlderProtocols[N2] = Feature.UniqueLeases.Protocol;
-        MemoryReservation hog = Fill(node, MemoryUse.Answers);
-        TestCall get = Get(node);
-        Assert.Null(Assert.Single(node.TakeForwards()).AllowanceBytes);
-        node.Answered(N2, 1, s_large);
-        Assert.Null(get.Response);
-        hog.Dispose();
-        node.Settle();
-        node.Answered(N2, 2, s_large);
-        Assert.Equal(Large, get.Ended.Value.Length);
-    }
-
     [Theory]
     [InlineData(Large, Large, 0)]
     [InlineData(Large - 1, 0, Large)]
@@ -140,17 +123,14 @@ public sealed class ReadMemoryTests
         Assert.Equal((valueBytes, neededBytes), (answer.ValueBytes, answer.NeededBytes));
     }
 
-    [Theory]
-    [InlineData(6, ConflictKind.PeerFull)]
-    [InlineData(5, null)]
-    public void A_full_node_refuses_a_forwarded_write_but_runs_a_renewal(ushort protocol, ConflictKind? conflict)
+    [Fact]
+    public void A_full_node_refuses_a_forwarded_write_but_runs_a_renewal()
     {
         RouterNode node = Alone(router: options => options with { Pool = new(Limits.Mebi) { SmallBytes = 0 } });
-        node.Links.OlderProtocols[N2] = protocol;
         Fill(node, MemoryUse.Peers);
         node.Forwarded(1, new KvRequest(KvOperation.Put, s_get.Key));
         KvResponse refusal = Assert.Single(node.TakeAnswers()).Response;
-        Assert.Equal((ErrorCode.Overloaded, conflict, false), (refusal.Error, refusal.Conflict?.Kind, node.Get().Ended.Existed));
+        Assert.Equal((ErrorCode.Overloaded, ConflictKind.PeerFull, false), (refusal.Error, refusal.Conflict?.Kind, node.Get().Ended.Existed));
         node.Forwarded(2, new LeaseRequest([LeaseName.Of(7, 0)]).As(KvOperation.Renew));
         Assert.Equal(12UL, Assert.Single(node.TakeAnswers()).Response.Index.Value);
     }

@@ -154,7 +154,7 @@ internal class RouterNode
 
     /// <summary>n2 sends a heartbeat in which everything is zero but the cause in its health report.</summary>
     public void HearFromN2(HealthCause cause) =>
-        Deliver(N2, FrameKind.NodeHeartbeat, [.. BitConverter.GetBytes(BootOf(N2)), .. new byte[61], (byte)cause, .. new byte[43]]);
+        Deliver(N2, FrameKind.NodeHeartbeat, [.. BitConverter.GetBytes(BootOf(N2)), .. new byte[61], (byte)cause, .. new byte[44]]);
 
     /// <summary>n2 sends a heartbeat that echoes the clock of this node from so long ago.</summary>
     public void HearFromN2(long roundTripMicros) => Deliver(N2, FrameKind.NodeHeartbeat,

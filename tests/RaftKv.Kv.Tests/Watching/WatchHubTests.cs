@@ -18,9 +18,6 @@ public sealed class WatchHubTests : IDisposable
     private int _answered;
     private int _eventsRead;
 
-    /// <summary>The shard answers as one of release 1.1 does.</summary>
-    private bool _ignoresRanges;
-
     public WatchHubTests() => _hub = NewHub(s_options);
 
     private ChangesChunk Head => _shard.Machine.Changes(ChangesRequest.Head(s_all.Keys));
@@ -189,15 +186,6 @@ public sealed class WatchHubTests : IDisposable
     }
 
     [Fact]
-    public void A_replica_that_sends_all_keys_between_the_watched_ones_changes_nothing_for_the_watchers()
-    {
-        (_hub, _ignoresRanges) = (NewHub(new WatchOptions()), true);
-        string[] keys = WriteQuietKeysAfter(300, keys: 4);
-        Assert.Equal(keys.Order(), DrainAll([.. keys.Select(key => Watch(One(key)))]).SelectMany(note => note.Events).Select(KeyOf).Order());
-        Assert.Equal(304, _eventsRead);
-    }
-
-    [Fact]
     public void A_stream_that_stalls_in_the_history_loses_its_chunk_and_holds_nobody_up()
     {
         for (int put = 0; put < 500; put++) _shard.Put("a");
@@ -354,8 +342,7 @@ public sealed class WatchHubTests : IDisposable
         options, map ?? new LiveMap(ShardMap.Initial(["n1"], 1, 1, false)), new RequestPool(Limits.Gibi),
         (request, _, _, _, then) => _reads.Add((AsReceived(request.Encode()), then)), _paused.Enqueue, _paused.Enqueue);
 
-    private ChangesRequest AsReceived(byte[] encoded) =>
-        ChangesRequest.Decode(KvRequest.DecodeWhole(_ignoresRanges ? ChangesRequest.WithoutRanges(encoded) : encoded).Value);
+    private static ChangesRequest AsReceived(byte[] encoded) => ChangesRequest.Decode(KvRequest.DecodeWhole(encoded).Value);
 
     private WatchStream Watch(WatchQuery query, ulong start = 1)
     {

@@ -74,7 +74,7 @@ internal sealed class TestNetwork
         ReadOnlySequence<byte> bytes = new(frame);
         Assert.True(PeerFrame.TryRead(ref bytes, out FrameKind kind, out byte[] body));
         FrameOnItsWay sent = new(from, to, kind, body);
-        Assert.Equal(isBulk, sent.IsSnapshot);
+        Assert.Equal(isBulk, sent.IsSnapshot && sent.Kind != FrameKind.SnapshotFetch);
         if (sent.IsSnapshot) SnapshotFrames.Add(sent);
         if (!Loses(sent)) InFlight.Add(sent);
     }

@@ -55,19 +55,6 @@ public sealed class ConnectionMonitorTests
     }
 
     [Fact]
-    public void A_peer_that_has_gone_back_to_confirming_only_whole_frames_gets_time_for_their_size()
-    {
-        Volunteer();
-        Links.BootIds[s_peer]++;
-        Open(PeerChannel.Bulk);
-        SendBulk(320 * 1024);
-        _host.Pass(26 * Second);
-        Assert.Empty(Links.Replaced);
-        _host.Pass(Second);
-        Assert.Single(Links.Replaced);
-    }
-
-    [Fact]
     public void A_node_that_drops_all_frames_still_says_that_bytes_arrive()
     {
         _host.Worker.IsFrozen = true;

@@ -64,19 +64,6 @@ public sealed class EvacuationTests
         Assert.Equal("r3", Told());
     }
 
-    [Theory]
-    [InlineData(5, 0)]
-    [InlineData(6, 1)]
-    public void A_health_report_needs_protocol_5_and_its_suspects_protocol_6(ushort protocol, int suspectsBytes)
-    {
-        _leader.Links.BootIds[Some.Node(2)] = _leader.Links.BootIds[Some.Node(3)] = 7;
-        _leader.Links.OlderProtocols[Some.Node(2)] = Feature.Budget.Protocol;
-        _leader.Links.OlderProtocols[Some.Node(3)] = protocol;
-        Run(seconds: 0.5, Healthy, Healthy);
-        int extraBytes = _leader.Links.LastHeartbeat[Some.Node(3)].Length - _leader.Links.LastHeartbeat[Some.Node(2)].Length;
-        Assert.Equal(DiskPosition.Bytes + HealthReport.Bytes + suspectsBytes, extraBytes);
-    }
-
     private static HealthReport WithLog(long micros)
     {
         HealthMeasures measures = default;

@@ -16,7 +16,6 @@ public sealed class HealthModelTests
     private readonly LocalSigns[] _signs = new LocalSigns[5];
     private readonly Dictionary<(int From, int To), long> _roundTrips = [];
     private readonly HashSet<int> _everDegraded = [];
-    private int? _nodeOfProtocol5;
     private long _now;
 
     private IEnumerable<int> Nodes => Enumerable.Range(0, _models.Count);
@@ -252,17 +251,6 @@ public sealed class HealthModelTests
     }
 
     [Fact]
-    public void A_node_of_protocol_5_is_a_witness_by_its_verdict()
-    {
-        _nodeOfProtocol5 = 0;
-        Start(nodes: 5);
-        SetLink(0, 4, Cut);
-        Assert.Equal("CutLink None None None CutLink", After(seconds: 4));
-        SetLink(1, 4, Cut);
-        Assert.Equal("CutLink None None None CutLink", After(seconds: 10));
-    }
-
-    [Fact]
     public void A_distant_node_is_healthy()
     {
         SetLinksOfLastNode(300_000);
@@ -407,7 +395,7 @@ public sealed class HealthModelTests
     private HealthReport OverTheWire(int from, int to)
     {
         ByteWriter writer = new();
-        _models[from].ReportTo(Some.Node(to), withSuspects: from != _nodeOfProtocol5 && to != _nodeOfProtocol5).Write(writer);
+        _models[from].ReportTo(Some.Node(to)).Write(writer);
         ByteReader reader = new(writer.ToArray());
         return HealthReport.Read(ref reader);
     }

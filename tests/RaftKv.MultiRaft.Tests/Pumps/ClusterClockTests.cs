@@ -53,10 +53,10 @@ public sealed class ClusterClockTests
     public void A_node_that_starts_with_a_wrong_clock_follows_one_confirmed_peer()
     {
         Compare(Hour, []);
-        Assert.Equal((true, 0UL), (_clock.AwaitsPeers, _clock.PassedMillis));
+        Assert.Equal((false, 0UL), (_clock.IsConfirmed, _clock.PassedMillis));
         Compare(Hour, [0], areConfirmed: true);
         Assert.Equal((0, 0, 0), Errors);
-        Assert.False(_clock.AwaitsPeers);
+        Assert.True(_clock.IsConfirmed);
     }
 
     [Theory]

@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft.Health;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -170,9 +171,12 @@ public sealed class DiskWatchTests
         Assert.True(host.Worker.IsDiskStalled);
     }
 
-    /// <summary>Its heartbeat is that of release 1.2, which has no health report.</summary>
-    private static void HearNode2(HostFixture host) => host.Worker.OnFrame(
-        Some.Node(2), FrameKind.NodeHeartbeat, NodeWatch.Heartbeat(bootId: 7, NodeCondition.Well, losses: 0)[PeerFrame.HeaderBytes..]);
+    private static void HearNode2(HostFixture host)
+    {
+        HealthReport healthy = new(default, MissesAddressee: false, default);
+        byte[] heartbeat = NodeWatch.Heartbeat(bootId: 7, NodeCondition.Well, losses: 0, clock: 1, health: healthy);
+        host.Worker.OnFrame(Some.Node(2), FrameKind.NodeHeartbeat, heartbeat[PeerFrame.HeaderBytes..]);
+    }
 
     /// <summary>What the node said last of itself: 1 is a stalled disk.</summary>
     private static int Flags(HostFixture host, int node) => host.Links.LastHeartbeat[Some.Node(node)][8];

@@ -17,7 +17,7 @@ public sealed class GroupWorkerTests
             [
                 "p Appended 12", "send s1 r1>r2 Append t6 after 11/t6 commit 11 [12/t6]",
                 "s1/r1 hard state t6 vote r1 commit 11", "s1/r1 entries 12..12", "commit",
-                "s1 applied 12..12", "p applied at s1 12/t6: result of 12",
+                "send s1 r1>r2 CommitNotice t6 commit 12", "s1 applied 12..12", "p applied at s1 12/t6: result of 12",
             ],
             leader.Trace.Take());
     }
@@ -50,7 +50,7 @@ public sealed class GroupWorkerTests
         leader.Step();
         leader.Apply();
         Assert.Equal((12UL, 11UL), (leader.Group.Commit.Value, leader.Group.DurableIndex.Value));
-        Assert.Empty(leader.Trace.Take());
+        Assert.All(leader.Trace.Take(), what => Assert.Contains("CommitNotice", what, StringComparison.Ordinal));
         leader.Settle();
         Assert.Equal("p applied at s1 12/t6: result of 12", leader.Trace.Take()[^1]);
     }

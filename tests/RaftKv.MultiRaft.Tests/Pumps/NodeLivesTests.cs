@@ -48,17 +48,6 @@ public sealed class NodeLivesTests
         Assert.Null(HavingSeen(new(disk, boot, batch)).Conflict(Telling(default, new([new Life(6, 5)], ForgottenBatch: 3))));
 
     [Fact]
-    public void An_accuser_without_a_history_is_believed_only_when_it_answers()
-    {
-        NodeLives lives = HavingSeen(new(0xD2, 6, 5));
-        Hello answer = Telling(new(Disk, 9, 21));
-        Hello dial = answer with { Addressee = new NodeId(1) };
-        Assert.NotNull(lives.Conflict(dial));
-        Assert.Null(lives.Denial(dial));
-        Assert.Contains("check with 'shardctl status'", lives.Denial(answer), StringComparison.Ordinal);
-    }
-
-    [Fact]
     public void Only_the_last_lives_are_kept_and_a_forgotten_one_raises_no_alarm()
     {
         LivesRecord? record = null;

@@ -32,7 +32,7 @@ public sealed class HelloTests
     [Fact]
     public void Every_truncation_is_malformed_and_what_a_newer_node_adds_is_ignored()
     {
-        byte[] body = Body(Samples.Hello);
+        byte[] body = Body(Samples.Hello)[..^Samples.LaterHelloBytes];
         int beforeDisk = body.Length - 8;
         int beforeChannel = beforeDisk - 1;
         int beforeUrl = beforeChannel - 4 - Samples.Hello.ClientUrl.Length;
@@ -53,7 +53,7 @@ public sealed class HelloTests
     {
         foreach (PeerChannel channel in Enum.GetValues<PeerChannel>())
             Assert.Equal(channel, Hello.Read(Body(Samples.Hello with { Channel = channel })).Channel);
-        byte[] body = Body(Samples.Hello with { Channel = PeerChannel.Bulk });
+        byte[] body = Body(Samples.Hello with { Channel = PeerChannel.Bulk })[..^Samples.LaterHelloBytes];
         Assert.Equal(PeerChannel.Messages, Hello.Read(body[..^9]).Channel);
         body[^9] = 2;
         Assert.Contains("channel 2", Assert.Throws<MalformedException>(() => Hello.Read(body)).Message, StringComparison.Ordinal);
@@ -91,16 +91,16 @@ public sealed class HelloTests
     }
 
     [Theory]
-    [InlineData(4, 9, true)]
-    [InlineData(1, 2, true)]
-    [InlineData(3, 3, true)]
-    [InlineData(5, 9, false)]
-    [InlineData(1, 1, false)]
-    public void Protocol_ranges_must_meet(int min, int max, bool isWelcome)
+    [InlineData(4, 9, null)]
+    [InlineData(1, 2, null)]
+    [InlineData(3, 3, null)]
+    [InlineData(5, 9, "protocol 5–9, this node 2–4")]
+    [InlineData(1, 1, "node n2 runs RaftKv 1.0")]
+    public void Protocol_ranges_must_meet(int min, int max, string? reason)
     {
         string? refusal = Hello.Refusal(Own, Other with { ProtocolMin = (ushort)min, ProtocolMax = (ushort)max });
-        if (isWelcome) Assert.Null(refusal);
-        else Assert.Contains($"protocol {min}–{max}, this node 2–4", refusal, StringComparison.Ordinal);
+        if (reason is null) Assert.Null(refusal);
+        else Assert.Contains(reason, refusal, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -15,6 +15,9 @@ internal static class Samples
 
     public static readonly Hello Hello = new(1, 2, 0x0102030405060708, 0x1112131415161718, new NodeId(0x2122232425262728), 0x3132333435363738, 0x4142434445464748, new NodeId(0x5152535455565758), "n1", "http://n1:2379", MetDiskId: 0x6162636465666768);
 
+    /// <summary>The size of the fields that protocols 3 to 5 append to <see cref="Hello"/>.</summary>
+    public const int LaterHelloBytes = 41;
+
     /// <summary>A message with every field set to something recognisable and an entry of every kind.</summary>
     public static readonly Message Append = new()
     {

@@ -75,7 +75,7 @@ public sealed class WireGoldenTests
     {
         ByteWriter writer = new();
         Samples.Hello.Write(writer);
-        yield return ("frame Hello", writer.ToArray());
+        yield return ("frame Hello", Frame(FrameKind.Hello, writer.ToArray().AsSpan(PeerFrame.HeaderBytes..^Samples.LaterHelloBytes)));
 
         byte[] messages = Some.Body([.. MessagesOfVersion1.Select(message => (0x0A0BUL, message))]);
         yield return ("frame RaftMessages", Frame(FrameKind.RaftMessages, messages));

@@ -54,8 +54,7 @@ public sealed class ChangingClusterTests
     [Fact, Trait("Stage", "long")]
     public async Task What_has_a_tag_outlives_the_first_split_and_a_stop_ends_all_that_waits()
     {
-        await using TestCluster cluster =
-            await TestCluster.StartAsync(3, shards: 1, [.. TestCluster.OwnRevisions, "--stop-notifies-all-watchers", "true"]);
+        await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 1, TestCluster.OwnRevisions);
         NodeUnderTest node = cluster.Others(await cluster.LeaderAsync()).First();
         string name = Tags.Upper + "lock";
         (string holder, string next, string loose) =
@@ -107,7 +106,7 @@ public sealed class ChangingClusterTests
 
         // Watchers of a quiet key, while another key of its shard is written.
         using ServerEvents watch = await ServerEvents.OpenAsync(node, $"/v1/watch?key={Tags.Upper}quiet&progress=3600");
-        WatchCreateRequest quiet = new() { Key = EtcdClient.Bytes(Tags.Upper + "quiet") };
+        WatchCreateRequest quiet = new() { Key = EtcdClient.Bytes(Tags.Upper + "quiet"), ProgressNotify = true };
         long quietId = (await grpc.CreateAsync(quiet)).WatchId;
         using HttpClient http = new() { BaseAddress = new Uri($"{node.Url}") };
         using HttpRequestMessage json = new(HttpMethod.Post, "/v3/watch") { Content = new StringContent($"{new WatchRequest { CreateRequest = quiet }}") };

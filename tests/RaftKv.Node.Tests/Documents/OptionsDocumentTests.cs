@@ -24,7 +24,7 @@ public sealed class OptionsDocumentTests
     {
         NodeOptions expected = OptionParser.Parse(s_least, _ => null)!;
         OptionName[] literal = [.. OptionTable.All.Where(option => option.Default is { } text && text != "none" && !text.Contains(' ', StringComparison.Ordinal))];
-        Assert.Equal(40, literal.Length);
+        Assert.Equal(39, literal.Length);
         NodeOptions given = OptionParser.Parse([.. s_least, .. literal.SelectMany(option => (string[])[option.Flag, option.Default!])], _ => null)!;
         Assert.Equal(expected.ListenClients, given.ListenClients);
         Assert.Equal(expected with { InitialCluster = null, Given = null, ListenClients = [] },

@@ -52,17 +52,15 @@ public sealed class MemberTests
         Assert.InRange(waited.Elapsed.TotalSeconds, 0, 10);
     }
 
-    [Theory, Trait("Stage", "long")]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task A_stopping_node_sends_progress_to_watchers_that_did_not_ask_only_if_it_is_set_to(bool notifiesAll)
+    [Fact, Trait("Stage", "long")]
+    public async Task A_stopping_node_sends_progress_only_to_watchers_that_have_asked()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(1, 1, notifiesAll ? ["--stop-notifies-all-watchers", "true"] : []);
+        await using TestCluster cluster = await TestCluster.StartAsync(1);
         using EtcdClient client = new(cluster.Nodes[0].Url);
         using EtcdWatch watch = client.Watch();
         long asking = (await watch.CreateAsync(EtcdWatch.Below("asking"))).WatchId;
         await watch.ProgressAsync();
-        long plain = (await watch.CreateAsync(EtcdWatch.Below("plain"))).WatchId;
+        await watch.CreateAsync(EtcdWatch.Below("plain"));
         await watch.CreateAsync(EtcdWatch.Below("busy"));
         await client.PutAsync("busy/key");
         await watch.NextAsync();
@@ -71,8 +69,7 @@ public sealed class MemberTests
         Task ended = Assert.ThrowsAsync<RpcException>(() => watch.UntilAsync(_ => false));
         await cluster.Nodes[0].TerminateAsync();
         await ended;
-        long[] notified = notifiesAll ? [asking, plain] : [asking];
-        Assert.Equal(notified, watch.Told.Select(response => response.WatchId));
+        Assert.Equal([asking], watch.Told.Select(response => response.WatchId));
     }
 
     /// <summary>etcdctl divides by the size.</summary>

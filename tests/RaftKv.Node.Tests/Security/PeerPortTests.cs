@@ -58,7 +58,7 @@ public sealed class PeerPortTests(TlsNode node)
     private static byte[] HelloOf(string name, string idOf)
     {
         ByteWriter frame = new();
-        new Hello(Releases.First.Protocol, Releases.Newest.Protocol, 1, 1, new NodeId(NodeIdentity.IdOf(idOf)), 1, 1, default,
+        new Hello(Releases.OldestPeer.Protocol, Releases.Newest.Protocol, 1, 1, new NodeId(NodeIdentity.IdOf(idOf)), 1, 1, default,
             name).Write(frame);
         return frame.ToArray();
     }

@@ -95,12 +95,4 @@ public sealed class EtcdMetricsTests(SingleNode single)
         Assert.Equal([0, 1, 2], ((string[])["0.05", "0.1", "0.25"]).Select(bound => metrics[$"grpc_server_handling_seconds_bucket{{{Put},le=\"{bound}\"}}"]));
         Assert.Equal((0.3, 1), (metrics[$"grpc_server_handling_seconds_sum{{{Put}}}"], grpc.FailedWrites));
     }
-
-    [Theory]
-    [InlineData("", 0, null)]
-    [InlineData("", 1, "1.0")]
-    [InlineData("", 3, "1.1")]
-    [InlineData("1.3.2", 4, "1.3.2")]
-    public void A_peers_release_is_what_it_says_or_what_its_protocol_tells(string said, ushort protocol, string? release) =>
-        Assert.Equal(release, ReleaseNames.OfPeer(said, protocol));
 }

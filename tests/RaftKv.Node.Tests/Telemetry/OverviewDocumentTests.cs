@@ -28,11 +28,6 @@ public sealed class OverviewDocumentTests
     }
 
     [Fact]
-    public void A_node_of_the_last_release_is_not_dead_and_may_lead() => Assert.Equal(
-        ["warning: The nodes run different releases: 1.2.0 on n1, n2; 1.1 on n3. Finish the upgrade."],
-        Texts(Told("n1", 1), Told("n2"), new Gathered(Member("n3") with { Release = "1.1" }, IsHeard: true, IsAsked: false, Summary: null)));
-
-    [Fact]
     public void A_node_that_is_heard_and_does_not_answer_is_not_taken_for_healthy() => Assert.StartsWith(
         "warning: The condition of n3 is unknown", Assert.Single(Texts(Told("n1", 1), Told("n2"), Told("n3") with { Summary = null })), StringComparison.Ordinal);
 
@@ -74,12 +69,12 @@ public sealed class OverviewDocumentTests
         Assert.All((byte[][])[[], [.. "{}"u8], [.. "null"u8], [.. "[1"u8]], bytes => Assert.Null(NodeSummary.TryDecode(bytes)));
     }
 
-    private static NodeJson Member(string name) => new(name, "", "", null, null, name == "n1", "1.2.0");
+    private static NodeJson Member(string name) => new(name, "", "", null, null, name == "n1", "1.7.0");
 
     private static Gathered Told(string name, params ulong[] led) => Told(new NodeCondition(name, [], [], []) { Controllers = new(3, s_names) }, led);
 
     private static Gathered Told(NodeCondition condition, params ulong[] led) =>
-        new(Member(condition.Node), IsHeard: true, IsAsked: true, new NodeSummary(condition, led, 0, 0, 0, [], [], 0));
+        new(Member(condition.Node), IsHeard: true, new NodeSummary(condition, led, 0, 0, 0, [], [], 0));
 
     private static IEnumerable<string> Texts(params Gathered[] members) =>
         Overview(members, null).Findings.Select(one => $"{one.Severity}: {one.Text} {one.Remedy}");

@@ -64,15 +64,6 @@ public sealed class TrafficTests
     }
 
     [Fact]
-    public void The_writes_of_an_earlier_release_do_not_count_as_reads()
-    {
-        (TrafficRing old, TrafficCounts counts) = (new(), new());
-        counts.Add(isWrite: true, 200, TimeSpan.FromMilliseconds(100));
-        old.Put(Step, counts.TakeSample(bytes: null) with { WriteLatencies = null });
-        Assert.Equal([null], OverviewDocuments.HistoryOf([old], Step, default).ReadP50Millis);
-    }
-
-    [Fact]
     public void A_nodes_sync_time_is_the_mean_of_the_last_ten_seconds()
     {
         (TrafficRing ring, TrafficCounts counts) = (new(), new());

@@ -18,7 +18,6 @@ internal sealed class EtcdTraffic : IAsyncDisposable
     private readonly NodeUnderTest[] _nodes;
     private readonly EtcdClient[] _clients;
     private readonly string? _token;
-    private readonly TimeSpan? _timeout;
 
     /// <summary>For each watcher, the revision of the last item that it was told.</summary>
     private readonly long[] _told;
@@ -31,22 +30,17 @@ internal sealed class EtcdTraffic : IAsyncDisposable
     private int _items;
     private int _calls;
 
-    private EtcdTraffic(NodeUnderTest[] nodes, string? token, TimeSpan? timeout)
+    private EtcdTraffic(NodeUnderTest[] nodes, string? token)
     {
-        _timeout = timeout;
         _token = token;
         _nodes = nodes;
         _clients = [.. nodes.Select(ClientOf)];
         _told = new long[nodes.Length];
     }
 
-    /// <param name="hasRelease11">
-    /// A leader of release 1.1 drops its answer to a node that has just started, and cannot be asked for it. Such a write waits for its
-    /// deadline, so the clients then use etcdctl's five seconds.
-    /// </param>
-    public static async Task<EtcdTraffic> StartAsync(NodeUnderTest[] nodes, bool hasRelease11, bool compacts = true, string? token = null)
+    public static async Task<EtcdTraffic> StartAsync(NodeUnderTest[] nodes, bool compacts = true, string? token = null)
     {
-        EtcdTraffic traffic = new(nodes, token, hasRelease11 ? TimeSpan.FromSeconds(5) : null) { _compacts = compacts };
+        EtcdTraffic traffic = new(nodes, token) { _compacts = compacts };
         traffic._held = await traffic.GrantAsync(HeldSeconds);
         Array.Fill(traffic._told, await traffic.PutAsync("held", lease: traffic._held));
         traffic._watchers = [.. Enumerable.Range(0, nodes.Length).Select(traffic.WatchAsync)];
@@ -116,7 +110,7 @@ internal sealed class EtcdTraffic : IAsyncDisposable
         _stopping.Dispose();
     }
 
-    private EtcdClient ClientOf(NodeUnderTest node) => new(node.Url, ("raftkv-tag", "up")) { Token = _token, Timeout = _timeout };
+    private EtcdClient ClientOf(NodeUnderTest node) => new(node.Url, ("raftkv-tag", "up")) { Token = _token };
 
     private static string ItemOf(int number) => $"{Folder}/item/{number:D6}";
 

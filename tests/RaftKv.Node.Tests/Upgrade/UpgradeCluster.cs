@@ -28,6 +28,7 @@ internal sealed class UpgradeCluster(string release, string oldProgram, TestClus
     {
         for (int i = 0; i < Nodes.Length; i++) Nodes[i].Start(arguments: argumentsOf?.Invoke(i), program: oldProgram);
         await cluster.WaitReadyAsync();
+        if (release == Released.Release10) return; // It has no controller.
         await Nodes[0].ControlledAsync();
         await ReachesVersionAsync(Nodes[0]);
     }

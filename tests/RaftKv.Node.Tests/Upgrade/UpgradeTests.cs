@@ -9,40 +9,27 @@ using static RaftKv.TestSupport.Nodes.Released;
 
 namespace RaftKv.Node.Tests.Upgrade;
 
-/// <summary>What upgrade.md and tls.md of docs/operating promise, with real nodes of earlier releases: <c>make upgrade-test</c>.</summary>
+/// <summary>What upgrade.md and tls.md of docs/operating promise, with real nodes of the previous release: <c>make upgrade-test</c>.</summary>
 public sealed class UpgradeTests
 {
     private const int SnapshotEntries = 200;
 
-    /// <param name="oldLevel">The newest feature level that the release knows.</param>
     [Theory(Explicit = true)]
-    [InlineData(Release16, 5, 1)]
-    [InlineData(Release16, 5, 4)]
-    [InlineData(Release15, 5, 1)]
-    [InlineData(Release15, 5, 4)]
-    [InlineData(Release14, 4, 1)]
-    [InlineData(Release14, 4, 4)]
-    [InlineData(Release13, 3, 1)]
-    [InlineData(Release13, 3, 4)]
-    [InlineData(Release12, 2, 1)]
-    [InlineData(Release12, 2, 4)]
-    [InlineData(Release11, 1, 3)]
-    public async Task Nodes_of_a_release_are_upgraded_one_by_one_under_load_and_can_go_back_until_the_last(
-        string release, byte oldLevel, int shards)
+    [InlineData(1)]
+    [InlineData(4)]
+    public async Task Nodes_of_a_release_are_upgraded_one_by_one_under_load_and_can_go_back_until_the_last(int shards)
     {
         await using UpgradeCluster cluster =
-            await MakeAsync(release, nodes: 3, shards, "--snapshot-entries", $"{SnapshotEntries}", "--catch-up-entries", "0");
+            await MakeAsync(Release16, nodes: 3, shards, "--snapshot-entries", $"{SnapshotEntries}", "--catch-up-entries", "0");
         (NodeUnderTest n1, NodeUnderTest n2, NodeUnderTest n3) = (cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]);
         await cluster.StartOldAsync();
 
-        // Release 1.1 has neither users nor cross-shard leases.
-        bool hasUsers = release != Release11;
         using NodeClients stranger = new(cluster.Nodes);
-        using NodeClients root = new(cluster.Nodes, login: hasUsers ? "root:other" : null);
-        using NodeClients alice = new(cluster.Nodes, login: hasUsers ? "alice:secret" : null);
-        string? token = hasUsers ? await stranger.EnableAuthenticationAsync(n1) : null;
+        using NodeClients root = new(cluster.Nodes, login: "root:other");
+        using NodeClients alice = new(cluster.Nodes, login: "alice:secret");
+        string token = await stranger.EnableAuthenticationAsync(n1);
         GrantedLeases leases = new(alice);
-        await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(cluster.Nodes, hasRelease11: release == Release11, token: token);
+        await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(cluster.Nodes, token: token);
         List<WriteLoad> loads = [];
         await traffic.MoreAsync(50);
         await ActAsUsersAsync();
@@ -62,11 +49,8 @@ public sealed class UpgradeTests
 
         await traffic.CheckAsync();
         foreach (WriteLoad load in loads) await load.CheckAsync(cluster.Nodes);
-        if (hasUsers)
-        {
-            await leases.EndAllAsync(cluster.Nodes);
-            await root.DoAsync(n1, "PATCH /v1/admin/auth", """{"enabled":false}""");
-        }
+        await leases.EndAllAsync(cluster.Nodes);
+        await root.DoAsync(n1, "PATCH /v1/admin/auth", """{"enabled":false}""");
 
         Assert.All(await cluster.StopAndReadLevelsAsync(), level => Assert.Equal(Releases.Newest.Level, level));
 
@@ -79,7 +63,6 @@ public sealed class UpgradeTests
         // Each node changes a user and some leases, so that both builds read what the other has written.
         async Task ActAsUsersAsync()
         {
-            if (!hasUsers) return;
             await leases.ChangeAsync(cluster.Nodes);
             foreach ((int index, NodeUnderTest node) in cluster.Nodes.Index())
             {
@@ -95,7 +78,7 @@ public sealed class UpgradeTests
             WriteLoad load = StartLoad();
             await traffic.MoreAsync(10);
             await (isKilled ? node.KillAsync() : node.TerminateAsync());
-            Assert.All(LevelsOf(node), level => Assert.Equal(oldLevel, level));
+            Assert.All(LevelsOf(node), level => Assert.Equal(Releases.V1_6.Level, level));
             await traffic.MoreAsync(needsSnapshot ? 2 * SnapshotEntries : 10);
             node.Start(program: program);
             await node.WaitReadyAsync();
@@ -108,71 +91,22 @@ public sealed class UpgradeTests
             await load.StopAsync();
             Assert.NotEqual(0, load.Applied);
             TestContext.Current.TestOutputHelper?.WriteLine(
-                $"{node.Name} runs {(program == cluster.OldProgram ? release : "today's build")}");
+                $"{node.Name} runs {(program == cluster.OldProgram ? "1.6" : "today's build")}");
         }
     }
 
     [Theory(Explicit = true)]
-    [InlineData(1)]
-    [InlineData(4)]
-    public async Task Upgraded_nodes_of_release_1_1_adopt_one_sequence_under_load_and_keep_history_etags_watches_and_leases(int shards)
-    {
-        await using UpgradeCluster cluster = await MakeAsync(Release11, nodes: 3, shards);
-        (NodeUnderTest n1, NodeUnderTest n2, NodeUnderTest n3) = (cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]);
-        await cluster.StartOldAsync();
-        OldData data = await OldData.WriteAsync(n1, tag: shards == 1 ? "" : "{old}");
-        await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(cluster.Nodes, hasRelease11: true, compacts: false);
-        WriteLoad load = new(cluster.Nodes, clients: 2);
-        foreach (NodeUnderTest node in cluster.Nodes)
-        {
-            await traffic.MoreAsync(20);
-            await node.TerminateAsync();
-            await traffic.MoreAsync(10);
-            node.Start();
-            await node.WaitReadyAsync();
-        }
-
-        using ServerEvents watch = await data.WatchAsync(n2);
-        await traffic.MoreAsync(20);
-        Task adoption = OneSequence.AdoptAsync(cluster.Inner, shards);
-        do await data.WriteWatchedAsync(n3);
-        while (!adoption.IsCompleted);
-        await adoption;
-        await traffic.MoreAsync(30);
-        await load.MoreAppliedAsync(10);
-        await load.StopAsync();
-        await traffic.CheckAsync();
-        await load.CheckAsync(cluster.Nodes);
-
-        await data.WriteWatchedAsync(n3);
-        await data.ExpectWatchedAsync(watch);
-        using (ServerEvents again = await data.WatchAsync(n3)) await data.ExpectWatchedAsync(again);
-        await data.ExpectHistoryAndETagsAsync(n1);
-        await data.ExpectLeaseToSpreadAndEndAsync(n2);
-        await OneSequence.ExpectCallsOverShardsAsync(cluster.Inner);
-    }
-
-    [Theory(Explicit = true)]
-    [InlineData(Release16, "1.6", 5, true)]
-    [InlineData(Release16, "1.6", 5, false)]
-    [InlineData(Release15, "1.5", 5, true)]
-    [InlineData(Release15, "1.5", 5, false)]
-    [InlineData(Release14, "1.4", 4, true)]
-    [InlineData(Release14, "1.4", 4, false)]
-    [InlineData(Release13, "1.3", 3, true)]
-    [InlineData(Release13, "1.3", 3, false)]
-    [InlineData(Release12, "1.2", 2, true)]
-    [InlineData(Release12, "1.2", 2, false)]
-    public async Task A_held_upgrade_survives_load_a_split_and_a_backup_and_is_then_undone_or_finalized(
-        string release, string name, byte oldLevel, bool goesBack)
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_held_upgrade_survives_load_a_split_and_a_backup_and_is_then_undone_or_finalized(bool goesBack)
     {
         await using UpgradeCluster cluster =
-            await MakeAsync(release, nodes: 3, shards: 2, "--snapshot-entries", $"{SnapshotEntries}", "--catch-up-entries", "0");
+            await MakeAsync(Release16, nodes: 3, shards: 2, "--snapshot-entries", $"{SnapshotEntries}", "--catch-up-entries", "0");
         (NodeUnderTest n1, string backups) = (cluster.Nodes[0], cluster.PathOf("backups"));
         await cluster.StartOldAsync();
         using NodeClients clients = new(cluster.Nodes);
         GrantedLeases leases = new(clients);
-        await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(cluster.Nodes, hasRelease11: false, compacts: false);
+        await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(cluster.Nodes, compacts: false);
         WriteLoad load = new(cluster.Nodes, clients: 2);
 
         await RestartAsync(n1, NodeUnderTest.Program);
@@ -184,7 +118,7 @@ public sealed class UpgradeTests
         await ShardctlAsync(n1, "backup", "save", backups);
         await traffic.MoreAsync(2 * SnapshotEntries);
         string status = await ShardctlAsync(n1, "status");
-        Assert.Contains($"the upgrade is held by n1, n2, n3, so nodes can go back to {name}", status, StringComparison.Ordinal);
+        Assert.Contains("the upgrade is held by n1, n2, n3, so nodes can go back to 1.6", status, StringComparison.Ordinal);
 
         if (goesBack)
         {
@@ -204,7 +138,7 @@ public sealed class UpgradeTests
         await Task.WhenAll(load.CheckAsync(cluster.Nodes), last.CheckAsync(cluster.Nodes));
         await leases.EndAllAsync(cluster.Nodes);
         await ShardctlAsync(n1, "backup", "verify", backups);
-        byte expected = goesBack ? oldLevel : Releases.Newest.Level;
+        byte expected = goesBack ? Releases.V1_6.Level : Releases.Newest.Level;
         Assert.Equal(Enumerable.Repeat(expected, 9), await cluster.StopAndReadLevelsAsync());
 
         async Task RestartAsync(NodeUnderTest node, string program)
@@ -220,18 +154,16 @@ public sealed class UpgradeTests
     /// their leaders. See docs/internals/pair-quorums.md.
     /// </summary>
     [Theory(Explicit = true)]
-    [InlineData(Release16, 3)]
-    [InlineData(Release15, 3)]
-    [InlineData(Release14, 3)]
-    [InlineData(Release14, 5)]
-    public async Task Six_nodes_in_three_zones_show_every_answered_write_throughout_an_upgrade(string release, int replicas)
+    [InlineData(3)]
+    [InlineData(5)]
+    public async Task Six_nodes_in_three_zones_show_every_answered_write_throughout_an_upgrade(int replicas)
     {
-        await using UpgradeCluster cluster = await MakeAsync(release, nodes: 6, shards: 6, "--replicas", $"{replicas}");
+        await using UpgradeCluster cluster = await MakeAsync(Release16, nodes: 6, shards: 6, "--replicas", $"{replicas}");
         NodeUnderTest[] nodes = cluster.Nodes;
         using DelayProxy far = new(nodes.Select(node => node.PeerPort), roundTrip: TimeSpan.FromMilliseconds(40));
         await cluster.StartOldAsync(InZone);
         using NodeClients clients = new(nodes);
-        await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(nodes, hasRelease11: false, compacts: false);
+        await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(nodes, compacts: false);
         WriteLoad load = new(nodes, clients: nodes.Length);
         int written = 0;
 
@@ -279,14 +211,13 @@ public sealed class UpgradeTests
         }));
     }
 
-    /// <summary>With five voters, a transaction uses an early proof as soon as its nodes know them.</summary>
     [Theory(Explicit = true)]
     [InlineData(3)]
     [InlineData(5)]
-    public async Task Contended_transactions_keep_one_order_throughout_an_upgrade_from_1_5(int nodes)
+    public async Task Contended_transactions_keep_one_order_throughout_an_upgrade(int nodes)
     {
         const int Shards = 8;
-        await using UpgradeCluster cluster = await MakeAsync(Release15, nodes, Shards, "--replicas", $"{nodes}");
+        await using UpgradeCluster cluster = await MakeAsync(Release16, nodes, Shards, "--replicas", $"{nodes}");
         (NodeUnderTest first, NodeUnderTest last) = (cluster.Nodes[0], cluster.Nodes[^1]);
         await cluster.StartOldAsync();
         using NodeClients clients = new(cluster.Nodes);
@@ -316,42 +247,9 @@ public sealed class UpgradeTests
     }
 
     [Fact(Explicit = true)]
-    public async Task Shards_of_release_1_2_merge_under_load_once_the_last_node_is_upgraded()
+    public async Task Quotas_members_settings_and_expiry_work_throughout_a_held_upgrade_and_its_rollback()
     {
-        await using UpgradeCluster cluster = await MakeAsync(Release12, nodes: 3, shards: 4);
-        NodeUnderTest n1 = cluster.Nodes[0];
-        await cluster.StartOldAsync();
-        OldData data = await OldData.WriteAsync(n1, tag: "");
-        WriteLoad load = new(cluster.Nodes, clients: 2);
-        foreach (NodeUnderTest node in cluster.Nodes)
-        {
-            foreach (string what in (string[])["2", "--down-to 2"])
-            {
-                string reason = node == n1 ? "runs a release without merges" : "a merge needs release 1.3";
-                Assert.Contains(reason, await MergeTests.TypeAsync(n1, $"shard merge {what}"), StringComparison.Ordinal);
-            }
-
-            await node.TerminateAsync();
-            node.Start();
-            await node.WaitReadyAsync();
-        }
-
-        await MergeTests.CanMergeAsync(n1);
-        using ServerEvents watch = await data.WatchAsync(cluster.Nodes[1]);
-        Assert.EndsWith("exit 0", await MergeTests.TypeAsync(n1, "shard merge --down-to 2 --wait"), StringComparison.Ordinal);
-        await load.MoreAppliedAsync(10);
-        await load.StopAsync();
-        await load.CheckAsync(cluster.Nodes);
-        await data.WriteWatchedAsync(n1);
-        await data.ExpectWatchedAsync(watch);
-        await data.ExpectHistoryAndETagsAsync(n1);
-        await data.ExpectLeaseToSpreadAndEndAsync(n1);
-    }
-
-    [Fact(Explicit = true)]
-    public async Task The_features_of_release_1_4_and_expiry_work_throughout_a_held_upgrade_and_its_rollback()
-    {
-        await using UpgradeCluster cluster = await MakeAsync(Release14, nodes: 3, shards: 2);
+        await using UpgradeCluster cluster = await MakeAsync(Release16, nodes: 3, shards: 2);
         NodeUnderTest n1 = cluster.Nodes[0];
         await cluster.StartOldAsync();
         using NodeClients clients = new(cluster.Nodes);
@@ -380,14 +278,10 @@ public sealed class UpgradeTests
         }
     }
 
-    [Theory(Explicit = true)]
-    [InlineData(Release16)]
-    [InlineData(Release15)]
-    [InlineData(Release14)]
-    [InlineData(Release13)]
-    public async Task Shards_merge_under_load_throughout_a_held_upgrade_and_its_rollback(string release)
+    [Fact(Explicit = true)]
+    public async Task Shards_merge_under_load_throughout_a_held_upgrade_and_its_rollback()
     {
-        await using UpgradeCluster cluster = await MakeAsync(release, nodes: 3, shards: 6);
+        await using UpgradeCluster cluster = await MakeAsync(Release16, nodes: 3, shards: 6);
         (NodeUnderTest n1, NodeUnderTest n2, NodeUnderTest n3) = (cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]);
         await cluster.StartOldAsync();
         using NodeClients clients = new(cluster.Nodes);
@@ -427,14 +321,10 @@ public sealed class UpgradeTests
                 && answer.Json.TryGetProperty("leader", out var name) && name.GetString() == leader.Name);
     }
 
-    [Theory(Explicit = true)]
-    [InlineData(Release16)]
-    [InlineData(Release15)]
-    [InlineData(Release14)]
-    [InlineData(Release13)]
-    public async Task A_cluster_that_is_recovered_or_restored_during_a_hold_can_go_back(string release)
+    [Fact(Explicit = true)]
+    public async Task A_cluster_that_is_recovered_or_restored_during_a_hold_can_go_back()
     {
-        await using UpgradeCluster cluster = await MakeAsync(release, nodes: 3, shards: 2);
+        await using UpgradeCluster cluster = await MakeAsync(Release16, nodes: 3, shards: 2);
         NodeUnderTest n1 = cluster.Nodes[0];
         (string backups, string plan) = (cluster.PathOf("backups"), cluster.PathOf("plan.json"));
         await cluster.StartOldAsync();
@@ -473,7 +363,7 @@ public sealed class UpgradeTests
     [Fact(Explicit = true)]
     public async Task The_hold_works_as_its_page_says_on_a_cluster_with_TLS_and_users()
     {
-        await using UpgradeCluster cluster = await MakeAsync(Release12, nodes: 3, shards: 2);
+        await using UpgradeCluster cluster = await MakeAsync(Release16, nodes: 3, shards: 2);
         (NodeUnderTest[] nodes, NodeUnderTest n1) = (cluster.Nodes, cluster.Nodes[0]);
         CertificateFolder certs = cluster.IssueCertificates();
         using NodeClients root = new(nodes, RawSocket.Tls(certs.AuthorityPath, certs.PathOf("root")));
@@ -491,12 +381,8 @@ public sealed class UpgradeTests
         }
 
         Assert.Equal(403, (await alice.AskAsync(n1, "POST /v1/admin/upgrade/finalize", "{}")).Status);
-        const string OfPrefix = """{"compare":[{"prefix":"app/none/","count":0}],"then":[{"op":"put","key":"app/counted","value":""}]}""";
-        Assert.Equal(503, (await alice.AskAsync(n1, "POST /v1/txn", OfPrefix)).Status);
         await TypeAsync(DocumentExamples.Read("docs/operating/upgrade.md").Split("```sh")[1].Split("```")[0]);
         Assert.DoesNotContain("held", await TypeAsync("shardctl status"), StringComparison.Ordinal);
-        Assert.True((await alice.DoAsync(n1, "POST /v1/txn", OfPrefix)).GetProperty("succeeded").GetBoolean());
-        Assert.Equal(403, (await alice.AskAsync(n1, "POST /v1/txn", """{"compare":[{"prefix":"ap","count":0}]}""")).Status);
         await load.MoreAsync();
         await load.CheckAsync();
 
@@ -519,35 +405,11 @@ public sealed class UpgradeTests
         ]);
     }
 
-    [Fact(Explicit = true)]
-    public async Task A_backup_through_a_node_of_release_1_2_is_known_to_all_nodes_and_its_destination_to_the_new_one()
-    {
-        await using UpgradeCluster cluster = await MakeAsync(Release12, nodes: 2, shards: 1);
-        (NodeUnderTest n1, NodeUnderTest n2) = (cluster.Nodes[0], cluster.Nodes[1]);
-        n1.Start(program: cluster.OldProgram);
-        n2.Start();
-        await cluster.Inner.WaitReadyAsync();
-        await n1.ControlledAsync();
-        await Programs.RunAsync(
-        [
-            ShardctlUnderTest.Program, "backup", "save", cluster.PathOf("backups"), "--name", "far",
-            "--endpoints", $"{n1.Url.Authority},{n2.Url.Authority}",
-        ]);
-        Assert.Contains("raftkv_backup_destination_age_seconds{raftkv_destination=\"far\"}", (await MetricsText.OfAsync(n2)).Series);
-        Assert.Contains("raftkv_backup_age_seconds", (await MetricsText.OfAsync(n1)).Series);
-
-        // Release 1.2 starts beside the file of destinations.
-        await n2.TerminateAsync();
-        n2.Start(program: cluster.OldProgram);
-        await cluster.Inner.WaitReadyAsync();
-        await n1.PutAsync("after");
-    }
-
     /// <summary>The steps of "Move a running cluster to TLS", of which the first is the upgrade.</summary>
     [Fact(Explicit = true)]
-    public async Task A_plain_cluster_of_release_1_1_moves_to_TLS_and_authentication_under_load()
+    public async Task A_plain_cluster_of_release_1_6_moves_to_TLS_and_authentication_under_load()
     {
-        await using UpgradeCluster cluster = await MakeAsync(Release11, nodes: 3, shards: 2);
+        await using UpgradeCluster cluster = await MakeAsync(Release16, nodes: 3, shards: 2);
         (NodeUnderTest[] nodes, NodeUnderTest n1) = (cluster.Nodes, cluster.Nodes[0]);
         CertificateFolder certs = cluster.IssueCertificates();
         await cluster.StartOldAsync();
@@ -555,7 +417,7 @@ public sealed class UpgradeTests
         using NodeClients root = new(nodes, RawSocket.Tls(certs.AuthorityPath, certs.PathOf("root")));
         using NodeClients alice = new(nodes, RawSocket.Tls(certs.AuthorityPath), "alice:secret");
         await using SteadyClients load = new(nodes, plain.At);
-        await using (EtcdTraffic traffic = await EtcdTraffic.StartAsync(nodes, hasRelease11: true, compacts: false))
+        await using (EtcdTraffic traffic = await EtcdTraffic.StartAsync(nodes, compacts: false))
         {
             await load.MoreAsync();
             await RestartAllAsync("--allow-insecure", "plain-clients,plain-peers,anonymous");

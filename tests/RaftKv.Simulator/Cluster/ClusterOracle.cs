@@ -42,7 +42,6 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
 
     public void OnFrame(SimNode from, SimNode to, FrameKind kind)
     {
-        Invariant.Holds(kind != FrameKind.Control || !to.IsOfFirstRelease, $"{to.Name} is of the first release, and gets a control frame");
         if (kind != FrameKind.NodeHeartbeat) return;
         if (to.Index < Initial.Nodes.Count || _heardAt[from.Index, to.Index] > 0)
             _longestSilence[from.Index] = Math.Max(_longestSilence[from.Index], world.Now - _heardAt[from.Index, to.Index]);
@@ -63,7 +62,6 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
         if (!_replicas.Add(group)) return;
         var replica = (group.Group, group.Replica);
         ulong disk = node.Facts.DiskId;
-        Invariant.Holds(!group.Group.IsController || !node.IsOfFirstRelease, $"{node.Name} is of the first release, and has shard 0");
         Invariant.Holds(!node.Durability.HasTombstone(group.Group, group.Replica), $"{replica} lives on {node.Name} behind its tombstone");
         Invariant.Holds(_disks.GetValueOrDefault(replica, disk) == disk || !_voters.Contains(replica), $"{replica} lives on a second disk");
         _disks[replica] = disk;

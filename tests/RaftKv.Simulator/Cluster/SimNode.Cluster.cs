@@ -23,11 +23,11 @@ internal sealed partial class SimNode
 
     public string Label => field ??= _world.Options.LabelOf(Index);
 
-    /// <summary>The newest state that it has; null if its release or its world has no controller.</summary>
-    public ClusterState? Known => IsOfFirstRelease ? null : IsRunning ? _agent?.State : _saved;
+    /// <summary>The newest state that it has; null if its world has no controller.</summary>
+    public ClusterState? Known => IsRunning ? _agent?.State : _saved;
 
     /// <summary>The largest entry limit that the node has the memory for.</summary>
-    public long EntryBytes => _world.Options.ChangesEntryLimit && Protocol >= Feature.ClusterTime.Protocol
+    public long EntryBytes => _world.Options.ChangesEntryLimit
         ? EntryLimitOperator.Draw(new SplitMix(_world.Options.Seed).Fork(833 + (ulong)Index))
         : EntryLimit.MaxBytes;
 
@@ -84,7 +84,7 @@ internal sealed partial class SimNode
     {
         StartHub(router);
         Sequence = router.Sequence;
-        if (_saved is null || IsOfFirstRelease)
+        if (_saved is null)
         {
             Host!.Connect(router);
             return;

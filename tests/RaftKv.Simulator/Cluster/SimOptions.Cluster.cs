@@ -44,10 +44,10 @@ internal sealed partial record SimOptions
     /// <summary>Clients of transactions, watches, leases and locks use no tags, and so wait until calls may span shards.</summary>
     public bool IsUntagged { get; private init; }
 
-    /// <summary>The initial members speak <see cref="RecentProtocol"/> until they are upgraded, one by one.</summary>
+    /// <summary>The initial members run the previous release until they are upgraded, one by one.</summary>
     public bool HasRecentRelease { get; private init; }
 
-    /// <summary>The cluster version of the recent release. A world about merges never begins on 1.2, which cannot merge.</summary>
+    /// <summary>The cluster version at the start, which a hold keeps. A world about merges needs one that can merge.</summary>
     public byte RecentVersion => (byte)Pick(
         new SplitMix(Seed).Fork(130), MergesOften ? Feature.Merges.Version : Releases.V1_2.Version,
         Releases.V1_3.Version, Releases.V1_4.Version, Releases.V1_5.Version, Releases.V1_6.Version, Releases.V1_6.Version);
@@ -55,10 +55,8 @@ internal sealed partial record SimOptions
     /// <summary>The administrator leaves the first split to the scheduler, and makes the shard too large for it.</summary>
     public bool HasAutomaticFirstSplit => HasSequence && Shards == 1 && !MergesOften && new SplitMix(Seed).Fork(131).Chance(500_000);
 
-    public ushort RecentProtocol => Releases.OfVersion(RecentVersion).Protocol;
-
-    /// <summary>All upgraded nodes hold the upgrade, until <see cref="UpgradeOperator"/> finalizes it.</summary>
-    public bool HoldsUpgrade => HasRecentRelease && new SplitMix(Seed).Fork(61).Below(2) == 0;
+    /// <summary>All nodes hold the upgrade, until <see cref="UpgradeOperator"/> finalizes it.</summary>
+    public bool HoldsUpgrade => HasRelease11 || (HasRecentRelease && new SplitMix(Seed).Fork(61).Below(2) == 0);
 
     /// <summary>The first node has memory for only a few leases.</summary>
     public bool HasSmallNode { get; private init; }
@@ -118,7 +116,7 @@ internal sealed partial record SimOptions
     {
         SplitMix random = new SplitMix(seed).Fork(860);
         SimOptions world = Draw(seed, durationMicros, random.Below(5) is var kind and < 4 ? SimTheme.CrossShard + (int)kind : SimTheme.Controller);
-        return world with { HasBackups = true, EtcdClients = 3, Watches = world.Watches ?? DrawWatches(random), IsUpgraded = false };
+        return world with { HasBackups = true, EtcdClients = 3, Watches = world.Watches ?? DrawWatches(random) };
     }
 
     /// <summary>Whether the network now and then holds a single frame back for up to two seconds, unless the world is calm.</summary>
@@ -292,7 +290,6 @@ internal sealed partial record SimOptions
             Settings = world.Settings! with { Replicas = 3 },
             RoundMillis = 250,
             FaultWeights = world.WeightsWithoutDiskLoss(),
-            IsUpgraded = false,
             HasRelease11 = false,
             HasRecentRelease = false,
             LeavesOneDead = false,
@@ -318,7 +315,6 @@ internal sealed partial record SimOptions
             Spares = nodes - 1,
             Replicas = 1,
             Settings = world.Settings! with { Replicas = 1 },
-            IsUpgraded = false,
             HasRelease11 = false,
             HasRecentRelease = false,
         };
@@ -389,7 +385,6 @@ internal sealed partial record SimOptions
             HeldRowBytes = 0,
             CommandMicros = Pick(random, 300_000, 1_000_000),
             IsCalm = false,
-            IsUpgraded = false,
             HasRelease11 = false,
             HasRecentRelease = false,
             LeavesOneDead = false,
@@ -422,7 +417,7 @@ internal sealed partial record SimOptions
             Watches = DrawWatches(random),
         };
         if (theme is SimTheme.Adoption or SimTheme.FirstSplit) return world;
-        world = world with { FirstScope = RevisionScope.Cluster, IsUpgraded = false, HasRelease11 = false };
+        world = world with { FirstScope = RevisionScope.Cluster, HasRelease11 = false };
         if (theme == SimTheme.PlantedDifferences)
         {
             return world.Swift() with
@@ -509,13 +504,12 @@ internal sealed partial record SimOptions
             ThinkMicros = Math.Max(ThinkMicros, 40_000),
             JudgesLateness = false,
             CatchUpMicros = 0,
-            HasRelease11 = theme is null && !IsUpgraded && Replicas > 1 && new SplitMix(Seed).Fork(44).Below(4) == 0,
+            HasRelease11 = theme is null && Replicas > 1 && new SplitMix(Seed).Fork(44).Below(4) == 0,
         };
         return (theme ?? (SimTheme)Pick(random, (int)SimTheme.PlannedChanges, (int)SimTheme.NewDisks, 0, 0, 0, 0, 0, 0)) switch
         {
             SimTheme.PlannedChanges => world.Swift() with { IsCalm = true, FaultWeights = Only(), HasLeases = false, ClientTroubleChance = 0 },
-            SimTheme.Upgrades => world.Swift() with { IsUpgraded = Replicas > 1, Spares = 0, Shards = 1, FaultWeights = Only() },
-            SimTheme.UpgradesFrom11 => world.Swift() with { HasRelease11 = Replicas > 1, Spares = 0, Shards = 1, FaultWeights = Only() },
+            SimTheme.Upgrades => world.Swift() with { HasRelease11 = Replicas > 1, Spares = 0, Shards = 1, FaultWeights = Only() },
             SimTheme.SlowBirths => world.WithSlowBirths(random),
             SimTheme.NewDisks => world.WithNewDisks(random) with { NewDisksComeLate = Seed % 2 == 0 },
             _ => world,
@@ -559,7 +553,6 @@ internal sealed partial record SimOptions
         AssassinChance = 0,
         ClockRateSpreadPerMille = 0,
         MaxUncommittedBytes = 16_000_000,
-        IsUpgraded = false,
         HasRelease11 = false,
         LeavesOneDead = false,
     };

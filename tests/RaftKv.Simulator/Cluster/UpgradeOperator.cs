@@ -4,7 +4,7 @@ using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
 
-/// <summary>Takes one node of a held upgrade back to its earlier release and forward again, and then finalizes the upgrade.</summary>
+/// <summary>Takes one node of a held upgrade back to the previous release and forward again, and then finalizes the upgrade.</summary>
 internal sealed class UpgradeOperator(World world, ClusterOracle cluster, SplitMix random)
 {
     private bool _hasAsked;
@@ -16,7 +16,7 @@ internal sealed class UpgradeOperator(World world, ClusterOracle cluster, SplitM
         SimNode node = world.Nodes[(int)random.Below(world.Nodes.Count)];
         world.After((4 * eighth) + 2 + random.Below(eighth), () =>
         {
-            if (cluster.Newest.Version < Releases.Newest.Version) node.RestartWith(world.Options.RecentProtocol);
+            if (cluster.Newest.Version < Releases.Newest.Version) node.RestartWith(Releases.OldestPeer.Protocol);
         });
         world.After((5 * eighth) + 2 + random.Below(eighth), () => node.RestartWith(Releases.Newest.Protocol));
         world.After((6 * eighth) + 2, AskUntilFinal);

@@ -1,6 +1,5 @@
 using RaftKv.Contracts;
 using RaftKv.Kv;
-using RaftKv.MultiRaft;
 using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
@@ -74,7 +73,7 @@ internal sealed class ChosenLeaseClient(World world, CoordinationOracle oracle, 
     private void Grant(LeaseName name, Action<ErrorCode?> onDone)
     {
         SimNode node = world.AnyNode(random);
-        if (!world.TakesUntagged(node) || node.Protocol < Feature.UniqueLeases.Protocol)
+        if (!world.TakesUntagged(node))
         {
             world.After(100_000, () => onDone(ErrorCode.UpgradeUnfinished));
             return;

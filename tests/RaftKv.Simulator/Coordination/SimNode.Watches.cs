@@ -7,7 +7,7 @@ namespace RaftKv.Simulator;
 internal sealed partial class SimNode
 {
     /// <summary>Null while the process is down. Each start makes another one.</summary>
-    public WatchHub? Hub { get => IsRunning && !IsOfFirstRelease && !_world.IsRecovered ? field : null; private set; }
+    public WatchHub? Hub { get => IsRunning && !_world.IsRecovered ? field : null; private set; }
 
     /// <summary>Null while the process is down. Each start makes another one.</summary>
     public LiveMap? Map { get => IsRunning ? field : null; private set; }

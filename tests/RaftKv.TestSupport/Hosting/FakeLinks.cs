@@ -84,6 +84,10 @@ public sealed class FakeLinks(Trace trace) : IPeerLinks
     public ushort ProtocolOf(NodeId node) =>
         !BootIds.ContainsKey(node) ? (ushort)0 : OlderProtocols.GetValueOrDefault(node, Releases.Newest.Protocol);
 
+    public HashSet<NodeId> TooOld { get; } = [];
+
+    public bool IsTooOld(NodeId node) => TooOld.Contains(node);
+
     public HashSet<NodeId> UpgradeHolders { get; } = [];
 
     public bool HoldsUpgrade(NodeId node) => UpgradeHolders.Contains(node);

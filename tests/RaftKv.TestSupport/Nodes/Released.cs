@@ -5,6 +5,7 @@ namespace RaftKv.TestSupport.Nodes;
 /// <summary>The programs of earlier releases. Each is built from git, once.</summary>
 public static class Released
 {
+    public const string Release10 = "d5c8987";
     public const string Release11 = "d19a109";
     public const string Release12 = "c5daea82";
     public const string Release13 = "29a749fc";

@@ -3,9 +3,9 @@ using System.Diagnostics;
 using System.Text;
 using System.Text.Json;
 using RaftKv.Backup;
+using RaftKv.Comparisons.Servers;
 using RaftKv.Contracts;
 using RaftKv.Shardctl.Backup;
-using RaftKv.Compare.Servers;
 
 namespace RaftKv.Shardctl.Tests.Backup;
 

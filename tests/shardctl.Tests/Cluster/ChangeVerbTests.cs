@@ -98,8 +98,8 @@ public sealed class ChangeVerbTests
     public async Task An_old_node_and_an_answer_without_members_are_named()
     {
         await using FakeNode old = new(FakeReply.Problem(404, "no-such-route", "not-applied")), odd = new(new FakeReply(200, "{}"));
-        Shardctl.Complained(await RunAsync("node list", old), ExitCode.Unhealthy, "runs a release without the controller");
-        Shardctl.Complained(await RunAsync("upgrade finalize", old), ExitCode.Unhealthy, "runs a release without --hold-upgrade");
+        Shardctl.Complained(await RunAsync("node list", old), ExitCode.Unhealthy, "runs an older release");
+        Shardctl.Complained(await RunAsync("upgrade finalize", old), ExitCode.Unhealthy, "runs an older release");
         Shardctl.Complained(await RunAsync("node list", odd), ExitCode.CannotConnect, "something else than RaftKv would");
     }
 

@@ -58,12 +58,6 @@ public sealed class DiagnosisTests
         Findings(On("n3", node => node with { Groups = [], Stopped = [new(1, "3", "rot")] })));
 
     [Theory]
-    [InlineData("n1", "problem: the disk of n1 is below its floor of 1.0G, so puts to shard 1 are refused")]
-    [InlineData("n2", "warning: the disk of n2 is below its floor of 1.0G; it gets no replicas or leaders, and stops when no byte is left")]
-    public void Up_to_release_1_5_a_full_disk_is_a_problem_only_under_a_leader(string name, string finding) =>
-        Assert.Equal(finding, Findings(On(name, node => node with { Disk = Full })));
-
-    [Theory]
     [InlineData("n1", null, "warning: the disk of n1 is below its floor of 1.0G; it gets no replicas or leaders, and stops when no byte is left")]
     [InlineData("n2", "n2", "problem: the disk of n2 is below its floor of 1.0G, so puts to shard 1 are refused")]
     [InlineData(null, "n3", "problem: the disk of n3 is below its floor, so puts to shard 1 are refused")]
@@ -144,20 +138,26 @@ public sealed class DiagnosisTests
         + "or set replicas=1 to confirm that you want this",
         Findings(node => node with { Cluster = Known with { Replicas = 1, ReplicasUnconfirmed = node.Node == "n2" } }, voters: 1));
 
-    [Theory]
-    [InlineData("merges")]
-    [InlineData]
-    public void A_hold_is_shown_only_if_something_waits_for_it(params string[] waiting)
-    {
-        UpgradeHold hold = new("1.5", ["n1"], waiting);
-        string findings = Findings(On("n1", node => node with { Cluster = node.Cluster! with { UpgradeHold = hold } }));
-        Assert.Equal(waiting.Length > 0, findings.Contains("nodes can go back to 1.5", StringComparison.Ordinal));
-    }
+    [Fact]
+    public void A_hold_names_the_release_to_which_nodes_can_go_back() => Assert.Contains(
+        "nodes can go back to 1.6", Findings(On("n1", node => node with { Cluster = Known with { UpgradeHold = new("1.6", ["n1"], ["x"]) } })),
+        StringComparison.Ordinal);
 
     [Fact]
-    public void The_release_of_a_node_that_cannot_say_it_comes_from_its_peers() => Assert.Equal(
-        "warning: the nodes run different releases: 1.2.0 on n1, n2; 1.1 on n3",
-        Findings(On("n3", node => node with { Release = null, Cluster = null })));
+    public void Two_releases_are_a_warning() => Assert.Equal(
+        "warning: the nodes run different releases: 1.7.0 on n1, n2; 1.6.0 on n3", Findings(On("n3", node => node with { Release = "1.6.0" })));
+
+    [Fact]
+    public void Nodes_that_tell_neither_their_release_nor_the_rules_are_too_old() => Assert.StartsWith(
+        "problem: n1 runs RaftKv 1.1 or earlier", Findings(node => node with { Release = null, Cluster = null }, toldByPeers: null),
+        StringComparison.Ordinal);
+
+    [Theory]
+    [InlineData("1.5.0", "1.5.0")]
+    [InlineData(null, "1.1")]
+    public void A_node_that_is_too_old_is_a_problem_even_if_only_its_peers_know_its_release(string? told, string shown) => Assert.StartsWith(
+        $"problem: n3 runs RaftKv {shown}, and this shardctl needs 1.6 or later",
+        Findings(On("n3", node => node with { Release = told })), StringComparison.Ordinal);
 
     [Theory]
     [InlineData("far", 120_000, true, "")]
@@ -190,9 +190,9 @@ public sealed class DiagnosisTests
 
     private static Func<NodeStatus, NodeStatus> On(string name, Func<NodeStatus, NodeStatus> change) => node => node.Node == name ? change(node) : node;
 
-    private static string Findings(Func<NodeStatus, NodeStatus> change, int voters = 3)
+    private static string Findings(Func<NodeStatus, NodeStatus> change, int voters = 3, string? toldByPeers = "1.1")
     {
-        NodeList members = new([.. Names.Select(name => new NodeMember(name, "", "", null, null, false) { Release = "1.1" })]);
+        NodeList members = new([.. Names.Select(name => new NodeMember(name, "", "", null, null, false) { Release = toldByPeers })]);
         ShardList map = new([new(1, "", "", 1, 1, "n1", [.. Names.Select((name, i) => new ReplicaEntry(name, "", i < voters ? "voter" : "learner"))])]);
         StatusOutput status = ClusterReport.Compose([.. Names.Select(name => new EndpointAnswer(new(name, 1), change(Sound(name)), members, map, null))]);
         Assert.Equal(status.Problems.IsEmpty, status.Healthy);
@@ -202,7 +202,7 @@ public sealed class DiagnosisTests
     private static NodeStatus Sound(string name) =>
         new(name, "", "c", null, null, 0, [new(1, "1", name == "n1" ? "leader" : "follower", 6, "n1", 0, 0, 0, 0, 0)])
         {
-            Release = "1.2.0",
+            Release = "1.7.0",
             Cluster = Known,
             Stopped = [],
             Disk = new(9, 1, TakesPuts: true),

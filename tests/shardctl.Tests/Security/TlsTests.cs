@@ -39,9 +39,9 @@ public sealed class TlsTests
     }
 
     [Fact, Trait("Stage", "long")]
-    public async Task A_plain_cluster_of_release_1_1_moves_to_TLS_and_users_grows_and_changes_its_CA_without_a_failed_request()
+    public async Task A_plain_cluster_of_release_1_6_moves_to_TLS_and_users_grows_and_changes_its_CA_without_a_failed_request()
     {
-        string released = await Released.BuildNodeAsync(Released.Release11);
+        string released = await Released.BuildNodeAsync(Released.Release16);
         await using TestCluster cluster = TestCluster.Make(3, 2);
         foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: released);
         await cluster.WaitReadyAsync();

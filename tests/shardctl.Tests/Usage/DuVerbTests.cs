@@ -105,7 +105,7 @@ public sealed class DuVerbTests
         await using FakeNode node = new(FakeReply.Problem(404, "no-such-route", "not-applied"));
         Shardctl.Complained(await RunAsync(node, ""), ExitCode.Unhealthy, $"du: {node.Endpoint} runs a release without this call");
         Shardctl.Complained(
-            await Shardctl.RunAsync("quota", "list", "--endpoints", $"{node.Endpoint}"), ExitCode.Unhealthy, "a release without quotas");
+            await Shardctl.RunAsync("quota", "list", "--endpoints", $"{node.Endpoint}"), ExitCode.Unhealthy, "runs an older release");
     }
 
     [Theory]

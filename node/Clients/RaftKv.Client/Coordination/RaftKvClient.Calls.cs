@@ -26,7 +26,7 @@ public sealed partial class RaftKvClient
     private static HttpRequestMessage Writing(HttpMethod method, string target, ReadOnlyMemory<byte> body = default) =>
         new(method, target) { Content = new WriteContent(body) };
 
-    /// <summary>Makes any other cluster refuse the request. Nodes before release 1.3 ignore the header.</summary>
+    /// <summary>Makes any other cluster refuse the request.</summary>
     private static HttpRequestMessage OnlyFor(string? cluster, HttpRequestMessage request)
     {
         if (!string.IsNullOrEmpty(cluster)) request.Headers.Add(ClusterHeader, Uri.EscapeDataString(cluster));

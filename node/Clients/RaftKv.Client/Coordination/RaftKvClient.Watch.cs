@@ -26,6 +26,7 @@ public sealed partial class RaftKvClient
         ulong? seen = query.StartRevision == 0 ? null : query.StartRevision - 1;
         string? cluster = query.Cluster;
         bool isRenewed = false;
+        const string NoIdentity = "a node of this watch runs a release before 1.6, and does not name its cluster; upgrade all nodes";
         for (int? next = null; ; await PauseAsync(end.Token).ConfigureAwait(false))
         {
             Run run = await RunAsync(
@@ -40,7 +41,7 @@ public sealed partial class RaftKvClient
                 RaftKvException failure = FailureOf(run);
                 if (isFirst && !IsHistoryGone(failure.Error)) throw failure;
 
-                // A cluster's revision never goes back. This is the only sign of another cluster that a node before release 1.3 gives.
+                // A cluster's revision goes back only if all its disks were rolled back, which keeps its identity.
                 if (failure.Error.Code == ErrorCode.BadRevision.Code)
                 {
                     string detail = $"the cluster was replaced: {failure.Error.Detail}";
@@ -55,7 +56,11 @@ public sealed partial class RaftKvClient
             }
 
             string? named = ClusterOf(run.Last);
-            cluster = named ?? cluster;
+
+            // Without an identity from both nodes, the events of another cluster could pass for the next ones of this watch.
+            if ((!isFirst || cluster is not null) && (cluster is null || named is null))
+                throw Ended(new RequestError(ErrorCode.UpgradeUnfinished.Code, 0, NoIdentity, endpoint), oldest: 0);
+            cluster = named;
             using Stream body = await answer.Content.ReadAsStreamAsync(end.Token).ConfigureAwait(false);
             WatchReader reader = new(body, TimeSpan.FromSeconds(2 * progress), _time, end.Token);
             await using ConfiguredAsyncDisposable reading = reader.ConfigureAwait(false);
@@ -97,7 +102,7 @@ public sealed partial class RaftKvClient
         error.Code == ErrorCode.RevisionCompacted.Code || error.Code == ErrorCode.ClusterReplaced.Code;
 
     /// <summary>
-    /// Reads a state after each change, and whenever the watch has connected, because a node before release 1.3 may be of another cluster.
+    /// Reads a state once the watch has begun, and after each change.
     /// It starts over when the history is gone and after a failure that may pass, so it may skip a state or repeat one.
     /// </summary>
     private async IAsyncEnumerable<T> FollowAsync<T>(
@@ -105,8 +110,8 @@ public sealed partial class RaftKvClient
     {
         for (; ; await PauseAsync(cancellation).ConfigureAwait(false))
         {
-            bool isNewConnection = true;
-            WatchQuery watch = query with { WithProgress = true, OnStatus = _ => isNewConnection = true };
+            bool isFirst = true;
+            WatchQuery watch = query with { WithProgress = true };
             IAsyncEnumerator<WatchChange> changes = WatchAsync(watch, cancellation).GetAsyncEnumerator(cancellation);
             await using ConfiguredAsyncDisposable watching = changes.ConfigureAwait(false);
             while (true)
@@ -115,8 +120,8 @@ public sealed partial class RaftKvClient
                 try
                 {
                     await changes.MoveNextAsync().ConfigureAwait(false);
-                    if (!isNewConnection && changes.Current.Events.IsEmpty) continue;
-                    isNewConnection = false;
+                    if (!isFirst && changes.Current.Events.IsEmpty) continue;
+                    isFirst = false;
                     state = await read().ConfigureAwait(false);
                 }
                 catch (RaftKvException failure) when (failure.MayPassLater || failure is WatchCompactedException)

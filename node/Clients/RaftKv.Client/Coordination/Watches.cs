@@ -41,8 +41,8 @@ public sealed record WatchQuery(ReadOnlyMemory<byte> Key, bool IsPrefix = false)
 public sealed record WatchChange(ulong Revision, ImmutableArray<KeyEvent> Events)
 {
     /// <summary>
-    /// The cluster's identity; null from a node before release 1.3. Store it with the revision, and pass it when you resume. Do not compare
-    /// identities: that of one cluster may change when a disk is replaced, and its nodes still accept the earlier one.
+    /// The cluster's identity. Store it with the revision, and pass it when you resume. Do not compare identities:
+    /// that of one cluster may change when a disk is replaced, and its nodes still accept the earlier one.
     /// </summary>
     public string? Cluster { get; init; }
 }

@@ -106,13 +106,9 @@ public sealed class PrefixMirror : IAsyncDisposable
     private async Task ListAndWatchAsync()
     {
         PrefixSnapshot? copy = null;
-        string? cluster = null;
         await foreach (WatchChange change in _client.WatchAsync(_watch, _stop.Token).ConfigureAwait(false))
         {
-            // After an interruption, only two nodes that both name their cluster prove that it is still the same one.
-            bool mayBeReplaced = Current.Error is not null && (cluster is null || change.Cluster is null);
-            cluster = change.Cluster;
-            if (copy is null || mayBeReplaced) copy = await ListAsync(change.Revision, cluster).ConfigureAwait(false);
+            if (copy is null) copy = await ListAsync(change.Revision, change.Cluster).ConfigureAwait(false);
             else if (change.Events.IsEmpty && Current.Error is null) continue;
             foreach (KeyEvent one in change.Events) copy = copy.With(one.Key, one.Current?.Value, change.Revision);
             Show(copy = Bounded(copy) with { Revision = change.Revision });
@@ -120,7 +116,7 @@ public sealed class PrefixMirror : IAsyncDisposable
         }
     }
 
-    /// <summary>Nodes of 1.1, and shards that count by themselves, list only their newest keys. The watch then repeats the changes up to there.</summary>
+    /// <summary>Shards that count by themselves list only their newest keys. The watch then repeats the changes up to there.</summary>
     private async Task<PrefixSnapshot> ListAsync(ulong revision, string? cluster)
     {
         PrefixSnapshot copy = PrefixSnapshot.Empty;
@@ -131,7 +127,7 @@ public sealed class PrefixMirror : IAsyncDisposable
                 copy = Bounded(copy.With(item.Key, item.Value, item.Revision));
             return copy;
         }
-        catch (ListFailedException refusal) when (revision > 0 && (refusal.Error.Code == ErrorCode.SpansShards.Code || refusal.Error.Code == ErrorCode.UnknownParameter.Code))
+        catch (ListFailedException refusal) when (revision > 0 && refusal.Error.Code == ErrorCode.SpansShards.Code)
         {
             return await ListAsync(revision: 0, cluster).ConfigureAwait(false);
         }

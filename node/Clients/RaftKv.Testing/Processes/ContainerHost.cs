@@ -118,7 +118,7 @@ internal sealed class ContainerHost : INodeHost
             if (await greeting.WaitAsync(_timeout, cancellation).ConfigureAwait(false) == "ready") return;
             await _ended.WaitAsync(_timeout, cancellation).ConfigureAwait(false);
             throw new InvalidOperationException(
-                $"{_engine.Program} could not run {_engine.Image}, which must be an image of RaftKv 1.4 or later:\n"
+                $"{_engine.Program} could not run {_engine.Image}, which must be an image of RaftKv 1.6 or later:\n"
                 + string.Join('\n', _complaints));
         }
         catch (TimeoutException)

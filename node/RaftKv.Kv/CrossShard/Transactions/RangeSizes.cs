@@ -83,7 +83,7 @@ internal sealed class RangeSizes(PlanCalls calls)
             if (measured.Contains(step)) _verdicts[position] = byRange[step];
     }
 
-    /// <summary>Adds up the shards' shares of a range. A node of a release up to 1.3 reports none.</summary>
+    /// <summary>Adds up the shards' shares of a range.</summary>
     private Verdict Sum(RangeRequest range, int position, Vote[] votes)
     {
         Verdict[] shares = [.. votes.Select(vote => vote.Operations.GetValueOrDefault(position)).OfType<Verdict>()];

@@ -36,7 +36,7 @@ internal static class VotedCounts
         IEnumerable<RequestOp> deletes = branch.Where(static operation => operation.RequestDeleteRange is not null);
         if (!deletes.Any() || !Cover(branch)) return null;
 
-        // A home shard of an earlier release does not count.
+        // The home shard's answer may have no counts.
         if (!decided.Value.IsEmpty) votes = votes.Append(decided.Value);
         else if (deletes.Any(delete => home.Overlaps(EtcdParts.KeysOf(delete).Hashes))) return null;
         Vote[] all = [.. votes.Select(Vote.Decode)];

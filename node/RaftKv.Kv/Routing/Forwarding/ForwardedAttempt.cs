@@ -1,5 +1,4 @@
 using RaftKv.Contracts;
-using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Flow;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
@@ -82,8 +81,6 @@ internal sealed class ForwardedAttempt(
 
     private PeerFlow? Flow => Context.Worker.Flows.To(origin);
 
-    private bool OriginKnowsPeerFull => links.ProtocolOf(origin) >= Feature.Allowances.Protocol;
-
     public override void OnAppended(Proposal proposal)
     {
         base.OnAppended(proposal);
@@ -107,12 +104,8 @@ internal sealed class ForwardedAttempt(
     public void RefuseAsNoLeader(string why, NodeId leader) =>
         Complete(KvResponse.Fail(ErrorCode.NoLeader, why, Context.NodeName) with { LeaderHint = leader });
 
-    /// <summary>Tells the origin to try again later. An older origin reports the overload to its client instead.</summary>
-    public void RefuseAsFull()
-    {
-        KvResponse refusal = new Conflict(ConflictKind.PeerFull).ToResponse(Context.NodeName, default);
-        Complete(OriginKnowsPeerFull ? refusal : refusal with { Conflict = null });
-    }
+    /// <summary>Tells the origin to try again later.</summary>
+    public void RefuseAsFull() => Complete(new Conflict(ConflictKind.PeerFull).ToResponse(Context.NodeName, default));
 
     /// <summary>Retries sending an answer that the peer connection could not take earlier. Only STEP may call this.</summary>
     public bool TrySendAgain()
@@ -172,7 +165,7 @@ internal sealed class ForwardedAttempt(
         if (Memory is null) return;
         if (response.ValueBytes <= OverheadBytes || Memory.TryGrow(response.ValueBytes)) _unsent = response;
         else if (response.Deferred is not null) _unsent = response.WithoutValues();
-        else if (!IsWrite && OriginKnowsPeerFull) RefuseAsFull();
+        else if (!IsWrite) RefuseAsFull();
         else Send(response);
     }
 
@@ -180,8 +173,7 @@ internal sealed class ForwardedAttempt(
 
     private SendStatus Send(KvResponse response)
     {
-        KvResponse adapted = links.ProtocolOf(origin) < Feature.Etcd.Protocol ? response.ForFirstRelease() : response;
-        ReadOnlySpan<byte> frame = new AnswerFrame(originBoot, number, adapted).ToFrame().Written;
+        ReadOnlySpan<byte> frame = new AnswerFrame(originBoot, number, response).ToFrame().Written;
 
         // The reply to an inquiry has no request. It stays among the messages, so that it cannot overtake a small answer.
         return _requestBytes > 0 && Flow is { } flow ? flow.Send(frame, out _answerPosition) : links.Send(origin, frame);

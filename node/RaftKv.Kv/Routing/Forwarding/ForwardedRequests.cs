@@ -86,7 +86,7 @@ internal sealed class ForwardedRequests(
             Barrier = barrier,
             Witness = frame.Witness,
             StepRevision = frame.StepRevision,
-            MaxInlineAnswerBytes = MayDefer(request.Operation, from) ? router.MaxInlineAnswerBytes : null,
+            MaxInlineAnswerBytes = MayDefer(request.Operation) ? router.MaxInlineAnswerBytes : null,
             IsRepeatable = isRepeatable,
             IsWrite = request.IsWrite,
             Positions = IsAnsweredOnlyByLeader(request.Operation) ? null : _positions,
@@ -190,9 +190,8 @@ internal sealed class ForwardedRequests(
         return !open.Proposal.IsLost(worker) && (leaderless.MicrosOf(now, open.Proposal.Group) ?? 0) < router.Timeouts.UnavailableMicros;
     }
 
-    /// <summary>Tells whether the request is a write that may return values, and its origin can read them afterwards.</summary>
-    private bool MayDefer(KvOperation operation, NodeId origin) => operation is KvOperation.Txn or KvOperation.EtcdTxn or KvOperation.Finish
-        && Releases.OfProtocol(links.ProtocolOf(origin)).Level >= Feature.DeferredAnswers.Level;
+    /// <summary>Tells whether the request is a write that may return values, which its origin can read afterwards.</summary>
+    private static bool MayDefer(KvOperation operation) => operation is KvOperation.Txn or KvOperation.EtcdTxn or KvOperation.Finish;
 
     private ReplayWindow WindowOf(NodeId origin, ulong originBoot)
     {

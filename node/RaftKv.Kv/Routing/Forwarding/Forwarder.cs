@@ -205,11 +205,8 @@ internal sealed class Forwarder(
             : !_turns.TryPass(now, call, flow);
         if (mustWait) return SendStatus.Full;
 
-        ReadOnlyMemory<byte> request = call.Request;
-        bool mayPiggyback = call is { Operation: KvOperation.EtcdList, IsExact: true };
-        if (mayPiggyback && links.ProtocolOf(node) < Feature.Piggybacks.Protocol) request = KvListRequest.WithoutPiggybacks(request);
-        request = barrier?.Wrap(request) ?? request;
-        if (AdaptToReleaseOf(node, call, ref request) is { } refusal)
+        ReadOnlyMemory<byte> request = barrier?.Wrap(call.Request) ?? call.Request;
+        if (call.IsWrite && writes.RefusalOfKeepTtl(request, call.Group, LevelOf(node)) is { } refusal)
         {
             call.TryComplete(refusal);
             return SendStatus.Queued;
@@ -220,9 +217,9 @@ internal sealed class Forwarder(
         ForwardFrame frame = new(options.BootId, bootId, ++_lastNumber, Hops: 1, remainingMicros, call.Group, call.RoutedVersion, request)
         {
             AuthRevision = call.AuthRevision!.Value,
-            AllowanceBytes = links.ProtocolOf(node) >= Feature.Allowances.Protocol ? allowance : null,
-            Witness = call.Info.NeedsRevision && links.ProtocolOf(node) >= Feature.Pairs.Protocol ? worker.SequencerWitness : default,
-            StepRevision = links.ProtocolOf(node) >= Feature.EarlyProofs.Protocol ? call.StepRevision : 0,
+            AllowanceBytes = allowance,
+            Witness = call.Info.NeedsRevision ? worker.SequencerWitness : default,
+            StepRevision = call.StepRevision,
         };
         ReadOnlySpan<byte> bytes = frame.ToFrame().Written;
         long position = 0;
@@ -237,30 +234,12 @@ internal sealed class Forwarder(
         return status;
     }
 
-    /// <summary>
-    /// If the target node runs an older RaftKv release, rewrites the request into a form that the target understands. Returns an error if
-    /// that release cannot serve the request, and null otherwise.
-    /// </summary>
-    private KvResponse? AdaptToReleaseOf(NodeId node, KvCall call, ref ReadOnlyMemory<byte> request)
+    private byte LevelOf(NodeId node)
     {
-        if (call.Operation == KvOperation.List && links.ProtocolOf(node) < Feature.ListedLeases.Protocol
-            && KvListRequest.Decode(KvRequest.Decode(call.Request).Value).WantsLeases)
-        {
-            // That node would refuse the client with this error too. Clients would retry after upgrade-unfinished until their deadline.
-            const string Why = "the node that serves the shard runs a release before 1.3, which does not know withLeases";
-            return KvResponse.Fail(ErrorCode.UnknownParameter, Why, options.NodeName, call.Group);
-        }
-
-        byte level = Releases.OfProtocol(links.ProtocolOf(node)).Level;
 #if MUTANTS
-        if (Mutants.On(Mutant.KeptTtlSentToOlderNode)) level = Releases.Newest.Level;
+        if (Mutants.On(Mutant.KeptTtlSentToOlderNode)) return Releases.Newest.Level;
 #endif
-        if (call.IsWrite && writes.RefusalOfKeepTtl(request, call.Group, level) is { } tooEarly) return tooEarly;
-        if (call.Operation == KvOperation.KeepRevision && level < call.Info.Level)
-            return KvResponse.Fail(ErrorCode.UpgradeUnfinished, "the shard's leader runs an older release", options.NodeName, call.Group);
-        if (call.Info.ForOlderNode is { } rewrite && links.ProtocolOf(node) < Feature.Sequence.Protocol) request = rewrite(request);
-        if (links.ProtocolOf(node) >= Feature.Etcd.Protocol) return null;
-        return writes.AdaptToFirstRelease(ref request, call.Group, "the node that leads the shard");
+        return Releases.OfProtocol(links.ProtocolOf(node)).Level;
     }
 
     /// <summary>
@@ -297,7 +276,7 @@ internal sealed class Forwarder(
 
     private void Inquire(long now, in InFlight sent)
     {
-        if (now - sent.InquiredAt < timeouts.InquiryMicros || links.ProtocolOf(sent.Node) < Feature.Inquiries.Protocol) return;
+        if (now - sent.InquiredAt < timeouts.InquiryMicros) return;
         if (++_inquiriesThisTick > MaxInquiriesPerTick) return;
         ulong number = sent.Call.ForwardNumber;
         _inFlight[number] = sent with { InquiredAt = now };

@@ -24,7 +24,7 @@ internal sealed class WritePositions(string nodeName, GroupWorker worker, IPeerL
         ReplicaId follower = leader.Configuration.ReplicaOn(origin);
         if (follower.IsNone)
             AddForNeighbour(leader, new NeighbourPosition(origin, originBoot, number, proposal.Group, proposal.Index, leader.Term));
-        else if (CommitsSooner(leader, follower) && links.ProtocolOf(origin) >= Feature.Pairs.Protocol)
+        else if (CommitsSooner(leader, follower))
             FrameFor(origin, originBoot).Positions.Add(new WritePosition(number, proposal.Index, leader.Term));
     }
 
@@ -43,7 +43,7 @@ internal sealed class WritePositions(string nodeName, GroupWorker worker, IPeerL
 
     private void AddForNeighbour(RaftGroup leader, in NeighbourPosition position)
     {
-        // The level rises only when no node can go back to release 1.4, which would take the answering follower for the leader.
+        // Like every feature, this waits until the upgrade that has brought it is final.
         bool isUnderstood = worker.FeatureLevelOf(leader.Group) >= Feature.NeighbourAnswers.Level;
 #if MUTANTS
         isUnderstood |= Mutants.On(Mutant.NeighbourAnswersBeforeUpgrade);

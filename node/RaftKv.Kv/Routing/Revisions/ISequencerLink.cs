@@ -3,9 +3,6 @@ namespace RaftKv.Kv;
 /// <summary>Sends messages to the sequencer from the STEP thread. A message may be lost, delayed or duplicated.</summary>
 public interface ISequencerLink
 {
-    /// <summary>Whether the sequencer keeps sending updates for a while after <see cref="AwaitUpdate"/>. Release 1.3 sends one.</summary>
-    bool KeepsSending => false;
-
     /// <param name="isRepeated">
     /// Whether the request has gone unanswered before. It is then sent to every member of the controller, because the leader may have
     /// changed.

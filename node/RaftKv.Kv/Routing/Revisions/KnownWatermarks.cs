@@ -84,7 +84,7 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
     {
         bool isOld = now - _awaited?.At >= repeatMicros;
         bool isUnanswered = _awaited?.Known == Position;
-        if (!isOld && (isUnanswered || (_awaited?.Known.Base == Position.Base && Link!.KeepsSending))) return;
+        if (!isOld && (isUnanswered || _awaited?.Known.Base == Position.Base)) return;
         _awaited = (Position, now);
         Link!.AwaitUpdate(Position, isRepeated: isUnanswered);
     }

@@ -24,7 +24,7 @@ internal sealed class WatermarkCatchUp(GroupWorker worker, long timeoutMicros)
 
     public void Require(long now, RaftGroup replica, KvStateMachine follower, ulong watermark)
     {
-        // Only an entry in the log shows that the reservation was used. Leaders before release 1.4 send no commit notices.
+        // Only an entry in the log shows that the reservation was used. A leader sends commit notices only if it counts pairs.
         bool isOnItsWay = worker.CountsPairs && replica.PendingRevisionFloor >= watermark;
         if (isOnItsWay) _expected[replica.Group] = Math.Max(_expected.GetValueOrDefault(replica.Group), watermark);
         else CatchUp(now, follower, watermark);

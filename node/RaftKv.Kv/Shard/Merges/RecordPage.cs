@@ -5,7 +5,7 @@ namespace RaftKv.Kv;
 
 /// <summary>A position in one pass over the idempotency records of a merge's source. The default begins a pass over all records.</summary>
 /// <param name="After">The pass copies the records of entries after this one.</param>
-/// <param name="AfterMillis">The source's shard time at that entry. Only release 1.3 reads it.</param>
+/// <param name="AfterMillis">The source's shard time at that entry. It is on the wire, but nobody reads it.</param>
 /// <param name="Row">The key of the deadline row at which the pass resumes. It is empty at the start of a pass.</param>
 /// <remarks><code>after u64 | after ms u64 | row (block)</code></remarks>
 internal readonly record struct RecordCursor(LogIndex After, ulong AfterMillis, ReadOnlyMemory<byte> Row = default)

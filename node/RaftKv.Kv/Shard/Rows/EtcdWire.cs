@@ -1,5 +1,4 @@
 using Google.Protobuf;
-using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.MultiRaft.Wire;
 

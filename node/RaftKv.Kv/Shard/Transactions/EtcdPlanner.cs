@@ -338,7 +338,7 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
         SortedDictionary<ReadOnlyMemory<byte>, KeyVersion> merged = new(ByteArrayComparer.InOrder);
         foreach (FoundKey row in rows) merged[row.Key] = row.Version;
 
-        // Releases up to 1.3 look at every write, and all replicas must count alike.
+        // Levels up to 3 look at every write, and all replicas must count alike.
         bool countsAll = Shard.IsApplying && Shard.Meta.FeatureLevel < Feature.EntryLimit.Level;
 #if MUTANTS
         countsAll &= !Mutants.On(Mutant.OwnWritesCountedByNewRule);

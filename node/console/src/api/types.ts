@@ -56,13 +56,12 @@ export type Points = (number | null)[];
 export interface History extends Record<"reads" | "writes" | "failures" | "p50Millis" | "p99Millis" | "bytes", Points> {
     stepMillis: number;
     endsAt: string;
-    /** Seconds waited per second, by reason. It is missing if the node has gone back to release 1.4 while this page was open. */
-    waits?: Record<string, Points>;
-    /** These four are missing if the node has gone back to release 1.5 while this page was open. */
-    readP50Millis?: Points;
-    readP99Millis?: Points;
-    writeP50Millis?: Points;
-    writeP99Millis?: Points;
+    /** Seconds waited per second, by reason. */
+    waits: Record<string, Points>;
+    readP50Millis: Points;
+    readP99Millis: Points;
+    writeP50Millis: Points;
+    writeP99Millis: Points;
 }
 
 export interface BackupDestination {
@@ -80,12 +79,10 @@ export interface Overview {
     /** Problems come first. */
     findings: Finding[];
     omittedFindings: number;
-    /** It is missing if the node has gone back to release 1.4 while this page was open. */
-    faultTolerance?: { text: string };
+    faultTolerance: { text: string } | null;
     nodes: Member[];
     backup: { ageMillis: number } | null;
-    /** It is missing if the node has gone back to release 1.2 while this page was open. */
-    backups?: BackupDestination[];
+    backups: BackupDestination[];
     history: History;
 }
 

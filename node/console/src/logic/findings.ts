@@ -24,7 +24,7 @@ export const kindsBySubject = {
         "limit-reached",
         "snapshot-space",
     ],
-    nodes: ["no-controller", "sequencer-silent", "zone-critical", "mixed-releases", "upgrade-held"],
+    nodes: ["no-controller", "sequencer-silent", "zone-critical", "mixed-releases", "old-release", "upgrade-held"],
     shard: ["no-leader", "voters-missing", "replica-stopped", "replica-stalled", "replicas-differ", "transaction-stuck"],
     shards: ["few-replicas", "replicas-unconfirmed", "large-only-shard"],
     operations: ["few-controllers"],

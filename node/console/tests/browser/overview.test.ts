@@ -63,9 +63,6 @@ test("the chart says that nothing waits, and then draws each reason in the colou
     }
     await chart.locator(".plot").hover();
     await sees(chart.getByRole("listitem").first(), "4 s");
-
-    delete history.waits;
-    await chart.waitFor({ state: "detached" });
 });
 
 test("five findings leave the first chart on the screen, stay text, and link to their views", async (page) => {

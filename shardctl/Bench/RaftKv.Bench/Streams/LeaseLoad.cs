@@ -1,7 +1,6 @@
 using System.Threading.Channels;
 using Google.Protobuf;
 using RaftKv.Client;
-using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 
 namespace RaftKv.Bench.Streams;

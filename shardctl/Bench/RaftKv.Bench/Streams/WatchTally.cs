@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using System.Diagnostics;
-using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 
 namespace RaftKv.Bench.Streams;

@@ -75,19 +75,19 @@ public sealed class MirrorTests(SequencedNode node)
     }
 
     [Fact]
-    public async Task A_node_that_cannot_list_at_a_revision_is_mirrored_too()
+    public async Task Shards_that_cannot_list_at_a_revision_are_mirrored_too()
     {
-        using RaftKvClient older = ClientWith(async (request, send) =>
+        using RaftKvClient apart = ClientWith(async (request, send) =>
         {
             if (!request.RequestUri!.Query.Contains("&revision=", StringComparison.Ordinal)) return await send();
-            for (int i = 1; i <= 3; i++) await _kv.PutJsonAsync("older/a", i);
-            request.RequestUri = new(request.RequestUri.AbsoluteUri + "&unknown");
-            return await send();
+            for (int i = 1; i <= 3; i++) await _kv.PutJsonAsync("apart/a", i);
+            const string Refusal = """{"code":"spans-shards","outcome":"not-applied","retryable":false}""";
+            return new(System.Net.HttpStatusCode.BadRequest) { Content = new StringContent(Refusal, null, "application/problem+json") };
         });
-        await using PrefixMirror mirror = await older.MirrorAsync("older/");
-        await ShowsAsync(mirror, copy => copy.GetString("older/a") == "3");
-        await _kv.PutJsonAsync("older/a", 4);
-        Assert.Equal("4", (await ShowsAsync(mirror, copy => copy.GetString("older/a") != "3")).GetString("older/a"));
+        await using PrefixMirror mirror = await apart.MirrorAsync("apart/");
+        await ShowsAsync(mirror, copy => copy.GetString("apart/a") == "3");
+        await _kv.PutJsonAsync("apart/a", 4);
+        Assert.Equal("4", (await ShowsAsync(mirror, copy => copy.GetString("apart/a") != "3")).GetString("apart/a"));
     }
 
     [Fact]

@@ -24,7 +24,7 @@ export const OverviewPage = ({ overview }: { overview: Load<Overview> }) => (
                     <Backup overview={data} />
                     <Certificates overview={data} />
                 </div>
-                {data.backups?.length ? <Destinations backups={data.backups} /> : null}
+                {data.backups.length ? <Destinations backups={data.backups} /> : null}
             </>
         )}
     </Loaded>
@@ -69,13 +69,12 @@ function Charts({ history }: { history: History }) {
             />
             <Latency title="Latency of reads" times={times} median={history.readP50Millis} tail={history.readP99Millis} />
             <Latency title="Latency of writes" times={times} median={history.writeP50Millis} tail={history.writeP99Millis} />
-            {history.waits && <Waits history={history} times={times} />}
+            <Waits history={history} times={times} />
         </div>
     );
 }
 
-function Latency({ title, times, median, tail }: { title: string; times: number[]; median: Points | undefined; tail: Points | undefined }) {
-    if (!median || !tail) return null;
+function Latency({ title, times, median, tail }: { title: string; times: number[]; median: Points; tail: Points }) {
     const lines = [
         { name: "Median", colour: "--accent", points: median },
         { name: "99th percentile", colour: "--second", points: tail },

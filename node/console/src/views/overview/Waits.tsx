@@ -10,7 +10,7 @@ const format = (seconds?: number | null) => (seconds === 0 ? "0" : latency(secon
 
 export function Waits({ history, times }: { history: History; times: number[] }) {
     const [pointed, setPointed] = useState<number | null>(null);
-    const { stack, legend } = useMemo(() => bandsOf(history.waits ?? {}), [history]);
+    const { stack, legend } = useMemo(() => bandsOf(history.waits), [history]);
     const edges = stacked(stack.map((band) => band.points));
     const lines = stack.map((band, i) => ({ ...band, points: edges[i] ?? [] })).reverse();
     const pointedTime = pointed === null ? undefined : times[pointed];

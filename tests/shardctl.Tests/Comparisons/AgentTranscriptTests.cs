@@ -1,7 +1,7 @@
+using RaftKv.Comparisons.Backups;
 using RaftKv.Shardctl.Backup;
-using RaftKv.Compare.Backups;
 
-namespace RaftKv.Shardctl.Tests.Compare;
+namespace RaftKv.Shardctl.Tests.Comparisons;
 
 public sealed class AgentTranscriptTests
 {

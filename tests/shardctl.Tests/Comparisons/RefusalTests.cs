@@ -1,7 +1,7 @@
 using System.Text;
-using RaftKv.Compare;
+using RaftKv.Comparisons;
 
-namespace RaftKv.Shardctl.Tests.Compare;
+namespace RaftKv.Shardctl.Tests.Comparisons;
 
 public sealed class RefusalTests
 {

@@ -1,9 +1,9 @@
 using RaftKv.Bench.Calls;
-using RaftKv.Compare;
-using RaftKv.Compare.Servers;
-using RaftKv.Compare.Suites;
+using RaftKv.Comparisons;
+using RaftKv.Comparisons.Servers;
+using RaftKv.Comparisons.Suites;
 
-namespace RaftKv.Shardctl.Tests.Compare;
+namespace RaftKv.Shardctl.Tests.Comparisons;
 
 public sealed class LatencySuiteTests : IDisposable
 {

@@ -1,6 +1,6 @@
-using RaftKv.Compare.Suites;
+using RaftKv.Comparisons.Suites;
 
-namespace RaftKv.Shardctl.Tests.Compare;
+namespace RaftKv.Shardctl.Tests.Comparisons;
 
 public sealed class SecureSuiteTests
 {

@@ -1,8 +1,9 @@
 using System.Text;
 using System.Xml.Linq;
-using RaftKv.Compare.Profile;
+using RaftKv.Comparisons.Profile;
+using RaftKv.Shardctl.Tests.Bench;
 
-namespace RaftKv.Shardctl.Tests.Compare;
+namespace RaftKv.Shardctl.Tests.Comparisons;
 
 /// <summary>How perf's samples become the table and the flame graph of a profile.</summary>
 public sealed class ProfileTests

@@ -2,13 +2,13 @@ using System.Text;
 using System.Xml.Linq;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
-using RaftKv.Compare;
-using RaftKv.Compare.Servers;
-using RaftKv.Compare.Suites;
+using RaftKv.Comparisons;
+using RaftKv.Comparisons.Servers;
+using RaftKv.Comparisons.Suites;
 using RaftKv.Shardctl.Bench;
 using RaftKv.Shardctl.Tests.Bench;
 
-namespace RaftKv.Shardctl.Tests.Compare;
+namespace RaftKv.Shardctl.Tests.Comparisons;
 
 /// <summary>How a comparison's rounds become its tables.</summary>
 public sealed class CompareTests

@@ -1,7 +1,7 @@
 using RaftKv.Bench;
-using RaftKv.Compare.Servers;
+using RaftKv.Comparisons.Servers;
 
-namespace RaftKv.Shardctl.Tests.Compare;
+namespace RaftKv.Shardctl.Tests.Comparisons;
 
 /// <summary>The store on DotNext that RaftKv is compared with: three real nodes take the loads of the comparison without an error.</summary>
 public sealed class DotNextClusterTests : IDisposable

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 
-namespace RaftKv.Shardctl.Tests.Compare;
+namespace RaftKv.Shardctl.Tests.Comparisons;
 
 /// <summary>Runs a comparison as a user does, with the real programs. It must end everything it started, and delete its data.</summary>
 public sealed class ComparisonTests : IDisposable
