@@ -12,6 +12,9 @@ public sealed class ByteQueue : IBufferWriter<byte>
     private int _start;
     private int _end;
 
+    /// <summary>All queues of the process take their memory from here.</summary>
+    public static ArrayPool<byte> Pool { get; set; } = ArrayPool<byte>.Shared;
+
     public int Length => _end - _start;
 
     /// <summary>All bytes in the queue. Valid until the queue is changed.</summary>
@@ -68,13 +71,13 @@ public sealed class ByteQueue : IBufferWriter<byte>
     }
 
     private void MakeRoom(int total) =>
-        Replace(total <= _bytes.Length / 2 ? _bytes : ArrayPool<byte>.Shared.Rent(Math.Max(Math.Max(FirstSize, 2 * _bytes.Length), total)));
+        Replace(total <= _bytes.Length / 2 ? _bytes : Pool.Rent(Math.Max(Math.Max(FirstSize, 2 * _bytes.Length), total)));
 
     private void Replace(byte[] target)
     {
         int length = Length;
         Waiting.CopyTo(target);
-        if (target != _bytes && _bytes.Length > 0) ArrayPool<byte>.Shared.Return(_bytes);
+        if (target != _bytes && _bytes.Length > 0) Pool.Return(_bytes);
         _bytes = target;
         _start = 0;
         _end = length;

@@ -1,4 +1,3 @@
-using System.Buffers;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -45,7 +44,7 @@ internal static class EntryReader
     {
         RecordPlace first = places[0].Record;
         int length = (int)(EndOf(places[^1].Record) - first.Offset);
-        byte[] stretch = ArrayPool<byte>.Shared.Rent(length);
+        byte[] stretch = SpareBuffers.Common.Rent(length);
         int read = first.Segment.File.Read(first.Offset, stretch.AsSpan(0, length));
         for (int i = 0; i < places.Length; i++)
         {
@@ -54,7 +53,7 @@ internal static class EntryReader
             entries[i] = Parse(place, stretch[Math.Min(start, read)..Math.Min(start + place.Bytes, read)]);
         }
 
-        ArrayPool<byte>.Shared.Return(stretch);
+        SpareBuffers.Common.Return(stretch);
     }
 
     private static Entry Parse(in RecordPlace place, byte[] record)

@@ -1,4 +1,3 @@
-using System.Buffers;
 using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.MultiRaft.Wire;
@@ -130,13 +129,13 @@ public sealed record BackupPage(ulong Cluster, ReadOnlyMemory<byte> Records)
         if (!Piece.IsEmpty) EtcdPiece.Return(Piece);
     }
 
-    /// <summary>The array is of the shared pool. As garbage, the pages of a base would keep a node's collector busy with full collections.</summary>
+    /// <summary>The array is one of the <see cref="SpareBuffers"/>. As garbage, the pages of a base would keep a node's collector busy with full collections.</summary>
     public ArraySegment<byte> Encode()
     {
         ByteWriter writer = new(36 + Next.Length);
         foreach (ulong number in (ReadOnlySpan<ulong>)[Cluster, Covered.Start, Covered.End, Number]) writer.U64(number);
         writer.Block(Next.Span);
-        byte[] bytes = ArrayPool<byte>.Shared.Rent(writer.Length + Records.Length);
+        byte[] bytes = SpareBuffers.Common.Rent(writer.Length + Records.Length);
         writer.Written.CopyTo(bytes);
         Records.CopyTo(bytes.AsMemory(writer.Length));
         return new ArraySegment<byte>(bytes, 0, writer.Length + Records.Length);

@@ -1,6 +1,7 @@
 namespace RaftKv.Kv;
 
-internal readonly record struct MemoryWait(MemoryReservation Reservation, long Bytes, Action OnGranted);
+/// <param name="Arrival">Numbers the waits of all uses in the order of their arrival.</param>
+internal readonly record struct MemoryWait(MemoryReservation Reservation, long Bytes, Action OnGranted, long Arrival);
 
 /// <summary>The reservations that wait for one use of the pool. Owners take turns, and each is served in order of arrival.</summary>
 internal sealed class MemoryQueue(int capacity)

@@ -26,7 +26,11 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
     private long _peakBytes;
     private long _overReleasedBytes;
     private long _refusals;
+    private long _arrivals;
     private int _waiters;
+
+    /// <summary>The use of the oldest waiter that lacks only free bytes. Until it has them, a later use gets one reservation at a time.</summary>
+    private MemoryUse? _useOfOldest;
 
     /// <summary>The gravest reason for which any reservation waits.</summary>
     private Fit _shortage;
@@ -69,6 +73,12 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
 
     /// <summary>The part that only <see cref="MemoryUse.Peers"/> may take. It should hold the largest forwarded call.</summary>
     public long PeersBytes { get; init; } = capacityBytes / 8;
+
+    /// <summary>
+    /// The host collects garbage here if its heap has no room for so many further bytes. The pool calls this after a large grant, outside its
+    /// lock. So does code that has just made much garbage.
+    /// </summary>
+    public Action<long>? MakeRoom { get; init; }
 
     public MemoryLender Lender => _lender ?? LazyInitializer.EnsureInitialized(ref _lender, () => new MemoryLender(this, spare));
 
@@ -178,7 +188,7 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
     /// <summary>Also call this after <see cref="Lend"/>, because a loan changes who may pass the waiters.</summary>
     internal void TakeBack(long lentBytes)
     {
-        List<Action>? granted;
+        List<MemoryWait>? granted;
         lock (_lock)
         {
             _lentBytes -= lentBytes;
@@ -190,7 +200,10 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
 
     internal bool TryGrow(MemoryReservation reservation, long bytes)
     {
-        lock (_lock) return !reservation.IsDisposed && (bytes == 0 || TryTake(reservation, reservation.Bytes + bytes));
+        bool isGranted;
+        lock (_lock) isGranted = !reservation.IsDisposed && (bytes == 0 || TryTake(reservation, reservation.Bytes + bytes));
+        if (isGranted) OnGranted(bytes);
+        return isGranted;
     }
 
     internal MemoryGrant Acquire(MemoryReservation reservation, long bytes, Action onGranted)
@@ -198,23 +211,15 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
         TryCancelWait(reservation);
         reservation.ReleaseAll();
         if (bytes > LargestOf(reservation.Use)) return MemoryGrant.TooLarge;
-        lock (_lock)
-        {
-            if (reservation.IsDisposed) return MemoryGrant.Refused;
-            if (TryTake(reservation, bytes)) return MemoryGrant.Granted;
-            UseState state = StateOf(reservation.Use);
-            Fit fit = FitOfNewcomer(reservation, bytes);
-            if (!state.Queue.TryAdd(new MemoryWait(reservation, bytes, onGranted))) return MemoryGrant.Refused;
-            state.Waits++;
-            _waiters++;
-            Block(reservation.Use, fit);
-            return MemoryGrant.Queued;
-        }
+        MemoryGrant grant;
+        lock (_lock) grant = TakeOrQueue(reservation, bytes, onGranted);
+        if (grant == MemoryGrant.Granted) OnGranted(bytes);
+        return grant;
     }
 
     internal bool TryCancelWait(MemoryReservation reservation)
     {
-        List<Action>? granted;
+        List<MemoryWait>? granted;
         lock (_lock)
         {
             if (!StateOf(reservation.Use).Queue.TryRemove(reservation)) return false;
@@ -229,7 +234,7 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
     /// <param name="change">Null releases all that the reservation holds.</param>
     internal void Adjust(MemoryReservation reservation, long? change)
     {
-        List<Action>? granted;
+        List<MemoryWait>? granted;
         lock (_lock)
         {
             long bytes = change ?? -reservation.Bytes;
@@ -247,7 +252,7 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
     internal MemoryReservation Move(MemoryReservation from, ulong owner)
     {
         MemoryReservation to = Open(from.Use, owner);
-        List<Action>? granted;
+        List<MemoryWait>? granted;
         lock (_lock)
         {
             (long bytes, bool isSmall) = (from.Bytes, from.IsSmall);
@@ -262,7 +267,7 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
 
     internal void Close(MemoryReservation reservation)
     {
-        List<Action>? granted;
+        List<MemoryWait>? granted;
         lock (_lock)
         {
             bool mayUnblock = _waiters > 0 && (reservation.Bytes > 0 || reservation.Wait is not null);
@@ -275,9 +280,33 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
         Announce(granted);
     }
 
-    private static void Announce(List<Action>? granted) => granted?.ForEach(static onGranted => onGranted());
+    private void Announce(List<MemoryWait>? granted)
+    {
+        if (granted is null) return;
+        OnGranted(granted.Sum(static wait => wait.Bytes));
+        foreach (MemoryWait wait in granted) wait.OnGranted();
+    }
+
+    private void OnGranted(long bytes)
+    {
+        if (bytes > SmallBytes) MakeRoom?.Invoke(bytes);
+    }
 
     private UseState StateOf(MemoryUse use) => _uses[(int)use];
+
+    private MemoryGrant TakeOrQueue(MemoryReservation reservation, long bytes, Action onGranted)
+    {
+        if (reservation.IsDisposed) return MemoryGrant.Refused;
+        if (TryTake(reservation, bytes)) return MemoryGrant.Granted;
+        UseState state = StateOf(reservation.Use);
+        Fit fit = FitOfNewcomer(reservation, bytes);
+        if (!state.Queue.TryAdd(new MemoryWait(reservation, bytes, onGranted, _arrivals++))) return MemoryGrant.Refused;
+        state.Waits++;
+        _waiters++;
+        Block(reservation.Use, fit);
+        if (fit == Fit.PoolIsFull) _useOfOldest ??= reservation.Use;
+        return MemoryGrant.Queued;
+    }
 
     private bool TryTake(MemoryReservation reservation, long size)
     {
@@ -328,7 +357,8 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
         if (use == MemoryUse.Requests && roomAfter < 0) return Fit.RequestsAreFull;
         long besideRequests = LargestOf(use) - _lentBytes - StateOf(MemoryUse.Requests).Large.Total;
         if (use != MemoryUse.Requests && size > besideRequests) return Fit.NeedsRequestsToEnd;
-        if (isUseOver) return Fit.UseIsFull;
+        bool yields = use > _useOfOldest && use != MemoryUse.Peers && others > 0;
+        if (isUseOver || yields) return Fit.UseIsFull;
         return freeAfter >= 0 ? Fit.Fits : Fit.PoolIsFull;
     }
 
@@ -344,29 +374,70 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
         (reservation.Bytes, reservation.IsSmall) = (size, isSmall);
     }
 
-    /// <summary>Returns the callbacks of the waiters that got their bytes. They must run outside the lock.</summary>
-    private List<Action>? ServeWaiters()
+    /// <summary>Returns the waiters that got their bytes. Their callbacks must run outside the lock.</summary>
+    private List<MemoryWait>? ServeWaiters()
     {
-        List<Action>? granted = null;
+        List<MemoryWait>? granted = null;
+        ServeOldest(ref granted);
         Serve(ref granted, mayExceedShares: false);
         if (_waiters > 0 && !AreSharesBinding) Serve(ref granted, mayExceedShares: true);
         return granted;
     }
 
-    private void Serve(ref List<Action>? granted, bool mayExceedShares)
+    /// <summary>Without this, later uses could take the freed bytes again and again, and leave too few for an earlier one.</summary>
+    private void ServeOldest(ref List<MemoryWait>? granted)
+    {
+        _useOfOldest = null;
+        while (Oldest() is { } oldest)
+        {
+            if (FitOf(oldest, mayExceedShares: false) == Fit.PoolIsFull)
+            {
+                _useOfOldest = oldest.Reservation.Use;
+                return;
+            }
+
+            Grant(oldest, ref granted);
+        }
+    }
+
+    /// <summary>Compares the waiters whose turn it is in each use, if they are within their shares.</summary>
+    private MemoryWait? Oldest()
+    {
+        MemoryWait? oldest = null;
+        foreach (UseState state in _uses)
+            if (FirstWithinShares(state.Queue) is { } first && !(oldest?.Arrival < first.Arrival)) oldest = first;
+        return oldest;
+    }
+
+    private MemoryWait? FirstWithinShares(MemoryQueue queue)
+    {
+        if (queue.Count == 0) return null;
+        foreach (LinkedList<MemoryWait> ofOwner in queue.Turns)
+        {
+            Fit fit = FitOf(ofOwner.First!.Value, mayExceedShares: false);
+            if (fit is Fit.Fits or Fit.PoolIsFull) return ofOwner.First.Value;
+            if (fit is Fit.UseIsFull or Fit.RequestsAreFull) break;
+        }
+
+        return null;
+    }
+
+    private Fit FitOf(in MemoryWait wait, bool mayExceedShares) => FitOf(wait.Reservation, wait.Reservation.Bytes + wait.Bytes, mayExceedShares);
+
+    private void Grant(in MemoryWait wait, ref List<MemoryWait>? granted)
+    {
+        StateOf(wait.Reservation.Use).Queue.TryRemove(wait.Reservation, endsTurn: true);
+        _waiters--;
+        Resize(wait.Reservation, wait.Reservation.Bytes + wait.Bytes, isSmall: false);
+        (granted ??= []).Add(wait);
+    }
+
+    private void Serve(ref List<MemoryWait>? granted, bool mayExceedShares)
     {
         foreach (UseState state in _uses) state.IsBlocked = false;
         _shortage = Fit.Fits;
         for (MemoryUse use = MemoryUse.Peers; use >= MemoryUse.Requests; use--)
-        {
-            while (NextToServe(use, mayExceedShares) is var (reservation, bytes, onGranted))
-            {
-                StateOf(use).Queue.TryRemove(reservation, endsTurn: true);
-                _waiters--;
-                Resize(reservation, reservation.Bytes + bytes, isSmall: false);
-                (granted ??= []).Add(onGranted);
-            }
-        }
+            while (NextToServe(use, mayExceedShares) is { } wait) Grant(wait, ref granted);
     }
 
     /// <summary>Finds the first waiter that fits, unless one before it must not be passed.</summary>
@@ -379,7 +450,7 @@ public sealed class RequestPool(long capacityBytes, int maxWaiters = 65_536, Spa
             if (state.IsBlocked) break;
             foreach (MemoryWait wait in ofOwner)
             {
-                Fit fit = FitOf(wait.Reservation, wait.Reservation.Bytes + wait.Bytes, mayExceedShares);
+                Fit fit = FitOf(wait, mayExceedShares);
                 if (fit == Fit.Fits) return wait;
                 Block(use, fit);
                 if (fit is not (Fit.NeedsRequestsToEnd or Fit.NeedsLoansToEnd)) break;

@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Buffers.Binary;
 using System.Runtime.InteropServices;
 using RaftKv.Contracts.Etcd;
@@ -19,7 +18,7 @@ public sealed record EtcdPiece(KvListChunk Chunk, ReadOnlyMemory<byte> Rows)
     {
         ReadOnlyMemory<byte> chunk = Chunk.Encode();
         int rowsAt = 4 + chunk.Length;
-        Memory<byte> bytes = ArrayPool<byte>.Shared.Rent(rowsAt + Rows.Length).AsMemory(0, rowsAt + Rows.Length);
+        Memory<byte> bytes = SpareBuffers.Common.Rent(rowsAt + Rows.Length).AsMemory(0, rowsAt + Rows.Length);
         BinaryPrimitives.WriteInt32LittleEndian(bytes.Span, chunk.Length);
         chunk.CopyTo(bytes[4..]);
         Rows.CopyTo(bytes[rowsAt..]);
@@ -29,7 +28,7 @@ public sealed record EtcdPiece(KvListChunk Chunk, ReadOnlyMemory<byte> Rows)
     /// <summary>Copies bytes into an array that <see cref="Return"/> takes back.</summary>
     public static ReadOnlyMemory<byte> CopyToRented(ReadOnlySpan<byte> bytes)
     {
-        Memory<byte> copy = ArrayPool<byte>.Shared.Rent(bytes.Length).AsMemory(0, bytes.Length);
+        Memory<byte> copy = SpareBuffers.Common.Rent(bytes.Length).AsMemory(0, bytes.Length);
         bytes.CopyTo(copy.Span);
         return copy;
     }
@@ -38,7 +37,7 @@ public sealed record EtcdPiece(KvListChunk Chunk, ReadOnlyMemory<byte> Rows)
     /// <remarks>One that came over a link lies within its frame, which is not rented. The name of the answering node does not tell that.</remarks>
     public static void Return(ReadOnlyMemory<byte> encoded)
     {
-        if (MemoryMarshal.TryGetArray(encoded, out ArraySegment<byte> rented) && rented.Offset == 0) ArrayPool<byte>.Shared.Return(rented.Array!);
+        if (MemoryMarshal.TryGetArray(encoded, out ArraySegment<byte> rented) && rented.Offset == 0) SpareBuffers.Common.Return(rented.Array!);
     }
 
     /// <summary>Throws <see cref="MalformedException"/>.</summary>

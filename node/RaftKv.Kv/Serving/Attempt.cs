@@ -162,6 +162,7 @@ internal abstract class Attempt(ServingContext context, ReadOnlyMemory<byte> req
         _isByLease = isByLease;
         KvResponse? response = Context.GaugedReads > 0 ? ServeGauged(state, group, term, read) : ServeOrWait(state, group, term, read);
         if (response is { Error: null } && _piggybacks is not null) response = _piggybacks.AddTo(response, read, Barrier!.Value.At);
+        if (response?.ValueBytes > Context.Pool?.SmallBytes) Context.Pool.MakeRoom?.Invoke(0);
         if (response is not null && !TryReserve(response.ValueBytes)) response = Drop(response, read.Operation, response.ValueBytes);
         if (response is not null) Complete(isByLease ? response with { IsByLease = true } : response);
     }

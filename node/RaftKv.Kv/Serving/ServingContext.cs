@@ -11,6 +11,8 @@ internal sealed class ServingContext(
 {
     public string NodeName => nodeName;
 
+    public RequestPool? Pool { get; init; }
+
     /// <summary>Whether all shards of the cluster take their revisions from the sequencer.</summary>
     public bool IsSequenceAdopted => isSequenceAdopted();
 

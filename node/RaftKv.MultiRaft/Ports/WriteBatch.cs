@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Buffers.Binary;
 using RaftKv.MultiRaft.Wire;
 
@@ -88,7 +87,7 @@ public sealed class WriteBatch
 
     public void Clear()
     {
-        if (_rented is not null) ArrayPool<byte>.Shared.Return(_rented);
+        if (_rented is not null) SpareBuffers.Common.Return(_rented);
         (_bytes, _own, _rented) = (_own ?? _bytes, null, null);
         Block?.Dispose();
         Block = null;
@@ -113,7 +112,7 @@ public sealed class WriteBatch
         else _own ??= _bytes;
         if (length is > MaxOwnBytes and <= RentedBytes)
         {
-            _rented = LargeAllocation.Run(RentedBytes, static bytes => ArrayPool<byte>.Shared.Rent(bytes));
+            _rented = SpareBuffers.Common.Rent(RentedBytes);
             Bytes.CopyTo(_rented);
             _bytes = _rented;
             return;
@@ -121,7 +120,7 @@ public sealed class WriteBatch
 
         if (length <= MaxHeapBytes)
         {
-            ByteWriter.Resize(ref _bytes, length);
+            Array.Resize(ref _bytes, length);
             return;
         }
 

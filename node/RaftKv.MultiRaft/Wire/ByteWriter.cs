@@ -67,14 +67,7 @@ public sealed class ByteWriter(int capacity = 256)
 
     /// <summary>Doubles an array, as far as one can grow. Throws <see cref="OverflowException"/> if none holds what is needed.</summary>
     [MethodImpl(MethodImplOptions.NoInlining)]
-    internal static void Grow(ref byte[] bytes, long needed) => Resize(ref bytes, GrownLength(bytes.Length, needed));
-
-    /// <summary>Resizes an array that may be large for a limited heap.</summary>
-    public static void Resize(ref byte[] bytes, int length) => bytes = LargeAllocation.Run((bytes, length), static wanted =>
-    {
-        Array.Resize(ref wanted.bytes, wanted.length);
-        return wanted.bytes;
-    });
+    internal static void Grow(ref byte[] bytes, long needed) => Array.Resize(ref bytes, GrownLength(bytes.Length, needed));
 
     public static int GrownLength(int length, long needed) => needed <= Array.MaxLength
         ? (int)Math.Clamp(2L * length, needed, Array.MaxLength)

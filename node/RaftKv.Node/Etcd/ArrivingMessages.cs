@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.IO.Pipelines;
 using System.Text;
 using Google.Protobuf.Reflection;
@@ -7,6 +6,7 @@ using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Native;
 using RaftKv.Node.Sockets;
@@ -22,9 +22,6 @@ internal sealed class ArrivingMessages(HttpContext http, MessageDescriptor? type
 {
     /// <summary>gRPC accepts this much beyond the request limit, so that a slightly larger request gets etcd's own error.</summary>
     public const int OverheadBytes = 512 * Limits.Kibi;
-
-    /// <summary>The shared pool would keep dozens of buffers of each size.</summary>
-    private static readonly ArrayPool<byte> s_buffers = ArrayPool<byte>.Create(Limits.Mebi, maxArraysPerBucket: 4);
 
     private readonly PipeReader _body = http.Request.BodyReader;
     private readonly RequestMemory _memory = RequestMemory.Of(http);
@@ -87,7 +84,7 @@ internal sealed class ArrivingMessages(HttpContext http, MessageDescriptor? type
         try
         {
             if (_gathered is null) _body.AdvanceTo(consumed, examined);
-            else s_buffers.Return(_gathered);
+            else SpareBuffers.Common.Return(_gathered);
             _gathered = null;
         }
         catch (Exception broken) when (ErrorOf(broken) is { } error)
@@ -156,7 +153,7 @@ internal sealed class ArrivingMessages(HttpContext http, MessageDescriptor? type
             await _memory.ReserveAsync(Cost.Expected(Math.Max(length, inflated)), _gathered!.Length, unread, deadline, end.Token);
             (message, flag) = (Allocate(inflated, isFinal: true), 0);
             compressed.InflateTo(message.Span);
-            s_buffers.Return(compressed.Packed.Array!);
+            SpareBuffers.Common.Return(compressed.Packed.Array!);
         }
 
         RequestSize exact = flag == 0 ? SizeOf(message.Span) : default;
@@ -169,5 +166,5 @@ internal sealed class ArrivingMessages(HttpContext http, MessageDescriptor? type
     }
 
     private Memory<byte> Allocate(int size, bool isFinal) =>
-        isFinal ? (_gathered = s_buffers.Rent(GrpcPrefix.Bytes + size)).AsMemory(GrpcPrefix.Bytes, size) : new byte[size];
+        isFinal ? (_gathered = SpareBuffers.Common.Rent(GrpcPrefix.Bytes + size)).AsMemory(GrpcPrefix.Bytes, size) : new byte[size];
 }

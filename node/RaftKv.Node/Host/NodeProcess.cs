@@ -88,7 +88,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _lender = router.Pool.Lender;
         Action<ClusterState> guardRollback = new RollbackGuard(_directory, start.Node.State.Version).OnState;
         _control = new NodeControl(start, _peers, _host, machines, router, _clock, guardRollback + OnState);
-        _pumps = new PumpThreads(_host);
+        _pumps = new PumpThreads(_host, router.Pool.MakeRoom!);
         _space = new DiskSpaceWatch(_directory.Path, options.Limits, _host.Worker, loggers.CreateLogger<DiskSpaceWatch>());
         ConnectionGate gate = new(_files.Connections);
         _metrics.Watch(_host, node.Log, node.LogDisk, _pumpTelemetry, _rocks, _space, gate);
@@ -343,7 +343,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         identity.Name, bootId)
     {
         WallClock = time,
-        Pool = options.Resources.Memory.NewPool(new FreeHeap(options.Resources).Has),
+        Pool = options.Resources.Memory.NewPool(new FreeHeap(options.Resources).Has, new HeapMargin().MakeRoom),
         MaxPreparedBytes = options.Resources.Memory.PreparedBytes,
         MaxKeyAheadMillis = options.Limits.MaxIdempotencyKeyAheadMillis,
         MaxCalls = options.Limits.MaxCallsAtOnce,

@@ -22,6 +22,7 @@ internal sealed class PumpThreads
     private const int LingerMillis = 20;
 
     private readonly MultiRaftHost _host;
+    private readonly Action<long> _makeRoom;
     private readonly Signal _step = new();
     private readonly Signal _persist = new();
     private readonly Signal _apply = new();
@@ -33,9 +34,10 @@ internal sealed class PumpThreads
     private readonly Lock _stepping = new();
     private volatile bool _isStopping;
 
-    public PumpThreads(MultiRaftHost host)
+    /// <param name="makeRoom">See <see cref="RequestPool.MakeRoom"/>. A follower's entries are garbage that no reservation announces.</param>
+    public PumpThreads(MultiRaftHost host, Action<long> makeRoom)
     {
-        _host = host;
+        (_host, _makeRoom) = (host, makeRoom);
         Action stepHere = StepHere, wakePersist = _persist.Set, wakeApply = _apply.Set;
         host.Worker.OnWork = () =>
         {
@@ -128,6 +130,7 @@ internal sealed class PumpThreads
         Turn.Adopt();
         while (!_isStopping)
         {
+            _makeRoom(0);
             if (pump()) Turn.End();
             else work.Wait(Timeout.Infinite);
         }
@@ -137,6 +140,7 @@ internal sealed class PumpThreads
     {
         while (!_isStopping)
         {
+            _makeRoom(0);
             if (_host.Snapshots.RunOnce(BootClock.NowMicros)) continue;
             long due = _host.Snapshots.NextDueAt;
             _snapshot.Wait(due == long.MaxValue ? Timeout.Infinite : MillisUntil(due));

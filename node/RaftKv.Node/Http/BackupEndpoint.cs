@@ -1,7 +1,7 @@
-using System.Buffers;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Backup;
 using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Services;
 using RaftKv.Node.Web;
@@ -20,7 +20,7 @@ internal sealed class BackupEndpoint(Backups backups, BodyReader bodies, Limits 
         ArraySegment<byte> body = page.Encode();
         page.ReturnPiece();
         await ApiResponse.WriteBytesAsync(http, body, ApiBody.Bytes.MediaType);
-        ArrayPool<byte>.Shared.Return(body.Array!);
+        SpareBuffers.Common.Return(body.Array!);
     }
 
     public async Task ForgetAsync(HttpContext http)

@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
 using System.Text.Unicode;
-using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Node.Native;
 
@@ -62,7 +61,7 @@ internal static unsafe class OutOfMemoryExit
     /// </summary>
     private static void OnThrown(Exception thrown)
     {
-        if (thrown is not OutOfMemoryException || LargeAllocation.WillRetry) return;
+        if (thrown is not OutOfMemoryException) return;
         if (GC.GetTotalMemory(forceFullCollection: false) >= s_heapBytes / 3 * 2) ExitIfCauseOf(thrown);
     }
 

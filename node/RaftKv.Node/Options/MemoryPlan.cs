@@ -12,7 +12,7 @@ namespace RaftKv.Node.Options;
 /// <para>
 /// The sums also omit small buffers that have bounds of their own: a queue's last message, entries that are read back (1 MiB or one entry
 /// per shard and follower), a received message while one of its entries waits (about 1 MiB), lock indexes (1 MiB per shard), a batch's
-/// responses and spare gRPC buffers (8 MiB each), and events saved for watchers that a compaction has overtaken (32 MiB).
+/// responses (8 MiB), and events saved for watchers that a compaction has overtaken (32 MiB).
 /// </para>
 /// <para>
 /// Programs rely on most limits on clients being at least on a line from 0 at 256 MiB to their full value at 4 GiB. Values such as
@@ -51,6 +51,13 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     /// leave too little for the native parts.
     /// </summary>
     public long? HeapBytes => memoryBytes < PlentyBytes ? Size(Mebi, 152, 356, 672, 3072) : null;
+
+    /// <summary>
+    /// What remains of the heap for garbage and spare buffers when all other parts are full. A node that is too small for heavy load has none.
+    /// </summary>
+    public long SlackBytes => memoryBytes < LoadBytes ? 0 : (HeapBytes ?? ((memoryBytes ?? PlentyBytes) / 4 * 3)) / 10;
+
+    public long SpareBufferBytes => Math.Clamp(SlackBytes / 2, 4 * Mebi, 256 * Mebi);
 
     /// <summary>Once the streams have their full number, spare memory goes to the pool, until a sorted range of 2 GiB fits.</summary>
     public long PoolBytes => Size(Mebi, 28, 96, 200, 640, 1024) + Math.Clamp((SpareBytes - (5L * Limits.Gibi)) / 8 * 3, 0, 1536 * Mebi);
@@ -165,7 +172,8 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
         new("send-queues", 2 * SendQueueBytes, "messages to all peers", "messages are sent again later"),
         new("snapshots", 4 * Mebi, "pieces of snapshots in transit", "further snapshots wait"),
         new("runtime", 16 * Mebi, "the web server, metrics and fixed buffers"),
-        new("native-runtime", 48 * Mebi, ".NET, RocksDB and thread stacks", IsNative: true),
+        new("collector", SlackBytes, "garbage, and buffers that wait for reuse", "the node collects garbage"),
+        new("native-runtime", 48 * Mebi, ".NET, RocksDB, and a bounded number of threads", IsNative: true),
         new("grown-receive-buffers", GrownReceiveBytes, "the growth of sockets' buffers", "buffers stop growing", IsNative: true),
         new("replicas", 128 * Kibi, "Raft state and buffers", Per: MemoryUnit.Replica),
         new("stores", 256 * Kibi, "an open RocksDB store", Per: MemoryUnit.Replica, IsNative: true),
@@ -188,11 +196,12 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
 
     /// <summary>One user may fill half of a queue, and that half has a place for every call.</summary>
     /// <param name="hasFreeHeap">Tells whether so much of the heap is unused now. Without it, only the caches and the pool lend.</param>
-    public RequestPool NewPool(Func<long, bool>? hasFreeHeap = null)
+    /// <param name="makeRoom">See <see cref="RequestPool.MakeRoom"/>.</param>
+    public RequestPool NewPool(Func<long, bool>? hasFreeHeap = null, Action<long>? makeRoom = null)
     {
         long forEntries = SumOf("apply", "large-entry", "pump-queues", "log-entries", "send-queues", "unread-input");
         SpareMemory spare = new(SumOf("version-cache", "read-caches"), bytes => hasFreeHeap?.Invoke(bytes + forEntries) == true);
-        return new(PoolBytes, maxWaiters: 2 * Calls, spare);
+        return new(PoolBytes, maxWaiters: 2 * Calls, spare) { MakeRoom = makeRoom };
     }
 
     /// <summary>The size of a part on the whole node, with clients at their limits.</summary>

@@ -1,5 +1,7 @@
 using System.Globalization;
 using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Net;
 using RaftKv.Node.Native;
 
 namespace RaftKv.Node.Options;
@@ -23,6 +25,9 @@ internal static partial class ProcessMemory
 
         // A soft limit only throttles the process, so it must not make an allocation fail.
         if ((plan with { MemoryBytes = hardLimit }).Memory.HeapBytes is { } heap) Restrain(heap);
+        LimitThreads(plan);
+        SpareBuffers.Common.MaxBytes = plan.Memory.SpareBufferBytes;
+        ByteQueue.Pool = SpareBuffers.Common;
         OutOfMemoryExit.Install();
         return options.With(plan);
     }
@@ -95,6 +100,14 @@ internal static partial class ProcessMemory
         // glibc makes up to eight arenas for each core of the host, and keeps freed blocks of up to 32 MiB in each.
         _ = Libc.SetAllocatorOption(Libc.MaxArenas, 2);
         _ = Libc.SetAllocatorOption(Libc.MapFromBytes, 256 * Limits.Kibi);
+    }
+
+    /// <summary>.NET starts a thread for each core of the host without delay, and each keeps its stack and some buffers.</summary>
+    private static void LimitThreads(ResourcePlan plan)
+    {
+        if (plan.MaxPoolThreads is not { } most) return;
+        ThreadPool.SetMinThreads(Math.Min(plan.Processors, most / 2), completionPortThreads: 1);
+        ThreadPool.SetMaxThreads(most, most);
     }
 
     private static long Mebibytes(long bytes) => bytes / Limits.Mebi;

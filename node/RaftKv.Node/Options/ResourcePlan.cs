@@ -32,6 +32,9 @@ internal sealed record ResourcePlan(long? MemoryBytes, int Processors)
     /// <inheritdoc cref="MemoryPlan.EntryBytes"/>
     public long EntryBytes => Memory.EntryBytes;
 
+    /// <summary>The limit of the thread pool, which runs the endpoints. Null leaves it to .NET.</summary>
+    public int? MaxPoolThreads => IsScarce ? (int)(Math.Max(MemoryBytes!.Value, LoadBytes) / (32 * Mebi)) : null;
+
     public int CompactionThreads => Math.Clamp(Processors / 4, 1, 8);
 
     /// <summary>The other half of the cores is for the pumps and the stores.</summary>

@@ -131,8 +131,7 @@ internal sealed class Backups(
             // A snapshot may ask several questions at once. The copies need no reservation, because a node makes one snapshot at a time.
             using MemoryReservation memory = caller.Memory!.Pool.Open(MemoryUse.Answers, caller.Memory.Owner);
             BackupPage page = await backups.AnswerAsync(caller with { Memory = memory }, question);
-            byte[] records = LargeAllocation.Run(page.Records, static lent => lent.ToArray());
-            BackupPage copy = page with { Records = records, Piece = default };
+            BackupPage copy = page with { Records = page.Records.ToArray(), Piece = default };
             page.ReturnPiece();
             return copy;
         }

@@ -73,7 +73,7 @@ internal sealed class ArrivingBody(PipeReader body, Func<ValueTask<ReadResult>> 
 
     private Memory<byte> Grown(Memory<byte> arrived, int size)
     {
-        Memory<byte> grown = MultiRaft.Wire.LargeAllocation.Run(size, allocate);
+        Memory<byte> grown = allocate(size);
         arrived.CopyTo(grown);
         return grown;
     }

@@ -56,6 +56,54 @@ public sealed class RequestPoolTests
         Assert.Equal([request, answer], _granted);
     }
 
+    /// <summary>Each reader asks again as soon as it has its answer, so some of them always hold memory and others wait.</summary>
+    [Theory]
+    [InlineData(MemoryUse.Requests, 500, MemoryUse.Answers, 200)]
+    [InlineData(MemoryUse.Requests, 500, MemoryUse.Answers, 600)]
+    [InlineData(MemoryUse.Requests, 400, MemoryUse.Watches, 350)]
+    [InlineData(MemoryUse.Answers, 900, MemoryUse.Watches, 150)]
+    [InlineData(MemoryUse.Watches, 900, MemoryUse.Answers, 150)]
+    public void Readers_that_keep_reading_starve_no_other_use(MemoryUse starved, long wanted, MemoryUse busy, long each)
+    {
+        const int Readers = 7;
+        for (ulong reader = 1; reader <= Readers; reader++) Read(reader);
+        MemoryReservation waiter = Queue(starved, owner: 99, wanted);
+        for (int answered = 0; !_granted.Contains(waiter); answered++)
+        {
+            Assert.InRange(answered, 0, Readers);
+            _granted[answered].Dispose();
+            Read(_granted[answered].Owner);
+        }
+
+        void Read(ulong reader)
+        {
+            MemoryReservation memory = _pool.Open(busy, reader);
+            if (memory.Acquire(each, () => _granted.Add(memory)) == MemoryGrant.Granted) _granted.Add(memory);
+        }
+    }
+
+    [Fact]
+    public void A_call_that_holds_its_request_gets_its_answer_although_an_older_request_waits()
+    {
+        Hold(MemoryUse.Requests, owner: 1, 100);
+        Hold(MemoryUse.Watches, owner: 2, 600);
+        Queue(MemoryUse.Requests, owner: 3, 400);
+        Hold(MemoryUse.Answers, owner: 1, 200);
+    }
+
+    [Fact]
+    public void The_host_hears_of_each_large_grant()
+    {
+        List<long> announced = [];
+        RequestPool pool = new(Shared + 300) { SmallBytes = 10, SmallCallsBytes = 100, PeersBytes = 200, MakeRoom = announced.Add };
+        MemoryReservation first = pool.Open(MemoryUse.Answers, owner: 1);
+        Assert.True(first.TryGrow(10));
+        Assert.True(first.TryGrow(900));
+        Assert.Equal(MemoryGrant.Queued, pool.Open(MemoryUse.Answers, owner: 2).Acquire(800, () => announced.Add(0)));
+        first.Dispose();
+        Assert.Equal([900, 800, 0], announced);
+    }
+
     [Fact]
     public void A_few_modest_calls_pass_their_owners_large_waiter_without_delaying_it()
     {
