@@ -20,6 +20,10 @@ internal static class Outcomes
 
         if (error.Code == RequestError.CannotConnect)
             return new CommandException(ExitCode.CannotConnect, $"cannot connect to {(endpoints.Count == 1 ? "" : "any of ")}{string.Join(", ", endpoints)}: {error.Detail}");
+
+        // shardctl sends only what a node of its own release knows.
+        if (error.Code == ErrorCode.NoSuchRoute.Code || error.Code == ErrorCode.MethodNotAllowed.Code || error.Code == ErrorCode.UnknownParameter.Code)
+            return new(ExitCode.Unhealthy, $"{key}: {error.Endpoint} runs an older release, which lacks this call; upgrade all nodes first");
         string advice = error.Code == ErrorCode.QuotaExceeded.Code ? "; delete keys there, or raise it with 'shardctl quota set'" : "";
         return new CommandException(ExitCodeOf(error), $"{key}: {error.Detail} ({error.Code}, {error.Endpoint}){advice}");
     }
@@ -30,8 +34,6 @@ internal static class Outcomes
         WatchEndedException => new(failure.Error.Code == ErrorCode.PermissionDenied.Code ? ExitCode.Denied : ExitCode.Error, failure.Message),
         { Outcome: RequestOutcome.Unknown } =>
             new(ExitCode.OutcomeUnknown, $"{verb}: outcome unknown ({failure.Error}); you may repeat it"),
-        _ when failure.Error.Code == ErrorCode.NoSuchRoute.Code =>
-            new(ExitCode.Unhealthy, $"{verb}: {failure.Error.Endpoint} runs a release without this call; upgrade all nodes first"),
         _ => Failure(failure.Outcome, failure.Error, verb, endpoints),
     };
 

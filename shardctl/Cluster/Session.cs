@@ -49,10 +49,8 @@ internal sealed class Session(Screen screen, ParseResult line) : IDisposable
     {
         Command command = line.CommandResult.Command;
         string verb = $"{command.Parents.First().Name} {command.Name}";
-        if (outcome == RequestOutcome.Unknown)
-            return new(ExitCode.OutcomeUnknown, $"{verb}: outcome unknown ({error}); look at 'shardctl {look}' before you repeat it");
-        return error.Code == ErrorCode.NoSuchRoute.Code || error.Code == ErrorCode.MethodNotAllowed.Code
-            ? new(ExitCode.Unhealthy, $"{verb}: {error.Endpoint} runs an older release, which lacks this call; upgrade all nodes first")
+        return outcome == RequestOutcome.Unknown
+            ? new(ExitCode.OutcomeUnknown, $"{verb}: outcome unknown ({error}); look at 'shardctl {look}' before you repeat it")
             : Outcomes.Failure(outcome, error, verb, Endpoints);
     }
 }

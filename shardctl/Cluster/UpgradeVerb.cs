@@ -1,6 +1,7 @@
 using System.CommandLine;
 using RaftKv.Client;
 using RaftKv.Contracts.Admin;
+using RaftKv.Contracts.Health;
 
 namespace RaftKv.Shardctl.Cluster;
 
@@ -52,6 +53,7 @@ internal static class UpgradeVerb
         Version formats = FormatsOf(judge.Release);
         if (members.FirstOrDefault(member => FormatsOf(member.Release) > formats) is { } newer)
             return $"{judge.Name} runs an earlier release than {newer.Name}, which has {newer.Release}";
+        if (formats < Diagnosis.OldestRelease) return $"{judge.Name} runs an earlier release than {Diagnosis.OldestRelease}";
         bool isEarlier = formats < FormatsOf(typeof(UpgradeVerb).Assembly.GetName().Version!.ToString());
         return isEarlier && members.FirstOrDefault(static member => member.Release is null) is { } unknown
             ? $"{judge.Name} runs an earlier release than shardctl, and does not know that of {unknown.Name}"

@@ -48,7 +48,7 @@ internal static class Secrets
         if (Array.FindAll(text.Split('\r', '\n'), static line => !string.IsNullOrWhiteSpace(line)) is [var only]) text = only;
         string? fault = length > MaxChars ? $"has more than {MaxChars} characters"
             : text.Length == 0 ? "is empty"
-            : !UserText.IsText(reader, text) ? "is not UTF-8 text"
+            : !UserText.IsText(reader, text) ? UserText.Refusal
             : text.AsSpan().ContainsAny('\r', '\n') ? "has more than one line" : null;
         return fault is null ? text : throw Usage($"{source} {fault}");
     }

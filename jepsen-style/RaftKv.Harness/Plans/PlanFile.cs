@@ -47,6 +47,10 @@ internal sealed class PlanFile
                 ? new(document.RootElement)
                 : throw Wrong("a plan is a JSON object");
         }
+        catch (InvalidOperationException)
+        {
+            throw Wrong($"{path}: {UserText.HalfPair}");
+        }
         catch (Exception exception) when (
             exception is IOException or UnauthorizedAccessException or FormatException or JsonException or CommandException)
         {

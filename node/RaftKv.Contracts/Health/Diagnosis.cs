@@ -14,13 +14,15 @@ public sealed class Diagnosis(ClusterCondition cluster)
 
     private const long LargeOnlyShardBytes = 8L << 30;
     private const int MaxNamedShards = 10;
-    private static readonly Version s_oldestRelease = new(1, 6);
     private const int MaxNamedQuotas = 5;
     private const long LongWaitMillis = 2_000;
 
     private readonly NodeCondition[] _answering = [.. cluster.Answers.OrderBy(node => node.Node, StringComparer.Ordinal)];
     private readonly ClusterRules? _rules = cluster.Rules;
     private readonly Quorums _quorums = new(cluster);
+
+    /// <summary>The tools support nodes from this release on.</summary>
+    internal static Version OldestRelease { get; } = new(1, 6);
 
     /// <summary>The shards that refuse puts, by each full node that causes it.</summary>
     private ILookup<string, ulong> RefusedPuts => field ??= _answering.SelectMany(RefusalsBy).ToLookup(one => one.Full, one => one.Shard);
@@ -264,10 +266,11 @@ public sealed class Diagnosis(ClusterCondition cluster)
     private IEnumerable<Finding> OldReleases() =>
         from node in cluster.Members
         let isUntold = _rules is null && _answering.Any(answer => answer.Node == node.Name)
-        where Version.TryParse(node.Release, out Version? release) ? release < s_oldestRelease : isUntold
+        where Version.TryParse(node.Release, out Version? release) ? release < OldestRelease : isUntold
         select new Finding(
             FindingKind.OldRelease,
-            $"{node.Name} runs RaftKv {node.Release ?? "1.1 or earlier"}, and this shardctl needs {s_oldestRelease} or later");
+            $"{node.Name} runs RaftKv {node.Release ?? "1.1 or earlier"}, and this release works only with {OldestRelease} or later",
+            $"upgrade every node to {OldestRelease} first, or stop all nodes and start them with this release");
 
     private IEnumerable<Finding> MixedReleases()
     {

@@ -46,7 +46,7 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
         "Run 'shardctl config set replicas=3', or set the present number to keep it.");
     public static readonly FindingKind OldRelease = Problem(
         "old-release", "upgrade.md",
-        "A node runs a release that this shardctl does not support, so the report may lack its problems.",
+        "A node runs a release that is too old for this one. Newer nodes refuse it, and the report may lack its problems.",
         "Use the shardctl of that release, or upgrade the node.");
     public static readonly FindingKind Stopped = Problem(
         "replica-stopped", "disks.md#damaged-files",

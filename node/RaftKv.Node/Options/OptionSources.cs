@@ -97,6 +97,10 @@ internal static class OptionSources
                 given.TryAdd(name.Name, new GivenOption(value, $"{name.Name} in {path}"));
             }
         }
+        catch (InvalidOperationException)
+        {
+            throw new OptionException($"--config {path}: {UserText.HalfPair}");
+        }
         catch (JsonException wrong)
         {
             // The framework puts the place after the reason, and counts from 0.

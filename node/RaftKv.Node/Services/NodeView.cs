@@ -115,8 +115,9 @@ internal sealed class NodeView(
                 .Append(IsCutOff(now) ? "this node has no voter of a shard, and hears no other member" : null)
                 .Append(router.Map.IsAdopted && !controller.Vitals.HearsControllerMajority ? "writes need the sequencer, and this node hears no majority of shard 0" : null)
                 .OfType<string>().ToArray());
-            if (reasons.Length == 0) _firstReady.TrySetResult();
-            return reasons;
+            if (reasons.Length > 0) return [.. RefusedMembers(), .. reasons];
+            _firstReady.TrySetResult();
+            return [];
         }
         catch (ApiException busy)
         {
@@ -212,6 +213,11 @@ internal sealed class NodeView(
             throw new ApiException(ErrorCode.Deadline, $"the node did not answer within {timeoutMillis} ms");
         }
     }
+
+    private IEnumerable<string> RefusedMembers() =>
+        from node in controller.State.Members
+        where links.IsTooOld(node.Id)
+        select Releases.RefusalOf($"node {node.Name}", $"from before {Releases.OldestPeer.Name}");
 
     private IEnumerable<NodeId> HeardAt(long now) =>
         controller.State.Members.Select(node => node.Id).Where(node => host.Worker.IsAlive(now, node));

@@ -135,6 +135,13 @@ public sealed class OptionTests : IDisposable
         Assert.Equal((11, 111, null), (options.TickMillis, options.HeartbeatMillis, options.OtlpEndpoint));
     }
 
+    [Fact]
+    public void Half_a_surrogate_pair_is_refused()
+    {
+        File.WriteAllText(_file, """{ "name": "n\ud800" }""");
+        Assert.EndsWith("other half of its pair", Assert.Throws<OptionException>(() => Parse([.. s_least, "--config", _file])).Message);
+    }
+
     /// <summary>The name of a directory would have become another one.</summary>
     [Fact]
     public void A_file_in_a_legacy_code_page_is_refused()

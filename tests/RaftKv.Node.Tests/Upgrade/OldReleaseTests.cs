@@ -114,6 +114,7 @@ public sealed class OldReleaseTests
         n1.Start();
         await n1.SaysAsync($"node n2 runs RaftKv {name}, and 1.7 works only beside 1.6 or later: {Remedy}");
         await load.MoreAppliedAsync(20);
+        Assert.Contains(Remedy, (await n1.AskAsync("GET /readyz")).Text);
         await n1.TerminateAsync();
 
         n1.Start(program: cluster.OldProgram);

@@ -104,13 +104,13 @@ public sealed class ChangeVerbTests
     }
 
     [Theory]
-    [InlineData("1.4.0", "1.6.0", false)]
+    [InlineData("1.6.0", "1.7.0", false)]
     [InlineData("1.3.0", "1.4.0", false)]
     [InlineData("1.6.0", "1.4.0", true)]
-    [InlineData("1.4.0", "1.4.0", true)]
+    [InlineData("1.5.0", "1.5.0", false)]
     [InlineData("1.5.0", "1.6.0", false)]
     [InlineData("1.6.0", "1.6.1", true)]
-    [InlineData("1.4.0", null, false)]
+    [InlineData("1.6.0", null, false)]
     [InlineData("1.7.0", null, true)]
     public async Task Only_a_node_with_the_newest_formats_is_asked_to_finalize(string own, string? other, bool isAsked)
     {

@@ -156,7 +156,7 @@ public sealed class DiagnosisTests
     [InlineData("1.5.0", "1.5.0")]
     [InlineData(null, "1.1")]
     public void A_node_that_is_too_old_is_a_problem_even_if_only_its_peers_know_its_release(string? told, string shown) => Assert.StartsWith(
-        $"problem: n3 runs RaftKv {shown}, and this shardctl needs 1.6 or later",
+        $"problem: n3 runs RaftKv {shown}, and this release works only with 1.6 or later; upgrade every node",
         Findings(On("n3", node => node with { Release = told })), StringComparison.Ordinal);
 
     [Theory]

@@ -103,7 +103,7 @@ public sealed class DuVerbTests
     public async Task A_node_of_an_earlier_release_is_named()
     {
         await using FakeNode node = new(FakeReply.Problem(404, "no-such-route", "not-applied"));
-        Shardctl.Complained(await RunAsync(node, ""), ExitCode.Unhealthy, $"du: {node.Endpoint} runs a release without this call");
+        Shardctl.Complained(await RunAsync(node, ""), ExitCode.Unhealthy, $"du: {node.Endpoint} runs an older release");
         Shardctl.Complained(
             await Shardctl.RunAsync("quota", "list", "--endpoints", $"{node.Endpoint}"), ExitCode.Unhealthy, "runs an older release");
     }
