@@ -122,4 +122,10 @@ public static class Feature
 
     /// <summary>A put may keep the deadline and the lease of the version that it replaces.</summary>
     public static Release KeepTtl => V1_7;
+
+    /// <summary>An idempotency record belongs to the user of its write.</summary>
+    public static Release OwnedRecords => V1_7;
+
+    /// <summary>A user may have a former password, which counts for a time.</summary>
+    public static Release FormerPasswords => V1_7;
 }

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Snapshots;
 using RaftKv.Raft;
@@ -23,6 +24,9 @@ public sealed partial class GroupWorker
 
     /// <summary>Replicas that do nothing any more since their stores are damaged. On the STEP thread only.</summary>
     public IEnumerable<StoppedReplica> Stopped => _stopped.Values.Select(replica => new StoppedReplica(replica.Id, replica.Group.Replica, replica.Damage!));
+
+    /// <summary>Each replica that has stopped, until the host takes it out. Its removal does not do that.</summary>
+    public ConcurrentQueue<StoppedReplica> NewlyStopped { get; } = [];
 
     /// <summary>How many replicas are <see cref="Stopped"/> now. Any thread may ask.</summary>
     public int StoppedCount => _stopped.Count;
@@ -54,6 +58,7 @@ public sealed partial class GroupWorker
         replica.Damage = reason;
         _stopped.Add(replica.Id, replica);
         _stoppedVersion++;
+        NewlyStopped.Enqueue(new StoppedReplica(replica.Id, replica.Group.Replica, reason));
         WatchMembers(replica);
         _options.Observer.OnReplicaStopped(replica.Group, reason);
     }

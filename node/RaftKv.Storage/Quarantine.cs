@@ -7,13 +7,18 @@ namespace RaftKv.Storage;
 
 /// <summary>
 /// Keeps the stores of replicas that differed from the others, because the majority may have been wrong. A store is marked where it lies
-/// while its replica is a member, and moves to <c>quarantine/&lt;time&gt;-shard-&lt;id&gt;-&lt;generation&gt;</c> when it is removed.
+/// while its replica is a member, and moves to <c>quarantine/&lt;time&gt;-shard-&lt;id&gt;-&lt;generation&gt;</c> when it is removed. A damaged store
+/// moves to <c>quarantine/damaged/&lt;shard&gt;-&lt;replica&gt;</c> instead, and stays only until its successor votes.
 /// </summary>
-internal sealed class Quarantine(string directory, Func<long> roomBytes)
+public sealed class Quarantine(string directory, Func<long> roomBytes)
 {
     public const int MaxStores = 4;
 
+    /// <summary>A shard may have grown since its store was damaged.</summary>
+    private const int RoomFactor = 2;
     private const string MarkName = "set-aside";
+
+    private string DamagedFolder => Path.Combine(directory, "damaged");
 
     /// <summary>Null if the store is not marked.</summary>
     public static string? ReasonOf(string store) =>
@@ -34,11 +39,44 @@ internal sealed class Quarantine(string directory, Func<long> roomBytes)
     /// <summary>Takes a closed store. Older ones go if there are too many, or if the replica that comes next would not fit beside them.</summary>
     public void Take(string store, GroupId group, ulong generation)
     {
-        string[] older = [.. Directory.CreateDirectory(directory).GetDirectories().Select(one => one.FullName).Order(StringComparer.Ordinal)];
+        string[] older = [.. Directory.CreateDirectory(directory).GetDirectories().Select(one => one.FullName)
+            .Where(path => path != Path.GetFullPath(DamagedFolder)).Order(StringComparer.Ordinal)];
         long bytes = new DirectoryInfo(store).GetFiles().Sum(file => file.Length);
         string name = string.Create(CultureInfo.InvariantCulture, $"{DateTime.UtcNow:yyyyMMdd'T'HHmmss'Z'}-shard-{group.Value}-{generation}");
         Directory.Move(store, Path.Combine(directory, name));
         PosixDisk.SyncDirectory(directory);
         for (int i = 0; i < older.Length && (older.Length - i >= MaxStores || roomBytes() < bytes); i++) Directory.Delete(older[i], recursive: true);
     }
+
+    /// <summary>Takes a closed store. If it is missing, an empty folder stands for it.</summary>
+    public void TakeDamaged(string store, GroupId group, ReplicaId replica)
+    {
+        Directory.CreateDirectory(DamagedFolder);
+        if (Directory.Exists(store)) Directory.Move(store, PathOf(group, replica));
+        else Directory.CreateDirectory(PathOf(group, replica));
+        PosixDisk.SyncDirectory(DamagedFolder);
+        PosixDisk.SyncDirectory(directory);
+    }
+
+    public IEnumerable<(GroupId Group, ReplicaId Replica)> ListDamaged()
+    {
+        foreach (string path in Directory.Exists(DamagedFolder) ? Directory.GetDirectories(DamagedFolder) : [])
+        {
+            if (Path.GetFileName(path).Split('-') is [var shard, var replica]
+                && ulong.TryParse(shard, out ulong group) && ulong.TryParse(replica, out ulong id))
+                yield return (new GroupId(group), new ReplicaId(id));
+        }
+    }
+
+    /// <summary>Empties a damaged store if its successor might not fit beside it. The shard's other voters have all of its data.</summary>
+    public void MakeRoomForSuccessor(GroupId group, ReplicaId replica)
+    {
+        FileInfo[] files = new DirectoryInfo(PathOf(group, replica)).GetFiles();
+        if (roomBytes() >= RoomFactor * files.Sum(static file => file.Length)) return;
+        foreach (FileInfo file in files) file.Delete();
+    }
+
+    public void DeleteDamaged(GroupId group, ReplicaId replica) => Directory.Delete(PathOf(group, replica), recursive: true);
+
+    private string PathOf(GroupId group, ReplicaId replica) => Path.Combine(DamagedFolder, $"{group.Value}-{replica.Value}");
 }

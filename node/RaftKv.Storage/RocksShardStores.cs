@@ -19,6 +19,8 @@ public sealed class RocksShardStores(string directory, RocksEnvironment environm
     /// <summary>The free space above the disk's floor. It is negative below the floor.</summary>
     public long RoomBytes => _disk.AvailableFreeSpace - limits.FreeDiskFloorBytes(_disk.TotalSize);
 
+    public Quarantine Quarantined => field ??= new(new NodeLayout(Path.GetDirectoryName(directory)!).Quarantine, () => RoomBytes);
+
     private RocksStoreOptions Options =>
         environment.Fit(options) with { RoomBytes = () => RoomBytes, FreeBytes = ReadFreeBytes };
 
@@ -49,6 +51,14 @@ public sealed class RocksShardStores(string directory, RocksEnvironment environm
 
     /// <inheritdoc/>
     public void SetAside(GroupId group, ulong generation, string reason) => Quarantine.Mark(_directories.Of(group, generation), reason);
+
+    /// <inheritdoc/>
+    public void KeepDamaged(GroupId group, ulong generation, ReplicaId replica)
+    {
+        Quarantined.TakeDamaged(_directories.Of(group, generation), group, replica);
+        DeleteIfEmpty(group);
+        NoteChange(group);
+    }
 
     /// <inheritdoc/>
     public IStagedStore Stage(GroupId group, ulong generation)
@@ -101,7 +111,7 @@ public sealed class RocksShardStores(string directory, RocksEnvironment environm
     {
         string path = _directories.Of(group, generation);
         if (Quarantine.ReasonOf(path) is null) Directory.Delete(path, recursive: true);
-        else new Quarantine(new NodeLayout(Path.GetDirectoryName(directory)!).Quarantine, () => RoomBytes).Take(path, group, generation);
+        else Quarantined.Take(path, group, generation);
         DeleteIfEmpty(group);
         NoteChange(group);
     }

@@ -1,6 +1,7 @@
 using System.Net;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
+using RaftKv.Contracts.Dialing;
 
 namespace RaftKv.Transport;
 
@@ -39,7 +40,7 @@ public sealed class PeerConnectionHandler(TcpPeerLinks links) : ConnectionHandle
     /// </summary>
     private static string RemoteOf(ConnectionContext connection) => connection.RemoteEndPoint switch
     {
-        IPEndPoint ip => ip.Address.ToString(),
+        IPEndPoint ip => ip.Address.Unmapped().ToString(),
         { } other => other.ToString() ?? "?",
         null => "?",
     };

@@ -1,7 +1,6 @@
 using System.CommandLine;
 using System.Text.Json.Serialization.Metadata;
 using RaftKv.Client;
-using RaftKv.Contracts;
 
 namespace RaftKv.Shardctl.Cluster;
 

@@ -14,6 +14,11 @@ internal static class UserVerb
         AccessSession.Name("role", "A role from 'role list', or a built-in role: root, raftkv:monitor, raftkv:operator or raftkv:backup.");
     private static readonly Argument<string> s_value = new("value") { Description = "The value of the OIDC claim.", Arity = ArgumentArity.ZeroOrOne };
     private static readonly Option<bool> s_audit = new("--audit") { Description = "Record all of the user's requests in the audit log." };
+    private static readonly Option<string> s_keepOld = new("--keep-old")
+    {
+        Description = "Accept the old password and its tokens for this much longer, such as 1h.",
+        HelpName = "duration",
+    };
     private static readonly Option<bool> s_off = new("--off") { Description = "Turn this setting off for the user." };
     private static readonly Option<long?> s_reads = Limit("--reads", "Maximum keys read per second."),
     s_writes = Limit("--writes", "Maximum keys written per second.");
@@ -30,10 +35,9 @@ internal static class UserVerb
             session.Show(await session.AskAsync(users => users.ListUsersAsync()), SecurityJson.Readable.UserInfos, (page, all) => Draw(page, all.Users))),
         Verb(new("get", "Show a user's roles, password status, auditing, OIDC binding and limits.") { s_user }, async (session, user) =>
             session.Show(await session.AskAsync(users => users.GetUserAsync(user)), SecurityJson.Readable.UserInfo, (page, one) => Draw(page, [one]))),
-        Verb(new("passwd", "Set a user's password and void their tokens.") { s_user, Secrets.FromInput, Secrets.None }, (session, user) =>
-            Secrets.NewPassword(session.Screen, session.Line, user) is { } password
-                ? SetAsync(session, user, new(Password: password), "has a new password")
-                : SetAsync(session, user, new(Password: ""), "has no password")),
+        Verb(
+            new("passwd", "Set a user's password and void their tokens.") { s_user, Secrets.FromInput, Secrets.None, s_keepOld },
+            SetPasswordAsync),
         Verb(new("grant", "Grant a role to a user.") { s_user, s_role }, (session, user) =>
             session.ChangeAsync($"the user {user} has the role {RoleOf(session)}", users => users.GrantRoleAsync(user, RoleOf(session)))),
         Verb(new("revoke", "Revoke a role from a user.") { s_user, s_role }, (session, user) =>
@@ -49,6 +53,23 @@ internal static class UserVerb
             ? SetAsync(session, user, new(Audit: false), "is not audited")
             : SetAsync(session, user, new(Audit: true), "is audited on the nodes that have --audit-log")),
     };
+
+    private static Task SetPasswordAsync(Session session, string user)
+    {
+        long? keptMillis = session.Line.GetValue(s_keepOld) is { } text ? KeptMillisOf(text) : null;
+        if (keptMillis is not null && session.Line.GetValue(Secrets.None))
+            throw new CommandException(ExitCode.Usage, $"{s_keepOld.Name} needs a new password, and does not go with {Secrets.None.Name}");
+        if (Secrets.NewPassword(session.Screen, session.Line, user) is not { } password)
+            return SetAsync(session, user, new(Password: ""), "has no password");
+        string old = keptMillis is { } millis ? $", and the old one counts for {Quantity.Millis.Format(millis)}" : "";
+        return SetAsync(session, user, new(Password: password) { KeepOldMillis = keptMillis }, $"has a new password{old}");
+    }
+
+    private static long KeptMillisOf(string text) =>
+        Quantity.Millis.TryParse(text) is { } millis and >= TimeSpan.MillisecondsPerSecond and <= 90 * TimeSpan.MillisecondsPerDay
+            ? millis
+            : throw new CommandException(
+                ExitCode.Usage, $"{s_keepOld.Name} {text}: must be from 1s to 90d, with its unit{Quantity.AdviceOn(text)}");
 
     private static Command Verb(Command command, Func<Session, string, Task> work) =>
         Session.Verb(command, session => work(session, session.Line.GetValue(s_user)!));

@@ -38,7 +38,7 @@ public sealed class ForeignHistoryTests : IDisposable
     [InlineData("""{"call":1,"return":2,"operations":[]}""", "a get of 0 operations; it has one")]
     [InlineData("""{"call":1,"return":2,"operations":[{"key":"a"}],"outcome":"ok"}""", "0 results, where there are to be 1")]
     [InlineData("""{"call":3,"return":2,"operations":[{"key":"a"}],"outcome":"failed"}""", "return 2 lies before call 3")]
-    [InlineData("""{"call":3,"return":4,"kind":"look"}""", "h.jsonl: line 3: 'kind' has a value of the wrong kind")]
+    [InlineData("""{"call":3,"return":4,"kind":"look"}""", "$.kind")]
     [InlineData("""{"call":3,"return":4,"kind":99}""", "a number in place of a word")]
     [InlineData("""{"call":1,"return":2,"kind":"txn","operations":[{"kind":"put","key":"a","value":"4"}],"outcome":"refused"}""", "a txn is never refused")]
     [InlineData("""{"call":1,"return":2,"operations":[{"key":"a"}],"outcome":"ok","results":[{"key":"b","outcome":"ok"}]}""", "a result of \"b\" stands where that of \"a\" is to be")]

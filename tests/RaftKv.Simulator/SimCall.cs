@@ -36,7 +36,6 @@ internal sealed class SimCall : KvCall
     private readonly ImmutableDictionary<GroupId, LogIndex> _acknowledgedBefore;
     private GroupId _group;
     private LogIndex _floor;
-    private bool _isAnswered;
 
     private SimCall(World world, SimNode node, byte[] request, KvOperation operation, ulong hash, long deadline, Action<CallEnd, KvResponse> onDone)
         : base(request, operation, hash, deadline)
@@ -52,6 +51,8 @@ internal sealed class SimCall : KvCall
         _shownBefore = node.Known is { Since: not null, HasOneShard: false } ? world.Cluster!.Headers.ShownBy(_bootId) : 0;
         _acknowledgedBefore = Acknowledged;
     }
+
+    public bool IsAnswered { get; private set; }
 
     private ImmutableDictionary<GroupId, LogIndex> Acknowledged => _world.Acknowledged.GetValueOrDefault(_bootId, []);
 
@@ -70,6 +71,7 @@ internal sealed class SimCall : KvCall
             NeedsClusterRevision = world.Options.HasSequence && world.Now % 2 == 0,
             Memory = node.Pool.Open(MemoryUse.Answers, owner: (ulong)world.Now % 5),
             ExactRevision = revision,
+            EndsWithoutLeader = world.Now % 7 == 0,
             AnswerCopies = 1 + (int)(world.Now % 3),
         };
         if (!node.TryCall(call)) call.Answer(CallEnd.NotSent, KvResponse.Fail(ErrorCode.NoLeader, "nobody there"));
@@ -236,8 +238,8 @@ internal sealed class SimCall : KvCall
 
     private void Answer(CallEnd end, KvResponse response)
     {
-        if (_isAnswered || _world.IsRecovered) return;
-        _isAnswered = true;
+        if (IsAnswered || _world.IsRecovered) return;
+        IsAnswered = true;
 
         // Disposing of the reservation would hide bytes that the router takes after the call has ended.
         long heldBytes = Memory!.Bytes;

@@ -289,6 +289,7 @@ internal sealed partial class SimNode
     {
         if (!IsRunning || LivesOracle.PutBack is not null) return false;
         Calls.Add(call);
+        WaitOracle.Follow(_world, this, call);
         if (!Host!.Worker.TryPost(call, call.Request.Length)) call.Refuse();
         return true;
     }

@@ -19,7 +19,6 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
 
     private readonly bool[] _isScheduled = new bool[4];
     private long _steps;
-    private long _pausedUntil;
     private long _applyBusyUntil;
     private long _extraEntryMicros;
     private long _tickScheduledFor;
@@ -36,7 +35,9 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
         Snapshot,
     }
 
-    public bool IsPaused => world.Now < _pausedUntil;
+    public long PausedUntil { get; private set; }
+
+    public bool IsPaused => world.Now < PausedUntil;
 
     private MultiRaftHost Host => node.Host!;
 
@@ -60,7 +61,7 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
     public void PauseFor(long micros)
     {
         world.Trace(() => $"{node.Name} is paused for {micros} µs");
-        _pausedUntil = Math.Max(_pausedUntil, world.Now + micros);
+        PausedUntil = Math.Max(PausedUntil, world.Now + micros);
     }
 
     public void SlowApplyDown(long entryMicros) => _extraEntryMicros = entryMicros;
@@ -94,7 +95,7 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
     {
         if (IsPaused)
         {
-            RunAfter(_pausedUntil - world.Now, pump);
+            RunAfter(PausedUntil - world.Now, pump);
             return;
         }
 

@@ -1043,6 +1043,48 @@ public enum Mutant
     /// <summary>An owner beyond its share of the request pool takes the last free byte.</summary>
     OwnerLeavesNoHeadroom,
 
+    /// <summary>A node is ready although its shard lacks a voter because of its damaged store.</summary>
+    ReadyWithDamagedStore,
+
+    /// <summary>A damaged store is deleted before its successor votes.</summary>
+    DamagedStoreDeletedAtOnce,
+
+    /// <summary>A stream of renewals stays open at a node without a quorum.</summary>
+    RenewalsWaitForEver,
+
+    /// <summary>A call outlasts its deadline while its shard has no leader.</summary>
+    CallWaitsForQuorum,
+
+    /// <summary>A write with a quoted idempotency key is logged at level 0, where the other spelling is another key.</summary>
+    QuotedKeyLoggedAtFirstLevel,
+
+    /// <summary>A write whose ranges have too many keys is refused only by its entry.</summary>
+    OversizedRangeReachesLog,
+
+    /// <summary>A transaction is refused for the keys of a branch that it does not take.</summary>
+    RangeCheckCountsBothBranches,
+
+    /// <summary>The retry of an applied transaction is refused, because its range has grown since.</summary>
+    RangeCheckRefusesReplay,
+
+    /// <summary>One user's idempotency record refuses or answers another user's write.</summary>
+    UsersShareIdempotencyKeys,
+
+    /// <summary>An idempotency record names its user at a level whose releases ignore the user.</summary>
+    RecordOwnedBeforeUpgrade,
+
+    /// <summary>One user's refusals take all audit lines.</summary>
+    OneUserFillsAuditLog,
+
+    /// <summary>Logins take turns only by address.</summary>
+    OneUserKeepsHashTurn,
+
+    /// <summary>A former password counts until the controller has removed it.</summary>
+    FormerPasswordCountsForEver,
+
+    /// <summary>A former password is stored while the upgrade is held.</summary>
+    FormerPasswordStoredBeforeUpgrade,
+
     /// <summary>Long-lived streams leave no room for short calls or for other users.</summary>
     LongLivedStreamsTakeAllPlaces,
 

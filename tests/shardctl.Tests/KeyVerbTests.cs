@@ -146,7 +146,7 @@ public sealed class KeyVerbTests
     [InlineData(413, "value-too-large", "not-applied", ExitCode.Usage)]
     [InlineData(401, "unauthenticated", "not-applied", ExitCode.Denied)]
     [InlineData(403, "permission-denied", "not-applied", ExitCode.Denied)]
-    [InlineData(405, "method-not-allowed", "not-applied", ExitCode.Error)]
+    [InlineData(405, "method-not-allowed", "not-applied", ExitCode.Unhealthy)]
     [InlineData(503, "no-leader", "not-applied", ExitCode.Unhealthy)]
     [InlineData(507, "out-of-space", "not-applied", ExitCode.Unhealthy)]
     [InlineData(429, "overloaded", "not-applied", ExitCode.Error)]

@@ -31,9 +31,9 @@ public sealed class StatusVerbTests
         Assert.Equal(
             """
             node  state  clients     peers  leads  replicas  on disk  up for  release
-            n1    up     http://n1/  h:1    1      2         68M      1h 1m   ?
-            n2    up     http://n2/  h:2    1      2         68M      1h 1m   ?
-            n3    up     http://n3/  h:3    0      2         ?        1h 1m   ?
+            n1    up     http://n1/  h:1    1      2         68M      1h 1m   1.7.0
+            n2    up     http://n2/  h:2    1      2         68M      1h 1m   1.7.0
+            n3    up     http://n3/  h:3    0      2         ?        1h 1m   1.7.0
 
             shard  range      epoch  leader  term  commit  revision  data  on disk  replicas  lag
             1      0000-8000  1.1    n1      7     20      5         66K   2.0M     n1 n2 n3  n3:4
@@ -270,16 +270,16 @@ public sealed class StatusVerbTests
     }
 
     /// <param name="role">In shard 2; so are <paramref name="leader"/> and <paramref name="term"/>. Not given: n2 leads in term 8.</param>
-    /// <param name="admin">Answers under /v1/admin. Not given: the node is of a release without the controller.</param>
+    /// <param name="admin">Answers under /v1/admin. Without it, those routes are missing.</param>
     /// <param name="isElectedLate">In its first answer, the node is still a candidate in shard 2.</param>
     private static FakeNode Node(
         string name, string nodes = Nodes, string? role = null, string? leader = "n2", int term = 8, string shards = Shards,
         Func<string, FakeReply>? admin = null, bool isElectedLate = false)
     {
-        // n3 is of a version that does not say what its stores take.
+        // n3 does not say what its stores take.
         string first = Group(1, name == "n1" ? "leader" : "follower", "n1", 7, name == "n3" ? 16 : 20, hasSize: name != "n3");
         string second = Group(2, role ?? (name == "n2" ? "leader" : "follower"), leader, term, 20);
-        string status = $$"""{"node":"{{name}}","nodeId":"0","clusterId":"c","clientUrl":"http://{{name}}/","peerAddress":"h:0","uptimeMillis":3660000,"raftLog":{"syncs":1,"writtenBytes":2,"fileBytes":67108864},"groups":[{{first}},{{second}}]}""";
+        string status = $$"""{"node":"{{name}}","nodeId":"0","release":"1.7.0","clusterId":"c","clientUrl":"http://{{name}}/","peerAddress":"h:0","uptimeMillis":3660000,"raftLog":{"syncs":1,"writtenBytes":2,"fileBytes":67108864},"groups":[{{first}},{{second}}]}""";
         return new FakeNode(request => request.Target switch
         {
             "/v1/status" when Interlocked.Exchange(ref isElectedLate, false) =>

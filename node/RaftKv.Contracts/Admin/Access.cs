@@ -70,6 +70,10 @@ public sealed record NewUserRequest(string Name, string? Password = null)
 /// <param name="Binding">Empty takes it away.</param>
 public sealed record UserRequest(string? Password = null, bool? Audit = null, string? Binding = null, UserLimits? Limits = null)
 {
+    /// <summary>With a new password: the old one and its tokens count for this much longer. By default they end at once.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public long? KeepOldMillis { get; init; }
+
     public override string ToString() => "a change of a user";
 }
 

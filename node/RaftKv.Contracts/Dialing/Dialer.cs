@@ -64,7 +64,7 @@ internal sealed class Dialer(
 
     private static async Task<Socket> OpenAsync(IPEndPoint target, CancellationToken cancel)
     {
-        if (target.Address.IsIPv4MappedToIPv6) target = new IPEndPoint(target.Address.MapToIPv4(), target.Port);
+        target = new IPEndPoint(target.Address.Unmapped(), target.Port);
         Socket socket = new(target.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
         try
         {

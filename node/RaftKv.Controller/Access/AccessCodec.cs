@@ -15,8 +15,9 @@ namespace RaftKv.Controller;
 ///           | with flag 2, from cluster version 8 on: key history (optional) | issuer of the bindings (optional)
 /// issuer:   issuer, audience, claim (texts)
 /// history:  as of u64 | holders (list of u64) | first key (block) | list of: key (block) | retired at i64 | until i64
-/// user:     id u64 | name, password hash (texts) | generation u64 | roles (list of text) | flags u8 (1 audited, 2 lease limit)
+/// user:     id u64 | name, password hash (texts) | generation u64 | roles (list of text) | flags u8 (1 audited, 2 lease limit, 4 former)
 ///           | binding (text) | limits 4 × i64 | with flag 2, from cluster version 4 on: lease limit i64
+///           | with flag 4, from cluster version 8 on: former password hash (text) | until ms i64
 /// role:     name (text) | list of: rights u8 | key (block) | end (block)
 /// </code>
 /// </remarks>
@@ -26,7 +27,7 @@ public static class AccessCodec
     internal const byte ChangeEntry = 129;
 
     private const byte Format = 1;
-    private const int IsAudited = 1, HasLeaseLimit = 2;
+    private const int IsAudited = 1, HasLeaseLimit = 2, HasFormer = 4;
     private const int IsKeyExposed = 1, HasHistory = 2;
 
     public static byte[] ToFile(AccessState state)
@@ -165,10 +166,14 @@ public static class AccessCodec
         writer.Text(user.PasswordHash);
         writer.U64(user.Generation);
         writer.List(user.Roles, WriteText);
-        writer.U8((byte)((user.IsAudited ? IsAudited : 0) | (user.Limits.Leases != 0 ? HasLeaseLimit : 0)));
+        int flags = (user.IsAudited ? IsAudited : 0) | (user.Limits.Leases != 0 ? HasLeaseLimit : 0) | (user.Former is null ? 0 : HasFormer);
+        writer.U8((byte)flags);
         writer.Text(user.Binding);
         foreach (long limit in (ReadOnlySpan<long>)[user.Limits.Reads, user.Limits.Writes, user.Limits.Bytes, user.Limits.Watchers]) writer.I64(limit);
         if (user.Limits.Leases != 0) writer.I64(user.Limits.Leases);
+        if (user.Former is not { } former) return;
+        writer.Text(former.Hash);
+        writer.I64(former.UntilMillis);
     }
 
     private static UserRecord ReadUser(ref ByteReader reader)
@@ -180,12 +185,13 @@ public static class AccessCodec
             Roles = ReadNames(ref reader),
         };
         byte flags = reader.U8();
-        if (flags > (IsAudited | HasLeaseLimit)) throw new MalformedException($"a user with the flags {flags}");
+        if (flags > (IsAudited | HasLeaseLimit | HasFormer)) throw new MalformedException($"a user with the flags {flags}");
         return user with
         {
             IsAudited = (flags & IsAudited) != 0,
             Binding = reader.Text(),
             Limits = new(reader.I64(), reader.I64(), reader.I64(), reader.I64()) { Leases = (flags & HasLeaseLimit) != 0 ? reader.I64() : 0 },
+            Former = (flags & HasFormer) != 0 ? new FormerPassword(reader.Text(), reader.I64()) : null,
         };
     }
 

@@ -49,6 +49,9 @@ public sealed record UserRecord(ulong Id, string Name)
     /// <summary>Rises with each change of the password, which ends the user's tokens.</summary>
     public ulong Generation { get; init; }
 
+    /// <summary>The password of the previous generation, which counts with its tokens until its time is up. Null if there is none.</summary>
+    public FormerPassword? Former { get; init; }
+
     public ImmutableSortedSet<string> Roles { get; init; } = ImmutableSortedSet.Create<string>(StringComparer.Ordinal);
 
     public bool IsAudited { get; init; }
@@ -58,7 +61,22 @@ public sealed record UserRecord(ulong Id, string Name)
 
     public UserLimits Limits { get; init; } = new();
 
+    /// <summary>Returns the former password if it still counts at this Unix time.</summary>
+    public FormerPassword? FormerAt(long nowMillis)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.FormerPasswordCountsForEver)) return Former;
+#endif
+        return Former?.UntilMillis > nowMillis ? Former : null;
+    }
+
     public override string ToString() => Name;
+}
+
+/// <param name="UntilMillis">Unix time.</param>
+public sealed record FormerPassword(string Hash, long UntilMillis)
+{
+    public override string ToString() => "a former password";
 }
 
 /// <summary>All of <see cref="AccessState"/> but users and roles.</summary>

@@ -146,7 +146,10 @@ public sealed class AccessRules(AccessState state, ClusterState? cluster = null)
     }
 
     /// <summary>Null leaves a member as it is.</summary>
-    public AccessChange? ChangeUser(string name, string? passwordHash = null, bool? isAudited = null, string? binding = null, UserLimits? limits = null)
+    /// <param name="keepsOldUntil">With a new password: the Unix time in ms until which the old one counts too.</param>
+    public AccessChange? ChangeUser(
+        string name, string? passwordHash = null, bool? isAudited = null, string? binding = null, UserLimits? limits = null,
+        long? keepsOldUntil = null)
     {
         UserRecord old = User(name);
         if (binding is { Length: > 0 }) CheckText("binding", binding, MaxUrlBytes);
@@ -154,11 +157,30 @@ public sealed class AccessRules(AccessState state, ClusterState? cluster = null)
             throw Refused(AccessRefusal.Other, $"{Shown(binding)} is bound to the user {Shown(other.Name)}");
         if (limits is not null) CheckLimits(limits);
         UserRecord user = old with { IsAudited = isAudited ?? old.IsAudited, Binding = binding ?? old.Binding, Limits = limits ?? old.Limits };
-        if (passwordHash is not null) user = user with { PasswordHash = passwordHash, Generation = old.Generation + 1 };
+        if (passwordHash is not null)
+        {
+            // A repeated change would make the new password the former one, and so end the one that clients still use.
+            if (keepsOldUntil is not null && old.Former is { } kept)
+            {
+                string end = $"{DateTimeOffset.FromUnixTimeMilliseconds(kept.UntilMillis):u}";
+                throw Refused(AccessRefusal.Other, $"the user {Shown(name)} has a former password until {end}, and can keep only one");
+            }
+
+            FormerPassword? former = keepsOldUntil is { } until && old.PasswordHash.Length > 0 ? new(old.PasswordHash, until) : null;
+            user = user with { PasswordHash = passwordHash, Generation = old.Generation + 1, Former = former };
+        }
+
         if (user == old) return null;
         bool precedesIssuer =
             user.Binding.Length > 0 && Settings.Oidc is null && BoundUser is null && AccessSettings.MayHaveHistoryIn(cluster);
         return precedesIssuer ? Fitting(Next(Settings with { BindingIssuer = s_nextIssuer }) with { Users = [user] }) : Put(user);
+    }
+
+    /// <summary>Forgets the former passwords whose time is up. That ends the streams that were opened with them.</summary>
+    public AccessChange? EndFormerPasswords(long nowMillis)
+    {
+        IEnumerable<UserRecord> due = state.Users.Values.Where(user => user.Former?.UntilMillis <= nowMillis);
+        return due.Any() ? Next(Settings) with { Users = [.. due.Select(static user => user with { Former = null })] } : null;
     }
 
     public AccessChange? GrantRole(string name, string role)

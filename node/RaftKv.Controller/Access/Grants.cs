@@ -49,10 +49,10 @@ public sealed class Grants
     }
 
     /// <summary>The <see cref="KvRequest.User"/> of a request. Root may use every lease.</summary>
-    public ulong LeaseUserFor(in Footprint request)
+    public ulong UserFor(in Footprint request, bool hasIdempotencyKey)
     {
         bool hasLease = request.Leases.Count > 0;
         foreach (UsedRange used in request.Uses) hasLease |= used.Lease != 0;
-        return hasLease && !IsRoot ? User.Id : 0;
+        return (hasLease ? !IsRoot : hasIdempotencyKey) ? User.Id : 0;
     }
 }

@@ -26,6 +26,20 @@ public static partial class Explanations
         return lines;
     }
 
+    /// <summary>
+    /// Tells whether the shard will get no new replica without an operator, because a majority of its stores is damaged or no node can take
+    /// one. A node that is down may come back, and so does not count.
+    /// </summary>
+    public static bool IsBeyondRepair(ClusterView view, GroupId id)
+    {
+        if (!view.Shards.TryGetValue(id, out ShardStatus? status)) return false;
+        int damaged = status.Record.Voters.Count(voter => view.Nodes[voter.Node].DamagedMillis(status.Record) is not null);
+        if (2 * damaged >= status.Record.Voters.Length) return true;
+        Board board = Scheduler.Round(view, view.State.Number);
+        bool mayImprove = board.Nodes.Any(static node => !node.IsSound);
+        return board.Shard(id).Unmet is { HasNoTarget: true } && !mayImprove;
+    }
+
     /// <summary>Returns a clause about a split that waits for free space, or else about a merge. Returns null if neither is due.</summary>
     public static string? Advice(ClusterView view)
     {
@@ -62,8 +76,7 @@ public static partial class Explanations
             yield return board.View.State.IsSetAside(shard.Record, voter.Id)
                 ? $"Its replica on {voter.Name} differs from the others, and is set aside."
                 : voter.Status.IsUp
-                ? $"Its store on {voter.Name} has been damaged for {Time(voter.Status.DamagedMillis(shard.Record)!.Value)}. "
-                    + $"A damaged replica is replaced after {limit}."
+                ? $"Its store on {voter.Name} has been damaged for {Time(voter.Status.DamagedMillis(shard.Record)!.Value)}."
                 : $"Node {voter.Name} {Silence(voter.Status)}. "
                     + $"A replica is replaced when the controller and the shard's leader have both missed its node for {limit}.";
         }

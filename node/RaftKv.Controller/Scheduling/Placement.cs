@@ -174,8 +174,7 @@ internal sealed class Placement(Board board, bool ignoresTurns = false)
         if (voter.IsSound) return null;
         if (IsGone(voter)) return OperationReason.Drain;
         if (!voter.Status.IsUp) return board.View.IsDead(shard.Status, voter.Id) ? OperationReason.Down : null;
-        long patience = IsSetAside(shard, voter) ? 0 : board.Settings.DownAfterMillis;
-        return voter.Status.DamagedMillis(shard.Record) >= patience ? OperationReason.Damaged : null;
+        return voter.Status.DamagedMillis(shard.Record) is null ? null : OperationReason.Damaged;
     }
 
     private static bool IsGone(BoardNode node) => node.Status is { IsUp: false, Record.State: NodeState.Removing };

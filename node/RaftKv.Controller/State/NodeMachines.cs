@@ -20,6 +20,8 @@ public sealed class NodeMachines(IShardStores stores, KvStateMachines shards) : 
 
     public void SetAside(GroupId group, ulong generation, string reason) => shards.SetAside(group, generation, reason);
 
+    public void KeepDamaged(GroupId group, ulong generation, ReplicaId replica) => shards.KeepDamaged(group, generation, replica);
+
     public void Delete(GroupId group, ulong generation) => shards.Delete(group, generation);
 
     /// <summary>Makes the first store of shard 0, durably.</summary>

@@ -227,6 +227,9 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
         return applied.Error is { } error ? Refused(response, error, applied.Exceeded) : response;
     }
 
+    public KvResponse TooLarge(LimitExceeded exceeded) =>
+        Refused(new KvResponse { Node = NodeName, Group = group, Term = term }, ErrorCode.BatchTooLarge, exceeded);
+
     /// <summary>Adds to a response why the state machine has refused the request.</summary>
     private KvResponse Refused(KvResponse response, ErrorCode error, LimitExceeded? exceeded) => exceeded is null
         ? response with { Error = error, Detail = DetailOf(error, response.Revision) }

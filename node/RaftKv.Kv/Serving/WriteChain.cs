@@ -63,6 +63,7 @@ internal sealed class WriteChain
             {
                 WriteStage.Prefetch => HoldForPrefetch(now, shard, write),
                 WriteStage.Quota => HoldForQuotaCheck(now, write),
+                WriteStage.Ranges => HoldForRangeCheck(now, shard, write),
                 WriteStage.Links => _linkWaits.TryHold(now, write) ? Held(write, WaitReason.LinkFull) : null,
                 WriteStage.Limits => Refuse(write, _tables.Admit(now, write) ?? RefusalForSpace(now, write)),
                 WriteStage.Release => Refuse(write, AdaptToOldestMember(write)),
@@ -141,6 +142,18 @@ internal sealed class WriteChain
         if (_worker.TransferTargetOf(write.Group) is not null) return RunStatus.HandingOver;
         Quotas.Hold(now, write, limited);
         return Held(write, WaitReason.Quota);
+    }
+
+    private RunStatus? HoldForRangeCheck(long now, KvStateMachine? shard, Attempt write)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.OversizedRangeReachesLog)) return null;
+#endif
+        if (shard is not { MayExceedKeyLimit: true } || RangeWrite.Of(write.Operation, write.Entry) is not { } ranges) return null;
+        if (_worker.TransferTargetOf(write.Group) is not null) return RunStatus.HandingOver;
+        if (_worker.IsBusy(write.Group)) return RefuseAsBusy(write);
+        _worker.ReadAsIs(now, write.Group, new RangeGate(_context, ranges, write, Resume));
+        return Held(write, WaitReason.Apply);
     }
 
     private KvResponse? RefusalForSpace(long now, Attempt write)

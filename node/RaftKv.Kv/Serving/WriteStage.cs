@@ -5,6 +5,7 @@ internal enum WriteStage : byte
 {
     Prefetch,
     Quota,
+    Ranges,
     Links,
     Limits,
     Release,

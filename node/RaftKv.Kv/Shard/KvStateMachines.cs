@@ -94,6 +94,8 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
 
     public void SetAside(GroupId group, ulong generation, string reason) => stores.SetAside(group, generation, reason);
 
+    public void KeepDamaged(GroupId group, ulong generation, ReplicaId replica) => stores.KeepDamaged(group, generation, replica);
+
     public void Delete(GroupId group, ulong generation)
     {
         if (!stores.List().Contains((group, generation))) return;

@@ -36,6 +36,9 @@ public interface IShardStores
     /// </summary>
     void SetAside(GroupId group, ulong generation, string reason);
 
+    /// <summary>Moves the closed store of a removed replica into quarantine. It may still be of use until its successor votes.</summary>
+    void KeepDamaged(GroupId group, ulong generation, ReplicaId replica);
+
     /// <summary>
     /// Replaces a store's file of key counts, which no checkpoint includes. The write is neither atomic nor synced.
     /// Throws <see cref="IOException"/> or <see cref="UnauthorizedAccessException"/>.

@@ -464,6 +464,7 @@ public sealed partial class SnapshotStreamer : IDisposable
         foreach (OutgoingSnapshot outgoing in _outgoing.FindAll(outgoing => outgoing.Replica == replica)) EndOutgoing(outgoing, LogIndex.Zero, isNews: false);
         if (_incoming.TryGetValue(replica.Id, out IncomingSnapshot? incoming) && incoming.Replica == replica) Abandon(incoming);
         if (replica.Difference is { } reason) TrySetAside(new SetStoreAside(replica.Id, replica.Point.Generation, reason));
+        else if (replica.Damage is not null) TryKeepDamaged(replica);
         TryDelete(replica.Id, replica.Point.Generation);
         ForgetWaiting(replica.Id);
         if (_replicas.GetValueOrDefault(replica.Id) == replica) _replicas.Remove(replica.Id);
@@ -508,6 +509,21 @@ public sealed partial class SnapshotStreamer : IDisposable
         catch (Exception failure) when (IsFailureOfFiles(failure))
         {
             // The cluster's state stops the replica at the next start, and its removal tries the mark again.
+        }
+    }
+
+    private void TryKeepDamaged(HostedReplica replica)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.DamagedStoreDeletedAtOnce)) return;
+#endif
+        try
+        {
+            _machines.KeepDamaged(replica.Id, replica.Point.Generation, replica.Group.Replica);
+        }
+        catch (Exception failure) when (IsFailureOfFiles(failure))
+        {
+            // The shard's other voters have all of the store's data.
         }
     }
 

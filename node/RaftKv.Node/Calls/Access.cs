@@ -61,14 +61,14 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
     private bool IsTooOld => copy.State.Settings.MaxAgeMillis > 0 && copy.IsTooOld(BootClock.NowMicros);
 
     /// <summary>Allows a call, and counts it against the user's limits. Returns its <see cref="KvRequest.User"/>.</summary>
-    public ulong Check(in Caller caller, AccessAction action, in Footprint keys = default)
+    public ulong Check(in Caller caller, AccessAction action, in Footprint keys = default, bool hasIdempotencyKey = false)
     {
         if (caller.Identity.IsNode) return caller.LeaseUser;
         Grants? grants = Demand(caller, action, keys);
         if (caller.Identity.Usage is { } usage && Charge(usage, action, keys) is { } over) throw Throttle(caller, usage, over, keys);
         bool isPrivileged = action >= AccessAction.Operate && caller.Identity.Call?.Method is not ("GET" or "HEAD");
         if (isPrivileged || grants is { User.IsAudited: true }) audit.OnAllowed(caller.Identity, keys, isFlood: !isPrivileged);
-        return grants?.LeaseUserFor(keys) ?? 0;
+        return grants?.UserFor(keys, hasIdempotencyKey) ?? 0;
     }
 
     /// <summary>Allows a call that needs no user even while authentication is on. The rules for certificates still apply.</summary>
@@ -197,8 +197,10 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
         (int reads, int writes) = (action == AccessAction.ReadLease ? 1 : 0, action == AccessAction.WriteLease ? 1 : 0);
         foreach (UsedRange used in keys.Uses)
         {
-            if ((used.Use & KeyUse.Write) != 0) writes++;
-            else reads++;
+            // A range delete scans, so a user who has scanned too much must wait with it too.
+            bool isWrite = (used.Use & KeyUse.Write) != 0;
+            if (isWrite) writes++;
+            if (!isWrite || !used.Keys.IsOneKey) reads++;
         }
 
         return reads + writes > 0 ? usage.Charge(reads, writes) : null;
@@ -239,7 +241,9 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
     {
         AccessState state = copy.State;
         if (identity.Credential?.WhyEnded is { } ended) throw Unknown(AccessRefusal.BadToken, ended);
-        if (identity.Standing is { } known && ReferenceEquals(known.State, state)) return known.Grants;
+
+        // A former password ends by the clock, also at a node that gets no new state.
+        if (identity.Standing is { Grants: null or { User.Former: null } } known && ReferenceEquals(known.State, state)) return known.Grants;
         Grants? grants = Authenticate(identity, state);
         identity.Standing = new Standing(state, grants, grants is null ? null : UsageOf(grants.User));
         return grants;

@@ -65,6 +65,8 @@ internal sealed class Usage(string user, UserLimits limits)
         _reads.Take(now, listedKeys, limits.Reads);
     }
 
+    public void OnDeleted(long keys) => _writes.Take(BootClock.NowMicros, keys, limits.Writes);
+
     private ApiException Over(long limit, string what, long waitSeconds) =>
         new(ErrorCode.RateLimited, $"the user '{user}' has used up the limit of {limit} {what} a second at this node")
         {

@@ -165,6 +165,13 @@ internal sealed class ArrivingMessages(HttpContext http, MessageDescriptor? type
         return _gathered.AsMemory(0, GrpcPrefix.Bytes + message.Length);
     }
 
-    private Memory<byte> Allocate(int size, bool isFinal) =>
-        isFinal ? (_gathered = SpareBuffers.Common.Rent(GrpcPrefix.Bytes + size)).AsMemory(GrpcPrefix.Bytes, size) : new byte[size];
+    private Memory<byte> Allocate(int size, bool isFinal)
+    {
+        if (!isFinal) return new byte[size];
+
+        // The pool rounds sizes up, and a message is charged only for its own.
+        int length = GrpcPrefix.Bytes + size;
+        _gathered = length > Limits.Mebi ? new byte[length] : SpareBuffers.Common.Rent(length);
+        return _gathered.AsMemory(GrpcPrefix.Bytes, size);
+    }
 }

@@ -78,9 +78,8 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, Caller
     public void ThrowUnlessPatient(ErrorCode error)
     {
         if (!error.Retryable || error == ErrorCode.ShuttingDown) throw new RpcException(EtcdError.Of(error, error.Title));
-        bool isLeaderless = error == ErrorCode.NoLeader || error == ErrorCode.Deadline || error == ErrorCode.OutcomeUnknown;
         bool awaitsStartup = BootClock.NowMicros < StartupDeadline;
-        if (isLeaderless && NeedsLeader && !awaitsStartup) throw NoLeaderError();
+        if (error.MeansNoQuorum() && NeedsLeader && !awaitsStartup) throw NoLeaderError();
     }
 
     /// <summary>Returns the error that ends a stream for lack of a leader: "starting" during startup, otherwise "no leader".</summary>

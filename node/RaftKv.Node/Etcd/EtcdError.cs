@@ -75,6 +75,10 @@ internal static class EtcdError
         return new((StatusCode)(int)error.GrpcStatus, $"{error.Code}: {detail}");
     }
 
+    /// <summary>Tells whether a request has ended as it does if no majority answers.</summary>
+    public static bool MeansNoQuorum(this ErrorCode error) =>
+        error == ErrorCode.NoLeader || error == ErrorCode.Deadline || error == ErrorCode.OutcomeUnknown;
+
     /// <summary>Why a watcher is cancelled. etcd's text is that of an error of Go's gRPC.</summary>
     public static string CancelReason(ErrorCode error, string detail) =>
         error == ErrorCode.PermissionDenied ? $"rpc error: code = PermissionDenied desc = {Of(error, detail).Detail}" : $"{error.Code}: {detail}";

@@ -1,18 +1,22 @@
 using System.Threading.Channels;
+using Grpc.Core;
 using Microsoft.AspNetCore.Http.Features;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.Node.Calls;
+using RaftKv.Node.Native;
 using RaftKv.Node.Services;
 
 namespace RaftKv.Node.Etcd;
 
 /// <summary>
 /// One stream of etcd's LeaseKeepAlive. A client has one for all its leases, so each shard's answers leave as they come: a shard without a
-/// leader must not cost the leases of others. As in etcd, its own renewals wait for one, and that of an expired lease waits for its end.
+/// leader must not cost the leases of others. Its own renewals are repeated while another shard serves the stream. Otherwise the stream
+/// ends, so that the client tries another node. As in etcd, the renewal of an expired lease waits for its end.
 /// </summary>
-internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, EtcdAnswers answers, EtcdCall call) : IDisposable
+internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, EtcdAnswers answers, EtcdCall call, Func<bool> hasNoLeader)
+    : IDisposable
 {
     /// <summary>With so many renewals unanswered, the stream is not read on.</summary>
     private const int MaxUnanswered = 65_536;
@@ -23,6 +27,9 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
     /// <summary>This many need no reservation. While the pool is full, a stream therefore waits only for its own answers.</summary>
     private const int FreeRenewals = 512;
 
+    /// <summary>A shard may have no lease of this stream any more, so its last success counts only for this long.</summary>
+    private const int ServingMillis = 30_000;
+
     private readonly MemoryReservation _memory = call.Caller.Memory!;
     private readonly RenewalSource _source = call.Http.Features.GetRequiredFeature<RenewalSource>();
     private readonly Channel<bool> _freed = Channel.CreateBounded<bool>(1);
@@ -32,6 +39,9 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
 
     /// <summary>Clients send again when no answer comes. Only one failed renewal of each lease is repeated.</summary>
     private readonly HashSet<long> _repeating = [];
+
+    /// <summary>The shards whose last renewals for this stream have succeeded, and until when that shows that they serve.</summary>
+    private readonly Dictionary<ulong, long> _servingShards = [];
     private volatile bool _hasAllRequests;
     private volatile RenewalHint _hint;
     private int _unanswered;
@@ -92,15 +102,30 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
             {
                 KvResponse answer = await batch.Answer.Task;
                 failure ??= answer.Error;
+                if (answer.Error is null) _servingShards[batch.Shard] = BootClock.DeadlineIn(ServingMillis);
+                else if (answer.Error.MeansNoQuorum()) _servingShards.Remove(batch.Shard);
                 foreach (var (position, isRepetition) in own) mustPause |= !TryAnswer(new Renewal(batch, position), isRepetition, answer);
             }
 
             _freed.Writer.TryWrite(true);
             await answers.FlushAsync(end);
             if (_memory.Bytes - (Unanswered * RenewalBytes) is > 0 and var spare) _memory.Release(spare);
-            if (failure is not null) call.ThrowUnlessPatient(failure);
+            if (failure is not null) ThrowUnlessWorthWaiting(failure);
             if (mustPause) await Task.Delay(Watches.RetryPause, end);
         }
+    }
+
+    /// <summary>A renewal fails for lack of a quorum only at its deadline, which outlasts an election.</summary>
+    private void ThrowUnlessWorthWaiting(ErrorCode failure)
+    {
+        call.ThrowUnlessPatient(failure);
+        bool isCutOff = hasNoLeader() || _servingShards.Values.All(static until => until < BootClock.NowMicros);
+#if MUTANTS
+        isCutOff &= !Raft.Mutants.On(Raft.Mutant.RenewalsWaitForEver);
+#endif
+
+        // A client that demands a leader has been told already, unless it waits for a node that starts.
+        if (failure.MeansNoQuorum() && isCutOff && !call.NeedsLeader) throw new RpcException(EtcdError.Of(failure, failure.Title));
     }
 
     private KeyValuePair<RenewalBatch, List<(int Position, bool IsRepetition)>>[] TakeAnswered()

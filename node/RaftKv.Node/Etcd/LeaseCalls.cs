@@ -9,7 +9,7 @@ using RaftKv.Node.Services;
 namespace RaftKv.Node.Etcd;
 
 /// <summary>etcd's Lease service.</summary>
-internal sealed class LeaseCalls(EtcdHeaders headers, Leases leases, Renewals renewals)
+internal sealed class LeaseCalls(EtcdHeaders headers, Leases leases, Renewals renewals, Func<bool> hasNoLeader)
 {
     /// <summary>etcd lists all leases in one message. Each takes this much memory until the message is sent.</summary>
     private const int ListedLeaseBytes = 48;
@@ -57,7 +57,7 @@ internal sealed class LeaseCalls(EtcdHeaders headers, Leases leases, Renewals re
 
     public async Task KeepAliveAsync(IAsyncEnumerable<LeaseKeepAliveRequest> requests, EtcdAnswers answers, EtcdCall call)
     {
-        using KeepAliveCall stream = new(headers, renewals, answers, call);
+        using KeepAliveCall stream = new(headers, renewals, answers, call, hasNoLeader);
         await stream.RunAsync(requests);
     }
 }

@@ -44,7 +44,7 @@ internal sealed class MaintenanceCalls(EtcdHeaders headers, NodeView view, Maint
             RaftTerm = header.RaftTerm,
             RaftAppliedIndex = index ?? group?.Applied ?? 0,
             DowngradeInfo = new DowngradeInfo(),
-            Errors = { noLeader.Concat(view.AlarmsIn(status).Select(MemberOf).Select(TextOf)) },
+            Errors = { noLeader.Concat((await view.AlarmsWithDamageAsync(status)).Select(MemberOf).Select(TextOf)) },
         };
     }
 
@@ -53,7 +53,7 @@ internal sealed class MaintenanceCalls(EtcdHeaders headers, NodeView view, Maint
         // Installers wait for `etcdctl endpoint health`, which reads a key and lists the alarms. A learner forwards the read.
         if (request.Action == AlarmRequest.Types.AlarmAction.Get && view.IsLearner) throw new RpcException(EtcdError.NotForLearner);
         IEnumerable<AlarmMember> listed = request.Action == AlarmRequest.Types.AlarmAction.Get
-            ? view.AlarmsIn(await view.StatusAsync(call.Untimed).WaitAsync(call.Gone)).Select(MemberOf)
+            ? (await view.AlarmsWithDamageAsync(await view.StatusAsync(call.Untimed).WaitAsync(call.Gone))).Select(MemberOf)
                 .Where(raised => request.Alarm == AlarmType.None || request.Alarm == raised.Alarm)
             : await SetAlarmAsync(request, call).WaitAsync(call.Gone);
         return new AlarmResponse { Header = headers.Of(), Alarms = { listed } };

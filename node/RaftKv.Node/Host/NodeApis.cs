@@ -83,7 +83,7 @@ internal sealed class NodeApis
             new(headers, _services.View, _services.Maintenance, _services.Administration, access),
             new(headers, Security.Users, Security.Logins, leader),
             WatchCall.Of(headers, _services.Watches),
-            new(headers, _services.Leases, _services.Renewals),
+            new(headers, _services.Leases, _services.Renewals, () => _control.Router.HasNoLeader),
             new(headers, _services.Locks, kv),
             new(headers, snapshots, access, snapshotPatience),
             leader);

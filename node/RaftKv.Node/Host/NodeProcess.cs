@@ -151,6 +151,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         process._apis.Date.Known = process.AwaitClocksAsync(BootClock.NowMicros + options.ScaledMicros(AwaitPeersMillis));
         await process._web.StartAsync();
         _ = process._control.Security.Users.MakeMissingKeyAsync(process._stopping.Token);
+        _ = process._control.Security.Users.EndFormerPasswordsAsync(process._stopping.Token);
         _ = process._control.Security.Users.FollowMembersAsync(node.Identity.DiskId, process._stopping.Token);
         _ = process._services.Settings.ApplyAsync(process._stopping.Token);
         return process;

@@ -25,9 +25,11 @@ internal sealed class NodeServices
         Settings = new(options, controller, loggers.CreateLogger<StartSettings>());
         string clientUrl = OwnFacts.ShownUrlOf(options, start.Ports.Client, node.Own.PeerAddress);
         SnapshotSpace = new(new NodeLayout(start.Directory.Path), hasEtcdFlags: options.EtcdNotes is not null);
+        Rebuilds rebuilds = new(controller, host.Worker, start.Stores.Quarantined, start.Identity.Node);
+        _ = rebuilds.RunAsync(stopping);
         View = new(
             start.Identity, start.BootId, controller, peers.Addresses, peers.Membership, clientUrl, node.Own, host, router, peers.Links,
-            node.LogDisk, node.Log, space, access, Limits, new SecurityView(start.Ports.Tls, start.Alarms), SnapshotSpace);
+            node.LogDisk, node.Log, space, access, Limits, new SecurityView(start.Ports.Tls, start.Alarms), SnapshotSpace, rebuilds);
 
         // Applications use these services.
         Keys = new(dispatcher, access, router.Map);

@@ -50,7 +50,32 @@ internal sealed class EventStream(HttpContext http) : IDisposable
         End();
     }
 
+    /// <summary>
+    /// Passes the items on, and sends a comment whenever none has come for the interval. That shows a client that the node lives, and keeps
+    /// proxies from closing the stream. Readers of server-sent events skip comments.
+    /// </summary>
+    /// <param name="end">It must end the source too. A failure to send cancels it.</param>
+    public async IAsyncEnumerable<T> WithHeartbeatsAsync<T>(IAsyncEnumerable<T> source, TimeSpan interval, CancellationTokenSource end)
+    {
+        await using IAsyncEnumerator<T> items = source.GetAsyncEnumerator(CancellationToken.None);
+        while (await NextAsync(items.MoveNextAsync().AsTask(), interval, end)) yield return items.Current;
+    }
+
     public async ValueTask FlushAsync(CancellationToken end) => await http.FlushAsync(end);
 
     public void Dispose() => Body.Dispose();
+
+    private async Task<bool> NextAsync(Task<bool> next, TimeSpan interval, CancellationTokenSource end)
+    {
+        while (true)
+        {
+            await ((Task)next).WaitAsync(interval, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (next.IsCompleted || end.IsCancellationRequested) return await next;
+            if (!http.Response.HasStarted) continue; // A refusal still needs its status.
+            http.Response.BodyWriter.Write(": alive\n\n"u8);
+            Task sending = FlushAsync(end.Token).AsTask();
+            await sending.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!sending.IsCompletedSuccessfully) await end.CancelAsync();
+        }
+    }
 }

@@ -14,6 +14,8 @@ internal sealed class LockEndpoint(Locks locks, BodyReader bodies, Limits limits
 {
     private const int MaxWaitSeconds = 86_400;
 
+    private static readonly TimeSpan s_heartbeatInterval = TimeSpan.FromSeconds(10);
+
     public async Task AcquireAsync(HttpContext http, RequestTarget target, string name)
     {
         IReadOnlyDictionary<string, string> parameters = target.Parameters(["lease", "wait"]);
@@ -54,7 +56,8 @@ internal sealed class LockEndpoint(Locks locks, BodyReader bodies, Limits limits
         ulong revision = 0;
         try
         {
-            await foreach (Holding holding in locks.ObserveAsync(caller, queue, end.Token))
+            IAsyncEnumerable<Holding> holdings = locks.ObserveAsync(caller, queue, end.Token);
+            await foreach (Holding holding in stream.WithHeartbeatsAsync(holdings, s_heartbeatInterval, end))
             {
                 stream.Begin(holding.Holder is null ? "vacant" : "held", revision = (ulong)holding.At.Revision);
                 if (holding.Holder is { } holder) Write(stream.Body, holder);

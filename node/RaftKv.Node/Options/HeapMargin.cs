@@ -13,6 +13,9 @@ internal sealed class HeapMargin
     /// <summary>The rest is for what calls allocate between two looks, and stays mostly free.</summary>
     private const double UsualShare = 0.7;
 
+    /// <summary>A large heap needs no larger margin, and its collection pauses the node for longer.</summary>
+    private const long MaxMarginBytes = 512 * Limits.Mebi;
+
     private readonly Lock _lock = new();
 
     /// <summary>The heap's limit, or else the machine's memory.</summary>
@@ -58,7 +61,8 @@ internal sealed class HeapMargin
     /// <summary>If live data comes close to the usual ceiling, the ceiling rises. Otherwise the node would do nothing but collect.</summary>
     private void SetCeiling(long neededBytes)
     {
-        _ceilingBytes = Math.Max((long)(_limitBytes * UsualShare), neededBytes + ((_limitBytes - neededBytes) / 3));
+        long usualBytes = Math.Max((long)(_limitBytes * UsualShare), _limitBytes - MaxMarginBytes);
+        _ceilingBytes = Math.Max(usualBytes, neededBytes + ((_limitBytes - neededBytes) / 3));
         _leastRoomBytes = (_ceilingBytes - neededBytes) / 16;
     }
 }

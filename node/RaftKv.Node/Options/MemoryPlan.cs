@@ -52,11 +52,6 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
     /// </summary>
     public long? HeapBytes => memoryBytes < PlentyBytes ? Size(Mebi, 152, 356, 672, 3072) : null;
 
-    /// <summary>
-    /// What remains of the heap for garbage and spare buffers when all other parts are full. A node that is too small for heavy load has none.
-    /// </summary>
-    public long SlackBytes => memoryBytes < LoadBytes ? 0 : (HeapBytes ?? ((memoryBytes ?? PlentyBytes) / 4 * 3)) / 10;
-
     public long SpareBufferBytes => Math.Clamp(SlackBytes / 2, 4 * Mebi, 256 * Mebi);
 
     /// <summary>Once the streams have their full number, spare memory goes to the pool, until a sorted range of 2 GiB fits.</summary>
@@ -184,6 +179,11 @@ internal sealed class MemoryPlan(long? memoryBytes, long machineBytes = long.Max
         new("watchers", Kibi, "a watcher", "watches are rejected", MemoryUnit.Watcher),
         new("calls", Kibi, "the state of a call", "calls are rejected", MemoryUnit.Call),
     ];
+
+    /// <summary>
+    /// What remains of the heap for garbage and spare buffers when all other parts are full. A node that is too small for heavy load has none.
+    /// </summary>
+    private long SlackBytes => memoryBytes < LoadBytes ? 0 : (HeapBytes ?? ((memoryBytes ?? PlentyBytes) / 4 * 3)) / 10;
 
     /// <summary>What the limit allows beyond <see cref="PlentyBytes"/>.</summary>
     private long SpareBytes => SpareOf(memoryBytes ?? 0);

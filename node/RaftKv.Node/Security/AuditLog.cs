@@ -23,9 +23,6 @@ internal sealed class AuditLog : IAsyncDisposable
 {
     private const int MaxWaiting = 10_000;
 
-    /// <summary>Strangers can cause refusals. They must neither fill the disk at once, nor crowd out other lines.</summary>
-    private const int MaxRefusalsPerSecond = 200;
-
     /// <summary>
     /// The file may be a pipe that nobody reads, or lie on a hung disk. That must not keep a recovery from restarting the node.
     /// </summary>
@@ -33,7 +30,7 @@ internal sealed class AuditLog : IAsyncDisposable
 
     private readonly string _path;
     private readonly Channel<AuditEvent> _waiting = Channel.CreateBounded<AuditEvent>(MaxWaiting);
-    private readonly Rate _refusals = new();
+    private readonly RefusalBudget _refusals = new();
     private readonly Task _writing;
     private long _lost;
     private long _lostAt;
@@ -57,15 +54,8 @@ internal sealed class AuditLog : IAsyncDisposable
 
     public void AddRefusal(AuditEvent line)
     {
-        long now = BootClock.NowMicros;
-        if (!_refusals.HasRoom(now))
-        {
-            Lose(1);
-            return;
-        }
-
-        _refusals.Take(now, 1, MaxRefusalsPerSecond);
-        Add(line, isFlood: true);
+        if (_refusals.TryTake(BootClock.NowMicros, line.User, line.Result)) Add(line, isFlood: true);
+        else Lose(1);
     }
 
     /// <summary>A source of <see cref="SecurityAlarms"/>.</summary>

@@ -94,7 +94,10 @@ internal sealed class Credential(CredentialKind kind)
         if (kind == CredentialKind.Recovery) return Grants.Recovery;
         UserRecord? user = Foreign is var (issuer, claim)
             ? issuer == state.Settings.Oidc ? state.UserBoundTo(claim) : null
-            : state.UserOf(User.Id) is { } own && own.Generation == User.Generation ? own : null;
+            : state.UserOf(User.Id) is { } own && HasPasswordOf(own) ? own : null;
         return user is null ? null : state.GrantsOf(user);
     }
+
+    private bool HasPasswordOf(UserRecord user) => user.Generation == User.Generation
+        || (user.Generation == User.Generation + 1 && user.FormerAt(Clock.GetUtcNow().ToUnixTimeMilliseconds()) is not null);
 }

@@ -5,16 +5,17 @@ using RaftKv.Node.Native;
 namespace RaftKv.Node.Security;
 
 /// <summary>
-/// Runs password hashes one at a time. Client addresses take turns, and the hashes of one address run in the order of their arrival. A hash
-/// that nobody waits for any more never runs. Any thread may call it.
+/// Runs password hashes one at a time. Every second hash goes to the address whose turn it is, and the others to the user name whose turn
+/// it is. So neither one client with many names nor one user at many addresses holds up the rest. A hash that nobody waits for any more
+/// never runs. Any thread may call it.
 /// </summary>
 /// <param name="capacity">The default gives one address about as many slots as can be hashed within the longest deadline.</param>
 internal sealed class HashQueue(int capacity = 2_048)
 {
     private readonly Lock _lock = new();
 
-    /// <summary>The queued jobs of each address. The first address has the next turn, and no list is empty.</summary>
-    private readonly OrderedDictionary<string, List<Job>> _turns = [];
+    private readonly Rotation _addresses = new(static job => job.Address);
+    private readonly Rotation _names = new(static job => job.Name);
 
     /// <summary>The number of callers that wait at each address. Callers that share a job each keep their request in memory.</summary>
     private readonly Dictionary<string, int> _callers = [];
@@ -22,14 +23,17 @@ internal sealed class HashQueue(int capacity = 2_048)
     private int _count;
     private Job? _running;
     private bool _hasThread;
+    private bool _isTurnOfNames;
 
-    /// <summary>An address gets a slot only while it holds fewer slots than are free, so a few addresses cannot take them all.</summary>
+    /// <summary>An address or a name gets a slot only while it holds fewer slots than are free, so a few cannot take them all.</summary>
     /// <remarks>The same rule bounds the waiting callers, of which there may be twice as many.</remarks>
-    public bool HasRoom(string address)
+    public bool HasRoom(string address, string name)
     {
         lock (_lock)
         {
-            int jobs = _turns.GetValueOrDefault(address)?.Count ?? 0;
+            // An address without a job is not judged by the name, or guessing from elsewhere would lock the user out.
+            int jobs = _addresses.Of(address).Count;
+            if (jobs > 0) jobs = Math.Max(jobs, _names.Of(name).Count);
             return jobs < capacity - _count && _callers.GetValueOrDefault(address) < (2 * capacity) - _allCallers;
         }
     }
@@ -40,12 +44,12 @@ internal sealed class HashQueue(int capacity = 2_048)
     /// </summary>
     /// <param name="id">Callers of one address that give the same id share one run.</param>
     /// <param name="deadline">The time of <see cref="BootClock"/> until which the work may wait for its turn.</param>
-    public async Task<T> RunAsync<T>(string address, string id, Func<T> work, long deadline, CancellationToken gone)
+    public async Task<T> RunAsync<T>(string address, string name, string id, Func<T> work, long deadline, CancellationToken gone)
         where T : notnull
     {
         TimeSpan timeout = TimeSpan.FromMicroseconds(deadline - BootClock.NowMicros);
         if (gone.IsCancellationRequested || timeout <= TimeSpan.Zero) throw Refusal();
-        Job job = Join(new Job(address, id, () => work()));
+        Job job = Join(new Job(address, name, id, () => work()));
         Task done = job.Done.Task;
         await done.WaitAsync(timeout, gone).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return TryLeave(job) ? throw Refusal() : (T)await job.Done.Task;
@@ -58,18 +62,18 @@ internal sealed class HashQueue(int capacity = 2_048)
     {
         lock (_lock)
         {
-            if (!HasRoom(job.Address)) throw Refusal();
+            if (!HasRoom(job.Address, job.Name)) throw Refusal();
             _callers[job.Address] = _callers.GetValueOrDefault(job.Address) + 1;
             _allCallers++;
             if (_running?.Address == job.Address && _running.Id == job.Id) return _running;
-            if (!_turns.TryGetValue(job.Address, out List<Job>? jobs)) _turns.Add(job.Address, jobs = []);
-            if (jobs.Find(queued => queued.Id == job.Id) is { } same)
+            if (_addresses.Of(job.Address).Find(queued => queued.Id == job.Id) is { } same)
             {
                 same.Waiters++;
                 return same;
             }
 
-            jobs.Add(job);
+            _addresses.Add(job);
+            _names.Add(job);
             _count++;
             if (!_hasThread) FatalError.GuardedThread("PASSWORDS", Run).Start();
             _hasThread = true;
@@ -95,10 +99,9 @@ internal sealed class HashQueue(int capacity = 2_048)
 
     private void Remove(Job job)
     {
-        List<Job> jobs = _turns[job.Address];
-        jobs.Remove(job);
+        _addresses.Remove(job);
+        _names.Remove(job);
         _count--;
-        if (jobs.Count == 0) _turns.Remove(job.Address);
     }
 
     private void Run()
@@ -113,20 +116,55 @@ internal sealed class HashQueue(int capacity = 2_048)
         {
             _hasThread = _count > 0;
             if (!_hasThread) return _running = null;
-            _running = _turns.GetAt(0).Value[0];
+            _isTurnOfNames = !_isTurnOfNames;
+#if MUTANTS
+            _isTurnOfNames &= !Raft.Mutants.On(Raft.Mutant.OneUserKeepsHashTurn);
+#endif
+            _running = (_isTurnOfNames ? _names : _addresses).Next;
             _running.HasBegun = true;
             Remove(_running);
 #if MUTANTS
             if (Raft.Mutants.On(Raft.Mutant.AddressKeepsHashTurn)) return _running;
 #endif
-            if (_turns.Remove(_running.Address, out List<Job>? rest)) _turns.Add(_running.Address, rest);
+            _addresses.EndTurnOf(_running);
+            _names.EndTurnOf(_running);
             return _running;
         }
     }
 
-    private sealed class Job(string address, string id, Func<object> work)
+    /// <summary>The queued jobs by address or by name. The first key has the next turn, and no list is empty.</summary>
+    private sealed class Rotation(Func<Job, string> keyOf)
+    {
+        private readonly OrderedDictionary<string, List<Job>> _turns = [];
+
+        public Job Next => _turns.GetAt(0).Value[0];
+
+        public List<Job> Of(string key) => _turns.GetValueOrDefault(key) ?? [];
+
+        public void Add(Job job)
+        {
+            if (!_turns.TryGetValue(keyOf(job), out List<Job>? jobs)) _turns.Add(keyOf(job), jobs = []);
+            jobs.Add(job);
+        }
+
+        public void Remove(Job job)
+        {
+            List<Job> jobs = _turns[keyOf(job)];
+            jobs.Remove(job);
+            if (jobs.Count == 0) _turns.Remove(keyOf(job));
+        }
+
+        public void EndTurnOf(Job job)
+        {
+            if (_turns.Remove(keyOf(job), out List<Job>? rest)) _turns.Add(keyOf(job), rest);
+        }
+    }
+
+    private sealed class Job(string address, string name, string id, Func<object> work)
     {
         public string Address => address;
+
+        public string Name => name;
 
         public string Id => id;
 

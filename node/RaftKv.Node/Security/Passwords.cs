@@ -17,6 +17,7 @@ internal sealed class Passwords(HashQueue queue, bool allowsEmpty = false)
 
     private const string EmptyRefusal = "the password is empty, which only --allow-insecure empty-passwords permits";
     private const int Cost = 10;
+    private const int Wrong = -1;
     private const int MaxRemembered = 100_000;
 
     /// <summary>New passwords take their turns under this address, so an administrator does not wait behind a crowd of logins.</summary>
@@ -29,8 +30,8 @@ internal sealed class Passwords(HashQueue queue, bool allowsEmpty = false)
     private readonly Lock _lock = new();
     private readonly LoginThrottle _throttle = new();
 
-    /// <summary>The last login of each user that was right. etcd's Go client logs in again for each stream.</summary>
-    private readonly Dictionary<ulong, (string Hash, byte[] Digest)> _right = [];
+    /// <summary>The last right login with each user's current and former password. etcd's Go client logs in again for each stream.</summary>
+    private readonly Dictionary<(ulong User, int Age), (string Hashes, byte[] Digest)> _right = [];
 
     /// <summary>Returns the password if a user may be given it. Null stands for no password.</summary>
     public string? CheckNew(string? password) => password is not null && IsRefusedAsEmpty(password)
@@ -42,11 +43,23 @@ internal sealed class Passwords(HashQueue queue, bool allowsEmpty = false)
         if (Encoding.UTF8.GetByteCount(password) is var bytes and > MaxBytes)
             throw new AccessRefusedException(ErrorCode.BadArgument, AccessRefusal.Other, $"the password has {bytes} bytes, the limit is {MaxBytes}");
         return await queue.RunAsync(
-            Administrators, $"{Guid.NewGuid()}", () => BCrypt.Net.BCrypt.HashPassword(password, Cost), deadline, gone);
+            Administrators, Administrators, $"{Guid.NewGuid()}", () => BCrypt.Net.BCrypt.HashPassword(password, Cost), deadline, gone);
     }
 
-    /// <param name="user">Null if none has the name.</param>
-    public Task<bool> IsRightAsync(string name, UserRecord? user, string password, string address, long deadline, CancellationToken gone)
+    /// <summary>Returns the <see cref="UserRecord.Generation"/> of a right password, and null for a wrong one.</summary>
+    /// <param name="user">Null if none has the name. Its former password counts if it has one.</param>
+    public async Task<ulong?> GenerationOfAsync(
+        string name, UserRecord? user, string password, string address, long deadline, CancellationToken gone) =>
+        await AgeOfAsync(name, user, password, address, deadline, gone) is var age and not Wrong ? user!.Generation - (ulong)age : null;
+
+    /// <summary>A source of <see cref="SecurityAlarms"/>.</summary>
+    public IEnumerable<SecurityAlarm> Look(AccessState state)
+    {
+        lock (_lock) return _throttle.Look(BootClock.NowMicros, state.Users.ContainsKey);
+    }
+
+    /// <summary>Returns 0 for the current password, 1 for the former one, and otherwise <see cref="Wrong"/>.</summary>
+    private Task<int> AgeOfAsync(string name, UserRecord? user, string password, string address, long deadline, CancellationToken gone)
     {
         if (IsRefusedAsEmpty(password))
         {
@@ -60,35 +73,29 @@ internal sealed class Passwords(HashQueue queue, bool allowsEmpty = false)
             long now = BootClock.NowMicros;
             if (_throttle.IsPaused(now, address, login.Name))
                 throw TooMany("too many logins under this name have failed; one a second is tried");
-            bool? cached = CachedResultOf(login);
-            if (cached == true)
+            int? cached = CachedAgeOf(login);
+            if (cached is >= 0 and int age)
             {
                 _throttle.OnSucceeded(address, login.Name, wasQueued: false);
-                return Task.FromResult(true);
+                return Task.FromResult(age);
             }
 
             // If the right password is cached, any delay or rejection reveals that this one is wrong, so the attempt always counts.
-            bool isRevealed = cached == false;
+            bool isRevealed = cached == Wrong;
 #if MUTANTS
             isRevealed &= !Raft.Mutants.On(Raft.Mutant.FullHashQueueGivesFreeGuesses);
 #endif
-            bool hasRoom = queue.HasRoom(address) && _throttle.HasRoom(address, login.Name);
+            bool hasRoom = queue.HasRoom(address, login.Name) && _throttle.HasRoom(address, login.Name);
             if (hasRoom || isRevealed) _throttle.OnTried(now, address, login.Name, login.Id);
             if (isRevealed) _throttle.OnFailed(now, address, login.Name);
             if (!hasRoom) throw TooMany("too many passwords wait to be hashed");
 
             // This check comes after all rejections. Otherwise a rejected guesser could search for its neighbours' mistyped passwords.
             if (!_throttle.IsKnownWrong(address, login.Name, login.Id))
-                return queue.RunAsync(address, login.Id, () => Check(login, hasCountedFailure: isRevealed), deadline, gone);
+                return queue.RunAsync(address, login.Name, login.Id, () => Check(login, hasCountedFailure: isRevealed), deadline, gone);
             if (!isRevealed) _throttle.OnFailed(now, address, login.Name);
-            return Task.FromResult(false);
+            return Task.FromResult(Wrong);
         }
-    }
-
-    /// <summary>A source of <see cref="SecurityAlarms"/>.</summary>
-    public IEnumerable<SecurityAlarm> Look(AccessState state)
-    {
-        lock (_lock) return _throttle.Look(BootClock.NowMicros, state.Users.ContainsKey);
     }
 
     private static AccessRefusedException TooMany(string why) => new(ErrorCode.RateLimited, AccessRefusal.Other, why);
@@ -99,44 +106,59 @@ internal sealed class Passwords(HashQueue queue, bool allowsEmpty = false)
     private Login LoginOf(string name, UserRecord? user, string password, string address)
     {
         bool mayBeRight = user is { PasswordHash.Length: > 0 } && Encoding.UTF8.GetByteCount(password) <= MaxBytes;
-        (string hash, string tried) = mayBeRight ? (user!.PasswordHash, password) : (s_noHash, "");
+        string hashes = !mayBeRight ? s_noHash : user!.Former is { } former ? $"{user.PasswordHash} {former.Hash}" : user.PasswordHash;
         name = name[..Math.Min(name.Length, AccessRules.MaxNameBytes)];
-        byte[] digest = HMACSHA256.HashData(_key, Encoding.UTF8.GetBytes($"{name}\n{hash}\n{password}"));
-        return new Login(address, name, mayBeRight ? user!.Id : null, hash, tried, digest);
+        byte[] digest = HMACSHA256.HashData(_key, Encoding.UTF8.GetBytes($"{name}\n{hashes}\n{password}"));
+        return new Login(address, name, mayBeRight ? user!.Id : null, hashes, mayBeRight ? password : "", digest);
     }
 
-    /// <summary>Returns null unless the user's current password is cached. The caller must hold the lock.</summary>
-    private bool? CachedResultOf(Login login) =>
-        login.User is { } user && _right.TryGetValue(user, out var right) && right.Hash == login.Hash
-            ? CryptographicOperations.FixedTimeEquals(right.Digest, login.Digest)
-            : null;
+    /// <summary>
+    /// Returns null if no password of the user is cached, and <see cref="Wrong"/> if this is none of the cached ones. It may then still be the
+    /// user's other password. The caller must hold the lock.
+    /// </summary>
+    private int? CachedAgeOf(Login login)
+    {
+        if (login.User is not { } user) return null;
+        bool isAnyCached = false;
+        for (int age = 0; age < login.EachHash.Length; age++)
+        {
+            if (!_right.TryGetValue((user, age), out var right) || right.Hashes != login.Hashes) continue;
+            if (CryptographicOperations.FixedTimeEquals(right.Digest, login.Digest)) return age;
+            isAnyCached = true;
+        }
+
+        return isAnyCached ? Wrong : null;
+    }
 
     /// <summary>Runs in the login's turn. A login from another address may have cached the password since this one was queued.</summary>
-    private bool Check(Login login, bool hasCountedFailure)
+    private int Check(Login login, bool hasCountedFailure)
     {
-        bool isRight;
-        lock (_lock) isRight = CachedResultOf(login) == true;
-        isRight = isRight || (BCrypt.Net.BCrypt.Verify(login.Password, login.Hash) && login.User is not null);
+        int age;
+        lock (_lock) age = CachedAgeOf(login) ?? Wrong;
+        if (age == Wrong) age = Array.FindIndex(login.EachHash, hash => BCrypt.Net.BCrypt.Verify(login.Password, hash));
         lock (_lock)
         {
-            if (!isRight)
+            if (age == Wrong || login.User is not { } user)
             {
                 _throttle.OnHashedWrong(login.Address, login.Name, login.Id);
                 if (!hasCountedFailure) _throttle.OnFailed(BootClock.NowMicros, login.Address, login.Name);
-                return false;
+                return Wrong;
             }
 
             if (_right.Count == MaxRemembered) _right.Clear();
-            _right[login.User!.Value] = (login.Hash, login.Digest);
+            _right[(user, age)] = (login.Hashes, login.Digest);
             _throttle.OnSucceeded(login.Address, login.Name, wasQueued: true);
-            return true;
+            return age;
         }
     }
 
     /// <param name="User">The user's id, or null if no password can be right.</param>
-    /// <param name="Digest">An HMAC of the name, the hash and the password.</param>
-    private sealed record Login(string Address, string Name, ulong? User, string Hash, string Password, byte[] Digest)
+    /// <param name="Hashes">The hash of the current password, and after a space that of the former one.</param>
+    /// <param name="Digest">An HMAC of the name, the hashes and the password.</param>
+    private sealed record Login(string Address, string Name, ulong? User, string Hashes, string Password, byte[] Digest)
     {
+        public string[] EachHash { get; } = Hashes.Split(' ');
+
         public string Id { get; } = Convert.ToHexString(Digest);
     }
 }

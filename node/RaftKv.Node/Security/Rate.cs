@@ -7,6 +7,9 @@ internal sealed class Rate
 {
     private const long NanosPerSecond = 1_000_000_000;
 
+    /// <summary>Calls that were admitted together are all charged afterwards. Their sum must not block a user for hours.</summary>
+    private const long MaxDebtNanos = 60 * NanosPerSecond;
+
     /// <summary>When all that was taken is paid for, in ns.</summary>
     private long _paidAt;
 
@@ -19,7 +22,13 @@ internal sealed class Rate
     public void Take(long now, long count, long perSecond)
     {
         if (perSecond == 0 || count == 0) return;
-        long cost = (long)Math.Min((double)count * NanosPerSecond / perSecond, 3_600.0 * NanosPerSecond);
-        for (long seen = _paidAt; Interlocked.CompareExchange(ref _paidAt, Math.Max(seen, now * 1000) + cost, seen) is var found && found != seen;) seen = found;
+        long cost = (long)Math.Min((double)count * NanosPerSecond / perSecond, MaxDebtNanos);
+        for (long seen = _paidAt; ;)
+        {
+            long paidAt = Math.Min(Math.Max(seen, now * 1000) + cost, Math.Max(seen, (now * 1000) + MaxDebtNanos));
+            long found = Interlocked.CompareExchange(ref _paidAt, paidAt, seen);
+            if (found == seen) return;
+            seen = found;
+        }
     }
 }

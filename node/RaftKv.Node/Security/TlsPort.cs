@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
+using RaftKv.Contracts.Dialing;
 using RaftKv.Contracts.Tls;
 using RaftKv.Net;
 using RaftKv.Node.Options;
@@ -92,7 +93,7 @@ internal sealed partial class TlsPort : IDisposable
         int count = await plain.Socket.ReceiveAsync(begin, SocketFlags.Peek, cancel);
         if (TlsLayer.Begins(begin.AsSpan(0, count)) == false) return (plain, new Origin(this, IsTls: false));
         ShownCertificate? shown = null;
-        IPAddress source = ((IPEndPoint)plain.Socket.RemoteEndPoint!).Address;
+        IPAddress source = ((IPEndPoint)plain.Socket.RemoteEndPoint!).Address.Unmapped();
         SslStream stream = await ShakeAsync(
             new SslStream(plain), stream => AcceptAsync(stream, source, judged => shown = judged, offersHttp2: false, cancel));
         return (stream, new Origin(this, IsTls: true, shown));

@@ -24,6 +24,9 @@ internal sealed class Tokens(TimeSpan life, bool isSliding, IssuerKeys issuerKey
 
     public TimeSpan Life => life;
 
+    /// <summary>The cluster's time.</summary>
+    public TimeProvider Clock => time;
+
     private JsonWebTokenHandler Handler => field ??= new JsonWebTokenHandler();
 
     public static ByteString NewKey() => ByteString.CopyFrom(RandomNumberGenerator.GetBytes(KeyBytes));

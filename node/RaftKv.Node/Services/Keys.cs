@@ -16,7 +16,9 @@ internal sealed class Keys(RequestDispatcher dispatcher, Access access, LiveMap 
     /// <summary>Checks the caller's rights, and returns what to send.</summary>
     /// <param name="request">Its value may be left out.</param>
     public byte[] Admit(in Caller caller, in KvRequest request, byte[] encoded) =>
-        access.Check(caller, AccessAction.Use, Footprint.Of(request)) is > 0 and var user ? (KvRequest.Decode(encoded) with { User = user }).Encode() : encoded;
+        access.Check(caller, AccessAction.Use, Footprint.Of(request), !request.IdempotencyKey.IsEmpty) is > 0 and var user
+            ? (KvRequest.Decode(encoded) with { User = user }).Encode()
+            : encoded;
 
     /// <summary>For a call that delivers its answer itself. Its request is from <see cref="Admit"/>.</summary>
     public T Post<T>(T call)
@@ -32,7 +34,7 @@ internal sealed class Keys(RequestDispatcher dispatcher, Access access, LiveMap 
     /// <summary>Sends the items to their shards. Each has a result of its own, in their order.</summary>
     public async Task<KvResponse[]> BatchAsync(Caller caller, KvRequest[] items, byte[] idempotencyKey, uint windowMillis, Fence? fence)
     {
-        ulong user = access.Check(caller, AccessAction.Use, Footprint.Of(items) with { Fence = fence });
+        ulong user = access.Check(caller, AccessAction.Use, Footprint.Of(items) with { Fence = fence }, idempotencyKey.Length > 0);
         KvBatchPlan plan = new(items, idempotencyKey, windowMillis, map, dispatcher.Limits.MaxBatchBytes, fence, user);
         AnswerMemory memory = new(caller);
         for (IReadOnlyList<KvBatchPart> parts = plan.TakeParts(); parts.Count > 0; parts = plan.TakeParts())

@@ -50,7 +50,7 @@ internal sealed class Logins(Access access, AccessClient cluster, Passwords pass
         {
             var (name, password) = ReadBasic(header[Basic.Length..].Trim());
             UserRecord user = await UserOfAsync(unverified, state, name, password, BootClock.DeadlineIn(timeoutMillis), gone);
-            return new Credential(CredentialKind.Password) { Text = text, User = (user.Id, user.Generation) };
+            return new Credential(CredentialKind.Password) { Text = text, User = (user.Id, user.Generation), Clock = tokens.Clock };
         }
 
         ExpectKey(state);
@@ -82,25 +82,27 @@ internal sealed class Logins(Access access, AccessClient cluster, Passwords pass
             : throw new ApiException(ErrorCode.Unauthenticated, "Basic must be followed by the base64 of NAME:PASSWORD") { Refusal = AccessRefusal.BadToken };
     }
 
+    /// <summary>Returns the user, with the generation of the password that was given.</summary>
     private async Task<UserRecord> UserOfAsync(
         Identity identity, AccessState state, string name, string password, long deadline, CancellationToken gone)
     {
         UserRecord? user = state.Users.GetValueOrDefault(name);
+        if (user is { Former: not null }) user = user with { Former = user.FormerAt(tokens.Clock.GetUtcNow().ToUnixTimeMilliseconds()) };
 
         // A guesser that does not wait for its answer is in the log too.
-        if (await CheckAndAuditAsync().WaitAsync(gone)) return user!;
+        if (await CheckAndAuditAsync().WaitAsync(gone) is { } generation) return user! with { Generation = generation };
         throw new ApiException(ErrorCode.Unauthenticated, "the name or the password is wrong")
         {
             Refusal = user is { PasswordHash: "" } ? AccessRefusal.NoPassword : AccessRefusal.WrongPassword,
         };
 
-        async Task<bool> CheckAndAuditAsync()
+        async Task<ulong?> CheckAndAuditAsync()
         {
             try
             {
-                bool isRight = await passwords.IsRightAsync(name, user, password, identity.Address, deadline, gone);
-                audit.OnLogin(identity, user, isRight ? null : ErrorCode.Unauthenticated);
-                return isRight;
+                ulong? generation = await passwords.GenerationOfAsync(name, user, password, identity.Address, deadline, gone);
+                audit.OnLogin(identity, user, generation is null ? ErrorCode.Unauthenticated : null);
+                return generation;
             }
             catch (AccessRefusedException refused)
             {

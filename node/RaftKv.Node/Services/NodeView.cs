@@ -21,7 +21,7 @@ internal sealed class NodeView(
     DiskIdentity identity, ulong bootId, ControllerClient controller, AddressBook addresses, PeerMembership membership,
     string clientUrl, NodeFacts self,
     MultiRaftHost host, Router router, TcpPeerLinks links, DiskCounters logDisk, IRaftLog log, DiskSpaceWatch space, Access access,
-    Limits limits, SecurityView security, SnapshotSpace snapshotSpace)
+    Limits limits, SecurityView security, SnapshotSpace snapshotSpace, Rebuilds rebuilds)
 {
     private const int MaxStuckShown = 10;
     private const int LeaderLookupMillis = 1_000;
@@ -93,8 +93,8 @@ internal sealed class NodeView(
 
     /// <summary>
     /// For probes. Why this node is not ready: a shard here knows no leader, has stalled, or has applied nothing of its leader's term; the
-    /// disk or APPLY hangs; STEP does not answer; it has no voter and hears nobody; its rights are missing or too old.
-    /// An empty list means that it is ready.
+    /// disk or APPLY hangs; STEP does not answer; it has no voter and hears nobody; its rights are missing or too old; a damaged
+    /// replica is being rebuilt. An empty list means that it is ready.
     /// </summary>
     public async Task<IReadOnlyList<string>> WhyNotReadyAsync(int timeoutMillis)
     {
@@ -116,8 +116,10 @@ internal sealed class NodeView(
                 .Append(router.Map.IsAdopted && !controller.Vitals.HearsControllerMajority ? "writes need the sequencer, and this node hears no majority of shard 0" : null)
                 .OfType<string>().ToArray());
             if (reasons.Length > 0) return [.. RefusedMembers(), .. reasons];
+
+            // The start has ended, because the node serves. A rebuild may take hours.
             _firstReady.TrySetResult();
-            return [];
+            return await rebuilds.WhyNotReadyAsync();
         }
         catch (ApiException busy)
         {
@@ -177,6 +179,11 @@ internal sealed class NodeView(
     public IEnumerable<Alarm> AlarmsIn(StatusJson status) => controller.State.Alarms.Union(
         from full in (status.RefusedPuts ?? []).Keys.Concat(status.Disk.TakesPuts ? [] : [status.Node])
         select new Alarm(AlarmKind.NoSpace, MemberIdOf(full)));
+
+    /// <summary>Adds this node's CORRUPT while it waits for a rebuild. <c>etcdctl endpoint health</c> looks at nothing else.</summary>
+    public async Task<IEnumerable<Alarm>> AlarmsWithDamageAsync(StatusJson status) => await rebuilds.WhyNotReadyAsync() is []
+        ? AlarmsIn(status)
+        : AlarmsIn(status).Union([new Alarm(AlarmKind.Corrupt, MemberIdOf(identity.Name))]);
 
     /// <summary>How many members are known to run another release than this node.</summary>
     public int PeersOfOtherRelease =>

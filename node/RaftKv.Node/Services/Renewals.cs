@@ -29,12 +29,12 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
         ulong shard = map.Current.ByHash(lease.Home).Id;
         lock (_lock)
         {
-            if (!_byShard.TryGetValue(shard, out RenewalBatch? batch)) _byShard[shard] = batch = new RenewalBatch();
+            if (!_byShard.TryGetValue(shard, out RenewalBatch? batch)) _byShard[shard] = batch = new RenewalBatch(shard);
             batch.Leases.Add(lease);
             batch.Users.Add(user);
             long timeOfDay = (long)clock.GetUtcNow().TimeOfDay.TotalMicroseconds;
             _pacer.OnArrived(BootClock.NowMicros, timeOfDay, lease, isRepetition ? 0 : caller.Deadline, source, hint);
-            if (batch.Leases.Count == LeaseRequest.MaxLeases && _byShard.Remove(shard)) Send(shard, batch);
+            if (batch.Leases.Count == LeaseRequest.MaxLeases && _byShard.Remove(shard)) Send(batch);
             WakeIfDueSooner();
             if (!_isSending) _ = Task.Run(SendAllAsync);
             _isSending = true;
@@ -109,7 +109,7 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
 
             // Renewals that have gathered are no sign of load, so they must not delay the next urgent one.
             int pauseMillis = Math.Min(_pacer.Urgent, MaxPauseMillis);
-            foreach (var (shard, batch) in _byShard) Send(shard, batch);
+            foreach (RenewalBatch batch in _byShard.Values) Send(batch);
             _byShard.Clear();
             _pacer.OnSent(now);
             return Task.Delay(pauseMillis);
@@ -117,7 +117,8 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
     }
 
     /// <summary>Under the lock. The batches of a shard are answered in the order in which they were sent.</summary>
-    private void Send(ulong shard, RenewalBatch batch) => _lastSent[shard] = SendAsync(batch, _lastSent.GetValueOrDefault(shard, Task.CompletedTask));
+    private void Send(RenewalBatch batch) =>
+        _lastSent[batch.Shard] = SendAsync(batch, _lastSent.GetValueOrDefault(batch.Shard, Task.CompletedTask));
 
     private async Task SendAsync(RenewalBatch batch, Task earlier)
     {
@@ -135,8 +136,10 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
 }
 
 /// <summary>Renewals that share a log entry.</summary>
-internal sealed class RenewalBatch
+internal sealed class RenewalBatch(ulong shard)
 {
+    public ulong Shard => shard;
+
     public List<LeaseName> Leases { get; } = [];
 
     public List<ulong> Users { get; } = [];

@@ -19,7 +19,7 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
     /// <summary>A transaction of the HTTP API. A shard's refusal is returned, not thrown.</summary>
     public async Task<KvResponse> RunAsync(Caller caller, KvTxn txn, byte[] idempotencyKey, uint windowMillis, Fence? fence)
     {
-        ulong user = access.Check(caller, AccessAction.Use, Footprint.Of(txn) with { Fence = fence });
+        ulong user = access.Check(caller, AccessAction.Use, Footprint.Of(txn) with { Fence = fence }, idempotencyKey.Length > 0);
         if (txn.ComparesPrefix)
         {
             if (!await controller.HasVersionAsync(Feature.PrefixComparisons.Version, caller.RemainingMillis / 2))
@@ -66,13 +66,11 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         KvRequest request = EtcdTxn.HasWrites(txn)
             ? new(KvOperation.EtcdTxn, default, txn.ToByteArray()) { Fence = fence, User = user }
             : new(KvOperation.EtcdRead, default, txn.ToByteArray(), Consistency: RangeReader.ConsistencyOf(EtcdTxn.IsSerializable(txn)));
-        KvResponse answer = isResolved
-            ? await dispatcher.AskAsync(caller, request, ShardResolver.FirstHashOf(keys.Ranges()))
-            : await dispatcher.AskAsync(caller, request, shards.HashOf(keys.Ranges()), onMisrouted: () => shards.HashOf(keys.Ranges()));
+        KvResponse answer = await AskAsync(caller, request, keys, isResolved);
         TxnResponse response =
             await LargeWork.RunAsync(answer.Value.Length, answer.Value, static bytes => TxnResponse.Parser.ParseFrom(bytes.Span));
         response.Header = HeaderOf(answer);
-        caller.Identity.Usage?.OnServed(bytes: 0, FurtherKeysIn(response));
+        if (caller.Identity.Usage is { } usage) ChargeFurtherKeys(usage, txn, response);
         return response;
     }
 
@@ -101,6 +99,22 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         Success: [{ RequestDeleteRange: { PrevKv: false, RangeEnd.IsEmpty: true } }],
         Failure: [],
     } && txn.CalculateSize() <= 3 * Limits.Default.MaxKeyBytes;
+
+    private async Task<KvResponse> AskAsync(Caller caller, KvRequest request, Footprint keys, bool isResolved)
+    {
+        try
+        {
+            return isResolved
+                ? await dispatcher.AskAsync(caller, request, ShardResolver.FirstHashOf(keys.Ranges()))
+                : await dispatcher.AskAsync(caller, request, shards.HashOf(keys.Ranges()), onMisrouted: () => shards.HashOf(keys.Ranges()));
+        }
+        catch (ApiException refusal) when (refusal.Error == ErrorCode.BatchTooLarge && keys.HasRanges)
+        {
+            // The refusal does not say how many keys were scanned, so it costs the most that may have been.
+            caller.Identity.Usage?.OnServed(bytes: 0, new EntryLimit(controller.State.EntryBytes, 0).Scale(EtcdTxn.MaxKeysOfRanges));
+            throw;
+        }
+    }
 
     private async Task AdmitLongAsync(Caller caller, Footprint keys)
     {
@@ -133,13 +147,19 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         }
     }
 
-    /// <summary>The keys that its ranges have listed or counted, but for the first of each: that was paid for beforehand.</summary>
-    private static long FurtherKeysIn(TxnResponse response) => response.Responses.Sum(static one => one switch
+    /// <summary>Charges the keys that its ranges have scanned or deleted. The first key of each was paid for beforehand.</summary>
+    private static void ChargeFurtherKeys(Usage usage, TxnRequest txn, TxnResponse response)
     {
-        { ResponseRange: { } range } => Math.Max(0, (range.Kvs.Count > 0 ? range.Kvs.Count : range.Count) - 1),
-        { ResponseTxn: { } nested } => FurtherKeysIn(nested),
-        _ => 0,
-    });
+        foreach (var (asked, answer) in (response.Succeeded ? txn.Success : txn.Failure).Zip(response.Responses))
+        {
+            if (answer.ResponseTxn is { } nested) ChargeFurtherKeys(usage, asked.RequestTxn, nested);
+            if (answer.ResponseDeleteRange is { Deleted: > 1 } delete) usage.OnDeleted(delete.Deleted - 1);
+
+            // A range with a limit scans all of its keys here, unless an index serves it, as for the queue of a lock.
+            if (answer.ResponseRange is not { } range) continue;
+            usage.OnServed(bytes: 0, Math.Max(0, (EtcdRows.IsByAge(asked.RequestRange) ? range.Kvs.Count : range.Count) - 1));
+        }
+    }
 
     /// <summary>Returns null if the put was rejected. The caller then runs the full transaction to find out why.</summary>
     private async ValueTask<TxnResponse?> TryPutAsync(Caller caller, KvRequest put)

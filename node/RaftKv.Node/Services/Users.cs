@@ -21,6 +21,8 @@ internal sealed class Users(
     /// <summary>Changes that are decided on the same state would void each other.</summary>
     private readonly SemaphoreSlim _turn = new(1);
 
+    private long NowMillis => tokens.Clock.GetUtcNow().ToUnixTimeMilliseconds();
+
     /// <summary>Anybody may know these two.</summary>
     public (bool IsEnabled, ulong Revision) Status
     {
@@ -70,10 +72,13 @@ internal sealed class Users(
         string? hash = change.Password is { Length: > 0 } password ? await HashAsync(caller, password) : change.Password;
         if (hash is { Length: > 0 }) Decide(access.State, _ => passwords.CheckNew(change.Password));
         if (change.Limits is { Leases: > 0 }) await ExpectVersionAsync(caller, Feature.LeaseLimits.Version, "limits of leases");
+        long? keepsOldUntil = await EndOfOldPasswordAsync(caller, change);
         string?[] members = [hash is null ? null : "password", change.Audit is null ? null : "audit", change.Binding is null ? null : "binding", change.Limits is null ? null : "limits"];
         return await ChangeAsync(
             caller, $"change {string.Join(", ", members.OfType<string>())} of the user {Shown(name)}",
-            rules => rules.ChangeUser(name, keepsNoPassword && rules.User(name).PasswordHash.Length == 0 ? "" : hash, change.Audit, change.Binding, change.Limits));
+            rules => rules.ChangeUser(
+                name, keepsNoPassword && rules.User(name).PasswordHash.Length == 0 ? "" : hash, change.Audit, change.Binding, change.Limits,
+                keepsOldUntil));
     }
 
     public Task<AccessChanged> DeleteUserAsync(Caller caller, string name) => ChangeAsync(caller, $"delete the user {Shown(name)}", rules => rules.DeleteUser(name));
@@ -145,6 +150,29 @@ internal sealed class Users(
         bool IsDue() => !stopping.IsCancellationRequested && KeyHistory.IsOutdated(access.State.Settings, controller.State, ownDisk);
 
         AccessChange? Follow(AccessRules rules) => rules.FollowMembers(ownDisk, tokens.Retire, Tokens.NewKey(), tls.AllowsPlainPeers);
+    }
+
+    /// <summary>Forgets former passwords when their time is up. Every node tries to, and the first change counts.</summary>
+    public async Task EndFormerPasswordsAsync(CancellationToken stopping)
+    {
+        (AccessState? seen, long nextEnd) = (null, 0);
+        while (!stopping.IsCancellationRequested)
+        {
+            await BackgroundWork.RetryWhileAsync(IsDue, timeoutMillis =>
+            {
+                long deadline = BootClock.DeadlineIn(timeoutMillis);
+                return CommitAsync(Caller.OfNode(deadline), rules => rules.EndFormerPasswords(NowMillis), deadline);
+            });
+            await Task.Delay(TimeSpan.FromSeconds(1), stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        bool IsDue()
+        {
+            AccessState state = access.State;
+            if (!ReferenceEquals(state, seen)) nextEnd = state.Users.Values.Min(static user => user.Former?.UntilMillis) ?? long.MaxValue;
+            seen = state;
+            return !stopping.IsCancellationRequested && nextEnd <= NowMillis;
+        }
     }
 
     public Task<AccessChanged> SetMaxAgeAsync(Caller caller, long millis) =>
@@ -242,6 +270,21 @@ internal sealed class Users(
             audit.OnChange(caller.Identity, user, what, failure.Error);
             throw;
         }
+    }
+
+    /// <summary>Returns the Unix time until which the old password counts, or null if it ends at once.</summary>
+    private async Task<long?> EndOfOldPasswordAsync(Caller caller, UserRequest change)
+    {
+        const long MaxMillis = 90 * TimeSpan.MillisecondsPerDay;
+        if (change.KeepOldMillis is not ({ } millis and not 0)) return null;
+        if (millis is < 0 or > MaxMillis)
+            throw new ApiException(ErrorCode.BadArgument, $"keepOldMillis is {millis}, and must be from 0 to {MaxMillis} (90 days)");
+        if (change.Password is not { Length: > 0 }) throw new ApiException(ErrorCode.BadArgument, "keepOldMillis needs a new password");
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.FormerPasswordStoredBeforeUpgrade)) return NowMillis + millis;
+#endif
+        await ExpectVersionAsync(caller, Feature.FormerPasswords.Version, "former passwords");
+        return NowMillis + millis;
     }
 
     private async Task ExpectVersionAsync(Caller caller, byte version, string feature)

@@ -15,7 +15,7 @@ internal sealed class BoundPorts : IDisposable
     private const int Backlog = 512;
     private readonly Socket _peer;
 
-    private BoundPorts(Socket peer, StartWait wait) => (_peer, Wait) = (peer, wait);
+    private BoundPorts(Socket peer, IPEndPoint address, StartWait wait) => (_peer, Peer, Wait) = (peer, AddressOf(peer, address), wait);
 
     /// <summary>Answers on the client ports while the start waits.</summary>
     public StartWait Wait { get; }
@@ -27,7 +27,7 @@ internal sealed class BoundPorts : IDisposable
     /// <summary>The first address of --listen-client.</summary>
     public IPEndPoint Client => Clients.First(static port => !port.IsForMonitoring).Address;
 
-    public IPEndPoint Peer => (IPEndPoint)_peer.LocalEndPoint!;
+    public IPEndPoint Peer { get; }
 
     /// <summary>
     /// Waits for an address that this machine does not have: that of a tunnel may come after the node's start. Throws
@@ -35,13 +35,15 @@ internal sealed class BoundPorts : IDisposable
     /// </summary>
     public static async Task<BoundPorts> BindAsync(NodeOptions options, StartWait wait)
     {
+        bool hasEtcdFlags = options.EtcdNotes is not null;
         try
         {
             await AddAsync(OptionTable.ListenMetrics, options.ListenMetrics, tls: null, isForMonitoring: true);
             await AddAsync(OptionTable.ListenMetricsTls, options.ListenMetricsTls, wait.Tls.Client, isForMonitoring: true);
             await AddAsync(OptionTable.ListenClient, options.ListenClients, wait.Tls.Client);
             await AddAsync(OptionTable.ListenPlain, options.ListenPlain, tls: null);
-            return new BoundPorts(await ListenAsync(OptionTable.ListenPeer, options.ListenPeer, wait), wait);
+            Socket peer = await ListenAsync(OptionTable.ListenPeer, options.ListenPeer, hasEtcdFlags, wait);
+            return new BoundPorts(peer, options.ListenPeer, wait);
         }
         catch
         {
@@ -54,9 +56,9 @@ internal sealed class BoundPorts : IDisposable
         {
             foreach (IPEndPoint address in addresses)
             {
-                Socket socket = await ListenAsync(name, address, wait);
+                Socket socket = await ListenAsync(name, address, hasEtcdFlags, wait);
                 if (options.Resources.MemoryBytes is not null) new ReceiveBuffer(socket).LimitInitialSize();
-                wait.Ports.Add(new ClientPort(socket, tls, isForMonitoring));
+                wait.Ports.Add(new ClientPort(socket, AddressOf(socket, address), tls, isForMonitoring));
             }
         }
     }
@@ -73,22 +75,27 @@ internal sealed class BoundPorts : IDisposable
         _peer.Dispose();
     }
 
-    private static async Task<Socket> ListenAsync(OptionName name, IPEndPoint address, StartWait wait)
+    private static IPEndPoint AddressOf(Socket socket, IPEndPoint given) => new(given.Address, ((IPEndPoint)socket.LocalEndPoint!).Port);
+
+    private static async Task<Socket> ListenAsync(OptionName name, IPEndPoint address, bool hasEtcdFlags, StartWait wait)
     {
         while (true)
         {
-            if (TryListen(name, address) is { } socket) return socket;
+            if (TryListen(name, address, hasEtcdFlags) is { } socket) return socket;
             await wait.PauseAsync("for an address", $"{name.Flag} {address}: no interface of this machine has {address.Address}");
         }
     }
 
-    private static Socket? TryListen(OptionName name, IPEndPoint address)
+    private static Socket? TryListen(OptionName name, IPEndPoint address, bool hasEtcdFlags)
     {
-        Socket socket = new(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
+        // In etcd, either wildcard means both families. Without a family, a socket accepts both, or only IPv4 on a host without IPv6.
+        bool isEverywhere = hasEtcdFlags && ClusterMember.IsWildcardHost($"{address.Address}");
+        Socket socket = isEverywhere ? new(SocketType.Stream, ProtocolType.Tcp) : new(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
+        IPAddress wildcard = socket.AddressFamily == AddressFamily.InterNetworkV6 ? IPAddress.IPv6Any : IPAddress.Any;
         try
         {
             TcpKeepAlive.Enable(socket);
-            socket.Bind(address);
+            socket.Bind(isEverywhere ? new IPEndPoint(wildcard, address.Port) : address);
             socket.Listen(Backlog);
             return socket;
         }

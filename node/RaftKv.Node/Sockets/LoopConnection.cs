@@ -6,6 +6,7 @@ using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
+using RaftKv.Contracts.Dialing;
 using RaftKv.Kv;
 using RaftKv.Net;
 using RaftKv.Node.Native;
@@ -73,7 +74,7 @@ internal sealed class LoopConnection
         (Shares, _maxInputBytes) = (budgets.NewShares(), budgets.InputBytes);
         (_loop, Socket, Descriptor) = (loop, socket, (int)socket.SafeHandle.DangerousGetHandle());
         (LocalEndPoint, RemoteEndPoint) = (socket.LocalEndPoint, socket.RemoteEndPoint);
-        IPAddress remote = (RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
+        IPAddress remote = (RemoteEndPoint as IPEndPoint)?.Address.Unmapped() ?? IPAddress.None;
         Address = $"{remote}";
         if (tls is not null) _tls = new ConnectionTls(tls, this, Descriptor, remote, () => Decrypt([]), () => _ = _draining.CancelAsync());
         Features.Set<IPeerIdentity>(_tls);

@@ -36,7 +36,7 @@ public sealed class AdmissionTests
     {
         ClusterState state = With(new(new NodeFacts("a")));
         Assert.Null(Refusal(state, disk: 1, protocol: 2));
-        Assert.Contains("speaks protocol 2", Refusal(state with { Version = 2 }, disk: 1, protocol: 2), StringComparison.Ordinal);
+        Assert.Contains("runs RaftKv 1.0, and this cluster needs 1.1", Refusal(state with { Version = 2 }, disk: 1, protocol: 2), StringComparison.Ordinal);
     }
 
     [Fact]

@@ -54,6 +54,8 @@ public sealed class SimShardStores(SplitMix? random = null, int flushChance = 0,
         if (_stores.TryGetValue((group.Value, generation), out SimStore? store)) store.IsSetAside = true;
     }
 
+    public void KeepDamaged(GroupId group, ulong generation, ReplicaId replica) => Delete(group, generation);
+
     public void Delete(GroupId group, ulong generation)
     {
         if (_stores.Remove((group.Value, generation), out SimStore? store) && store.IsSetAside) Quarantined.Add(group);

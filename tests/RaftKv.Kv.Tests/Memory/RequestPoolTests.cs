@@ -146,7 +146,7 @@ public sealed class RequestPoolTests
         MemoryReservation request = Queue(MemoryUse.Requests, owner: 3, 50);
         MemoryReservation answer = Queue(MemoryUse.Answers, owner: 4, 50);
         Assert.True(large.TryCancelWait());
-        Assert.Equal([answer, request], _granted);
+        Assert.Equal([request, answer], _granted);
         Assert.False(answer.TryCancelWait());
     }
 

@@ -26,6 +26,18 @@ public sealed class KeyClockTests
     }
 
     [Fact]
+    public void A_quoted_key_is_not_logged_at_the_level_that_takes_it_for_another_key()
+    {
+        RouterNode node = RouterNode.LeaderOfThree();
+        node.Host.Connect(node.Router, new ClusterAtLevel(MultiRaft.Releases.First.Level));
+        byte[] key = Entries.Uuid7(node.WallMillis);
+        TestCall quoted = node.Call(Put(node, IdempotencyKey.Quoted(key)));
+        Assert.Equal((ErrorCode.UpgradeUnfinished, 11UL), (quoted.Response?.Error, node.Group.LastIndex.Value));
+        node.Call(Put(node, key));
+        Assert.Equal(12UL, node.Group.LastIndex.Value);
+    }
+
+    [Fact]
     public void A_key_whose_window_has_passed_names_the_clients_clock_if_it_may_be_that()
     {
         RouterNode node = RouterNode.Alone(limits: Limits.Default with { IdempotencyWindowMillis = 1_000 });

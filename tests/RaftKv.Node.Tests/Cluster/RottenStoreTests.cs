@@ -1,9 +1,10 @@
 using System.Text.Json;
+using System.Text.RegularExpressions;
 using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Cluster;
 
-/// <summary>Rot in a shard store stops the replica that has it, naming the file, and nothing else.</summary>
+/// <summary>Rot in a shard store stops the replica that has it, naming the file, and nothing else. The cluster rebuilds that replica.</summary>
 public sealed class RottenStoreTests
 {
     private const int Value = 500_000;
@@ -20,22 +21,73 @@ public sealed class RottenStoreTests
         foreach (string key in keys) Assert.Equal(Outcome.Applied, await Client.PutAsync(rotten.Url, key, value));
         await rotten.TerminateAsync(); // A clean stop flushes the stores.
         string store = Directory.GetDirectories(Path.Combine(rotten.Directory, "shards", "1")).Single();
-        string file = isManifest
-            ? Path.Combine(store, (await File.ReadAllTextAsync(Path.Combine(store, "CURRENT"))).Trim())
-            : Directory.GetFiles(store, "*.sst").OrderByDescending(path => new FileInfo(path).Length).First();
-        Rot(file, isManifest ? 20 : new FileInfo(file).Length / 2);
+        FileInfo table = new DirectoryInfo(store).GetFiles("*.sst").MaxBy(static file => file.Length)!;
+        if (isManifest) RotManifest(rotten, shard: 1);
+        else Rot(table.FullName, table.Length / 2);
         rotten.Start();
 
         // Stale reads go to the local store and hit the corruption. From then on, other nodes answer them.
         await RepeatUntilStoppedAsync(rotten, keys, ReadStaleAsync);
-        JsonElement stopped = (await StoppedAsync(rotten)).Single();
-        Assert.Equal(1, stopped.GetProperty("shard").GetInt32());
-        Assert.Contains(store, stopped.GetProperty("reason").GetString(), StringComparison.Ordinal);
-        Assert.Contains("its store is damaged", rotten.Output, StringComparison.Ordinal);
-        Assert.Equal(("r1", 1), (stopped.GetProperty("replicaId").GetString(), (await MetricsText.OfAsync(rotten))["raftkv_replicas_stopped"]));
+        Assert.Matches($"Shard 1: replica 1 is stopped .*its store is damaged: .*{store}", rotten.Output);
         foreach (string key in keys) Assert.Equal(value, await Client.GetAsync(rotten.Url, key));
         foreach (string key in keys) Assert.Equal(Outcome.Applied, await Client.PutAsync(rotten.Url, key, "it goes on"));
-        Assert.Equal(["2"], (await Client.GetJsonAsync(rotten.Url, "/v1/status")).GetProperty("groups").EnumerateArray().Select(group => group.GetProperty("shard").ToString()));
+        await AssertRebuiltAsync(rotten, shards: 2);
+    }
+
+    /// <summary>The third node is down, which holds up the rebuilding.</summary>
+    [Fact, Trait("Stage", "long")]
+    public async Task A_node_is_alive_but_not_ready_until_its_replica_is_rebuilt()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 2);
+        (NodeUnderTest damaged, NodeUnderTest away) = (cluster.Nodes[0], cluster.Nodes[2]);
+        await cluster.SettledAsync();
+        await damaged.TerminateAsync();
+        await away.TerminateAsync();
+        RotManifest(damaged, shard: 1);
+        damaged.Start();
+        await Wait.UntilAsync("the probe names the replica", async () =>
+            (await ProbeAsync(damaged, "/readyz")).Contains("shard 1: this node's replica has stopped", StringComparison.Ordinal));
+        Assert.StartsWith("503", await ProbeAsync(damaged, "/health"), StringComparison.Ordinal);
+        Assert.StartsWith("200", await ProbeAsync(damaged, "/livez"), StringComparison.Ordinal);
+        JsonElement stopped = (await StoppedAsync(damaged)).Single();
+        Assert.Equal((1, "r1"), (stopped.GetProperty("shard").GetInt32(), stopped.GetProperty("replicaId").GetString()));
+        Assert.Equal(1, (await MetricsText.OfAsync(damaged))["raftkv_replicas_stopped"]);
+
+        away.Start();
+        await AssertRebuiltAsync(damaged, shards: 2);
+        string kept = Path.Combine(damaged.Directory, "quarantine", "damaged");
+        Assert.True(Directory.Exists(kept), "the damaged store was not kept");
+        await Wait.UntilAsync("the damaged store is deleted", () => Task.FromResult(Directory.GetDirectories(kept).Length == 0));
+    }
+
+    [Fact, Trait("Stage", "long")]
+    public async Task Three_nodes_that_each_have_another_damaged_shard_all_become_ready()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 3);
+        string[] keys = [.. Enumerable.Range(0, 20).Select(i => $"key-{i}")];
+        foreach (string key in keys) Assert.Equal(Outcome.Applied, await Client.PutAsync(cluster.Nodes[0].Url, key, key));
+        await cluster.SettledAsync();
+        foreach (NodeUnderTest node in cluster.Nodes) await node.TerminateAsync();
+        foreach (var (index, node) in cluster.Nodes.Index()) RotManifest(node, shard: index + 1);
+        foreach (NodeUnderTest node in cluster.Nodes) node.Start();
+        foreach (NodeUnderTest node in cluster.Nodes) await AssertRebuiltAsync(node, shards: 3);
+        foreach (string key in keys) Assert.Equal(key, await Client.GetAsync(cluster.Nodes[0].Url, key));
+    }
+
+    [Fact, Trait("Stage", "long")]
+    public async Task A_sole_replica_keeps_its_damaged_store_and_fails_the_status()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 2);
+        NodeUnderTest node = cluster.Nodes[0];
+        await cluster.SettledAsync();
+        await node.TerminateAsync();
+        string manifest = RotManifest(node, shard: 1);
+        node.Start();
+        await Wait.UntilAsync("the status names the damage", async () =>
+            await Record.ExceptionAsync(() => Upgrade.UpgradeCluster.ShardctlAsync(node, "status")) is { } failure
+            && failure.Message.Contains("damaged", StringComparison.Ordinal));
+        Assert.DoesNotContain("not rebuilt yet", await ProbeAsync(node, "/readyz"), StringComparison.Ordinal);
+        Assert.True(File.Exists(manifest));
     }
 
     [Fact, Trait("Stage", "long")]
@@ -113,7 +165,7 @@ public sealed class RottenStoreTests
         Wait.UntilAsync($"a replica on {node.Name} has stopped", async () =>
         {
             foreach (string key in keys) await request(node.Url, key);
-            return (await StoppedAsync(node)).Length == 1;
+            return node.Output.Contains("its store is damaged", StringComparison.Ordinal);
         });
 
     private static Task<HttpResponseMessage> ReadStaleAsync(Uri node, string key) =>
@@ -122,14 +174,34 @@ public sealed class RottenStoreTests
     /// <param name="operation">A pattern for the store and the operation whose read has failed.</param>
     private static async Task AssertOnlyShard1StoppedAsync(NodeUnderTest node, string operation, string[] keys)
     {
-        JsonElement stopped = (await StoppedAsync(node)).Single();
-        Assert.Equal(1, stopped.GetProperty("shard").GetInt32());
-        Assert.Matches($"^{operation} failed: IO error: While pread .*: Input/output error$", stopped.GetProperty("reason").GetString());
+        Assert.Matches($"Shard 1: .*its store is damaged: {operation} failed: IO error: While pread .*: Input/output error", node.Output);
         foreach (string key in keys) Assert.Equal(Outcome.Applied, await Client.PutAsync(node.Url, key, "it goes on"));
         foreach (string key in keys) Assert.Equal("it goes on", await Client.GetAsync(node.Url, key));
-        JsonElement groups = (await Client.GetJsonAsync(node.Url, "/v1/status")).GetProperty("groups");
-        Assert.Equal(["2"], groups.EnumerateArray().Select(group => group.GetProperty("shard").ToString()));
+        Assert.DoesNotMatch("Shard 2: .*its store is damaged", node.Output);
         Assert.False(node.HasEnded);
+    }
+
+    /// <summary>Once the node is ready, it has a working replica of each shard.</summary>
+    private static async Task AssertRebuiltAsync(NodeUnderTest node, int shards)
+    {
+        await node.WaitReadyAsync();
+        Assert.Empty(await StoppedAsync(node));
+        Assert.Equal(shards, (await Client.GetJsonAsync(node.Url, "/v1/status")).GetProperty("groups").GetArrayLength());
+    }
+
+    /// <summary>Returns the status and the body.</summary>
+    private static async Task<string> ProbeAsync(NodeUnderTest node, string path)
+    {
+        using HttpResponseMessage answer = await Client.Http.GetAsync(new Uri(node.Url, path));
+        return $"{(int)answer.StatusCode} {Regex.Unescape(await answer.Content.ReadAsStringAsync())}";
+    }
+
+    private static string RotManifest(NodeUnderTest node, int shard)
+    {
+        string store = Directory.GetDirectories(Path.Combine(node.Directory, "shards", $"{shard}")).Single();
+        string manifest = Path.Combine(store, File.ReadAllText(Path.Combine(store, "CURRENT")).Trim());
+        Rot(manifest, 20);
+        return manifest;
     }
 
     private static async Task<JsonElement[]> StoppedAsync(NodeUnderTest node) =>

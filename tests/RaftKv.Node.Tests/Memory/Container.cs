@@ -50,10 +50,13 @@ internal sealed class Container : IAsyncDisposable
     }
 
     /// <summary>The process enters the group before it becomes the node, which looks for its limit only once.</summary>
-    public void Start(string[]? arguments = null, string? program = null)
+    /// <param name="cores">How many the node sees, or null for those of this machine.</param>
+    public void Start(string[]? arguments = null, string? program = null, int? cores = null)
     {
-        string[] heapLimit = _heapBytes is { } bytes ? ["env", $"DOTNET_GCHeapHardLimit={bytes:x}"] : [];
-        Node.Start(["/bin/sh", "-c", "echo $$ > \"$0/cgroup.procs\" && exec \"$@\"", _group.Path, .. heapLimit], arguments, program);
+        List<string> environment = ["env"];
+        if (_heapBytes is { } bytes) environment.Add($"DOTNET_GCHeapHardLimit={bytes:x}");
+        if (cores is not null) environment.Add($"DOTNET_PROCESSOR_COUNT={cores}");
+        Node.Start(["/bin/sh", "-c", "echo $$ > \"$0/cgroup.procs\" && exec \"$@\"", _group.Path, .. environment], arguments, program);
         _isKilled = false;
     }
 

@@ -42,7 +42,7 @@ public sealed class MemoryPlanTests
     public void The_index_of_a_log_kept_for_an_absent_node_fits_the_heap_beside_the_parts() => Assert.All(Sizes, bytes =>
     {
         long unused = Math.Min(Sum(bytes, part => part.Name == "large-entry"), Sum(bytes, IsPerClient) / 10 * 9);
-        unused += new MemoryPlan(bytes).SlackBytes;
+        unused += Sum(bytes, part => part.Name == "collector");
         Assert.InRange(Sum(bytes, part => !part.IsNative) - unused + (32 * new MemoryPlan(bytes).EntriesForAbsent), 0, HeapOf(bytes));
     });
 

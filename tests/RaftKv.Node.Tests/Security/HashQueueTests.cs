@@ -23,6 +23,22 @@ public sealed class HashQueueTests
         Assert.Equal(["a1", "b1", "c1", "a2", "b2", "a3"], _ran);
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Neither_one_user_at_many_addresses_nor_one_address_with_many_names_holds_up_others(bool isOneUser)
+    {
+        TaskCompletionSource resume = await BlockAsync(_queue);
+        Task<string>[] crowd = [Crowd(1), Crowd(2), Crowd(3)];
+        await Assert.ThrowsAsync<AccessRefusedException>(() => Run(isOneUser ? "a1" : "a", "4", name: "fleet"));
+        Task<string>[] others = [Run("other", "other"), Run("home", "home", name: "fleet")];
+        resume.SetResult();
+        await Task.WhenAll([.. crowd, .. others]);
+        Assert.InRange(_ran.IndexOf("other"), 0, 2);
+
+        Task<string> Crowd(int i) => isOneUser ? Run($"a{i}", $"{i}", name: "fleet") : Run("a", $"{i}", name: $"user{i}");
+    }
+
     [Fact]
     public async Task Callers_that_share_a_hash_are_bounded_too()
     {
@@ -53,14 +69,14 @@ public sealed class HashQueueTests
     internal static async Task<TaskCompletionSource> BlockAsync(HashQueue queue)
     {
         TaskCompletionSource begun = new(TaskCreationOptions.RunContinuationsAsynchronously), resume = new();
-        _ = queue.RunAsync("blocker", "", () => begun.TrySetResult() && resume.Task.Wait(Wait.Limit), Deadline, default);
+        _ = queue.RunAsync("blocker", "blocker", "", () => begun.TrySetResult() && resume.Task.Wait(Wait.Limit), Deadline, default);
         await begun.Task;
         return resume;
     }
 
-    private Task<string> Run(string address, string id, long? deadline = null, CancellationToken gone = default)
+    private Task<string> Run(string address, string id, long? deadline = null, string? name = null, CancellationToken gone = default)
     {
-        return _queue.RunAsync(address, id, Work, deadline ?? Deadline, gone);
+        return _queue.RunAsync(address, name ?? address, id, Work, deadline ?? Deadline, gone);
 
         string Work()
         {

@@ -155,9 +155,9 @@ public sealed class PasswordTests
 
     private static UserRecord UserOf(int id) => new((ulong)id, $"user-{id}") { PasswordHash = s_hash };
 
-    private static Task<bool> LoginAsync(
+    private static async Task<bool> LoginAsync(
         Passwords passwords, UserRecord user, string password, string address = Address, CancellationToken gone = default) =>
-        passwords.IsRightAsync(user.Name, user, password, address, HashQueueTests.Deadline, gone);
+        await passwords.GenerationOfAsync(user.Name, user, password, address, HashQueueTests.Deadline, gone) is not null;
 
     private static async Task<string> RefusalOfAsync(Passwords passwords, string password, CancellationToken gone = default) =>
         (await Assert.ThrowsAsync<AccessRefusedException>(() => LoginAsync(passwords, s_alice, password, gone: gone))).Message;

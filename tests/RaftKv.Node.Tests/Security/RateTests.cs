@@ -17,10 +17,20 @@ public sealed class RateTests
             Rate rate = new();
             rate.Take(now: 0, count, perSecond);
             long wait = rate.WaitSeconds(now: 0);
-            Assert.Equal(count / perSecond, wait);
+            Assert.Equal(Math.Min(60, count / perSecond), wait);
             Assert.True(rate.HasRoom(wait * Second));
             Assert.False(rate.HasRoom((wait - 1) * Second));
         });
+
+    [Fact]
+    public void The_debts_of_calls_that_ran_together_add_up_to_a_minute_at_most()
+    {
+        Rate rate = new();
+        for (int call = 0; call < 30; call++) rate.Take(now: 0, count: 200_000, perSecond: 5_000);
+        Assert.Equal(60, rate.WaitSeconds(now: 0));
+        rate.Take(60 * Second, count: 200_000, perSecond: 5_000);
+        Assert.Equal(40, rate.WaitSeconds(60 * Second));
+    }
 
     [Fact]
     public void Without_a_limit_on_writes_releases_are_bounded_only_during_a_debt_for_bytes()

@@ -1,4 +1,3 @@
-using Google.Protobuf.WellKnownTypes;
 using RaftKv.Node.Http;
 using RaftKv.Node.Tests.Support;
 using static RaftKv.Node.Tests.Security.GuardedCluster;
@@ -25,14 +24,6 @@ public sealed class RightsTableTests(GuardedNode node)
         [Need.Backup] = ["backup", "no-backup"],
         [Need.Root] = ["root", "no-root"],
     };
-
-    private enum Way
-    {
-        Http,
-        Grpc,
-        Json,
-        JsonBeta,
-    }
 
     [Fact]
     public void Every_route_and_method_has_a_row()
@@ -61,7 +52,7 @@ public sealed class RightsTableTests(GuardedNode node)
 
         string before = State();
         List<string> faults = [];
-        foreach (var (row, way) in Calls().Where(call => call.Row.Need != Need.Nothing))
+        foreach (var (row, way) in RightsCalls.All.Where(call => call.Row.Need != Need.Nothing))
         {
             Refuse("a stranger", stranger, way == Way.Http ? "401 unauthenticated" : way == Way.Grpc ? "3 user name is empty" : "400 user name is empty");
             if (way == Way.JsonBeta) continue; // Only the calls that strangers may make are told by the prefix.
@@ -93,7 +84,7 @@ public sealed class RightsTableTests(GuardedNode node)
         Assert.Equal(before, State());
         string takenUrl = node.Root.Do("POST /v3/cluster/member/list", "{}").Json.GetProperty("members")[0].GetProperty("peerURLs")[0]
             .GetString()!;
-        foreach (var (row, way) in Calls().Where(call => call.Way != Way.JsonBeta))
+        foreach (var (row, way) in RightsCalls.All.Where(call => call.Way != Way.JsonBeta))
         {
             string? name = s_users.GetValueOrDefault(row.Need)?[0];
             Session session = name is null ? stranger : users[name];
@@ -120,24 +111,10 @@ public sealed class RightsTableTests(GuardedNode node)
         Assert.DoesNotContain(Session.Json("<foreign>"), Session.TextOf(watches), StringComparison.Ordinal);
     }
 
-    /// <summary>All rows one way, then all the next way: a row may need what an earlier one has made.</summary>
-    private static IEnumerable<(RightsRow Row, Way Way)> Calls() =>
-        from way in System.Enum.GetValues<Way>()
-        from row in RightsTable.Rows
-        where row.Method is { } method ? way == Way.Grpc || (way != Way.Http && method.JsonPath is not null) : way == (row.Line[0] == '/' ? Way.Grpc : Way.Http)
-        select (row, way);
-
     /// <summary>The status is gRPC's if there is one.</summary>
     private static (string Status, string Text) Ask(Session session, RightsRow row, Way way, string? body, TestLease lease)
     {
-        body = body is null ? null : lease.Into(body);
-        Exchange exchange = (way, row.Method) switch
-        {
-            (Way.Http, _) => session.Open(lease.Into(row.Line), body),
-            (Way.Grpc, null) => session.Call(row.Line, new Empty()),
-            (Way.Grpc, { } method) => session.Call($"/{method.Service}/{method.Name}", RightsTable.RequestOf(method, Session.Json(body!))),
-            _ => session.Open($"POST {(way == Way.Json ? "/v3" : "/v3beta")}{row.Method!.JsonPath![3..]}", body),
-        };
+        Exchange exchange = RightsCalls.Open(session, row, way, body, lease);
         if (!row.Lasts || !session.Tells(exchange) || exchange.Status != 200) session.Await(exchange);
         session.Close(exchange);
         return (exchange.Headers.GetValueOrDefault("grpc-status", $"{exchange.Status}"), Session.TextOf(exchange));

@@ -52,6 +52,16 @@ public sealed class UserLimitTests(GuardedNode node)
     }
 
     [Fact]
+    public void A_range_delete_pays_for_each_key()
+    {
+        Session user = Limited("deletes", "", out string key);
+        user.Do("POST /v1/batch", Batch("deletes", 2 * Many));
+        Limit("deletes", "'writes':2");
+        user.Do("DELETE /v1/kv?prefix=deletes/");
+        Assert.Equal(429, user.Ask($"PUT /v1/kv/{key}", "v").Status);
+    }
+
+    [Fact]
     public void Lists_and_counts_pay_for_each_key()
     {
         Session user = Limited("lists", "", out string key);
@@ -183,9 +193,9 @@ public sealed class UserLimitTests(GuardedNode node)
         Limit("debtor", "'writes':5,'bytes':1");
         user.Do("POST /v1/batch", Batch("debtor", 5 * Many));
 
-        // The debt for writes is a minute, and the one for bytes is at least an hour.
+        // The bytes would take an hour to pay, but a debt ends after a minute.
         RawResponse refused = user.Ask($"PUT /v1/kv/{key}", "v");
-        Assert.InRange(int.Parse(refused.Headers["retry-after"], CultureInfo.InvariantCulture), 3_000, 30_000);
+        Assert.InRange(int.Parse(refused.Headers["retry-after"], CultureInfo.InvariantCulture), 30, 60);
 
         user.Do($"DELETE /v1/locks/debtor/lock0?lease={lease}");
         user.Do("POST /v3/lock/unlock", $"{{'key':<{held[1].Member("key")}>}}");

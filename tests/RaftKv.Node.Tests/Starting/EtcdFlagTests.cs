@@ -78,7 +78,8 @@ public sealed class EtcdFlagTests : IDisposable
     [InlineData("--peer-cert-allowed-cn=", "peer-cert-allowed-cn", null)]
     [InlineData(PeerTls + " --peer-cert-allowed-cn a,", "peer-cert-allowed-cn", "a,")]
     [InlineData("--log-level fatal", "log-level", "critical")]
-    [InlineData("--listen-client-urls http://[::]:1", "listen-client", "0.0.0.0:1,[::]:1")]
+    [InlineData("--listen-client-urls http://[::]:1", "listen-client", "[::]:1")]
+    [InlineData("--listen-client-urls http://[::1]:1,http://0.0.0.0:1,http://[::]:1,http://[::1]:2", "listen-client", "0.0.0.0:1,[::1]:2")]
     [InlineData("--listen-peer-urls http://10.0.0.1:1,http://10.0.0.2:1 --initial-advertise-peer-urls http://10.0.0.2:1", "listen-peer",
         "10.0.0.2:1")]
     [InlineData("--initial-advertise-peer-urls http://10.0.0.1:1 --initial-cluster default=http://h:1", "advertise-peer", "h:1")]

@@ -4,7 +4,13 @@ namespace RaftKv.Kv;
 internal sealed class CallDeadlines(
     string nodeName, Timeouts timeouts, LiveMap map, LeaderSearch leaders, LeaderlessShards leaderless, Forwarder forwarder)
 {
-    public bool IsDue(long now, KvCall call) => now >= call.DeadlineMicros || (call.EndsWithoutLeader && IsUnavailable(now, call));
+    public bool IsDue(long now, KvCall call)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.CallWaitsForQuorum) && !leaders.HasLeader(call.Group)) return false;
+#endif
+        return now >= call.DeadlineMicros || (call.EndsWithoutLeader && IsUnavailable(now, call));
+    }
 
     public void Expire(long now, KvCall call, bool isReopening)
     {

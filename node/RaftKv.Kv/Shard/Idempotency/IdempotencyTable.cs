@@ -78,15 +78,30 @@ internal sealed class IdempotencyTable
         if (Meta.IsFirstLevel) return name;
         bool hasWindow = level != Releases.First.Level;
         bool isShort = hasWindow && millis > 0 && millis <= _limits.ShortIdempotencyWindowMillis;
-        return name with { ShortMillis = isShort ? millis : 0, IsWindowUnknown = !hasWindow, KeyAheadMillis = request.KeyAheadMillis };
+        bool hasOwner = request.User != 0 && level >= Feature.OwnedRecords.Level;
+#if MUTANTS
+        hasOwner &= !Mutants.On(Mutant.UsersShareIdempotencyKeys);
+        hasOwner |= request.User != 0 && Mutants.On(Mutant.RecordOwnedBeforeUpgrade);
+#endif
+        return name with
+        {
+            ShortMillis = isShort ? millis : 0,
+            IsWindowUnknown = !hasWindow,
+            KeyAheadMillis = request.KeyAheadMillis,
+            Owner = hasOwner ? (ushort)(1 + ((request.User - 1) % ushort.MaxValue)) : default,
+        };
     }
 
     /// <summary>The write's first result, or why it must not be applied; null for a new write.</summary>
     public Recollection? Recall(in WriteName name)
     {
         if (name.Spelled.IsEmpty) return null;
-        if (!Meta.IsFirstLevel && Find(name.Id) is { } record)
-            return record.Fingerprint == name.Fingerprint ? new(First: record) : Recollection.Reused;
+        if (!Meta.IsFirstLevel && ((name.Owner == 0 ? null : Find(name.OwnId)) ?? Find(name.Id)) is { } record)
+        {
+            if (name.IsRepetitionOf(record.Fingerprint, Meta.FeatureLevel >= Feature.OwnedRecords.Level)) return new(First: record);
+            if (name.ConflictsWith(record.Fingerprint)) return Recollection.Reused;
+        }
+
         if (_old.Recall(name) is { } old) return old;
         if (name.KeyAheadMillis > _limits.MaxIdempotencyKeyAheadMillis)
             return Over(ErrorCode.IdempotencyKeyAhead, LimitKind.KeyAheadMillis, _limits.MaxIdempotencyKeyAheadMillis, name.KeyAheadMillis);
@@ -97,6 +112,13 @@ internal sealed class IdempotencyTable
 #endif
         bool hasPassed = name.Id.KeyMillis <= floor && IdempotencyKey.TimestampMillis(name.IdempotencyKey.Span) is not null;
         return hasPassed ? new(new ShardRefusal(ErrorCode.IdempotencyWindowPassed)) : null;
+    }
+
+    /// <summary>Tells whether the write's idempotency key may decide its answer, so that its entry would store nothing.</summary>
+    public bool MayDecide(ReadOnlyMemory<byte> key, in KvRequest request, uint item)
+    {
+        WriteName name = NameOf(key, Meta.FeatureLevel, request, item, fingerprint: 0);
+        return Recall(name) is not null || (name.Owner != 0 && Find(name.Id) is not null);
     }
 
     /// <summary>Like <see cref="Recall"/>, and refuses a new write whose record would not fit. Null: apply and record it.</summary>
@@ -116,19 +138,22 @@ internal sealed class IdempotencyTable
     {
         if (name.Spelled.IsEmpty || (result.Error is { } error && error != ErrorCode.PreconditionFailed)) return result;
         if (Meta.IsFirstLevel) return _old.Record(name, entry, result);
+        WriteId id = name.Owner != 0 && Find(name.Id) is not null ? name.OwnId : name.Id;
         _row.Clear();
-        WriteRecord.WriteHeader(_row, name.Fingerprint, entry);
+        WriteRecord.WriteHeader(_row, name.StoredFingerprint, entry);
         result.WriteAsRecord(_row);
         _shard.Pace.OnWritten(_row.Length);
-        AddRow(name.Id, name.IsShort, Meta.ShardTimeMillis + KeptMillis(name) + name.KeyAheadMillis);
+        AddRow(id, name.IsShort, Meta.ShardTimeMillis + KeptMillis(name) + name.KeyAheadMillis);
         return result;
     }
 
     /// <summary>Plans the search for the record of a write, unless the write is known to be new.</summary>
     public void Plan(PrefetchPlan plan, ReadOnlyMemory<byte> key, in KvRequest request, uint item = 0)
     {
-        WriteId id = NameOf(key, Meta.FeatureLevel, request, item, fingerprint: 0).Id;
-        if (!Meta.IsFirstLevel && !_recent.IsSurelyNew(id)) _records.Plan(plan, id);
+        if (Meta.IsFirstLevel) return;
+        WriteName name = NameOf(key, Meta.FeatureLevel, request, item, fingerprint: 0);
+        if (!_recent.IsSurelyNew(name.Id)) _records.Plan(plan, name.Id);
+        if (name.Owner != 0 && !_recent.IsSurelyNew(name.OwnId)) _records.Plan(plan, name.OwnId);
     }
 
     public WriteRecord? Find(in WriteId id) => !_recent.IsSurelyNew(id) && _records.Find(id) is { } row ? WriteRecord.Read(row) : null;

@@ -178,7 +178,7 @@ internal sealed class Participant(
     private (object Result, List<bool>? Path) FinishTxn(in Entry entry, in KvRequest request, TxnPart part, ParsedWrite inner, List<Vote> votes)
     {
         KvTxn txn = inner.Txn!;
-        WriteName name = idempotency.NameOf(txn.SmallestKey, entry.FeatureLevel, request, 0, part.Fingerprint);
+        WriteName name = idempotency.NameOf(txn.SmallestKey, entry.FeatureLevel, request with { User = inner.Request.User }, 0, part.Fingerprint);
 #if MUTANTS
         if (Mutants.On(Mutant.RepeatedTransactionOverShardsApplied)) name = default;
 #endif

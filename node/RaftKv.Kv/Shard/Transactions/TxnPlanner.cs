@@ -75,24 +75,39 @@ internal abstract class TxnPlanner(ShardBatch shard, VersionStore versions, Shar
         long count = 0;
         if (range.IsEmpty) return (rows, count);
         bool countsDeleted = !IsBudgeted, ownsAll = Shard.Meta.Range.IsFull || range.Hash is not null;
-        using KeyScan scan = Versions.Scan.Open(range.Start.Span, range.End!.Value, at, jumps: !countsDeleted);
-        while (Refusal is null && scan.MoveNext())
-        {
-#if MUTANTS
-            ownsAll |= Mutants.On(Mutant.RangeShowsOtherHalf);
-#endif
-            if (!ownsAll && !Shard.Owns(scan.Key)) continue;
-            bool isWanted = wanted == 0 || count < wanted;
-            KeyVersion version = scan.Find(isCounted: !isWanted);
+        ReadOnlyMemory<byte> end = range.End!.Value;
 
-            // No scan can jump over a key that was written after the revision, so such a key counts too.
-            if (version.HasValue || countsDeleted || scan.IsNewer) Count(1, version.HasValue ? scan.RowBytes : 0);
-            if (!version.HasValue) continue;
-            if (isWanted) rows.Add(new FoundKey(Shard.Copies.Of(scan.Key), version, scan.RowBytes));
-            count++;
-        }
-
+        // All replicas must count an entry alike, but a read may find out cheaply that its range is too large.
+        bool mayCountFirst = !Shard.IsApplying && !IsApplied && !IsDecided;
+        if (ScanFrom(range.Start.Span, mayCountFirst ? KeyReader.MaxListSteps : long.MaxValue) is not { } rest) return (rows, count);
+        long keys = _keys + new KeyCounter(shard, versions).CountBeyond(new EtcdRange(rest, end), at, Shard.Work.MaxKeys - _keys);
+        if (keys > Shard.Work.MaxKeys) Refuse(new(LimitKind.RangeKeys, Shard.Work.MaxKeys, keys));
+        ScanFrom(rest, long.MaxValue);
         return (rows, count);
+
+        // This returns the next key if it has stopped for the count.
+        byte[]? ScanFrom(ReadOnlySpan<byte> start, long maxCount)
+        {
+            using KeyScan scan = Versions.Scan.Open(start, end, at, jumps: !countsDeleted);
+            while (Refusal is null && scan.MoveNext())
+            {
+#if MUTANTS
+                ownsAll |= Mutants.On(Mutant.RangeShowsOtherHalf);
+#endif
+                if (count == maxCount) return scan.Key.ToArray();
+                if (!ownsAll && !Shard.Owns(scan.Key)) continue;
+                bool isWanted = wanted == 0 || count < wanted;
+                KeyVersion version = scan.Find(isCounted: !isWanted);
+
+                // No scan can jump over a key that was written after the revision, so such a key counts too.
+                if (version.HasValue || countsDeleted || scan.IsNewer) Count(1, version.HasValue ? scan.RowBytes : 0);
+                if (!version.HasValue) continue;
+                if (isWanted) rows.Add(new FoundKey(Shard.Copies.Of(scan.Key), version, scan.RowBytes));
+                count++;
+            }
+
+            return null;
+        }
     }
 
     /// <summary>Counts a value like <see cref="ReadValue"/>, and returns its length, but fetches it only if that is necessary.</summary>

@@ -45,12 +45,11 @@ internal sealed class QuotaCheck(ShardBatch shard, VersionStore versions, Idempo
         return null;
     }
 
-    /// <summary>Tells whether the write's idempotency key decides its answer, so that its entry would store nothing.</summary>
     private bool IsReplay(in KvRequest request, in LimitedPut put)
     {
 #if MUTANTS
         if (Mutants.On(Mutant.QuotaRefusesReplay)) return false;
 #endif
-        return idempotency.Recall(idempotency.NameOf(put.RecordKey, shard.Meta.FeatureLevel, request, put.Item, fingerprint: 0)) is not null;
+        return idempotency.MayDecide(put.RecordKey, request, put.Item);
     }
 }

@@ -210,6 +210,7 @@ internal static class AdminFields
         new(typeof(UserRequest),
         [
             new("password, binding", "In an update, an empty value removes the existing one."),
+            new("keepOldMillis", "With a new password: how much longer the old one and its tokens count, up to 90 days."),
             new("limits",
                 "Replaces all five limits (`reads`, `writes`, `bytes`, `watchers` and `leases`), where 0 means no limit. Responses "
                 + "omit `leases` when it is 0."),

@@ -76,9 +76,12 @@ internal sealed class EtcdTranslation
 
     private static Url[] UrlsOf(GivenOption list) => [.. ItemsOf(list).Select(text => UrlOf(text, list)).Distinct()];
 
-    /// <summary>In etcd, the wildcard of IPv6 accepts IPv4 too.</summary>
-    private static string AddressesOf(IEnumerable<Url> urls) => string.Join(',', urls
-        .SelectMany(static url => url.Host == "[::]" ? [$"0.0.0.0:{url.Port}", url.Address] : (string[])[url.Address]).Distinct());
+    /// <summary>Either wildcard listens on both families, so it covers all other addresses with its port.</summary>
+    private static string AddressesOf(IEnumerable<Url> urls) => string.Join(',',
+        from url in urls
+        group url by url.Port into ofPort
+        from kept in ofPort.FirstOrDefault(static url => url.Host is "0.0.0.0" or "[::]") is { } wildcard ? [wildcard] : ofPort.ToArray()
+        select kept.Address);
 
     private void Set(OptionName option, string text, GivenOption origin) =>
         Options[option.Name] = origin with { Text = option.IsNumber ? DigitsOf(text) : text };

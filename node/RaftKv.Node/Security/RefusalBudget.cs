@@ -1,0 +1,32 @@
+namespace RaftKv.Node.Security;
+
+/// <summary>Bounds the audit lines about refusals, which strangers can cause. Times are µs. Any thread.</summary>
+internal sealed class RefusalBudget
+{
+    private const int SharedPerSecond = 180;
+
+    /// <summary>Each user has these for each kind of refusal, whatever others cause. All strangers count as one user.</summary>
+    private const int OwnPerSecond = 20;
+
+    private readonly Lock _lock = new();
+    private readonly Rate _shared = new();
+    private readonly Dictionary<(string? User, string Result), int> _counts = [];
+    private long _second;
+
+    public bool TryTake(long now, string? user, string result)
+    {
+        lock (_lock)
+        {
+            if (now / TimeSpan.MicrosecondsPerSecond != _second) _counts.Clear();
+            _second = now / TimeSpan.MicrosecondsPerSecond;
+            int own = _counts.GetValueOrDefault((user, result));
+#if MUTANTS
+            if (Raft.Mutants.On(Raft.Mutant.OneUserFillsAuditLog)) own = OwnPerSecond;
+#endif
+            if (own >= OwnPerSecond && !_shared.HasRoom(now)) return false;
+            _counts[(user, result)] = own + 1;
+            if (own >= OwnPerSecond) _shared.Take(now, 1, SharedPerSecond);
+            return true;
+        }
+    }
+}

@@ -1,0 +1,91 @@
+using RaftKv.Controller;
+using RaftKv.MultiRaft;
+using RaftKv.Node.Cluster;
+using RaftKv.Node.Native;
+using RaftKv.Raft;
+using RaftKv.Storage;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>Follows each replica that has stopped on this node until its successor votes, and then deletes its damaged store.</summary>
+/// <remarks>The kept stores are this class's memory across a restart.</remarks>
+internal sealed class Rebuilds(ControllerClient controller, GroupWorker worker, Quarantine quarantine, NodeId self)
+{
+    private const int LookMillis = 1_000;
+
+    private static readonly TimeSpan s_sweepInterval = TimeSpan.FromSeconds(2);
+
+    private readonly HashSet<(GroupId Group, ReplicaId Replica)> _awaited = [.. quarantine.ListDamaged()];
+    private readonly Lock _lock = new();
+    private (Task<CommandResult>? Answer, long ValidUntil) _look;
+
+    /// <summary>
+    /// Returns a reason for each shard that lacks a voter because of this node, so that a rolling restart waits. A shard that needs an
+    /// operator is left out: this node would otherwise never again get calls for its other shards.
+    /// </summary>
+    public async Task<string[]> WhyNotReadyAsync()
+    {
+        GroupId[] shards = Unfinished();
+#if MUTANTS
+        if (Mutants.On(Mutant.ReadyWithDamagedStore)) shards = [];
+#endif
+        if (shards.Length == 0) return [];
+        ClusterView? view = (await LookAsync()).Census?.ToView();
+        return
+        [
+            .. from shard in shards
+               where view is null || !Explanations.IsBeyondRepair(view, shard)
+               select $"shard {shard.Value}: this node's replica has stopped, and is not rebuilt yet",
+        ];
+    }
+
+    public async Task RunAsync(CancellationToken stopping)
+    {
+        while (!stopping.IsCancellationRequested)
+        {
+            await Task.Delay(s_sweepInterval, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            _ = Unfinished();
+            try
+            {
+                foreach (var (group, replica) in quarantine.ListDamaged())
+                {
+                    if (IsRebuilt(group, replica)) quarantine.DeleteDamaged(group, replica);
+                    else quarantine.MakeRoomForSuccessor(group, replica);
+                }
+            }
+            catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
+            {
+                // The store only takes space, and the next round tries again.
+            }
+        }
+    }
+
+    private GroupId[] Unfinished()
+    {
+        lock (_lock)
+        {
+            while (worker.NewlyStopped.TryDequeue(out StoppedReplica stopped)) _awaited.Add((stopped.Group, stopped.Replica));
+            _awaited.RemoveWhere(one => IsRebuilt(one.Group, one.Replica));
+            return [.. _awaited.Select(static one => one.Group).Distinct().Order()];
+        }
+    }
+
+    private bool IsRebuilt(GroupId group, ReplicaId replica)
+    {
+        ClusterState state = controller.State;
+        return state.Shards.GetValueOrDefault(group) is { } shard
+            ? shard.Members.HasRemoved(replica) && (shard.VotesOn(self) || shard.Voters.Length >= state.WantedVoters(group))
+            : state.HasRetired(group);
+    }
+
+    /// <summary>Anybody may probe a node, so all probes of a second share one question to the controller.</summary>
+    private Task<CommandResult> LookAsync()
+    {
+        lock (_lock)
+        {
+            if (BootClock.NowMicros >= _look.ValidUntil)
+                _look = (controller.AskAsync(new Command(CommandKind.Look), LookMillis), BootClock.DeadlineIn(LookMillis));
+            return _look.Answer!;
+        }
+    }
+}
