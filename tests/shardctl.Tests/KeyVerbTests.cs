@@ -146,7 +146,6 @@ public sealed class KeyVerbTests
     [InlineData(413, "value-too-large", "not-applied", ExitCode.Usage)]
     [InlineData(401, "unauthenticated", "not-applied", ExitCode.Denied)]
     [InlineData(403, "permission-denied", "not-applied", ExitCode.Denied)]
-    [InlineData(405, "method-not-allowed", "not-applied", ExitCode.Unhealthy)]
     [InlineData(503, "no-leader", "not-applied", ExitCode.Unhealthy)]
     [InlineData(507, "out-of-space", "not-applied", ExitCode.Unhealthy)]
     [InlineData(429, "overloaded", "not-applied", ExitCode.Error)]
@@ -155,6 +154,12 @@ public sealed class KeyVerbTests
     [InlineData(502, "", null, ExitCode.OutcomeUnknown)]
     public async Task Every_kind_of_failure_has_its_exit_code(int status, string code, string? outcome, int exitCode) => Shardctl.Complained(
         await AgainstAsync(FakeReply.Problem(status, code, outcome, headers: ("Retry-After", "60")), "put", "k", "v"), exitCode, "as the test wants it"); // 60 s: beyond any deadline, so nothing is tried again.
+
+    [Fact]
+    public async Task A_node_that_lacks_the_method_is_called_older() => Shardctl.Complained(
+        await AgainstAsync(FakeReply.Problem(405, "method-not-allowed", "not-applied"), "put", "k", "v"),
+        ExitCode.Unhealthy,
+        "runs an older release");
 
     /// <summary>It is tried again until the time is up, under one idempotency key.</summary>
     [Fact]

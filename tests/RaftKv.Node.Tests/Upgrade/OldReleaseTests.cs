@@ -114,7 +114,8 @@ public sealed class OldReleaseTests
         n1.Start();
         await n1.SaysAsync($"node n2 runs RaftKv {name}, and 1.7 works only beside 1.6 or later: {Remedy}");
         await load.MoreAppliedAsync(20);
-        Assert.Contains(Remedy, (await n1.AskAsync("GET /readyz")).Text);
+        using HttpResponseMessage readiness = await Client.Http.GetAsync(new Uri(n1.Url, "/readyz"));
+        Assert.Contains(Remedy, await readiness.Content.ReadAsStringAsync(), StringComparison.Ordinal);
         await n1.TerminateAsync();
 
         n1.Start(program: cluster.OldProgram);
