@@ -120,6 +120,10 @@ public sealed class ErrorCode
     public static readonly ErrorCode PlaceLost =
         NotApplied("place-lost", 409, GrpcStatus.FailedPrecondition, "You lost your place in the lock's queue.");
     public static readonly ErrorCode Fenced = NotApplied("fenced", 409, GrpcStatus.FailedPrecondition, "The lock is not held with this token.");
+    public static readonly ErrorCode NotANumber = NotApplied(
+        "not-a-number", 409, GrpcStatus.FailedPrecondition, "An add has found a value that is not a decimal 64-bit integer.");
+    public static readonly ErrorCode OutOfBounds = NotApplied(
+        "out-of-bounds", 409, GrpcStatus.OutOfRange, "The result of an add would be below min, above max, or beyond 64 bits.");
     public static readonly ErrorCode MarkedCorrupt =
         NotApplied("marked-corrupt", 409, GrpcStatus.FailedPrecondition, "An operator has raised the CORRUPT alarm, which blocks writes.");
     public static readonly ErrorCode ShardDisputed = NotApplied(
@@ -207,8 +211,8 @@ public sealed class ErrorCode
         Unauthenticated, PermissionDenied, ForeignOrigin, ForeignHost,
         KeyNotFound, NoSuchRoute, NoSuchShard, NoSuchNode, NoSuchOperation, NoSuchUser, NoSuchRole, NoSuchQuota, LeaseNotFound, NotHeld,
         MethodNotAllowed,
-        SpansShards, ChangeRefused, ShardBusy, LeaseExists, LeaseElsewhere, LeaseFull, LockHeld, PlaceLost, Fenced, MarkedCorrupt,
-        ShardDisputed, IdempotencyWindowPassed, RevisionCompacted, ClusterReplaced, PreconditionFailed,
+        SpansShards, ChangeRefused, ShardBusy, LeaseExists, LeaseElsewhere, LeaseFull, LockHeld, PlaceLost, Fenced, NotANumber,
+        OutOfBounds, MarkedCorrupt, ShardDisputed, IdempotencyWindowPassed, RevisionCompacted, ClusterReplaced, PreconditionFailed,
         ValueTooLarge, BatchTooLarge,
         UnsupportedEncoding,
         IdempotencyKeyReused,

@@ -69,6 +69,8 @@ public sealed class ErrorCodeTests
     [InlineData("lease-exists", 409, 9, "not-applied", false)]
     [InlineData("lease-elsewhere", 409, 9, "not-applied", false)]
     [InlineData("lease-full", 409, 8, "not-applied", false)]
+    [InlineData("not-a-number", 409, 9, "not-applied", false)]
+    [InlineData("out-of-bounds", 409, 11, "not-applied", false)]
     [InlineData("lock-blocked", 400, 9, "not-applied", false)]
     [InlineData("lock-held", 409, 9, "not-applied", false)]
     [InlineData("place-lost", 409, 9, "not-applied", false)]

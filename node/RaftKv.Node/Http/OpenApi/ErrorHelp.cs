@@ -61,6 +61,8 @@ internal sealed record ErrorHelp(ErrorCode Error, string Fix, string Details = "
         new(ErrorCode.LockHeld, "Try again, or allow a longer `wait`."),
         new(ErrorCode.PlaceLost, "Request the lock again with a live lease.", "Your lease ended, or a release deleted your key."),
         new(ErrorCode.Fenced, "Stop the work that the [lock](leases-and-locks.md#fencing) protected."),
+        new(ErrorCode.NotANumber, "Put a number such as `0`, without spaces or a line break, or use another key."),
+        new(ErrorCode.OutOfBounds, "Treat the [counter](http-api.md#counters) as exhausted. A new attempt needs a new idempotency key."),
         new(ErrorCode.MarkedCorrupt,
             "Check `etcdctl alarm list`, and find the reason before you disarm it. Never unfreeze a cluster that a "
             + "[migration](../operating/from-etcd.md) has already replaced.",
