@@ -5,7 +5,8 @@
 #   tests/deps.sh release to build the native programs for this machine: gcc, which links them
 #   tests/deps.sh dist    also for the other platform: its gcc, and qemu-user to try them
 #   tests/deps.sh test    the tools that tests use: Debian's packages, and clients of etcd from npm
-#   tests/deps.sh long    also what only make test-long uses: fscrypt, Prometheus, Wine, the RocksDB that release 1.0 loads, and all of the above
+#   tests/deps.sh long    all of the above, and what only make test-long uses: fscrypt, Prometheus, Wine, the RocksDB that release 1.0
+#                         loads, and openapi-typescript
 #
 # As root, it installs Debian's packages. For any user, it puts npm's packages, etcd and Prometheus into artifacts/. If something is still
 # missing then, it prints the command that installs it and exits with 2. When nothing is missing it says nothing and touches neither apt nor
@@ -82,18 +83,22 @@ main() {
     echo "missing: ${packages[*]}; install with: sudo apt-get update && sudo apt-get install -y ${packages[*]}" >&2
     status=2
   fi
-  if [[ $what =~ test|long ]] && have_command npm && ! install_node_clients; then
+  if [[ $what =~ test|long ]] && have_command npm && ! install_npm_packages etcd-clients; then
     echo "missing: the clients of etcd for Node.js, because npm ci failed; try again with: tests/deps.sh test" >&2
+    status=2
+  fi
+  if [ "$what" = long ] && have_command npm && ! install_npm_packages generated-clients; then
+    echo "missing: openapi-typescript, because npm ci failed; try again with: tests/deps.sh long" >&2
     status=2
   fi
   exit "$status"
 }
 
-# Clients of etcd for Node.js, for the scripts in tests/etcd-clients.
-install_node_clients() {
+# install_npm_packages FOLDER: installs the packages of tests/FOLDER into artifacts/FOLDER.
+install_npm_packages() {
   local wanted installed
-  wanted=$(dirname "${BASH_SOURCE[0]}")/etcd-clients
-  installed=$wanted/../../artifacts/etcd-clients
+  wanted=$(dirname "${BASH_SOURCE[0]}")/$1
+  installed=$wanted/../../artifacts/$1
   cmp --quiet "$wanted/package-lock.json" "$installed/package-lock.json" && [ -e "$installed/complete" ] && return
   mkdir -p "$installed" && rm -f "$installed/complete" && cp "$wanted"/package*.json "$installed" &&
     (cd "$installed" && npm ci --loglevel=error --no-audit --no-fund --no-update-notifier >/dev/null && touch complete)

@@ -19,8 +19,8 @@ public sealed class ProjectReferenceTests
         .Select(line => line.Split('|', StringSplitOptions.TrimEntries))
         .ToDictionary(cells => NameOf(cells[1].Trim('`') + ".csproj"), cells => cells[3] == "–" ? [] : cells[3].Split(", ").Select(name => name == "shardctl" ? name : Prefix + name).ToArray());
 
-    /// <summary>Only benchmarks need these programs and their packages. tests/long.sh builds them.</summary>
-    private static readonly string[] OutsideTheSolution = ["DotNextKv", "ClientLoad"];
+    /// <summary>Only benchmarks and long tests need these programs and their packages. make test-long builds them.</summary>
+    private static readonly string[] OutsideTheSolution = ["DotNextKv", "ClientLoad", "GeneratedClient"];
 
     /// <summary>The only ones that may use ASP.NET Core's types; the front in RaftKv.Kv must run in the simulator.</summary>
     private static readonly HashSet<string> MayUseAspNet = ["RaftKv.Transport", "RaftKv.Node", "RaftKv.DataProtection", "DotNextKv"];

@@ -61,15 +61,12 @@ public sealed class OpenApiTests(SingleNode single)
     }
 
     [Fact]
-    public async Task A_generator_learns_the_type_of_watch_events_and_can_pass_a_revision_on_as_a_number()
+    public async Task A_generator_learns_the_type_of_watch_events()
     {
         Described[] reads = [.. (await ReadAsync()).Where(call => call.Method == "GET")];
         JsonElement events = reads.Single(call => call.Path == "/v1/watch").Json
             .GetProperty("responses").GetProperty("200").GetProperty("content").GetProperty("text/event-stream");
         Assert.NotEmpty(events.GetProperty("schema").GetProperty("anyOf").EnumerateArray());
-        JsonElement revision = reads.Single(call => call.Path == "/v1/kv").Json
-            .GetProperty("parameters").EnumerateArray().Single(one => one.GetProperty("name").ValueEquals("revision"));
-        Assert.Contains(revision.GetProperty("schema").GetProperty("type").EnumerateArray(), type => type.ValueEquals("integer"));
     }
 
     [Theory]

@@ -15,7 +15,13 @@ internal static class OpenApiCheck
     {
         JsonNode operation = OperationOf(method, target);
         JsonNode response = Resolved(operation["responses"]![$"{answer.Status}"] ?? operation["responses"]!["default"]!);
-        if (answer.Body.Length > 0) Body(response["content"]!, answer.Headers["Content-Type"], answer.Text);
+        if (answer.Body.Length > 0)
+        {
+            string mediaType = answer.Headers["Content-Type"];
+            bool isOther = response["x-otherContent"]?[mediaType] is not null;
+            Body(response[isOther ? "x-otherContent" : "content"]!, mediaType, answer.Text);
+        }
+
         if (answer.Status != 200) return;
         Parameters(operation, target, headers);
         if (body is null) Assert.NotEqual(true, (bool?)operation["requestBody"]?["required"]);

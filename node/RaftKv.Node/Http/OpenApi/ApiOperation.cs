@@ -11,6 +11,12 @@ internal sealed record ApiOperation(string Line, string Id, string Description, 
 
     public ApiBody? Request { get; init; }
 
+    /// <summary>
+    /// Further forms of a 200 that generators must not see. openapi-typescript would add a string to the type of the JSON response, and
+    /// then allow no access to its fields.
+    /// </summary>
+    public ApiBody[] OtherAnswers { get; init; } = [];
+
     public ApiParameter[] AnswerHeaders { get; init; } = [];
 }
 

@@ -27,9 +27,11 @@ internal static class ApiOperations
         Delete(
             "DELETE /v1/kv", "deleteByKey64", "Deletes the key, or all keys under a prefix.", Key64 with { IsRequired = false },
             Query("prefix", Text, "Deletes all keys that start with these bytes, instead of one key.")),
-        new("GET /v1/kv", "list", "Lists or counts keys from all shards, in byte order. With `key64`, it reads one key instead.")
+        new("GET /v1/kv", "list",
+            "Lists or counts keys from all shards, in byte order. With `key64`, it returns one key's value instead of JSON.",
+            Json<ListPage>())
         {
-            Answers = [Json<ListPage>(), new("application/x-ndjson", typeof(ListItem), typeof(ListEnd)), Bytes],
+            OtherAnswers = [new("application/x-ndjson", typeof(ListItem), typeof(ListEnd)), Bytes],
             Parameters =
             [
                 .. OfRange,
@@ -42,7 +44,8 @@ internal static class ApiOperations
                 Query("keysOnly", Flag, "Omits the values, which also saves the node from reading them."),
                 Query("withLeases", Flag, "Adds the field `lease` to each key that is attached to one."),
                 Query("countOnly", Flag, "Returns only the number of keys. You cannot combine it with `limit` or `cursor`."),
-                Query("revision", """{"type":["integer","string"]}""",
+                // NSwag takes only the first of these types. A string can hold both a revision and "newest".
+                Query("revision", $$"""{"oneOf":[{{Text}},{{Positive}}]}""",
                     "Reads all shards at this revision instead of the latest one. `newest` differs from the default only in that it "
                     + "fails if each shard counts its own revisions. The response, or the last line of a stream, reports the `revision`."),
                 Query("scan", Flag,
@@ -94,9 +97,10 @@ internal static class ApiOperations
         [
             new("GET /v1/usage", "getUsage",
                 "Adds up the keys under a prefix by folder. It needs the permission to read the prefix. The timeout applies to each read, "
-                + "and closing the connection stops the scan. A stream has lines with the `progress`, and then the `usage` or an `error`.")
+                + "and closing the connection stops the scan. A stream has lines with the `progress`, and then the `usage` or an `error`.",
+                Json<UsageInfo>())
             {
-                Answers = [Json<UsageInfo>(), new(Negotiation.StreamType, typeof(UsageLine), typeof(UsageFailure))],
+                OtherAnswers = [new(Negotiation.StreamType, typeof(UsageLine), typeof(UsageFailure))],
                 Parameters =
                 [
                     Query("prefix", Text, "Selects the keys that start with these bytes. By default, all keys count."),

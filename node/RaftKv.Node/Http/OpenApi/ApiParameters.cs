@@ -34,10 +34,12 @@ internal static class ApiParameters
         "`true` means that no other renewal waits for this one, so it may share a disk sync.");
     public static readonly ApiParameter ETag = Header("ETag", Text,
         "The value to send in a condition. For a key, it is the revision in quotes.");
-    public static readonly ApiParameter IfNoneMatch = Header("If-None-Match", Text,
-        "A list of ETags, none of which may match. `*` requires that no value exists.");
     public static readonly ApiParameter[] Conditions =
-        [Header("If-Match", Text, "A list of ETags, one of which must match. `*` requires that a value exists."), IfNoneMatch];
+    [
+        Header("If-Match", Text, "A list of ETags, one of which must match. `*` requires that a value exists."),
+        Header("If-None-Match", Text,
+            "A list of ETags, none of which may match. `*` requires that no value exists. Otherwise, a GET returns 304 without a body."),
+    ];
 
     public static readonly ApiParameter ExpectedCluster =
         Header(ClusterIdentity.Header, Text, "Fails the request with `cluster-replaced` unless the cluster has this identity.");
@@ -111,8 +113,8 @@ internal static class ApiParameters
             + "of a read in one of its shards."),
         Header("RaftKv-Revision", Whole,
             "The revision of the write, or of the value that was read. After a failed condition, it is the key's current revision, "
-            + "and after a read at a future revision, the shard's latest one. It is 0 for a missing key, and for any other rejected "
-            + "request."),
+            + "which is 0 for a missing key. After a delete that found no key, or a read at a future revision, it is the shard's latest "
+            + "revision. It is 0 for a get of a missing key, and for any other rejected request."),
     ];
 
     public static readonly ApiParameter[] AfterWrite =

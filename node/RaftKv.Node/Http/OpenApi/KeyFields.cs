@@ -53,7 +53,9 @@ internal static class KeyFields
         ]),
         new(typeof(ProblemJson),
         [
-            new("code", "A stable identifier for the kind of error."),
+            new("code",
+                "A stable identifier for the kind of error.\n"
+                + string.Concat(ErrorHelp.All.Select(one => $"\n- {one.Error.HttpStatus} `{one.Error.Code}`: {one.Cause} {one.Fix}"))),
             new("outcome",
                 "What happened to the write. `not-applied` means that it was not applied and never will be. `unknown` means that it "
                 + "may have been applied, or may still be. The field is absent if a read completed but found no value."),

@@ -10,7 +10,8 @@ internal sealed class OpenApiDocument
     private const string About =
         "Every node answers every call. HEAD works wherever GET does. In JSON, a key is in `key`, or in `keyBase64` if it is not UTF-8, "
         + "and so are values. A `ttl` is in seconds. A Boolean query parameter without a value is true. Responses may gain fields. "
-        + "For a stream, `x-itemSchema` describes each line, or each event's data.";
+        + "For a stream, `x-itemSchema` describes each line, or each event's data. A response's `x-otherContent` has the forms "
+        + "that you can ask for instead of JSON.";
 
     private static readonly Lazy<byte[]> s_json = new(() => Encoding.UTF8.GetBytes(new OpenApiDocument().Make() + "\n"));
 
@@ -30,10 +31,10 @@ internal sealed class OpenApiDocument
             }
         }
 
-        string codes = string.Concat(ErrorHelp.All.Select(one => $"\n- {one.Error.HttpStatus} `{one.Error.Code}`: {one.Cause} {one.Fix}"));
         JsonObject problem = new()
         {
-            ["description"] = "An error (RFC 9457). Decide by `code`, `outcome` and `retryable`.\n" + ManualText.WithoutLinks(codes),
+            // NSwag starts the message of every exception with this text, so it must stay short.
+            ["description"] = "An error (RFC 9457). Decide by `code`, `outcome` and `retryable`.",
             ["content"] = ContentOf([new("application/problem+json", typeof(ProblemJson))], isRequest: false),
         };
         return new JsonObject
@@ -79,6 +80,7 @@ internal sealed class OpenApiDocument
     private JsonObject ResponsesOf(ApiOperation operation)
     {
         JsonObject success = new() { ["description"] = "Success.", ["content"] = ContentOf(operation.Answers, isRequest: false) };
+        if (operation.OtherAnswers.Length > 0) success["x-otherContent"] = ContentOf(operation.OtherAnswers, isRequest: false);
         foreach (ApiParameter header in operation.AnswerHeaders)
         {
             JsonNode headers = success["headers"] ??= new JsonObject();
@@ -89,11 +91,8 @@ internal sealed class OpenApiDocument
             };
         }
 
-        JsonObject responses = new() { ["200"] = success };
-        if (operation.Line.StartsWith("GET ", StringComparison.Ordinal) && operation.Parameters.Contains(ApiParameters.IfNoneMatch))
-            responses["304"] = new JsonObject { ["description"] = "If-None-Match matches." };
-        responses["default"] = new JsonObject { ["$ref"] = "#/components/responses/Problem" };
-        return responses;
+        // The description of If-None-Match mentions 304. If a get listed that response, Kiota's method would not return the value.
+        return new() { ["200"] = success, ["default"] = new JsonObject { ["$ref"] = "#/components/responses/Problem" } };
     }
 
     private JsonObject ContentOf(ApiBody[] bodies, bool isRequest)
