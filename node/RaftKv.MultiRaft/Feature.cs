@@ -123,6 +123,9 @@ public static class Feature
     /// <summary>A put may keep the deadline and the lease of the version that it replaces.</summary>
     public static Release KeepTtl => V1_7;
 
+    /// <summary>A write may add to the number in a key.</summary>
+    public static Release Counters => V1_7;
+
     /// <summary>An idempotency record belongs to the user of its write.</summary>
     public static Release OwnedRecords => V1_7;
 

@@ -216,7 +216,8 @@ internal sealed class SimCall : KvCall
         bool isOfOneHash = Operation is not (KvOperation.Batch or KvOperation.GetMany or KvOperation.List or KvOperation.NewestRevision);
         if (response.Error is null && !SpansShards && isOfOneHash)
             cluster.Splits.OnServed(response.Group, response.Index, Hash);
-        if (response.Error is null && Operation == KvOperation.Put && _world.Options.HasSequence) cluster.Watermarks.OnPut(Hash, response.Revision);
+        if (response.Error is null && Operation is KvOperation.Put or KvOperation.Add && _world.Options.HasSequence)
+            cluster.Watermarks.OnPut(Hash, response.Revision);
         bool isHealthy = _world.Options.IsCalm && _begunAt >= FirstElectionsMicros;
         if (response.Error is null) cluster.Headers.OnAnswered(_bootId, _shownBefore, this, response, isHealthy);
 
@@ -226,12 +227,14 @@ internal sealed class SimCall : KvCall
         // A node that is about to be removed sends its clients elsewhere, as one does that stops.
         bool isFailure = response.Error is { HttpStatus: >= 429 } && response.Error != ErrorCode.ShuttingDown;
         isFailure &= response.Error != ErrorCode.QuotaExceeded;
-        isFailure &= !(response.Error == ErrorCode.UpgradeUnfinished && KvRequest.Decode(Request).TtlMillis == KvRequest.KeepTtl);
+        isFailure &= !(response.Error == ErrorCode.UpgradeUnfinished && KvRequest.Contains(Request, NeedsFinalUpgrade));
 
         // A backup asks for the changes of one shard's range. If a split comes first, its agent asks again for the new ranges.
         isFailure &= !(response.Error == ErrorCode.WrongShard && NamesRangeOfShard());
         Invariant.Holds(!isFailure || !isHealthy, $"a {Operation} without faults ends in {response}");
     }
+
+    private static bool NeedsFinalUpgrade(KvRequest write) => write.Operation == KvOperation.Add || write.TtlMillis == KvRequest.KeepTtl;
 
     private bool NamesRangeOfShard() => Operation == KvOperation.Changes
         && ChangesRequest.Decode(KvRequest.Decode(Request).Value) is { Hashes.IsFull: false, Keys.Hashes.IsFull: true };

@@ -86,6 +86,33 @@ public enum Mutant
     /// <summary>A put with keepTtl is logged below feature level 6, where it makes the key permanent.</summary>
     TtlKeptBeforeUpgrade,
 
+    /// <summary>An add is logged, or sent to another node, while nodes of 1.6 may still get it.</summary>
+    AddedBeforeUpgrade,
+
+    /// <summary>An add takes a value that is no number for 0, and overwrites it.</summary>
+    AddReplacesText,
+
+    /// <summary>An add that overflows 64 bits stores the remainder.</summary>
+    AddWrapsAround,
+
+    /// <summary>An add gives an existing key its own TTL or lease, so a busy rate limit's window never ends.</summary>
+    AddRestartsTtl,
+
+    /// <summary>An add tells its result to a user who may only write the key.</summary>
+    AddNeedsNoReadPermission,
+
+    /// <summary>An add changes a key that a cross-shard transaction has locked.</summary>
+    AddPassesLock,
+
+    /// <summary>A refused add leaves no idempotency record, so a delayed copy can apply.</summary>
+    RefusedAddNotRecorded,
+
+    /// <summary>The same, for a cross-shard transaction.</summary>
+    RefusedAddOverShardsNotRecorded,
+
+    /// <summary>The other operations of a transaction are applied although its add is refused.</summary>
+    RefusedAddSparesItsTransaction,
+
     /// <summary>The client reports an update as rejected, although the lost attempt with keepTtl may have been applied.</summary>
     FallbackRejectsLostWrite,
 
@@ -1565,8 +1592,17 @@ public enum Mutant
     /// <summary>A read answers a loser whose failure branch writes.</summary>
     LoserSkipsItsWrites,
 
-    /// <summary>A read answers a loser that has an idempotency key, so its retry may get another answer.</summary>
-    KeyedTransactionLosesByRead,
+    /// <summary>A read answers a loser with an idempotency key whose comparison may hold again, so a delayed copy can commit.</summary>
+    KeyedTransactionLosesByAnyComparison,
+
+    /// <summary>A read answers a loser with an idempotency key that wants its key absent, which a delete can bring about.</summary>
+    KeyedTransactionLosesToAbsence,
+
+    /// <summary>A read answers a loser with an idempotency key that wants a revision which is still to come.</summary>
+    KeyedTransactionLosesToFuture,
+
+    /// <summary>The retry of a transaction that has won finds its own write, and is told that it has lost.</summary>
+    RepeatedWinnerLosesByRead,
 
     /// <summary>A read answers a loser without checking its fence.</summary>
     FencedTransactionLosesByRead,

@@ -101,6 +101,9 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     /// <inheritdoc/>
     public byte MaxFeatureLevel => Releases.OfVersion(_state.Version).Level;
 
+    /// <inheritdoc/>
+    public bool ExpectsNewestLevel => _state.IsBootstrapping || _state.Version == Releases.Newest.Version;
+
     public bool HasCalls => _router.HasCalls || _commands.HasCalls || _crossShard.HasCalls || Access.HasCalls || _quotas.IsCounting;
 
     /// <inheritdoc cref="CrossShardCalls.CheckInvariants"/>

@@ -31,7 +31,7 @@ internal sealed class Upgrade(AgentOptions options, IPeerLinks links, Silences s
         (Releases.V1_7,
         [
             "list cursors that carry their revision", "the guard against starting an earlier release",
-            "a new token key after a node's removal", "OIDC bindings that outlast auth oidc --off", "puts with keepTtl",
+            "a new token key after a node's removal", "OIDC bindings that outlast auth oidc --off", "puts with keepTtl", "counters",
             "a backup directory for each cluster", "idempotency keys of each user", "user passwd --keep-old",
         ]),
     ];

@@ -72,7 +72,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
 
     bool ICrossShardCalls.TryTake(long now, KvCall call, Conflict? conflict)
     {
-        bool isSingleKey = call.Operation is KvOperation.Put or KvOperation.Delete or KvOperation.Get;
+        bool isSingleKey = call.Operation == KvOperation.Get || OperationInfo.WritesOneKey(call.Operation);
         if (isSingleKey && !KvRequest.HasLeaseOrFence(call.Request)) return false;
         KvRequest request = KvRequest.Decode(call.Request);
         if (call.Operation == KvOperation.Revoke) conflict ??= ForeseeSpread(request);
@@ -97,7 +97,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
         KvOperation.Changes => ChangesRequest.Decode(request.Value).Hashes.IsFull,
         KvOperation.ReadLease => LeaseRequest.Decode(request).WantsKeys,
         KvOperation.Grant => LeaseRequest.Decode(request).ChecksAllHomes,
-        KvOperation.Put or KvOperation.Delete or KvOperation.Batch => KeysSpanShards(request, map),
+        KvOperation.Put or KvOperation.Add or KvOperation.Delete or KvOperation.Batch => KeysSpanShards(request, map),
         KvOperation.Txn or KvOperation.EtcdTxn or KvOperation.ReadTxn or KvOperation.EtcdRead => KeysSpanShards(request, map),
         _ => false,
     };

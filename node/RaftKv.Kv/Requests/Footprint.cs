@@ -46,7 +46,7 @@ public readonly struct Footprint
 
     public static Footprint Of(ReadOnlyMemory<byte> key, KeyUse use) => Of(new EtcdRange(key, null), use);
 
-    /// <param name="items">Puts, gets and deletes, as in a batch.</param>
+    /// <param name="items">Operations on one key each, as in a batch.</param>
     public static Footprint Of(IEnumerable<KvRequest> items) => new([.. items.Select(UseOf)]);
 
     public static Footprint Of(KvTxn txn) =>
@@ -104,7 +104,16 @@ public readonly struct Footprint
 
     private static UsedRange UseOf(KvRequest request)
     {
-        KeyUse write = request.Operation switch { KvOperation.Put => KeyUse.Put, KvOperation.Delete => KeyUse.Delete, _ => KeyUse.Read };
+        KeyUse write = request.Operation switch
+        {
+            KvOperation.Put => KeyUse.Put,
+            KvOperation.Add => KeyUse.Put | KeyUse.Read,
+            KvOperation.Delete => KeyUse.Delete,
+            _ => KeyUse.Read,
+        };
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.AddNeedsNoReadPermission) && request.Operation == KvOperation.Add) write = KeyUse.Put;
+#endif
         return new UsedRange(new EtcdRange(request.Key, null), request.Condition == KvCondition.None ? write : write | KeyUse.Read, request.Lease);
     }
 }

@@ -12,7 +12,7 @@ public readonly record struct KvBatchItem(uint Position, KvRequest Request);
 /// their order, and takes a revision of its own.
 /// </summary>
 /// <param name="Fingerprint">Of the whole batch as the client sent it, with what other shards got: <see cref="FingerprintOf"/>.</param>
-/// <param name="Items">At least one put or delete without an idempotency key; positions ascend.</param>
+/// <param name="Items">At least one put, add or delete without an idempotency key; positions ascend.</param>
 /// <remarks>
 /// <code>
 /// fingerprint u64 | item count u32 | item…
@@ -56,7 +56,8 @@ public sealed record KvBatch(ulong Fingerprint, ImmutableArray<KvBatchItem> Item
         {
             items[i] = new KvBatchItem(reader.U32(), KvRequest.Decode(reader.Block()));
             if (i > 0 && items[i].Position <= items[i - 1].Position) throw new MalformedException("items of a batch are not in ascending order");
-            if (items[i].Request is not { Operation: KvOperation.Put or KvOperation.Delete, IdempotencyKey.IsEmpty: true }) throw new MalformedException($"a {items[i].Request.Operation} with a key of its own, or no write, in a batch");
+            if (!OperationInfo.WritesOneKey(items[i].Request.Operation) || !items[i].Request.IdempotencyKey.IsEmpty)
+                throw new MalformedException($"a {items[i].Request.Operation} with a key of its own, or no write, in a batch");
         }
 
         reader.ExpectEnd();

@@ -124,6 +124,9 @@ public enum KvOperation : byte
 
     /// <summary>Adds up some of the shard's keys by folder: see <see cref="UsageRequest"/>.</summary>
     Usage = 43,
+
+    /// <summary>A put of the key's number plus an <see cref="Addition"/>. Its TTL or lease counts only if it creates the key.</summary>
+    Add = 44,
 }
 
 internal enum OperationKind
@@ -167,6 +170,12 @@ internal sealed record OperationInfo(OperationKind Kind, Release Since, Action<K
     public static OperationInfo Of(KvOperation operation) =>
         s_byCode[(byte)operation] ?? throw new InvariantViolatedException($"operation {(byte)operation}, which Decode refuses");
 
+    /// <summary>Tells whether the operation is a put, an add or a delete.</summary>
+    public static bool WritesOneKey(KvOperation operation) => StoresValue(operation) || operation == KvOperation.Delete;
+
+    /// <summary>Tells whether the operation is a put or an add.</summary>
+    public static bool StoresValue(KvOperation operation) => operation is KvOperation.Put or KvOperation.Add;
+
     /// <summary>Tells whether the sealed source of a merge still applies the operation. None raises its revision.</summary>
     /// <remarks>Even Resolve is refused, because its transaction may belong to the shard that has taken over the source's hashes.</remarks>
     public static bool PassesSeal(KvOperation operation) =>
@@ -182,6 +191,7 @@ internal sealed record OperationInfo(OperationKind Kind, Release Since, Action<K
     private static OperationInfo? RowOf(KvOperation operation) => operation switch
     {
         KvOperation.Put or KvOperation.Delete => new(Write, Releases.First) { IsOnOneKey = true, NeedsRevision = true },
+        KvOperation.Add => new(Write, Feature.Counters) { IsOnOneKey = true, NeedsRevision = true },
         KvOperation.Expire => new(Write, Releases.First) { LeaderCommand = "an expire" },
         KvOperation.Batch => new(Write, Releases.First, r => KvBatch.Decode(r.Value)) { NeedsRevision = true },
         KvOperation.Txn => new(Write, Releases.First, r => KvTxn.Decode(r.Value)) { NeedsRevision = true },

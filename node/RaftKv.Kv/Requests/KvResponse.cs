@@ -81,6 +81,12 @@ public sealed record KvResponse
     /// <summary>The remaining time to live of the key that a get found. Zero means that the key does not expire.</summary>
     public ulong TtlMillis { get; init; }
 
+    /// <summary>The result of an add. It travels as the TTL, which only a get has.</summary>
+    public long Number { get => (long)TtlMillis; init => TtlMillis = (ulong)value; }
+
+    /// <summary>The position in its branch of the add that has failed a transaction. It travels as the version.</summary>
+    public int RefusedItem { get => (int)Version; init => Version = (ulong)value; }
+
     /// <summary>The lease of the key that a get found, or zero if it has none.</summary>
     public long Lease { get; init; }
 
@@ -158,8 +164,7 @@ public sealed record KvResponse
     /// whose answer was lost may still have been applied.
     /// </summary>
     public bool IsOfThisAttemptOnly => Error == ErrorCode.IdempotencyWindowPassed
-        || (Error is { Outcome: ErrorOutcome.NotApplied } && Error != ErrorCode.PreconditionFailed
-            && Error != ErrorCode.IdempotencyKeyReused);
+        || (Error is { Outcome: ErrorOutcome.NotApplied } && !WriteRecord.IsVerdict(Error) && Error != ErrorCode.IdempotencyKeyReused);
 
     /// <summary>Whether the shard refused the request or one of its items because it no longer owns the key.</summary>
     public bool IsMisrouted => Error == ErrorCode.WrongShard || Items.Any(static item => item.Error == ErrorCode.WrongShard);

@@ -58,7 +58,7 @@ public readonly record struct KvCompare(
 /// order, so that a get sees what stands before it, and all writes take one revision.
 /// </summary>
 /// <param name="Compare">May be empty: then they hold.</param>
-/// <param name="Then">Puts, gets and deletes without condition, revision or idempotency key; no key is written twice. So is
+/// <param name="Then">Puts, adds, gets and deletes without condition, revision or idempotency key; no key is written twice. So is
 /// <paramref name="Else"/>.</param>
 /// <remarks>
 /// <code>
@@ -149,7 +149,7 @@ public sealed record KvTxn(ImmutableArray<KvCompare> Compare, ImmutableArray<KvR
         foreach (KvRequest operation in operations)
         {
             bool isPlain = operation is { Condition: KvCondition.None, Revision: 0, IdempotencyKey.IsEmpty: true };
-            if (!isPlain || operation.Operation is not (KvOperation.Put or KvOperation.Delete or KvOperation.Get))
+            if (!isPlain || !(OperationInfo.WritesOneKey(operation.Operation) || operation.Operation == KvOperation.Get))
                 throw new MalformedException($"a {operation.Operation} that no transaction has");
         }
 
@@ -167,6 +167,9 @@ public readonly record struct KvTxnItem(ulong Revision, ulong PrevRevision, ulon
     /// A replayed get had found a value that is not kept any more: the key was written since, and history has been compacted.
     /// </summary>
     public bool IsValueGone { get; init; }
+
+    /// <summary>The result of an add. Votes and idempotency records carry it as the TTL, which only a get has.</summary>
+    public long Number { get => (long)TtlMillis; init => TtlMillis = (ulong)value; }
 
     /// <summary>A get that found a value: a write of a key that had one has its revision too.</summary>
     internal bool IsFound => Existed && PrevRevision == 0;

@@ -2,12 +2,21 @@ using RaftKv.Contracts.Etcd;
 
 namespace RaftKv.Kv;
 
-/// <summary>A put under a quota that has been reached.</summary>
+/// <summary>A put or add under a quota that has been reached.</summary>
 /// <param name="RecordKey">The key under which the shard keeps the write's idempotency record.</param>
 /// <param name="Item">The put's position in its client's batch, or 0.</param>
 /// <param name="Slot">The put's position among the items of the batch that this shard has got, or 0.</param>
 internal readonly record struct LimitedPut(
-    ReadOnlyMemory<byte> Key, int ValueBytes, ReadOnlyMemory<byte> RecordKey = default, uint Item = 0, int Slot = 0);
+    ReadOnlyMemory<byte> Key, int ValueBytes, ReadOnlyMemory<byte> RecordKey = default, uint Item = 0, int Slot = 0)
+{
+    /// <summary>If this is set, the length of the value depends on the key's number, and not on <see cref="ValueBytes"/>.</summary>
+    public Addition? Addition { get; private init; }
+
+    public static LimitedPut Of(in KvRequest put, ReadOnlyMemory<byte> recordKey) => new(put.Key, put.Value.Length, recordKey)
+    {
+        Addition = put.Operation == KvOperation.Add ? Kv.Addition.Decode(put.Value) : null,
+    };
+}
 
 /// <summary>A write with puts under quotas that have been reached. The puts of all branches of a transaction count.</summary>
 /// <param name="Request">The write, or the request in a step of a cross-shard transaction.</param>
@@ -23,8 +32,8 @@ internal sealed record LimitedWrite(KvRequest Request, QuotaSet Reached, List<Li
     {
         switch (request.Operation)
         {
-            case KvOperation.Put when reached.InnermostOf(request.Key.Span) >= 0:
-                return new(request, reached, [new(request.Key, request.Value.Length, RecordKey: request.Key)]);
+            case KvOperation.Put or KvOperation.Add when reached.InnermostOf(request.Key.Span) >= 0:
+                return new(request, reached, [LimitedPut.Of(request, recordKey: request.Key)]);
             case KvOperation.Batch:
                 KvBatch batch = KvBatch.Decode(request.Value);
                 return Of(request, reached, PutsOf(batch), batch.Items.Length);
@@ -47,14 +56,13 @@ internal sealed record LimitedWrite(KvRequest Request, QuotaSet Reached, List<Li
     private static IEnumerable<LimitedPut> PutsOf(KvBatch batch) =>
         from one in batch.Items.Index()
         let put = one.Item.Request
-        where put.Operation == KvOperation.Put
-        select new LimitedPut(put.Key, put.Value.Length, RecordKey: put.Key, one.Item.Position, Slot: one.Index);
+        where OperationInfo.StoresValue(put.Operation)
+        select LimitedPut.Of(put, recordKey: put.Key) with { Item = one.Item.Position, Slot = one.Index };
 
     private static IEnumerable<LimitedPut> PutsOf(KvTxn txn, bool hasRecord)
     {
         ReadOnlyMemory<byte> recordKey = hasRecord ? txn.SmallestKey : default;
-        return txn.Operations.Where(static one => one.Operation == KvOperation.Put)
-            .Select(put => new LimitedPut(put.Key, put.Value.Length, recordKey));
+        return txn.Operations.Where(static one => OperationInfo.StoresValue(one.Operation)).Select(put => LimitedPut.Of(put, recordKey));
     }
 
     /// <summary>A put that keeps its key's value cannot grow.</summary>

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
 
@@ -23,14 +24,31 @@ public enum LimitKind : byte
 
     /// <summary>How far the time in an idempotency key is ahead.</summary>
     KeyAheadMillis,
+
+    /// <summary>The lower bound of an add. Here and for the upper bound, the actual value is the key's unchanged number.</summary>
+    Minimum,
+    Maximum,
 }
 
 /// <summary>The limit that refused something, and the actual value.</summary>
-public sealed record LimitExceeded(LimitKind Kind, long Limit, long Actual);
+public sealed record LimitExceeded(LimitKind Kind, long Limit, long Actual)
+{
+    internal static void Write(ByteWriter writer, LimitExceeded exceeded)
+    {
+        writer.U8((byte)exceeded.Kind);
+        writer.I64(exceeded.Limit);
+        writer.I64(exceeded.Actual);
+    }
+
+    internal static LimitExceeded Read(ref ByteReader reader) => new(reader.OneOf<LimitKind>(), reader.I64(), reader.I64());
+}
 
 /// <summary>Why a shard has done nothing, and the limit if one was the cause.</summary>
 internal sealed record ShardRefusal(ErrorCode Error, LimitExceeded? Exceeded = null)
 {
+    /// <summary>For a refused add in a transaction: its position in its branch. A vote does not carry this.</summary>
+    public int Item { get; init; }
+
     /// <summary>Null if one answer may have so many bytes.</summary>
     public static ShardRefusal? OfAnswer(long bytes, Limits limits) =>
         bytes > limits.MaxBatchBytes ? new(ErrorCode.BatchTooLarge, new(LimitKind.AnswerBytes, limits.MaxBatchBytes, bytes)) : null;

@@ -65,7 +65,7 @@ internal sealed class Tally
                 if (!vote.Operations.TryGetValue(step, out Verdict? verdict)) continue;
                 bool lacksKey = verdict.FailsAfter.Count > 0 && verdict.FailsAfter.Any(HasRun);
                 ShardRefusal? met = verdict.Refusal ?? (lacksKey ? new(ErrorCode.KeyNotFound) : null);
-                if (met is not null && (onPath is null || RankOf(met) < RankOf(onPath))) onPath = met;
+                if (met is not null && (onPath is null || RankOf(met) < RankOf(onPath))) onPath = met with { Item = done.Count };
                 answer += verdict.AnswerBytes;
             }
 

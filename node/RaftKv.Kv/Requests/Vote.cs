@@ -10,7 +10,7 @@ namespace RaftKv.Kv;
 /// hash start u64 | hash end u64 | is fenced u8 | refusal (optional) | list of (position u32 | holds u8) | list of (position u32 | verdict)
 ///          | only if it is not empty: list of (position u32 | prefix's share u64)
 /// verdict: refusal (optional) | work bytes u64 | answer bytes u64 | list of u32 | revision, prev revision, created, version u64 | existed u8
-///          | ttl ms u64
+///          | ttl ms u64, or the result of an add
 /// refusal: error code (text) | optional: limit kind u8 | limit u64 | actual u64
 /// </code>
 /// </remarks>
@@ -91,17 +91,12 @@ internal sealed record Vote(HashRange Hashes)
     private static void Write(ByteWriter writer, ShardRefusal refusal)
     {
         writer.Text(refusal.Error.Code);
-        writer.Optional(refusal.Exceeded, static (to, exceeded) =>
-        {
-            to.U8((byte)exceeded.Kind);
-            to.I64(exceeded.Limit);
-            to.I64(exceeded.Actual);
-        });
+        writer.Optional(refusal.Exceeded, LimitExceeded.Write);
     }
 
     private static ShardRefusal ReadRefusal(ref ByteReader reader) => new(
         reader.Text() is var code && ErrorCode.Find(code) is { } error ? error : throw new MalformedException($"a vote with the error '{code}'"),
-        reader.Optional(static (ref from) => new LimitExceeded(from.OneOf<LimitKind>(), from.I64(), from.I64())));
+        reader.Optional(LimitExceeded.Read));
 }
 
 /// <summary>What one operation would come to in one shard.</summary>

@@ -1,3 +1,5 @@
+using RaftKv.Contracts;
+
 namespace RaftKv.Kv;
 
 /// <summary>
@@ -55,8 +57,8 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
 
     protected override void OnRefused(KvResponse refusal)
     {
-        if (refusal.Conflict is null && !RequestRunner.IsBusy(refusal)) call.TryComplete(refusal);
-        else PostToRouter(refusal);
+        if (AsksForRetry(refusal)) PostToRouter(refusal);
+        else call.TryComplete(refusal);
     }
 
     protected override void Complete(KvResponse response)
@@ -74,7 +76,8 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
     }
 
     private static bool AsksForRetry(KvResponse response) =>
-        response.Conflict is not null || response.IsMisrouted || RequestRunner.IsBusy(response);
+        response.Conflict is not null || response.IsMisrouted || RequestRunner.IsBusy(response)
+        || response.Error == ErrorCode.UpgradeUnfinished;
 
     private void PostToRouter(KvResponse response) => Context.Post(now =>
     {

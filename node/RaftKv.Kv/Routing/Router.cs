@@ -311,6 +311,7 @@ public sealed class Router : IRouter
         else if (RequestRunner.IsBusy(response)) OnLeaderBusy(now, call, response);
         else if (Sequence.MustRereadAtRevision(call, response)) RereadAtRevision(now, call);
         else if (hasTime && response.IsMisrouted) OnMisrouted(now, call, response);
+        else if (response.Error == ErrorCode.UpgradeUnfinished) OnLevelTooLow(now, call, response);
         else call.TryComplete(Map.AtDeadline(response));
     }
 
@@ -374,6 +375,22 @@ public sealed class Router : IRouter
     {
         call.Certainty.OnNotApplied();
         Route(now, call);
+    }
+
+    /// <summary>
+    /// A new cluster serves a moment before it has its newest features, and a leader may hear of them after this node. Such a call waits
+    /// for half of its time. Otherwise the refusal tells the client more than a timeout would.
+    /// </summary>
+    private void OnLevelTooLow(long now, KvCall call, KvResponse refusal)
+    {
+        if (!_worker.ExpectsNewestLevel || now - call.AdmittedAt >= call.DeadlineMicros - now)
+        {
+            call.TryComplete(refusal);
+            return;
+        }
+
+        call.Certainty.OnNotApplied();
+        call.WaitToRetry(WaitReason.ShardMap);
     }
 
     private void RereadAtRevision(long now, KvCall call)

@@ -49,7 +49,7 @@ internal sealed class LinkWaits(string nodeName, GroupWorker worker, ResumeWrite
 
     /// <summary>Tiny writes are never held. Nor are lease operations and the steps of transactions, which others wait for.</summary>
     private bool AppliesTo(KvOperation operation, int bytes) => bytes > worker.Flows.TinyBytes
-        && operation is KvOperation.Put or KvOperation.Batch or KvOperation.Txn or KvOperation.EtcdTxn;
+        && operation is KvOperation.Put or KvOperation.Add or KvOperation.Batch or KvOperation.Txn or KvOperation.EtcdTxn;
 
     private sealed record Place(long HeldAt, ResumeWrite Resume) : IWindowWaiter
     {

@@ -34,7 +34,7 @@ internal sealed class PacedWrites(string nodeName, Timeouts timeouts, GroupWorke
         if (lane.Waiting.Count == 0 && TryCharge(now, lane, shard.Pace, bytes)) return true;
 
         // A transaction or a batch may write a row for every few bytes.
-        int weight = operation is KvOperation.Put or KvOperation.Delete ? 1 : 8;
+        int weight = OperationInfo.WritesOneKey(operation) ? 1 : 8;
         return bytes <= SmallBytes && (lane.SmallCredit -= shard.Pace.CostOf(weight * bytes)) >= 0;
     }
 
@@ -62,8 +62,8 @@ internal sealed class PacedWrites(string nodeName, Timeouts timeouts, GroupWorke
         }
     }
 
-    private static bool WritesKeys(KvOperation operation) => operation is KvOperation.Put or KvOperation.Delete or KvOperation.Batch
-        or KvOperation.Txn or KvOperation.EtcdTxn or KvOperation.Prepare or KvOperation.Finish;
+    private static bool WritesKeys(KvOperation operation) => OperationInfo.WritesOneKey(operation)
+        || operation is KvOperation.Batch or KvOperation.Txn or KvOperation.EtcdTxn or KvOperation.Prepare or KvOperation.Finish;
 
     private bool TryCharge(long now, Lane lane, MergePace pace, int bytes)
     {

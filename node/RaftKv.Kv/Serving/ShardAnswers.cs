@@ -174,7 +174,7 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
             Succeeded = txn.Succeeded,
             IsReplay = txn.IsReplay,
         };
-        if (txn.Error is { } error) return Refused(whole, error, txn.Exceeded);
+        if (txn.Error is { } error) return Refused(whole with { RefusedItem = txn.RefusedItem }, error, txn.Exceeded);
         return whole with { Items = [.. txn.Items.Select(DescribeItem)], Deferred = txn.Deferred };
 
         KvResponse DescribeItem(KvTxnItem item)
@@ -223,6 +223,7 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
             Created = applied.Created,
             Version = applied.Version,
             Existed = applied.Existed,
+            Number = applied.Number,
         };
         return applied.Error is { } error ? Refused(response, error, applied.Exceeded) : response;
     }
@@ -238,6 +239,8 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
     private string DetailOf(ErrorCode refusal, ulong revision)
     {
         if (refusal == ErrorCode.PreconditionFailed) return $"the key's revision is {revision}";
+        if (refusal == ErrorCode.NotANumber)
+            return "the key's value is no 64-bit number: it may have only digits and a minus, without leading zeros, spaces or a line break";
         if (refusal == ErrorCode.IdempotencyKeyReused)
             return "the idempotency key names another request on this key, or another value, condition or ttl";
         if (refusal == ErrorCode.IdempotencyWindowPassed) return context.KeyClock.PassedDetail(request);
@@ -266,6 +269,8 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
             LimitKind.LeaseEndBytes => $"the end of the lease would read and write {actual} bytes for its keys, the limit is {limit}",
             LimitKind.IdempotencyRecords => $"the shard's idempotency records have come to {actual}, the limit is {limit}; they expire",
             LimitKind.IdempotencyBytes => $"the shard's idempotency records take {actual} bytes, the limit is {limit}; they expire",
+            LimitKind.Minimum => $"the key's number is {actual}, and the result would be below the minimum of {limit}",
+            LimitKind.Maximum => $"the key's number is {actual}, and the result would be above the maximum of {limit}",
             LimitKind.KeyAheadMillis => context.KeyClock.AheadDetail(request),
             _ => throw new InvariantViolatedException($"a request was refused by the limit {kind}"),
         };

@@ -112,15 +112,20 @@ internal sealed class WriteChain
         return _context.KeyClock.RefusalOf(request) is { } refusal ? refusal with { Group = group } : null;
     }
 
-    /// <summary>Returns an error if a shard or node at this level would mistake <see cref="KvRequest.KeepTtl"/> for a TTL.</summary>
-    public KvResponse? RefusalOfKeepTtl(ReadOnlyMemory<byte> request, GroupId group, byte level)
+    /// <summary>Returns an error if a shard or node at this level would misread the write, or could not read it.</summary>
+    public KvResponse? RefusalAtLevel(ReadOnlyMemory<byte> request, GroupId group, byte level)
     {
+        bool keepsTtl = level < Feature.KeepTtl.Level && KvRequest.Contains(request, static one => one.TtlMillis == KvRequest.KeepTtl);
+        bool adds = level < Feature.Counters.Level && KvRequest.Contains(request, static one => one.Operation == KvOperation.Add);
 #if MUTANTS
-        if (Mutants.On(Mutant.TtlKeptBeforeUpgrade)) return null;
+        keepsTtl &= !Mutants.On(Mutant.TtlKeptBeforeUpgrade);
+        adds &= !Mutants.On(Mutant.AddedBeforeUpgrade);
 #endif
-        const string Why = "keepTtl works once the upgrade to 1.7 is final; until then, send the remaining ttl or the lease";
-        bool isTooEarly = level < Feature.KeepTtl.Level && KvRequest.KeepsTtl(request);
-        return isTooEarly ? KvResponse.Fail(ErrorCode.UpgradeUnfinished, Why, NodeName, group) : null;
+        if (!keepsTtl && !adds) return null;
+        string why = adds
+            ? "add works once all members of the shard have started with 1.7, and the upgrade is final; until then, use a conditional put"
+            : "keepTtl works once the upgrade to 1.7 is final; until then, send the remaining ttl or the lease";
+        return KvResponse.Fail(ErrorCode.UpgradeUnfinished, why, NodeName, group);
     }
 
     private RunStatus? HoldForPrefetch(long now, KvStateMachine? shard, Attempt write)
@@ -171,7 +176,7 @@ internal sealed class WriteChain
         // A shard stays at its level until its leader has met every member, and the upgrade is final.
         write.Level = Math.Min(_worker.FeatureLevelOf(write.Group), write.Level);
         ReadOnlyMemory<byte> entry = write.Entry;
-        if (RefusalOfKeepTtl(entry, write.Group, write.Level) is { } tooEarly) return tooEarly;
+        if (RefusalAtLevel(entry, write.Group, write.Level) is { } tooEarly) return tooEarly;
         if (write.Level == Releases.First.Level)
         {
             if (AdaptToFirstRelease(ref entry, write.Group) is { } refusal) return refusal;

@@ -17,7 +17,7 @@ using RaftKv.Node.Web;
 namespace RaftKv.Node.Direct;
 
 /// <summary>
-/// The requests that a socket loop serves itself: put, get and delete of one key, over HTTP and gRPC, and plain ranges, range
+/// The requests that a socket loop serves itself: the calls on one key, over HTTP and gRPC, and plain ranges, range
 /// deletes and small transactions over gRPC. It reads and answers them with the code of the endpoints. A request with a fault is left to
 /// Kestrel, whose endpoint then words the error.
 /// </summary>
@@ -184,6 +184,15 @@ internal sealed class DirectApi(
         return isLate ? Late : EtcdError.Of(error, response.Detail);
     }
 
+    private static KvOperation? OperationOf(Call call) => call switch
+    {
+        Call.Put => KvOperation.Put,
+        Call.Add => KvOperation.Add,
+        Call.Get => KvOperation.Get,
+        Call.Delete => KvOperation.Delete,
+        _ => null,
+    };
+
     private bool AdmitsHost(RequestHead head, Identity identity)
     {
 #if MUTANTS
@@ -197,8 +206,7 @@ internal sealed class DirectApi(
         prepared = default;
         RequestTarget target = RequestTarget.Parse(head.Target);
         Call call = Route.Find(target.Path)?.CallOf(head.Method, target) ?? Call.None;
-        if (call is not (Call.Put or Call.Get or Call.Delete)) return false;
-        KvOperation operation = call == Call.Put ? KvOperation.Put : call == Call.Get ? KvOperation.Get : KvOperation.Delete;
+        if (OperationOf(call) is not { } operation) return false;
         if (head.Parameters.Count > 0) GuardHeaders.CheckValues(head.Parameters);
         byte[] key = KvParameters.ReadKey(target, operation, limits);
         KvRequest request = KvParameters.ReadRequest(key, target, head.Parameters, operation, limits);

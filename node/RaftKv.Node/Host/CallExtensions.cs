@@ -31,7 +31,7 @@ internal static class CallExtensions
     public static bool IsUnconditionalWrite(this Call call, string method, in RequestTarget target) => call switch
     {
         Call.Delete => KvParameters.NamesOnlyPrefix(target),
-        Call.None or Call.Put or Call.Batch or Call.Txn or Call.Login or Call.EtcdKv or Call.EtcdJson or Call.Grpc => false,
+        Call.None or Call.Put or Call.Add or Call.Batch or Call.Txn or Call.Login or Call.EtcdKv or Call.EtcdJson or Call.Grpc => false,
         _ => method is not ("GET" or "HEAD"),
     };
 
@@ -43,7 +43,7 @@ internal static class CallExtensions
 
     /// <summary>Whether the call's endpoint reads the query itself. All other calls have no query parameters.</summary>
     public static bool HasParameters(this Call call) =>
-        call is Call.Put or Call.Get or Call.Delete or Call.List or Call.Shards or Call.TopKeys or Call.Operations
+        call is Call.Put or Call.Add or Call.Get or Call.Delete or Call.List or Call.Shards or Call.TopKeys or Call.Operations
             or Call.Watch or Call.Lease or Call.RevokeByOwner or Call.Acquire or Call.Holder or Call.Proclaim or Call.Release
             or Call.Usage or Call.SetQuota or Call.RemoveQuota
             or Call.Live or Call.Ready or Call.Health or Call.Version or Call.Console;

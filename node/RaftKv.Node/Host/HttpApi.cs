@@ -80,7 +80,8 @@ internal sealed partial class HttpApi(
         if (!Authentication.TryAdmitStream(http, connection, call)) return;
 
         // Lists and events quote values too. The answers on one key are left as the direct path has them.
-        if (call is not (Call.Put or Call.Get or Call.Delete or Call.EtcdKv)) http.Response.Headers.XContentTypeOptions = ApiResponse.NoSniff;
+        if (call is not (Call.Put or Call.Add or Call.Get or Call.Delete or Call.EtcdKv))
+            http.Response.Headers.XContentTypeOptions = ApiResponse.NoSniff;
         RequestTelemetry.Request request = telemetry.Begin(http, target, route, call);
 
         // The body of such a call may never end, and gRPC has a reader of its own for it.
@@ -187,6 +188,7 @@ internal sealed partial class HttpApi(
         return call switch
         {
             Call.Put => kv.HandleAsync(http, target, KvOperation.Put),
+            Call.Add => kv.HandleAsync(http, target, KvOperation.Add),
             Call.Get => kv.HandleAsync(http, target, KvOperation.Get),
             Call.Delete when KvParameters.NamesOnlyPrefix(target) => new(txn.DeletePrefixAsync(http, target)),
             Call.Delete => kv.HandleAsync(http, target, KvOperation.Delete),

@@ -7,7 +7,7 @@ using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Http;
 
-/// <summary>POST /v1/batch: puts, gets and deletes, each with a result of its own.</summary>
+/// <summary>POST /v1/batch: puts, adds, gets and deletes, each with a result of its own.</summary>
 internal sealed class BatchEndpoint(Keys keys, BodyReader bodies, Limits limits)
 {
     /// <summary>Throws <see cref="ApiException"/> for a batch that is refused as a whole, before any of it is appended anywhere.</summary>

@@ -81,7 +81,7 @@ internal sealed class JsonBody : IDisposable
         _json.WriteNumber("item", item);
     }
 
-    /// <summary>The result of one put, get or delete, with what the call on one key would have answered.</summary>
+    /// <summary>The result of one item of a batch, with what the call on one key would have answered.</summary>
     public async ValueTask ResultAsync(KvRequest asked, KvResponse result, int item)
     {
         bool isAbsent = asked.Operation == KvOperation.Get && result.Error is null && !result.Existed;
@@ -186,6 +186,7 @@ internal sealed class JsonBody : IDisposable
         _json.WriteString("op", asked.Operation switch
         {
             KvOperation.Put => "put",
+            KvOperation.Add => "add",
             KvOperation.Delete => "delete",
             KvOperation.Get => "get",
             _ => throw new ArgumentOutOfRangeException(nameof(asked), asked.Operation, "not an operation on one key"),
@@ -211,6 +212,7 @@ internal sealed class JsonBody : IDisposable
     private void Written(KvOperation operation, KvResponse written, ulong revision)
     {
         if (operation == KvOperation.Delete) _json.WriteBoolean("deleted", written.Existed);
+        if (operation == KvOperation.Add) _json.WriteString("value", Addition.TextOf(written.Number, stackalloc byte[Addition.MaxTextBytes]));
         _json.WriteNumber("revision", revision);
         _json.WriteNumber("prevRevision", written.PrevRevision);
         if (operation == KvOperation.Delete) return;

@@ -12,12 +12,13 @@ using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Http;
 
-/// <summary>The answers to PUT, GET and DELETE of one key, whether Kestrel sends them or the socket loop. Hot path.</summary>
+/// <summary>The answers to the calls on one key, whether Kestrel sends them or the socket loop. Hot path.</summary>
 internal sealed class KvAnswers(string nodeName, LiveMap map)
 {
     private const int MaxDigits = 20;
     private static readonly JsonEncodedText s_key = JsonEncodedText.Encode("key");
     private static readonly JsonEncodedText s_keyBase64 = JsonEncodedText.Encode("keyBase64");
+    private static readonly JsonEncodedText s_value = JsonEncodedText.Encode("value");
     private static readonly JsonEncodedText s_revision = JsonEncodedText.Encode("revision");
     private static readonly JsonEncodedText s_created = JsonEncodedText.Encode("created");
     private static readonly JsonEncodedText s_version = JsonEncodedText.Encode("version");
@@ -85,7 +86,7 @@ internal sealed class KvAnswers(string nodeName, LiveMap map)
         };
     }
 
-    /// <param name="operation">Put or Delete.</param>
+    /// <param name="operation">Put, Add or Delete.</param>
     public Answer OfWrite(IAnswerHeaders headers, KvOperation operation, ReadOnlySpan<byte> key, ulong hash, KvResponse written)
     {
         SetPosition(headers, written, hash);
@@ -99,9 +100,9 @@ internal sealed class KvAnswers(string nodeName, LiveMap map)
         }
 
         headers.Set("RaftKv-Prev-Revision", written.PrevRevision);
-        if (operation == KvOperation.Put) SetETag(headers, written.Revision);
-        ReadOnlyMemory<byte> body = operation == KvOperation.Put
-            ? JsonOfPut(key, written)
+        if (operation != KvOperation.Delete) SetETag(headers, written.Revision);
+        ReadOnlyMemory<byte> body = operation != KvOperation.Delete
+            ? JsonOfPut(key, written, isAdd: operation == KvOperation.Add)
             : JsonSerializer.SerializeToUtf8Bytes(new DeleteJson(written.Existed, written.Revision), ApiJson.Readable.DeleteJson);
         return new Answer(StatusCodes.Status200OK, ApiResponse.JsonType, body);
     }
@@ -147,7 +148,7 @@ internal sealed class KvAnswers(string nodeName, LiveMap map)
     /// <summary>
     /// If the key is not UTF-8 its member is <c>keyBase64</c>: <code>{"key":"greeting","revision":7,"created":3,"version":2}</code>
     /// </summary>
-    private static ReadOnlyMemory<byte> JsonOfPut(ReadOnlySpan<byte> key, KvResponse written)
+    private static ReadOnlyMemory<byte> JsonOfPut(ReadOnlySpan<byte> key, KvResponse written, bool isAdd)
     {
         ArrayBufferWriter<byte> buffer = t_buffer ??= new ArrayBufferWriter<byte>();
         Utf8JsonWriter json = t_json ??= new Utf8JsonWriter(buffer, new JsonWriterOptions { Encoder = ApiJson.Readable.Options.Encoder });
@@ -156,6 +157,7 @@ internal sealed class KvAnswers(string nodeName, LiveMap map)
         json.WriteStartObject();
         if (Utf8.IsValid(key)) json.WriteString(s_key, key);
         else json.WriteBase64String(s_keyBase64, key);
+        if (isAdd) json.WriteString(s_value, Addition.TextOf(written.Number, stackalloc byte[Addition.MaxTextBytes]));
         json.WriteNumber(s_revision, written.Revision);
         json.WriteNumber(s_created, written.Created);
         json.WriteNumber(s_version, written.Version);

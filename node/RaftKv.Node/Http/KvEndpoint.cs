@@ -8,11 +8,11 @@ using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Http;
 
-/// <summary>PUT, GET, HEAD and DELETE of one key.</summary>
+/// <summary>PUT, POST, GET, HEAD and DELETE of one key.</summary>
 internal sealed class KvEndpoint(Keys keys, BodyReader bodies, KvAnswers answers, Limits limits)
 {
     /// <summary>Throws <see cref="ApiException"/> for a request that is refused before anything is appended anywhere.</summary>
-    /// <param name="operation">Put, Get or Delete.</param>
+    /// <param name="operation">Put, Add, Get or Delete.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     public async ValueTask HandleAsync(HttpContext http, RequestTarget target, KvOperation operation)
     {
@@ -34,6 +34,7 @@ internal sealed class KvEndpoint(Keys keys, BodyReader bodies, KvAnswers answers
             WriteCondition condition = WriteCondition.Read(http.Request.Headers);
             request = condition.ApplyTo(request);
             if (operation == KvOperation.Put) RefusePart(http.Request.Headers);
+            if (operation == KvOperation.Add) await bodies.ExpectNoneAsync(http.Request);
             byte[] encoded = operation == KvOperation.Put ? await bodies.ReadPutAsync(http.Request, request, caller.Expiry) : request.Encode();
             if (condition.IsTxn) (request, encoded) = condition.Wrap(encoded);
             PendingCall call = keys.Begin(caller, request, encoded, hash);

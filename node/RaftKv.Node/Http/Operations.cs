@@ -98,12 +98,16 @@ internal static class Operations
     {
         if (json is null) throw place.Bad("is null");
         byte[] key = ReadKey(json.Key, json.KeyBase64, place, limits);
+        if (json.Op is "put" or "get" or "delete") place.Refuse(json is not { By: null, Min: null, Max: null }, "by, min or max", json.Op);
         switch (json.Op)
         {
-            case "put":
-                place.Refuse(json.Revision is not null, "revision", "put");
+            case "put" or "add":
+                place.Refuse(json.Revision is not null, "revision", json.Op);
                 var (condition, revision) = ReadCondition(json, place);
-                return new KvRequest(KvOperation.Put, key, ReadValue(json.Value, json.ValueBase64, place, limits), condition, revision, ReadTtlMillis(json.Ttl, place, limits))
+                var (operation, value) = json.Op == "add"
+                    ? (KvOperation.Add, ReadAddition(json, place).Encode())
+                    : (KvOperation.Put, ReadValue(json.Value, json.ValueBase64, place, limits));
+                return new KvRequest(operation, key, value, condition, revision, ReadTtlMillis(json.Ttl, place, limits))
                 {
                     Lease = json.Lease is null ? 0 : LeaseText.ReadOfPut(json.Lease, json.Ttl is not null, $"{place}: lease"),
                 };
@@ -121,8 +125,16 @@ internal static class Operations
                 place.Refuse(json.IfRevision is not null || json.IfAbsent is not null, "condition", "get");
                 return new KvRequest(KvOperation.Get, key, Revision: ReadRevision(json.Revision, "revision", place));
             default:
-                throw place.Bad(json.Op is null ? "has no op; it is put, get or delete" : $"op '{json.Op}' is none of put, get, delete");
+                throw place.Bad(json.Op is null ? "has no op; it is put, add, get or delete" : $"op '{json.Op}' is none of put, add, get, delete");
         }
+    }
+
+    private static Addition ReadAddition(OperationJson json, Place place)
+    {
+        place.Refuse(json.Value is not null || json.ValueBase64 is not null, "value", "add");
+        if (json.NullBound is { } name) RefuseNull($"{place}: {name}");
+        if (json.By is not { } by) throw place.Bad("has no by, which is the number to add");
+        return KvParameters.AdditionOf(by, json.Min, json.Max, $"{place}: ");
     }
 
     private static byte[] ReadKey(string? text, string? base64, Place place, Limits limits)
@@ -186,7 +198,7 @@ internal static class Operations
 
         public void Refuse(bool isGiven, string member, string operation)
         {
-            if (isGiven) throw Bad($"is a {operation}, which has no {member}");
+            if (isGiven) throw Bad($"is {(operation == "add" ? "an" : "a")} {operation}, which has no {member}");
         }
 
         public override string ToString() => $"{List}[{Index}]";

@@ -49,9 +49,9 @@ internal sealed record CompareJson(
     string? Key, string? KeyBase64, [property: AllowedValues("=", "!=", "<", ">")] string? Op, string? Value, string? ValueBase64,
     ulong? Revision, ulong? Version, ulong? Created, bool? Exists, string? Prefix = null, string? PrefixBase64 = null, ulong? Count = null);
 
-/// <summary>One put, get or delete. <c>ttl</c> is in seconds. <c>revision</c> is the one at which a get reads.</summary>
+/// <summary>One put, add, get or delete. <c>ttl</c> is in seconds. <c>revision</c> is the one at which a get reads.</summary>
 internal sealed record OperationJson(
-    [property: Required, AllowedValues("put", "get", "delete")] string? Op, string? Key, string? KeyBase64, string? Value,
+    [property: Required, AllowedValues("put", "add", "get", "delete")] string? Op, string? Key, string? KeyBase64, string? Value,
     string? ValueBase64, ulong? Ttl, ulong? Revision, string? Lease = null)
 {
     public ulong? IfRevision
@@ -66,8 +66,25 @@ internal sealed record OperationJson(
         set => (field, NullCondition) = (value, value is null ? "ifAbsent" : NullCondition);
     }
 
+    public long? By { get; set; }
+
+    public long? Min
+    {
+        get;
+        set => (field, NullBound) = (value, value is null ? "min" : NullBound);
+    }
+
+    public long? Max
+    {
+        get;
+        set => (field, NullBound) = (value, value is null ? "max" : NullBound);
+    }
+
     /// <summary>The name of a condition for which the document says null, which differs from omitting it.</summary>
     internal string? NullCondition { get; private set; }
+
+    /// <summary>The name of a bound for which the document says null.</summary>
+    internal string? NullBound { get; private set; }
 }
 
 /// <summary>POST /v1/leases. <c>ttl</c> is in seconds.</summary>

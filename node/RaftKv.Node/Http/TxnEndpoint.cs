@@ -27,7 +27,7 @@ internal sealed class TxnEndpoint(Transactions transactions, BodyReader bodies, 
         KvResponse answer = await transactions.RunAsync(caller, txn, idempotencyKey, window, fence);
         answers.SetPosition(new KestrelHeaders(http), answer, KeyHash.Of(txn.SmallestKey.Span));
         if (answer.IsReplay) http.Response.Headers["Idempotency-Replayed"] = "true";
-        ApiException.ThrowIfFailed(answer);
+        ApiException.ThrowIfFailed(Addition.IsRefusal(answer.Error) ? WithPlace(answer, txn) : answer);
         using JsonBody body = new(http, "application/json");
         body.Json.WriteStartObject();
         body.Json.WriteBoolean("succeeded", answer.Succeeded);
@@ -71,5 +71,13 @@ internal sealed class TxnEndpoint(Transactions transactions, BodyReader bodies, 
         (long count, ulong revision) = (answer.Responses[0].ResponseDeleteRange.Deleted, (ulong)answer.Header.Revision);
         http.Response.Headers["RaftKv-Revision"] = $"{revision}";
         await ApiResponse.WriteJsonAsync(http, new DeleteJson(count > 0, revision, count), ApiJson.Readable.DeleteJson);
+    }
+
+    /// <summary>Says in the refusal of an add which one it was.</summary>
+    private static KvResponse WithPlace(KvResponse refusal, KvTxn txn)
+    {
+        var (name, branch) = refusal.Succeeded ? ("then", txn.Then) : ("else", txn.Else);
+        string key = ApiException.Show(branch[refusal.RefusedItem].Key.Span);
+        return refusal with { Detail = $"{name}[{refusal.RefusedItem}] adds to {key}, but {refusal.Detail}" };
     }
 }

@@ -82,7 +82,7 @@ internal sealed class WriteCondition
     public KvRequest ApplyTo(in KvRequest write) => write with { Condition = _condition, Revision = _revision };
 
     /// <summary>
-    /// The transaction that writes under this condition. <paramref name="encodedWrite"/> is a put or delete without a condition of its own.
+    /// The transaction that writes under this condition. <paramref name="encodedWrite"/> is a write without a condition of its own.
     /// </summary>
     public (KvRequest Txn, byte[] Encoded) Wrap(byte[] encodedWrite)
     {
@@ -97,7 +97,7 @@ internal sealed class WriteCondition
         return (whole, whole.Encode());
     }
 
-    /// <summary>The transaction's answer as the put or delete alone would have given it.</summary>
+    /// <summary>The transaction's answer as the write alone would have given it.</summary>
     public KvResponse Unwrap(KvResponse answer)
     {
         // Only the get can be too large, and it is there to tell the revision of a key that does not meet the condition.
@@ -109,6 +109,7 @@ internal sealed class WriteCondition
         KvResponse item = answer.Items[0];
         KvResponse alone = answer with { Items = [], Revision = item.Revision, PrevRevision = item.PrevRevision, Created = item.Created, Version = item.Version, Existed = item.Existed };
         if (!isWritten) return Refused(alone);
+        alone = alone with { Number = item.Number };
         return item.Revision > 0 ? alone : alone with { Revision = answer.Revision }; // A delete of nothing tells the shard's newest revision.
     }
 

@@ -5,7 +5,7 @@ using RaftKv.Raft;
 
 namespace RaftKv.Node.Services;
 
-/// <summary>Puts, gets and deletes of single keys, alone or in a batch. Hot path.</summary>
+/// <summary>Puts, adds, gets and deletes of single keys, alone or in a batch. Hot path.</summary>
 internal sealed class Keys(RequestDispatcher dispatcher, Access access, LiveMap map)
 {
     /// <summary>The answer may be an error.</summary>

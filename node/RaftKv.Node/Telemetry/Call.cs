@@ -8,6 +8,7 @@ internal enum Call
     /// <summary>No call has this path, or none of this path has this method.</summary>
     None,
     Put,
+    Add,
     Get,
     Delete,
     List,

@@ -14,6 +14,7 @@ internal static class CallTags
     {
         Call.None => "other",
         Call.Put => "put",
+        Call.Add => "add",
         Call.Get => "get",
         Call.Delete => "delete",
         Call.List => "list",

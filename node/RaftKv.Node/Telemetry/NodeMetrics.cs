@@ -244,7 +244,8 @@ internal sealed class NodeMetrics : IDisposable
     public void Requested(Call call, int status, TimeSpan elapsed)
     {
         _requests.Record(elapsed.TotalSeconds, CallTags.Of(call, status));
-        if (status is 429 or 503 or 504 or 507 && call is Call.Put or Call.Delete or Call.Txn) Interlocked.Increment(ref _failedHttpWrites);
+        if (status is 429 or 503 or 504 or 507 && call is Call.Put or Call.Add or Call.Delete or Call.Txn)
+            Interlocked.Increment(ref _failedHttpWrites);
     }
 
     public void ServedDirectly() => Interlocked.Increment(ref _direct);

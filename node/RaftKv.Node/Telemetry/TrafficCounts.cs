@@ -31,7 +31,7 @@ internal sealed class TrafficCounts
     public static bool? IsWrite(Call call, ReadOnlySpan<char> path) => call switch
     {
         Call.Get or Call.List => false,
-        Call.Put or Call.Delete or Call.Batch or Call.Txn => true,
+        Call.Put or Call.Add or Call.Delete or Call.Batch or Call.Txn => true,
         Call.EtcdKv or Call.EtcdJson => path[(path.LastIndexOf('/') + 1)..] switch
         {
             "Range" or "range" => false,

@@ -21,6 +21,7 @@ internal static class KvParameters
     private const int MinIdempotencyWindowMillis = 1_000;
     private static readonly string[] s_readParameters = [Key64, "consistency", "revision"];
     private static readonly string[] s_putParameters = [Key64, "ttl", "lease", KeepTtl];
+    private static readonly string[] s_addParameters = [Key64, "add", "min", "max", "ttl", "lease"];
     private static readonly string[] s_deleteParameters = [Key64, Prefix];
 
     /// <summary>
@@ -31,7 +32,8 @@ internal static class KvParameters
         IReadOnlyDictionary<string, string> parameters = ReadQuery(target, operation);
         if (operation == KvOperation.Get) return new KvRequest(operation, key, Revision: ReadRevision(parameters), Consistency: ReadConsistency(parameters));
         var (idempotencyKey, window) = ReadIdempotencyKey(headers, limits);
-        return new KvRequest(operation, key, TtlMillis: ReadTtlMillis(parameters, headers, limits), IdempotencyKey: idempotencyKey)
+        byte[]? value = operation == KvOperation.Add ? ReadAddition(parameters).Encode() : null;
+        return new KvRequest(operation, key, value, TtlMillis: ReadTtlMillis(parameters, headers, limits), IdempotencyKey: idempotencyKey)
         {
             IdempotencyWindowMillis = window,
             Lease = LeaseText.ReadOfPut(parameters.GetValueOrDefault("lease"), parameters.ContainsKey("ttl")),
@@ -56,6 +58,26 @@ internal static class KvParameters
         int odd = text.AsSpan().IndexOfAnyExceptInRange('!', '~');
         if (odd >= 0) throw new ApiException(ErrorCode.BadIdempotencyKey, $"Idempotency-Key has U+{(int)text[odd]:X4} as its character {odd + 1}; it has printable ASCII characters only, without spaces");
         return (Encoding.ASCII.GetBytes(text), ReadIdempotencyWindow(headers, limits));
+    }
+
+    /// <summary>Throws <see cref="ApiException"/>.</summary>
+    /// <param name="place">Begins the message of a refusal.</param>
+    public static Addition AdditionOf(long by, long? min, long? max, string place = "") => min > max
+        ? throw new ApiException(ErrorCode.BadArgument, $"{place}min {min} is above max {max}")
+        : new Addition(by, min ?? long.MinValue, max ?? long.MaxValue);
+
+    private static Addition ReadAddition(IReadOnlyDictionary<string, string> parameters)
+    {
+        long by = ReadInteger(parameters, "add")
+            ?? throw new ApiException(ErrorCode.BadArgument, "POST adds to a key's number, and needs ?add=N; to store a value, use PUT");
+        return AdditionOf(by, ReadInteger(parameters, "min"), ReadInteger(parameters, "max"));
+    }
+
+    private static long? ReadInteger(IReadOnlyDictionary<string, string> parameters, string name)
+    {
+        if (!parameters.TryGetValue(name, out string? text)) return null;
+        if (long.TryParse(text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long number)) return number;
+        throw new ApiException(ErrorCode.BadArgument, $"{name} '{text}' is not a whole number from {long.MinValue} to {long.MaxValue}");
     }
 
     private static uint ReadIdempotencyWindow(IHeaderDictionary headers, Limits limits)
@@ -138,7 +160,7 @@ internal static class KvParameters
         if (Raft.Mutants.On(Raft.Mutant.WritesIgnoreConditions)) return null;
 #endif
         return (headers.IfMatch.Count > 0 ? "If-Match" : headers.IfNoneMatch.Count > 0 ? "If-None-Match" : null) is { } name
-            ? new(ErrorCode.BadCondition, $"only a put or delete of one key at {Path} takes {name}; a transaction has its own comparisons")
+            ? new(ErrorCode.BadCondition, $"only a write of one key at {Path} takes {name}; a transaction has its own comparisons")
             : null;
     }
 
@@ -168,6 +190,7 @@ internal static class KvParameters
         string[] known = operation switch
         {
             KvOperation.Put => s_putParameters,
+            KvOperation.Add => s_addParameters,
             KvOperation.Delete => s_deleteParameters,
             KvOperation.Get => s_readParameters,
             _ => throw new ArgumentOutOfRangeException(nameof(operation), operation, "not a call on one key"),

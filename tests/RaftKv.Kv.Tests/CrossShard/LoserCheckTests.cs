@@ -12,6 +12,7 @@ public sealed class LoserCheckTests
 {
     private static readonly Conflict s_lockedByYounger = new(ConflictKind.Locked, new TxnId(Since + 100, 0, 0, 0));
     private static readonly Raft.LogIndex s_applied = new(77);
+    private static readonly KvCompare s_isUnchanged = new(Entries.Bytes(KeyIn(2)), KvTarget.Revision, KvRelation.Equal, 5);
 
     private readonly PlanRig _rig = new();
 
@@ -102,7 +103,7 @@ public sealed class LoserCheckTests
     [Fact]
     public void A_transaction_of_the_HTTP_API_loses_by_a_read_too_and_has_the_log_position_of_that_read()
     {
-        TestCall loser = _rig.Offer(new TestCall(Http(), TimeoutMicros, KeyHash.Of(Entries.Bytes(KeyIn(1)))));
+        TestCall loser = _rig.Offer(new TestCall(Http(s_isUnchanged), TimeoutMicros, KeyHash.Of(Entries.Bytes(KeyIn(1)))));
         MeetLock();
         Judge(holds: false, revision: 25);
         Assert.Equal((null, false, 25UL), (loser.Ended.Error, loser.Ended.Succeeded, loser.Ended.Revision));
@@ -118,12 +119,62 @@ public sealed class LoserCheckTests
         AssertWaitsForLock();
     }
 
-    [Fact]
-    public void A_transaction_with_an_idempotency_key_is_never_answered_by_a_read()
+    [Theory]
+    [InlineData(KvTarget.Revision), InlineData(KvTarget.Created)]
+    public void A_transaction_with_an_idempotency_key_loses_by_a_read_once_its_home_knows_no_earlier_copy(KvTarget target)
     {
-        KvRequest keyed = Http() with { IdempotencyKey = Entries.Bytes("once") };
-        _rig.Offer(new TestCall(keyed, TimeoutMicros, KeyHash.Of(Entries.Bytes(KeyIn(1)))));
+        TestCall loser = OfferKeyed(s_isUnchanged with { Target = target });
+        MeetLock();
+        Judge(holds: false, revision: 25);
+        Assert.False(loser.IsCompleted);
+        _rig.Expect(KvOperation.Recall, 1).Succeed();
+        Assert.Equal((null, false, 25UL), (loser.Ended.Error, loser.Ended.Succeeded, loser.Ended.Revision));
+    }
+
+    [Theory]
+    [InlineData(true), InlineData(false)]
+    public void The_retry_of_a_winner_gets_its_first_verdict_from_the_home(bool isRecalled)
+    {
+        TestCall retry = OfferKeyed(s_isUnchanged);
+        MeetLock();
+        Judge(holds: false, revision: 25);
+        KvResponse first = new() { IsReplay = true, Succeeded = true, Revision = 20 };
+        _rig.Expect(KvOperation.Recall, 1).Answer(isRecalled ? first : KvResponse.Fail(ErrorCode.NoLeader, ""));
+        _rig.PassBackoff();
+        _rig.Expect(KvOperation.Prepare, 2).VoteYes();
+        _rig.Expect(KvOperation.Finish, 1).Answer(first);
+        Assert.Equal((true, 20UL), (retry.Ended.Succeeded, retry.Ended.Revision));
+    }
+
+    [Theory]
+    [InlineData(KvTarget.Value, KvRelation.Equal, 0), InlineData(KvTarget.Version, KvRelation.Equal, 5)]
+    [InlineData(KvTarget.Exists, KvRelation.Equal, 1), InlineData(KvTarget.Revision, KvRelation.Equal, 0)]
+    [InlineData(KvTarget.Revision, KvRelation.Less, 5), InlineData(KvTarget.Revision, KvRelation.NotEqual, 5)]
+    public void With_an_idempotency_key_a_comparison_that_may_hold_again_needs_a_record(KvTarget target, KvRelation relation, ulong number)
+    {
+        OfferKeyed(new KvCompare(s_isUnchanged.Key, target, relation, number));
         AssertWaitsForLock();
+    }
+
+    [Fact]
+    public void With_an_idempotency_key_the_read_judges_only_the_comparisons_that_fail_for_good()
+    {
+        OfferKeyed(s_isUnchanged with { Target = KvTarget.Version }, s_isUnchanged);
+        MeetLock();
+        _rig.AnswerNewest(25);
+        KvCompare judged = Assert.Single(ParsedWrite.Of(_rig.Expect(KvOperation.Evaluate, 2).Part).Txn!.Compare);
+        Assert.Equal(KvTarget.Revision, judged.Target);
+    }
+
+    [Fact]
+    public void With_an_idempotency_key_a_revision_that_is_still_to_come_needs_a_record()
+    {
+        OfferKeyed(s_isUnchanged with { Number = 26 });
+        MeetLock();
+        Judge(holds: false, revision: 25);
+        _rig.ExpectNothing();
+        _rig.PassBackoff();
+        _rig.Expect(KvOperation.Prepare, 2);
     }
 
     [Fact]
@@ -172,13 +223,8 @@ public sealed class LoserCheckTests
 
     private static KvRequest RequestOf(TxnRequest txn) => new(KvOperation.EtcdTxn, default, txn.ToByteArray());
 
-    private static KvRequest Http()
-    {
-        (byte[] home, byte[] contended) = (Entries.Bytes(KeyIn(1)), Entries.Bytes(KeyIn(2)));
-        KvCompare isUnchanged = new(contended, KvTarget.Revision, KvRelation.Equal, 5);
-        return new(KvOperation.Txn, default,
-            new KvTxn([isUnchanged], [new(KvOperation.Put, home), new(KvOperation.Put, contended)], []).Encode());
-    }
+    private static KvRequest Http(params KvCompare[] compare) => new(KvOperation.Txn, default,
+        new KvTxn([.. compare], [new(KvOperation.Put, Entries.Bytes(KeyIn(1))), new(KvOperation.Put, s_isUnchanged.Key)], []).Encode());
 
     private static void AssertLost(TestCall call, ulong revision)
     {
@@ -187,6 +233,9 @@ public sealed class LoserCheckTests
     }
 
     private TestCall Offer(TxnRequest? txn = null) => _rig.Offer(RequestOf(txn ?? Txn()));
+
+    private TestCall OfferKeyed(params KvCompare[] compare) => _rig.Offer(
+        new TestCall(Http(compare) with { IdempotencyKey = Entries.Bytes("once") }, TimeoutMicros, KeyHash.Of(Entries.Bytes(KeyIn(1)))));
 
     private SentCall MeetLock()
     {

@@ -10,6 +10,8 @@ internal sealed class ClusterAtLevel(byte level) : IClusterKnowledge
 
     public byte MaxFeatureLevel => level;
 
+    public bool ExpectsNewestLevel { get; init; }
+
     public long DownAfterMicros => 0;
 
     public bool HasRemoved(NodeId node) => false;

@@ -56,6 +56,7 @@ public sealed class PrefetchPlannerTests : IDisposable
         TxnPart part = new(default, Version: 1, new KvRequest(KvOperation.Txn, default, http).Encode());
         KvRequest[] samples =
         [
+            AddTests.Add("k0021", 1),
             get, Put(21), new(KvOperation.Delete, KeyOf(21)), new(KvOperation.GetMany, default, new KvGets(1_000, [get]).Encode()),
             new(KvOperation.Batch, default, new KvBatch(0, [new(0, Put(21))]).Encode()),
             new(KvOperation.Txn, default, http), new(KvOperation.ReadTxn, default, http),

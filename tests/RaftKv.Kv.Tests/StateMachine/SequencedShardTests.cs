@@ -56,6 +56,37 @@ public sealed class SequencedShardTests : IDisposable
     }
 
     [Fact]
+    public void An_add_waits_for_a_part_whose_vote_has_told_its_number()
+    {
+        _shard.Level = Feature.Counters.Level;
+        _shard.Apply(AddTests.Add(s_own[0], 5).Encode(), 9);
+        KvRequest txn = new(KvOperation.Txn, default, new KvTxn([], [AddTests.Add(s_own[0], 2)], []).Encode());
+        object? vote = _shard.Apply(new TxnPart(s_id, Version, txn.Encode()).As(KvOperation.Prepare).Encode(), 10);
+        Assert.Equal(7, Vote.Decode(Assert.IsType<StepApplied>(vote).Value).Operations[0].Item.Number);
+        _shard.Restart();
+        Assert.Equal(ConflictKind.Locked, KindOf(_shard.Apply(AddTests.Add(s_own[0], 1).Encode(), 11)));
+        Settle(ResolutionKind.Commit, new TxnDecision(20, [true]));
+        Assert.Equal(8, Assert.IsType<KvApplied>(_shard.Apply(AddTests.Add(s_own[0], 1).Encode(), 21)).Number);
+    }
+
+    [Fact]
+    public void The_home_records_that_another_shard_has_refused_an_add()
+    {
+        _shard.Level = Feature.Counters.Level;
+        string foreign = Enumerable.Range(0, 20).Select(static i => $"m{i}").First(static key => KeyHash.Of(Entries.Bytes(key)) >= Cut);
+        KvRequest txn = new(KvOperation.Txn, default, new KvTxn([], [AddTests.Add(s_own[0], 1), AddTests.Add(foreign, -1)], []).Encode());
+        ShardRefusal?[] votes = [new(ErrorCode.OutOfBounds, new(LimitKind.Minimum, 0, 0)), null];
+        foreach (var (attempt, refusal) in votes.Index())
+        {
+            Vote vote = new(new HashRange(Cut, HashRange.Full.End)) { Operations = { [1] = new Verdict(refusal, 0, 0) } };
+            KvRequest finish = new TxnPart(s_id, Version, txn.Encode()) { Votes = [vote.Encode()], Fingerprint = 7 }.As(KvOperation.Finish);
+            object? result = _shard.Apply((finish with { IdempotencyKey = Entries.Bytes("once") }).Encode(), 10 + (ulong)attempt);
+            KvTxnApplied refused = Assert.IsType<KvTxnApplied>(result);
+            Assert.Equal((ErrorCode.OutOfBounds, 1, false), (refused.Error, refused.RefusedItem, _shard.Has(s_own[0])));
+        }
+    }
+
+    [Fact]
     public void A_part_that_deletes_a_range_locks_the_keys_in_it_until_it_ends()
     {
         Prepare(EtcdTxn.Of(new RequestOp { RequestDeleteRange = new() { Key = Etcd.Text("k"), RangeEnd = Etcd.Text("l") } }), number: 10);

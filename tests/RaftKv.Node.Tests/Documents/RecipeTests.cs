@@ -28,6 +28,7 @@ public sealed class RecipeTests
                 if (worker, turn) == (0, 2): print("kill", flush=True)
                 if turn == 7: killed.result()
                 increment("Zähler")
+                if allow("Schranke", 25, 3600): increment("Gäste")
                 transfer("Zoë", "Åke", 3)
                 with lock("Tür 1") as fence: put("Bücher", get("Bücher") + "é", fence)
                 put(f"{{Prefix}}Åre {worker}", f"München\u2028{turn}")
@@ -39,7 +40,6 @@ public sealed class RecipeTests
         with ThreadPoolExecutor(5) as pool:
             killed = pool.submit(sys.stdin.readline)
             list(pool.map(work, range(4)))
-        increment("Gäste")
         put("{{Prefix}}Ende", "ß")
         last = next(keys for keys in config if "{{Prefix}}Ende" in keys)
 
@@ -61,6 +61,7 @@ public sealed class RecipeTests
             if (worker === 0 && turn === 2) console.log("kill");
             if (turn === 7) await killed;
             await increment("Zähler");
+            if (await allow("Schranke", 25, 3600)) await increment("Gäste");
             await transfer("Zoë", "Åke", 3);
             await withLock("Tür 1", async (fence) => put("Bücher", (await get("Bücher")) + "é", fence));
             await put(`{{Prefix}}Åre ${worker}`, `München\u2028${turn}`);
@@ -72,7 +73,6 @@ public sealed class RecipeTests
         await call("DELETE", pathOf("{{Prefix}}0"));
         await config.next();
         await Promise.all([0, 1, 2, 3].map(work));
-        await increment("Gäste");
         await put("{{Prefix}}Ende", "ß");
         let last;
         for await (last of config) if (last.has("{{Prefix}}Ende")) break;
@@ -119,7 +119,7 @@ public sealed class RecipeTests
             .Select(async key => (await survivor.DoAsync($"GET /v1/kv/{Uri.EscapeDataString(key)}")).Text));
         Assert.Equal(["40", "1", "99", $"{new string('é', 40)}!"], values);
         RawResponse counted = await survivor.DoAsync($"GET {expiring}");
-        Assert.Equal(("8", true), (counted.Text, counted.Headers.ContainsKey("RaftKv-Ttl")));
+        Assert.Equal(("32", true), (counted.Text, counted.Headers.ContainsKey("RaftKv-Ttl")));
     }
 
     private static string CodeOf(string language, TestCluster cluster) => Regex.Replace(

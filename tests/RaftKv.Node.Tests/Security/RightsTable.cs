@@ -153,6 +153,11 @@ internal static class RightsTable
         new(Need.ReadWrite, "Proclaim", "{'leader':{'key':<t/l/1>,'rev':1}}") { Status = 500 }, // As in etcd: "election: not leader".
         new(Need.ReadWrite, "Resign", "{'leader':{'key':<t/l/1>,'rev':1}}"),
 
+        new(Need.ReadWrite, "POST /v1/kv/t/n?add=1"),
+        new(Need.ReadWrite, "POST /v1/kv?key64=dC9u&add=1"),
+        new(Need.ReadWrite, "POST /v1/batch", "{'operations':[{'op':'add','key':'t/n','by':1}]}"),
+        new(Need.ReadWrite, "POST /v1/txn", "{'then':[{'op':'add','key':'t/n','by':1}]}"),
+        new(Need.Owner, "POST /v1/kv/t/n?add=1&lease=$hex"),
         new(Need.Owner, "PUT /v1/kv/t/leased?lease=$hex", "v"),
         new(Need.Owner, "POST /v1/leases/$hex/renew"),
         new(Need.Owner, "GET /v1/leases/$hex?keys"),

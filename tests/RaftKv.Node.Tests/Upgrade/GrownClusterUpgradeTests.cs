@@ -9,6 +9,7 @@ namespace RaftKv.Node.Tests.Upgrade;
 public sealed class GrownClusterUpgradeTests
 {
     private const string KeepTtl = "PUT /v1/kv/timed?keepTtl";
+    private const string Add = "POST /v1/kv/{timed}count?add=1";
 
     [Fact]
     public async Task Status_fails_until_the_replicas_are_set_and_new_puts_wait_for_the_end_of_the_hold()
@@ -29,6 +30,8 @@ public sealed class GrownClusterUpgradeTests
                 await StartAsync(node, program);
                 foreach (NodeUnderTest asked in nodes) Assert.NotEqual(200, (await asked.AskAsync(KeepTtl, "new", ("If-Match", "*"))).Status);
                 await ExpectTimedAsync("old");
+                RawResponse add = await node.AskAsync(Add);
+                Assert.Equal(program == cluster.OldProgram ? "method-not-allowed" : "upgrade-unfinished", add.Code);
             }
         }
 
@@ -36,6 +39,7 @@ public sealed class GrownClusterUpgradeTests
         await ShardctlAsync(first, "upgrade", "finalize");
         await Wait.UntilAsync("keepTtl works", async () => (await third.AskAsync(KeepTtl, "new", ("If-Match", "*"))).Status == 200);
         await ExpectTimedAsync("new");
+        Assert.Equal("1", (await third.DoAsync(Add)).Member("value"));
         await StatusSaysAsync("config set replicas=3", exitCode: 5);
         await ShardctlAsync(first, "config", "set", "replicas=1");
         await StatusSaysAsync("3 nodes", exitCode: 0);

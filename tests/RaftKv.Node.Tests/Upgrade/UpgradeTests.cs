@@ -217,12 +217,14 @@ public sealed class UpgradeTests
     public async Task Contended_transactions_keep_one_order_throughout_an_upgrade(int nodes)
     {
         const int Shards = 8;
+        const string Adds = """{"then":[{"op":"add","key":"a","by":1},{"op":"add","key":"b","by":1},{"op":"add","key":"c","by":1}]}""";
         await using UpgradeCluster cluster = await MakeAsync(Release16, nodes, Shards, "--replicas", $"{nodes}");
         (NodeUnderTest first, NodeUnderTest last) = (cluster.Nodes[0], cluster.Nodes[^1]);
         await cluster.StartOldAsync();
         using NodeClients clients = new(cluster.Nodes);
         await using Rivals rivals = new(cluster.Nodes);
-        await rivals.MoreAsync();
+        await using KeyedRivals keyed = new(cluster.Nodes);
+        await Task.WhenAll(rivals.MoreAsync(), keyed.MoreAsync());
 
         foreach (NodeUnderTest node in cluster.Nodes[..^1])
         {
@@ -235,15 +237,19 @@ public sealed class UpgradeTests
             foreach (NodeUnderTest sequencer in (NodeUnderTest[])[node, last])
             {
                 await clients.LeadAsync(sequencer, shard: 0);
-                await rivals.MoreAsync();
+                await Task.WhenAll(rivals.MoreAsync(), keyed.MoreAsync());
             }
+
+            Assert.Equal("upgrade-unfinished", (await node.AskAsync("POST /v1/txn", Adds)).Code);
         }
 
         await last.KillAsync();
         last.Start();
         await last.WaitReadyAsync();
-        await rivals.MoreAsync();
-        await rivals.CheckAsync();
+        await Task.WhenAll(rivals.MoreAsync(), keyed.MoreAsync());
+        await Task.WhenAll(rivals.CheckAsync(), keyed.CheckAsync());
+        await Wait.UntilAsync("adds work", async () => (await first.AskAsync("POST /v1/txn", Adds)).Status == 200);
+        Assert.Equal("1", (await last.DoAsync("GET /v1/kv/a")).Text);
     }
 
     [Fact(Explicit = true)]

@@ -18,7 +18,7 @@ internal static class DisputeOracle
         if (before is null || after is null || isStale || response.Error is not null) return;
 
         bool readsAll = call.Operation == KvOperation.EtcdList && call.IsCrossShard;
-        bool isOnOneKey = call.Operation is KvOperation.Get or KvOperation.Put or KvOperation.Delete;
+        bool isOnOneKey = call.Operation is KvOperation.Get or KvOperation.Put or KvOperation.Add or KvOperation.Delete;
         foreach (Comparison dispute in before.Disputed)
         {
             bool lasts = after.IsDisputed(dispute.Shard) && after.ComparisonOf(dispute.Shard).Mismatch!.Index == dispute.Mismatch!.Index;

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.Raft;
@@ -8,10 +9,12 @@ namespace RaftKv.Simulator;
 /// <summary>
 /// Clients at all nodes count one key up, as hosts do that create files in one directory. Each reads the key, and then writes it together
 /// with a new key if it has not changed. Every answer must fit one order of the calls, and many clients must not be much slower than one.
+/// In half of the worlds they send idempotency keys, as the C# client does, and some of their calls arrive twice.
 /// </summary>
 internal sealed class RivalsOracle(World world, SplitMix random)
 {
     private const long Second = 1_000_000;
+    private const int CopiesPerMillion = 100_000;
     private static readonly ByteString s_counter = ByteString.CopyFromUtf8("rivals/counter");
 
     /// <summary>Maps each version of the counter that a client has seen to its revision.</summary>
@@ -22,6 +25,7 @@ internal sealed class RivalsOracle(World world, SplitMix random)
     private readonly HashSet<long> _won = [];
     private readonly bool _counterIsHome = random.Chance(500_000);
     private readonly bool _readsOnFailure = random.Chance(500_000);
+    private readonly bool _isKeyed = random.Chance(500_000);
     private long _newestRevision;
     private KvResponse? _lastError;
     private bool _hasLeft;
@@ -45,7 +49,12 @@ internal sealed class RivalsOracle(World world, SplitMix random)
 
     private static RequestOp Get() => new() { RequestRange = new RangeRequest { Key = s_counter } };
 
-    private void Read() => Run(EtcdTxn.Of(Get()), (answer, revision) => Write(Observe(answer, revision)));
+    private void Read() => Run(EtcdTxn.Of(Get()), (answer, revision) =>
+    {
+        long version = Observe(answer, revision);
+        if (_isKeyed) WriteOnce(version);
+        else Write(version);
+    });
 
     private void Write(long version)
     {
@@ -59,18 +68,48 @@ internal sealed class RivalsOracle(World world, SplitMix random)
         if (_readsOnFailure) txn.Failure.Add(Get());
         Run(txn, (answer, revision) =>
         {
-            if (answer.Succeeded)
-            {
-                Invariant.Holds(_won.Add(version), $"two transactions have both replaced version {version}");
-                Record(version + 1, revision, revision);
-            }
-            else if (_readsOnFailure)
-            {
-                Invariant.Holds(Observe(answer, revision) > version, $"a transaction has lost at {revision}, where its comparison holds");
-            }
-
+            if (answer.Succeeded) OnWon(version, revision);
+            else if (_readsOnFailure) ExpectReplaced(version, Observe(answer, revision));
             Read();
         });
+    }
+
+    /// <summary>The new key's name decides which of the two is the smallest, and so in the home shard.</summary>
+    private void WriteOnce(long version)
+    {
+        KvRequest count = new(KvOperation.Put, s_counter.Memory);
+        KvRequest create = new(KvOperation.Put, ByteString.CopyFromUtf8($"rivals/{(_counterIsHome ? "file" : "")}{world.TakeValue()}").Memory);
+        KvCompare isUnchanged = new(s_counter.Memory, KvTarget.Revision, KvRelation.Equal, (ulong)_revisions[version]);
+        KvTxn txn = new([isUnchanged], [count, create], _readsOnFailure ? [count with { Operation = KvOperation.Get }] : []);
+        KvRequest request = new(KvOperation.Txn, default, txn.Encode(), IdempotencyKey: SimClient.NewUuid7(world, random));
+        ulong hash = KeyHash.Of(txn.SmallestKey.Span);
+        bool? hasWon = null;
+        Send(request, hash, answer =>
+        {
+            OnVerdict(answer);
+            Read();
+        });
+        if (random.Chance(CopiesPerMillion)) world.After(random.Below(200_000), () => SimCall.SendNew(world, random, request, hash, OnVerdict));
+
+        void OnVerdict(KvResponse answer)
+        {
+            if (answer.Error is not null) return;
+            Invariant.Holds(hasWon != !answer.Succeeded, $"one copy of a transaction has replaced version {version}, and another has lost");
+            if (answer.Succeeded && hasWon is null) OnWon(version, (long)answer.Revision);
+            hasWon = answer.Succeeded;
+            if (answer is not { Succeeded: false, Items: [var found] }) return;
+            Record((long)found.Version, (long)found.Revision, (long)answer.Revision);
+            ExpectReplaced(version, (long)found.Version);
+        }
+    }
+
+    private static void ExpectReplaced(long compared, long found) =>
+        Invariant.Holds(found > compared, $"a transaction has lost although the counter still has version {compared}");
+
+    private void OnWon(long version, long revision)
+    {
+        Invariant.Holds(_won.Add(version), $"two transactions have both replaced version {version}");
+        Record(version + 1, revision, revision);
     }
 
     private long Observe(TxnResponse answer, long revision)
@@ -97,10 +136,15 @@ internal sealed class RivalsOracle(World world, SplitMix random)
 
     private void Run(TxnRequest txn, Action<TxnResponse, long> then)
     {
+        KvRequest request = new(EtcdTxn.HasWrites(txn) ? KvOperation.EtcdTxn : KvOperation.EtcdRead, default, txn.ToByteArray());
+        Send(request, SimCall.HashOf(txn), answer => then(TxnResponse.Parser.ParseFrom(answer.Value.Span), (long)answer.Revision));
+    }
+
+    private void Send(KvRequest request, ulong hash, Action<KvResponse> then)
+    {
         if (_hasLeft || world.IsQuiet) return;
         long floor = _newestRevision;
-        KvRequest request = new(EtcdTxn.HasWrites(txn) ? KvOperation.EtcdTxn : KvOperation.EtcdRead, default, txn.ToByteArray());
-        SimCall.SendNew(world, random, request, SimCall.HashOf(txn), answer =>
+        SimCall.SendNew(world, random, request, hash, answer =>
         {
             if (answer.Error is not null)
             {
@@ -112,7 +156,7 @@ internal sealed class RivalsOracle(World world, SplitMix random)
             long revision = (long)answer.Revision;
             Invariant.Holds(revision >= floor, $"a call that began after revision {floor} is answered at {revision}");
             _newestRevision = Math.Max(_newestRevision, revision);
-            then(TxnResponse.Parser.ParseFrom(answer.Value.Span), revision);
+            then(answer);
         });
     }
 

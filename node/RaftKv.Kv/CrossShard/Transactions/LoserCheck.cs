@@ -10,6 +10,10 @@ namespace RaftKv.Kv;
 /// <remarks>
 /// The transaction takes effect at the read revision, which the sequencer has named after the call began. No attempt of it may be open, or
 /// may have been applied. Only the STEP thread may use this class.
+/// <para>
+/// A transaction with an idempotency key may have copies, and a read records nothing that would stop them. So it must have lost for good,
+/// which leaves later copies the same verdict, and its home shard must know of no earlier copy.
+/// </para>
 /// </remarks>
 internal sealed class LoserCheck
 {
@@ -43,6 +47,8 @@ internal sealed class LoserCheck
         }
     }
 
+    private bool HasKey => !_write.Request.IdempotencyKey.IsEmpty;
+
     /// <summary>Returns null for a write that a read can never answer.</summary>
     public static LoserCheck? For(PlanCalls calls, ParsedWrite write)
     {
@@ -52,14 +58,15 @@ internal sealed class LoserCheck
             ? EtcdTxn.HasWrites(new TxnRequest { Failure = { etcd.Failure } })
             : write.Txn!.Else.Any(static operation => operation.IsWrite);
 
-        // The home shard must record the outcome under an idempotency key, and a broken fence outranks a false comparison.
-        (bool hasKey, bool hasFence) = (!write.Request.IdempotencyKey.IsEmpty, write.Request.Fence is not null);
+        bool needsRecord = !write.Request.IdempotencyKey.IsEmpty && write.Txn?.Compare.Any(MayFailForGood) != true;
+
+        // A broken fence outranks a false comparison.
+        bool hasFence = write.Request.Fence is not null;
 #if MUTANTS
         writesOnFailure &= !Mutants.On(Mutant.LoserSkipsItsWrites);
-        hasKey &= !Mutants.On(Mutant.KeyedTransactionLosesByRead);
         hasFence &= !Mutants.On(Mutant.FencedTransactionLosesByRead);
 #endif
-        return writesOnFailure || hasKey || hasFence ? null : new LoserCheck(calls, client, write);
+        return writesOnFailure || needsRecord || hasFence ? null : new LoserCheck(calls, client, write);
     }
 
     /// <summary>Returns the client's answer, or null if the transaction must go on to a two-phase commit.</summary>
@@ -80,7 +87,42 @@ internal sealed class LoserCheck
 #if MUTANTS
         if (Mutants.On(Mutant.WinnerAnsweredByRead) && isFinal) return answer;
 #endif
-        return isFinal && !answer.Succeeded ? answer : null;
+        if (!isFinal || answer.Succeeded) return null;
+        return !HasKey || (HasLostForGood(answer.Revision) && await IsFirstCopyAsync()) ? answer : null;
+    }
+
+    /// <summary>Tells whether the comparison names one revision of its key. Once that has passed, the key cannot get it again.</summary>
+    private static bool MayFailForGood(KvCompare compare)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.KeyedTransactionLosesByAnyComparison)) return true;
+        if (Mutants.On(Mutant.KeyedTransactionLosesToAbsence) && compare.Number == 0) compare = compare with { Number = 1 };
+#endif
+        return compare is { Target: KvTarget.Revision or KvTarget.Created, Relation: KvRelation.Equal, Number: not 0 };
+    }
+
+    /// <summary>A write may still give a key a revision that lies beyond the read.</summary>
+    private bool HasLostForGood(ulong readRevision)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.KeyedTransactionLosesToFuture)) return true;
+#endif
+        return _write.Txn!.Compare.Where(MayFailForGood).All(compare => compare.Number <= readRevision);
+    }
+
+    /// <summary>
+    /// An earlier copy may itself have changed the compared key. It has then committed at or before the read revision, so this later read
+    /// finds its record. The two-phase commit replays any record, and handles any error.
+    /// </summary>
+    private async Pending<bool> IsFirstCopyAsync()
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.RepeatedWinnerLosesByRead)) return true;
+#endif
+        KvResponse first = await _calls.Send(KvRequest.RecallOf(_client.Request, _write.Txn!.SmallestKey), _client.Hash);
+        if (first is { IsReplay: false, Error: null }) return true;
+        _checks = MaxChecks;
+        return false;
     }
 
     /// <summary>Runs the transaction without its success branch.</summary>
@@ -93,8 +135,11 @@ internal sealed class LoserCheck
         if (_write.Etcd is { } etcd)
             return await reader.ReadAsync(new TxnRequest { Compare = { etcd.Compare }, Failure = { etcd.Failure } });
 
+        KvTxn txn = _write.Txn! with { Then = [] };
+        if (HasKey) txn = txn with { Compare = [.. txn.Compare.Where(MayFailForGood)] };
+
         // HTTP clients expect a log position with every write. This one has no entry, so it gets the position of a read.
-        KvResponse answer = await reader.ReadAsync(_write.Txn! with { Then = [] });
+        KvResponse answer = await reader.ReadAsync(txn);
         return answer with { Index = reader.AppliedIndex };
     }
 }

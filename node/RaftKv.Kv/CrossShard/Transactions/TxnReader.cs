@@ -50,7 +50,7 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
         bool IsOwned(ReadOnlyMemory<byte> key) => owned.Contains(KeyHash.Of(key.Span));
 
         ImmutableArray<KvRequest> Project(ImmutableArray<KvRequest> branch) =>
-            [.. branch.Select(operation => IsOwned(operation.Key) ? operation : operation with { Value = default })];
+            [.. branch.Select(one => one.Operation != KvOperation.Put || IsOwned(one.Key) ? one : one with { Value = default })];
     }
 
     /// <summary>Tells whether the operation's response depends on the stored keys.</summary>

@@ -1,4 +1,3 @@
-using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
 
@@ -22,9 +21,6 @@ internal sealed class EarlyAnswers(Router router, Forwarder forwarder, Action<lo
         }
     }
 
-    /// <summary>The leader explains other refusals, because it may first have to record a claim on locked keys.</summary>
-    public static bool IsFinal(ErrorCode? error) => error is null || error == ErrorCode.PreconditionFailed;
-
     private long? MaxResultBytes => router.MaxInlineAnswerBytes;
 
     private void OnApplied(AwaitedWrite write, GroupId group, LogIndex index, Term term, object? result) => router.Serving.Post(now =>
@@ -32,7 +28,9 @@ internal sealed class EarlyAnswers(Router router, Forwarder forwarder, Action<lo
         if (forwarder.CallOf(write.Number, write.Leader) is not { } call) return;
         ShardAnswers answers = new(router.Serving, call.Request, group, term) { NodeName = write.LeaderName };
         KvResponse answer = answers.Describe(index, result);
-        if (IsFinal(answer.Error)) onAnswer(now, write.Leader, new AnswerFrame(router.Options.BootId, write.Number, answer));
+
+        // The leader explains other refusals, because it may first have to record a claim on locked keys.
+        if (WriteRecord.IsVerdict(answer.Error)) onAnswer(now, write.Leader, new AnswerFrame(router.Options.BootId, write.Number, answer));
     });
 
     /// <summary>This object holds no request, because the leader's answer may end the call long before a slow replica applies it.</summary>

@@ -206,7 +206,7 @@ internal sealed class Forwarder(
         if (mustWait) return SendStatus.Full;
 
         ReadOnlyMemory<byte> request = barrier?.Wrap(call.Request) ?? call.Request;
-        if (call.IsWrite && writes.RefusalOfKeepTtl(request, call.Group, LevelOf(node)) is { } refusal)
+        if (call.IsWrite && writes.RefusalAtLevel(request, call.Group, LevelOf(node)) is { } refusal)
         {
             call.TryComplete(refusal);
             return SendStatus.Queued;

@@ -132,11 +132,14 @@ internal sealed class IdempotencyTable
         return bytes >= (ulong)maxBytes ? Over(ErrorCode.IdempotencyRecordsFull, LimitKind.IdempotencyBytes, maxBytes, bytes) : null;
     }
 
-    /// <summary>Records and returns the result of an admitted write. Of refusals, only a failed condition is recorded.</summary>
+    /// <summary>Records and returns the result of an admitted write. Of refusals, only verdicts on the keys are recorded.</summary>
     public T Record<T>(in WriteName name, in Entry entry, T result)
         where T : IRecordedResult
     {
-        if (name.Spelled.IsEmpty || (result.Error is { } error && error != ErrorCode.PreconditionFailed)) return result;
+#if MUTANTS
+        if (Mutants.On(Mutant.RefusedAddNotRecorded) && Addition.IsRefusal(result.Error)) return result;
+#endif
+        if (name.Spelled.IsEmpty || !WriteRecord.IsVerdict(result.Error)) return result;
         if (Meta.IsFirstLevel) return _old.Record(name, entry, result);
         WriteId id = name.Owner != 0 && Find(name.Id) is not null ? name.OwnId : name.Id;
         _row.Clear();

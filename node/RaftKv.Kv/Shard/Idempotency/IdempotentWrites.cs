@@ -3,7 +3,7 @@ using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
-/// <summary>Applies puts, deletes and batches of them, at most once for each idempotency key. Owned by APPLY.</summary>
+/// <summary>Applies puts, adds, deletes and batches of them, at most once for each idempotency key. Owned by APPLY.</summary>
 internal sealed class IdempotentWrites(ShardBatch shard, KeyWriter writer, IdempotencyTable idempotency)
 {
     public KvApplied Apply(in Entry entry, in KvRequest request) =>
@@ -27,7 +27,7 @@ internal sealed class IdempotentWrites(ShardBatch shard, KeyWriter writer, Idemp
         return results;
     }
 
-    /// <summary>Applies a put or delete, unless its idempotency key says that it was applied or refused before.</summary>
+    /// <summary>Applies a write of one key, unless its idempotency key says that it was applied or refused before.</summary>
     private KvApplied ApplyOnce(in Entry entry, in KvRequest request, in WriteName name, Fence? fence)
     {
         // The sender only guessed which shard owns the key. Here, at this index, it is decided.

@@ -127,7 +127,7 @@ internal sealed class Participant(
 #endif
         if (write.Etcd is { } etcd) return versions.HasHeld && EtcdTxn.ReadsStore(etcd);
         if (write.Txn is { } txn) return versions.HasHeld && txn.ComparesPrefix;
-        return write.Request.Operation is not (KvOperation.Put or KvOperation.Delete);
+        return !OperationInfo.WritesOneKey(write.Request.Operation);
     }
 
     private PreparedPart Add(TxnPart part, LockSet locks, ReadOnlySpan<byte> encoded)
@@ -184,7 +184,14 @@ internal sealed class Participant(
 #endif
         if (idempotency.Admit(name)?.ToTxn(shard.Meta.Epoch) is { } known) return (transactions.WithValues(known, txn), null);
         Tally tally = new(txn, [.. votes, VoteOn(inner, withOperations: true)]);
-        if (RefusalOf(tally) is { } refusal) return (refusal.ToTxn(shard.Meta.Epoch), null);
+        if (RefusalOf(tally)?.ToTxn(shard.Meta.Epoch, tally.Path[0]) is { } refused)
+        {
+#if MUTANTS
+            if (Mutants.On(Mutant.RefusedAddOverShardsNotRecorded)) return (refused, null);
+#endif
+            return (idempotency.Record(name, entry, refused), null);
+        }
+
         if (tally.Writes) Write(inner, tally.Path, shard.Revisions.Take());
         KvTxnApplied applied = new(null, tally.Path[0], shard.Now, tally.ItemsAt(shard.Now), shard.Meta.Epoch);
         return (transactions.WithValues(idempotency.Record(name, entry, applied), txn), tally.Path);

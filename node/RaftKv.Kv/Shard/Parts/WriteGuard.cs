@@ -17,7 +17,7 @@ internal sealed class WriteGuard(ShardBatch shard, ShardLeases leases, Parts par
     /// <summary>For a write that has come alone. Null if nothing is in its way. Hot path.</summary>
     public Conflicted? ConflictOf(in KvRequest request, TxnRequest? etcd)
     {
-        if (request.Operation is KvOperation.Put or KvOperation.Delete && request is { Lease: 0, Fence: null } && parts.IsEmpty) return null;
+        if (OperationInfo.WritesOneKey(request.Operation) && request is { Lease: 0, Fence: null } && parts.IsEmpty) return null;
         ParsedWrite write = new(request, etcd);
         HashRange owned = shard.Meta.Range;
         if (request.Operation == KvOperation.Compact && shard.Revisions.Last != 0 && !owned.IsFull) return Refuse(ConflictKind.Spans);

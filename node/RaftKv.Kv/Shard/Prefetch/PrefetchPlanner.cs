@@ -16,7 +16,7 @@ internal sealed class PrefetchPlanner(
     private const int MaxTxnRangeKeys = 2_000, MaxTxnRangeBytes = Limits.Mebi;
 
     /// <summary>Tells whether a write may read rows. Renewals and grants never do, so they never wait for a prefetch.</summary>
-    public static bool ReadsRows(KvOperation write) => write is KvOperation.Put or KvOperation.Delete or KvOperation.Batch
+    public static bool ReadsRows(KvOperation write) => OperationInfo.WritesOneKey(write) || write is KvOperation.Batch
         or KvOperation.Txn or KvOperation.EtcdTxn or KvOperation.Revoke or KvOperation.Prepare or KvOperation.Finish;
 
     public PrefetchPlan Plan(in KvRequest request)
@@ -62,14 +62,14 @@ internal sealed class PrefetchPlanner(
                 plan.MaxBytes = gets.MaxValueBytes;
                 foreach (KvRequest get in gets.Gets) Add(plan, get, isAnswered);
                 break;
-            case KvOperation.Put or KvOperation.Delete:
-                versions.Plan(plan, request.Key.Span);
+            case KvOperation.Put or KvOperation.Add or KvOperation.Delete:
+                versions.Plan(plan, request.Key.Span, wantsValue: request.Operation == KvOperation.Add);
                 if (hasRecord) idempotency.Plan(plan, request.Key, request);
                 break;
             case KvOperation.Batch:
                 foreach (var (position, item) in KvBatch.Decode(request.Value).Items)
                 {
-                    versions.Plan(plan, item.Key.Span);
+                    versions.Plan(plan, item.Key.Span, wantsValue: item.Operation == KvOperation.Add);
                     if (hasRecord) idempotency.Plan(plan, item.Key, request, position);
                 }
 
@@ -77,7 +77,7 @@ internal sealed class PrefetchPlanner(
             case KvOperation.Txn or KvOperation.ReadTxn:
                 KvTxn txn = KvTxn.Decode(request.Value);
                 AddTxn(plan, [.. txn.Compare.Select(static compare => new TxnRead(compare.Keys)),
-                    .. txn.Operations.Select(step => new TxnRead(new(step.Key, null), isAnswered && step.Operation == KvOperation.Get))]);
+                    .. txn.Operations.Select(step => new TxnRead(new(step.Key, null), ReadsValue(step.Operation, isAnswered)))]);
                 if (hasRecord && txn.Keys.Any()) idempotency.Plan(plan, txn.SmallestKey, request);
                 break;
             case KvOperation.EtcdTxn or KvOperation.EtcdRead:
@@ -104,6 +104,8 @@ internal sealed class PrefetchPlanner(
                 break;
         }
     }
+
+    private static bool ReadsValue(KvOperation step, bool isAnswered) => step == KvOperation.Add || (isAnswered && step == KvOperation.Get);
 
     private List<TxnRead> ReadsOf(TxnRequest txn, bool isAnswered)
     {

@@ -22,13 +22,18 @@ internal static class RefusedResults
 {
     public static KvApplied ToWrite(this ShardRefusal refusal, ShardEpoch epoch) => new(refusal.Error, 0, 0, 0, 0, false, epoch, Exceeded: refusal.Exceeded);
 
-    public static KvTxnApplied ToTxn(this ShardRefusal refusal, ShardEpoch epoch) => new(refusal.Error, false, 0, [], epoch, Exceeded: refusal.Exceeded);
+    /// <param name="succeeded">Whether the comparisons held, if the transaction has come that far.</param>
+    public static KvTxnApplied ToTxn(this ShardRefusal refusal, ShardEpoch epoch, bool succeeded = false) =>
+        new(refusal.Error, succeeded && Addition.IsRefusal(refusal.Error), 0, [], epoch, Exceeded: refusal.Exceeded)
+        {
+            RefusedItem = refusal.Item,
+        };
 }
 
 /// <summary>What an applied write did. <see cref="Error"/> is null when it took effect (or was a delete of nothing).</summary>
 /// <param name="FirstIndex">For a replay: the index of the entry that was applied first, and <paramref name="FirstTerm"/> its term; else
 /// 0.</param>
-/// <param name="Exceeded">What refused it, if that was a limit. For the answer only: nothing that is refused so is recorded.</param>
+/// <param name="Exceeded">What refused it, if that was a limit. Only the bound of an add is recorded.</param>
 /// <remarks>
 /// <code>
 /// error code (text, empty = none) | revision u64 | prev revision u64 | created u64 | version u64 | existed u8
@@ -37,6 +42,9 @@ internal static class RefusedResults
 public readonly record struct KvApplied(
     ErrorCode? Error, ulong Revision, ulong PrevRevision, ulong Created, ulong Version, bool Existed, ShardEpoch Epoch, LogIndex FirstIndex = default, Term FirstTerm = default, LimitExceeded? Exceeded = null) : IRecordedResult
 {
+    /// <summary>The result of an add.</summary>
+    public long Number { get; init; }
+
     public bool IsReplay => FirstIndex != LogIndex.Zero;
 
     void IRecordedResult.WriteAsRecord(ByteWriter writer) => WriteRecord.Write(writer, this);
@@ -78,6 +86,9 @@ public sealed record KvTxnApplied(
     private const int LeastItemBytes = 45;
 
     internal DeferredRead? Deferred { get; init; }
+
+    /// <inheritdoc cref="ShardRefusal.Item"/>
+    public int RefusedItem { get; init; }
 
     public bool IsReplay => FirstIndex != LogIndex.Zero;
 

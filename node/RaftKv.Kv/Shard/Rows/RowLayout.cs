@@ -332,11 +332,14 @@ internal readonly record struct KeyVersion(ulong Revision, bool IsDelete, ulong 
         return new KeyVersion(revision, false, HasValue ? Created : revision, HasValue ? Version + 1 : 1, deadline, lease);
     }
 
-    /// <summary>The version that this put makes of this one, at the shard's time and by the rules of its feature level.</summary>
+    /// <summary>The version that this put or add makes of this one, at the shard's time and by the rules of its feature level.</summary>
     public KeyVersion Next(ulong revision, in ShardMeta meta, in KvRequest put)
     {
-        bool keepsTtl = put.TtlMillis == KvRequest.KeepTtl && meta.FeatureLevel >= Feature.KeepTtl.Level;
+        bool keepsTtl = put.Operation == KvOperation.Add
+            ? HasValue
+            : put.TtlMillis == KvRequest.KeepTtl && meta.FeatureLevel >= Feature.KeepTtl.Level;
 #if MUTANTS
+        keepsTtl &= !(Mutants.On(Mutant.AddRestartsTtl) && put.Operation == KvOperation.Add);
         keepsTtl &= !Mutants.On(Mutant.KeptTtlLost);
 #endif
         KeyVersion next = Next(revision, meta.ShardTimeMillis, put.TtlMillis, put.Lease);

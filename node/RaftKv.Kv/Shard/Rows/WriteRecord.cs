@@ -13,12 +13,14 @@ namespace RaftKv.Kv;
 /// <param name="Index">Of the entry that was applied first, and <paramref name="Term"/> its term.</param>
 /// <remarks>
 /// <code>
-/// fingerprint u64 | index | term | flags u8 | result
+/// fingerprint u64 | index | term | flags u8 | refusal (flag 16) | result
 /// flags: 1 a transaction | 2 a write refused by its condition, or a transaction whose comparisons held | 4 a write of a key that had a value
+///        | 8 an add whose result is not 0 | 16 a refused add
 ///
-/// result of a write:        revision | prev revision | created | version
+/// refusal:                  item | optional, if the value was a number: limit kind u8 | bound i64 | number i64
+/// result of a write:        revision | prev revision | created | version | number (flag 8)
 /// result of a transaction:  revision | item count | item…
-/// item:                     existed u8 | revision | prev revision | created | version | ttl ms
+/// item:                     existed u8 | revision | prev revision | created | version | ttl ms, or the result of an add
 ///
 /// numbers of no size: <see cref="VarInt"/>
 /// </code>
@@ -29,9 +31,14 @@ internal readonly record struct WriteRecord(ulong Fingerprint, LogIndex Index, T
     private const byte RefusedFlag = 2;
     private const byte SucceededFlag = 2;
     private const byte ExistedFlag = 4;
+    private const byte NumberFlag = 8;
+    private const byte RefusedAddFlag = 16;
     private const int LeastItemBytes = 6;
 
     public bool IsTxn => (Result.Span[0] & TxnFlag) != 0;
+
+    /// <summary>Tells whether a result is the shard's verdict on the keys. Other refusals say nothing of a later copy of the write.</summary>
+    public static bool IsVerdict(ErrorCode? error) => error is null || error == ErrorCode.PreconditionFailed || Addition.IsRefusal(error);
 
     /// <summary>Throws <see cref="MalformedException"/>.</summary>
     public static WriteRecord Read(byte[] bytes)
@@ -51,16 +58,20 @@ internal readonly record struct WriteRecord(ulong Fingerprint, LogIndex Index, T
 
     public static void Write(ByteWriter writer, in KvApplied result)
     {
-        writer.U8((byte)((result.Error is null ? 0 : RefusedFlag) | (result.Existed ? ExistedFlag : 0)));
+        int verdict = result.Error is null ? 0 : Addition.IsRefusal(result.Error) ? RefusedAddFlag : RefusedFlag;
+        writer.U8((byte)(verdict | (result.Existed ? ExistedFlag : 0) | (result.Number == 0 ? 0 : NumberFlag)));
+        if (verdict == RefusedAddFlag) WriteRefusal(writer, item: 0, result.Exceeded);
         VarInt.Write(writer, result.Revision);
         VarInt.Write(writer, result.PrevRevision);
         VarInt.Write(writer, result.Created);
         VarInt.Write(writer, result.Version);
+        if (result.Number != 0) VarInt.Write(writer, (ulong)result.Number);
     }
 
     public static void Write(ByteWriter writer, KvTxnApplied result)
     {
-        writer.U8((byte)(TxnFlag | (result.Succeeded ? SucceededFlag : 0)));
+        writer.U8((byte)(TxnFlag | (result.Succeeded ? SucceededFlag : 0) | (result.Error is null ? 0 : RefusedAddFlag)));
+        if (result.Error is not null) WriteRefusal(writer, result.RefusedItem, result.Exceeded);
         VarInt.Write(writer, result.Revision);
         VarInt.Write(writer, (ulong)result.Items.Length);
         foreach (KvTxnItem item in result.Items)
@@ -74,13 +85,18 @@ internal readonly record struct WriteRecord(ulong Fingerprint, LogIndex Index, T
         }
     }
 
-    /// <summary>The first result of a put or delete, as a replay.</summary>
+    /// <summary>The first result of a put, add or delete, as a replay.</summary>
     public KvApplied ReplayWrite(ShardEpoch epoch)
     {
         ByteReader reader = new(Result);
         byte flags = reader.U8();
-        KvApplied first = new((flags & RefusedFlag) != 0 ? ErrorCode.PreconditionFailed : null,
-            VarInt.Read(ref reader), VarInt.Read(ref reader), VarInt.Read(ref reader), VarInt.Read(ref reader), (flags & ExistedFlag) != 0, epoch, Index, Term);
+        ShardRefusal? refusal = ReadRefusal(ref reader, flags);
+        KvApplied first = new((flags & RefusedFlag) != 0 ? ErrorCode.PreconditionFailed : refusal?.Error,
+            VarInt.Read(ref reader), VarInt.Read(ref reader), VarInt.Read(ref reader), VarInt.Read(ref reader), (flags & ExistedFlag) != 0, epoch, Index, Term)
+        {
+            Exceeded = refusal?.Exceeded,
+            Number = (flags & NumberFlag) == 0 ? 0 : (long)VarInt.Read(ref reader),
+        };
         reader.ExpectEnd();
         return first;
     }
@@ -90,6 +106,7 @@ internal readonly record struct WriteRecord(ulong Fingerprint, LogIndex Index, T
     {
         ByteReader reader = new(Result);
         byte flags = reader.U8();
+        ShardRefusal? refusal = ReadRefusal(ref reader, flags);
         ulong revision = VarInt.Read(ref reader);
         ulong count = VarInt.Read(ref reader);
         if (count > (ulong)(reader.Remaining / LeastItemBytes)) throw new MalformedException($"a record of {count} items in {reader.Remaining} bytes");
@@ -102,6 +119,23 @@ internal readonly record struct WriteRecord(ulong Fingerprint, LogIndex Index, T
         }
 
         reader.ExpectEnd();
-        return new KvTxnApplied(null, (flags & SucceededFlag) != 0, revision, ImmutableCollectionsMarshal.AsImmutableArray(items), epoch, Index, Term);
+        bool succeeded = (flags & SucceededFlag) != 0;
+        return refusal is null
+            ? new KvTxnApplied(null, succeeded, revision, ImmutableCollectionsMarshal.AsImmutableArray(items), epoch, Index, Term)
+            : refusal.ToTxn(epoch, succeeded) with { FirstIndex = Index, FirstTerm = Term };
+    }
+
+    private static void WriteRefusal(ByteWriter writer, int item, LimitExceeded? bound)
+    {
+        VarInt.Write(writer, (ulong)item);
+        writer.Optional(bound, LimitExceeded.Write);
+    }
+
+    private static ShardRefusal? ReadRefusal(ref ByteReader reader, byte flags)
+    {
+        if ((flags & RefusedAddFlag) == 0) return null;
+        int item = (int)VarInt.Read(ref reader);
+        LimitExceeded? bound = reader.Optional(LimitExceeded.Read);
+        return new ShardRefusal(bound is null ? ErrorCode.NotANumber : ErrorCode.OutOfBounds, bound) { Item = item };
     }
 }

@@ -30,10 +30,13 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
             KvRequest operation = operations[i];
             if (!Shard.Owns(operation.Key.Span) || (IsDecided && !operation.IsWrite)) continue;
             if (!IsDecided && (Refusal = Leases.RefusalOfPut(operation.Key.Span, operation.Lease)) is not null) return;
-            Items[i] = operation.Operation == KvOperation.Get
-                ? Get(operation.Key.Span, wantsValue: revision != Vote.OwnRevision, out _valueBytes[i])
-                : PlanWrite(operation, revision);
-            Refusal = ShardRefusal.OfAnswer(valueBytes += _valueBytes[i], Shard.Limits);
+            Items[i] = operation.Operation switch
+            {
+                KvOperation.Get => Get(operation.Key.Span, wantsValue: revision != Vote.OwnRevision, out _valueBytes[i]),
+                KvOperation.Add => PlanAdd(operation, revision, position: i),
+                _ => PlanWrite(operation, revision),
+            };
+            Refusal ??= ShardRefusal.OfAnswer(valueBytes += _valueBytes[i], Shard.Limits);
         }
 
         Refuse(ExceededBudget);
@@ -58,7 +61,7 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
         return vote;
     }
 
-    /// <summary>The branch's first operation in this shard carries its work and its refusal.</summary>
+    /// <summary>The branch's first operation in this shard carries its work and its refusal, but an add carries its own refusal.</summary>
     private void VoteOn(ImmutableArray<KvRequest> branch, bool succeeds, int first, Vote vote)
     {
         (Writes, Refusal, long before) = (new TxnWrites(), null, Shard.Work.Bytes);
@@ -67,8 +70,9 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
         for (int i = 0; i < branch.Length; i++)
         {
             if (!Shard.Owns(branch[i].Key.Span)) continue;
-            vote.Operations[first + i] = new Verdict(refusal, work, _valueBytes[i]) { Item = Items[i] };
-            (refusal, work) = (null, 0);
+            bool isRefused = i >= refusal?.Item;
+            vote.Operations[first + i] = new Verdict(isRefused ? refusal : null, work, _valueBytes[i]) { Item = Items[i] };
+            (refusal, work) = (isRefused ? null : refusal, 0);
         }
     }
 
@@ -116,11 +120,28 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
         return wantsValue && Shard.Answers.TryAddRow(valueBytes) ? item with { Value = value.ToArray() } : item;
     }
 
-    /// <param name="write">A put or a delete: <see cref="KvTxn.Decode"/> accepts no other write.</param>
+    /// <summary>A decided add has the result of its vote, because the key has been locked since.</summary>
+    private KvTxnItem PlanAdd(in KvRequest add, ulong revision, int position)
+    {
+        var (sum, refusal) = Addition.Decode(add.Value).ApplyTo(Versions.NumberOf(add.Key.Span, Versions.Find(add.Key.Span)));
+        if (refusal is not null)
+        {
+#if MUTANTS
+            if (Mutants.On(Mutant.RefusedAddSparesItsTransaction)) return default;
+#endif
+            Refusal = refusal with { Item = position };
+            return default;
+        }
+
+        byte[] text = Addition.TextOf(sum, stackalloc byte[Addition.MaxTextBytes]).ToArray();
+        return PlanWrite(add with { Value = text }, revision) with { Number = sum };
+    }
+
+    /// <param name="write">A put, a delete, or an add whose value is its result.</param>
     private KvTxnItem PlanWrite(in KvRequest write, ulong revision)
     {
         KeyVersion current = Versions.Find(write.Key.Span);
-        bool isPut = write.Operation == KvOperation.Put;
+        bool isPut = write.Operation != KvOperation.Delete;
         if (!isPut && !current.HasValue) return default;
         KeyVersion next = isPut ? current.Next(revision, Shard.Meta, write) : KeyVersion.Deleted(revision);
         Writes.Add(new TxnWrite(write.Key, current, next, isPut ? write.Value : default));

@@ -100,7 +100,7 @@ internal sealed class ShardTransactions(
     private KvTxnApplied Run(KvTxn txn, Fence? fence)
     {
         KvTxnPlanner planner = new(shard, versions, leases, txn);
-        return Run(planner, fence)?.ToTxn(shard.Meta.Epoch)
+        return Run(planner, fence)?.ToTxn(shard.Meta.Epoch, planner.Succeeded)
             ?? new KvTxnApplied(null, planner.Succeeded, shard.Now, [.. planner.Items], shard.Meta.Epoch);
     }
 

@@ -39,10 +39,18 @@ internal sealed class QuotaCheck(ShardBatch shard, VersionStore versions, Idempo
         for (int i = reached.InnermostOf(key); i >= 0; i = reached.EnclosingOf(i))
         {
             Quota quota = reached.All[i];
-            if (!current.HasValue || (quota.MaxBytes != Quota.Unlimited && put.ValueBytes > current.ValueBytes)) return quota;
+            if (!current.HasValue || (quota.MaxBytes != Quota.Unlimited && Grows(put, current))) return quota;
         }
 
         return null;
+    }
+
+    /// <summary>An add that the shard will refuse does not grow, and gets that refusal.</summary>
+    private bool Grows(in LimitedPut put, in KeyVersion current)
+    {
+        if (put.Addition is not { } addition) return put.ValueBytes > current.ValueBytes;
+        return addition.ApplyTo(versions.NumberOf(put.Key.Span, current)) is (long sum, null)
+            && Addition.TextOf(sum, stackalloc byte[Addition.MaxTextBytes]).Length > current.ValueBytes;
     }
 
     private bool IsReplay(in KvRequest request, in LimitedPut put)

@@ -259,6 +259,10 @@ internal sealed class VersionStore : IDisposable
     public ReadOnlySpan<byte> Fetch(ReadOnlySpan<byte> key, scoped in KeyVersion version) =>
         _held.TryGet(key, out _, out ReadOnlySpan<byte> held) ? held : RowLayout.ValueOf(RowAt(key, version.Revision, version.IsInRun));
 
+    /// <summary>Returns the number in a key's newest version: 0 if it has no value, and null if its value is no number.</summary>
+    public long? NumberOf(ReadOnlySpan<byte> key, in KeyVersion newest) =>
+        !newest.HasValue ? 0 : newest.ValueBytes > Addition.MaxTextBytes ? null : Addition.NumberIn(Fetch(key, newest));
+
     /// <summary>
     /// Large values are in runs. A run's row has the length of its last value, which is a good enough guess for the others.
     /// </summary>

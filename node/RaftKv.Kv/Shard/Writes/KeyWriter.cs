@@ -27,7 +27,7 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
         return holder.HasValue && holder.Created == fence.Token ? null : new(ErrorCode.Fenced);
     }
 
-    /// <summary>Applies a put or delete of a key that the shard owns.</summary>
+    /// <summary>Applies a put, add or delete of a key that the shard owns.</summary>
     public KvApplied Apply(in KvRequest request, Fence? fence)
     {
         ReadOnlySpan<byte> key = request.Key.Span;
@@ -44,14 +44,13 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
         if (!holds)
             return new(ErrorCode.PreconditionFailed, current.LiveRevision, 0, current.Created, current.Version, current.HasValue, epoch);
         if (request.Operation == KvOperation.Delete && !current.HasValue) return new(null, shard.Meta.Revision, 0, 0, 0, false, epoch);
-        KeyVersion next = request.Operation switch
+        return request.Operation switch
         {
-            KvOperation.Put => current.Next(shard.Revisions.Take(), shard.Meta, request),
-            KvOperation.Delete => KeyVersion.Deleted(shard.Revisions.Take()),
+            KvOperation.Put => Replace(key, current, current.Next(shard.Revisions.Take(), shard.Meta, request), request.Value.Span),
+            KvOperation.Add => Add(request, current),
+            KvOperation.Delete => Replace(key, current, KeyVersion.Deleted(shard.Revisions.Take()), default),
             _ => throw shard.Unknown(request.Operation),
         };
-        WriteAlone(key, current, next, next.IsDelete ? default : request.Value.Span);
-        return new(null, next.Revision, current.LiveRevision, next.Created, next.Version, current.HasValue, epoch);
     }
 
     /// <summary>Applies a grant, renewal or revoke.</summary>
@@ -152,5 +151,20 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
         versions.Write(key, replaced, version, value, item);
         ttls.Replace(key, replaced, version);
         if (replaced.Lease != version.Lease) leases.Reattach(key, replaced.Lease, version.Lease);
+    }
+
+    private KvApplied Add(in KvRequest add, in KeyVersion current)
+    {
+        var (sum, refusal) = Addition.Decode(add.Value).ApplyTo(versions.NumberOf(add.Key.Span, current));
+        if (refusal is not null) return refusal.ToWrite(shard.Meta.Epoch) with { Revision = current.LiveRevision };
+        KeyVersion next = current.Next(shard.Revisions.Take(), shard.Meta, add);
+        ReadOnlySpan<byte> text = Addition.TextOf(sum, stackalloc byte[Addition.MaxTextBytes]);
+        return Replace(add.Key.Span, current, next, text) with { Number = sum };
+    }
+
+    private KvApplied Replace(ReadOnlySpan<byte> key, in KeyVersion current, in KeyVersion next, ReadOnlySpan<byte> value)
+    {
+        WriteAlone(key, current, next, value);
+        return new(null, next.Revision, current.LiveRevision, next.Created, next.Version, current.HasValue, shard.Meta.Epoch);
     }
 }

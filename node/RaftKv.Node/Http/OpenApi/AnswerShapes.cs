@@ -8,6 +8,8 @@ namespace RaftKv.Node.Http;
 
 internal sealed record PutAnswer(string? Key, string? KeyBase64, ulong Revision, ulong Created, ulong Version);
 
+internal sealed record AddAnswer(string? Key, string? KeyBase64, string Value, ulong Revision, ulong Created, ulong Version);
+
 internal sealed record ListPage(ListItem[]? Items, long Count, bool? More, string? Cursor, ulong? Revision);
 
 internal sealed record ListItem(
@@ -21,9 +23,9 @@ internal sealed record BatchAnswer(OperationResult[] Results);
 internal sealed record TxnAnswer(bool Succeeded, ulong Revision, OperationResult[] Results);
 
 internal sealed record OperationResult(
-    [property: AllowedValues("put", "get", "delete")] string Op, string? Key, string? KeyBase64, int? Status, string? Node, ulong Shard,
-    string Epoch, ulong? Term, ulong? Index, int? Item, bool? Found, bool? Deleted, string? Value, string? ValueBase64, ulong? Revision,
-    ulong? PrevRevision, ulong? Created, ulong? Version, ulong? Ttl, string? Lease, bool? Replayed, ProblemJson? Error);
+    [property: AllowedValues("put", "add", "get", "delete")] string Op, string? Key, string? KeyBase64, int? Status, string? Node,
+    ulong Shard, string Epoch, ulong? Term, ulong? Index, int? Item, bool? Found, bool? Deleted, string? Value, string? ValueBase64,
+    ulong? Revision, ulong? PrevRevision, ulong? Created, ulong? Version, ulong? Ttl, string? Lease, bool? Replayed, ProblemJson? Error);
 
 /// <summary>The events created and progress.</summary>
 internal sealed record RevisionEvent(ulong Revision);
@@ -57,6 +59,7 @@ internal sealed record UsageFailure(ProblemJson Error);
 [JsonSerializable(typeof(BatchAnswer))]
 [JsonSerializable(typeof(TxnAnswer))]
 [JsonSerializable(typeof(PutAnswer))]
+[JsonSerializable(typeof(AddAnswer))]
 [JsonSerializable(typeof(RevisionEvent))]
 [JsonSerializable(typeof(ChangeEvent))]
 [JsonSerializable(typeof(CanceledEvent))]

@@ -23,6 +23,8 @@ internal static class ApiOperations
         new("GET /v1/kv/{key}", "get", "Returns the key's value.", Bytes) { Parameters = [Key, .. OfGet], AnswerHeaders = AfterGet },
         Put("PUT /v1/kv/{key}", "put", Key),
         Put("PUT /v1/kv", "putByKey64", Key64),
+        Add("POST /v1/kv/{key}", "add", Key),
+        Add("POST /v1/kv", "addByKey64", Key64),
         Delete("DELETE /v1/kv/{key}", "delete", "Deletes the key.", Key),
         Delete(
             "DELETE /v1/kv", "deleteByKey64", "Deletes the key, or all keys under a prefix.", Key64 with { IsRequired = false },
@@ -58,7 +60,7 @@ internal static class ApiOperations
             AnswerHeaders = [AnsweringCluster],
         },
         new("POST /v1/batch", "batch",
-            "Runs many independent puts, gets and deletes in one request. A batch is not atomic.", Json<BatchAnswer>())
+            "Runs many independent puts, adds, gets and deletes in one request. A batch is not atomic.", Json<BatchAnswer>())
         {
             Request = Json<BatchRequestJson>(), Parameters = OfWrite,
         },
@@ -313,6 +315,12 @@ internal static class ApiOperations
         Of<PutAnswer>(line, id, "Stores the request body as the key's value.", [key, .. OfPut]) with
         {
             Request = Bytes,
+            AnswerHeaders = [ETag, .. AfterWrite],
+        };
+
+    private static ApiOperation Add(string line, string id, ApiParameter key) =>
+        Of<AddAnswer>(line, id, "Adds to the number in the key, and returns the result. A missing key counts as 0.", [key, .. OfAdd]) with
+        {
             AnswerHeaders = [ETag, .. AfterWrite],
         };
 

@@ -9,6 +9,7 @@ internal static class ApiParameters
     public const string Flag = """{"type":"boolean","default":false}""";
     public const string Whole = """{"type":"integer","format":"int64","minimum":0}""";
     public const string Positive = """{"type":"integer","format":"int64","minimum":1}""";
+    private const string Signed = """{"type":"integer","format":"int64"}""";
     private const string HexId = """{"type":"string","pattern":"^[0-9a-fA-F]{1,16}$"}""";
 
     public static readonly ApiParameter Key = InPath("key", Text, "Any bytes, percent-encoded.");
@@ -73,6 +74,17 @@ internal static class ApiParameters
         Query("ttl", Between(1, Limits.Default.MaxTtlSeconds), "Deletes the key after this many seconds."),
         Query("lease", HexId, "Deletes the key when this lease ends. You cannot combine it with `ttl`."),
         Query("keepTtl", Flag, "Keeps the key's deadline or lease. It needs `If-Match`, and excludes `ttl` and `lease`."),
+        .. Conditions,
+        .. OfWrite,
+    ];
+
+    public static readonly ApiParameter[] OfAdd =
+    [
+        Query("add", Signed, "The number to add, which may be negative.") with { IsRequired = true },
+        Query("min", Signed, "Refuses the add if its result would be below this number."),
+        Query("max", Signed, "Refuses the add if its result would be above this number."),
+        Query("ttl", Between(1, Limits.Default.MaxTtlSeconds), "If the add creates the key, deletes it after this many seconds."),
+        Query("lease", HexId, "If the add creates the key, deletes it when this lease ends. You cannot combine it with `ttl`."),
         .. Conditions,
         .. OfWrite,
     ];

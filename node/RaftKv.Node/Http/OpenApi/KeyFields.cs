@@ -9,12 +9,14 @@ internal static class KeyFields
     [
         new(typeof(OperationJson),
         [
-            new("op", "`put`, `get` or `delete`."),
+            new("op", "`put`, `add`, `get` or `delete`."),
             new("key, keyBase64", "The key. Use `keyBase64` if it is not valid UTF-8."),
             new("value, valueBase64", "The value, which a put requires. Use `valueBase64` if it is not valid UTF-8."),
-            new("ttl, lease", "A put can have either a `ttl` in seconds or a `lease`."),
+            new("by", "The number to add, which an add requires."),
+            new("min, max", "An add is refused if its result would be below `min` or above `max`. `null` is refused."),
+            new("ttl, lease", "A put or add can have either a `ttl` in seconds or a `lease`. An add applies it only to a key that it creates."),
             new("ifRevision, ifAbsent",
-                "Only in a batch: a put or delete can have either `ifRevision` or `ifAbsent: true` as its condition. "
+                "Only in a batch: a write can have either `ifRevision` or `ifAbsent: true` as its condition. "
                 + "For a write without a condition, omit both: `null` is refused."),
             new("revision", "Only in a batch: a get reads the value at this revision."),
         ]),
@@ -34,6 +36,7 @@ internal static class KeyFields
         [
             new("status", "In a batch, the HTTP status that the operation would have returned as a separate request."),
             new("error", "Why the operation failed."),
+            new("value, valueBase64", "The value that a get has found, or the result of an add as decimal text."),
             new("replayed", "In a batch, true if this is the result of an earlier attempt."),
             new("node, shard, epoch",
                 "Where the operation was served. A batch operation has these fields even if it failed before a shard processed it."),
@@ -63,7 +66,8 @@ internal static class KeyFields
                 "Whether the same request may succeed later. If the outcome is `unknown`, retry only with the same idempotency key."),
             new("status", "The HTTP status code."),
             new("title, detail", "Human-readable descriptions of the kind of error and of this occurrence. Their wording may change."),
-            new("limit, actual", "If the request exceeded a limit, the allowed value and the actual value."),
+            new("limit, actual",
+                "If the request exceeded a limit, the allowed value and the actual value. With `out-of-bounds`, the bound and the key's number."),
             new("operation", "With `shard-busy`, the ID of the conflicting operation."),
         ]),
     ];
