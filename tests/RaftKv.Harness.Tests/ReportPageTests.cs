@@ -38,21 +38,37 @@ public sealed class ReportPageTests : IDisposable
     }
 
     [Fact]
-    public async Task Shades_the_time_in_which_no_majority_was_up()
+    public async Task Has_a_lane_for_each_kind_of_fault_and_marks_the_time_without_a_quorum()
     {
-        ReportFiles.Write(Convicted() with { Outages = [new Outage(1_000_000, 1_400_000)] }, _directory.FullName);
+        ClientCall put = Convicted().History[0];
+        ClientCall[] aroundOutage = [put, put with { Call = 1_900_000, Return = 2_000_000 }];
+        ReportFiles.Write(Convicted() with { History = aroundOutage, Outages = [new Outage(1_000_000, 1_400_000)] }, _directory.FullName);
         (string page, string[] complaints) = await OpenAsync("report.html");
         Assert.Empty(complaints);
-        Assert.Equal(2, Regex.Count(page, "class=\"outage\".*?no majority of the nodes was up for 0.4 s", RegexOptions.Singleline));
-        Assert.Matches("class=\"legend soft\".*no majority up", page);
+        IEnumerable<(string, int)> lanes = Regex.Matches(page, "<g class=\"lane\"><text[^>]*>(.*?)</text>.*?</g>")
+            .Select(lane => (lane.Groups[1].Value, Regex.Count(lane.Value, "<rect")));
+        Assert.Equal([("kill", 2), ("loss", 1), ("no quorum", 1)], lanes);
+        Assert.Equal(3, Regex.Count(page, "class=\"outage\".*?a shard had no quorum for 0.4 s"));
+        Assert.Equal(3, Regex.Count(page, "<td class=\"n\">400</td>"));
     }
 
-    /// <summary>Half of the nodes are no majority. A gap that is still open at the end of the run ends there.</summary>
+    /// <param name="sides">For each node that holds the shard, its side of a partition, or - if it is down.</param>
+    [Theory]
+    [InlineData(3, "aa-", true)]
+    [InlineData(3, "aab", true)]
+    [InlineData(3, "ab-", false)]
+    [InlineData(3, "abc", false)]
+    [InlineData(3, "---", false)]
+    [InlineData(4, "aabb", false)]
+    [InlineData(3, "a", true)]
+    public void A_quorum_is_a_majority_of_replicas_that_are_up_and_connected(int replicas, string sides, bool hasQuorum) =>
+        Assert.Equal(hasQuorum, OutageLog.HasQuorum(replicas, sides.ToCharArray(), (one, other) => one != '-' && one == other));
+
     [Fact]
-    public void An_outage_is_when_at_most_half_of_the_nodes_are_up()
+    public void An_outage_that_lasts_ends_with_the_run()
     {
         OutageLog log = new();
-        foreach ((long now, int up) in ((long, int)[])[(1, 4), (2, 2), (3, 0), (4, 3), (5, 4), (6, 1)]) log.Note(now, up, nodes: 4);
+        for (int now = 1; now <= 6; now++) log.Note(now, hasQuorum: now is 1 or 4 or 5);
         Assert.Equal([new Outage(2, 4), new Outage(6, 9)], log.Until(9));
     }
 

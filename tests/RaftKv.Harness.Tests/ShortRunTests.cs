@@ -28,6 +28,10 @@ public sealed class ShortRunTests : IDisposable
     public Task Repeated_writes_happen_once_while_shards_merge_and_split() => RunAsync("idempotent-retry", "merge,split");
 
     [Fact, Trait("Stage", "long")]
+    public Task A_node_that_obeys_its_stop_delay_is_not_convicted() =>
+        RunAsync("register", "stop", once: true, nodeOption: "--stop-delay-ms=16s");
+
+    [Fact, Trait("Stage", "long")]
     public Task Shards_that_count_by_themselves_keep_the_totals_of_banks() => RunAsync("bank", "kill-leader", revisions: "shard");
 
     [Fact, Trait("Stage", "long")]
@@ -66,11 +70,12 @@ public sealed class ShortRunTests : IDisposable
 
     private async Task<ReportData> RunAsync(
         string workload, string faults, int nodes = 3, string revisions = "cluster", int seconds = 13, bool once = false, int seed = 11,
-        int shards = 2)
+        int shards = 2, string? nodeOption = null)
     {
         (int exitCode, string output, string error) = await JepsenStyle.RunAsync([
             "run", workload, "--nodes", $"{nodes}", "--faults", faults, "--time", $"{seconds}s", "--rate", "200", "--concurrency", "8",
             "--shards", $"{shards}", "--revisions", revisions, "--seed", $"{seed}", "--out", _directory.FullName,
+            .. nodeOption is null ? Array.Empty<string>() : ["--node-option", nodeOption],
             .. once ? ["--fault-time", $"{seconds - 8}s"] : Array.Empty<string>()]);
         Assert.True(exitCode == ExitCode.Valid, output + error);
         Assert.Contains("VALID: ", output, StringComparison.Ordinal);

@@ -44,6 +44,8 @@ internal sealed class HarnessNode(
     /// <summary>Whether the harness has stopped it by SIGSTOP.</summary>
     public bool IsPaused { get; private set; }
 
+    public bool IsUp => IsRunning && !IsPaused;
+
     /// <summary>Whether a fault keeps it down. Then its end is no surprise.</summary>
     public bool IsMeantToBeDown { get; private set; }
 

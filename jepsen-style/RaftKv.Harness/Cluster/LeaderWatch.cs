@@ -20,6 +20,9 @@ internal sealed class LeaderWatch : IAsyncDisposable
     private readonly Dictionary<ulong, (string Leader, ulong Term)> _leaders = [];
     private readonly HashSet<ulong> _absorbed = [];
     private readonly List<LeaderChange> _changes = [];
+
+    /// <summary>The shards that each node held when it last answered.</summary>
+    private readonly Dictionary<HarnessNode, HashSet<ulong>> _held = [];
     private readonly OutageLog _outages = new();
 
     public LeaderWatch(TestedCluster cluster, RunClock clock)
@@ -35,7 +38,7 @@ internal sealed class LeaderWatch : IAsyncDisposable
         get { lock (_lock) return [.. _changes]; }
     }
 
-    /// <summary>The times at which no majority of the nodes was up, as far as the regular looks show it.</summary>
+    /// <summary>The times at which a shard had no quorum, as far as the regular looks show it.</summary>
     public IReadOnlyList<Outage> OutagesUntil(long micros)
     {
         lock (_lock) return _outages.Until(micros);
@@ -104,9 +107,8 @@ internal sealed class LeaderWatch : IAsyncDisposable
         {
             while (true)
             {
-                HarnessNode[] up = [.. _cluster.Nodes.Where(node => node.IsRunning && !node.IsPaused)];
-                lock (_lock) _outages.Note(_clock.NowMicros, up.Length, _cluster.Nodes.Length);
-                await Task.WhenAll(up.Select(LookAsync));
+                lock (_lock) _outages.Note(_clock.NowMicros, _leaders.Keys.All(HasQuorum));
+                await Task.WhenAll(_cluster.Nodes.Where(node => node.IsUp).Select(LookAsync));
                 await Task.Delay(Interval, _stop.Token);
             }
         }
@@ -114,6 +116,9 @@ internal sealed class LeaderWatch : IAsyncDisposable
         {
         }
     }
+
+    private bool HasQuorum(ulong shard) =>
+        OutageLog.HasQuorum(_cluster.Replicas, [.. _held.Keys.Where(node => _held[node].Contains(shard))], _cluster.Reaches);
 
     private async Task LookAsync(HarnessNode node)
     {
@@ -124,6 +129,7 @@ internal sealed class LeaderWatch : IAsyncDisposable
             long now = _clock.NowMicros;
             lock (_lock)
             {
+                _held[node] = [.. status.Groups.Select(group => group.Shard)];
                 foreach (GroupStatus group in status.Groups)
                 {
                     if (_absorbed.Contains(group.Shard)) continue;

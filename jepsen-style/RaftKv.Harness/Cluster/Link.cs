@@ -29,6 +29,12 @@ internal sealed class Link(int seed, bool isFar = false)
         get { lock (_lock) return _state; }
     }
 
+    /// <summary>Whether the link is neither cut nor sealed.</summary>
+    public bool IsOpen
+    {
+        get { lock (_lock) return !_state.IsCut && !_isSealed; }
+    }
+
     public void Set(LinkState state) => Change(state, null);
 
     /// <summary>

@@ -6,7 +6,8 @@ namespace RaftKv.Harness.Cluster;
 /// <summary>A rule of iptables in the namespace of one node. It says what happens to some packets.</summary>
 /// <param name="Node">The node's index.</param>
 /// <param name="Words">The arguments after <c>iptables -A CHAIN</c>.</param>
-internal sealed record PacketRule(int Node, string[] Words)
+/// <param name="Cut">The direction between two nodes in which the rule lets nothing pass. Null if there is none.</param>
+internal sealed record PacketRule(int Node, string[] Words, (int From, int To)? Cut = null)
 {
     public static readonly string[] Drop = ["-j", "DROP"];
 
@@ -21,8 +22,15 @@ internal sealed record PacketRule(int Node, string[] Words)
     /// the proxy that the second node connects to. There is no rule between a proxy and the node behind it, because those packets do not
     /// show whose they are.
     /// </summary>
-    public static IEnumerable<PacketRule> Between(ClusterAddresses addresses, int from, int to, string[] verdict) =>
-        [new(from, [.. To(addresses.Proxy(from, to)), .. verdict]), new(to, [.. From(addresses.Proxy(to, from)), .. verdict])];
+    public static IEnumerable<PacketRule> Between(ClusterAddresses addresses, int from, int to, string[] verdict)
+    {
+        (int, int)? cut = verdict == Drop || verdict == Reset ? (from, to) : null;
+        return
+        [
+            new(from, [.. To(addresses.Proxy(from, to)), .. verdict], cut),
+            new(to, [.. From(addresses.Proxy(to, from)), .. verdict], cut),
+        ];
+    }
 
     /// <summary>Matches all packets between clients and a node, in both directions.</summary>
     public static IEnumerable<PacketRule> OfClients(ClusterAddresses addresses, int node, string[] verdict) =>

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Globalization;
 
 namespace RaftKv.Harness.Cluster;
@@ -15,6 +16,7 @@ internal sealed class RunNetwork
     private const string Inside = "eth0";
     private readonly string _bridge;
     private readonly string[] _namespaces;
+    private readonly ConcurrentDictionary<(int From, int To), bool> _cuts = [];
 
     /// <summary>The commands that remove what exists, the newest on top.</summary>
     private readonly Stack<string[]> _undo = [];
@@ -61,8 +63,15 @@ internal sealed class RunNetwork
     /// <summary>Adds rules, for all nodes at once.</summary>
     public Task AddAsync(IEnumerable<PacketRule> rules) => Task.WhenAll(rules.GroupBy(rule => rule.Node).Select(async node =>
     {
-        foreach (PacketRule rule in node) await Shell.RunAsync([.. Iptables(node.Key), "-A", Chain, .. rule.Words]);
+        foreach (PacketRule rule in node)
+        {
+            await Shell.RunAsync([.. Iptables(node.Key), "-A", Chain, .. rule.Words]);
+            if (rule.Cut is { } cut) _cuts[cut] = true;
+        }
     }));
+
+    /// <summary>Whether a rule stops all packets from one node to another.</summary>
+    public bool IsCut(int from, int to) => _cuts.ContainsKey((from, to));
 
     /// <summary>Packets that have matched a rule since it was added.</summary>
     public async Task<PacketCount> CountAsync()
@@ -72,7 +81,11 @@ internal sealed class RunNetwork
     }
 
     /// <summary>Removes all rules of all nodes.</summary>
-    public Task FlushAsync() => Task.WhenAll(Enumerable.Range(0, _namespaces.Length).Select(node => Shell.RunAsync([.. Iptables(node), "-F", Chain])));
+    public async Task FlushAsync()
+    {
+        await Task.WhenAll(Enumerable.Range(0, _namespaces.Length).Select(node => Shell.RunAsync([.. Iptables(node), "-F", Chain])));
+        _cuts.Clear();
+    }
 
     /// <summary>
     /// Limits what a node sends to <paramref name="rate"/>, in tc's notation. Packets that would wait longer than 400 ms are dropped.

@@ -17,7 +17,6 @@ internal sealed class TestedCluster : IAsyncDisposable
     /// <summary>The name of the data directory in each node's directory.</summary>
     public const string Data = "data";
 
-    private static readonly TimeSpan StartPatience = TimeSpan.FromSeconds(60);
     private const long ImageBytes = 512L << 20;
     private const string RevisionsFlag = "--revisions";
 
@@ -40,6 +39,7 @@ internal sealed class TestedCluster : IAsyncDisposable
     {
         (_made, Network, _program, _directory) = (made, network, program, directory);
         _hasImages = needs.HasFlag(FaultNeeds.Image);
+        Settings = NodeSettings.Of(plan);
         int count = plan.Nodes;
         Addresses = new ClusterAddresses(count, network?.Block, LocalPorts.Next, hasProxies: !isDirect);
         IEnumerable<string> options = plan.NodeOptions.Concat(SmallDiskOptions.Where(option => _hasImages && !plan.NodeOptions.Any(
@@ -91,6 +91,8 @@ internal sealed class TestedCluster : IAsyncDisposable
 
     public HarnessNode[] Nodes { get; private set; }
 
+    public NodeSettings Settings { get; }
+
     /// <summary>Null for a cluster without TLS and users.</summary>
     public RunSecurity? Security { get; }
 
@@ -119,6 +121,8 @@ internal sealed class TestedCluster : IAsyncDisposable
 
     public TrackTurns Turns { get; } = new();
 
+    private TimeSpan StartPatience => TimeSpan.FromSeconds(60) + Settings.Slack;
+
     /// <summary>Starts a node whose directory is empty. It joins through its proxies, so the cluster must not be direct.</summary>
     public void Join(HarnessNode node) => node.Join(
         string.Join(',', Nodes.Where(other => other != node).Select(other => Addresses.Proxy(node.Index, other.Index))),
@@ -139,6 +143,16 @@ internal sealed class TestedCluster : IAsyncDisposable
     public void Adopt(LoggedProcess tool) => _made.AddProcess(tool.Id);
 
     public Link LinkBetween(HarnessNode from, HarnessNode to) => _links[from.Index, to.Index];
+
+    /// <summary>Whether both nodes are up, and no fault keeps either from hearing the other. A node that is up reaches itself.</summary>
+    public bool Reaches(HarnessNode one, HarnessNode other)
+    {
+        return one.IsUp && other.IsUp && IsOpen(one.Index, other.Index) && IsOpen(other.Index, one.Index);
+
+        // Nodes that were added later have no links.
+        bool IsOpen(int from, int to) =>
+            Math.Max(from, to) >= _links.GetLength(0) || (_links[from, to].IsOpen && Network?.IsCut(from, to) != true);
+    }
 
     /// <summary>Separates a node from all others, in both directions, until <see cref="Unseal"/>. Other faults cannot heal this.</summary>
     public void Seal(HarnessNode node) => Seal(node, true);
@@ -188,7 +202,7 @@ internal sealed class TestedCluster : IAsyncDisposable
             if (needs.HasFlag(FaultNeeds.Image))
                 foreach (HarnessNode node in cluster.Nodes) node.Disk = await DiskImage.CreateAsync(Path.Combine(directory, $"{node.Name}.img"), Path.Combine(node.Directory, "disk"), ImageBytes, made);
             foreach (HarnessNode node in cluster.Nodes) node.Start();
-            await cluster.WaitUntilReadyAsync(startTimeout ?? StartPatience, stop);
+            await cluster.WaitUntilReadyAsync(startTimeout ?? cluster.StartPatience, stop);
             if (cluster.Security is null) return cluster;
             await cluster.WaitForControllerAsync(stop);
             await cluster.Security.EnableAsync([.. cluster.Nodes.Select(node => node.Client)], stop);

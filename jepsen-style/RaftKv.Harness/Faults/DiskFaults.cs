@@ -115,7 +115,9 @@ internal sealed class HungDiskFault() : Fault("hung-disk", FaultTrack.Process, "
         {
             Dictionary<string, TimeSpan> since = [];
             TimeSpan start = scene.Clock.Now;
-            while (!stop.IsCancellationRequested && node.IsRunning && scene.Clock.Now - start is var past && (past < duration || ((left > 0 || hung < s_leastHung) && past < duration + s_patience)))
+            TimeSpan longest = duration + s_patience + scene.Cluster.Settings.Slack;
+            while (!stop.IsCancellationRequested && node.IsRunning && scene.Clock.Now - start is var past
+                && (past < duration || ((left > 0 || hung < s_leastHung) && past < longest)))
             {
                 await HoldAsync(s_look, stop);
                 since = ProcessFacts.ThreadsIn(node.ProcessId, s_sync).ToDictionary(thread => thread, thread => since.GetValueOrDefault(thread, scene.Clock.Now));
@@ -159,10 +161,7 @@ internal sealed class HungDiskFault() : Fault("hung-disk", FaultTrack.Process, "
 /// </remarks>
 internal sealed class SpoiltDirectoryFault(string name, string summary, bool mustRefuse, Func<string, Random, string?> spoil, bool isInStore = false) : Fault(name, FaultTrack.Process, summary)
 {
-    /// <summary>
-    /// If the node must refuse, it may need this much longer until it has started and the others have told it. It is also told to stop this
-    /// long before it is killed.
-    /// </summary>
+    /// <summary>If the node must refuse, it may need this much longer until it has started and the others have told it.</summary>
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(10);
 
     /// <inheritdoc/>
@@ -201,7 +200,7 @@ internal sealed class SpoiltDirectoryFault(string name, string summary, bool mus
                 scene.Cluster.Seal(node);
                 node.Start();
                 whole = await ServedValues.ReadAsync(scene, node, keys);
-                if (isInStore) isFlushed = await node.StopAsync(s_patience) == 0;
+                if (isInStore) isFlushed = await node.StopAsync(scene.Cluster.Settings.StopLimit) == 0;
                 else await node.KillAsync();
             }
 
@@ -211,7 +210,7 @@ internal sealed class SpoiltDirectoryFault(string name, string summary, bool mus
                 bool hasLog = Directory.Exists(Path.Combine(data, "log"));
                 node.Start();
                 node.MayEnd();
-                Task held = HoldAsync(mustRefuse ? duration + s_patience : duration, stop);
+                Task held = HoldAsync(mustRefuse ? duration + s_patience + scene.Cluster.Settings.Slack : duration, stop);
                 if (!mustRefuse) served = await ServedValues.ReadAsync(scene, node, keys);
                 await Task.WhenAny(node.WaitForExitAsync(), held);
                 exitCode = node.ExitCode;

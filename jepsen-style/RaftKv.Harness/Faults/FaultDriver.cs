@@ -70,7 +70,7 @@ internal sealed class FaultDriver(TestedCluster cluster, LeaderWatch leaders, Ru
             if (!await PauseAsync(wait > TimeSpan.Zero ? wait : TimeSpan.Zero, stop)) return;
             if (-wait > s_mostLate && bitten.Contains(planned.Name))
             {
-                tell($"{planned.Name} is left out: the faults before it took {-wait.TotalSeconds:F0} s too long, and one of its kind has bitten");
+                tell($"{planned.Name} is left out: it is {-wait.TotalSeconds:F0} s late, and has already taken effect in this run");
                 continue;
             }
 
@@ -98,7 +98,8 @@ internal sealed class FaultDriver(TestedCluster cluster, LeaderWatch leaders, Ru
             Fault fault = FaultCatalog.Named(planned.Name);
             FaultBite bite = await cluster.Turns.RunAsync(fault.Track, () => fault.BiteAsync(scene, planned.Duration, stop));
             long end = clock.NowMicros;
-            tell($"{planned.Name} ends: {bite.Target}{(bite.Wrong is { } wrong ? $"; WRONG: {wrong}" : bite.HasBitten ? "" : ", it did not bite")}");
+            string remark = bite.Wrong is { } wrong ? $"; WRONG: {wrong}" : bite.HasBitten ? "" : ", without effect";
+            tell($"{planned.Name} ends: {bite.Target}{remark}");
             bool isTriedAgain = !bite.HasBitten && bite.Wrong is null && clock.Now < last && await PauseAsync(s_pause, stop);
             lock (_lock) _records.Add(new FaultRecord(planned.Name, start, end, bite, isTriedAgain));
             if (!isTriedAgain) return bite.HasBitten;

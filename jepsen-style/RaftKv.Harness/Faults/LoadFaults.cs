@@ -141,7 +141,7 @@ internal sealed class HugeValuesFault()
             bool isOver = i % 2 == 1;
             try
             {
-                using ByteArrayContent value = new(new byte[Contracts.Limits.Default.MaxValueBytes + (isOver ? 1 : 0)]);
+                using ByteArrayContent value = new(new byte[scene.Cluster.Settings.MaxValueBytes + (isOver ? 1 : 0)]);
                 using HttpResponseMessage answer = await http.PutAsync(new Uri($"v1/kv/{Prefix}huge{scene.Random.Next(Keys)}", UriKind.Relative), value, stop);
                 string said = await answer.Content.ReadAsStringAsync(stop);
                 if (!isOver && answer.IsSuccessStatusCode) taken++;

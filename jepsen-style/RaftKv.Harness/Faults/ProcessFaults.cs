@@ -33,23 +33,25 @@ internal sealed class KillFault(string name, string summary, Func<FaultScene, IE
 internal sealed class StopFault()
     : Fault("stop", FaultTrack.Process, "the busiest leader gets SIGTERM, transfers its leaderships and is restarted")
 {
-    /// <summary>A node must end within nine seconds, whatever holds it up.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(15);
-
     /// <inheritdoc/>
     public override async Task<FaultBite> BiteAsync(FaultScene scene, TimeSpan duration, CancellationToken stop)
     {
         if (scene.Leader() is not { } node) return FaultBite.Missed("no node ran");
         int before = node.ProcessId;
+        TimeSpan limit = scene.Cluster.Settings.StopLimit;
         int exitCode;
         string? wrong;
         TimeSpan began = scene.Clock.Now;
         TimeSpan took;
         try
         {
-            exitCode = await node.StopAsync(Patience);
+            exitCode = await node.StopAsync(limit);
             took = scene.Clock.Now - began;
-            wrong = exitCode < 0 ? $"{node.Name} still ran {Patience.TotalSeconds} s after SIGTERM; expected: exit code 0" : node.WrongEnd("exit code 0", code => code is 0 or NodeExit.Terminated); // By the signal itself, if it has just been started and does not handle it yet.
+
+            // A node that has just started does not handle the signal yet, and is ended by it.
+            wrong = exitCode < 0
+                ? $"{node.Name} still ran {limit.TotalSeconds} s after SIGTERM; expected: exit code 0"
+                : node.WrongEnd("exit code 0", code => code is 0 or NodeExit.Terminated);
             await HoldAsync(duration, stop);
         }
         finally

@@ -38,7 +38,7 @@ internal sealed class RotateCaFault()
     {
         (HarnessNode Node, int Starts, int Reloads)[] before = [.. scene.Cluster.Nodes.Select(node => (node, node.Starts, ReloadsOf(node)))];
         change();
-        for (TimeSpan end = scene.Clock.Now + s_patience; ; await HoldAsync(s_look, stop))
+        for (TimeSpan end = scene.Clock.Now + s_patience + scene.Cluster.Settings.Slack; ; await HoldAsync(s_look, stop))
         {
             var late = before.Where(one => ReloadsOf(one.Node) < one.Reloads + Ports).ToList();
             if (stop.IsCancellationRequested || scene.Clock.Now > end || late.TrueForAll(one => !one.Node.IsRunning || one.Node.Starts > one.Starts))

@@ -15,7 +15,7 @@ internal abstract class ChangeFault(string name, FaultTrack track, string summar
     /// <inheritdoc/>
     public override async Task<FaultBite> BiteAsync(FaultScene scene, TimeSpan duration, CancellationToken stop)
     {
-        using Steering steering = new(scene.Shuffled(), s_grace, stop);
+        using Steering steering = new(scene.Shuffled(), s_grace + scene.Cluster.Settings.Slack, stop);
         return await ChangeAsync(scene, steering);
     }
 

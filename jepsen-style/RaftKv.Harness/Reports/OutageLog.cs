@@ -1,6 +1,6 @@
 namespace RaftKv.Harness.Reports;
 
-/// <summary>A time in which at most half of the nodes were up, so that no shard on all of them could serve.</summary>
+/// <summary>A time in which faults left at least one shard without a quorum.</summary>
 internal sealed record Outage(long StartMicros, long EndMicros);
 
 /// <summary>Makes outages of what somebody sees now and then. Owned by who looks; not thread-safe.</summary>
@@ -9,12 +9,15 @@ internal sealed class OutageLog
     private readonly List<Outage> _ended = [];
     private long? _began;
 
-    /// <param name="up">How many nodes run and are not suspended.</param>
-    public void Note(long nowMicros, int up, int nodes)
+    /// <summary>Whether one of a shard's replicas can reach a majority of them, itself included.</summary>
+    /// <param name="holders">The nodes that are known to hold the shard. Replicas that are not known yet count as reachable.</param>
+    public static bool HasQuorum<TNode>(int replicas, IReadOnlyList<TNode> holders, Func<TNode, TNode, bool> reaches) =>
+        holders.Count == 0 || holders.Any(one => replicas - holders.Count(other => !reaches(one, other)) > replicas / 2);
+
+    public void Note(long nowMicros, bool hasQuorum)
     {
-        bool hasMajority = up > nodes / 2;
-        if (!hasMajority) _began ??= nowMicros;
-        if (!hasMajority || _began is not { } began) return;
+        if (!hasQuorum) _began ??= nowMicros;
+        if (!hasQuorum || _began is not { } began) return;
         _ended.Add(new Outage(began, nowMicros));
         _began = null;
     }

@@ -21,7 +21,7 @@ internal sealed record ReportData(
     /// <summary>After a fault's end so long is still looked at for its longest gap.</summary>
     private const long AftermathMicros = 5_000_000;
 
-    /// <summary>When no majority of the nodes was up. Missing in reports of older versions.</summary>
+    /// <summary>When a shard had no quorum. Missing in reports of older versions.</summary>
     public ImmutableArray<OutageRow> Outages { get; init; } = [];
 
     /// <summary>Pure.</summary>
@@ -111,14 +111,18 @@ internal sealed record SecondRow(int At, int Ok, int Failed, int Unknown, double
 /// </param>
 internal sealed record FaultRow(string Name, double Start, double End, string Target, bool HasBitten, bool IsTriedAgain, string? Wrong, ImmutableSortedDictionary<string, double> Evidence, double LongestGapMs, double? RecoveredMs)
 {
+    /// <summary>When the longest gap began. Missing in reports of older versions.</summary>
+    public double LongestGapStart { get; init; }
+
     /// <param name="writes">Acknowledged, in the order of their returns.</param>
     public static FaultRow Of(FaultRecord fault, ClientCall[] writes, long aftermathMicros)
     {
-        long gap = 0;
+        (long gapStart, long gap) = (fault.StartMicros, 0);
         for (int i = 1; i < writes.Length; i++)
         {
             (long from, long to) = (writes[i - 1].Return, writes[i].Return);
-            if (to >= fault.StartMicros && from <= fault.EndMicros + aftermathMicros) gap = Math.Max(gap, to - from);
+            if (to >= fault.StartMicros && from <= fault.EndMicros + aftermathMicros && to - from > gap)
+                (gapStart, gap) = (from, to - from);
         }
 
         HashSet<ulong> missing = [.. writes.TakeWhile(write => write.Return < fault.StartMicros).SelectMany(ShardsOf)];
@@ -131,7 +135,12 @@ internal sealed record FaultRow(string Name, double Start, double End, string Ta
             if (missing.Count == 0) recovered = write.Return - fault.EndMicros;
         }
 
-        return new FaultRow(fault.Name, fault.StartMicros / 1e6, fault.EndMicros / 1e6, fault.Bite.Target, fault.Bite.HasBitten, fault.IsTriedAgain, fault.Bite.Wrong, fault.Bite.Evidence, gap / 1e3, recovered / 1e3);
+        return new FaultRow(
+            fault.Name, fault.StartMicros / 1e6, fault.EndMicros / 1e6, fault.Bite.Target, fault.Bite.HasBitten, fault.IsTriedAgain,
+            fault.Bite.Wrong, fault.Bite.Evidence, gap / 1e3, recovered / 1e3)
+        {
+            LongestGapStart = gapStart / 1e6,
+        };
     }
 
     private static IEnumerable<ulong> ShardsOf(ClientCall write) => write.Results.Select(result => result.Position).OfType<Position>().Select(position => position.Shard);

@@ -39,7 +39,8 @@ internal static class Judge
         }
 
         foreach (FaultRecord fault in faults.Where(fault => fault.Bite.Doubt is not null && !fault.IsTriedAgain)) missing.Add(At(fault, fault.Bite.Doubt!));
-        foreach (var same in faults.GroupBy(fault => fault.Name).Where(same => !same.Any(fault => fault.Bite.HasBitten))) missing.Add($"{same.Key} did not bite, the last time at {same.Last().StartMicros / 1e6:F1} s: {same.Last().Bite.Target}");
+        foreach (var same in faults.GroupBy(fault => fault.Name).Where(same => !same.Any(fault => fault.Bite.HasBitten)))
+            missing.Add($"{same.Key} had no effect, the last time at {same.Last().StartMicros / 1e6:F1} s: {same.Last().Bite.Target}");
         foreach (string name in planned.Select(fault => fault.Name).Except(faults.Select(fault => fault.Name))) missing.Add($"{name} was not carried out");
         if (!hasFinalRead) missing.Add("the final read was not completed");
         return missing.Count > 0 ? (RunVerdict.Unknown, [.. missing]) : (RunVerdict.Valid, []);

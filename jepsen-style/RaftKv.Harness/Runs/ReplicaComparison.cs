@@ -22,14 +22,17 @@ internal static class ReplicaComparison
     {
         using Steering steering = new(scene.Cluster.Nodes, TimeSpan.Zero, stop);
         await steering.SettleAsync();
+        TimeSpan patience = s_patience + scene.Cluster.Settings.Slack;
         for (TimeSpan start = scene.Clock.Now; ; await Task.Delay(s_pause, stop))
         {
-            bool isLast = scene.Clock.Now - start > s_patience;
+            bool isLast = scene.Clock.Now - start > patience;
             string? difference = null;
             bool isCompared = await AreLevelAsync(scene.Cluster) && await ServedValues.KeysAsync(scene) is { } keys && await CompareAsync(scene, keys, found => difference = found);
             if (isCompared && difference is null) return null;
             if (!isLast) continue;
-            return difference ?? throw new TimeoutException($"the replicas were not where the map says and at the same index for {s_patience.TotalSeconds} s, or a shard had no leader");
+            return difference ?? throw new TimeoutException(
+                $"the replicas were not where the map says and at the same index for {patience.TotalSeconds} s, "
+                + "or a shard had no leader");
         }
     }
 

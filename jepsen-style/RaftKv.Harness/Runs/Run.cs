@@ -36,6 +36,9 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
         // Shard time stands still while nobody leads, and while a node is suspended. A fault may last this long.
         if (plan.FaultSeconds is { } each && (clocks.LostMicros > 0 || plan.Workload is TtlWorkload.Title or LeaseWorkload.Title))
             clocks = clocks.And(new ClockError(LostMicros: (long)(each * 1_000_000)));
+        NodeSettings settings = NodeSettings.Of(plan);
+        if (plan.Workload is TtlWorkload.Title or LeaseWorkload.Title)
+            clocks = clocks.And(new ClockError(LostMicros: (long)settings.Lag.TotalMicroseconds));
         Workload workload = WorkloadCatalog.Make(plan, clocks);
         foreach (Fault fault in faults)
             if ((FaultCatalog.MissingFor(fault) is { } missing ? $"fault '{fault.Name}' {missing}" : fault.UnfitFor(plan.Nodes)) is { } why) throw new CommandException(ExitCode.Usage, why);
@@ -93,7 +96,7 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
             {
                 tell($"{_clock.Now.TotalSeconds,6:F1} s  healing, and the final read");
                 using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(stop);
-                patience.CancelAfter(FinalPatience + TimeSpan.FromMicroseconds(clocks.LostMicros));
+                patience.CancelAfter(FinalPatience + settings.Slack + TimeSpan.FromMicroseconds(clocks.LostMicros));
                 await cluster.HealAsync(patience.Token);
                 bool isRead = await workload.ReadFinallyAsync(workers[0], patience.Token);
                 if (await ReplicaComparison.FindAsync(scene, patience.Token) is { } difference) surprises.Add(difference);

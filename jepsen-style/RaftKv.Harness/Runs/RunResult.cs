@@ -30,7 +30,7 @@ internal sealed record RunResult(
     /// </summary>
     public int CarriedOut => Faults.Count(fault => fault.Bite.HasBitten);
 
-    /// <summary>The times at which no majority of the nodes was up.</summary>
+    /// <summary>The times at which a shard had no quorum.</summary>
     public IReadOnlyList<Outage> Outages { get; init; } = [];
 
     public int ExitCode => Verdict switch { RunVerdict.Valid => Harness.ExitCode.Valid, RunVerdict.Invalid => Harness.ExitCode.Invalid, _ => Harness.ExitCode.Unknown };

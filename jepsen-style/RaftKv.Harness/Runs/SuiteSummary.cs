@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.Globalization;
 
 namespace RaftKv.Harness.Runs;
 
@@ -15,8 +16,11 @@ internal sealed record SuiteSummary(string Build, int Planned, IReadOnlyList<Sui
 
     public string Verdicts => $"{Valid} valid, {Invalid} invalid, {Entries.Count - Valid - Invalid} unknown";
 
-    public string Totals => FormattableString.Invariant(
-        $"{Entries.Sum(entry => entry.WorkSeconds) / 60:F1} minutes of clusters under faults, {Entries.Sum(entry => entry.Calls)} calls checked, {Faults.Sum(fault => fault.Injected)} faults injected, {Faults.Sum(fault => fault.Bitten)} of them bit");
+    public string Totals => string.Create(
+        CultureInfo.InvariantCulture,
+        $"{Entries.Sum(entry => entry.WorkSeconds) / 60:F1} minutes of clusters under faults, "
+        + $"{Entries.Sum(entry => entry.Calls)} calls checked, {Faults.Sum(fault => fault.Injected)} faults injected, "
+        + $"{Faults.Sum(fault => fault.Bitten)} of them took effect");
 
     private int Count(string verdict) => Entries.Count(entry => entry.Verdict == verdict);
 }
