@@ -7,7 +7,7 @@ namespace RaftKv.Checking;
 /// </summary>
 public static class LinearizabilityVerdict
 {
-    private const string Name = "linearizability";
+    public const string Name = "linearizability";
     private const int Shown = 3;
 
     public static CheckVerdict Check(IReadOnlyList<ClientCall> history, long maxStepsPerKey = LinearizabilityChecker.DefaultMaxStepsPerKey) =>

@@ -5,6 +5,9 @@ public enum RequestKind : byte
     Get,
     Put,
     Delete,
+
+    /// <summary>Only calls have it. It is no request to a register.</summary>
+    Add,
 }
 
 public enum ConditionKind : byte
@@ -43,7 +46,8 @@ public readonly record struct RegisterRequest(RequestKind Kind, ConditionKind Co
     {
         RequestKind.Get => Condition == ConditionKind.None,
         RequestKind.Delete => Condition != ConditionKind.IfNoneMatch,
-        _ => true,
+        RequestKind.Put => true,
+        _ => false,
     } && (Condition == ConditionKind.IfMatch ? MatchRevision > 0 : MatchRevision == 0);
 
     public override string ToString()

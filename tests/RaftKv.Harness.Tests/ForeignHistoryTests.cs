@@ -38,6 +38,10 @@ public sealed class ForeignHistoryTests : IDisposable
     [InlineData("""{"call":1,"return":2,"operations":[]}""", "a get of 0 operations; it has one")]
     [InlineData("""{"call":1,"return":2,"operations":[{"key":"a"}],"outcome":"ok"}""", "0 results, where there are to be 1")]
     [InlineData("""{"call":3,"return":2,"operations":[{"key":"a"}],"outcome":"failed"}""", "return 2 lies before call 3")]
+    [InlineData(
+        """{"call":1,"return":2,"kind":"delete","operations":[{"kind":"delete","key":"a"}],"outcome":"ok","""
+        + """ "results":[{"key":"a","revision":2}]}""",
+        "needs existed or previous")]
     [InlineData("""{"call":3,"return":4,"kind":"look"}""", "$.kind")]
     [InlineData("""{"call":3,"return":4,"kind":99}""", "a number in place of a word")]
     [InlineData("""{"call":1,"return":2,"kind":"txn","operations":[{"kind":"put","key":"a","value":"4"}],"outcome":"refused"}""", "a txn is never refused")]

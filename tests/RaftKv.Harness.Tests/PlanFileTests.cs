@@ -59,7 +59,8 @@ public sealed class PlanFileTests : IDisposable
 
     [Fact]
     public void The_report_says_what_each_checker_proves() => Assert.Equal(
-        typeof(Verdict).Assembly.GetTypes().Select(type => type.GetField("Name", BindingFlags.Static | BindingFlags.NonPublic))
+        typeof(Verdict).Assembly.GetTypes()
+            .Select(type => type.GetField("Name", BindingFlags.Static | BindingFlags.NonPublic | BindingFlags.Public))
             .Select(name => name?.GetRawConstantValue()).OfType<string>().Order(),
         CheckerClaims.ByChecker.Keys.Order());
 }

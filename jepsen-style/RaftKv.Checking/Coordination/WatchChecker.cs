@@ -115,7 +115,8 @@ public static class WatchChecker
     private static IEnumerable<Told> Acknowledged(IEnumerable<LogicalOperation> writes) =>
         from write in writes
         where write.IsOk && write.Result!.Revision > 0
-        group new WatchedChange(write.Key, write.Asked.Value, write.Result!.Previous) by (write.Answer, write.Result!.Revision) into call
+        group new WatchedChange(write.Key, write.Asked.Value, write.Result!.Previous ?? 0)
+            by (write.Answer, write.Result!.Revision) into call
         select new Told(call.Key.Revision, [.. call], call.Key.Answer);
 
     private static IEnumerable<Told> ToldBy(ClientCall watch) =>

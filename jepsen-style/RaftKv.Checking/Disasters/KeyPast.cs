@@ -74,7 +74,7 @@ internal sealed class KeyPast
         if (operation.Result is not { } result) return;
         if (operation.HasChanged) _changes[result.Revision] = new(result.Revision, operation.Asked.Value, operation, operation.Answer);
         else See(result.Revision, result.Value, result.Version, operation.Answer);
-        See(result.Previous, null, 0, operation.Answer);
+        See(result.Previous ?? 0, null, 0, operation.Answer);
     }
 
     private void See(ulong revision, string? value, ulong version, ClientCall teller)

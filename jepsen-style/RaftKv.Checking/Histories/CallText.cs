@@ -51,10 +51,14 @@ public static class CallText
         {
             RequestKind.Put => $"put {Quoted(operation.Key)} = {Quoted(operation.Value)}{(operation.TtlSeconds is { } ttl ? $" for {ttl} s" : "")}{Condition(operation)}",
             RequestKind.Delete => $"delete {Quoted(operation.Key)}{Condition(operation)}",
+            RequestKind.Add => $"add {operation.By} to {Quoted(operation.Key)}{Bounds(operation)}",
             _ => $"get {Quoted(operation.Key)}",
         }));
         return operations.Length > MostOperations ? $"{shown} and {operations.Length - MostOperations} more" : shown;
     }
+
+    private static string Bounds(KvOperation add) =>
+        (add.Min is { } min ? $" min {min}" : "") + (add.Max is { } max ? $" max {max}" : "");
 
     private static string Condition(KvOperation operation) => operation.Condition switch
     {
@@ -66,19 +70,23 @@ public static class CallText
     private static string Answer(ClientCall call)
     {
         if (call.Outcome is OutcomeKind.Unknown or OutcomeKind.Failed) return call.Error.Length == 0 ? call.Outcome.ToString().ToLowerInvariant() : $"{call.Outcome.ToString().ToLowerInvariant()} ({call.Error})";
+        if (call is { Kind: CallKind.Txn, Outcome: OutcomeKind.Refused }) return "refused";
         if (call.Kind == CallKind.List) return $"{call.Results.Length} keys";
         if (call.Watch is { Messages: [.., var last] } watch) return $"revisions behind {watch.After} up to {last.Revision}";
         if (call.Kind >= CallKind.Watch) return "ok";
         string branch = call.Kind == CallKind.Txn && !call.Succeeded ? "else: " : "";
-        string shown = string.Join(", ", call.Results.Take(MostOperations).Select(Of));
+        IEnumerable<KvOperation> ran = branch.Length > 0 ? call.Else : call.Operations;
+        string shown = string.Join(", ", call.Results.Zip(ran, Of).Take(MostOperations));
         return $"{branch}{shown}{(call.Results.Length > MostOperations ? $" and {call.Results.Length - MostOperations} more" : "")}{(call.IsReplay ? " (replay)" : "")}";
     }
 
-    private static string Of(KvResult result) => result.Outcome switch
+    private static string Of(KvResult result, KvOperation asked) => result.Outcome switch
     {
+        OutcomeKind.Refused when result.ReportedRevision is null => "refused",
         OutcomeKind.Refused => $"refused, at {result.Revision}",
-        OutcomeKind.Ok when result.Value is not null => $"{Quoted(result.Value)} at {result.Revision}",
-        OutcomeKind.Ok => result.Revision == 0 ? "nothing" : $"at {result.Revision}",
+        OutcomeKind.Ok when result.Value is not null => Quoted(result.Value) + (result.Revision == 0 ? "" : $" at {result.Revision}"),
+        OutcomeKind.Ok when result.Revision > 0 => $"at {result.Revision}",
+        OutcomeKind.Ok when asked.Kind != RequestKind.Put && !result.Existed => "nothing",
         _ => result.Outcome.ToString().ToLowerInvariant(),
     };
 }

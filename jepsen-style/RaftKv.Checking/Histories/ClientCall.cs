@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.Text.Json.Serialization;
 
 namespace RaftKv.Checking.Histories;
 
@@ -17,6 +18,9 @@ public enum CallKind : byte
 
     /// <summary>All keys with a prefix. Each shard shows one state. Only with a revision do all shards show the same.</summary>
     List,
+
+    /// <summary>Adds to the number in one key.</summary>
+    Add,
 
     /// <summary>One connection of a watcher. This and the following kinds have no operations.</summary>
     Watch,
@@ -49,8 +53,8 @@ public enum Freshness : byte
 /// list.</param>
 /// <param name="Outcome">
 /// The outcome of the whole call. Ok: <see cref="Results"/> holds the answer. Refused: the condition of a single operation did not hold.
-/// Batches and transactions are never refused as a whole: an item may be, or the branch <b>else</b> runs. Unknown and Failed: nothing else
-/// is known.
+/// An add is also refused at its bounds, and then so is its whole transaction, which has no results. Otherwise batches and transactions
+/// are never refused as a whole: an item may be, or the branch <b>else</b> runs. Unknown and Failed: nothing else is known.
 /// </param>
 public sealed record ClientCall(int Process, long Call, long Return, CallKind Kind, ImmutableArray<KvOperation> Operations, OutcomeKind Outcome)
 {
@@ -113,6 +117,26 @@ public sealed record ClientCall(int Process, long Call, long Return, CallKind Ki
 
     /// <summary>Whether the call may change anything.</summary>
     public bool IsWrite => Operations.Any(operation => operation.Kind != RequestKind.Get) || Else.Any(operation => operation.Kind != RequestKind.Get);
+
+    /// <summary>
+    /// Returns the call without the numbers of its response that do not describe its keys. Checkers expect calls in this form. A delete
+    /// that found nothing reports the store's revision. A list at a revision shows an older state than the one at the index of its items.
+    /// A result of a cross-shard transaction may name a shard, but no index.
+    /// </summary>
+    public ClientCall Normalize()
+    {
+        ImmutableArray<KvOperation> ran = Kind == CallKind.Txn && !Succeeded ? Else : Operations;
+        bool isSnapshot = Kind == CallKind.List && Revision > 0;
+        return this with { Results = [.. Results.Select(NormalizeResult)] };
+
+        KvResult NormalizeResult(KvResult result, int item)
+        {
+            bool isDelete = ran.ElementAtOrDefault(item)?.Kind == RequestKind.Delete;
+            bool isRefused = Outcome == OutcomeKind.Refused || result.Outcome == OutcomeKind.Refused;
+            if (isDelete && !isRefused && !result.Existed) result = result with { Revision = 0 };
+            return isSnapshot || result.Position?.Index == 0 ? result with { Position = null } : result;
+        }
+    }
 }
 
 /// <summary>One operation of a call.</summary>
@@ -122,6 +146,18 @@ public sealed record ClientCall(int Process, long Call, long Return, CallKind Ki
 /// <param name="TtlSeconds">How long the value of a put lives; null for ever.</param>
 public sealed record KvOperation(RequestKind Kind, string Key, string? Value = null, ConditionKind Condition = ConditionKind.None, ulong MatchRevision = 0, int? TtlSeconds = null)
 {
+    /// <summary>For an add: the amount.</summary>
+    public long By { get; init; }
+
+    /// <summary>For an add: the lowest result that is not refused.</summary>
+    public long? Min { get; init; }
+
+    /// <summary>For an add: the highest result that is not refused.</summary>
+    public long? Max { get; init; }
+
+    public static KvOperation Add(string key, long by, long? min = null, long? max = null) =>
+        new(RequestKind.Add, key) { By = by, Min = min, Max = max };
+
     public static KvOperation Get(string key) => new(RequestKind.Get, key);
 
     public static KvOperation Put(string key, string value, int? ttlSeconds = null) => new(RequestKind.Put, key, value, TtlSeconds: ttlSeconds);
@@ -136,13 +172,21 @@ public sealed record KvOperation(RequestKind Kind, string Key, string? Value = n
 /// <summary>What became of one operation, or one key that a list found.</summary>
 /// <param name="Outcome">In a batch the operation's own outcome; otherwise that of the call.</param>
 /// <param name="Existed">A get found a value, a delete something to delete, or a put something to replace.</param>
-/// <param name="Value">The value that a get or list found; otherwise null.</param>
-/// <param name="Revision">The revision that a write was given, or 0 if it changed nothing. For a get, the revision of the value found. For
-/// a refused operation, the key's revision, or 0 if it is absent.</param>
-/// <param name="Previous">For a write: the revision of the value it replaced, or 0 if the key was absent.</param>
-/// <param name="Version">How often a found value's key was written since it was created; otherwise 0.</param>
+/// <param name="Value">The value that a get or list found, or that an add left; otherwise null.</param>
+/// <param name="ReportedRevision">The revision that a write was given, or 0 if it changed nothing. For a get, the revision of the value
+/// found. For a refused operation, the key's revision, or 0 if it is absent. Null if the history does not say.</param>
+/// <param name="Previous">For a write: the revision of the value it replaced, or 0 if the key was absent. Null if the history does not
+/// say.</param>
+/// <param name="Version">With a value: how often its key was written since it was created. Otherwise 0.</param>
 /// <param name="Position">Where the operation stands in its shard's order. Null if the answer did not say.</param>
-public sealed record KvResult(string Key, OutcomeKind Outcome, bool Existed, string? Value, ulong Revision, ulong Previous, ulong Version, Position? Position);
+public sealed record KvResult(
+    string Key, OutcomeKind Outcome, bool Existed, string? Value, [property: JsonPropertyName("revision")] ulong? ReportedRevision,
+    ulong? Previous, ulong Version, Position? Position)
+{
+    /// <summary>The reported revision, or 0 if there is none.</summary>
+    [JsonIgnore]
+    public ulong Revision { get => ReportedRevision ?? 0; init => ReportedRevision = value; }
+}
 
 /// <summary>A comparison of a transaction: the key's mod revision must be the given one, where 0 stands for an absent key.</summary>
 public sealed record KvCompare(string Key, ulong Revision);

@@ -27,5 +27,5 @@ public sealed record LogicalOperation(
     /// <summary>It is known to have changed the key. A delete that found nothing has not.</summary>
     public bool HasChanged => IsWrite && IsOk && Changed;
 
-    private bool Changed => Asked.Kind == RequestKind.Put || Result is not { Existed: false };
+    private bool Changed => Asked.Kind != RequestKind.Delete || Result is not { Existed: false };
 }

@@ -130,7 +130,9 @@ public sealed class LogicalRequest
         for (int i = 0; i < ran.Length; i++) yield return TxnItem(ran[i], i, TxnResult(ran[i], i));
     }
 
-    private LogicalOperation TxnItem(KvOperation asked, int item, KvResult? result) => new(asked, Attempts, Answer, item, Call, Return, Outcome, result);
+    /// <summary>A refused transaction does not say which add was refused, so each operation only counts as failed.</summary>
+    private LogicalOperation TxnItem(KvOperation asked, int item, KvResult? result) =>
+        new(asked, Attempts, Answer, item, Call, Return, Outcome == OutcomeKind.Refused ? OutcomeKind.Failed : Outcome, result);
 
     /// <summary>
     /// A transaction that can write is an entry of the log, and its reads have that entry's position. One that only reads stands behind the

@@ -1,3 +1,5 @@
+using RaftKv.Checking.Replay;
+
 namespace RaftKv.Checking.Histories;
 
 /// <summary>
@@ -5,8 +7,9 @@ namespace RaftKv.Checking.Histories;
 /// items of batches, items of transactions that were applied, and what lists found. Each operation has the interval of its call.
 /// </summary>
 /// <remarks>
-/// <para>It leaves out three things that other checkers handle. The ttl checker handles keys that were ever put with a ttl, because nobody
-/// calls for their deletion. The monotonic checker handles stale reads. The list checker handles what a list did <b>not</b> find.</para>
+/// <para>It leaves out three things that other checkers handle. The ttl and lease checkers handle keys that were ever put with a ttl or
+/// lease, because nobody calls for their deletion. The monotonic checker handles stale reads. The list checker handles what a list did
+/// <b>not</b> find.</para>
 /// <para>Values are numbered by their text, so two writes of one text share a number. The search allows that, because it draws conclusions
 /// from a value only if it has one writer. The replay allows it too: if unknown writes share a value, any of them may be the one that was
 /// seen. But a wrong answer is easier to find when fewer writes explain it, so workloads write each value once.</para>
@@ -25,7 +28,9 @@ public sealed class RegisterHistory
         history = MergedPositions.RemoveUncertain(history);
         _values = values;
         _lastShards = new LastShards(history);
-        KeysWithTtl = history.SelectMany(call => call.Operations.Concat(call.Else)).Where(operation => operation.TtlSeconds is not null).Select(operation => operation.Key).ToHashSet(StringComparer.Ordinal);
+        KeysWithTtl = history
+            .SelectMany(call => call.Operations.Concat(call.Else).Where(operation => MayExpire(call, operation)))
+            .Select(operation => operation.Key).ToHashSet(StringComparer.Ordinal);
         foreach (LogicalOperation operation in LogicalRequest.OperationsOf(history)) Add(operation);
         foreach (ClientCall call in history.Where(call => call is { Kind: CallKind.List, Outcome: OutcomeKind.Ok })) AddList(call);
     }
@@ -47,15 +52,16 @@ public sealed class RegisterHistory
     public IReadOnlyList<ClientCall> CallsOf(Operation operation) => _calls[operation];
 
     /// <summary>
-    /// The operations in the form that the replay takes. An answered write without a position becomes one of unknown outcome, and a read
-    /// without a position is dropped.
+    /// The operations in the form that the replay takes. An answered write that lacks its position or a revision becomes one of unknown
+    /// outcome, and such a read is dropped.
     /// </summary>
     public IReadOnlyList<Operation> ForReplay()
     {
         List<Operation> replayable = new(_operations.Count);
         foreach (Operation operation in _operations)
         {
-            if (operation.Position is not null || operation.Outcome.Kind is OutcomeKind.Unknown or OutcomeKind.Failed) replayable.Add(operation);
+            bool isComplete = operation.Position is not null && ReplayChecker.ReportsRevisions(operation);
+            if (isComplete || operation.Outcome.Kind is OutcomeKind.Unknown or OutcomeKind.Failed) replayable.Add(operation);
             else if (operation.Outcome.Kind == OutcomeKind.Ok && operation.Request.Kind != RequestKind.Get) replayable.Add(WithoutAnswer(operation));
         }
 
@@ -84,6 +90,8 @@ public sealed class RegisterHistory
 
     private void Add(LogicalOperation operation)
     {
+        if (operation.Asked.Kind == RequestKind.Add)
+            throw new ArgumentException($"only the workload add has adds: {CallText.Of(operation.Answer)}", nameof(operation));
         if (KeysWithTtl.Contains(operation.Key)) return;
         bool isStale = operation is { IsWrite: false, Answer: { Kind: CallKind.Get, Freshness: Freshness.Stale } };
         if (isStale) return;
@@ -100,7 +108,8 @@ public sealed class RegisterHistory
         {
             if (KeysWithTtl.Contains(found.Key) || found.Value is null) continue;
             Position? at = found.Position is { } position ? states[Owner.Of(position)] : null;
-            Keep(new Operation(found.Key, list.Process, list.Call, list.Return, RegisterRequest.Get, RegisterOutcome.Found(_values.Of(found.Value), found.Revision), "in a list", at), [list]);
+            RegisterOutcome outcome = RegisterOutcome.Found(_values.Of(found.Value), found.ReportedRevision);
+            Keep(new Operation(found.Key, list.Process, list.Call, list.Return, RegisterRequest.Get, outcome, "in a list", at), [list]);
         }
     }
 
@@ -118,17 +127,25 @@ public sealed class RegisterHistory
         return unknown;
     }
 
-    private RegisterOutcome OutcomeOf(LogicalOperation operation) => (operation.Outcome, operation.Asked.Kind) switch
+    private RegisterOutcome OutcomeOf(LogicalOperation operation)
     {
-        (OutcomeKind.Unknown, _) => RegisterOutcome.Unknown,
-        (OutcomeKind.Failed, _) => RegisterOutcome.Failed,
-        (OutcomeKind.Refused, _) => RegisterOutcome.Refused(operation.Result!.Revision),
-        (_, RequestKind.Get) when operation.Result!.Existed => RegisterOutcome.Found(_values.Of(operation.Result.Value ?? ""), operation.Result.Revision),
-        (_, RequestKind.Get) => RegisterOutcome.Absent with { Revision = operation.Result!.Revision },
-        (_, RequestKind.Put) => RegisterOutcome.Written(operation.Result!.Revision, operation.Result.Previous),
-        _ when operation.Result!.Existed => RegisterOutcome.Deleted(operation.Result.Revision, operation.Result.Previous),
-        _ => RegisterOutcome.NothingDeleted with { Revision = operation.Result!.Revision, Previous = operation.Result.Previous },
-    };
+        if (operation.Outcome == OutcomeKind.Unknown) return RegisterOutcome.Unknown;
+        if (operation.Outcome == OutcomeKind.Failed) return RegisterOutcome.Failed;
+        KvResult result = operation.Result!;
+        ulong? revision = result.ReportedRevision;
+        if (operation.Outcome == OutcomeKind.Refused) return RegisterOutcome.Refused(revision);
+        return operation.Asked.Kind switch
+        {
+            RequestKind.Get when result.Existed => RegisterOutcome.Found(_values.Of(result.Value ?? ""), revision),
+            RequestKind.Get => RegisterOutcome.Absent with { Revision = revision },
+            RequestKind.Put => RegisterOutcome.Written(revision, result.Previous),
+            _ when result.Existed => RegisterOutcome.Deleted(revision, result.Previous),
+            _ => RegisterOutcome.NothingDeleted with { Revision = revision, Previous = result.Previous },
+        };
+    }
+
+    private static bool MayExpire(ClientCall call, KvOperation operation) =>
+        operation.TtlSeconds is not null || (operation.Kind == RequestKind.Put && call is { Lease: not null, Token: 0 });
 
     private static string DescriptionOf(LogicalOperation operation)
     {

@@ -6,7 +6,7 @@ namespace RaftKv.Checking.Replay;
 /// <remarks>
 /// <para>It replays only up to the first call that puts a key with a ttl or lease, or has an idempotency key which others may share. Only
 /// the complete history shows which keys expire and which calls are attempts of one write. While such a call is open, it replays nothing
-/// that can have seen its effect. It also ends when a key changes its shard: see <see cref="LastShards"/>.</para>
+/// that can have seen its effect. It also ends at an add, and when a key changes its shard: see <see cref="LastShards"/>.</para>
 /// <para>It never convicts a history that has a valid order. But it may convict one that <see cref="ReplayVerdict"/> accepts. That one
 /// accepts an unknown write wherever it was open. Here a write that was called too late for an answer's position does not exist yet.</para>
 /// <para>It keeps the calls that come after an open one, the state of each key, and a number for each value. Not thread-safe.</para>
@@ -45,5 +45,5 @@ public sealed class OnlineReplay
     }
 
     private static bool NeedsAll(ClientCall call) => call.IdempotencyKey.Length > 0 || call is { Lease: not null, IsWrite: true, Token: 0 }
-        || call.Operations.Concat(call.Else).Any(operation => operation.TtlSeconds is not null);
+        || call.Operations.Concat(call.Else).Any(operation => operation.TtlSeconds is not null || operation.Kind == RequestKind.Add);
 }

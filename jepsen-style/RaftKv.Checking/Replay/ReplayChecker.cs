@@ -95,7 +95,7 @@ public sealed class ReplayChecker
     }
 
     /// <summary>The replay needs position and revision. A delete that found nothing has no revision.</summary>
-    private static bool ReportsRevisions(Operation operation) => (operation.Outcome.Kind, operation.Request.Kind) switch
+    internal static bool ReportsRevisions(Operation operation) => (operation.Outcome.Kind, operation.Request.Kind) switch
     {
         (OutcomeKind.Refused, _) => operation.Outcome.Revision is not null,
         (_, RequestKind.Get) => !operation.Outcome.Existed || operation.Outcome.Revision is not null,

@@ -5,7 +5,7 @@ namespace RaftKv.Checking.Replay;
 /// <summary>Replays a history of calls in the order that their answers claim.</summary>
 public static class ReplayVerdict
 {
-    internal const string Name = "replay";
+    public const string Name = "replay";
     private const int Shown = 3;
 
     public static CheckVerdict Check(IReadOnlyList<ClientCall> history) => Check(RegisterHistory.Of(history));

@@ -62,9 +62,9 @@ public sealed class SequenceChecker
     private static IEnumerable<Change> ChangesOf(LogicalOperation operation)
     {
         if (operation.Result is not { } result) yield break;
-        if (result.Revision > 0)
-            yield return new Change(result.Key, result.Revision, operation is { HasChanged: true, Asked.Value: null }, operation.Answer);
-        if (result.Previous > 0) yield return new Change(result.Key, result.Previous, IsDelete: false, operation.Answer);
+        bool isDelete = operation is { HasChanged: true, Asked.Kind: RequestKind.Delete };
+        if (result.Revision > 0) yield return new Change(result.Key, result.Revision, isDelete, operation.Answer);
+        if (result.Previous > 0) yield return new Change(result.Key, result.Previous.Value, IsDelete: false, operation.Answer);
     }
 
     private static IEnumerable<Change> ChangesOf(ClientCall call) => call.Kind == CallKind.List
@@ -139,8 +139,12 @@ public sealed class SequenceChecker
         }
 
         foreach (KvCompare compare in call.Succeeded ? call.Compares : []) found[compare.Key] = compare.Revision;
-        foreach (LogicalOperation operation in request.Operations().Where(operation => operation.IsOk))
-            found.TryAdd(operation.Key, operation.IsWrite ? operation.Result!.Previous : operation.Result!.Revision);
+        foreach (LogicalOperation first in request.Operations().Where(operation => operation.IsOk).DistinctBy(operation => operation.Key))
+        {
+            ulong? revision = first.IsWrite ? first.Result!.Previous : first.Result!.Revision;
+            if (revision is not null) found.TryAdd(first.Key, revision.Value);
+        }
+
         return found;
     }
 

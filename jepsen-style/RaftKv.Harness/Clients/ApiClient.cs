@@ -69,11 +69,9 @@ internal sealed class ApiClient : IDisposable
         };
         if (outcome is OutcomeKind.Unknown or OutcomeKind.Failed) return Close(open, outcome, result.Position, result.Error);
         bool isRefused = outcome == OutcomeKind.Refused;
-        // A delete that found nothing changed nothing, so the revision in its answer is the shard's.
-        bool isChange = !isRefused && (operation.Kind == RequestKind.Put || result.PrevRevision > 0);
         KvResult item = new(
-            operation.Key, outcome, !isRefused && result.PrevRevision > 0, null, isRefused ? result.CurrentRevision : isChange ? result.Revision : 0, result.PrevRevision, 0,
-            PositionOf(result.Position, operation.Kind));
+            operation.Key, outcome, !isRefused && result.PrevRevision > 0, null, isRefused ? result.CurrentRevision : result.Revision,
+            result.PrevRevision, 0, PositionOf(result.Position, operation.Kind));
         return Close(open with { Results = [item], IsReplay = result.IsReplay }, outcome, result.Position);
     }
 
@@ -115,8 +113,7 @@ internal sealed class ApiClient : IDisposable
             ImmutableArray<KvResult>.Builder found = ImmutableArray.CreateBuilder<KvResult>();
             await foreach (ListItem item in _client.ListAsync(query with { Prefix = Bytes(prefix) }, stop))
             {
-                // A snapshot shows an older state than the one at the index of its items.
-                CheckingPosition? position = item.ListRevision is not null ? null : PositionOf(item.Position, RequestKind.Get);
+                CheckingPosition? position = PositionOf(item.Position, RequestKind.Get);
                 found.Add(new KvResult(Text(item.Key)!, OutcomeKind.Ok, true, Text(item.Value), item.Revision, 0, item.Version, position));
                 if (open.Revision == 0) open = open with { Revision = item.ListRevision ?? 0 };
             }
@@ -159,12 +156,10 @@ internal sealed class ApiClient : IDisposable
         bool isRefused = item.Error?.Status == 412;
         OutcomeKind outcome = isRefused ? OutcomeKind.Refused : item.Outcome == RequestOutcome.Rejected ? OutcomeKind.Failed : OutcomeOf(item.Outcome);
         if (outcome is OutcomeKind.Unknown or OutcomeKind.Failed) return new KvResult(operation.Key, outcome, false, null, 0, 0, 0, null);
-        bool isChange = !isRefused && (operation.Kind == RequestKind.Put || (operation.Kind == RequestKind.Delete && item.Existed));
-        bool isKnown = isRefused || isChange || item.Value is not null;
         RaftKv.Client.Position at = item.Position;
-        CheckingPosition? position = at.Index == 0 ? null // In a transaction over shards only the results of its home have one.
-            : PositionOf(at, isOneEntry ? at.Item ?? ordinal : CheckingPosition.BehindEntry);
-        return new KvResult(operation.Key, outcome, item.Existed, Text(item.Value), isKnown ? item.Revision : 0, item.PrevRevision, item.Version, position);
+        CheckingPosition position = PositionOf(at, isOneEntry ? at.Item ?? ordinal : CheckingPosition.BehindEntry);
+        return new KvResult(
+            operation.Key, outcome, item.Existed, Text(item.Value), item.Revision, item.PrevRevision, item.Version, position);
     }
 
     private static OutcomeKind OutcomeOf(RequestOutcome outcome) => outcome switch { RequestOutcome.Applied => OutcomeKind.Ok, RequestOutcome.Unknown => OutcomeKind.Unknown, _ => OutcomeKind.Failed };

@@ -42,16 +42,16 @@ internal sealed class Recorder(HistoryWriter writer, RunClock clock, bool hasMer
         }
     }
 
-    /// <summary>Notes that a call has ended. Returns it with the time of its end, if its outcome is known.</summary>
+    /// <summary>Notes that a call has ended. Returns it as the checkers get it, with the time of its end.</summary>
     public ClientCall End(ClientCall call)
     {
         lock (_lock)
         {
             _open.Remove(call.Call);
             ClientCall ended = call with { Return = call.Outcome == OutcomeKind.Unknown ? Operation.Never : clock.NowMicros };
-            _calls.Add(ended);
             writer.Write(ended);
-            return ended;
+            _calls.Add(ended.Normalize());
+            return _calls[^1];
         }
     }
 

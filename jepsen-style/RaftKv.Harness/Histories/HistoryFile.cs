@@ -20,7 +20,8 @@ namespace RaftKv.Harness.Histories;
 //       This is the last line. A file without it is incomplete and proves nothing: it lacks the calls that were open, and their effects would look like
 //       faults. A member "reopening" says when a restore or a recovery came, and what it promised to keep.
 //
-// Times are microseconds of the run. Members with their default value are left out.
+// Times are microseconds of the run. Members with their default value are left out, except a result's "revision" and
+// "previous". If those are left out, they are not known.
 
 /// <summary>The first line of a history file.</summary>
 /// <param name="Clocks">Null if they were right.</param>
@@ -102,8 +103,8 @@ internal static class HistoryReader
             }
 
             ClientCall call = Whole(Parse(file, line, number, HistoryJson.Default.ClientCall));
-            if (MistakeIn(call) is { } mistake) throw new HistoryFileException($"line {number}: {mistake}");
-            calls.Add(call);
+            if ((MistakeIn(call) ?? AmbiguityIn(call, line)) is { } mistake) throw new HistoryFileException($"line {number}: {mistake}");
+            calls.Add(WithImpliedExistence(call).Normalize());
         }
 
         throw Cut($"after line {number}");
@@ -123,6 +124,22 @@ internal static class HistoryReader
         Error = call.Error ?? "",
     };
 
+    /// <summary>A key existed if a write has replaced a revision of it, or if a read has found a value.</summary>
+    private static ClientCall WithImpliedExistence(ClientCall call)
+    {
+        bool hasAdds = call.Operations.Any(IsAdd);
+        return call with { Results = [.. call.Results.Select(result => result with { Existed = Existed(result) })] };
+
+        bool Existed(KvResult result) => result.Existed || result.Previous > 0 || (result.Value is not null && !hasAdds);
+    }
+
+    /// <summary>A delete responds with a revision whether or not it has found its key.</summary>
+    private static string? AmbiguityIn(ClientCall call, string line) =>
+        call is { Kind: CallKind.Delete, Outcome: OutcomeKind.Ok, Results: [{ Revision: > 0, Previous: null }] }
+        && !line.Contains("\"existed\"", StringComparison.Ordinal)
+            ? "the result of a delete needs existed or previous, to tell whether it found its key"
+            : null;
+
     private static ImmutableArray<T> OrEmpty<T>(ImmutableArray<T> array) => array.IsDefault ? [] : array;
 
     /// <summary>
@@ -137,12 +154,16 @@ internal static class HistoryReader
         if (call.Watch is { } watch && !IsWhole(watch))
             return "a watch without messages, a message without changes, or a change without a key";
         if (call.Kind == CallKind.List) return null;
-        if (call.Kind is CallKind.Get or CallKind.Put or CallKind.Delete && call.Operations.Length != 1) return $"a {call.Kind.ToString().ToLowerInvariant()} of {call.Operations.Length} operations; it has one";
+        if (call.Kind is CallKind.Get or CallKind.Put or CallKind.Delete or CallKind.Add && call.Operations.Length != 1)
+            return $"a {call.Kind.ToString().ToLowerInvariant()} of {call.Operations.Length} operations; it has one";
+        if (call is { Kind: CallKind.Txn, Outcome: OutcomeKind.Refused, Results: [] } && call.Operations.Any(IsAdd)) return null;
         if (call is { Kind: CallKind.Batch or CallKind.Txn, Outcome: OutcomeKind.Refused }) return $"a {call.Kind.ToString().ToLowerInvariant()} is never refused: its operations are, or the branch else runs";
         ImmutableArray<KvOperation> ran = call.Outcome is OutcomeKind.Unknown or OutcomeKind.Failed ? [] : call.Kind == CallKind.Txn && !call.Succeeded ? call.Else : call.Operations;
         if (call.Results.Length != ran.Length) return $"{call.Results.Length} results, where there are to be {ran.Length}";
         return call.Results.Zip(ran).FirstOrDefault(pair => pair.First.Key != pair.Second.Key) is { First: { } result, Second: var asked } ? $"a result of \"{result.Key}\" stands where that of \"{asked.Key}\" is to be" : null;
     }
+
+    private static bool IsAdd(KvOperation operation) => operation.Kind == RequestKind.Add;
 
     private static bool IsWhole(WatchSession watch) =>
         watch.Messages?.All(message => message?.Changes?.All(change => change?.Key is not null) == true) == true;

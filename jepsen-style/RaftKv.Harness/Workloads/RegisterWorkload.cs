@@ -11,12 +11,13 @@ namespace RaftKv.Harness.Workloads;
 /// </summary>
 internal sealed class RegisterWorkload(int shards) : Workload
 {
+    public const string Title = "register";
     private const int CallsPerKey = 300;
     private readonly Slot[] _slots = [.. Enumerable.Range(0, Math.Max(5, 2 * shards)).Select(slot => new Slot(slot))];
     private readonly ConcurrentDictionary<string, bool> _keys = [];
 
     /// <inheritdoc/>
-    public override string Name => "register";
+    public override string Name => Title;
 
     /// <inheritdoc/>
     public override string Summary => "single keys are linearizable: put, get, compare-and-set, delete";
