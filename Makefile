@@ -94,7 +94,7 @@ mutants: ## Check that each deliberate bug in tests/mutants is caught by its tes
 ## MUTANT="AckBeforeSync" selects one; EXTRA_DRAWS=1 varies the random runs
 	@tests/mutants/run.sh $(MUTANT)
 
-jepsen: ## Run every workload once on real nodes under the main faults, and check every response; about 17 minutes
+jepsen: ## Run every workload once on real nodes under the main faults, and check every response; about 18 minutes
 	@tests/deps.sh run
 	@$(MAKE) --no-print-directory build
 	@exec bin/jepsen-style tour $(if $(SEED),--seed $(SEED))

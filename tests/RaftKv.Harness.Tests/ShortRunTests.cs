@@ -28,6 +28,9 @@ public sealed class ShortRunTests : IDisposable
     public Task Repeated_writes_happen_once_while_shards_merge_and_split() => RunAsync("idempotent-retry", "merge,split");
 
     [Fact, Trait("Stage", "long")]
+    public Task Adds_count_once_while_leaders_are_killed_and_shards_split() => RunAsync("add", "kill-leader,split");
+
+    [Fact, Trait("Stage", "long")]
     public Task A_node_that_obeys_its_stop_delay_is_not_convicted() =>
         RunAsync("register", "stop", once: true, nodeOption: "--stop-delay-ms=16s");
 

@@ -22,7 +22,8 @@ public sealed class SoakTests : IDisposable
             RunPlan[] plans = Deal(seed, Runs);
             Dictionary<string, int> injected = plans.SelectMany(plan => plan.Faults).CountBy(fault => fault).ToDictionary();
             Assert.All(FaultCatalog.All, fault => Assert.True(injected.GetValueOrDefault(fault.Name) >= 2, $"seed {seed}: {fault.Name} comes {injected.GetValueOrDefault(fault.Name)} times"));
-            Assert.All(WorkloadCatalog.All, workload => Assert.InRange(plans.Count(plan => plan.Workload == workload.Name), 3, 4));
+            int least = Runs / WorkloadCatalog.All.Count();
+            Assert.All(WorkloadCatalog.All, row => Assert.InRange(plans.Count(plan => plan.Workload == row.Name), least, least + 1));
         }
     }
 

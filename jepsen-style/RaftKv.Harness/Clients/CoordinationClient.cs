@@ -3,6 +3,7 @@ using System.Net.ServerSentEvents;
 using System.Text.Json.Nodes;
 using RaftKv.Checking;
 using RaftKv.Checking.Histories;
+using static RaftKv.Harness.Clients.BareHttp;
 using ClientEndpoint = RaftKv.Client.ClientEndpoint;
 
 namespace RaftKv.Harness.Clients;
@@ -106,25 +107,10 @@ internal sealed class CoordinationClient(
     private async Task<ClientCall> CallAsync(
         ClientCall call, HttpRequestMessage request, Func<ClientCall, JsonNode, ClientCall>? read, CancellationToken stop)
     {
-        bool isServed = false;
-        try
-        {
-            using HttpResponseMessage response = await _http.SendAsync(request, stop);
-            JsonNode answer = await BodyOfAsync(response, stop);
-            isServed = (int)response.StatusCode < 500;
-            OutcomeKind ofError = (string?)answer["outcome"] == "not-applied" ? OutcomeKind.Failed : OutcomeKind.Unknown;
-            call = response.IsSuccessStatusCode
-                ? (read?.Invoke(call, answer) ?? call) with { Outcome = OutcomeKind.Ok }
-                : call with { Outcome = ofError, Error = CodeOf(response, answer) };
-        }
-        catch (Exception failure) when (IsOfNetwork(failure))
-        {
-            bool isUnsent = failure is HttpRequestException { HttpRequestError: HttpRequestError.ConnectionError };
-            call = isUnsent ? call with { Outcome = OutcomeKind.Failed, Error = "unreachable" } : call with { Error = "no-answer" };
-        }
-
-        request.Dispose();
-        if (!isServed) _node = (_node + 1) % nodes.Count;
+        BareResponse response = await SendAsync(_http, request, stop);
+        if (response.Outcome == OutcomeKind.Ok && read is not null) call = read(call, response.Body);
+        call = call with { Outcome = response.Outcome, Error = response.Error };
+        if (!response.IsServed) _node = (_node + 1) % nodes.Count;
         if (call.Outcome == OutcomeKind.Unknown) _process = null;
         call = recorder.End(call);
         stop.ThrowIfCancellationRequested();
@@ -134,9 +120,8 @@ internal sealed class CoordinationClient(
     private ClientCall Open(CallKind kind, string? lease) =>
         new(_process ??= processes.Next(), recorder.Begin(), Operation.Never, kind, [], OutcomeKind.Unknown) { Lease = lease };
 
-    /// <summary>It always has content, because HttpClient silently repeats a request without any when its connection breaks.</summary>
     private HttpRequestMessage Request(HttpMethod method, string path, JsonObject? body = null) =>
-        new(method, new Uri(nodes[_node].Url, $"/v1/{path}")) { Content = new StringContent(body?.ToJsonString() ?? "") };
+        RequestTo(nodes[_node], method, path, body);
 
     private HttpRequestMessage TxnOf(ImmutableArray<KvOperation> puts, string? lease)
     {
@@ -153,17 +138,6 @@ internal sealed class CoordinationClient(
         Number(put, "index") is > 0 and var index
             ? recorder.InEpoch(Position.OfWrite(Number(put, "shard"), index, item), (string?)put["epoch"])
             : null);
-
-    private static async Task<JsonNode> BodyOfAsync(HttpResponseMessage response, CancellationToken stop) =>
-        await response.Content.ReadAsStringAsync(stop) is ['{', ..] text ? JsonNode.Parse(text)! : new JsonObject();
-
-    private static string CodeOf(HttpResponseMessage response, JsonNode problem) =>
-        (string?)problem["code"] ?? $"http-{response.StatusCode:D}";
-
-    private static ulong Number(JsonNode? parent, string name) => (ulong?)parent?[name] ?? 0;
-
-    private static bool IsOfNetwork(Exception failure) =>
-        failure is HttpRequestException or IOException or System.Net.Sockets.SocketException or OperationCanceledException;
 }
 
 /// <summary>A lock that a client believes it holds.</summary>

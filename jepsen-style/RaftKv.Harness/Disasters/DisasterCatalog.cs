@@ -27,7 +27,8 @@ internal static class DisasterCatalog
         if (plan.Faults.Where(Has).Distinct().ToArray() is not [var name, .. var others]) return null;
         string? why = others.Length > 0 ? $"excludes '{others[0]}': a run has one disaster"
             : isSecure ? $"needs a cluster without TLS: leave out --secure and {RotateCaFault.Title}"
-            : workload is TtlWorkload or WatchedWorkload or LockWorkload ? $"cannot judge workload {workload.Name}: take one without ttls, watches and leases"
+            : workload is TtlWorkload or WatchedWorkload or LockWorkload or AddWorkload
+                ? $"cannot judge workload {workload.Name}: take one without ttls, watches, leases and adds"
             : name == LostMajority.Title && plan.Nodes < 3 ? "needs 3 nodes"
             : null;
         if (why is not null) throw new CommandException(ExitCode.Usage, $"fault '{name}' {why}");

@@ -10,6 +10,7 @@ internal static class CheckerClaims
         ["sequence"] = "Revisions put the writes of all shards into one order, and that order agrees with real time.",
         ["set"] = "Every acknowledged key appeared in all later lists, and no key appeared that was not written.",
         ["counter"] = "No increment was lost, and none was applied twice.",
+        ["add"] = "Each add counted once and kept its bounds, each refusal had a reason, and no read was stale or saw half a transaction.",
         ["bank"] = "Transfers between accounts were atomic: no read saw half of one, and the total never changed.",
         ["append"] = "The transactions could have run one at a time, in an order that agrees with real time.",
         ["list"] = "Each list had every key that existed, once and in order, and showed each shard at one moment.",

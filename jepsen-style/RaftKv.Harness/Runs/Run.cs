@@ -200,7 +200,8 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
         bool hasKeys = index % 4 < 2;
         ClientAccess access = cluster.Security?.OfWorker(index) ?? ClientAccess.Open;
         CoordinationClient coordination = new(endpoints, TimeSpan.FromMilliseconds(plan.TimeoutMillis), recorder, _processes, access);
-        return new Worker(index, ClientOf(endpoints), [.. all.Select(node => ClientOf([node]))], coordination, new Random(seed));
+        AddClient adds = new([.. all[home..], .. all[..home]], TimeSpan.FromMilliseconds(plan.TimeoutMillis), recorder, _processes, access);
+        return new Worker(index, ClientOf(endpoints), [.. all.Select(node => ClientOf([node]))], coordination, adds, new Random(seed));
 
         ApiClient ClientOf(ClientEndpoint[] nodes) => new(nodes, hasKeys, TimeSpan.FromMilliseconds(plan.TimeoutMillis), seed, recorder, _processes, access);
     }

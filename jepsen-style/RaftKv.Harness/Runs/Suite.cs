@@ -29,7 +29,7 @@ internal sealed partial class SuiteJson : JsonSerializerContext;
 /// <summary>Many runs, one after the other. Finished runs are stored, so that a suite that was stopped goes on where it was.</summary>
 internal static class Suite
 {
-    /// <summary>Runs every workload once with its own faults, and then changes, TLS, zones and disasters, in some 17 minutes.</summary>
+    /// <summary>Runs every workload once with its own faults, and then changes, TLS, zones and disasters, in some 18 minutes.</summary>
     public static IReadOnlyList<(string Name, RunPlan Plan)> Tour(int seed)
     {
         string[][] faults =
@@ -37,6 +37,7 @@ internal static class Suite
             ["kill-leader", "partition"], ["pause-leader", "one-way"], ["kill-all", "isolate-leader"], ["crash-loop", "flapping"], ["stop", "transfer-storm"],
             ["kill-majority", "reset"], ["pause", "slow-links"], ["isolate-leader", "kill"], ["kill-all", "corrupt"], ["kill-leader", "bridge"],
             ["kill", "partition", "split", "merge"], ["pause-leader", "kill-leader"], ["pause", "partition"],
+            ["kill-leader", "partition", "split", "merge"],
         ];
         RunPlan changes = RunPlan.Of("register") with
         {

@@ -19,7 +19,7 @@ internal static class SuiteVerb
     {
         Option<int> seed = Seed();
         Option<string> output = Output("out/tour");
-        Command command = new("tour", "Run every workload once under the main faults. Takes about 17 minutes.") { seed, output };
+        Command command = new("tour", "Run every workload once under the main faults. Takes about 18 minutes.") { seed, output };
         command.SetAction((result, _) => RunAsync(screen, Suite.Tour(result.GetValue(seed)), result.GetValue(output)!, resumes: false));
         return command;
     }
@@ -132,7 +132,7 @@ internal static class SuiteVerb
             entry.Calls.ToString(CultureInfo.InvariantCulture), entry.CountFaults().ToString(CultureInfo.InvariantCulture), entry.Reasons.IsEmpty ? "" : entry.Reasons[0],
         ])], "why");
         screen.Line();
-        screen.Table(["fault", "injected", "bit", "evidence"], [.. summary.Faults.Select(fault => (Cell[])
+        screen.Table(["fault", "injected", "took effect", "evidence"], [.. summary.Faults.Select(fault => (Cell[])
         [
             new(fault.Name, "bold"), fault.Injected.ToString(CultureInfo.InvariantCulture), new Cell(fault.Bitten.ToString(CultureInfo.InvariantCulture), fault.Bitten == fault.Injected ? "green" : "yellow"), fault.EvidenceText(),
         ])], "evidence");

@@ -81,7 +81,8 @@ internal abstract class Workload
 /// <param name="Client">The client for ordinary calls.</param>
 /// <param name="ByNode">For each node, a client that asks no other node.</param>
 /// <param name="Random">It depends on the run's seed and the index.</param>
-internal sealed record Worker(int Index, ApiClient Client, IReadOnlyList<ApiClient> ByNode, CoordinationClient Coordination, Random Random)
+internal sealed record Worker(
+    int Index, ApiClient Client, IReadOnlyList<ApiClient> ByNode, CoordinationClient Coordination, AddClient Adds, Random Random)
     : IDisposable
 {
     /// <summary>A client that asks only one node, which is chosen at random.</summary>
@@ -91,6 +92,7 @@ internal sealed record Worker(int Index, ApiClient Client, IReadOnlyList<ApiClie
     {
         Client.Dispose();
         Coordination.Dispose();
+        Adds.Dispose();
         foreach (ApiClient client in ByNode) client.Dispose();
     }
 }

@@ -25,6 +25,6 @@ internal static class WorkloadCatalog
     [
         new RegisterWorkload(plan.Shards), new AppendWorkload(plan.Shards), new BankWorkload(plan.Shards), new BatchWorkload(plan.Shards), new CounterWorkload(), new RetryWorkload(plan.Shards), new ListWorkload(),
         new MonotonicWorkload(plan.Shards, clocks), new SetWorkload(), new TtlWorkload(clocks),
-        new WatchWorkload(), new LeaseWorkload(clocks), new LockWorkload(clocks),
+        new WatchWorkload(), new LeaseWorkload(clocks), new LockWorkload(clocks), new AddWorkload(),
     ];
 }
