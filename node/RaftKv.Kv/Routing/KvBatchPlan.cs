@@ -16,7 +16,7 @@ public sealed record KvBatchPart(byte[] Request, KvOperation Operation, ulong Ha
 /// gets that did not fit are asked for again. After a round that answered none, shards are asked one by one with all that is left; a get
 /// that does not fit then is refused.
 /// </remarks>
-/// <param name="items">At least one put, get or delete, each as it would be asked for alone; without idempotency keys.</param>
+/// <param name="items">At least one operation on one key, each as it would be asked for alone; without idempotency keys.</param>
 /// <param name="idempotencyKey">Names every write, together with its position; empty for none.</param>
 /// <param name="windowMillis">See <see cref="KvRequest.IdempotencyWindowMillis"/>; 0 without a key.</param>
 /// <param name="maxValueBytes">Of what the gets return together.</param>

@@ -32,6 +32,7 @@ public sealed class Router : IRouter
     /// </summary>
     private const long ShortPauseMicros = 10_000;
     private const long YoungCallMicros = 100_000;
+    private const long MaxLevelWaitMicros = 2_000_000;
 
     private readonly GroupWorker _worker;
     private readonly RequestRunner _runner;
@@ -371,19 +372,24 @@ public sealed class Router : IRouter
         if (call.State == CallState.WaitingToRetry && now < call.DeadlineMicros) Route(now, call);
     }
 
+    /// <summary>
+    /// A new cluster serves a moment before it has its newest features, and a leader may hear of them after this node. An add waits briefly
+    /// for that, and for at most half of its time, because the refusal says more than a timeout. Other new writes have a fallback.
+    /// </summary>
+    internal bool MayAwaitLevel(long now, KvCall call) =>
+        _worker.ExpectsNewestLevel && now - call.AdmittedAt < Math.Min(MaxLevelWaitMicros, call.DeadlineMicros - now)
+        && KvRequest.Contains(call.Request, static one => one.Operation == KvOperation.Add);
+
     private void RetryNotApplied(long now, KvCall call)
     {
         call.Certainty.OnNotApplied();
         Route(now, call);
     }
 
-    /// <summary>
-    /// A new cluster serves a moment before it has its newest features, and a leader may hear of them after this node. Such a call waits
-    /// for half of its time. Otherwise the refusal tells the client more than a timeout would.
-    /// </summary>
+    /// <summary>A plan's step does not wait here, because its transaction may hold locks in other shards.</summary>
     private void OnLevelTooLow(long now, KvCall call, KvResponse refusal)
     {
-        if (!_worker.ExpectsNewestLevel || now - call.AdmittedAt >= call.DeadlineMicros - now)
+        if (call is InternalCall || !MayAwaitLevel(now, call))
         {
             call.TryComplete(refusal);
             return;

@@ -22,7 +22,7 @@ internal sealed class PlanRig : IRouter, ISequencerLink
     private readonly List<InternalCall> _sent = [];
     private readonly CrossShardCalls _crossShard;
 
-    public PlanRig(Limits? limits = null, int maxCalls = 512, int maxWindowSteps = 2_048)
+    public PlanRig(Limits? limits = null, int maxCalls = 512, int maxWindowSteps = 2_048, IClusterKnowledge? cluster = null)
     {
         limits ??= Limits.Default;
         ShardMap map = ShardMap.Initial(["n2", "n3"], 2, 1);
@@ -34,7 +34,8 @@ internal sealed class PlanRig : IRouter, ISequencerLink
         RecoveredLog empty = NodeBirth.Run(new DiskIdentity(1, node, 1, "n1", map.ToFile()), map, log, stores);
         KvStateMachines machines = new(stores, limits, Limits.Mebi, heldBytes: Limits.Kibi);
         MultiRaftHost host = MultiRaftHost.Start(new HostOptions { Node = node, BootId = 1, Seed = 1 }, empty, log, machines, links, 0);
-        host.Connect(this);
+        if (cluster is null) host.Connect(this);
+        else host.Connect(this, cluster);
 
         // This router never sees a call. Plans only read its options, map and watermarks.
         RouterOptions options = new("n1", BootId: 1)

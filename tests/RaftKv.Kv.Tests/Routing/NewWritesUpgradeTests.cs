@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.Kv.Tests.CrossShard;
 using RaftKv.Kv.Tests.StateMachine;
 using RaftKv.MultiRaft;
 
@@ -25,10 +26,11 @@ public sealed class NewWritesUpgradeTests
     }
 
     [Fact]
-    public void In_a_new_cluster_it_waits_for_the_level_but_is_refused_before_its_deadline()
+    public void In_a_new_cluster_only_an_add_waits_for_the_level_but_is_refused_before_its_deadline()
     {
         RouterNode node = RouterNode.Alone();
         node.Host.Connect(node.Router, new ClusterAtLevel(Releases.V1_2.Level) { ExpectsNewestLevel = true });
+        Assert.Same(ErrorCode.UpgradeUnfinished, node.Call(WriteOf(KvOperation.Put)).Ended.Error);
         TestCall hasty = node.Call(WriteOf(KvOperation.Add), deadlineMicros: 4 * RouterNode.TickMicros);
         TestCall patient = node.Call(WriteOf(KvOperation.Add));
         for (int i = 0; i < 3; i++) node.Tick();
@@ -37,6 +39,25 @@ public sealed class NewWritesUpgradeTests
         node.Host.Connect(node.Router, new ClusterAtLevel(Releases.Newest.Level));
         node.Tick();
         Assert.Equal((null, 1), (patient.Ended.Error, patient.Ended.Number));
+    }
+
+    [Fact]
+    public void A_cross_shard_transaction_releases_its_locks_while_it_waits_for_the_level()
+    {
+        PlanRig rig = new(cluster: new ClusterAtLevel(Releases.Newest.Level) { ExpectsNewestLevel = true });
+        KvTxn txn = new([], [AddTests.Add(PlanRig.KeyIn(1), 1), AddTests.Add(PlanRig.KeyIn(2), 1)], []);
+        TestCall call = new(new(KvOperation.Txn, default, txn.Encode()), PlanRig.TimeoutMicros, KeyHash.Of(txn.Then[0].Key.Span));
+        rig.Offer(call);
+        foreach (long waitedMicros in (long[])[0, PlanRig.TimeoutMicros / 2])
+        {
+            Assert.False(call.IsCompleted);
+            rig.Advance(waitedMicros);
+            rig.Expect(KvOperation.Prepare, 2).VoteYes();
+            rig.Expect(KvOperation.Finish, 1).Fail(ErrorCode.UpgradeUnfinished);
+            rig.Expect(ResolutionKind.Abort, 2).Succeed();
+        }
+
+        Assert.Same(ErrorCode.UpgradeUnfinished, call.Ended.Error);
     }
 
     [Theory]

@@ -7,7 +7,7 @@ namespace RaftKv.Kv.Tests.StateMachine;
 
 public sealed class AddTests : IDisposable
 {
-    private readonly DrivenShard _shard = new() { Level = Feature.Counters.Level };
+    private readonly DrivenShard _shard = new(Limits.Default with { MaxKeysPerLease = 1 }) { Level = Feature.Counters.Level };
 
     /// <summary>The ways in which an add reaches a shard.</summary>
     public static TheoryData<KvOperation> Ways => [KvOperation.Add, KvOperation.Batch, KvOperation.Txn];
@@ -145,6 +145,7 @@ public sealed class AddTests : IDisposable
         Run(way, Add("leased", 1) with { Lease = lease.Id });
         Run(way, Add("leased", 1));
         Run(way, Add("permanent", 1) with { Lease = lease.Id });
+        Assert.Equal((ErrorCode.LeaseFull, 0), Run(way, Add("another", 1) with { Lease = lease.Id }));
         _shard.Apply(new LeaseRequest([lease]).As(KvOperation.Revoke).Encode());
         Assert.Equal((false, "2"), (_shard.Has("leased"), TextOf("permanent")));
         Assert.Empty(_shard.Check());

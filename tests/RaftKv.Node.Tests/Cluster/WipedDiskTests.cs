@@ -14,9 +14,9 @@ public sealed class WipedDiskTests
         await wiped.KillAsync();
         Directory.Delete(wiped.Directory, recursive: true);
 
-        // Nobody answers its question, so it bootstraps.
+        // Nobody answers its question, and it is told not to wait, so it bootstraps.
         foreach (NodeUnderTest other in cluster.Others(wiped)) await other.PauseAsync();
-        wiped.Start();
+        wiped.Start(arguments: [.. wiped.Arguments, .. TestCluster.NoWaiting]);
         await Wait.UntilAsync("it runs", async () => (await Client.Http.GetAsync($"{wiped.Url}livez")).IsSuccessStatusCode);
         foreach (NodeUnderTest other in cluster.Others(wiped)) other.Signal(Posix.Continue);
         Assert.Equal(1, await wiped.WaitForExitAsync());

@@ -35,14 +35,14 @@ public sealed class ChangingClusterTests
         await impatient.CreateAsync(EtcdWatch.Below("app"));
         await third.KillAsync();
         LeaseKeepAliveRequest renew = new() { ID = Convert.ToInt64(lease, 16) };
-        Task<string> renewal = etcd.CallAsync(renew);
-        Assert.Equal("Unavailable: etcdserver: no leader", await demanding.CallAsync(renew));
+        string[] refusals = await Task.WhenAll(etcd.CallAsync(renew), demanding.CallAsync(renew));
+        Assert.All(refusals, static refusal => Assert.Equal("Unavailable: etcdserver: no leader", refusal));
         Assert.Equal("etcdserver: no leader", (await Assert.ThrowsAsync<RpcException>(impatient.NextAsync)).Status.Detail);
         Assert.Equal(("no-leader", written[^1] + 1), (await http.NewsAsync()).End);
 
         leader.Start();
         written.Add(await WriteAsync(node, "3"));
-        Assert.Matches("\"TTL\": \"3600\"", await renewal);
+        Assert.Matches("\"TTL\": \"3600\"", await etcd.CallAsync(renew));
         await patient.UntilAsync(told => told.Header.Revision == written[^1]);
         Assert.Equal(written, patient.Events.Select(change => change.Kv.ModRevision));
         Assert.Empty((await idle.UntilAsync(progress => progress.Header.Revision >= written[0])).Events);

@@ -196,7 +196,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
                 // An idempotency key makes a retry safe. If all retries fail, the client must learn that the write may have been applied.
                 bool isUnknownWithKey = answer.Error == ErrorCode.OutcomeUnknown && !_write.Request.IdempotencyKey.IsEmpty;
                 if (isUnknownWithKey && calls.Client is { } client) client.Certainty.OnUnknown();
-                bool isRetryable = answer.Conflict is not null || answer.IsMisrouted || isUnknownWithKey;
+                bool isRetryable = answer.Conflict is not null || answer.IsMisrouted || isUnknownWithKey || AwaitsLevel(answer);
                 if (!isRetryable || answer.Conflict?.Kind == ConflictKind.NoSequencer) return answer;
                 AdjustNextAttempt(answer, attemptMicros: calls.Host.Now - startedAt);
                 bool hasYielded = yields && answer.Conflict?.Kind == ConflictKind.Locked;
@@ -240,8 +240,12 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         return answer.Error is null ? null : TxnAttempt.AsNotApplied(answer);
     }
 
+    private bool AwaitsLevel(KvResponse failure) =>
+        failure.Error == ErrorCode.UpgradeUnfinished && calls.Client is { } client && calls.Host.Router.MayAwaitLevel(calls.Host.Now, client);
+
     private static WaitReason ReasonToRetry(KvResponse failure) => failure switch
     {
+        _ when failure.Error == ErrorCode.UpgradeUnfinished => WaitReason.ShardMap,
         { IsMisrouted: true } => WaitReason.ShardMap,
         { Conflict.Kind: ConflictKind.Sealed } => WaitReason.Merge,
         { Conflict: null } => WaitReason.NoLeader,

@@ -295,6 +295,13 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         return RefusalOfMore(id, 1, EntryWork.OfLeasedKey(key)) is { } full && versions.Find(key).Lease != id ? full : null;
     }
 
+    /// <summary>An add leaves an existing key's lease as it is, so the lease that it names need have no room.</summary>
+    public ShardRefusal? RefusalOfWrite(in KvRequest write)
+    {
+        ShardRefusal? refusal = RefusalOfPut(write.Key.Span, write.Lease);
+        return refusal is { Exceeded: not null } && write.Operation == KvOperation.Add && versions.Find(write.Key.Span).HasValue ? null : refusal;
+    }
+
     /// <summary>The limit that a lease would pass with so many more keys; null if it would pass none.</summary>
     public ShardRefusal? RefusalOfMore(long id, int keys, long bytes)
     {

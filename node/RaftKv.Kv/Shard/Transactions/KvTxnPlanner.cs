@@ -29,7 +29,7 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
         {
             KvRequest operation = operations[i];
             if (!Shard.Owns(operation.Key.Span) || (IsDecided && !operation.IsWrite)) continue;
-            if (!IsDecided && (Refusal = Leases.RefusalOfPut(operation.Key.Span, operation.Lease)) is not null) return;
+            if (!IsDecided && (Refusal = Leases.RefusalOfWrite(operation)) is not null) return;
             Items[i] = operation.Operation switch
             {
                 KvOperation.Get => Get(operation.Key.Span, wantsValue: revision != Vote.OwnRevision, out _valueBytes[i]),

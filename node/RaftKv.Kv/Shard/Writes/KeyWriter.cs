@@ -32,7 +32,7 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
     {
         ReadOnlySpan<byte> key = request.Key.Span;
         ShardEpoch epoch = shard.Meta.Epoch;
-        if ((RefusalOf(fence) ?? leases.RefusalOfPut(key, request.Lease)) is { } refusal) return refusal.ToWrite(epoch);
+        if ((RefusalOf(fence) ?? leases.RefusalOfWrite(request)) is { } refusal) return refusal.ToWrite(epoch);
         KeyVersion current = versions.Find(key);
         bool holds = request.Condition switch
         {

@@ -107,7 +107,7 @@ internal sealed record ErrorHelp(ErrorCode Error, string Fix, string Details = "
         new(ErrorCode.ShuttingDown, "Retry on another node."),
         new(ErrorCode.UpgradeUnfinished,
             "Find the node with `shardctl status`, and finish the [upgrade](../operating/upgrade.md).",
-            "The upgrade may also be held at such a release."),
+            "The upgrade may also be held at such a release, or an initial member of a new cluster has not started yet."),
         new(ErrorCode.TransferFailed, "Check the target's health and free space, or choose another node."),
         new(ErrorCode.Deadline, "Retry, or raise `RaftKv-Timeout`."),
         new(ErrorCode.OutcomeUnknown,
