@@ -144,13 +144,15 @@ public sealed class Diagnosis(ClusterCondition cluster)
         ControllerContact[] views = [.. _answering.Select(node => node.Controllers).OfType<ControllerContact>()];
         if (_rules is null || views.Length == 0) yield break;
         HashSet<string> damaged = [.. _answering.Where(node => node.Stopped.Contains(0UL)).Select(node => node.Node)];
-        if (views.Any(view => 2 * Voting(view) > view.Voters)) yield break;
+        if (views.Any(view => 2 * Voting(view).Length > view.Voters)) yield break;
         string effect = _answering.Any(node => node.WaitedMillis is not null) ? "so no key can be written, and" : "so";
+        string[] left = views.Select(Voting).MaxBy(names => names.Length)!;
+        string able = left.Length == 0 ? "none" : $"only {string.Join(" and ", left)}";
+        string voters = $"of {string.Join(", ", _rules.Controllers)}, {able} can vote";
         yield return new(
-            FindingKind.NoController,
-            $"the controller has no majority ({views.Max(Voting)} of {string.Join(", ", _rules.Controllers)} can vote), {effect} nothing is repaired, moved or split");
+            FindingKind.NoController, $"the controller has no majority ({voters}), {effect} nothing is repaired, moved or split");
 
-        int Voting(ControllerContact view) => view.Heard.Count(name => !damaged.Contains(name));
+        string[] Voting(ControllerContact view) => [.. view.Heard.Where(name => !damaged.Contains(name)).Order(StringComparer.Ordinal)];
     }
 
     private IEnumerable<Finding> MissingVoters() =>

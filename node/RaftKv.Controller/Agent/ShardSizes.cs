@@ -53,7 +53,12 @@ internal sealed class ShardSizes(GroupWorker worker)
     {
         if (!_known.TryGetValue(report.Id, out Known? known) || known.Version != report.Epoch.Version)
             _known[report.Id] = known = new Known(report.Epoch.Version);
-        if (known.Reports++ % ReportsPerLookAsleep == 0 || !isAsleep) known.Bytes = machine.Size.DataBytes;
+
+        // A new leader may fall asleep before its first report, and its store may have grown since it last led the shard.
+        bool isDue = !isAsleep || known.Term != report.Term || known.Reports % ReportsPerLookAsleep == 0;
+        if (isDue) known.Bytes = machine.Size.DataBytes;
+        known.Term = report.Term;
+        known.Reports++;
 
         // Live bytes grow by no more than what is written.
         long limit = state.Settings.MaxShardBytes;
@@ -67,6 +72,9 @@ internal sealed class ShardSizes(GroupWorker worker)
     private sealed record Known(ulong Version)
     {
         public long Reports { get; set; }
+
+        /// <summary>The term of the last report.</summary>
+        public Term Term { get; set; }
 
         public long Bytes { get; set; }
 

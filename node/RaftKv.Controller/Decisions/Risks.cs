@@ -94,10 +94,12 @@ public static class Risks
             yield break;
         }
 
+        bool leavesFewVoters = lowersReplicas && replicas <= 2;
         if (isRemoval && staying.Count(one => view.Nodes[one.Id].IsUp) is var running && running < replicas)
             yield return $"{shardsHave} at most {running} of their {replicas} voters running until a node returns or joins";
-        else if (lowersReplicas && replicas <= 2)
+        else if (leavesFewVoters)
             yield return $"{shardsHave} {Count(replicas, "voter")} until a node joins. One more failure stops them";
+        if (!leavesFewVoters && OfSmallerController(view, node, replicas) is { } smaller) yield return smaller;
 
         int zones = NodeFacts.CountZones(staying);
         if (zones >= replicas || zones == NodeFacts.CountZones([.. staying, node.Facts])) yield break;
@@ -105,5 +107,24 @@ public static class Risks
         bool survives = ZoneFit.CanSurvive(replicas, [.. NodeFacts.ZoneSizes(staying)]);
         yield return $"{node.Name} {last}. Without it each shard's {replicas} voters are in {Count(zones, "zone")}"
             + (survives ? "" : ", and the loss of one zone can stop the shard");
+    }
+
+    /// <summary>The controller's size follows the number of nodes, so nodes that stay may lose their replicas of it too.</summary>
+    private static string? OfSmallerController(ClusterView view, NodeRecord node, int replicas)
+    {
+        ClusterState without = view.State with
+        {
+            Nodes = view.State.Nodes.SetItem(node.Id, node with { State = NodeState.Removed }),
+            Settings = view.State.Settings with { Replicas = replicas },
+        };
+        ShardRecord controller = without.Shards[GroupId.Controller];
+        int staying = controller.Voters.Count(voter => without.Nodes[voter.Node].State == NodeState.Active);
+        int before = controller.Voters.Length;
+        int after = Placement.ControllerVoters(view with { State = without }, staying);
+        (int survivedBefore, int survivedAfter) = ((before - 1) / 2, (after - 1) / 2);
+        if (survivedAfter >= survivedBefore) return null;
+        return $"without {node.Name}, the controller shrinks from {before} voters to {after}, "
+            + $"and then survives {Count(survivedAfter, "failure")} instead of {survivedBefore}"
+            + (staying > after ? $". Its replica is also dropped on {Count(staying - after, "other node")}" : "");
     }
 }

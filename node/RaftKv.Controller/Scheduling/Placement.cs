@@ -25,8 +25,12 @@ internal sealed class Placement(Board board, bool ignoresTurns = false)
     }
 
     /// <summary>Two voters of shard 0 stay two: they survive no more failures than one, but they keep a second copy of the state.</summary>
+    /// <param name="staying">The number of its voters that are not leaving.</param>
+    public static int ControllerVoters(ClusterView view, int staying) =>
+        Math.Max(view.WantedVoters(GroupId.Controller), Math.Min(2, staying));
+
     public int Wanted(BoardShard shard) => shard.IsController
-        ? Math.Max(board.View.WantedVoters(GroupId.Controller), Math.Min(2, shard.Voters.Count(voter => !voter.IsLeaving)))
+        ? ControllerVoters(board.View, shard.Voters.Count(voter => !voter.IsLeaving))
         : board.Settings.Replicas;
 
     /// <summary>How a voter that is lost, or whose node is being emptied, leaves the shard.</summary>

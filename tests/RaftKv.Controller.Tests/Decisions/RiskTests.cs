@@ -4,6 +4,8 @@ public sealed class RiskTests
 {
     private const string Zones = "nodes a,zone=x b,zone=y c,zone=z d,zone=x; shards abc abc abc";
     private const string Three = "nodes a b c; shards abc abc";
+    private const string Five = "nodes a b c d e; shards abcde abc cde";
+    private const string OneOther = "Its replica is also dropped on 1 other node";
 
     [Theory]
     [InlineData(Zones, "set Replicas 1", "all copies of a shard but one are deleted")]
@@ -45,6 +47,26 @@ public sealed class RiskTests
         Assert.Equal(expected, Risks.OfMemory(script.Cluster.State, command, "a", planned: share - 1));
     }
 
+    [Theory]
+    [InlineData(Five, "drain e", 3, "from 5 voters to 3, and then survives 1 failure instead of 2. " + OneOther)]
+    [InlineData(Five, "remove a", 3, "from 5 voters to 3, and then survives 1 failure instead of 2. " + OneOther)]
+    [InlineData(Five + "; silence e; pass 5", "remove e", 3, "from 5 voters to 3, and then survives 1 failure instead of 2. " + OneOther)]
+    [InlineData("nodes a b c; shards abc a b; ask set Replicas 1", "drain c", 2, "to 2, and then survives 0 failures instead of 1")]
+    [InlineData("nodes a b c d e f; shards abcde abc def", "drain e", 5, null)]
+    [InlineData(Five + "; ask drain e; settle", "remove e", 3, null)]
+    public void A_plan_says_to_how_many_voters_the_controller_shrinks(string setup, string request, int voters, string? risk)
+    {
+        Script script = new(setup);
+        Command command = Script.Parse(request.Split(' '));
+        IReadOnlyList<string> planned = Risks.Of(script.Cluster.View(), command);
+        if (risk is null) Assert.Empty(planned);
+        else Assert.EndsWith(risk, Assert.Single(planned), StringComparison.Ordinal);
+        Assert.Null(script.Ask(command).Error);
+        Assert.Equal(planned, Risks.Of(script.Cluster.View(), command));
+        script.Run("settle");
+        Assert.Equal(voters, script.Cluster.State.Shards[default].Voters.Length);
+    }
+
     [Fact]
     public void A_node_that_is_down_does_not_hide_the_loss_of_a_zone() => Assert.Collection(
         Risks.Of(new Script(Zones + "; silence c; silence d; pass 5").Cluster.View(), Script.Parse(["remove", "c"])),
@@ -56,6 +78,7 @@ public sealed class RiskTests
     [InlineData("xyz", "pass 0", "shards have 2 voters until a node joins. One more failure stops them")]
     [InlineData("xyyz", "silence b; pass 5", "at most 2 of their 3 voters running", "3 voters are in 2 zones")]
     [InlineData("wxxxyz", "pass 0", "5 voters are in 3 zones, and the loss of one zone can stop")]
+    [InlineData("vwxyz", "pass 0", "the controller shrinks from 5 voters to 4, and then survives 1 failure instead of 2")]
     public void A_removal_that_lowers_replicas_says_the_same_before_and_after(string zones, string trouble, params string[] risks)
     {
         string names = "abcdef"[..zones.Length], nodes = string.Join(' ', names.Zip(zones, (name, zone) => $"{name},zone={zone}"));

@@ -31,7 +31,7 @@ public sealed class DegradedClusterTests
         await ShowsAsync([n1, n2], ("raftkv_cluster_shards_missing_voters", 1), ("raftkv_cluster_operations_open", 0));
 
         await n2.KillAsync();
-        await SaysAsync("status", ExitCode.Unhealthy, "the controller has no majority (1 of n1, n2 can vote)");
+        await SaysAsync("status", ExitCode.Unhealthy, "the controller has no majority (of n1, n2, only n1 can vote)");
         await ShowsAsync([n1], ("raftkv_controller_has_majority", 0), ("etcd_server_has_leader", 0), ("raftkv_cluster_shards", 0));
 
         async Task SaysAsync(string line, int exitCode, string text)

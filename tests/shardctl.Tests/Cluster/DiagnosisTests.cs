@@ -108,7 +108,9 @@ public sealed class DiagnosisTests
     public void The_controller_has_a_majority_if_any_node_hears_one()
     {
         Assert.Equal("problem: n1 is cut off from the rest of the cluster", Findings(On("n1", Alone)));
-        Assert.Equal("problem: the controller has no majority (1 of n1, n2, n3 can vote), so nothing is repaired, moved or split", Findings(Alone));
+        Assert.Equal(
+            "problem: the controller has no majority (of n1, n2, n3, only n1 can vote), so nothing is repaired, moved or split",
+            Findings(Alone));
 
         static NodeStatus Alone(NodeStatus node) => node with { Cluster = Known with { HeardControllers = [node.Node] } };
     }
@@ -125,7 +127,8 @@ public sealed class DiagnosisTests
 
     [Fact]
     public void A_stopped_voter_of_the_controller_does_not_count() => Assert.StartsWith(
-        "problem: the controller has no majority (1 of", Findings(node => node.Node == "n1" ? node : node with { Stopped = [new(0, "2", "rot")] }));
+        "problem: the controller has no majority (of n1, n2, n3, only n1 can vote)",
+        Findings(node => node.Node == "n1" ? node : node with { Stopped = [new(0, "2", "rot")] }));
 
     [Fact]
     public void A_cluster_that_has_grown_and_keeps_one_replica_is_warned() => Assert.Equal(

@@ -1,0 +1,29 @@
+using RaftKv.Kv;
+using RaftKv.Raft;
+
+namespace RaftKv.Controller.Tests;
+
+public sealed class SizeReportTests
+{
+    [Fact]
+    public void A_returning_leader_reports_the_current_size_even_if_it_is_asleep()
+    {
+        AgentNode node = new();
+        node.Pass(3_000);
+        ShardSizes sizes = new(node.Host.Worker);
+        KvStateMachine machine = (KvStateMachine)node.Host.Worker.MachineOf(AgentNode.Shard)!;
+        long before = ReportedIn(term: 1);
+
+        Assert.True(node.Put().IsApplied);
+        Assert.NotEqual(before, machine.Size.DataBytes);
+        Assert.Equal(before, ReportedIn(term: 1));
+        Assert.Equal(machine.Size.DataBytes, ReportedIn(term: 3));
+
+        long ReportedIn(ulong term)
+        {
+            ShardRecord shard = node.Agent.State.Shards[AgentNode.Shard];
+            ShardReport report = new(shard.Id, new Term(term), shard.Epoch, shard.Members);
+            return sizes.AddTo(report, machine, isAsleep: true, node.Agent.State).Bytes;
+        }
+    }
+}
