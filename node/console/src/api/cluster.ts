@@ -11,10 +11,22 @@ export const listShards = (signal: AbortSignal) => json<{ shards: Shard[]; advic
 
 export const readShard = (id: string, signal: AbortSignal) => json<Shard>(`admin/shards/${encodeURIComponent(id)}`, { signal });
 
-export const listOperations = async (which: "all" | "open", signal: AbortSignal) =>
-    (await json<{ operations: Operation[] }>(`admin/operations${which === "open" ? "?state=open" : ""}`, { signal })).operations;
+/** The names of the nodes whose removal this page has seen running, by operation. A removed node cannot report its removal. */
+const removals = new Map<number, string | null>();
 
-export const readOperation = (id: string, signal: AbortSignal) => json<Operation>(`admin/operations/${encodeURIComponent(id)}`, { signal });
+function noted(operation: Operation): Operation {
+    if (operation.kind === "remove" && operation.state === "running") removals.set(operation.id, operation.node);
+    else if (operation.state !== "done") removals.delete(operation.id);
+    return operation;
+}
+
+export const hasSeenRemovalOf = (node: string) => [...removals.values()].includes(node);
+
+export const listOperations = async (which: "all" | "open", signal: AbortSignal) =>
+    (await json<{ operations: Operation[] }>(`admin/operations${which === "open" ? "?state=open" : ""}`, { signal })).operations.map(noted);
+
+export const readOperation = (id: string, signal: AbortSignal) =>
+    json<Operation>(`admin/operations/${encodeURIComponent(id)}`, { signal }).then(noted);
 
 export const listHotKeys = async (signal: AbortSignal) => (await json<{ keys: HotKey[] }>("admin/top/keys?limit=25", { signal })).keys;
 
@@ -23,8 +35,10 @@ export type ClusterChange = (dryRun: boolean, signal?: AbortSignal) => Promise<O
 
 const change =
     (path: string, body: object = {}): ClusterChange =>
-    (dryRun, signal) =>
-        json(`admin/${path}`, { method: "POST", body: JSON.stringify({ ...body, dryRun }), signal });
+    async (dryRun, signal) => {
+        const operation = await json<Operation>(`admin/${path}`, { method: "POST", body: JSON.stringify({ ...body, dryRun }), signal });
+        return dryRun ? operation : noted(operation);
+    };
 
 export const changeNode = (name: string, verb: "drain" | "undrain" | "remove") => change(`nodes/${encodeURIComponent(name)}/${verb}`);
 

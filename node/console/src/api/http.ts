@@ -94,7 +94,14 @@ export async function send(path: string, request: Request = {}): Promise<Answer>
     if (response.status === 401 && request.token === undefined) onUnauthenticated(token);
     // Any other kind of error comes from a proxy that has not reached the node.
     if (!response.headers.get("Content-Type")?.includes("problem+json")) throw unreachable();
-    throw new ApiError(parseJson<Problem>(await textOf(answer)));
+    const problem = parseJson<Problem>(await textOf(answer));
+    throw new ApiError(request.method ? problem : ofRead(problem));
+}
+
+/** Reads and writes share their errors, but only a write could have appended anything. */
+function ofRead(problem: Problem): Problem {
+    const clause = "; nothing was appended";
+    return { ...problem, title: problem.title.replace(clause, ""), detail: problem.detail?.replace(clause, "") };
 }
 
 /** Stops reading once it has `maxChars`. */

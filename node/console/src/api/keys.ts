@@ -1,18 +1,25 @@
-import { type Bytes, base64url, concat, head, percentEncoded } from "../logic/bytes";
-import { folderPage, type Position } from "../logic/folders";
+import { type Bytes, base64url, concat, equal, head, isBefore, percentEncoded } from "../logic/bytes";
+import { folderPage, type KeyRange, type Position } from "../logic/folders";
 import { before, type Revision } from "../logic/json";
 import { asApiError, json, send, unless } from "./http";
 import type { KeyList } from "./types";
+import { findLastDelete } from "./watch";
+
+/** What ends a key, if anything does. */
+export interface Lifetime {
+    lease: string | null;
+    ttlSeconds: number | null;
+}
+
+export const forever: Lifetime = { lease: null, ttlSeconds: null };
 
 /** One version of a key. */
-export interface Entry {
+export interface Entry extends Lifetime {
     value: Bytes;
     revision: Revision;
     created: Revision;
     version: number;
     shard: number;
-    lease: string | null;
-    ttlSeconds: number | null;
 }
 
 /** The key never goes into the path, because a browser would resolve `..` there. */
@@ -44,39 +51,74 @@ export async function readKey(
     };
 }
 
-/** A browser repeats a request by itself when a connection breaks. The idempotency key keeps that from looking like a conflict. */
-const conditionOf = (read: Entry | null) => ({
-    ...(read ? { "If-Match": `"${read.revision}"` } : { "If-None-Match": "*" }),
-    "Idempotency-Key": `console-${base64url(crypto.getRandomValues(new Uint8Array(18)))}`,
-});
+/** The codes that say that the key is no longer as it was read. The end of a lease has deleted its keys. */
+const conflicts = ["precondition-failed", "key-not-found", "lease-not-found"];
 
-/** Writes only if the key is still as it was read. The key keeps its lease or deadline. */
-export async function putKey(key: Bytes, value: Bytes, read: Entry | null) {
-    const put = (query: string) => json(pathOf(key) + query, { method: "PUT", body: value, headers: conditionOf(read) });
-    if (!read?.lease && !read?.ttlSeconds) return put("");
+/** Changes the key only if it is still as it was read, and returns whether it was. */
+async function changeKey(key: Bytes, read: Entry | null, method: "PUT" | "DELETE", body?: Bytes, query = ""): Promise<boolean> {
+    // A browser repeats a request by itself when a connection breaks. The idempotency key keeps that from looking like a conflict.
+    const headers = {
+        ...(read ? { "If-Match": `"${read.revision}"` } : { "If-None-Match": "*" }),
+        "Idempotency-Key": `console-${base64url(crypto.getRandomValues(new Uint8Array(18)))}`,
+    };
+    try {
+        await json(pathOf(key) + query, { method, body, headers });
+        return true;
+    } catch (thrown) {
+        if (conflicts.includes(asApiError(thrown).code)) return false;
+        throw thrown;
+    }
+}
+
+const queryOf = ({ lease, ttlSeconds }: Lifetime) => (lease ? `&lease=${lease}` : ttlSeconds ? `&ttl=${ttlSeconds}` : "");
+
+/** Returns false if the key has a value, or the lease has ended. */
+export const createKey = (key: Bytes, value: Bytes, lifetime = forever) => changeKey(key, null, "PUT", value, queryOf(lifetime));
+
+/** Returns false if the key has changed since it was read. The key keeps its lease or deadline, and an equal value is not written. */
+export async function replaceValue(key: Bytes, value: Bytes, read: Entry): Promise<boolean> {
+    if (equal(value, read.value)) return (await readKey(key, undefined, { known: read }))?.revision === read.revision;
+    const put = (query: string) => changeKey(key, read, "PUT", value, query);
+    if (!read.lease && !read.ttlSeconds) return put("");
     try {
         return await put("&keepTtl");
     } catch (thrown) {
         // Release 1.6 does not know the parameter, and later releases refuse it until the upgrade is final.
         if (!["unknown-parameter", "upgrade-unfinished"].includes(asApiError(thrown).code)) throw thrown;
     }
-    if (read.lease) return put(`&lease=${read.lease}`);
 
     // The editor may have been open for long. If the key has changed meanwhile, the condition fails whatever the TTL is.
     const current = await readKey(key, undefined, { known: read });
-    return put(`&ttl=${current?.ttlSeconds ?? read.ttlSeconds}`);
+    return put(queryOf({ lease: read.lease, ttlSeconds: current?.ttlSeconds ?? read.ttlSeconds }));
 }
 
-export const deleteKey = (key: Bytes, read: Entry) => json(pathOf(key), { method: "DELETE", headers: conditionOf(read) });
+/** Returns false if the key has changed since it was read. */
+export const deleteKey = (key: Bytes, read: Entry) => changeKey(key, read, "DELETE");
 
-export function listKeys(prefix: Bytes, from: Position, limit: number, signal: AbortSignal, isScan = false) {
-    const resume = (from.start ? `&start=${percentEncoded(from.start)}` : "") + (from.cursor ? `&cursor=${from.cursor}` : "");
+export async function listKeys(
+    { prefix, start, end }: KeyRange,
+    from: Position,
+    limit: number,
+    signal: AbortSignal,
+    isScan = false,
+): Promise<KeyList> {
+    // A step over a folder may pass the end, and no permission covers such a range.
+    if (from.start && end?.length && !isBefore(from.start, end)) return { items: [], more: false };
+    const bound = (name: string, bytes?: Bytes) => (bytes?.length ? `&${name}=${percentEncoded(bytes)}` : "");
+    const range = `&prefix=${percentEncoded(prefix)}${bound("start", from.start ?? start)}${bound("end", end)}`;
+    const cursor = from.cursor ? `&cursor=${from.cursor}` : "";
     const at = (from.revision ? `&revision=${from.revision}` : "") + (isScan ? "&scan" : "");
-    return json<KeyList>(`kv?keysOnly&limit=${limit}&prefix=${percentEncoded(prefix)}${resume}${at}`, { signal });
+    return json<KeyList>(`kv?keysOnly&limit=${limit}${range}${cursor}${at}`, { signal });
 }
 
-export const listFolder = (prefix: Bytes, from: Position, isScan: boolean, signal: AbortSignal) =>
-    folderPage(prefix, from, (position) => listKeys(prefix, position, 200, signal, isScan));
+export const listFolder = (range: KeyRange, from: Position, isScan: boolean, signal: AbortSignal) =>
+    folderPage(range.prefix, from, (position) => listKeys(range, position, 200, signal, isScan));
+
+/** The last version of a key that has no value. Null if the history has none. */
+export async function readLastVersion(key: Bytes, signal: AbortSignal): Promise<Entry | null> {
+    const deleted = await findLastDelete(key, signal);
+    return deleted ? unless("revision-compacted", readKey(key, signal, { revision: before(deleted) })) : null;
+}
 
 export interface Versions {
     /** The newest first. Each has only the beginning of its value. */

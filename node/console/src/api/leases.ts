@@ -17,6 +17,9 @@ export async function listLeases(signal: AbortSignal) {
 export const readLease = (id: string, signal: AbortSignal) =>
     unless("lease-not-found", json<Lease>(`leases/${encodeURIComponent(id)}?keys`, { signal }));
 
+export const isLeaseAlive = async (id: string, signal: AbortSignal) =>
+    (await unless("lease-not-found", json<Lease>(`leases/${encodeURIComponent(id)}`, { signal }))) !== null;
+
 /** Null if nobody holds the lock. The waiters are the other keys below its name, the oldest first. */
 export async function readLock(name: Bytes, signal: AbortSignal) {
     if (name.includes(0) || equal(name, utf8(".")) || equal(name, utf8(".."))) {
@@ -25,7 +28,7 @@ export async function readLock(name: Bytes, signal: AbortSignal) {
     }
     const holder = await unless("not-held", json<Holder>(`locks/${percentEncoded(name)}`, { signal }));
     if (!holder) return null;
-    const { items, more } = await listKeys(concat(name, utf8("/")), {}, 1000, signal);
+    const { items, more } = await listKeys({ prefix: concat(name, utf8("/")) }, {}, 1000, signal);
     const waiters = items.filter((item) => !equal(keyOf(item), keyOf(holder))).sort((a, b) => compareRevisions(a.created, b.created));
     return { holder, waiters, hasMore: more };
 }

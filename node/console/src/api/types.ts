@@ -8,6 +8,8 @@ export interface Problem {
     code: string;
     outcome?: "not-applied" | "unknown";
     retryable: boolean;
+    /** For `revision-compacted`, this is the oldest revision that is kept. */
+    limit?: Revision;
 }
 
 export interface Viewer {

@@ -28,6 +28,12 @@ export function concat(...parts: ArrayLike<number>[]): Bytes {
 
 export const equal = (a: Bytes, b: Bytes) => a.length === b.length && a.every((byte, i) => byte === b[i]);
 
+/** Compares in the order of keys. */
+export function isBefore(a: Bytes, b: Bytes): boolean {
+    const at = b.findIndex((byte, i) => byte !== a[i]);
+    return at >= 0 && (a[at] ?? -1) < (b[at] ?? 0);
+}
+
 const hex = (byte: number) => byte.toString(16).padStart(2, "0");
 
 /** The character that begins at this offset, and its length in bytes. Null if the bytes there are not UTF-8. */
@@ -39,12 +45,16 @@ function characterAt(bytes: Bytes, at: number): [string, number] | null {
     return equal(utf8(character), encoded) ? [character, encoded.length] : null;
 }
 
-/** With `keepsLines`, line feeds and tabs count as text. A carriage return never does: a text area would drop it. */
+/**
+ * With `keepsLines`, line feeds, tabs and a leading space count as text. A carriage return never does, because a text area would drop it.
+ * Neither does a space at the end, which nobody would see.
+ */
 export function pieces(bytes: Bytes, keepsLines = false): Piece[] {
     const all: Piece[] = [];
     for (let at = 0; at < bytes.length; ) {
         const [character, length] = characterAt(bytes, at) ?? ["\0", 1];
-        const isEscape = hidden.test(character) && !(keepsLines && "\n\t".includes(character));
+        const isAtEdge = at === bytes.length - 1 || (at === 0 && !keepsLines);
+        const isEscape = character === " " ? isAtEdge : hidden.test(character) && !(keepsLines && "\n\t".includes(character));
         const text = isEscape ? Array.from(bytes.subarray(at, at + length), (byte) => `\\x${hex(byte)}`).join("") : character;
         const last = all.at(-1);
         if (last?.isEscape === isEscape) last.text += text;
@@ -54,11 +64,14 @@ export function pieces(bytes: Bytes, keepsLines = false): Piece[] {
     return all;
 }
 
-/** The bytes as text, or null if some of them need an escape. */
+/** The bytes as text. Null if they are not UTF-8, or have other control characters than tabs and line endings. */
 export function plainText(bytes: Bytes): string | null {
-    const all = pieces(bytes, true);
-    return all.some((piece) => piece.isEscape) ? null : (all[0]?.text ?? "");
+    const text = decoder.decode(bytes);
+    return equal(utf8(text), bytes) && !/(?![\t\r\n])\p{Cc}/u.test(text) ? text : null;
 }
+
+/** Whether the text has a character that a text area does not show for what it is. */
+export const hasHidden = (text: string) => hidden.test(text.replace(/[\t\n]/g, ""));
 
 /** Doubles the backslashes in a run of text. */
 export const asTyped = (piece: Piece): Piece => (piece.isEscape ? piece : { ...piece, text: piece.text.replaceAll("\\", "\\\\") });

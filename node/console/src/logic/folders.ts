@@ -14,6 +14,13 @@ export interface Row {
     item: ListedKey | null;
 }
 
+/** The keys with this prefix, from `start` up to but without `end`. An empty bound is none. */
+export interface KeyRange {
+    prefix: Bytes;
+    start?: Bytes;
+    end?: Bytes;
+}
+
 /** Where a list resumes. Without members it begins at the prefix. */
 export interface Position {
     start?: Bytes;
@@ -41,7 +48,7 @@ export async function folderPage(prefix: Bytes, from: Position, list: (from: Pos
     let next = from;
     for (let lists = 0; lists < maxListsPerPage; lists++) {
         const answer = await list(next);
-        const revision = next.start || next.cursor ? next.revision : answer.revision;
+        const revision = next.revision ?? answer.revision;
         const snapshot = revision ? { revision } : {};
         for (const item of answer.items) {
             const [row, last] = [rowOf(item, prefix), rows.at(-1)];
@@ -54,6 +61,12 @@ export async function folderPage(prefix: Bytes, from: Position, list: (from: Pos
         next = last && answer.items.length > 0 ? { ...snapshot, start: after(last) } : { ...next, ...snapshot, cursor: answer.cursor };
     }
     return { rows, next };
+}
+
+/** The range, in the innermost folder that has all its keys. */
+export function rangeBetween(start: Bytes, end: Bytes): KeyRange {
+    const prefix = parents(start).findLast((folder) => equal(folder, end.subarray(0, folder.length)));
+    return { prefix: prefix ?? new Uint8Array(), start, end };
 }
 
 /** The folders that a key is in, outermost first. */

@@ -2,7 +2,7 @@
 export type Revision = string;
 
 // This cannot match inside a string, because a quote in a string has a backslash before it.
-const revisionMember = /([{,]\s*"(?:revision|created|token|resumeAt)":\s*)(\d+)/g;
+const revisionMember = /([{,]\s*"(?:revision|created|token|resumeAt|limit)":\s*)(\d+)/g;
 
 /** Parses an answer of the API. Members that hold a revision become strings. */
 export const parseJson = <T>(text: string): T => JSON.parse(text.replace(revisionMember, '$1"$2"'));

@@ -1,6 +1,7 @@
 // Every view has an address after the #, so that it can be bookmarked, and opened at another node.
 
 import { type Bytes, fromNotation, toNotation } from "./bytes";
+import type { KeyRange } from "./folders";
 import type { Revision } from "./json";
 import type { Scan } from "./usage";
 
@@ -24,7 +25,10 @@ function decoded(segment: string): string {
 
 const encoded = (bytes: Bytes) => encodeURIComponent(toNotation(bytes)).replaceAll("%2F", "/");
 
-const query = (name: string, bytes?: Bytes) => (bytes?.length ? `?${name}=${encoded(bytes)}` : "");
+function query(members: Record<string, Bytes | undefined>): string {
+    const parameters = Object.entries(members).flatMap(([name, bytes]) => (bytes?.length ? `${name}=${encoded(bytes)}` : []));
+    return parameters.length > 0 ? `?${parameters.join("&")}` : "";
+}
 
 function scanQuery({ prefix, separator, sort }: Partial<Scan>): string {
     const parameters = [
@@ -49,17 +53,18 @@ export const to = {
     node: (name: string) => `#/nodes/${encodeURIComponent(name)}`,
     operations: "#/operations",
     operation: (id: number) => `#/operations/${id}`,
-    keys: (prefix?: Bytes) => `#/keys${query("prefix", prefix)}`,
-    key: (key: Bytes, revision?: Revision) => `#/keys/key${query("key", key)}${revision ? `&revision=${revision}` : ""}`,
-    newKey: (prefix: Bytes) => `#/keys/new${query("prefix", prefix)}`,
-    watch: (prefix?: Bytes) => `#/keys/watch${query("prefix", prefix)}`,
-    watchKey: (key: Bytes) => `#/keys/watch${query("key", key)}`,
+    keys: (prefix?: Bytes) => `#/keys${query({ prefix })}`,
+    range: ({ prefix, start, end }: KeyRange) => `#/keys${query({ prefix, start, end })}`,
+    key: (key: Bytes, revision?: Revision) => `#/keys/key${query({ key })}${revision ? `&revision=${revision}` : ""}`,
+    newKey: (prefix: Bytes) => `#/keys/new${query({ prefix })}`,
+    watch: (prefix?: Bytes) => `#/keys/watch${query({ prefix })}`,
+    watchKey: (key: Bytes) => `#/keys/watch${query({ key })}`,
     usage: (scan: Partial<Scan>) => `#/keys/usage${scanQuery(scan)}`,
     quotas: "#/keys/quotas",
     hotKeys: "#/keys/hot",
     leases: "#/keys/leases",
     lease: (id: string) => `#/keys/leases/${encodeURIComponent(id)}`,
-    lock: (name?: Bytes) => `#/keys/locks${query("name", name)}`,
+    lock: (name?: Bytes) => `#/keys/locks${query({ name })}`,
 };
 
 /** The same view at another node. Null unless the node's address is one of the web. */

@@ -32,6 +32,18 @@ export function sorted(shards: Shard[], order: Order): Shard[] {
     return shards.toSorted((a, b) => weight(b) - weight(a) || ((a.start ?? "z") < (b.start ?? "z") ? -1 : 1));
 }
 
+export const nameOf = (shard: Shard) => (shard.start === null ? "Controller" : `Shard ${shard.id}`);
+
+/** Finds shards by their name, number or nodes, in any case. A whole name wins over the beginning of one, so n1 does not find n10. */
+export function matching(shards: Shard[], search: string): Shard[] {
+    const wanted = search.trim().toLowerCase().replace(/\s+/g, " ");
+    if (wanted === "") return shards;
+    const namesOf = (shard: Shard) =>
+        [nameOf(shard), `shard ${shard.id}`, `${shard.id}`, ...shard.replicas.map(({ node }) => node)].map((name) => name.toLowerCase());
+    const whole = shards.filter((shard) => namesOf(shard).includes(wanted));
+    return whole.length > 0 ? whole : shards.filter((shard) => namesOf(shard).some((name) => name.startsWith(wanted)));
+}
+
 /** One bar of the strip: a shard, or neighbours that are too narrow to be drawn each. */
 export interface Bar {
     share: number;

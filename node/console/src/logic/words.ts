@@ -37,11 +37,18 @@ export function replicasOf(replicas: { shard: number }[]): string {
 
 /** `member` is what the asked node hears, and `node` what the controller knows. Either may be missing. */
 export function nodeStateOf(member: Member | undefined, node: AdminNode | undefined): Label {
-    if (node?.health === "down") return { text: "Down", tone: "problem" };
-    if (node?.health === "suspect" || member?.answers === false) return { text: "Does not answer", tone: "problem" };
+    const membership = membershipOf(node);
+    const isSilent = node?.health === "suspect" || member?.answers === false;
+    const outage = node?.health === "down" ? "Down" : isSilent ? "Does not answer" : null;
+    if (outage === null) return membership ?? { text: "Up", tone: "good" };
+    return { text: membership ? `${outage} (${membership.text.toLowerCase()})` : outage, tone: "problem" };
+}
+
+/** Null for an ordinary member. */
+function membershipOf(node: AdminNode | undefined): Label | null {
     if (node?.state === "removing") return { text: "Being removed", tone: "changing" };
     if (node?.state === "learner") return { text: "Learner", tone: "plain" };
-    if (node?.state !== "draining") return { text: "Up", tone: "good" };
+    if (node?.state !== "draining") return null;
     return node.replicas === 0 && !node.isController ? { text: "Drained", tone: "plain" } : { text: "Draining", tone: "changing" };
 }
 

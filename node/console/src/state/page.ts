@@ -1,5 +1,6 @@
 // What the browser knows of this tab: its address, whether it is in view, and its colours.
 
+import { useState } from "preact/hooks";
 import { Store } from "./store";
 
 export const hash = new Store(location.hash);
@@ -16,6 +17,16 @@ addEventListener("hashchange", () => {
 
 export function go(link: string) {
     location.hash = link;
+}
+
+/** Like `useState`, but the browser keeps the value with this entry of its history. `kept` selects what Back restores. */
+export function useVisitState<T>(name: string, initial: T, kept: (value: T) => T = (value) => value) {
+    const [value, setValue] = useState<T>(() => history.state?.[name] ?? initial);
+    function set(next: T) {
+        history.replaceState({ ...history.state, [name]: kept(next) }, "");
+        setValue(next);
+    }
+    return [value, set] as const;
 }
 
 export const isVisible = new Store(!document.hidden);

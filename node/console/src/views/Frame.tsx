@@ -1,11 +1,12 @@
 // What surrounds every view: the menu, the cluster's health, and the notice that the page's own node is gone.
 
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { readOverview } from "../api/cluster";
+import { hasSeenRemovalOf, readOverview } from "../api/cluster";
 import type { Overview, Viewer } from "../api/types";
 import { clock } from "../logic/format";
-import { atNode, parseRoute, type Route, to } from "../logic/links";
+import { parseRoute, type Route, to } from "../logic/links";
 import { verdictOf } from "../logic/words";
+import { Elsewhere } from "../parts/Elsewhere";
 import { Empty, Heading, Notice, Status } from "../parts/Page";
 import { hash, switchTheme, theme } from "../state/page";
 import { signOut } from "../state/session";
@@ -110,21 +111,13 @@ function Health({ overview: { data, error } }: { overview: Load<Overview> }) {
 }
 
 function Lost({ overview: { data, at }, address }: { overview: Load<Overview>; address: string }) {
-    const others = (data?.nodes ?? []).filter((node) => node.answers && node.name !== data?.node && atNode(node.clientUrl, address));
     return (
         <Notice tone="warning" title={`${data?.node ?? "The node"}, which serves this page, does not answer.`}>
             {at && `What you see is from ${clock(at)}. `}
-            The page resumes by itself when the node is back.
-            {others.length > 0 && (
-                <span class="elsewhere">
-                    Open this view at
-                    {others.slice(0, 5).map((node) => (
-                        <a key={node.name} class="button" href={atNode(node.clientUrl, address) ?? ""}>
-                            {node.name}
-                        </a>
-                    ))}
-                </span>
-            )}
+            {data && hasSeenRemovalOf(data.node)
+                ? "The node was being removed, and a removed node does not come back."
+                : "The page resumes by itself if the node comes back."}
+            <Elsewhere overview={data} address={address} />
         </Notice>
     );
 }

@@ -1,17 +1,20 @@
 import assert from "node:assert/strict";
-import { columnOf, field, follow, look, password, press, sees, signIn, testsOn } from "./browser";
+import { columnOf, field, follow, look, password, press, rowsOf, sees, signIn, testsOn } from "./browser";
 import { Playground } from "./playground";
 
 const cluster = new Playground(3, 2);
 const test = testsOn(cluster, async () => {
-    await cluster.putMany(["app/a", "docs/a", "secret/a"]);
+    await cluster.putMany(["app/a", "docs/a", "secret/a", "part/a", "part/m", "part/n/1", "part/z/1", "part/z/9"]);
     for (const role of ["root", "app"]) await cluster.call("POST", "admin/roles", { role });
     await cluster.call("POST", "admin/roles/app/grant", { access: "readwrite", prefix: "app/" });
     await cluster.call("POST", "admin/roles/app/grant", { access: "read", prefix: "docs/" });
+    await cluster.call("POST", "admin/roles/app/grant", { access: "read", key: "part/b", end: "part/z/5" });
     for (const [name, role] of Object.entries({ root: "root", alice: "app", mona: "raftkv:monitor" })) {
         await cluster.call("POST", "admin/users", { name, password });
         await cluster.call("POST", `admin/users/${name}/grant`, { role });
     }
+    // More keys than one list returns are in the folder that the permission ends in.
+    await cluster.putMany(Array.from({ length: 250 }, (_, i) => `part/z/1${i}`));
     await cluster.shardctl("auth", "enable");
     cluster.authorization = { Authorization: `Basic ${btoa(`root:${password}`)}` };
 });
@@ -78,6 +81,16 @@ test("a user with few rights is told what is refused, and where to begin", async
     await press(page, "Save");
     await sees(page, "You may not do this.");
     assert.equal(`${await cluster.get("docs/a")}`, "v");
+});
+
+test("the link of a permission on a range lists the keys of that range", async (page) => {
+    await page.goto("#/keys");
+    await signIn(page, "alice");
+    await follow(page, "part/b up to part/z/5");
+    assert.deepEqual(await columnOf(page, "Keys", 1), ["m", "n/", "z/"]);
+    await look(page, "keys-range");
+    await follow(page, "z/");
+    await sees(rowsOf(page, "Keys"), "100");
 });
 
 test("a monitor may not drain", async (page) => {

@@ -88,6 +88,14 @@ export async function columnOf(page: Page, table: string, column: number) {
     return rowsOf(page, table).locator(`td:nth-child(${column})`).allTextContents();
 }
 
+export const shownValue = (page: Page) => page.getByRole("region", { name: "Value", exact: true }).locator("code.block");
+
+export async function edit(page: Page, key: string, text: string) {
+    await page.goto(`#/keys/key?key=${key}`);
+    await press(page, "Edit");
+    await field(page, "Value").fill(text);
+}
+
 export const elementsOn = (page: Page) => page.locator("*").count();
 
 export const password = "correct horse";

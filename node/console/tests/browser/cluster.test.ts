@@ -65,7 +65,7 @@ test("the shards show with their replicas, a split as it happens, and why", asyn
     await look(page, "shards");
     await page.getByLabel("Height of the bars").selectOption("By load");
     await sees(page, /The busiest is|No requests come/);
-    await field(page, "Shard or node").fill("3");
+    await field(page, "Shard or node").fill("Shard 3");
     assert.deepEqual(await columnOf(page, "Replicas by shard and node", 1), ["Shard 3"]);
     await follow(page, "Shard 3");
     await sees(page, "Shard 3 should have 3 voters");
@@ -80,8 +80,12 @@ test("the nodes show with their disks and releases", async (page) => {
     await look(page, "nodes");
     await follow(page, "n2");
     await sees(page, "Node n2 is up");
-    assert.ok((await columnOf(page, "Memory parts", 1)).includes("request-pool"));
+    await sees(page, "Memory plan");
+    assert.equal(await page.getByText("request-pool").isVisible(), false);
     await look(page, "node");
+    await page.getByText("Memory plan").click();
+    assert.ok((await columnOf(page, "Memory parts", 1)).includes("request-pool"));
+    await look(page, "node-memory");
 });
 
 /** Presses Tab until the focus is on this text, and then Enter. */

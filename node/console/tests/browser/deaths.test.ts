@@ -79,5 +79,12 @@ test("two of three nodes die: the lost majority comes first, and no removal is a
     const findings = page.getByRole("region", { name: "What to do" }).getByRole("listitem");
     await sees(findings.first(), "no key can be written");
     await sees(findings, "Start them. No node can be removed until the controller has a majority.");
+    await sees(findings.first(), "of n1, n2, n3, only n1 can vote");
     await look(page, "overview-no-majority");
+    for (const view of ["Shards", "Keys"]) {
+        await follow(page, view);
+        await sees(page.locator(".failure"), "The console keeps trying.");
+        assert.doesNotMatch(await page.locator("main").innerText(), /appended/);
+        await look(page, `no-majority-${view}`);
+    }
 });

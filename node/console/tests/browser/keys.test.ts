@@ -1,21 +1,12 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import type { Page } from "playwright-core";
-import { columnOf, elementsOn, field, follow, look, press, rowsOf, sees, testsOn } from "./browser";
+import { columnOf, edit, elementsOn, field, follow, look, press, rowsOf, sees, shownValue, testsOn } from "./browser";
 import { Playground } from "./playground";
 
 const cluster = new Playground(3, 4);
 const test = testsOn(cluster);
 
 const numbered = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => prefix + `${i}`.padStart(5, "0"));
-const shownValue = (page: Page) => page.getByRole("region", { name: "Value" }).locator("code.block");
-const grant = async (): Promise<string> => (await cluster.json("POST", "leases", { ttl: 600 })).id;
-
-async function edit(page: Page, key: string, text: string) {
-    await page.goto(`#/keys/key?key=${key}`);
-    await press(page, "Edit");
-    await field(page, "Value").fill(text);
-}
 
 test("an empty store offers to write a key, which can be deleted again", async (page) => {
     await page.goto("#/keys");
@@ -49,6 +40,30 @@ test("keys show as folders and pages", async (page) => {
     await press(page, "List");
     await sees(page, "04999");
     assert.equal(await rowsOf(page, "Keys").count(), 10);
+});
+
+test("Back returns to the page from which a key was opened, as it is now", async (page) => {
+    const keys = numbered("pages/", 220);
+    await cluster.putMany(keys);
+    await page.goto("#/keys?prefix=pages/");
+    for (const first of ["00000", "00050", "00100"]) {
+        await sees(page, first);
+        await press(page, "Next");
+    }
+    await follow(page, "00160");
+    await sees(page, "Created at revision");
+    await cluster.call("DELETE", "kv/pages/00150");
+    await page.goBack();
+    await sees(page, /^Page 4/);
+    assert.equal((await columnOf(page, "Keys", 1))[0], "00151");
+    await press(page, "Previous");
+    await sees(page, "00100");
+});
+
+test("a space at the end of a key shows", async (page) => {
+    await cluster.putMany(["spaces/a b", "spaces/a b "]);
+    await page.goto("#/keys?prefix=spaces/");
+    assert.deepEqual(await columnOf(page, "Keys", 1), ["a b", "a b\\x20"]);
 });
 
 test("the history goes back to the key's creation, and follows new writes", async (page) => {
@@ -103,7 +118,8 @@ test("a delete spares a version that the viewer has not seen", async (page) => {
     await press(page, "Delete…");
     await cluster.put("spared", "new");
     await press(page, "Delete");
-    await sees(page, "Nothing has changed.");
+    await sees(page, "The key has changed since you read it.");
+    await look(page, "key-delete-refused");
     assert.equal(`${await cluster.get("spared")}`, "new");
 });
 
@@ -126,7 +142,7 @@ for (const refusal of [null, "unknown-parameter", "upgrade-unfinished"])
     test(`an edit keeps the key's lease or deadline, when keepTtl is answered with ${refusal ?? "success"}`, async (page) => {
         const problem = { status: 400, contentType: "application/problem+json", json: { code: refusal, title: "Too early." } };
         if (refusal) await page.route(/&keepTtl/, (route) => route.fulfill(problem));
-        const lease = await grant();
+        const lease = await cluster.grant();
         await cluster.put("leased", "old", `&lease=${lease}`);
         await edit(page, "leased", "new leased");
         await press(page, "Save");
@@ -222,7 +238,7 @@ test("a busy key is among the hot ones", async (page) => {
 });
 
 test("a lease shows with its keys until it ends", async (page) => {
-    const lease = await grant();
+    const lease = await cluster.grant();
     await cluster.put("services/web-1", "10.0.0.7", `&lease=${lease}`);
     await page.goto("#/keys/leases");
     await sees(page, lease);
@@ -236,7 +252,9 @@ test("a lease shows with its keys until it ends", async (page) => {
 
 test("a lock shows its holder, and its waiters in their order", async (page) => {
     // The ids fall, so the order of arrival is not that of the keys.
-    const leases = [await grant(), await grant(), await grant()].sort((a, b) => Number(BigInt(`0x${b}`) - BigInt(`0x${a}`)));
+    const leases = [await cluster.grant(), await cluster.grant(), await cluster.grant()].sort((a, b) =>
+        Number(BigInt(`0x${b}`) - BigInt(`0x${a}`)),
+    );
     const keys = leases.map((lease) => `billing/run/${lease.replace(/^0+/, "")}`);
     await page.goto("#/keys/locks");
     await field(page, "Lock").fill("billing/run");

@@ -105,6 +105,7 @@ test("an edit names a revision beyond 2^53 exactly", async (page) => {
     await sees(page, revision);
     await follow(page, "k");
     await press(page, "Edit");
+    await field(page, "Value").fill("changed");
     const [put] = await Promise.all([page.waitForRequest((request) => request.method() === "PUT"), press(page, "Save")]);
     assert.equal(put.headers()["if-match"], `"${revision}"`);
 });

@@ -93,6 +93,9 @@ export class Playground {
 
     get = async (key: string | Uint8Array) => Buffer.from(await (await this.call("GET", pathOf(key))).arrayBuffer());
 
+    /** Returns the id of a new lease, which outlasts a test. */
+    grant = async (): Promise<string> => (await this.json("POST", "leases", { ttl: 600 })).id;
+
     /** In batches of 1,000. */
     async putMany(keys: string[]) {
         for (let i = 0; i < keys.length; i += 1000) {

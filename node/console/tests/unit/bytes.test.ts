@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { base64url, fromMembers, fromNotation, head, percentEncoded, pieces, plainText, toNotation, utf8 } from "../../src/logic/bytes";
+import { base64url, fromMembers, fromNotation, head, percentEncoded, pieces, toNotation, utf8 } from "../../src/logic/bytes";
+import { bytesOf, draftOf } from "../../src/logic/drafts";
 import { atNode, parseRoute, to } from "../../src/logic/links";
 
 /** Every string of up to three of these parts: whole and broken characters, and what the notation itself uses. */
@@ -14,14 +15,12 @@ function* awkwardBytes() {
     for (const a of parts) for (const b of parts) for (const c of parts) yield Uint8Array.from([...a, ...b, ...c]);
 }
 
-test("any bytes survive the notation, plain text and a link", () => {
+test("any bytes survive the notation, the editor and a link", () => {
     for (const bytes of awkwardBytes()) {
         assert.deepEqual(fromNotation(toNotation(bytes)), bytes);
-        const edited = toNotation(bytes, true);
-        assert.deepEqual(fromNotation(edited), bytes);
-        assert.doesNotMatch(edited, /\r/);
-        const plain = plainText(bytes);
-        if (plain !== null) assert.deepEqual(utf8(plain), bytes);
+        const draft = draftOf(bytes);
+        assert.deepEqual(bytesOf(draft), bytes);
+        assert.doesNotMatch(draft.text, /\r/);
         assert.deepEqual(fromNotation(parseRoute(to.key(bytes)).query.get("key") ?? ""), bytes);
     }
 });
@@ -31,10 +30,7 @@ test("what has no safe glyph is an escape, and other text is not", () => {
     assert.deepEqual(pieces(utf8("<b>日本 שלום</b>\n"), true), [{ text: "<b>日本 שלום</b>\n", isEscape: false }]);
 });
 
-test("a value that a text area would change is not plain", () => {
-    for (const text of ["a\r\nb", "\ufeffa", "\0"]) assert.equal(plainText(utf8(text)), null);
-    assert.equal(plainText(utf8('{"a":"\\n"}\n')), '{"a":"\\n"}\n');
-});
+test("a space at either end is an escape", () => assert.equal(toNotation(utf8(" a b ")), "\\x20a b\\x20"));
 
 test("a backslash that begins no escape stands for itself", () => assert.deepEqual(fromNotation("C:\\dir\\x1\\"), utf8("C:\\dir\\x1\\")));
 

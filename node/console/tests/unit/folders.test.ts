@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { KeyList } from "../../src/api/types";
 import { toNotation, utf8 } from "../../src/logic/bytes";
-import { folderPage, maxListsPerPage, type Position } from "../../src/logic/folders";
+import { folderPage, maxListsPerPage, type Position, rangeBetween } from "../../src/logic/folders";
 
 const numbered = (count: number, name: (number: string) => string) =>
     Array.from({ length: count }, (_, i) => name(`${i}`.padStart(6, "0")));
@@ -64,5 +64,13 @@ test("all lists and pages of a folder have the revision of the first list", asyn
     assert.deepEqual(
         asked.map((from) => from.revision),
         [undefined, "7", "7", "7"],
+    );
+});
+
+test("a range opens in the innermost folder that has all its keys", () => {
+    const folderOf = (start: string, end: string) => toNotation(rangeBetween(utf8(start), utf8(end)).prefix);
+    assert.deepEqual(
+        [folderOf("app/", "app/z"), folderOf("a/b/c", "a/d"), folderOf("a/b", "b"), folderOf("a/b", "")],
+        ["app/", "a/", "", ""],
     );
 });

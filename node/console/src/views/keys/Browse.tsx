@@ -1,9 +1,8 @@
-import { useState } from "preact/hooks";
 import { listFolder } from "../../api/keys";
 import type { Right } from "../../api/types";
 import { readableKeys } from "../../api/users";
 import { type Bytes, fromMembers, fromNotation, keyOf, prefixOf, toNotation } from "../../logic/bytes";
-import { type Position, parents, type Row, rowsPerPage } from "../../logic/folders";
+import { type KeyRange, type Position, parents, type Row, rangeBetween, rowsPerPage } from "../../logic/folders";
 import { count, duration } from "../../logic/format";
 import { to } from "../../logic/links";
 import { ByteText } from "../../parts/ByteText";
@@ -11,12 +10,12 @@ import { Lookup } from "../../parts/Controls";
 import { Loaded } from "../../parts/Loaded";
 import { Card, Empty, Notice } from "../../parts/Page";
 import { Pager, Table } from "../../parts/Table";
-import { go } from "../../state/page";
+import { go, useVisitState } from "../../state/page";
 import { session } from "../../state/session";
 import { useLoad } from "../../state/useLoad";
 import { Crumbs } from "./Links";
 
-export const Browse = ({ prefix }: { prefix: Bytes }) => (
+export const Browse = ({ range, range: { prefix } }: { range: KeyRange }) => (
     <>
         <Lookup
             label="Prefix"
@@ -29,15 +28,21 @@ export const Browse = ({ prefix }: { prefix: Bytes }) => (
                 New key
             </a>
         </Lookup>
-        <Folder key={toNotation(prefix)} prefix={prefix} />
+        <Folder key={to.range(range)} range={range} />
     </>
 );
 
-function Folder({ prefix }: { prefix: Bytes }) {
-    const [pages, setPages] = useState<Position[]>([]);
-    const [isScan, setIsScan] = useState(false);
+/** A viewer who comes back gets the same page, but at the newest revision, because the keys may have been edited meanwhile. */
+const withoutRevisions = (pages: Position[]) => pages.map(({ start }) => ({ start }));
+
+function Folder({ range }: { range: KeyRange }) {
+    const { prefix, start, end } = range;
+    const [pages, setPages] = useVisitState<Position[]>("pages", [], withoutRevisions);
+    const [isScan, setIsScan] = useVisitState("isScan", false);
+    const isBounded = Boolean(start?.length || end?.length);
+    const linkOf = (folder: Bytes = new Uint8Array()) => to.range({ ...range, prefix: folder });
     const name = `${isScan ? "scan" : "snapshot"} page ${pages.length}`;
-    const load = useLoad(name, (signal) => listFolder(prefix, pages.at(-1) ?? {}, isScan, signal), 5000);
+    const load = useLoad(name, (signal) => listFolder(range, pages.at(-1) ?? {}, isScan, signal), 5000);
     const scan = () => {
         setPages([]);
         setIsScan(true);
@@ -63,7 +68,12 @@ function Folder({ prefix }: { prefix: Bytes }) {
     }
     return (
         <Card>
-            {prefix.length > 0 && <Crumbs path={prefix} />}
+            {prefix.length > 0 && <Crumbs path={prefix} linkOf={linkOf} />}
+            {isBounded && (
+                <p class="faint">
+                    This list has only the keys from <Bounds start={start} end={end} />. <a href={to.keys(prefix)}>Remove this limit</a>
+                </p>
+            )}
             {isScan && (
                 <Notice tone="warning" title="This is a scan.">
                     It may show a part of a transaction.
@@ -92,7 +102,7 @@ function Folder({ prefix }: { prefix: Bytes }) {
                                     cell: (row) => (
                                         <a
                                             class={row.item ? "entry" : "entry folder"}
-                                            href={row.item ? to.key(row.path) : to.keys(row.path)}
+                                            href={row.item ? to.key(row.path) : linkOf(row.path)}
                                         >
                                             <ByteText bytes={nameOf(row)} />
                                         </a>
@@ -103,7 +113,7 @@ function Folder({ prefix }: { prefix: Bytes }) {
                                 { name: "Revision", class: "number", cell: ({ item }) => item?.revision },
                             ]}
                         />
-                    ) : next || pages.length > 0 ? (
+                    ) : next || pages.length > 0 || isBounded ? (
                         <Empty title="This page has no keys." />
                     ) : (
                         <Empty title={prefix.length > 0 ? "No key begins with this." : "There are no keys yet."}>
@@ -139,11 +149,23 @@ export function Readable({ linkOf }: { linkOf: (prefix: Bytes) => string }) {
 function RightLink({ right, linkOf }: { right: Right; linkOf: (prefix: Bytes) => string }) {
     const isPrefix = (right.prefix ?? right.prefixBase64) !== undefined;
     const path = isPrefix ? prefixOf(right) : keyOf(right);
+    if ((right.end ?? right.endBase64) === undefined) {
+        return (
+            <a class="button" href={isPrefix ? linkOf(path) : to.key(path)}>
+                <ByteText bytes={path} />
+            </a>
+        );
+    }
     const end = fromMembers(right.end, right.endBase64);
     return (
-        <a class="button" href={isPrefix ? linkOf(path) : to.key(path)}>
-            <ByteText bytes={path} />
-            {(right.end ?? right.endBase64) !== undefined && <> up to {end.length > 0 ? <ByteText bytes={end} /> : "the last key"}</>}
+        <a class="button" href={to.range(rangeBetween(path, end))}>
+            <Bounds start={path} end={end} />
         </a>
     );
 }
+
+const Bounds = ({ start, end }: { start?: Bytes; end?: Bytes }) => (
+    <>
+        {start?.length ? <ByteText bytes={start} /> : "the first key"} up to {end?.length ? <ByteText bytes={end} /> : "the last key"}
+    </>
+);

@@ -1,23 +1,20 @@
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { deleteKey, type Entry, readKey } from "../../api/keys";
+import { type Entry, readKey, readLastVersion } from "../../api/keys";
 import type { Bytes } from "../../logic/bytes";
-import { parents } from "../../logic/folders";
 import { count, duration, size } from "../../logic/format";
 import type { Revision } from "../../logic/json";
 import { to } from "../../logic/links";
 import { ByteText } from "../../parts/ByteText";
-import { Dialog } from "../../parts/Controls";
-import { ChangeFailure, Loaded } from "../../parts/Loaded";
+import { Loaded } from "../../parts/Loaded";
 import { Card, Empty, Fact, Facts, Heading, Notice } from "../../parts/Page";
-import { go } from "../../state/page";
-import { useChange } from "../../state/useChange";
 import { useLoad } from "../../state/useLoad";
 import { Editor, maxEditedBytes } from "./Editor";
 import { History } from "./History";
+import { Delete, Restore } from "./KeyDialogs";
 import { Crumbs, LeaseLink } from "./Links";
 import { Value } from "./Value";
 
-/** With a `revision` it shows the past, which cannot be edited. */
+/** With a `revision` it shows the past, which cannot be edited. The caller gives each key and revision a page of its own. */
 export function KeyPage({ path, revision }: { path: Bytes; revision: Revision | null }) {
     const load = useLoad<Entry | null>(
         `at ${revision}`,
@@ -27,6 +24,7 @@ export function KeyPage({ path, revision }: { path: Bytes; revision: Revision | 
     // Both keep the version that was on the screen, while the page goes on reading newer ones.
     const [edited, setEdited] = useState<Entry | null>(null);
     const [deleted, setDeleted] = useState<Entry | null>(null);
+    const [isRestoring, setRestoring] = useState(false);
     const editButton = useRef<HTMLButtonElement>(null);
     const wasEdited = useRef(false);
     useLayoutEffect(() => {
@@ -46,6 +44,11 @@ export function KeyPage({ path, revision }: { path: Bytes; revision: Revision | 
                 <a class="button" href={to.watchKey(path)}>
                     Watch
                 </a>
+                {entry && revision && (
+                    <button type="button" onClick={() => setRestoring(true)}>
+                        Restore…
+                    </button>
+                )}
                 {entry && !revision && !edited && (
                     <>
                         <button type="button" onClick={() => setDeleted(entry)}>
@@ -78,15 +81,35 @@ export function KeyPage({ path, revision }: { path: Bytes; revision: Revision | 
                             <History path={path} newest={entry.revision} />
                         </>
                     ) : (
-                        <Card>
-                            <Empty title="This key has no value.">
-                                It was never written, or is deleted, or has expired. <a href={to.newKey(path)}>Write it</a>
-                            </Empty>
-                        </Card>
+                        !edited && <Absent path={path} isPast={revision !== null} />
                     )
                 }
             </Loaded>
             {deleted && <Delete path={path} read={deleted} onClose={() => setDeleted(null)} />}
+            {entry && isRestoring && <Restore path={path} old={entry} onClose={() => setRestoring(false)} />}
+        </>
+    );
+}
+
+function Absent({ path, isPast }: { path: Bytes; isPast: boolean }) {
+    const last = useLoad("last version", async (signal) => (isPast ? null : readLastVersion(path, signal)));
+    return (
+        <>
+            <Card>
+                <Empty title={isPast ? "This key had no value." : "This key has no value."}>
+                    {last.data
+                        ? "It was deleted, or has expired. Open a version below to restore it."
+                        : "It was never written, or is deleted, or has expired."}{" "}
+                    <a href={to.newKey(path)}>Write a new value</a>
+                </Empty>
+            </Card>
+            {!isPast && (
+                <Loaded of={last}>
+                    {(entry) =>
+                        entry ? <History path={path} newest={entry.revision} /> : <p class="faint">The history has no version of it.</p>
+                    }
+                </Loaded>
+            )}
         </>
     );
 }
@@ -108,30 +131,3 @@ const EntryFacts = ({ entry }: { entry: Entry }) => (
         )}
     </Facts>
 );
-
-function Delete({ path, read, onClose }: { path: Bytes; read: Entry; onClose: () => void }) {
-    const { run, isBusy, error } = useChange();
-    async function remove() {
-        await deleteKey(path, read);
-        go(to.keys(parents(path).at(-1)));
-    }
-
-    return (
-        <Dialog title="Delete this key?" onClose={onClose}>
-            <div class="stack">
-                <p>
-                    <ByteText bytes={path} /> is deleted only if it is still at revision {read.revision}.
-                </p>
-                <ChangeFailure error={error} check="Close this, and see whether the key is still there." />
-                <div class="actions end">
-                    <button type="button" onClick={onClose}>
-                        Close
-                    </button>
-                    <button type="button" class="danger" aria-disabled={isBusy} onClick={() => run(remove)}>
-                        Delete
-                    </button>
-                </div>
-            </div>
-        </Dialog>
-    );
-}

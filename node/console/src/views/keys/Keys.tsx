@@ -14,14 +14,19 @@ import { Watch } from "./Watch";
 export function Keys({ route: { path, query } }: { route: Route }) {
     const [, tab, id] = path;
     const bytes = (name: string) => fromNotation(query.get(name) ?? "");
-    if (tab === "key") return <KeyPage key={query.get("key")} path={bytes("key")} revision={query.get("revision")} />;
+    if (tab === "key") return <KeyPage key={`${query}`} path={bytes("key")} revision={query.get("revision")} />;
     if (tab === "new") return <NewKey prefix={bytes("prefix")} />;
     if (tab === "leases" && id) return <LeasePage key={id} id={id} />;
 
     const prefix = bytes("prefix");
     const isOneKey = query.has("key");
     const tabs = [
-        { id: undefined, name: "Browse", link: to.keys(prefix), view: <Browse prefix={prefix} /> },
+        {
+            id: undefined,
+            name: "Browse",
+            link: to.keys(prefix),
+            view: <Browse range={{ prefix, start: bytes("start"), end: bytes("end") }} />,
+        },
         { id: "usage", name: "Usage", link: to.usage({ prefix }), view: <Usage scan={scanOf(query)} /> },
         { id: "quotas", name: "Quotas", link: to.quotas, view: <Quotas /> },
         { id: "watch", name: "Watch", link: to.watch(prefix), view: <Watch path={isOneKey ? bytes("key") : prefix} isOneKey={isOneKey} /> },

@@ -4,8 +4,9 @@ import type { Overview } from "../../api/types";
 import { count, day, duration, rate, size } from "../../logic/format";
 import { to } from "../../logic/links";
 import { nodeStateOf } from "../../logic/words";
+import { Elsewhere } from "../../parts/Elsewhere";
 import { Loaded } from "../../parts/Loaded";
-import { Card, Fact, Facts, Heading, Status, Why } from "../../parts/Page";
+import { Card, Fact, Facts, Heading, Notice, Status, Why } from "../../parts/Page";
 import { Table } from "../../parts/Table";
 import { useLoad } from "../../state/useLoad";
 import { DryRun } from "../operations/DryRun";
@@ -56,7 +57,7 @@ export function NodePage({ name, overview }: { name: string; overview: Overview 
                                     <Disk node={node} />
                                 </Fact>
                                 <Fact name="Replicas">
-                                    {count(node.replicas)}, with {size(node.bytes)}
+                                    {count(node.replicas)}, with {size(node.bytes)} compressed
                                     {node.isController && <p class="faint">and the controller's</p>}
                                 </Fact>
                                 <Fact name="Shards it leads">{count(node.leaders)}</Fact>
@@ -77,7 +78,8 @@ export function NodePage({ name, overview }: { name: string; overview: Overview 
                         </Card>
                         <Why sentences={node.why} />
                         {!!member?.memory?.length && (
-                            <Card title="Memory plan">
+                            <details class="card">
+                                <summary>Memory plan</summary>
                                 <Table
                                     label="Memory parts"
                                     rows={member.memory}
@@ -90,7 +92,7 @@ export function NodePage({ name, overview }: { name: string; overview: Overview 
                                         { name: "Peak", class: "number extra", cell: (part) => size(part.peakBytes) },
                                     ]}
                                 />
-                            </Card>
+                            </details>
                         )}
                     </>
                 )}
@@ -102,7 +104,14 @@ export function NodePage({ name, overview }: { name: string; overview: Overview 
                     change={changeNode(name, verb)}
                     mustType={verb === "remove" ? name : undefined}
                     onClose={() => setVerb(null)}
-                />
+                >
+                    {verb === "remove" && name === overview?.node && (
+                        <Notice tone="warning" title="This page will end.">
+                            It is served by {name}, which stops once it is removed.
+                            <Elsewhere overview={overview} address={to.node(name)} />
+                        </Notice>
+                    )}
+                </DryRun>
             )}
         </>
     );

@@ -23,7 +23,7 @@ const fromController: Column<Row>[] = [
     { name: "Disk", cell: ({ node }) => node && <Disk node={node} /> },
     { name: "Replicas", class: "number extra", cell: ({ node }) => count(node?.replicas) },
     { name: "Leads", class: "number extra", cell: ({ node }) => count(node?.leaders) },
-    { name: "Data", class: "number extra", cell: ({ node }) => size(node?.bytes) },
+    { name: "Compressed data", class: "number extra", cell: ({ node }) => size(node?.bytes) },
     { name: "Requests/s", class: "number extra", cell: ({ node }) => rate(node && loadOf(node)) },
 ];
 

@@ -1,3 +1,4 @@
+import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import type { ClusterChange } from "../../api/cluster";
 import type { Operation } from "../../api/types";
@@ -20,10 +21,12 @@ interface Props {
     /** For a change that cannot be taken back. */
     mustType?: string;
     onClose: () => void;
+    /** Warnings that the cluster cannot know of. */
+    children?: ComponentChildren;
 }
 
 /** Every change of the cluster goes through here. There is no button for it until its dry run has succeeded. */
-export function DryRun({ title, effect, change, mustType, onClose }: Props) {
+export function DryRun({ title, effect, change, mustType, onClose, children }: Props) {
     const plan = useLoad(title, (signal) => change(true, signal));
     const [typed, setTyped] = useState("");
     const { run, isBusy, error } = useChange();
@@ -45,6 +48,7 @@ export function DryRun({ title, effect, change, mustType, onClose }: Props) {
                 ) : (
                     <Loaded of={plan}>{(operation) => <Plan operation={operation} isSent={isBusy || error !== undefined} />}</Loaded>
                 )}
+                {isOffered && children}
                 {isOffered && mustType && (
                     <label>
                         Type {mustType} to confirm

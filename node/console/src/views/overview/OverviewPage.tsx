@@ -65,7 +65,7 @@ function Charts({ history }: { history: History }) {
                 times={times}
                 format={size}
                 isBytes
-                lines={[{ name: "Stored", colour: "--accent", points: history.bytes }]}
+                lines={[{ name: "Stored, after compression", colour: "--accent", points: history.bytes }]}
             />
             <Latency title="Latency of reads" times={times} median={history.readP50Millis} tail={history.readP99Millis} />
             <Latency title="Latency of writes" times={times} median={history.writeP50Millis} tail={history.writeP99Millis} />

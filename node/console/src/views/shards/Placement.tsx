@@ -4,7 +4,7 @@ import { useMemo, useState } from "preact/hooks";
 import type { AdminNode, Replica, Shard } from "../../api/types";
 import { byName, count, rate, size } from "../../logic/format";
 import { to } from "../../logic/links";
-import { loadOf, type Order, sorted, troubleOf } from "../../logic/shards";
+import { loadOf, matching, nameOf, type Order, sorted, troubleOf } from "../../logic/shards";
 import { Choice, verbatim } from "../../parts/Controls";
 import { Card, Empty, Status } from "../../parts/Page";
 import { type Column, Table } from "../../parts/Table";
@@ -19,13 +19,8 @@ export function Placement({ shards, nodes }: { shards: Shard[]; nodes: AdminNode
     const [search, setSearch] = useState("");
     const [filter, setFilter] = useState<keyof typeof filters>("all");
     const [order, setOrder] = useState<Order>("hash");
-    const ordered = useMemo(() => sorted(shards, order), [shards, order]);
-    const wanted = search.trim();
-    const rows = ordered.filter(
-        (shard) =>
-            (filter === "all" || (filter === "trouble" ? troubleOf(shard) : shard.operation) !== null) &&
-            (wanted === "" || `${shard.id}` === wanted || shard.replicas.some((replica) => replica.node === wanted)),
-    );
+    const found = useMemo(() => sorted(matching(shards, search), order), [shards, search, order]);
+    const rows = found.filter((shard) => filter === "all" || (filter === "trouble" ? troubleOf(shard) : shard.operation) !== null);
     const tools = (
         <>
             <input
@@ -45,7 +40,7 @@ export function Placement({ shards, nodes }: { shards: Shard[]; nodes: AdminNode
                 <Empty title="No shard matches." />
             ) : (
                 <Table
-                    key={`${wanted} ${filter} ${order}`}
+                    key={`${search} ${filter} ${order}`}
                     label="Replicas by shard and node"
                     class={nodes.length > maxWideNodes ? "grid dense" : "grid"}
                     rows={rows}
@@ -95,7 +90,7 @@ function columnsOf(shown: Shard[], nodes: AdminNode[]): Column<Shard>[] {
             },
         }));
     return [
-        { name: "Shard", cell: (shard) => <a href={to.shard(shard.id)}>{shard.start === null ? "Controller" : `Shard ${shard.id}`}</a> },
+        { name: "Shard", cell: (shard) => <a href={to.shard(shard.id)}>{nameOf(shard)}</a> },
         { name: "State", cell: (shard) => <ShardState shard={shard} /> },
         { name: "Size", class: "number extra", cell: (shard) => shard.start !== null && size(shard.bytes) },
         { name: "Requests/s", class: "number extra", cell: (shard) => shard.start !== null && rate(loadOf(shard)) },

@@ -49,7 +49,7 @@ export function ShardPage({ id }: { id: string }) {
                                 <Fact name="State">
                                     <ShardState shard={shard} />
                                 </Fact>
-                                <Fact name="Size">{size(shard.bytes)}</Fact>
+                                <Fact name="Compressed size">{size(shard.bytes)}</Fact>
                                 <Fact name="Reads a second">{rate(shard.readsPerSecond)}</Fact>
                                 <Fact name="Writes a second">{rate(shard.writesPerSecond)}</Fact>
                                 {shard.start !== null && (

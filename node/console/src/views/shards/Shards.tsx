@@ -32,7 +32,10 @@ export function Shards() {
         <>
             <Heading
                 title="Shards"
-                below={owners && `${plural(owners.length, "shard")} with ${size(bytes)} and ${rate(requests)} requests a second.`}
+                below={
+                    owners &&
+                    `${plural(owners.length, "shard")} with ${size(bytes)} after compression, and ${rate(requests)} requests a second.`
+                }
             >
                 {owners && owners.length > 2 && (
                     <button type="button" onClick={() => setMerging(true)}>
