@@ -10,13 +10,18 @@ public sealed class EasyFailureTests
     public async Task A_read_that_fails_throws_and_does_not_look_like_a_missing_key()
     {
         using RaftKvClient kv = new(new RaftKvClientOptions { Endpoints = [FakeNode.Nobody()], FailWhenNoneListens = true });
+        using NodeClient node = new(ManualTime.Limit);
         Func<Task>[] calls =
         [
             () => kv.GetStringAsync("a"), () => kv.GetJsonAsync<int>("a"), () => kv.ListJsonAsync<int>("a").ToListAsync().AsTask(), () => kv.MirrorAsync("a"),
             () => kv.UpdateAsync<int>("a", _ => throw new InvalidOperationException()), () => kv.TransactAsync(tx => tx.GetAsync("a")), () => kv.PingAsync(),
             async () => (await kv.CountAsync(new())).EnsureSuccess(), async () => (await kv.ListNodesAsync()).EnsureSuccess(),
+            () => kv.ListAsync(new()).ToListAsync().AsTask(), () => node.StatusAsync(FakeNode.Nobody()), () => kv.IncrementAsync("a"),
+            () => kv.DeletePrefixAsync("a"), () => kv.WatchAsync(WatchQuery.OfKey("a")).FirstAsync().AsTask(), () => kv.ListLeasesAsync(),
+            () => kv.AcquireLockAsync("a"), () => kv.GetHolderAsync("a"), () => kv.MeasureUsageAsync(new(default)),
         ];
-        foreach (Func<Task> call in calls) Assert.Equal(RequestError.CannotConnect, (await Assert.ThrowsAsync<RaftKvException>(call)).Error.Code);
+        foreach (Func<Task> call in calls)
+            Assert.Equal(RequestError.CannotConnect, (await Assert.ThrowsAnyAsync<RaftKvException>(call)).Error.Code);
     }
 
     [Fact]

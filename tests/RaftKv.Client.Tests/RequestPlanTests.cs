@@ -331,6 +331,70 @@ public sealed class RequestPlanTests
         }
     }
 
+    [Fact]
+    public void A_queued_attempt_has_the_whole_timeout_and_is_left_when_its_node_would_have_refused_it()
+    {
+        RequestPlan plan = new(RequestKind.Read, Three with { TimeoutMicros = 6 * Second, AnswerMarginMicros = Second / 2 }, 0, seed: 1);
+        PlanStep alone = plan.Start(Begin);
+        PlanStep queued = plan.Queue(alone);
+        Assert.Equal((1_500, 5_500, Begin + (6 * Second)), (alone.ServerTimeoutMillis, queued.ServerTimeoutMillis, queued.AbandonAtMicros));
+        Assert.Equal(Begin + 1_500_000, plan.LeaveAt(queued, progressAt: long.MinValue));
+
+        // The node freezes in the middle of the share.
+        Assert.Equal(alone.AbandonAtMicros, plan.LeaveAt(queued, progressAt: Begin + Second));
+    }
+
+    [Fact]
+    public void Progress_before_an_attempt_does_not_lengthen_a_short_share()
+    {
+        RequestPlan plan = new(RequestKind.Read, new() { Endpoints = 9 }, 0, seed: 1);
+        PlanStep queued = plan.Queue(plan.Start(Begin));
+        Assert.Equal(queued.LeaveAtMicros, plan.LeaveAt(queued, progressAt: Begin - 1));
+    }
+
+    [Theory]
+    [InlineData(AttemptResult.Answered, 600, true)]
+    [InlineData(AttemptResult.Settled, 600, true)]
+    [InlineData(AttemptResult.Answered, 500, false)]
+    [InlineData(AttemptResult.Answered, 4_950, false)]
+    [InlineData(AttemptResult.Refused, 600, false)]
+    [InlineData(AttemptResult.Unavailable, 600, false)]
+    [InlineData(AttemptResult.Overloaded, 600, false)]
+    [InlineData(AttemptResult.Lost, 600, false)]
+    internal void Only_a_result_that_has_waited_and_has_not_timed_out_shows_progress(AttemptResult result, long millis, bool expected)
+    {
+        RequestPlan plan = new(RequestKind.KeyedWrite, Three, 0, seed: 1);
+        Assert.Equal(expected, plan.ShowsProgress(plan.Queue(plan.Start(Begin)), result, Begin + (millis * 1000)));
+    }
+
+    [Fact]
+    public void An_endpoint_that_has_lost_an_attempt_gets_only_its_share()
+    {
+        RequestPlan plan = new(RequestKind.Read, Three, 0, seed: 1);
+        plan.Start(Begin);
+        plan.OnAttempt(AttemptResult.Lost, Begin + Second);
+        plan.OnAttempt(AttemptResult.NotSent, Begin + Second);
+        PlanStep again = plan.OnAttempt(AttemptResult.NotSent, Begin + Second);
+        Assert.Equal(again, plan.Queue(again));
+    }
+
+    [Theory]
+    [InlineData(AttemptResult.Unavailable, RequestOutcome.Rejected)]
+    [InlineData(AttemptResult.Settled, RequestOutcome.Rejected)]
+    [InlineData(AttemptResult.Answered, RequestOutcome.Applied)]
+    [InlineData(AttemptResult.Lost, RequestOutcome.Unknown)]
+    [InlineData(AttemptResult.Untraceable, RequestOutcome.Unknown)]
+    internal void A_write_stays_unknown_until_every_attempt_that_was_left_is_refused(AttemptResult second, RequestOutcome expected)
+    {
+        RequestPlan plan = new(RequestKind.KeyedWrite, Three, 0, seed: 1);
+        plan.Start(Begin);
+        plan.OnAttempt(AttemptResult.Lost, Begin + Second);
+        plan.OnAttempt(AttemptResult.Lost, Begin + (2 * Second));
+        Assert.Equal(RequestOutcome.Unknown, plan.OnAttempt(AttemptResult.Unavailable, Begin + (5 * Second)).Outcome);
+        Assert.Equal(RequestOutcome.Unknown, plan.OnLateResult(AttemptResult.Unavailable).Outcome);
+        Assert.Equal(expected, plan.OnLateResult(second).Outcome);
+    }
+
     /// <summary>Every attempt ends with the same result after <paramref name="attemptMicros"/>.</summary>
     private static (RequestOutcome Outcome, long End, int Attempts) Run(RequestKind kind, RequestPlanOptions options, AttemptResult always, long attemptMicros)
     {

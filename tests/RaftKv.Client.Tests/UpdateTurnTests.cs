@@ -2,7 +2,7 @@ namespace RaftKv.Client.Tests;
 
 public sealed class UpdateTurnTests
 {
-    private readonly UpdateTurns _turns = new();
+    private readonly UpdateTurns _turns = new(Timeout.InfiniteTimeSpan, TimeProvider.System);
     private readonly TaskCompletionSource<int> _first = new();
 
     [Fact]
@@ -18,6 +18,28 @@ public sealed class UpdateTurnTests
 
         _first.SetResult(1);
         Assert.Equal((1, true), (await first, await third));
+    }
+
+    [Fact]
+    public async Task An_update_waits_for_its_turn_no_longer_than_the_timeout_and_the_rest_still_take_turns()
+    {
+        ManualTime time = new();
+        using ScriptedNodes nodes = new();
+        using RaftKvClient kv = nodes.Connect(time, endpoints: 1);
+        Task<int> first = kv.UpdateAsync<int>("a", n => n + 1);
+        Task<int> late = kv.UpdateAsync<int>("a", _ => throw new InvalidOperationException("it has no turn"));
+        time.MoveTo(50);
+        (await nodes.NextAsync()).Answer("1");
+        ScriptedCall write = await nodes.NextAsync();
+        Task<int> next = kv.UpdateAsync<int>("a", n => n + 1);
+        time.MoveTo(60);
+        RaftKvException failure = await Assert.ThrowsAsync<RaftKvException>(() => late.WaitAsync(ManualTime.Limit));
+        Assert.Equal((RequestOutcome.Rejected, RequestError.ClientBusy, 2), (failure.Outcome, failure.Error.Code, nodes.Calls));
+
+        write.Answer();
+        (await nodes.NextAsync()).Answer("2");
+        (await nodes.NextAsync()).Answer();
+        Assert.Equal((2, 3), (await first, await next));
     }
 
     /// <param name="turns">Each word is a turn. It reads its small letters, and also writes its capitals.</param>

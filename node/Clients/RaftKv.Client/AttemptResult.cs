@@ -12,8 +12,8 @@ internal enum AttemptResult
     Refused,
 
     /// <summary>
-    /// Refused when it was applied: its condition did not hold, or its idempotency key belongs to another write. The servers remember that
-    /// under the key, so it is true of every attempt.
+    /// Refused when it was applied: its condition did not hold, its add was refused, or its idempotency key belongs to another write. The
+    /// servers remember that under the key, so it is true of every attempt.
     /// </summary>
     Settled,
 
@@ -61,6 +61,7 @@ internal static class AttemptClassifier
         {
             404 when code == ErrorCode.KeyNotFound.Code => AttemptResult.Answered,
             412 or 422 when isDefinite => AttemptResult.Settled,
+            409 when isDefinite && (code == ErrorCode.OutOfBounds.Code || code == ErrorCode.NotANumber.Code) => AttemptResult.Settled,
             429 => AttemptResult.Overloaded,
             // The node tried, and leadership stayed. Every further try would stall the shard's writes again.
             503 when code == ErrorCode.TransferFailed.Code => AttemptResult.Refused,

@@ -32,6 +32,8 @@ internal sealed record ListDocument(ItemDocument[]? Items, bool More, string? Cu
 
 internal sealed record CountDocument(long Count);
 
+internal sealed record AddDocument(string? Value);
+
 internal sealed record TransferRequest([property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? To);
 
 internal sealed record TransferDocument(string? Leader, ulong Term, ulong? Operation);
@@ -42,6 +44,7 @@ internal sealed record TransferDocument(string? Leader, ulong Term, ulong? Opera
 [JsonSerializable(typeof(TxnDocument))]
 [JsonSerializable(typeof(ListDocument))]
 [JsonSerializable(typeof(CountDocument))]
+[JsonSerializable(typeof(AddDocument))]
 [JsonSerializable(typeof(TransferRequest))]
 [JsonSerializable(typeof(TransferDocument))]
 [JsonSerializable(typeof(NodeStatus))]

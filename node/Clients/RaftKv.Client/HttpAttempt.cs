@@ -121,13 +121,23 @@ internal sealed class WriteContent(ReadOnlyMemory<byte> value) : HttpContent
 
     public bool HasStarted => _hasStarted;
 
+    /// <summary>Is called when the connection has taken a piece of a large body, and more is to come.</summary>
+    public Action? OnPiece { get; set; }
+
     /// <summary>Records that the server has discarded what was sent so far.</summary>
     public void OnUnprocessed() => _hasStarted = false;
 
     protected override async Task SerializeToStreamAsync(Stream stream, TransportContext? context)
     {
         _hasStarted = true;
-        await stream.WriteAsync(value).ConfigureAwait(false);
+        ReadOnlyMemory<byte> rest = value;
+        for (; rest.Length > ObservedContent.PieceBytes; rest = rest[ObservedContent.PieceBytes..])
+        {
+            await stream.WriteAsync(rest[..ObservedContent.PieceBytes]).ConfigureAwait(false);
+            OnPiece?.Invoke();
+        }
+
+        await stream.WriteAsync(rest).ConfigureAwait(false);
     }
 
     protected override bool TryComputeLength(out long length)

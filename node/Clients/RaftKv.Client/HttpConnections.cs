@@ -8,6 +8,8 @@ namespace RaftKv.Client;
 /// <summary>The one way this library sets up HTTP.</summary>
 internal static class HttpConnections
 {
+    public const string NoAnswerInTime = "no answer in time";
+
     /// <summary>Creates the HttpClient of a <see cref="NodeClient"/>, which uses only HTTP/1.1.</summary>
     public static HttpClient Create(TimeSpan connectTimeout, ClientTls? tls) =>
         new(NewHttp1Handler(connectTimeout, tls)) { Timeout = Timeout.InfiniteTimeSpan };
@@ -57,7 +59,7 @@ internal static class HttpConnections
         HttpRequestException { HttpRequestError: HttpRequestError.ResponseEnded } => "the connection was closed before the answer",
         { InnerException: HttpProtocolException } => "the request or its connection was reset before the answer",
         { InnerException: TimeoutException } => "no connection in time",
-        OperationCanceledException => "no answer in time",
+        OperationCanceledException => NoAnswerInTime,
         _ => exception.Message.ReplaceLineEndings(" "),
     };
 

@@ -44,6 +44,25 @@ public interface IRaftKvClient
     Task<WriteResult> DeleteAsync(
         ReadOnlyMemory<byte> key, WriteCondition condition = default, string? idempotencyKey = null, CancellationToken cancellation = default);
 
+    /// <inheritdoc cref="RaftKvClient.DeletePrefixAsync"/>
+    /// <exception cref="NotSupportedException">The class that implements this interface lacks the method.</exception>
+    Task<long> DeletePrefixAsync(string prefix, CancellationToken cancellation = default) =>
+        throw new NotSupportedException($"{GetType()} does not implement {nameof(DeletePrefixAsync)}");
+
+    /// <inheritdoc cref="RaftKvClient.IncrementAsync"/>
+    /// <remarks>If a class lacks this method, the add goes through its <see cref="TxnAsync"/>, which takes no idempotency key.</remarks>
+    async Task<long> IncrementAsync(
+        string key, long by = 1, long? min = null, long? max = null, TimeSpan? ttl = null, LeaseId? lease = null,
+        string? idempotencyKey = null, CancellationToken cancellation = default)
+    {
+        if (idempotencyKey is not null) throw Unsupported();
+        Txn add = new([], [Operation.Add(key, by, min, max, ttl, lease)], []);
+        TxnResult result = (await TxnAsync(add, cancellation).ConfigureAwait(false)).EnsureSuccess();
+        return result.Items is [{ Number: { } number }] ? number : throw Unsupported();
+
+        NotSupportedException Unsupported() => new($"{GetType()} does not implement {nameof(IncrementAsync)}");
+    }
+
     /// <inheritdoc cref="RaftKvClient.BatchAsync"/>
     Task<BatchResult> BatchAsync(IReadOnlyList<Operation> operations, CancellationToken cancellation = default);
 

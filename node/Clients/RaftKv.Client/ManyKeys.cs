@@ -15,18 +15,30 @@ public enum OperationKind
 
     /// <summary>Deletes a key.</summary>
     Delete,
+
+    /// <summary>Adds to the number in a key.</summary>
+    Add,
 }
 
 /// <summary>One operation of a batch or transaction.</summary>
-/// <param name="Ttl">For a put: how long the value lives, in whole seconds; null for ever.</param>
+/// <param name="Ttl">For a put, or an add that creates the key: how long the value lives, in whole seconds; null for ever.</param>
 /// <param name="Condition">For a write, in a batch only.</param>
 /// <param name="Revision">For a get, in a batch only: the revision to read at; 0 for the newest.</param>
 public sealed record Operation(OperationKind Kind, ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Value = default, TimeSpan? Ttl = null, WriteCondition Condition = default, ulong Revision = 0)
 {
-    /// <summary>For a put without a ttl: the key is deleted when this lease ends.</summary>
+    /// <summary>For a put, or an add that creates the key: the key is deleted when this lease ends. It excludes a ttl.</summary>
     public LeaseId? Lease { get; init; }
 
-    /// <summary>Whether this operation is a put or a delete.</summary>
+    /// <summary>For an add: the number to add.</summary>
+    public long By { get; init; }
+
+    /// <summary>For an add: it is refused if the new number would be less than this.</summary>
+    public long? Min { get; init; }
+
+    /// <summary>For an add: it is refused if the new number would be greater than this.</summary>
+    public long? Max { get; init; }
+
+    /// <summary>Whether this operation is a put, a delete or an add.</summary>
     public bool IsWrite => Kind != OperationKind.Get;
 
     /// <summary>Creates an operation that stores a value. Only a batch accepts a <paramref name="condition"/>.</summary>
@@ -50,21 +62,45 @@ public sealed record Operation(OperationKind Kind, ReadOnlyMemory<byte> Key, Rea
     /// <summary>Creates an operation that deletes a key. Only a batch accepts a <paramref name="condition"/>.</summary>
     [OverloadResolutionPriority(-1)]
     public static Operation Delete(string key, WriteCondition condition = default) => Delete(RaftKvClient.BytesOf(key), condition);
+
+    /// <summary>
+    /// Creates an operation that does what <see cref="RaftKvClient.IncrementAsync"/> does. Its result has the new
+    /// <see cref="OperationResult.Number"/>. If it is refused, so is its whole transaction. Only a batch accepts a
+    /// <paramref name="condition"/>.
+    /// </summary>
+    public static Operation Add(
+        ReadOnlyMemory<byte> key, long by = 1, long? min = null, long? max = null, TimeSpan? ttl = null, LeaseId? lease = null,
+        WriteCondition condition = default)
+    {
+        if (min > max) throw new ArgumentException($"min is {min}, which is greater than max, {max}", nameof(min));
+        if (ttl is not null && lease is not null)
+            throw new ArgumentException($"a key has a ttl or a lease, not both: {ttl} and {lease}", nameof(lease));
+        return new(OperationKind.Add, key, Ttl: ttl, Condition: condition) { By = by, Min = min, Max = max, Lease = lease };
+    }
+
+    /// <inheritdoc cref="Add(ReadOnlyMemory{byte}, long, long?, long?, TimeSpan?, LeaseId?, WriteCondition)"/>
+    public static Operation Add(
+        string key, long by = 1, long? min = null, long? max = null, TimeSpan? ttl = null, LeaseId? lease = null,
+        WriteCondition condition = default) => Add(RaftKvClient.BytesOf(key), by, min, max, ttl, lease, condition);
 }
 
 /// <summary>
 /// What became of one operation. In a batch each has an outcome of its own. In a transaction they have that of the whole.
 /// </summary>
 /// <param name="Value">
-/// What a get has found; else null. A transaction that is repeated under its idempotency key answers its first result, and in rare cases the
-/// servers do not have a value of that any more. Then <paramref name="Error"/> says so.
+/// What a get has found or an add has stored; else null. A transaction that is repeated under its idempotency key answers its first
+/// result, and in rare cases the servers do not have a value of that any more. Then <paramref name="Error"/> says so.
 /// </param>
-/// <param name="Existed">A get found the key; a delete deleted it; a put replaced something.</param>
+/// <param name="Existed">A get found the key; a delete deleted it; a put or an add replaced something.</param>
 /// <param name="Revision">
 /// As in <see cref="GetResult"/> and <see cref="WriteResult"/>. After a refused condition it is the key's revision, 0 if the key is absent.
 /// </param>
 public sealed record OperationResult(RequestOutcome Outcome, byte[]? Value, bool Existed, ulong Revision, ulong PrevRevision, ulong Created, ulong Version, Position Position, RequestError? Error)
-    : IRequestResult;
+    : IRequestResult
+{
+    /// <summary>The new number after an add that was applied. It is null in every other result.</summary>
+    public long? Number { get; init; }
+}
 
 /// <summary>
 /// How a batch ended. If it is Applied, <c>Items</c> has an outcome for each operation, in their order. Else there are no items, and
@@ -227,8 +263,8 @@ public sealed record CountResult(RequestOutcome Outcome, long Count, RequestErro
     : IRequestResult;
 
 /// <summary>A list could not go on.</summary>
-public sealed class ListFailedException(RequestError error) : Exception(error.ToString())
+public sealed class ListFailedException(RequestError error) : RaftKvException(RequestOutcome.Rejected, error)
 {
     /// <summary>The error that ended the list.</summary>
-    public RequestError Error { get; } = error;
+    public new RequestError Error => base.Error;
 }

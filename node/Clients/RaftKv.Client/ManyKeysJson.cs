@@ -70,10 +70,14 @@ internal static class ManyKeysJson
                 OperationKind.Put => "put",
                 OperationKind.Get => "get",
                 OperationKind.Delete => "delete",
+                OperationKind.Add => "add",
                 _ => throw new ArgumentOutOfRangeException(nameof(operations), operation.Kind, "no operation"),
             });
             WriteBytes(json, "key", operation.Key.Span);
             if (operation.Kind == OperationKind.Put) WriteBytes(json, "value", operation.Value.Span);
+            if (operation.Kind == OperationKind.Add) json.WriteNumber("by", operation.By);
+            if (operation.Min is { } min) json.WriteNumber("min", min);
+            if (operation.Max is { } max) json.WriteNumber("max", max);
             if (operation.Ttl is { } ttl) json.WriteNumber("ttl", (long)Math.Ceiling(ttl.TotalSeconds));
             if (operation.Lease is { } lease) json.WriteString("lease", lease.ToString());
             if (operation.Revision > 0) json.WriteNumber("revision", operation.Revision);

@@ -84,7 +84,8 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
         }
         catch (JsonException)
         {
-            throw new NodeUnreachableException(node, $"/{path} answers with something else than RaftKv would", isListening: true);
+            RequestError foreign = new(RequestError.NotRaftKv, 200, $"/{path} answers with something else than RaftKv would", node);
+            throw new NodeUnreachableException(foreign, isListening: true);
         }
     }
 
@@ -98,7 +99,8 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
         bool isDenied = answer.StatusCode is HttpStatusCode.Unauthorized or HttpStatusCode.Forbidden;
         bool isExplained = isAlwaysExplained || isDenied || answer.StatusCode is HttpStatusCode.BadRequest or HttpStatusCode.TooManyRequests;
         string why = isExplained && problem?.Detail is { } detail ? detail : $"/{path} answers {(int)answer.StatusCode}";
-        throw new NodeUnreachableException(node, why, isListening: true) { IsDenied = isDenied, Code = problem?.Code };
+        RequestError refusal = new(problem?.Code ?? RequestError.NotRaftKv, (int)answer.StatusCode, why, node);
+        throw new NodeUnreachableException(refusal, isListening: true) { IsDenied = isDenied, Code = problem?.Code };
     }
 
     private async Task<HttpResponseMessage> SendAsUserAsync(ClientEndpoint node, string path, byte[]? body, bool mayRenew, CancellationToken cancellation)
@@ -106,7 +108,12 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
         Proof? proof = Credential is null
             ? null
             : await Credential.GetAsync(timeout, TimeProvider.System).WaitAsync(cancellation).ConfigureAwait(false);
-        if (proof?.Failure is { } why) throw new NodeUnreachableException(node, why, isListening: false) { Code = RequestError.NoCredential };
+        if (proof?.Failure is { } why)
+        {
+            RequestError error = new(RequestError.NoCredential, 0, why, node);
+            throw new NodeUnreachableException(error, isListening: false) { Code = error.Code };
+        }
+
         HttpResponseMessage answer = await SendAsync(node, path, body, proof, cancellation).ConfigureAwait(false);
         if (proof is null || answer.StatusCode != HttpStatusCode.Unauthorized) return answer;
         Credential!.OnRefused(proof);
@@ -137,11 +144,23 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
 }
 
 /// <summary>There was no answer, or none that a RaftKv node gives. The message is one line and names the endpoint.</summary>
-/// <param name="isListening">Something accepted the connection. The process may be alive, but paused or overloaded.</param>
-public sealed class NodeUnreachableException(ClientEndpoint node, string why, bool isListening) : Exception($"{node}: {why}")
+public sealed class NodeUnreachableException : RaftKvException
 {
+    /// <summary>Creates the exception for a node that has not answered.</summary>
+    /// <param name="isListening">Something accepted the connection. The process may be alive, but paused or overloaded.</param>
+    public NodeUnreachableException(ClientEndpoint node, string why, bool isListening)
+        : this(new RequestError(isListening ? RequestError.NoAnswer : RequestError.CannotConnect, 0, why, node), isListening)
+    {
+    }
+
+    internal NodeUnreachableException(RequestError error, bool isListening)
+        : base(RequestOutcome.Rejected, error) => IsListening = isListening;
+
+    /// <inheritdoc/>
+    public override string Message => $"{Error.Endpoint}: {Error.Detail}";
+
     /// <summary>Whether a server appears to be listening at the node's address.</summary>
-    public bool IsListening { get; } = isListening;
+    public bool IsListening { get; }
 
     /// <summary>The node runs, and refuses this client's credentials or rights.</summary>
     public bool IsDenied { get; init; }

@@ -36,7 +36,8 @@ public sealed partial class RaftKvClient
     {
         string target = $"v1/usage?prefix={PercentEncode(query.Prefix.Span)}&separator={PercentEncode(query.Separator.Span)}"
             + $"&depth={query.Depth}&limit={query.Limit}&sort={(query.SortsByKeys ? "keys" : "bytes")}";
-        RequestPlanOptions plan = _plan with { TimeoutMicros = Math.Max(_plan.TimeoutMicros, _routes.Any.Length * MinScanMicros) };
+        long timeoutMicros = Math.Max(_plan.TimeoutMicros, _routes.Any.Length * MinScanMicros);
+        RequestPlanOptions plan = _plan with { TimeoutMicros = timeoutMicros, NeverQueues = true };
         Run run = await RunAsync("admin", RequestKind.Read, Request, cancellation, options: plan).ConfigureAwait(false);
         using HttpResponseMessage answer = run.Last.Events ?? throw FailureOf(run);
         RequestError error;

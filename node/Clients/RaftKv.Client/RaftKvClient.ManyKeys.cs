@@ -14,7 +14,7 @@ public sealed partial class RaftKvClient
     private static readonly MediaTypeHeaderValue s_json = new("application/json");
 
     /// <summary>
-    /// Puts, gets and deletes of any keys, each for itself. When an attempt is lost the whole batch is sent again, with the same
+    /// Puts, gets, deletes and adds of any keys, each for itself. When an attempt is lost the whole batch is sent again, with the same
     /// idempotency key. Operations that were applied then answer their first result.
     /// </summary>
     public async Task<BatchResult> BatchAsync(IReadOnlyList<Operation> operations, CancellationToken cancellation = default)
@@ -42,7 +42,8 @@ public sealed partial class RaftKvClient
         int size = txn.Then.Length + txn.Else.Length;
         Run run = await PostAsync("txn", ManyKeysJson.Write(txn), size, hasWrites, cancellation).ConfigureAwait(false);
         HttpAttempt last = run.Last;
-        if (run.Outcome != RequestOutcome.Applied) return new TxnResult(run.Outcome, false, 0, [], false, last.Position, last.Error);
+        if (run.Outcome != RequestOutcome.Applied)
+            return new TxnResult(run.Outcome, false, 0, [], false, last.Position, ExplainUnknownAdd(last.Error));
         TxnDocument? document = Read(last, ClientJson.Default.TxnDocument);
         ImmutableArray<Operation> operations = document is { Succeeded: true } ? txn.Then : txn.Else;
         if (document?.Results?.Length != operations.Length) return new TxnResult(RequestOutcome.Unknown, false, 0, [], false, last.Position, NotRaftKv(last));
@@ -105,7 +106,7 @@ public sealed partial class RaftKvClient
         bool hasWrites = operations.Any(operation => operation.IsWrite);
         Run run = await PostAsync("batch", ManyKeysJson.Write(operations), operations.Count, hasWrites, cancellation, plan)
             .ConfigureAwait(false);
-        if (run.Outcome != RequestOutcome.Applied) return new BatchResult(run.Outcome, [], run.Last.Error);
+        if (run.Outcome != RequestOutcome.Applied) return new BatchResult(run.Outcome, [], ExplainUnknownAdd(run.Last.Error));
         if (Read(run.Last, ClientJson.Default.BatchDocument) is not { Results: { } results } || results.Length != operations.Count) return new BatchResult(RequestOutcome.Unknown, [], NotRaftKv(run.Last));
         return new BatchResult(run.Outcome, [.. results.Select((result, i) => ResultOf(result, operations[i], run))], null);
     }
@@ -147,14 +148,17 @@ public sealed partial class RaftKvClient
         {
             OperationKind.Get => value is not null || item.Found,
             OperationKind.Delete => item.Deleted,
-            OperationKind.Put => item.PrevRevision > 0,
+            OperationKind.Put or OperationKind.Add => item.PrevRevision > 0,
             _ => throw new ArgumentOutOfRangeException(nameof(operation), operation.Kind, "no operation"),
         };
         RequestOutcome outcome = OutcomeOf(item, operation, run.MayBeApplied);
         bool isGone = item is { Status: null, Error: not null }; // The value that a transaction had found.
         RequestError? error = outcome == RequestOutcome.Applied && !isGone ? null : new RequestError(item.Error?.Code ?? RequestError.NotRaftKv, item.Status ?? 0, item.Error?.Detail ?? "", run.Last.Endpoint);
         if (AttemptClassifier.IsMistimed(error?.Code)) error = WithClock(error!);
-        return new OperationResult(outcome, value, existed, item.Revision, item.PrevRevision, item.Created, item.Version, item.Position, error);
+        return new(outcome, value, existed, item.Revision, item.PrevRevision, item.Created, item.Version, item.Position, error)
+        {
+            Number = operation.Kind == OperationKind.Add && error is null ? NumberOf(item.Value) : null,
+        };
     }
 
     /// <summary>Items of a transaction have no status of their own.</summary>

@@ -56,6 +56,7 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
         _serverClock = new ServerClock(_time);
         _routes = new Routes([.. options.Endpoints.Select(endpoint => options.Tls is null ? endpoint : endpoint with { IsTls = true })], options.Seed);
         _turns = RequestTurns.Of(options, _routes.Any.Any(static route => route.Endpoint.IsTls), _time);
+        UpdateTurns = new UpdateTurns(options.Timeout, _time);
         _http = HttpConnections.Create(options, _time, out _countsConnections);
         if (options.FollowMap) _ = Background.Run(((RaftKvClient)MemberwiseClone()).FollowMapAsync);
     }
@@ -63,7 +64,7 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     internal TimeProvider Time => _time;
 
     /// <summary>The views that <see cref="WithFence"/> makes share these turns.</summary>
-    internal UpdateTurns UpdateTurns { get; } = new();
+    internal UpdateTurns UpdateTurns { get; }
 
     internal long NowMicros => (long)_time.GetElapsedTime(0).TotalMicroseconds;
 
@@ -100,9 +101,27 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     public Task<WriteResult> DeleteAsync(ReadOnlyMemory<byte> key, WriteCondition condition = default, string? idempotencyKey = null, CancellationToken cancellation = default) =>
         WriteAsync(HttpMethod.Delete, key, "", default, condition, idempotencyKey, cancellation);
 
+    /// <summary>Deletes all keys that start with a prefix, atomically and at one revision. Returns how many there were.</summary>
+    /// <remarks>
+    /// The cluster takes no idempotency key for this call, so the client does not repeat it after a lost answer. If a shard has more than
+    /// 250,000 such keys, or more data than one log entry may have, nothing is deleted.
+    /// </remarks>
+    /// <exception cref="OutcomeUnknownException">The keys may have been deleted. Repeat the call only if newer keys may go too.</exception>
+    /// <exception cref="RaftKvException">Nothing was deleted.</exception>
+    public async Task<long> DeletePrefixAsync(string prefix, CancellationToken cancellation = default)
+    {
+        byte[] bytes = BytesOf(prefix);
+        if (bytes.Length == 0) throw new ArgumentException("the prefix is empty, which would delete every key", nameof(prefix));
+        string target = $"v1/kv?prefix={PercentEncode(bytes)}";
+        Run run = await RunAsync("delete prefix", RequestKind.Write, () => Fenced(Writing(HttpMethod.Delete, target)), cancellation)
+            .ConfigureAwait(false);
+        if (run.Outcome != RequestOutcome.Applied) throw FailureOf(run);
+        return Read(run.Last, ClientJson.Default.CountDocument)?.Count ?? throw new OutcomeUnknownException(NotRaftKv(run.Last));
+    }
+
     /// <summary>
-    /// A view of this client whose puts, deletes, batches and transactions are applied only while the fence's lock is held. Otherwise they
-    /// are refused with the code <c>fenced</c>. The view is cheap, shares this client's connections, and need not be disposed.
+    /// A view of this client whose writes of keys are applied only while the fence's lock is held. Otherwise they are refused with the code
+    /// <c>fenced</c>. The view is cheap, shares this client's connections, and need not be disposed.
     /// </summary>
     public RaftKvClient WithFence(Fence fence)
     {
@@ -136,15 +155,29 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     private async Task<WriteResult> WriteAsync(HttpMethod method, ReadOnlyMemory<byte> key, string query, ReadOnlyMemory<byte> value, WriteCondition condition, string? idempotencyKey, CancellationToken cancellation)
     {
         string operation = method == HttpMethod.Put ? "put" : "delete";
+        Run run = await RunWriteAsync(operation, method, key, query, value, condition, idempotencyKey, cancellation).ConfigureAwait(false);
+        return WriteResultOf(run);
+    }
+
+    private static WriteResult WriteResultOf(in Run run)
+    {
+        HttpAttempt last = run.Last;
+        bool isReplay = last.Text("Idempotency-Replayed") == "true";
+        ulong current = last.Status == HttpStatusCode.PreconditionFailed ? last.ETag : 0;
+        return run.Outcome == RequestOutcome.Applied
+            ? new(run.Outcome, last.Number("RaftKv-Revision"), last.Number("RaftKv-Prev-Revision"), 0, last.Position, null, isReplay)
+            : new(run.Outcome, 0, 0, current, last.Position, last.Error, isReplay);
+    }
+
+    private async Task<Run> RunWriteAsync(
+        string operation, HttpMethod method, ReadOnlyMemory<byte> key, string query, ReadOnlyMemory<byte> value, WriteCondition condition,
+        string? idempotencyKey, CancellationToken cancellation)
+    {
         WriteKey? writeKey = idempotencyKey is null ? MakeKey() : WriteKey.Named(idempotencyKey);
         RequestKind kind = writeKey is null ? RequestKind.Write : RequestKind.KeyedWrite;
         KeepTtlQuery? keeping = condition.RepeatsExpiry ? new KeepTtlQuery(fallback: query) : null;
         Run run = await RunAsync(operation, kind, Request, cancellation, writeKey, key: key, keeping: keeping).ConfigureAwait(false);
-        HttpAttempt last = run.Last;
-        if (keeping?.HidesOutcome(last.Error) == true) run = run with { Outcome = RequestOutcome.Unknown };
-        bool isReplay = last.Text("Idempotency-Replayed") == "true";
-        if (run.Outcome == RequestOutcome.Applied) return new WriteResult(run.Outcome, last.Number("RaftKv-Revision"), last.Number("RaftKv-Prev-Revision"), 0, last.Position, null, isReplay);
-        return new WriteResult(run.Outcome, 0, 0, last.Status == HttpStatusCode.PreconditionFailed ? last.ETag : 0, last.Position, last.Error, isReplay);
+        return keeping?.HidesOutcome(run.Last.Error) == true ? run with { Outcome = RequestOutcome.Unknown } : run;
 
         HttpRequestMessage Request()
         {
@@ -179,7 +212,8 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     /// <param name="mayRenew">Whether a refused token is replaced, once.</param>
     /// <param name="skipsQueue">
     /// Whether the request is exempt from <see cref="RequestTurns"/>. Lease renewals, revocations and lock checks are exempt, because a
-    /// burst of other requests must not cause a lock to be lost or held longer. Nor must a dead shared connection, so they use HTTP/1.1.
+    /// burst of other requests must not cause a lock to be lost or held longer. Nor must a dead shared connection, so they use HTTP/1.1,
+    /// and leave a silent node even if it serves other connections.
     /// </param>
     /// <param name="batchSize">The number of operations in a batch or transaction, for its span.</param>
     /// <param name="keeping">The query of a put that keeps its key's expiry.</param>
@@ -206,12 +240,14 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
         Route[] routes = ofShard ?? any;
         options ??= _plan;
         if (options.Endpoints != routes.Length) options = options with { Endpoints = routes.Length };
+        if (skipsQueue) options = options with { NeverQueues = true };
         RequestPlan plan = new(kind, options, ofShard is null ? begin : 0, Interlocked.Increment(ref _seed));
+        using OpenAttempts attempts = new(plan, _time);
         PlanStep step = plan.Start(NowMicros);
         long deadline = NowMicros + options.TimeoutMicros;
         HttpAttempt? last = null;
         HttpAttempt? telling = null;
-        (int Endpoint, long AtMicros) sent = default;
+        PlanStep sent = default;
         while (step.Outcome is null)
         {
             TimeSpan wait = TimeSpan.FromMicroseconds(step.SendAtMicros - NowMicros);
@@ -220,34 +256,49 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
             var (proof, hasWaited) = await ProveAsync(deadline, cancellation).ConfigureAwait(false);
             if (hasWaited && proof!.Header is not null)
                 (step, proof) = plan.Repeat(NowMicros) is { Outcome: null } later ? (later, proof) : (step, Proof.Late);
-            using HttpRequestMessage request = makeRequest();
-            writeKey?.AddTo(request);
-            if (skipsQueue) request.Options.Set(EndpointLink.IsUrgent, true);
-            sent = (step.Endpoint, NowMicros);
-            last = await TryAsync(request, routes[step.Endpoint], step, proof, cancellation).ConfigureAwait(false);
+            step = step with { SendAtMicros = NowMicros };
+            (sent, last) = await attempts.RunAsync(routes[step.Endpoint], step, (chosen, hooks) => AttemptAsync(chosen, proof, hooks))
+                .ConfigureAwait(false);
             if (keeping?.TryFallBack(last.Error) == true)
             {
                 (step, telling) = (plan.Repeat(NowMicros), null);
                 continue;
             }
 
-            if (proof?.Failure is null) routes[step.Endpoint].IsSuspect = last.Status is 0 or >= HttpStatusCode.InternalServerError;
+            if (proof?.Failure is null) routes[sent.Endpoint].IsSuspect = last.Status is 0 or >= HttpStatusCode.InternalServerError;
             if (last.IsUnauthenticated && mayRenew && _options.Credential is { CanRenew: true })
             {
                 (step, telling, mayRenew) = (plan.Repeat(NowMicros), null, false);
                 continue;
             }
 
-            if (last.Result == AttemptResult.Answered && ofShard is null) _preferred = step.Endpoint;
+            if (last.Result == AttemptResult.Answered && ofShard is null) _preferred = sent.Endpoint;
             if (writeKey is { IsOwn: true } && AttemptClassifier.IsMistimed(last.Error?.Code)) last = last with { Result = AttemptResult.Mistimed, Error = WithClock(last.Error!) };
             step = plan.OnAttempt(last.Result, NowMicros, last.RetryAfterMicros);
             if (step.Outcome is null) call?.OnRetry(last);
             if (!step.NeedsNewKey) telling = last.OrMoreTelling(telling, plan.MayBeApplied);
         }
 
-        if (last!.Error is not null) last = last with { Error = (telling ?? last).Error }; // A plan begins with an attempt.
-        call?.OnEnd(step.Outcome.Value, last);
-        return new Run(step.Outcome.Value, last, plan.MayBeApplied, sent.Endpoint, sent.AtMicros);
+        // A plan begins with an attempt. If it has failed, the attempts that it has left may still succeed, or tell that they cannot.
+        while (step.Outcome == RequestOutcome.Unknown || (step.Outcome == RequestOutcome.Rejected && last!.MayPassLater))
+        {
+            if (await attempts.TakeLeftAsync().ConfigureAwait(false) is not { } late) break;
+            step = plan.OnLateResult(late.Attempt.Result);
+            if (late.IsFinal) (sent, last) = late;
+            telling = late.Attempt.OrMoreTelling(telling, plan.MayBeApplied);
+        }
+
+        if (last!.Error is not null) last = last with { Error = (telling ?? last).Error };
+        call?.OnEnd(step.Outcome!.Value, last);
+        return new Run(step.Outcome!.Value, last, plan.MayBeApplied, sent.Endpoint, sent.SendAtMicros);
+
+        async Task<HttpAttempt> AttemptAsync(PlanStep chosen, Proof? proof, AttemptHooks hooks)
+        {
+            using HttpRequestMessage request = makeRequest();
+            writeKey?.AddTo(request);
+            if (skipsQueue) request.Options.Set(EndpointLink.IsUrgent, true);
+            return await TryAsync(request, routes[chosen.Endpoint], chosen, proof, hooks, cancellation).ConfigureAwait(false);
+        }
     }
 
     /// <summary>The server speaks of the time in a key, which the caller has never seen. What the caller can mend is the clock.</summary>
@@ -279,42 +330,48 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     }
 
     private async Task<HttpAttempt> TryAsync(
-        HttpRequestMessage request, Route route, PlanStep step, Proof? proof, CancellationToken cancellation)
+        HttpRequestMessage request, Route route, PlanStep step, Proof? proof, AttemptHooks hooks, CancellationToken cancellation)
     {
-        if (proof is null) return await SendAsync(request, route, step, cancellation).ConfigureAwait(false);
+        if (proof is null) return await SendAsync(request, route, step, hooks, cancellation).ConfigureAwait(false);
         if (proof.Failure is { } why) return HttpAttempt.WithoutCredential(route.Endpoint, why);
         proof.AddTo(request);
-        HttpAttempt attempt = await SendAsync(request, route, step, cancellation).ConfigureAwait(false);
+        HttpAttempt attempt = await SendAsync(request, route, step, hooks, cancellation).ConfigureAwait(false);
         if (attempt.IsUnauthenticated) _options.Credential!.OnRefused(proof);
         else if (attempt.Error is null && request.RequestUri!.AbsolutePath != "/readyz") _options.Credential!.OnAccepted();
         return attempt with { Proof = proof };
     }
 
-    private async Task<HttpAttempt> SendAsync(HttpRequestMessage request, Route route, PlanStep step, CancellationToken cancellation)
+    private async Task<HttpAttempt> SendAsync(
+        HttpRequestMessage request, Route route, PlanStep step, AttemptHooks hooks, CancellationToken cancellation)
     {
         ClientEndpoint endpoint = route.Endpoint;
         request.RequestUri = new Uri(route.Url + request.RequestUri!.OriginalString);
         EndpointLink link = route.Link;
         (int madeBefore, bool wasOpen) = (link.Made, link.IsOpen || !_countsConnections);
         // The node counts from the request's arrival. The first connection of a process may take half a second, to compile its code.
-        int serverMillis = step.ServerTimeoutMillis - (wasOpen ? 0 : Math.Min(step.ServerTimeoutMillis / 4, MaxMarginMillis));
+        // A queued attempt may need all its time, because a program's first burst has no connection either.
+        bool mayBeDelayed = !wasOpen && step.LeaveAtMicros is null;
+        int serverMillis = step.ServerTimeoutMillis - (mayBeDelayed ? Math.Min(step.ServerTimeoutMillis / 4, MaxMarginMillis) : 0);
         request.Headers.Add("RaftKv-Timeout", serverMillis.ToString(CultureInfo.InvariantCulture));
         ObservedCall.AddTraceContext(request);
         request.Options.Set(EndpointLink.Option, link);
         bool isWaiting = true;
         if (endpoint.IsTls) request.Options.Set(EndpointLink.IsWaiting, () => Volatile.Read(ref isWaiting));
         long sentAt = _time.GetTimestamp();
-        using CancellationTokenSource abandon = new(Until(step.AbandonAtMicros), _time);
-        using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(abandon.Token, cancellation);
+        using CancellationTokenSource timeUp = new(Until(step.AbandonAtMicros), _time);
+        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(timeUp.Token, hooks.Abandon, cancellation);
         // The request gives up its wait for a connection. The attempt to connect goes on, for the next request that comes here.
         using CancellationTokenSource connecting = new(wasOpen ? Timeout.InfiniteTimeSpan : Until(step.ConnectByMicros), _time);
         using CancellationTokenRegistration givesUp = connecting.Token.Register(GiveUpUnlessOpen);
         try
         {
-            if (request is EventRequest events) return await events.SendAsync(_http, endpoint, both.Token).ConfigureAwait(false);
-            using HttpResponseMessage answer = await _http.SendAsync(request, both.Token).ConfigureAwait(false);
+            if (request is EventRequest events) return await events.SendAsync(_http, endpoint, end.Token).ConfigureAwait(false);
+            (request.Content as WriteContent)?.OnPiece = hooks.OnPiece;
+            using HttpResponseMessage answer =
+                await _http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, end.Token).ConfigureAwait(false);
             _serverClock.Observe(answer.Headers.Date, sentAt);
-            return HttpAttempt.Answered(endpoint, answer, await answer.Content.ReadAsByteArrayAsync(both.Token).ConfigureAwait(false));
+            byte[] body = await ObservedContent.ReadAsync(answer, hooks.OnPiece, end.Token).ConfigureAwait(false);
+            return HttpAttempt.Answered(endpoint, answer, body);
         }
         catch (Exception exception) when (HttpConnections.IsFailure(exception))
         {
@@ -335,7 +392,7 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
 
         void GiveUpUnlessOpen()
         {
-            if (!link.IsOpen) abandon.Cancel();
+            if (!link.IsOpen) timeUp.Cancel();
         }
     }
 

@@ -34,6 +34,9 @@ internal sealed record RequestPlanOptions
     /// </summary>
     public bool FailWhenNoneListens { get; init; }
 
+    /// <summary>Whether the request keeps to its shares even at a busy node. See <see cref="RequestPlan.Queue"/>.</summary>
+    public bool NeverQueues { get; init; }
+
     /// <summary>
     /// So long an endpoint may take to accept a connection before another one is asked. A single endpoint has all the time there is.
     /// </summary>
@@ -63,6 +66,12 @@ internal readonly record struct PlanStep(RequestOutcome? Outcome, int Endpoint =
 
     /// <summary>Give the write a new idempotency key, made from the time of the server that refused the old one.</summary>
     public bool NeedsNewKey { get; init; }
+
+    /// <summary>
+    /// Set only by <see cref="RequestPlan.Queue"/>. The attempt counts as lost at this time, unless its node shows progress.
+    /// SendAt &lt; LeaveAt ≤ AbandonAt.
+    /// </summary>
+    public long? LeaveAtMicros { get; init; }
 }
 
 /// <summary>
@@ -78,6 +87,8 @@ internal readonly record struct PlanStep(RequestOutcome? Outcome, int Endpoint =
 /// <item>A server may refuse a write for the time in its idempotency key, because the client's clock is wrong. If no attempt was lost, none
 /// was applied: the write goes on with a new key. After a lost attempt the old key must stay, for only that key keeps the write from being
 /// applied twice.</item>
+/// <item>An attempt that may be waiting behind others of this client keeps its node while that node works through them. Leaving would
+/// only make the cluster do the work again. See <see cref="Queue"/>.</item>
 /// </list>
 /// </summary>
 /// <remarks>
@@ -90,6 +101,13 @@ internal sealed class RequestPlan
 
     /// <summary>The least time for an answer to arrive, unless a tenth of the attempt is less.</summary>
     private const long MinMarginMicros = 50_000;
+
+    /// <summary>
+    /// A node counts as stalled once it has shown no progress for this fraction of the timeout. That is half the share of one of three
+    /// endpoints, so a node that freezes in the middle of a share is left at the end of it.
+    /// </summary>
+    private const int StallsPerTimeout = 6;
+
     private readonly RequestKind _kind;
     private readonly RequestPlanOptions _options;
     private readonly int _seed;
@@ -109,8 +127,11 @@ internal sealed class RequestPlan
     /// <summary>The endpoint by whose time the newest key was made; −1 while the key is the first one.</summary>
     private int _keyedBy = -1;
 
-    /// <summary>An attempt of a keyed write may have been applied.</summary>
-    private bool _wasLost;
+    /// <summary>How many attempts of a write may have been applied.</summary>
+    private int _lostWrites;
+
+    /// <summary>The endpoints at which an attempt was lost. It is null while there is none.</summary>
+    private HashSet<int>? _lostAt;
 
     /// <summary>
     /// The answer margin once a node has refused a write, else 0. The next attempts will probably be refused too, and one whose refusal
@@ -136,7 +157,7 @@ internal sealed class RequestPlan
     }
 
     /// <summary>An attempt was lost: it may have been applied, whatever the last one says of itself.</summary>
-    public bool MayBeApplied => _wasLost;
+    public bool MayBeApplied => _lostWrites > 0;
 
     /// <summary>The first attempt. The deadline counts from <paramref name="now"/>.</summary>
     public PlanStep Start(long now)
@@ -149,6 +170,7 @@ internal sealed class RequestPlan
     /// <param name="retryAfterMicros">The server's Retry-After, 0 if it named none.</param>
     public PlanStep OnAttempt(AttemptResult result, long now, long retryAfterMicros = 0)
     {
+        if (result == AttemptResult.Lost) (_lostAt ??= []).Add(_endpoint);
         switch (result)
         {
             case AttemptResult.Answered: return Done(RequestOutcome.Applied);
@@ -156,7 +178,7 @@ internal sealed class RequestPlan
             case AttemptResult.Refused: return Fail();
             case AttemptResult.Mistimed: return RetryWithNewKey(now);
             case AttemptResult.Lost or AttemptResult.Untraceable when _kind != RequestKind.Read:
-                _wasLost = true;
+                _lostWrites++;
                 bool mayRepeat = _kind != RequestKind.Write && result != AttemptResult.Untraceable;
 #if MUTANTS
                 mayRepeat |= ClientMutants.On("PlanRepeatsLostWrite");
@@ -181,6 +203,51 @@ internal sealed class RequestPlan
         return Retry(now + Math.Max(NextWait(), retryAfterMicros));
     }
 
+    /// <summary>
+    /// Changes a step whose endpoint has other attempts of this client in flight. The node gets all the remaining time, because it would
+    /// otherwise drop the attempt from its queue at the end of the share. The client takes over that limit, as <see cref="LeaveAt"/>.
+    /// </summary>
+    /// <remarks>An endpoint that has lost an attempt gets only its share, so that it can say in time why it does not serve.</remarks>
+    public PlanStep Queue(in PlanStep step)
+    {
+        if (_options.NeverQueues || step.AbandonAtMicros == _deadline || _lostAt?.Contains(step.Endpoint) == true) return step;
+        return step with
+        {
+            AbandonAtMicros = _deadline,
+            ServerTimeoutMillis = ServerTimeoutMillisOf(_deadline - step.SendAtMicros),
+            LeaveAtMicros = Math.Min(ServerDeadlineOf(step), step.AbandonAtMicros),
+        };
+    }
+
+    /// <summary>Returns when a queued attempt counts as lost, if its node last showed progress at <paramref name="progressAt"/>.</summary>
+    public long LeaveAt(in PlanStep queued, long progressAt)
+    {
+        long earliest = queued.LeaveAtMicros!.Value;
+        return progressAt < queued.SendAtMicros ? earliest : Math.Max(earliest, progressAt + (_options.TimeoutMicros / StallsPerTimeout));
+    }
+
+    /// <summary>Tells whether a result, or a piece of one, shows that its node is working through a backlog.</summary>
+    /// <remarks>
+    /// A quick answer shows no backlog. If a node answers new attempts at once, an old one is stuck, for example at a shard whose leader
+    /// that node cannot reach. An answer at the server's deadline shows no work: a batch succeeds even if all its operations time out.
+    /// This method reads only the options, so any thread may call it.
+    /// </remarks>
+    public bool ShowsProgress(in PlanStep step, AttemptResult result, long now)
+    {
+        // No first attempt is left before two thirds of its share. By then, the attempts ahead of it have waited for at least one third.
+        bool hasWaited = now - step.SendAtMicros >= _options.TimeoutMicros / _options.Endpoints / 3;
+        return result is AttemptResult.Answered or AttemptResult.Settled && hasWaited && now < ServerDeadlineOf(step);
+    }
+
+    /// <summary>Returns the outcome of a failed request, now that a queued attempt which counted as lost has ended after all.</summary>
+    public PlanStep OnLateResult(AttemptResult result)
+    {
+        if (result == AttemptResult.Answered) return Done(RequestOutcome.Applied);
+        if (result == AttemptResult.Settled) return Done(RequestOutcome.Rejected);
+        if (_kind != RequestKind.Read && result is not (AttemptResult.Lost or AttemptResult.Untraceable)) _lostWrites--;
+        return Fail();
+    }
+
     /// <summary>The step's endpoint again, from <paramref name="now"/>. Nothing was applied there: the client needed a new token.</summary>
     internal PlanStep Repeat(long now)
     {
@@ -190,13 +257,15 @@ internal sealed class RequestPlan
 
     private static PlanStep Done(RequestOutcome outcome) => new(outcome);
 
+    private static long ServerDeadlineOf(in PlanStep step) => step.SendAtMicros + (step.ServerTimeoutMillis * 1000L);
+
     /// <summary>Not applied, unless an attempt may have been: a refusal speaks of one attempt only.</summary>
     private PlanStep Fail()
     {
 #if MUTANTS
         if (ClientMutants.On("PlanRejectsLostWrite")) return Done(RequestOutcome.Rejected);
 #endif
-        return Done(_wasLost ? RequestOutcome.Unknown : RequestOutcome.Rejected);
+        return Done(MayBeApplied ? RequestOutcome.Unknown : RequestOutcome.Rejected);
     }
 
     /// <summary>
@@ -205,7 +274,7 @@ internal sealed class RequestPlan
     /// </summary>
     private PlanStep RetryWithNewKey(long now)
     {
-        if (_wasLost || _kind != RequestKind.KeyedWrite || _keyedBy == _endpoint) return Fail();
+        if (MayBeApplied || _kind != RequestKind.KeyedWrite || _keyedBy == _endpoint) return Fail();
         _keyedBy = _endpoint;
         return Repeat(now) with { NeedsNewKey = true };
     }
@@ -227,9 +296,14 @@ internal sealed class RequestPlan
         long share = _kind == RequestKind.Write ? remaining : Math.Max(1, remaining / (_options.Endpoints - _askedInRound));
         share = Math.Max(share, Math.Min(remaining, 3 * _keptMarginMicros));
         _askedInRound++;
-        long margin = Math.Max(Math.Min(MinMarginMicros, share / 10), Math.Min(_options.AnswerMarginMicros, share / 3));
         long connectShare = _options.Endpoints == 1 ? share : Math.Min(share, _options.ConnectTimeoutMicros);
-        return new PlanStep(null, _endpoint, sendAt, sendAt + share, (int)Math.Max(1, (share - margin) / 1000)) { ConnectByMicros = sendAt + connectShare };
+        return new(null, _endpoint, sendAt, sendAt + share, ServerTimeoutMillisOf(share)) { ConnectByMicros = sendAt + connectShare };
+    }
+
+    private int ServerTimeoutMillisOf(long attemptMicros)
+    {
+        long margin = Math.Max(Math.Min(MinMarginMicros, attemptMicros / 10), Math.Min(_options.AnswerMarginMicros, attemptMicros / 3));
+        return (int)Math.Max(1, (attemptMicros - margin) / 1000);
     }
 
     /// <summary>In [ceiling / 2, ceiling); the next ceiling is twice this one, up to the maximum.</summary>

@@ -45,7 +45,7 @@ public sealed record RequestError(string Code, int Status, string Detail, Client
     /// <summary>The token callback of <see cref="ClientCredential"/> has failed; this attempt was not sent.</summary>
     public const string NoCredential = "no-credential";
 
-    /// <summary>The client had too many requests under way; this one was not sent.</summary>
+    /// <summary>The client had too many requests in flight, or too many updates of one key; this one was not sent.</summary>
     public const string ClientBusy = "client-busy";
 
     /// <summary>The node has answered a ping, and cannot serve keys now.</summary>

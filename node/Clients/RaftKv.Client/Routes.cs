@@ -95,6 +95,8 @@ internal sealed class Route(ClientEndpoint endpoint)
 
     public EndpointLink Link { get; } = new();
 
+    public Backlog Backlog { get; } = new();
+
     /// <summary>It has not served its last attempt. Requests on one key ask it last, until it does or the map is read again.</summary>
     public bool IsSuspect
     {

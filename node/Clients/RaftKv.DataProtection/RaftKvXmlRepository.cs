@@ -71,14 +71,7 @@ public sealed class RaftKvXmlRepository : IDeletableXmlRepository
     {
         // The elements are independent of each other, and an application must be able to start while the sequencer is lost.
         ListQuery scan = ListQuery.OfPrefix(_prefix) with { IsScan = true };
-        try
-        {
-            return Wait(() => _client.ListAsync(scan).Select(Parse).ToArrayAsync().AsTask());
-        }
-        catch (ListFailedException failure)
-        {
-            throw new RaftKvException(RequestOutcome.Rejected, failure.Error);
-        }
+        return Wait(() => _client.ListAsync(scan).Select(Parse).ToArrayAsync().AsTask());
     }
 
     private sealed record StoredElement(byte[] Key, XElement Element) : IDeletableElement

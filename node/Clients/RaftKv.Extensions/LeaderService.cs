@@ -40,8 +40,9 @@ public abstract class LeaderService(IRaftKvClient client, string election, ILogg
             {
                 await CampaignAndLeadAsync(stoppingToken).ConfigureAwait(false);
             }
-            catch (Exception failure) when (((failure as RaftKvException)?.Error ?? (failure as ListFailedException)?.Error) is { } error)
+            catch (RaftKvException failure)
             {
+                RequestError error = failure.Error;
                 logger.CampaignsAgain(election, error, error.Code);
                 if (error.Status is 401 or 403 || error.Code == ErrorCode.LockBlocked.Code) pause = s_pauseAfterRefusal;
             }

@@ -146,11 +146,12 @@ public sealed partial class RaftKvClient
         var (proof, _) = await ProveAsync(NowMicros + _plan.TimeoutMicros, cancellation).ConfigureAwait(false);
         string target = string.Create(CultureInfo.InvariantCulture, $"{path}?lease={contender.Lease.Id}&wait={waitMicros / 1e6:0.###}");
         PlanStep step = new RequestPlan(RequestKind.KeyedWrite, _plan, firstEndpoint: 0, seed: 0).Start(NowMicros);
+        step = step with { AbandonAtMicros = step.AbandonAtMicros + waitMicros };
         using HttpRequestMessage request = Writing(HttpMethod.Post, target, contender.Value);
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         Task<HttpAttempt>[] both =
         [
-            TryAsync(request, route, step with { AbandonAtMicros = step.AbandonAtMicros + waitMicros }, proof, end.Token),
+            TryAsync(request, route, step, proof, hooks: default, end.Token),
             CheckQueueAsync(contender, path, route, end.Token),
         ];
         Task<HttpAttempt> first = await Task.WhenAny(both).ConfigureAwait(false);
@@ -169,7 +170,7 @@ public sealed partial class RaftKvClient
             if (look.Error is null && HolderOf(look).Lease == contender.Lease.Id) return look;
             if (look.Error?.Code == ErrorCode.LockBlocked.Code) return look;
             if (await GetAsync(contender.Key, cancellation: cancellation).ConfigureAwait(false) is { Error: null, Value: null })
-                return HttpAttempt.Failed(route.Endpoint, AttemptResult.Lost, "no answer in time");
+                return HttpAttempt.Failed(route.Endpoint, AttemptResult.Lost, HttpConnections.NoAnswerInTime);
         }
     }
 

@@ -26,12 +26,13 @@ public sealed partial class RaftKvClient
         ulong? seen = query.StartRevision == 0 ? null : query.StartRevision - 1;
         string? cluster = query.Cluster;
         bool isRenewed = false;
+        RequestPlanOptions plan = _plan with { NeverQueues = true }; // Two attempts at once could open two streams.
         const string NoIdentity = "a node of this watch runs a release before 1.6, and does not name its cluster; upgrade all nodes";
         for (int? next = null; ; await PauseAsync(end.Token).ConfigureAwait(false))
         {
             Run run = await RunAsync(
-                "watch", RequestKind.Read, () => OnlyFor(cluster, new EventRequest(target, seen)), end.Token, first: next,
-                mayRenew: !isRenewed).ConfigureAwait(false);
+                "watch", RequestKind.Read, () => OnlyFor(cluster, new EventRequest(target, seen)), end.Token, options: plan,
+                first: next, mayRenew: !isRenewed).ConfigureAwait(false);
             bool isFirst = next is null;
             next = run.Endpoint + 1;
             ClientEndpoint endpoint = run.Last.Endpoint;

@@ -86,7 +86,7 @@ public sealed class PrefixMirror : IAsyncDisposable
                 }
                 catch (Exception failure) when (failure is not (OperationCanceledException or ObjectDisposedException))
                 {
-                    RequestError error = (failure as RaftKvException)?.Error ?? (failure as ListFailedException)?.Error ?? RequestError.Local(RequestError.NoAnswer, failure.Message);
+                    RequestError error = (failure as RaftKvException)?.Error ?? RequestError.Local(RequestError.NoAnswer, failure.Message);
                     if (error.Status == 401) _pauseMillis = MaxPauseMillis; // Repeating a wrong password slows down the user's logins.
                     ShowError(error);
                 }

@@ -50,21 +50,10 @@ public static class RaftKvEasyCalls
     public static async IAsyncEnumerable<KeyValuePair<string, T>> ListJsonAsync<T>(
         this IRaftKvClient client, string prefix, JsonTypeInfo<T> type, [EnumeratorCancellation] CancellationToken cancellation = default)
     {
-        IAsyncEnumerator<ListItem> items = client.ListAsync(ListQuery.OfPrefix(prefix), cancellation).GetAsyncEnumerator(cancellation);
-        await using ConfiguredAsyncDisposable listing = items.ConfigureAwait(false);
-        while (true)
+        await foreach (ListItem item in client.ListAsync(ListQuery.OfPrefix(prefix), cancellation).ConfigureAwait(false))
         {
-            try
-            {
-                if (!await items.MoveNextAsync().ConfigureAwait(false)) yield break;
-            }
-            catch (ListFailedException failure)
-            {
-                throw new RaftKvException(RequestOutcome.Rejected, failure.Error);
-            }
-
-            string key = RaftKvClient.TextOf(items.Current.Key);
-            yield return new(key, Read(key, items.Current.Value, type)!);
+            string key = RaftKvClient.TextOf(item.Key);
+            yield return new(key, Read(key, item.Value, type)!);
         }
     }
 
@@ -75,8 +64,10 @@ public static class RaftKvEasyCalls
 
     /// <summary>
     /// Reads JSON, changes it, and writes it if nobody else has meanwhile; else it begins again. Returns what it has written. The key
-    /// keeps its deadline or lease, unless it gets a ttl or a lease here. One client's updates of a key take turns.
+    /// keeps its deadline or lease, unless it gets a ttl or a lease here. One client's updates of a key take turns, and an update
+    /// fails with <c>client-busy</c> if its turn does not come within <see cref="RaftKvClientOptions.Timeout"/>.
     /// </summary>
+    /// <remarks>To count, use <see cref="IRaftKvClient.IncrementAsync"/>, whose callers do not wait for each other.</remarks>
     /// <param name="change">Gets the type's default for an absent key. It may run many times.</param>
     /// <param name="ttl">Starts again with every update. <see cref="Timeout.InfiniteTimeSpan"/> makes the key permanent.</param>
     public static Task<T> UpdateAsync<T>(

@@ -116,9 +116,9 @@ internal sealed class TransactionReads(IRaftKvClient client, bool readsNewest, C
         {
             return await read(ListQuery.OfPrefix(prefix) with { Revision = _snapshot!.Revision }).ConfigureAwait(false);
         }
-        catch (Exception failure) when (((failure as ListFailedException)?.Error ?? (failure as RaftKvException)?.Error) is { } error)
+        catch (RaftKvException failure) when (failure.Error.Code == ErrorCode.RevisionCompacted.Code)
         {
-            throw error.Code == ErrorCode.RevisionCompacted.Code ? Conflict() : new RaftKvException(RequestOutcome.Rejected, error);
+            throw Conflict();
         }
     });
 

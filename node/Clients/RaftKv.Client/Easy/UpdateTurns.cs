@@ -9,7 +9,8 @@ namespace RaftKv.Client;
 /// A turn enters all its queues at once and waits only for earlier turns, so turns cannot wait for each other in a cycle.
 /// When an update finds the cluster unavailable, all that wait start at once. Otherwise the last would fail after the sum of all timeouts.
 /// </remarks>
-internal sealed class UpdateTurns
+/// <param name="maxUpdateWait">How long an update waits for its turn. Transactions wait without a limit.</param>
+internal sealed class UpdateTurns(TimeSpan maxUpdateWait, TimeProvider time)
 {
     private const int MaxStallMillis = 1_000;
 
@@ -21,25 +22,30 @@ internal sealed class UpdateTurns
     private readonly HashSet<string> _listed = [];
     private readonly Lock _lock = new();
 
-    public static UpdateTurns Of(IRaftKvClient client) => (client as RaftKvClient)?.UpdateTurns ?? s_byClient.GetOrCreateValue(client);
+    /// <summary>Other implementations of the interface have no timeout that could limit the wait.</summary>
+    public static UpdateTurns Of(IRaftKvClient client) => (client as RaftKvClient)?.UpdateTurns
+        ?? s_byClient.GetValue(client, static _ => new(Timeout.InfiniteTimeSpan, TimeProvider.System));
 
     /// <summary>Guards a call of the user's function, which may stall, or even wait for a later turn of the same key.</summary>
     public static Timer PassIfStalled(Action passTurn) => new(_ => passTurn(), null, MaxStallMillis, Timeout.Infinite);
 
     public Task<T> RunAsync<T>(string key, Func<Action, Task<T>> update, CancellationToken cancellation) =>
-        RunAsync([new TurnClaim(TurnScope.Update, key, IsWritten: true)], update, cancellation);
+        RunAsync([new TurnClaim(TurnScope.Update, key, IsWritten: true)], maxUpdateWait, update, cancellation);
 
     /// <param name="update">It gets an action that passes the turn on early.</param>
-    public async Task<T> RunAsync<T>(TurnClaim[] claims, Func<Action, Task<T>> update, CancellationToken cancellation)
+    public Task<T> RunAsync<T>(TurnClaim[] claims, Func<Action, Task<T>> update, CancellationToken cancellation) =>
+        RunAsync(claims, Timeout.InfiniteTimeSpan, update, cancellation);
+
+    private async Task<T> RunAsync<T>(TurnClaim[] claims, TimeSpan maxWait, Func<Action, Task<T>> update, CancellationToken cancellation)
     {
         TaskCompletionSource<bool> ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
         Task<bool> before = AllTakeTurnsAsync(Enter(claims, ended.Task));
         try
         {
-            if (!await before.WaitAsync(cancellation).ConfigureAwait(false)) End(takesTurns: false);
+            if (!await WaitForTurnAsync(before, maxWait, cancellation).ConfigureAwait(false)) End(takesTurns: false);
             return await update(() => End(takesTurns: true)).ConfigureAwait(false);
         }
-        catch (RaftKvException failure) when (failure.Error.Status is 0 or >= 500)
+        catch (RaftKvException failure) when (failure.Error is { Status: 0 or >= 500, Code: not RequestError.ClientBusy })
         {
             End(takesTurns: false);
             throw;
@@ -49,13 +55,27 @@ internal sealed class UpdateTurns
             _ = EndInTurnAsync();
         }
 
-        // An update that was cancelled while it waited must not let the next one start early.
+        // An update that was cancelled or has timed out while it waited must not let the next one start early.
         async Task EndInTurnAsync() => End(await before.ConfigureAwait(false));
 
         void End(bool takesTurns)
         {
             Leave(claims, ended.Task);
             ended.TrySetResult(takesTurns);
+        }
+    }
+
+    private async Task<bool> WaitForTurnAsync(Task<bool> before, TimeSpan maxWait, CancellationToken cancellation)
+    {
+        try
+        {
+            return await before.WaitAsync(maxWait, time, cancellation).ConfigureAwait(false);
+        }
+        catch (TimeoutException)
+        {
+            string detail = $"this client's earlier updates of the key have taken all of its Timeout, {maxWait.TotalSeconds} s, "
+                + "and nothing was written; to count, use IncrementAsync";
+            throw new RaftKvException(RequestOutcome.Rejected, RequestError.Local(RequestError.ClientBusy, detail));
         }
     }
 

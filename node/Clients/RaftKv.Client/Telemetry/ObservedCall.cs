@@ -78,6 +78,7 @@ internal sealed class ObservedCall : IDisposable
 
     /// <summary>These refusals tell the caller what it has asked.</summary>
     private bool IsAnswer(string code) => code == ErrorCode.PreconditionFailed.Code || code == ErrorCode.NotHeld.Code
+        || code == ErrorCode.OutOfBounds.Code
         || (code == ErrorCode.LeaseNotFound.Code && _operation is OperationNames.LeaseGet or OperationNames.LeaseRevoke);
 
     private TagList TagsOf(HttpAttempt? attempt, string? errorType)

@@ -24,6 +24,8 @@ public sealed class BlockingTests(SequencedNode node)
         WriteResult put = Get("put", kv.PutAsync("blocking/a", "1"));
         Block("get", kv.GetAsync("blocking/a"));
         Block("delete", kv.DeleteAsync("blocking/b"));
+        Block("delete prefix", kv.DeletePrefixAsync("blocking/none/"));
+        Block("increment", kv.IncrementAsync("blocking/a"));
         Block("ping", kv.PingAsync());
         Block("admin", kv.ListNodesAsync());
         Block("batch", kv.BatchAsync([Operation.Get("blocking/a")]));

@@ -24,6 +24,21 @@ public sealed class EasyCallTests(SequencedNode node)
     }
 
     [Fact]
+    public async Task A_prefix_is_deleted_at_one_revision_unless_its_fence_is_lost()
+    {
+        await _kv.BatchAsync([.. Enumerable.Range(0, 20).Select(number => Operation.Put($"a+ é/{number}", ""))]);
+        ulong before = await _kv.PutStringAsync("a+ é0", "stays");
+        HeldLock held = await _kv.AcquireLockAsync("deleter");
+        await held.DisposeAsync();
+        RaftKvException refusal = await Assert.ThrowsAsync<RaftKvException>(() => _kv.WithFence(held.Fence).DeletePrefixAsync("a+ é/"));
+        Assert.Equal("fenced", refusal.Error.Code);
+
+        Assert.Equal((20, 0), (await _kv.DeletePrefixAsync("a+ é/"), await _kv.DeletePrefixAsync("a+ é/")));
+        WatchQuery changes = WatchQuery.OfPrefix("a+ é") with { StartRevision = before + 1 };
+        Assert.Equal(20, (await _kv.WatchAsync(changes).FirstAsync().AsTask().WaitAsync(Wait.Limit)).Events.Length);
+    }
+
+    [Fact]
     public async Task A_condition_on_revision_0_means_absent_in_every_write()
     {
         WriteCondition absent = WriteCondition.IfRevision((await _kv.GetAsync("zero")).Revision);

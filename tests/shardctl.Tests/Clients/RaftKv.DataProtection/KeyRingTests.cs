@@ -37,7 +37,7 @@ public sealed class KeyRingTests(SequencedNode node)
         await using FakeNode refusing = new(FakeReply.Problem(403, "permission-denied", "not-applied", retryable: false));
         using ServiceProvider services = Instance($"{refusing.Endpoint};Timeout={Wait.Limit}", "ring/");
         Exception failure = Assert.Throws<CryptographicException>(() => services.GetDataProtector("test").Protect("ada"));
-        Assert.Equal("permission-denied", Assert.IsType<RaftKvException>(failure.GetBaseException()).Error.Code);
+        Assert.Equal("permission-denied", Assert.IsType<RaftKvException>(failure.GetBaseException(), exactMatch: false).Error.Code);
         Assert.All(refusing.Requests, request => Assert.Equal("GET", request.Method));
 
         await node.Kv.PutStringAsync("damaged/{keys}/1", "<key");

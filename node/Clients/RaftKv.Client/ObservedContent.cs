@@ -1,0 +1,43 @@
+using System.Buffers;
+using System.Net;
+
+namespace RaftKv.Client;
+
+/// <summary>Reads the body of a large answer, and reports each piece that arrives.</summary>
+/// <remarks>The answers to a burst share a connection piece by piece, so they may all end together, after seconds.</remarks>
+internal sealed class ObservedContent(HttpContent body, Action onPiece) : HttpContent
+{
+    /// <summary>The usual size of an HTTP/2 frame.</summary>
+    public const int PieceBytes = 16 * 1024;
+
+    /// <summary>Reads the whole body. Only that of a successful answer is reported.</summary>
+    public static async Task<byte[]> ReadAsync(HttpResponseMessage answer, Action? onPiece, CancellationToken cancellation)
+    {
+        if (onPiece is null || !answer.IsSuccessStatusCode || answer.Content.Headers.ContentLength <= PieceBytes)
+            return await answer.Content.ReadAsByteArrayAsync(cancellation).ConfigureAwait(false);
+        using ObservedContent observed = new(answer.Content, onPiece);
+        return await observed.ReadAsByteArrayAsync(cancellation).ConfigureAwait(false);
+    }
+
+    protected override Task SerializeToStreamAsync(Stream stream, TransportContext? context) =>
+        SerializeToStreamAsync(stream, context, CancellationToken.None);
+
+    protected override async Task SerializeToStreamAsync(Stream stream, TransportContext? context, CancellationToken cancellationToken)
+    {
+        Stream source = await body.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false);
+        using IMemoryOwner<byte> piece = MemoryPool<byte>.Shared.Rent(PieceBytes);
+        while (true)
+        {
+            int length = await source.ReadAsync(piece.Memory, cancellationToken).ConfigureAwait(false);
+            if (length == 0) return;
+            onPiece();
+            await stream.WriteAsync(piece.Memory[..length], cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    protected override bool TryComputeLength(out long length)
+    {
+        length = body.Headers.ContentLength ?? 0;
+        return length > 0;
+    }
+}
