@@ -53,14 +53,14 @@ internal static class Outcomes
         404 => ExitCode.NotFound,
         401 or 403 => ExitCode.Denied,
         409 when error.Code == ErrorCode.ChangeRefused.Code || error.Code == ErrorCode.ShardBusy.Code => ExitCode.Precondition,
-        409 when error.Code == ErrorCode.Fenced.Code => ExitCode.Precondition,
+        409 when error.Code == ErrorCode.Fenced.Code || error.Code == ErrorCode.OutOfBounds.Code => ExitCode.Precondition,
         409 when error.Code == ErrorCode.SpansShards.Code || error.Code == ErrorCode.LeaseElsewhere.Code => ExitCode.Usage,
         412 => ExitCode.Precondition,
         // The cluster is healthy, and a retry does not help until keys are deleted or the quota is raised.
         507 when error.Code == ErrorCode.QuotaExceeded.Code => ExitCode.Precondition,
         // No leader, shutting down, or the time was up before anything was appended.
         503 or 504 => ExitCode.Unhealthy,
-        _ when error.Code == RequestError.NoAnswer => ExitCode.Unhealthy,
+        _ when error.Code == RequestError.NoAnswer || error.Code == ErrorCode.UpgradeUnfinished.Code => ExitCode.Unhealthy,
         _ => error.Code == ErrorCode.OutOfSpace.Code ? ExitCode.Unhealthy : ExitCode.Error,
     };
 }

@@ -57,6 +57,10 @@ internal sealed record CountOutput(long Count);
 /// <summary>put. <c>prevRevision</c> is 0 if the key was absent.</summary>
 internal sealed record PutOutput(string? Key, string? KeyBase64, ulong Revision, ulong PrevRevision, ulong Shard, string Node, ulong Term, ulong Index);
 
+/// <summary>incr. <c>value</c> is the new number as text, because JSON parsers round large numbers.</summary>
+internal sealed record IncrementOutput(
+    string? Key, string? KeyBase64, string Value, ulong Revision, ulong PrevRevision, ulong Shard, string Node, ulong Term, ulong Index);
+
 /// <summary>del.</summary>
 internal sealed record DeleteOutput(string? Key, string? KeyBase64, bool Deleted, ulong Revision, ulong PrevRevision, ulong Shard, string Node, ulong Term, ulong Index);
 
@@ -129,6 +133,7 @@ internal sealed record TransferOutput(ulong Shard, string Leader, ulong Term, ul
 [JsonSerializable(typeof(CountOutput))]
 [JsonSerializable(typeof(CopyOutput))]
 [JsonSerializable(typeof(PutOutput))]
+[JsonSerializable(typeof(IncrementOutput))]
 [JsonSerializable(typeof(DeleteOutput))]
 [JsonSerializable(typeof(DeletePrefixOutput))]
 [JsonSerializable(typeof(ChangeOutput))]

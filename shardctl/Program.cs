@@ -63,7 +63,8 @@ internal static class Program
         {
             Command verb = result.CommandResult.Command;
             bool mayTakeKey = verb.Arguments.Count > 0 && !verb.Options.Contains(Change.Wait);
-            string hint = Spelling.Suggest(unknown, OptionsOf(verb)) + EtcdctlHints.ForOption(unknown, verb)
+            string hint = IncrementVerb.HintFor(unknown, verb)
+                ?? Spelling.Suggest(unknown, OptionsOf(verb)) + EtcdctlHints.ForOption(unknown, verb)
                 + (mayTakeKey ? " A key or value that begins with '-' stands after '--'." : "");
             if (unknown.StartsWith("--password=", StringComparison.Ordinal) || unknown.StartsWith("--token=", StringComparison.Ordinal))
                 unknown = unknown.Split('=')[0]; // The rest is a secret.
@@ -136,7 +137,8 @@ internal static class Program
         GlobalOptions.AddTo(root);
         root.Subcommands.Add(PlaygroundVerb.Create());
         foreach (Command command in (Command[])[
-            GetVerb.Create(), PutVerb.Create(), ListVerb.Create(), DeleteVerb.Create(), ExportVerb.Create(), ImportVerb.Create(), StatusVerb.Create(), BenchVerb.Create()])
+            GetVerb.Create(), PutVerb.Create(), IncrementVerb.Create(), ListVerb.Create(), DeleteVerb.Create(), ExportVerb.Create(),
+            ImportVerb.Create(), StatusVerb.Create(), BenchVerb.Create()])
         {
             GlobalOptions.AddTo(command);
             root.Subcommands.Add(command);
@@ -201,7 +203,7 @@ internal static class Program
             return $"'{command.Name}' needs one of: {string.Join(", ", command.Subcommands.Select(verb => verb.Name))}.";
         if (result.UnmatchedTokens is not [var word, ..]) return result.Errors[0].Message;
         string complaint = command is { Action: null, Subcommands.Count: > 0 } ? $"Unrecognized command or argument '{word}'." : result.Errors[0].Message;
-        return complaint + Spelling.Suggest(word, command.Subcommands.Select(verb => verb.Name));
+        return complaint + (IncrementVerb.HintFor(word, command) ?? Spelling.Suggest(word, command.Subcommands.Select(verb => verb.Name)));
     }
 
     private static IEnumerable<string> OptionsOf(Command command) =>
