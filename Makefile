@@ -149,6 +149,7 @@ bench: ## Benchmark RaftKv against PEER=etcd (or dotnext, dotnext-durable, none)
 	@build/build.sh compare
 	$(if $(filter dotnext%,$(PEER) $(or $(BENCH),dotnext)),@dotnet build tests/RaftKv.Compare/DotNextKv --configuration Release --verbosity quiet)
 	$(if $(filter client secure-client,$(BENCH)),@tests/RaftKv.Compare/ClientLoad/build.sh)
+	$(if $(filter counter,$(BENCH)),@dotnet build tests/RaftKv.Compare/ClientLoad --configuration Release --verbosity quiet)
 	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && \
 		$(if $(filter backup% recovery,$(BENCH)),RAFTKV_SHARDCTL=$$(build/build.sh release-shardctl) && export RAFTKV_SHARDCTL &&) \
 		exec bin/raftkv-compare run $(BENCH) $(if $(PEER),--peer $(PEER)) $(if $(ROUNDS),--rounds $(ROUNDS)) \

@@ -103,6 +103,12 @@ internal static class BenchCatalog
         new(ClientSuite.Secure, "Like client, with TLS and a user's token on both systems. Needs etcd 3.5.",
             HasPeer: true, (settings, progress, stop) => ClientSuite.RunAsync(settings, progress, isSecure: true, stop),
             ClientSuite.WhyMissing, IsUsual: false),
+        new(CounterSuite.Name,
+            $"Adds to one key, with --round-trip-ms (here 2) between the nodes: by {CounterSuite.Callers} C# callers, compared with their "
+            + $"compare-and-swap loop on etcd and beside Redis, if {RedisServer.Program} is on PATH; by {CounterSuite.HttpCallers} HTTP "
+            + $"callers, compared with their puts; and by transactions of {CounterSuite.Rivals} C# clients, compared with one.",
+            HasPeer: true, (settings, progress, stop) => new CounterSuite(settings, progress, stop).RunAsync(),
+            CounterSuite.WhyMissing, IsUsual: false),
         new(BackupSuite.Name, "The size of a backup of 1,000,000 keys, and the time to save and restore it. Needs etcd 3.5.",
             HasPeer: true, BackupSuite.RunAsync, IsUsual: false),
         new(BackupCpuSuite.Name,

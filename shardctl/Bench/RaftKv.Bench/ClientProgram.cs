@@ -2,8 +2,12 @@ using System.Collections.Immutable;
 using System.Diagnostics;
 using RaftKv.Bench.Meters;
 using RaftKv.Bench.Native;
+using RaftKv.Client;
 
 namespace RaftKv.Bench;
+
+/// <summary>The rate at which callers have counted, and how many of their calls have failed.</summary>
+public readonly record struct CountingResult(double PerSecond, long Failed);
 
 /// <summary>Controls a process of <c>tests/RaftKv.Compare/ClientLoad</c>, which makes a load through a client library.</summary>
 /// <remarks>Not thread-safe. Disposing it ends the process.</remarks>
@@ -71,6 +75,16 @@ public sealed class ClientProgram : IAsyncDisposable
 
         (long? Written, long Load, long Machine) Counters() =>
             (device?.WrittenBytes(), (long)ProcessClock.Read(_process.Id).TotalMicroseconds, MachineCpu.BusyMicros());
+    }
+
+    /// <summary>Makes callers count in a new key. Throws <see cref="LoadException"/> if the key ends with a wrong number.</summary>
+    /// <param name="way">One of the ways to count that the program lists.</param>
+    public async Task<CountingResult> CountAsync(
+        string way, IEnumerable<ClientEndpoint> endpoints, int callers, TimeSpan warmUp, TimeSpan duration, CancellationToken cancellation)
+    {
+        string command = $"count {way} {string.Join(',', endpoints)} {callers} {warmUp.TotalMilliseconds:0} {duration.TotalMilliseconds:0}";
+        long[] counts = [.. (await AskAsync(command, warmUp + duration, cancellation)).Split(' ').Select(long.Parse)];
+        return new CountingResult(counts[0] / duration.TotalSeconds, counts[1]);
     }
 
     public async ValueTask DisposeAsync()

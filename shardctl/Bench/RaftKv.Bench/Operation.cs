@@ -8,6 +8,9 @@ internal readonly ref struct Operation
     /// <summary>True for a linearizable get, false for a put.</summary>
     public bool IsRead { get; init; }
 
+    /// <summary>HTTP only. The request adds 1 to the key in place of a put, and has no value.</summary>
+    public bool IsAdd { get; init; }
+
     /// <summary>Not empty. Over HTTP it has letters, digits and hyphens only, so that it needs no escaping in a path.</summary>
     public ReadOnlySpan<byte> Key { get; init; }
 

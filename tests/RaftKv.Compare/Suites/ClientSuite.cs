@@ -12,11 +12,14 @@ internal static class ClientSuite
     public const string Secure = "secure-client";
     private const string Current = "ClientLoad", Released = "ClientLoad-1.2";
 
+    /// <summary>The load program with today's client.</summary>
+    public static string CurrentFile => FileOf(Current);
+
     /// <summary>Returns a line that says how to get the load programs, or null if they are built.</summary>
-    public static string? WhyMissing() =>
-        new[] { Current, Released }.Select(FileOf).FirstOrDefault(file => !File.Exists(file)) is { } missing
-            ? $"there is no {missing}; make bench BENCH={Name} builds it"
-            : null;
+    public static string? WhyMissing() => WhyMissing(Name, CurrentFile) ?? WhyMissing(Name, FileOf(Released));
+
+    public static string? WhyMissing(string bench, string file) =>
+        File.Exists(file) ? null : $"there is no {file}; make bench BENCH={bench} builds it";
 
     public static async Task<BenchOutput> RunAsync(
         CompareSettings settings, StepProgress progress, bool isSecure, CancellationToken cancellation)

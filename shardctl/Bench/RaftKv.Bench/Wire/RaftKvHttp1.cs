@@ -19,8 +19,9 @@ internal sealed class RaftKvHttp1(string host, string? token = null) : ClientWir
 
     public override void Write(int slot, in Operation operation, ByteQueue to)
     {
-        to.Add(operation.IsRead ? "GET /v1/kv/"u8 : "PUT /v1/kv/"u8);
+        to.Add(operation.IsRead ? "GET /v1/kv/"u8 : operation.IsAdd ? "POST /v1/kv/"u8 : "PUT /v1/kv/"u8);
         to.Add(operation.Key);
+        if (operation.IsAdd) to.Add("?add=1"u8);
         to.Add(_afterKey);
         if (!operation.IsRead)
         {

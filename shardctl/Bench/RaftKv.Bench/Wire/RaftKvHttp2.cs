@@ -9,15 +9,16 @@ internal sealed class RaftKvHttp2(string authority, int slots, bool isTls = fals
 {
     private static readonly HeaderField s_get = HeaderField.Of(":method", "GET");
     private static readonly HeaderField s_put = HeaderField.Of(":method", "PUT");
+    private static readonly HeaderField s_post = HeaderField.Of(":method", "POST");
     private static readonly HeaderField s_window = HeaderField.Of("raftkv-idempotency-window", Operation.IdempotencyWindow);
     private readonly HeaderField _authority = HeaderField.Of(":authority", authority);
 
     protected override void WriteRequest(in Operation operation, ByteQueue block, ByteQueue body)
     {
-        Headers.AddRepeated(block, operation.IsRead ? s_get : s_put);
+        Headers.AddRepeated(block, operation.IsRead ? s_get : operation.IsAdd ? s_post : s_put);
         Headers.AddRepeated(block, Scheme);
         Headers.AddRepeated(block, _authority);
-        HeaderWriter.AddOnce(block, HeaderWriter.Path, "/v1/kv/"u8, operation.Key);
+        HeaderWriter.AddOnce(block, HeaderWriter.Path, "/v1/kv/"u8, operation.IsAdd ? [.. operation.Key, .. "?add=1"u8] : operation.Key);
         if (operation.IsRead) return;
         Span<byte> length = stackalloc byte[11];
         Utf8Formatter.TryFormat(operation.Value.Length, length, out int digits);
