@@ -1,5 +1,4 @@
 using System.Text.Json;
-using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.CrossShard;
 using RaftKv.Node.Tests.Etcd;
 using RaftKv.Node.Tests.Support;
@@ -15,15 +14,17 @@ public sealed class CounterTests(EightShards shards) : IClassFixture<EightShards
     private NodeUnderTest Node => shards.Node;
 
     [Fact]
-    public async Task A_crowd_gets_each_number_once_and_other_clients_read_the_sum()
+    public async Task A_crowd_gets_each_number_once_and_other_clients_see_puts()
     {
-        RawResponse[] answers = await Task.WhenAll(Enumerable.Range(0, 200).Select(_ => Node.DoAsync("POST /v1/kv/crowd?add=1")));
+        using EtcdClient etcd = new(Node.Url);
+        using EtcdWatch watch = etcd.Watch();
+        await watch.CreateAsync(EtcdWatch.Below("crowd"));
+        RawResponse[] answers = await Task.WhenAll(Enumerable.Range(0, 200).Select(_ => Node.DoAsync("POST /v1/kv/crowd/n?add=1")));
         Assert.Equal(Enumerable.Range(1, 200), answers.Select(static answer => int.Parse(answer.Member("value")!)).Order());
         Assert.All(answers, static answer => Assert.Equal($"\"{answer.Number("revision")}\"", answer.Headers["ETag"]));
-        Assert.Equal("200", (await Node.DoAsync("GET /v1/kv/crowd")).Text);
-        using EtcdClient etcd = new(Node.Url);
-        RangeResponse read = await etcd.CallAsync<RangeRequest, RangeResponse>("KV", "Range", new() { Key = EtcdClient.Bytes("crowd") });
-        Assert.Equal(("200", 200), (read.Kvs[0].Value.ToStringUtf8(), read.Kvs[0].Version));
+        Assert.Equal("200", (await Node.DoAsync("GET /v1/kv/crowd/n")).Text);
+        await watch.UntilAsync(static told => told.Events.Any(static change => change.Kv.Version == 200));
+        Assert.Equal(Enumerable.Range(1, 200), watch.Events.Select(static change => int.Parse(change.Kv.Value.ToStringUtf8())));
     }
 
     [Fact]
