@@ -11,13 +11,10 @@ internal sealed class ObservedContent(HttpContent body, Action onPiece) : HttpCo
     public const int PieceBytes = 16 * 1024;
 
     /// <summary>Reads the whole body. Only that of a successful answer is reported.</summary>
-    public static async Task<byte[]> ReadAsync(HttpResponseMessage answer, Action? onPiece, CancellationToken cancellation)
-    {
-        if (onPiece is null || !answer.IsSuccessStatusCode || answer.Content.Headers.ContentLength <= PieceBytes)
-            return await answer.Content.ReadAsByteArrayAsync(cancellation).ConfigureAwait(false);
-        using ObservedContent observed = new(answer.Content, onPiece);
-        return await observed.ReadAsByteArrayAsync(cancellation).ConfigureAwait(false);
-    }
+    public static Task<byte[]> ReadAsync(HttpResponseMessage answer, Action? onPiece, CancellationToken cancellation) =>
+        onPiece is null || !answer.IsSuccessStatusCode || answer.Content.Headers.ContentLength <= PieceBytes
+            ? answer.Content.ReadAsByteArrayAsync(cancellation)
+            : ReadInPiecesAsync(answer.Content, onPiece, cancellation);
 
     protected override Task SerializeToStreamAsync(Stream stream, TransportContext? context) =>
         SerializeToStreamAsync(stream, context, CancellationToken.None);
@@ -39,5 +36,11 @@ internal sealed class ObservedContent(HttpContent body, Action onPiece) : HttpCo
     {
         length = body.Headers.ContentLength ?? 0;
         return length > 0;
+    }
+
+    private static async Task<byte[]> ReadInPiecesAsync(HttpContent body, Action onPiece, CancellationToken cancellation)
+    {
+        using ObservedContent observed = new(body, onPiece);
+        return await observed.ReadAsByteArrayAsync(cancellation).ConfigureAwait(false);
     }
 }

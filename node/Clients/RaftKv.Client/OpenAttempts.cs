@@ -16,6 +16,7 @@ internal readonly record struct AttemptHooks(Action? OnPiece, CancellationToken 
 /// <remarks>
 /// A queued attempt stays open when the request leaves it for another endpoint. Its node has been given the whole timeout, and says only
 /// at the end of it that it has no leader and has applied nothing. Owned by one request, which cancels what is open by disposing of it.
+/// Hot path.
 /// </remarks>
 internal sealed class OpenAttempts(RequestPlan plan, TimeProvider time) : IDisposable
 {
@@ -33,8 +34,11 @@ internal sealed class OpenAttempts(RequestPlan plan, TimeProvider time) : IDispo
         Task<EndedAttempt> attempt = SendAsync(route.Backlog, step, send);
         Task<EndedAttempt> first = OrFinalAsync(attempt);
         if (step.LeaveAtMicros is not { } leaveAt) return await first.ConfigureAwait(false);
-        while (!await EndsByAsync(first, leaveAt).ConfigureAwait(false))
+        while (true)
         {
+            TimeSpan wait = TimeSpan.FromMicroseconds(Math.Max(0, leaveAt - NowMicros));
+            await ((Task)first).WaitAsync(wait, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (first.IsCompleted) return await first.ConfigureAwait(false);
             long later = plan.LeaveAt(step, route.Backlog.ProgressAtMicros);
             if (later <= leaveAt)
             {
@@ -44,8 +48,6 @@ internal sealed class OpenAttempts(RequestPlan plan, TimeProvider time) : IDispo
 
             leaveAt = later;
         }
-
-        return await first.ConfigureAwait(false);
     }
 
     /// <summary>Waits for one of the attempts that were left, at most until the request's deadline. Returns null if none remains.</summary>
@@ -94,12 +96,5 @@ internal sealed class OpenAttempts(RequestPlan plan, TimeProvider time) : IDispo
             if (first == attempt || ended.IsFinal) return ended;
             left.Remove(first);
         }
-    }
-
-    private async ValueTask<bool> EndsByAsync(Task task, long micros)
-    {
-        TimeSpan wait = TimeSpan.FromMicroseconds(Math.Max(0, micros - NowMicros));
-        await task.WaitAsync(wait, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        return task.IsCompleted;
     }
 }

@@ -292,12 +292,12 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
         call?.OnEnd(step.Outcome!.Value, last);
         return new Run(step.Outcome!.Value, last, plan.MayBeApplied, sent.Endpoint, sent.SendAtMicros);
 
-        async Task<HttpAttempt> AttemptAsync(PlanStep chosen, Proof? proof, AttemptHooks hooks)
+        Task<HttpAttempt> AttemptAsync(PlanStep chosen, Proof? proof, AttemptHooks hooks)
         {
-            using HttpRequestMessage request = makeRequest();
+            HttpRequestMessage request = makeRequest();
             writeKey?.AddTo(request);
             if (skipsQueue) request.Options.Set(EndpointLink.IsUrgent, true);
-            return await TryAsync(request, routes[chosen.Endpoint], chosen, proof, hooks, cancellation).ConfigureAwait(false);
+            return TryAsync(request, routes[chosen.Endpoint], chosen, proof, hooks, cancellation);
         }
     }
 
@@ -329,10 +329,15 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
         }
     }
 
-    private async Task<HttpAttempt> TryAsync(
-        HttpRequestMessage request, Route route, PlanStep step, Proof? proof, AttemptHooks hooks, CancellationToken cancellation)
+    private Task<HttpAttempt> TryAsync(
+        HttpRequestMessage request, Route route, PlanStep step, Proof? proof, AttemptHooks hooks, CancellationToken cancellation) =>
+        proof is null
+            ? SendAsync(request, route, step, hooks, cancellation)
+            : SendWithProofAsync(request, route, step, proof, hooks, cancellation);
+
+    private async Task<HttpAttempt> SendWithProofAsync(
+        HttpRequestMessage request, Route route, PlanStep step, Proof proof, AttemptHooks hooks, CancellationToken cancellation)
     {
-        if (proof is null) return await SendAsync(request, route, step, hooks, cancellation).ConfigureAwait(false);
         if (proof.Failure is { } why) return HttpAttempt.WithoutCredential(route.Endpoint, why);
         proof.AddTo(request);
         HttpAttempt attempt = await SendAsync(request, route, step, hooks, cancellation).ConfigureAwait(false);
@@ -341,9 +346,11 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
         return attempt with { Proof = proof };
     }
 
+    /// <summary>Disposes of the request at the end, because an attempt that was left outlives its turn in the plan.</summary>
     private async Task<HttpAttempt> SendAsync(
         HttpRequestMessage request, Route route, PlanStep step, AttemptHooks hooks, CancellationToken cancellation)
     {
+        using HttpRequestMessage owned = request;
         ClientEndpoint endpoint = route.Endpoint;
         request.RequestUri = new Uri(route.Url + request.RequestUri!.OriginalString);
         EndpointLink link = route.Link;
@@ -358,11 +365,12 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
         bool isWaiting = true;
         if (endpoint.IsTls) request.Options.Set(EndpointLink.IsWaiting, () => Volatile.Read(ref isWaiting));
         long sentAt = _time.GetTimestamp();
-        using CancellationTokenSource timeUp = new(Until(step.AbandonAtMicros), _time);
-        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(timeUp.Token, hooks.Abandon, cancellation);
+        using CancellationTokenSource end = new(Until(step.AbandonAtMicros), _time);
+        using CancellationTokenRegistration abandoned = hooks.Abandon.UnsafeRegister(Cancel, end);
+        using CancellationTokenRegistration cancelled = cancellation.UnsafeRegister(Cancel, end);
         // The request gives up its wait for a connection. The attempt to connect goes on, for the next request that comes here.
-        using CancellationTokenSource connecting = new(wasOpen ? Timeout.InfiniteTimeSpan : Until(step.ConnectByMicros), _time);
-        using CancellationTokenRegistration givesUp = connecting.Token.Register(GiveUpUnlessOpen);
+        using CancellationTokenSource? connecting = wasOpen ? null : new(Until(step.ConnectByMicros), _time);
+        using CancellationTokenRegistration givesUp = connecting?.Token.Register(GiveUpUnlessOpen) ?? default;
         try
         {
             if (request is EventRequest events) return await events.SendAsync(_http, endpoint, end.Token).ConfigureAwait(false);
@@ -392,8 +400,10 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
 
         void GiveUpUnlessOpen()
         {
-            if (!link.IsOpen) timeUp.Cancel();
+            if (!link.IsOpen) end.Cancel();
         }
+
+        static void Cancel(object? source) => ((CancellationTokenSource)source!).Cancel();
     }
 
     /// <summary>
