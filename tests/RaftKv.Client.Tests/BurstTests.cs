@@ -153,6 +153,18 @@ public sealed class BurstTests : IDisposable
     }
 
     [Fact]
+    public async Task The_late_word_of_a_node_without_a_leader_hides_no_refusal()
+    {
+        (Started first, Started write) = (await StartAsync(), await StartAsync(isRead: false));
+        await FinishAsync(first);
+        await _time.FireAsync(19);
+        (await _nodes.NextAsync()).Answer(FakeReply.Problem(409, "fenced", "not-applied"));
+        write.Call.Answer(s_noLeader);
+        IRequestResult result = await write.Result.WaitAsync(ManualTime.Limit);
+        Assert.Equal((RequestOutcome.Rejected, "fenced"), (result.Outcome, result.Error?.Code));
+    }
+
+    [Fact]
     public async Task A_large_answer_that_breaks_off_is_read_at_the_next_node()
     {
         Started read = await StartAsync();

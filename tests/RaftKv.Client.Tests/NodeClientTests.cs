@@ -33,6 +33,17 @@ public sealed class NodeClientTests
         Assert.True((await Assert.ThrowsAsync<NodeUnreachableException>(() => client.StatusAsync(node.Endpoint))).IsListening);
     }
 
+    [Fact]
+    public async Task A_post_is_called_rejected_only_if_it_cannot_have_been_applied()
+    {
+        await using FakeNode gone = new(FakeReply.Hangup), late = new(FakeReply.Problem(504, "outcome-unknown", "unknown"));
+        await using FakeNode refusing = new(FakeReply.Problem(503, "no-leader", "not-applied"));
+        using NodeClient client = new(TimeSpan.FromSeconds(5));
+        RequestOutcome[] outcomes = await Task.WhenAll(new[] { gone.Endpoint, late.Endpoint, refusing.Endpoint, FakeNode.Nobody() }.Select(
+            async node => (await Assert.ThrowsAsync<NodeUnreachableException>(() => client.ExchangeAsync(node, "v1/any", [1]))).Outcome));
+        Assert.Equal([RequestOutcome.Unknown, RequestOutcome.Unknown, RequestOutcome.Rejected, RequestOutcome.Rejected], outcomes);
+    }
+
     [Theory]
     [InlineData(200, "<html>")]
     [InlineData(404, "{}")]

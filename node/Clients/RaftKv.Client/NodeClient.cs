@@ -100,7 +100,9 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
         bool isExplained = isAlwaysExplained || isDenied || answer.StatusCode is HttpStatusCode.BadRequest or HttpStatusCode.TooManyRequests;
         string why = isExplained && problem?.Detail is { } detail ? detail : $"/{path} answers {(int)answer.StatusCode}";
         RequestError refusal = new(problem?.Code ?? RequestError.NotRaftKv, (int)answer.StatusCode, why, node);
-        throw new NodeUnreachableException(refusal, isListening: true) { IsDenied = isDenied, Code = problem?.Code };
+        bool mayBeApplied = body is not null && answer.StatusCode >= HttpStatusCode.InternalServerError && problem?.Outcome != "not-applied";
+        RequestOutcome outcome = mayBeApplied ? RequestOutcome.Unknown : RequestOutcome.Rejected;
+        throw new NodeUnreachableException(refusal, isListening: true, outcome) { IsDenied = isDenied, Code = problem?.Code };
     }
 
     private async Task<HttpResponseMessage> SendAsUserAsync(ClientEndpoint node, string path, byte[]? body, bool mayRenew, CancellationToken cancellation)
@@ -138,7 +140,10 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
             cancellation.ThrowIfCancellationRequested();
             if (exception is OperationCanceledException && HttpConnections.DnsTimeoutOf(node) is { } why)
                 throw new NodeUnreachableException(node, why, isListening: false);
-            throw new NodeUnreachableException(node, HttpConnections.Explain(exception), isListening: exception is OperationCanceledException { InnerException: not TimeoutException });
+            bool isListening = exception is OperationCanceledException { InnerException: not TimeoutException };
+            bool mayBeApplied = body is not null && exception is not HttpRequestException { HttpRequestError: HttpRequestError.ConnectionError };
+            RequestError error = NodeUnreachableException.ErrorOf(node, HttpConnections.Explain(exception), isListening);
+            throw new NodeUnreachableException(error, isListening, mayBeApplied ? RequestOutcome.Unknown : RequestOutcome.Rejected);
         }
     }
 }
@@ -149,12 +154,12 @@ public sealed class NodeUnreachableException : RaftKvException
     /// <summary>Creates the exception for a node that has not answered.</summary>
     /// <param name="isListening">Something accepted the connection. The process may be alive, but paused or overloaded.</param>
     public NodeUnreachableException(ClientEndpoint node, string why, bool isListening)
-        : this(new RequestError(isListening ? RequestError.NoAnswer : RequestError.CannotConnect, 0, why, node), isListening)
+        : this(ErrorOf(node, why, isListening), isListening)
     {
     }
 
-    internal NodeUnreachableException(RequestError error, bool isListening)
-        : base(RequestOutcome.Rejected, error) => IsListening = isListening;
+    internal NodeUnreachableException(RequestError error, bool isListening, RequestOutcome outcome = RequestOutcome.Rejected)
+        : base(outcome, error) => IsListening = isListening;
 
     /// <inheritdoc/>
     public override string Message => $"{Error.Endpoint}: {Error.Detail}";
@@ -167,4 +172,7 @@ public sealed class NodeUnreachableException : RaftKvException
 
     /// <summary>As <see cref="RequestError.Code"/>, if the node has named one.</summary>
     public string? Code { get; init; }
+
+    internal static RequestError ErrorOf(ClientEndpoint node, string why, bool isListening) =>
+        new(isListening ? RequestError.NoAnswer : RequestError.CannotConnect, 0, why, node);
 }

@@ -285,7 +285,9 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
             if (await attempts.TakeLeftAsync().ConfigureAwait(false) is not { } late) break;
             step = plan.OnLateResult(late.Attempt.Result);
             if (late.IsFinal) (sent, last) = late;
-            telling = late.Attempt.OrMoreTelling(telling, plan.MayBeApplied);
+
+            // A node's lack of a leader must not hide another node's reason for refusing the request.
+            if (late.IsFinal || last!.MayPassLater) telling = late.Attempt.OrMoreTelling(telling, plan.MayBeApplied);
         }
 
         if (last!.Error is not null) last = last with { Error = (telling ?? last).Error };

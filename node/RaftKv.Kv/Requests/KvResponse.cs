@@ -164,7 +164,7 @@ public sealed record KvResponse
     /// whose answer was lost may still have been applied.
     /// </summary>
     public bool IsOfThisAttemptOnly => Error == ErrorCode.IdempotencyWindowPassed
-        || (Error is { Outcome: ErrorOutcome.NotApplied } && !WriteRecord.IsVerdict(Error) && Error != ErrorCode.IdempotencyKeyReused);
+        || (Error is { Outcome: ErrorOutcome.NotApplied } && !IsVerdict(Error) && Error != ErrorCode.IdempotencyKeyReused);
 
     /// <summary>Whether the shard refused the request or one of its items because it no longer owns the key.</summary>
     public bool IsMisrouted => Error == ErrorCode.WrongShard || Items.Any(static item => item.Error == ErrorCode.WrongShard);
@@ -174,6 +174,9 @@ public sealed record KvResponse
 
     public static KvResponse Fail(ErrorCode error, string detail, string node = "", GroupId group = default) =>
         new() { Error = error, Detail = detail, Node = node, Group = group };
+
+    /// <summary>Tells whether a write's result is the shard's verdict on its keys. Other refusals say nothing of a later copy.</summary>
+    internal static bool IsVerdict(ErrorCode? error) => error is null || error == ErrorCode.PreconditionFailed || Addition.IsRefusal(error);
 
     /// <summary>Makes the response that stands in for an answer that does not fit: see <see cref="NeededBytes"/>.</summary>
     internal static KvResponse Needing(long bytes, string node, GroupId group) =>

@@ -240,7 +240,8 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
     {
         if (refusal == ErrorCode.PreconditionFailed) return $"the key's revision is {revision}";
         if (refusal == ErrorCode.NotANumber)
-            return "the key's value is no 64-bit number: it may have only digits and a minus, without leading zeros, spaces or a line break";
+            return "the key's value is not a number as an add writes it: decimal, within 64 bits, and without a plus, leading zeros, "
+                + "spaces or a line break";
         if (refusal == ErrorCode.IdempotencyKeyReused)
             return "the idempotency key names another request on this key, or another value, condition or ttl";
         if (refusal == ErrorCode.IdempotencyWindowPassed) return context.KeyClock.PassedDetail(request);
@@ -269,6 +270,8 @@ internal readonly struct ShardAnswers(ServingContext context, ReadOnlyMemory<byt
             LimitKind.LeaseEndBytes => $"the end of the lease would read and write {actual} bytes for its keys, the limit is {limit}",
             LimitKind.IdempotencyRecords => $"the shard's idempotency records have come to {actual}, the limit is {limit}; they expire",
             LimitKind.IdempotencyBytes => $"the shard's idempotency records take {actual} bytes, the limit is {limit}; they expire",
+            LimitKind.Minimum or LimitKind.Maximum when limit is long.MinValue or long.MaxValue =>
+                $"the key's number is {actual}, and the result would not fit in 64 bits",
             LimitKind.Minimum => $"the key's number is {actual}, and the result would be below the minimum of {limit}",
             LimitKind.Maximum => $"the key's number is {actual}, and the result would be above the maximum of {limit}",
             LimitKind.KeyAheadMillis => context.KeyClock.AheadDetail(request),

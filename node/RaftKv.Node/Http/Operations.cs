@@ -131,7 +131,7 @@ internal static class Operations
 
     private static Addition ReadAddition(OperationJson json, Place place)
     {
-        place.Refuse(json.Value is not null || json.ValueBase64 is not null, "value", "add");
+        if (json.Value is not null || json.ValueBase64 is not null) throw place.Bad("is an add, which takes by instead of a value");
         if (json.NullBound is { } name) RefuseNull($"{place}: {name}");
         if (json.By is not { } by) throw place.Bad("has no by, which is the number to add");
         return KvParameters.AdditionOf(by, json.Min, json.Max, $"{place}: ");

@@ -101,11 +101,16 @@ public sealed class CounterTests(EightShards shards) : IClassFixture<EightShards
 
     [Theory]
     [InlineData("""{"op":"add","key":"k"}""", "then[0] has no by, which is the number to add")]
-    [InlineData("""{"op":"add","key":"k","by":1,"value":"1"}""", "then[0] is an add, which has no value")]
+    [InlineData("""{"op":"add","key":"k","by":1,"value":"1"}""", "then[0] is an add, which takes by instead of a value")]
     [InlineData("""{"op":"add","key":"k","by":1,"min":null}""", "then[0]: min is null; give it a value, or omit it to write without a condition")]
     [InlineData("""{"op":"put","key":"k","value":"1","max":1}""", "then[0] is a put, which has no by, min or max")]
     public async Task A_mistaken_operation_is_named(string operation, string detail) =>
         Assert.Equal(detail, (await Node.AskAsync("POST /v1/txn", $$"""{"then":[{{operation}}]}""")).Member("detail"));
+
+    [Theory]
+    [InlineData("GET"), InlineData("PUT")]
+    public async Task An_add_with_another_method_is_told_the_right_one(string method) =>
+        Assert.Equal("the parameter 'add' needs the method POST", (await Node.AskAsync($"{method} /v1/kv/mistaken?add=1")).Member("detail"));
 
     private static IEnumerable<string?> ValuesOf(RawResponse answer) => answer.Json.GetProperty("results").EnumerateArray().Select(
         static result => (result.TryGetProperty("error", out JsonElement error) ? error.GetProperty("code") : result.GetProperty("value")).GetString());

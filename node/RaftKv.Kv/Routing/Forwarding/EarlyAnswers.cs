@@ -30,7 +30,7 @@ internal sealed class EarlyAnswers(Router router, Forwarder forwarder, Action<lo
         KvResponse answer = answers.Describe(index, result);
 
         // The leader explains other refusals, because it may first have to record a claim on locked keys.
-        if (WriteRecord.IsVerdict(answer.Error)) onAnswer(now, write.Leader, new AnswerFrame(router.Options.BootId, write.Number, answer));
+        if (KvResponse.IsVerdict(answer.Error)) onAnswer(now, write.Leader, new AnswerFrame(router.Options.BootId, write.Number, answer));
     });
 
     /// <summary>This object holds no request, because the leader's answer may end the call long before a slow replica applies it.</summary>

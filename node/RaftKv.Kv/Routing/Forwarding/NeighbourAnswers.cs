@@ -33,8 +33,8 @@ internal sealed class NeighbourAnswers(ServingContext context, IPeerLinks links)
     /// <summary>Tells whether the result is a whole answer. The text of a refusal may need the request, which is not kept here.</summary>
     private static bool IsWhole(object? result) => result switch
     {
-        KvApplied applied => WriteRecord.IsVerdict(applied.Error),
-        KvApplied[] items => items.Length <= MaxItems && Array.TrueForAll(items, static item => WriteRecord.IsVerdict(item.Error)),
+        KvApplied applied => KvResponse.IsVerdict(applied.Error),
+        KvApplied[] items => items.Length <= MaxItems && Array.TrueForAll(items, static item => KvResponse.IsVerdict(item.Error)),
         KvTxnApplied { Error: null, Deferred: not { IsNeeded: true } } => true,
         EtcdApplied { Error: null, Deferred: not { IsNeeded: true } } => true,
         StepApplied step => IsWhole(step.Result),

@@ -139,7 +139,7 @@ internal sealed class IdempotencyTable
 #if MUTANTS
         if (Mutants.On(Mutant.RefusedAddNotRecorded) && Addition.IsRefusal(result.Error)) return result;
 #endif
-        if (name.Spelled.IsEmpty || !WriteRecord.IsVerdict(result.Error)) return result;
+        if (name.Spelled.IsEmpty || !KvResponse.IsVerdict(result.Error)) return result;
         if (Meta.IsFirstLevel) return _old.Record(name, entry, result);
         WriteId id = name.Owner != 0 && Find(name.Id) is not null ? name.OwnId : name.Id;
         _row.Clear();

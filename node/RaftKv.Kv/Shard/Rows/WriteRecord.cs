@@ -37,9 +37,6 @@ internal readonly record struct WriteRecord(ulong Fingerprint, LogIndex Index, T
 
     public bool IsTxn => (Result.Span[0] & TxnFlag) != 0;
 
-    /// <summary>Tells whether a result is the shard's verdict on the keys. Other refusals say nothing of a later copy of the write.</summary>
-    public static bool IsVerdict(ErrorCode? error) => error is null || error == ErrorCode.PreconditionFailed || Addition.IsRefusal(error);
-
     /// <summary>Throws <see cref="MalformedException"/>.</summary>
     public static WriteRecord Read(byte[] bytes)
     {
