@@ -59,7 +59,8 @@ internal sealed class CounterOracle(World world, SplitMix random)
         if (random.Chance(500_000)) world.After(random.Below(3_000_000), () => Send(call, attempts: 1, then: static () => { }));
     });
 
-    private Call Move(Step to, Step from) => Keyed(new(KvOperation.Txn, default, new KvTxn([], [to.Request, from.Request], []).Encode()), [to, from]);
+    private Call Move(Step to, Step from) =>
+        Keyed(new(KvOperation.Txn, default, new KvTxn([], [to.Request, from.Request], []).Encode()), [to, from]);
 
     private Call Keyed(KvRequest request, Step[] steps) => new(request with { IdempotencyKey = SimClient.NewUuid7(world, random) }, steps);
 

@@ -100,7 +100,8 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
         bool isExplained = isAlwaysExplained || isDenied || answer.StatusCode is HttpStatusCode.BadRequest or HttpStatusCode.TooManyRequests;
         string why = isExplained && problem?.Detail is { } detail ? detail : $"/{path} answers {(int)answer.StatusCode}";
         RequestError refusal = new(problem?.Code ?? RequestError.NotRaftKv, (int)answer.StatusCode, why, node);
-        bool mayBeApplied = body is not null && answer.StatusCode >= HttpStatusCode.InternalServerError && problem?.Outcome != "not-applied";
+        bool mayBeApplied =
+            body is not null && answer.StatusCode >= HttpStatusCode.InternalServerError && problem?.Outcome != "not-applied";
         RequestOutcome outcome = mayBeApplied ? RequestOutcome.Unknown : RequestOutcome.Rejected;
         throw new NodeUnreachableException(refusal, isListening: true, outcome) { IsDenied = isDenied, Code = problem?.Code };
     }
@@ -141,7 +142,8 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
             if (exception is OperationCanceledException && HttpConnections.DnsTimeoutOf(node) is { } why)
                 throw new NodeUnreachableException(node, why, isListening: false);
             bool isListening = exception is OperationCanceledException { InnerException: not TimeoutException };
-            bool mayBeApplied = body is not null && exception is not HttpRequestException { HttpRequestError: HttpRequestError.ConnectionError };
+            bool mayBeApplied =
+                body is not null && exception is not HttpRequestException { HttpRequestError: HttpRequestError.ConnectionError };
             RequestError error = NodeUnreachableException.ErrorOf(node, HttpConnections.Explain(exception), isListening);
             throw new NodeUnreachableException(error, isListening, mayBeApplied ? RequestOutcome.Unknown : RequestOutcome.Rejected);
         }

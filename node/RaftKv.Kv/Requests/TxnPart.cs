@@ -97,7 +97,8 @@ public sealed record TxnPart(TxnId Id, ulong Version, ReadOnlyMemory<byte> Reque
         KvRequest inner = KvRequest.Decode(part.Request);
         bool isKnown = inner.Operation is KvOperation.Txn or KvOperation.EtcdTxn or KvOperation.Revoke or KvOperation.Grant
             or KvOperation.EndLeases
-            || (part.IsWhole && (OperationInfo.WritesOneKey(inner.Operation) || inner.Operation is KvOperation.Batch or KvOperation.Compact));
+            || (part.IsWhole && OperationInfo.WritesOneKey(inner.Operation))
+            || (part.IsWhole && inner.Operation is KvOperation.Batch or KvOperation.Compact);
         if (!isKnown) throw new MalformedException($"a {inner.Operation} as a part of a transaction");
         if (inner.Operation == KvOperation.EtcdTxn && !part.IsWhole) EtcdTxn.Decode(inner.Value);
         else inner.Info.Parse?.Invoke(inner);

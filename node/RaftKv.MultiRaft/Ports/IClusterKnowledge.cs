@@ -11,7 +11,7 @@ public interface IClusterKnowledge
     /// <summary>No shard may rise above this level, because some node of the cluster may still go back to an older release.</summary>
     byte MaxFeatureLevel { get; }
 
-    /// <summary>Whether the cluster is new, or its upgrade is final. A shard below the newest level then usually rises in a moment.</summary>
+    /// <summary>Whether the cluster is new, or its upgrade is final. A shard below the newest level then usually rises soon.</summary>
     bool ExpectsNewestLevel { get; }
 
     /// <summary>The cluster replaces the replicas of a node that is silent for this long.</summary>

@@ -212,7 +212,8 @@ internal sealed class JsonBody : IDisposable
     private void Written(KvOperation operation, KvResponse written, ulong revision)
     {
         if (operation == KvOperation.Delete) _json.WriteBoolean("deleted", written.Existed);
-        if (operation == KvOperation.Add) _json.WriteString("value", Addition.TextOf(written.Number, stackalloc byte[Addition.MaxTextBytes]));
+        if (operation == KvOperation.Add)
+            _json.WriteString("value", Addition.TextOf(written.Number, stackalloc byte[Addition.MaxTextBytes]));
         _json.WriteNumber("revision", revision);
         _json.WriteNumber("prevRevision", written.PrevRevision);
         if (operation == KvOperation.Delete) return;

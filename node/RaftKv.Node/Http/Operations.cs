@@ -125,7 +125,8 @@ internal static class Operations
                 place.Refuse(json.IfRevision is not null || json.IfAbsent is not null, "condition", "get");
                 return new KvRequest(KvOperation.Get, key, Revision: ReadRevision(json.Revision, "revision", place));
             default:
-                throw place.Bad(json.Op is null ? "has no op; it is put, add, get or delete" : $"op '{json.Op}' is none of put, add, get, delete");
+                throw place.Bad(
+                    json.Op is null ? "has no op; it is put, add, get or delete" : $"op '{json.Op}' is none of put, add, get, delete");
         }
     }
 

@@ -13,7 +13,10 @@ internal sealed class Route
     /// <summary>In the order in which they are tried: keys first, for they are the hot path.</summary>
     public static readonly ImmutableArray<Route> All =
     [
-        new(KvParameters.Path + "/{key}", ("GET", Call.Get), ("PUT", Call.Put), ("POST", Call.Add), ("DELETE", Call.Delete)) { HasKey = true },
+        new(KvParameters.Path + "/{key}", ("GET", Call.Get), ("PUT", Call.Put), ("POST", Call.Add), ("DELETE", Call.Delete))
+        {
+            HasKey = true,
+        },
         new(KvParameters.Path, ("GET", Call.List), ("PUT", Call.Put), ("POST", Call.Add), ("DELETE", Call.Delete)),
         new("/etcdserverpb.KV/{method}", ("POST", Call.EtcdKv)),
         new("/etcdserverpb.{method}", ("POST", Call.Grpc)),

@@ -5,7 +5,7 @@ using RaftKv.MultiRaft;
 
 namespace RaftKv.Kv.Tests.Routing;
 
-/// <summary>Release 1.6 cannot read an add, and would take <see cref="KvRequest.KeepTtl"/> for an endless TTL. It must see neither.</summary>
+/// <summary>Release 1.6 must see no add, which it cannot read, nor <see cref="KvRequest.KeepTtl"/>, an endless TTL there.</summary>
 public sealed class NewWritesUpgradeTests
 {
     [Theory]

@@ -92,7 +92,8 @@ public sealed class AddTests : IDisposable
 
     [Fact]
     public void A_refusal_stays_definite_after_an_attempt_whose_outcome_is_unknown() =>
-        Assert.All([ErrorCode.OutOfBounds, ErrorCode.NotANumber], error => Assert.Same(error, KvResponse.Fail(error, "").AfterUnknown().Error));
+        Assert.All([ErrorCode.OutOfBounds, ErrorCode.NotANumber],
+            error => Assert.Same(error, KvResponse.Fail(error, "").AfterUnknown().Error));
 
     [Fact]
     public void A_refused_add_fails_its_whole_transaction_and_a_retry_names_it_too()
@@ -101,8 +102,10 @@ public sealed class AddTests : IDisposable
         KvTxn txn = new([isFalse], [], [Add("a", 1), new(KvOperation.Put, Entries.Bytes("b")), Add("c", 5, max: 4)]);
         foreach (bool isReplay in (bool[])[false, true])
         {
-            KvTxnApplied refused = _shard.Apply<KvTxnApplied>(new(KvOperation.Txn, default, txn.Encode(), IdempotencyKey: Entries.Bytes("once")));
-            Assert.Equal((ErrorCode.OutOfBounds, false, 2, isReplay), (refused.Error, refused.Succeeded, refused.RefusedItem, refused.IsReplay));
+            KvTxnApplied refused =
+                _shard.Apply<KvTxnApplied>(new(KvOperation.Txn, default, txn.Encode(), IdempotencyKey: Entries.Bytes("once")));
+            Assert.Equal((ErrorCode.OutOfBounds, false, 2, isReplay),
+                (refused.Error, refused.Succeeded, refused.RefusedItem, refused.IsReplay));
             Assert.Equal(new(LimitKind.Maximum, 4, 0), refused.Exceeded);
         }
 
@@ -180,7 +183,8 @@ public sealed class AddTests : IDisposable
 
     private string TextOf(string key) => Encoding.UTF8.GetString(_shard.Machine.Get(Entries.Bytes(key)).Value!);
 
-    private void Put(string key, string value) => _shard.Apply(new KvRequest(KvOperation.Put, Entries.Bytes(key), Entries.Bytes(value)).Encode());
+    private void Put(string key, string value) =>
+        _shard.Apply(new KvRequest(KvOperation.Put, Entries.Bytes(key), Entries.Bytes(value)).Encode());
 
     private (ErrorCode? Error, long Number) Run(KvOperation way, KvRequest add, string idempotencyKey = "")
     {

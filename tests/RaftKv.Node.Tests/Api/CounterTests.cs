@@ -37,7 +37,8 @@ public sealed class CounterTests(EightShards shards) : IClassFixture<EightShards
             RawResponse refused = await Node.AskAsync("POST /v1/kv/stock?add=-3&min=0", null, once);
             Assert.Equal((409, "out-of-bounds", "not-applied"), (refused.Status, refused.Code, refused.Member("outcome")));
             Assert.Equal("the key's number is 2, and the result would be below the minimum of 0", refused.Member("detail"));
-            Assert.Equal((0, 2, false), (refused.Number("limit"), refused.Number("actual"), refused.Json.GetProperty("retryable").GetBoolean()));
+            Assert.Equal((0, 2, false),
+                (refused.Number("limit"), refused.Number("actual"), refused.Json.GetProperty("retryable").GetBoolean()));
             await Node.DoAsync("POST /v1/kv/stock?add=5");
         }
     }
@@ -102,7 +103,8 @@ public sealed class CounterTests(EightShards shards) : IClassFixture<EightShards
     [Theory]
     [InlineData("""{"op":"add","key":"k"}""", "then[0] has no by, which is the number to add")]
     [InlineData("""{"op":"add","key":"k","by":1,"value":"1"}""", "then[0] is an add, which takes by instead of a value")]
-    [InlineData("""{"op":"add","key":"k","by":1,"min":null}""", "then[0]: min is null; give it a value, or omit it to write without a condition")]
+    [InlineData("""{"op":"add","key":"k","by":1,"min":null}""",
+        "then[0]: min is null; give it a value, or omit it to write without a condition")]
     [InlineData("""{"op":"put","key":"k","value":"1","max":1}""", "then[0] is a put, which has no by, min or max")]
     public async Task A_mistaken_operation_is_named(string operation, string detail) =>
         Assert.Equal(detail, (await Node.AskAsync("POST /v1/txn", $$"""{"then":[{{operation}}]}""")).Member("detail"));
@@ -110,8 +112,10 @@ public sealed class CounterTests(EightShards shards) : IClassFixture<EightShards
     [Theory]
     [InlineData("GET"), InlineData("PUT")]
     public async Task An_add_with_another_method_is_told_the_right_one(string method) =>
-        Assert.Equal("the parameter 'add' needs the method POST", (await Node.AskAsync($"{method} /v1/kv/mistaken?add=1")).Member("detail"));
+        Assert.Equal("the parameter 'add' needs the method POST",
+            (await Node.AskAsync($"{method} /v1/kv/mistaken?add=1")).Member("detail"));
 
     private static IEnumerable<string?> ValuesOf(RawResponse answer) => answer.Json.GetProperty("results").EnumerateArray().Select(
-        static result => (result.TryGetProperty("error", out JsonElement error) ? error.GetProperty("code") : result.GetProperty("value")).GetString());
+        static result => (result.TryGetProperty("error", out JsonElement error)
+            ? error.GetProperty("code") : result.GetProperty("value")).GetString());
 }

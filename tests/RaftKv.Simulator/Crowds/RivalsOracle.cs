@@ -78,7 +78,8 @@ internal sealed class RivalsOracle(World world, SplitMix random)
     private void WriteOnce(long version)
     {
         KvRequest count = new(KvOperation.Put, s_counter.Memory);
-        KvRequest create = new(KvOperation.Put, ByteString.CopyFromUtf8($"rivals/{(_counterIsHome ? "file" : "")}{world.TakeValue()}").Memory);
+        KvRequest create =
+            new(KvOperation.Put, ByteString.CopyFromUtf8($"rivals/{(_counterIsHome ? "file" : "")}{world.TakeValue()}").Memory);
         KvCompare isUnchanged = new(s_counter.Memory, KvTarget.Revision, KvRelation.Equal, (ulong)_revisions[version]);
         KvTxn txn = new([isUnchanged], [count, create], _readsOnFailure ? [count with { Operation = KvOperation.Get }] : []);
         KvRequest request = new(KvOperation.Txn, default, txn.Encode(), IdempotencyKey: SimClient.NewUuid7(world, random));
@@ -89,7 +90,8 @@ internal sealed class RivalsOracle(World world, SplitMix random)
             OnVerdict(answer);
             Read();
         });
-        if (random.Chance(CopiesPerMillion)) world.After(random.Below(200_000), () => SimCall.SendNew(world, random, request, hash, OnVerdict));
+        if (random.Chance(CopiesPerMillion))
+            world.After(random.Below(200_000), () => SimCall.SendNew(world, random, request, hash, OnVerdict));
 
         void OnVerdict(KvResponse answer)
         {

@@ -240,8 +240,8 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         return answer.Error is null ? null : TxnAttempt.AsNotApplied(answer);
     }
 
-    private bool AwaitsLevel(KvResponse failure) =>
-        failure.Error == ErrorCode.UpgradeUnfinished && calls.Client is { } client && calls.Host.Router.MayAwaitLevel(calls.Host.Now, client);
+    private bool AwaitsLevel(KvResponse failure) => failure.Error == ErrorCode.UpgradeUnfinished
+        && calls.Client is { } client && calls.Host.Router.MayAwaitLevel(calls.Host.Now, client);
 
     private static WaitReason ReasonToRetry(KvResponse failure) => failure switch
     {

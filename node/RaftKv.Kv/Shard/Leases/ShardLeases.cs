@@ -299,7 +299,8 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     public ShardRefusal? RefusalOfWrite(in KvRequest write)
     {
         ShardRefusal? refusal = RefusalOfPut(write.Key.Span, write.Lease);
-        return refusal is { Exceeded: not null } && write.Operation == KvOperation.Add && versions.Find(write.Key.Span).HasValue ? null : refusal;
+        if (refusal is not { Exceeded: not null } || write.Operation != KvOperation.Add) return refusal;
+        return versions.Find(write.Key.Span).HasValue ? null : refusal;
     }
 
     /// <summary>The limit that a lease would pass with so many more keys; null if it would pass none.</summary>

@@ -89,7 +89,8 @@ internal readonly record struct WriteRecord(ulong Fingerprint, LogIndex Index, T
         byte flags = reader.U8();
         ShardRefusal? refusal = ReadRefusal(ref reader, flags);
         KvApplied first = new((flags & RefusedFlag) != 0 ? ErrorCode.PreconditionFailed : refusal?.Error,
-            VarInt.Read(ref reader), VarInt.Read(ref reader), VarInt.Read(ref reader), VarInt.Read(ref reader), (flags & ExistedFlag) != 0, epoch, Index, Term)
+            VarInt.Read(ref reader), VarInt.Read(ref reader), VarInt.Read(ref reader), VarInt.Read(ref reader),
+            (flags & ExistedFlag) != 0, epoch, Index, Term)
         {
             Exceeded = refusal?.Exceeded,
             Number = (flags & NumberFlag) == 0 ? 0 : (long)VarInt.Read(ref reader),

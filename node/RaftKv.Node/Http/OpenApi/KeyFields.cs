@@ -14,7 +14,8 @@ internal static class KeyFields
             new("value, valueBase64", "The value, which a put requires. Use `valueBase64` if it is not valid UTF-8."),
             new("by", "The number to add, which an add requires."),
             new("min, max", "An add is refused if its result would be below `min` or above `max`. `null` is refused."),
-            new("ttl, lease", "A put or add can have either a `ttl` in seconds or a `lease`. An add applies it only to a key that it creates."),
+            new("ttl, lease",
+                "A put or add can have either a `ttl` in seconds or a `lease`. An add applies it only to a key that it creates."),
             new("ifRevision, ifAbsent",
                 "Only in a batch: a write can have either `ifRevision` or `ifAbsent: true` as its condition. "
                 + "For a write without a condition, omit both: `null` is refused."),
@@ -67,7 +68,8 @@ internal static class KeyFields
             new("status", "The HTTP status code."),
             new("title, detail", "Human-readable descriptions of the kind of error and of this occurrence. Their wording may change."),
             new("limit, actual",
-                "If the request exceeded a limit, the allowed value and the actual value. With `out-of-bounds`, the bound and the key's number."),
+                "If the request exceeded a limit, the allowed value and the actual value. "
+                + "With `out-of-bounds`, the bound and the key's number."),
             new("operation", "With `shard-busy`, the ID of the conflicting operation."),
         ]),
     ];
