@@ -16,7 +16,6 @@ internal sealed class BackupBaselineSuite(CompareSettings settings, StepProgress
     private const int FewClients = 30, FewPutsPerSecond = 300;
     private static readonly TimeSpan RestTimeout = TimeSpan.FromMinutes(1);
 
-    private readonly string _file = Path.Combine(settings.Directory, "saved.rkb");
     private readonly SampleData _data = SampleData.Mixed(settings);
     private readonly Side _own = new(CompareSettings.RaftKv, settings, new(settings, progress, cancellation));
     private readonly Side _baseline = new(
@@ -49,7 +48,7 @@ internal sealed class BackupBaselineSuite(CompareSettings settings, StepProgress
             await SlowDisk.EvictAsync(node.Place.Directory, cancellation);
             disk.SetDelay(DelayMicros);
             disk.TakeCounts();
-            ToolRun save = await side.Tools.SaveAsync(node.Server, _data, _file);
+            ToolRun save = await side.Tools.SaveAsync(node.Server, _data, side.File);
             rounds.Add(new ColdRound(_data.MeanBytes / Limits.Mebi / save.Seconds, disk.TakeCounts().DiskReads, save.PeakBytes));
             disk.SetDelay(0);
             await node.Server.TerminateAsync().WaitAsync(cancellation);
@@ -90,7 +89,7 @@ internal sealed class BackupBaselineSuite(CompareSettings settings, StepProgress
 
         IEnumerable<BenchCase> LoadsOf(Side side, RaftKvCluster cluster)
         {
-            string[] save = ["backup", "save", _file, "--endpoints", string.Join(',', cluster.Nodes.Select(node => node.Client.Address))];
+            string[] save = ["backup", "save", side.File, "--endpoints", string.Join(',', cluster.Nodes.Select(one => one.Client.Address))];
             BenchCase saturated = Loads.Spread(cluster, settings.Choice.Shapes(64)).First() with
             {
                 Run = plan => rounds.RunBesideAsync(cluster, plan, side.Tools.Program, save),
@@ -100,7 +99,11 @@ internal sealed class BackupBaselineSuite(CompareSettings settings, StepProgress
         }
     }
 
-    private sealed record Side(string Name, CompareSettings Settings, BackupTools Tools);
+    private sealed record Side(string Name, CompareSettings Settings, BackupTools Tools)
+    {
+        /// <summary>Each side has its own, because a backup does not replace that of another cluster.</summary>
+        public string File => Path.Combine(Settings.Directory, $"{Name}.rkb");
+    }
 
     private sealed record ColdRound(double MebibytesPerSecond, long DiskReads, long PeakBytes);
 }

@@ -20,7 +20,7 @@ internal static class BackupLoadSuite
     {
         (BackupTools tools, SampleData data) = (new(settings, progress, cancellation), SampleData.Usual(settings));
         await using RaftKvCluster cluster = settings.NewRaftKv(shards: 1);
-        string file = tools.WriteBackup(data);
+        string file = tools.WriteBackup(data), saved = Path.Combine(settings.Directory, "saved.rkb");
         progress.Step("restoring it");
         await tools.RestoreAsync(cluster, file);
         BenchRounds rounds = new(settings, progress, cancellation);
@@ -43,7 +43,7 @@ internal static class BackupLoadSuite
             ]);
 
         Task<LoadResult> BesideBasesAsync(LoadPlan plan) =>
-            rounds.RunBesideAsync(cluster, plan, BackupTools.Shardctl, ["backup", "save", file, "--endpoints", plan.Endpoints[0].Address]);
+            rounds.RunBesideAsync(cluster, plan, BackupTools.Shardctl, ["backup", "save", saved, "--endpoints", plan.Endpoints[0].Address]);
     }
 
     /// <summary>
