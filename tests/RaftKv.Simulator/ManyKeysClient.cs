@@ -103,7 +103,8 @@ internal sealed class ManyKeysClient(World world, SplitMix random)
                 _pairRevision = answer.Items[0].Revision;
                 Close(openLeft, answer.Succeeded ? SimCall.OutcomeOf(KvOperation.Put, answer.Items[0]) : RegisterOutcome.Refused(answer.Items[0].Revision), SimCall.PositionOf(KvOperation.Txn, answer, 0));
                 Close(openRight, answer.Succeeded ? SimCall.OutcomeOf(KvOperation.Put, answer.Items[1]) : RegisterOutcome.Failed, SimCall.PositionOf(KvOperation.Txn, answer, 1));
-                if (isKeyed && random.Below(100) < 20) RepeatLate(request, PairHash, answer);
+                if (isKeyed && random.Below(100) < 20)
+                    RepeatLate(request, PairHash, answer, hasLostForGood: seen != 0 && !answer.Succeeded);
             }
 
             Later();
@@ -217,19 +218,25 @@ internal sealed class ManyKeysClient(World world, SplitMix random)
     }
 
     /// <summary>A duplicate that turns up late may answer the first result, or be refused, but must never be applied again.</summary>
-    private void RepeatLate(byte[] request, ulong hash, KvResponse first) => world.After(random.Below(40_000_000), () =>
+    /// <param name="hasLostForGood">Across shards, such a transaction may have left no record. Only its verdict must then stay.</param>
+    private void RepeatLate(byte[] request, ulong hash, KvResponse first, bool hasLostForGood = false) => world.After(LateMicros(), () =>
     {
         if (world.IsQuiet) return;
         Send(request, hash, mayRepeat: false, late =>
         {
-            if (first.Items.All(static item => item.Error is null)) QuotaOracle.ExpectNotRefused(late);
+            bool hasRecord = !hasLostForGood || !world.Options.IsUntagged;
+            if (hasRecord && first.Items.All(static item => item.Error is null)) QuotaOracle.ExpectNotRefused(late);
             if (late.Error is not null) return;
+            Invariant.Holds(late.Succeeded == first.Succeeded, $"a late repetition was told {late}, at first it was {first}");
+            if (!hasRecord) return;
             for (int i = 0; i < first.Items.Length; i++)
                 Invariant.Holds(
                     late.Items[i].Error is { } error && error != ErrorCode.PreconditionFailed || (late.Items[i].Revision == first.Items[i].Revision && late.Items[i].IsReplay),
                     $"a late repetition of item {i} was told {late.Items[i]}, at first it was {first.Items[i]}");
         });
     });
+
+    private long LateMicros() => random.Below(40_000_000);
 
     private Operation Open(string key, RegisterRequest request)
     {
