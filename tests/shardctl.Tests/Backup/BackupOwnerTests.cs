@@ -96,7 +96,7 @@ public sealed class BackupOwnerTests : IDisposable
 
         agent = StartAgent(node, "--keep 1s");
         await BackupFolder.SaysAsync(agent, "needs, because nothing proves");
-        Assert.False(File.Exists(_folder[heldBase]));
+        await Wait.UntilAsync("the newest base ends the one before", () => Task.FromResult(!File.Exists(_folder[heldBase])));
         Assert.All(oldFiles, file => Assert.True(File.Exists(file)));
     }
 
