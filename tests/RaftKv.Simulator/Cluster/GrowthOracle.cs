@@ -34,12 +34,13 @@ internal sealed class GrowthOracle(World world)
         Invariant.Holds(isUpgraded || !state.Settings.HasDefaultReplicas, "release 1.6 cannot read the settings");
     }
 
-    /// <summary>Call this when the cluster is at rest.</summary>
+    /// <summary>Call this when the cluster is at rest. With one replica, the operator may have removed the third node again.</summary>
     public void ExpectGrown()
     {
+        Invariant.Holds(_hasHadThreeNodes, "the cluster has never had three nodes");
         foreach (ShardRecord shard in State.Shards.Values)
         {
-            bool isRight = shard.Id.IsController ? shard.Voters.Length >= 3 : shard.Voters.Length == Wanted;
+            bool isRight = shard.Id.IsController ? shard.Voters.Length >= Math.Min(3, State.ActiveNodes) : shard.Voters.Length == Wanted;
             Invariant.Holds(isRight, $"{shard.Id} ends with {shard.Voters.Length} voters in a cluster of {State.ActiveNodes} nodes");
         }
     }
