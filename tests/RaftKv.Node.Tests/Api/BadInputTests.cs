@@ -84,8 +84,8 @@ public sealed class BadInputTests(SingleNode single)
     }
 
     [Theory]
-    [InlineData("POST", "/v1/kv/a", "GET, HEAD, PUT, DELETE")]
-    [InlineData("PATCH", "/v1/kv", "GET, HEAD, PUT, DELETE")]
+    [InlineData("PATCH", "/v1/kv/a", "GET, HEAD, PUT, POST, DELETE")]
+    [InlineData("PATCH", "/v1/kv", "GET, HEAD, PUT, POST, DELETE")]
     [InlineData("POST", "/v1/status", "GET, HEAD")]
     [InlineData("DELETE", "/v1/shards", "GET, HEAD")]
     [InlineData("PUT", "/livez", "GET, HEAD")]

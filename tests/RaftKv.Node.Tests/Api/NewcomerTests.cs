@@ -46,6 +46,7 @@ public sealed class NewcomerTests(SingleNode single)
         {
             string target = words[1] == "/v1/kv" ? "/v1/kv?key64=e2lmfQ" : words[1].Replace("{key}", "%7Bif%7D", StringComparison.Ordinal);
             bool isOfOneKey = words[1] is "/v1/kv" or "/v1/kv/{key}";
+            if (isOfOneKey && words[0] == "POST") target += target.Contains('?', StringComparison.Ordinal) ? "&add=1" : "?add=1";
             byte[] body = Encoding.UTF8.GetBytes(s_bodies.GetValueOrDefault(words[1]).Write ?? "{}");
             RawResponse answer = await single.SendAsync(words[0], target, body, (header, value));
             bool isRefused = answer.Status == 400 && answer.Text.Contains($"takes {header}", StringComparison.Ordinal);

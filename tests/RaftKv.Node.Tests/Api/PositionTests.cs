@@ -27,7 +27,7 @@ public sealed class PositionTests(SingleNode single)
     [InlineData("PUT", "/v1/kv/placed", "If-Match: \"99\"", All, 412)]
     [InlineData("DELETE", "/v1/kv/placed", "", All, 200)]
     [InlineData("DELETE", "/v1/kv?key64=cGxhY2Vk", "If-None-Match: x", OfShard, 400)]
-    [InlineData("POST", "/v1/kv/placed", "", "Node", 405)]
+    [InlineData("PATCH", "/v1/kv/placed", "", "Node", 405)]
     [InlineData("GET", "/v1/kv/", "", "Node", 400)]
     [InlineData("GET", "/v1/kv/%zz", "", "Node", 400)]
     [InlineData("GET", "/v1/kv?prefix=placed", "", "Node", 200)]

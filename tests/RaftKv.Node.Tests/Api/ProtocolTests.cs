@@ -33,7 +33,7 @@ public sealed class ProtocolTests(SingleNode single)
         foreach (string method in (string[])["delete", "Put", "get", "head"])
         {
             RawResponse answer = await single.SendAsync(method, "/v1/kv/case", []);
-            Assert.Equal((method, 405, "GET, HEAD, PUT, DELETE"), (method, answer.Status, answer.Headers["Allow"]));
+            Assert.Equal((method, 405, "GET, HEAD, PUT, POST, DELETE"), (method, answer.Status, answer.Headers["Allow"]));
         }
 
         Assert.Equal("kept", (await single.SendAsync("GET", "/v1/kv/case")).Text);

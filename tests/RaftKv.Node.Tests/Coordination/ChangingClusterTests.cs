@@ -36,7 +36,10 @@ public sealed class ChangingClusterTests
         await third.KillAsync();
         LeaseKeepAliveRequest renew = new() { ID = Convert.ToInt64(lease, 16) };
         string[] refusals = await Task.WhenAll(etcd.CallAsync(renew), demanding.CallAsync(renew));
-        Assert.All(refusals, static refusal => Assert.Equal("Unavailable: etcdserver: no leader", refusal));
+
+        // The plain renewal may have reached the log just before the leader lost its quorum.
+        Assert.Matches("^Unavailable: etcdserver: (no leader|request timed out)$", refusals[0]);
+        Assert.Equal("Unavailable: etcdserver: no leader", refusals[1]);
         Assert.Equal("etcdserver: no leader", (await Assert.ThrowsAsync<RpcException>(impatient.NextAsync)).Status.Detail);
         Assert.Equal(("no-leader", written[^1] + 1), (await http.NewsAsync()).End);
 

@@ -89,7 +89,7 @@ public sealed class CrossOriginTests
         }
 
         RawResponse preflight = await one.SendAsync("OPTIONS", "/v1/kv/a", null, ("origin", Listed), ("access-control-request-method", "PUT"));
-        Assert.Equal((204, "GET, HEAD, PUT, DELETE"), (preflight.Status, preflight.Headers["Access-Control-Allow-Methods"]));
+        Assert.Equal((204, "GET, HEAD, PUT, POST, DELETE"), (preflight.Status, preflight.Headers["Access-Control-Allow-Methods"]));
         Assert.False(preflight.Headers.ContainsKey("Access-Control-Allow-Credentials"));
 
         Task IsDirectAsync(Func<Task<RawResponse>> ask) => Wait.UntilAsync("a direct answer", async () =>
