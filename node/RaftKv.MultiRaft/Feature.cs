@@ -75,7 +75,7 @@ public static class Feature
     /// </summary>
     public static Release EntryLimit => V1_4;
 
-    /// <summary>The answer of a write may be read afterwards, and an entry keeps its revision meanwhile.</summary>
+    /// <summary>An entry keeps the revision at which the answer of a write is being read.</summary>
     public static Release DeferredAnswers => V1_4;
 
     /// <summary>Commit notices, witnesses and the positions of forwarded writes. These change no entry.</summary>

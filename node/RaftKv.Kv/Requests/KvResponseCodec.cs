@@ -39,7 +39,7 @@ internal static class KvResponseCodec
 
     private const byte CongestedFlag = 128;
 
-    /// <summary>This bit of the succeeded byte is set only for nodes that know feature level 4.</summary>
+    /// <summary>This bit is in the succeeded byte.</summary>
     private const byte DeferredBit = 2;
 
     public static void Write(this KvResponse response, ByteWriter writer)

@@ -33,6 +33,18 @@ public sealed class DeferredAnswerTests
         }
     }
 
+    /// <summary>A new cluster serves before its level rises, and a crowd may arrive in that moment.</summary>
+    [Fact]
+    public void A_large_answer_is_deferred_at_the_level_of_a_new_cluster_too()
+    {
+        Rig rig = new(maxInlineBytes: 0);
+        rig.Node.Host.Connect(rig.Node.Router, new ClusterAtLevel(MultiRaft.Releases.V1_2.Level));
+        rig.Fill(files: 2, valueBytes: 10);
+        TestCall call = rig.Run(TxnOf(Swap("file0")));
+        Assert.Equal((MultiRaft.Releases.V1_2.Level, true), (rig.Shard.FeatureLevel, call.HasDeferredValues));
+        Assert.Equal(10, ResponseOf(call).Responses[0].ResponsePut.PrevKv.Value.Length);
+    }
+
     [Fact]
     public void A_usual_answer_is_deferred_only_if_no_memory_is_free()
     {
