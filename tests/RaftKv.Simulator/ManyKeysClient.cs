@@ -61,7 +61,7 @@ internal sealed class ManyKeysClient(World world, SplitMix random)
                 Send(part.Request, part.Hash, isKeyed || part.Operation == KvOperation.GetMany, answer =>
                 {
                     plan.OnAnswer(part, answer);
-                    if (part.Operation == KvOperation.Batch && answer.Error is null && !MayHaveMoved(answer)) written.Add((part, answer));
+                    if (part.Operation == KvOperation.Batch && answer.Error is null && !MayLackResult(answer)) written.Add((part, answer));
                     if (--waiting == 0) Ask();
                 });
             }
@@ -195,9 +195,13 @@ internal sealed class ManyKeysClient(World world, SplitMix random)
         _ => RegisterRequest.Put(world.TakeValue()),
     };
 
-    /// <summary>An item that reached the wrong half of a split has no first result: its repetition may be the first to be applied.</summary>
-    private bool MayHaveMoved(KvResponse answer) =>
-        answer.IsMisrouted || (world.Cluster is not null && answer.Items.Any(item => item.Error == ErrorCode.OutcomeUnknown));
+    /// <summary>
+    /// An item has no first result if it reached the wrong half of a split, or a leader whose clock was behind its idempotency key. Its
+    /// repetition may then be the first to be applied.
+    /// </summary>
+    private bool MayLackResult(KvResponse answer) =>
+        answer.IsMisrouted || answer.Items.Any(static item => item.Error == ErrorCode.IdempotencyKeyAhead)
+        || (world.Cluster is not null && answer.Items.Any(item => item.Error == ErrorCode.OutcomeUnknown));
 
     private bool IsKeyed() => random.Below(100) < world.Options.KeyedPercent;
 
