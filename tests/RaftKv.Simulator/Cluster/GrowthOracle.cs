@@ -34,13 +34,14 @@ internal sealed class GrowthOracle(World world)
         Invariant.Holds(isUpgraded || !state.Settings.HasDefaultReplicas, "release 1.6 cannot read the settings");
     }
 
-    /// <summary>Call this when the cluster is at rest. With one replica, the operator may have removed the third node again.</summary>
+    /// <summary>Call this when the cluster is at rest. The operator may have removed the third node again.</summary>
     public void ExpectGrown()
     {
         Invariant.Holds(_hasHadThreeNodes, "the cluster has never had three nodes");
         foreach (ShardRecord shard in State.Shards.Values)
         {
-            bool isRight = shard.Id.IsController ? shard.Voters.Length >= Math.Min(3, State.ActiveNodes) : shard.Voters.Length == Wanted;
+            int wanted = Math.Min(shard.Id.IsController ? 3 : Wanted, State.ActiveNodes);
+            bool isRight = shard.Id.IsController ? shard.Voters.Length >= wanted : shard.Voters.Length == wanted;
             Invariant.Holds(isRight, $"{shard.Id} ends with {shard.Voters.Length} voters in a cluster of {State.ActiveNodes} nodes");
         }
     }
