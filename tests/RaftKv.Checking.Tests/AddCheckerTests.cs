@@ -94,8 +94,8 @@ public sealed class AddCheckerTests
     [InlineData(3, true)]
     public void A_refused_transaction_needs_one_add_out_of_bounds(long max, bool isConvicted)
     {
-        ClientCall refused = Asked(CallKind.Txn, KvOperation.Add("a", -3, min: -9), KvOperation.Add("b", 3, max: max))
-            with { Call = 0, Return = 10, Outcome = OutcomeKind.Refused };
+        ClientCall refused = Asked(CallKind.Txn, KvOperation.Add("a", -3, min: -9), KvOperation.Add("b", 3, max: max));
+        refused = refused with { Call = 0, Return = 10, Outcome = OutcomeKind.Refused };
         Assert.Equal(isConvicted, Check(refused).Finding?.Sentence.StartsWith("no reason", StringComparison.Ordinal) == true);
     }
 
