@@ -146,13 +146,13 @@ public sealed record ClientCall(int Process, long Call, long Return, CallKind Ki
 /// <param name="TtlSeconds">How long the value of a put lives; null for ever.</param>
 public sealed record KvOperation(RequestKind Kind, string Key, string? Value = null, ConditionKind Condition = ConditionKind.None, ulong MatchRevision = 0, int? TtlSeconds = null)
 {
-    /// <summary>For an add: the amount.</summary>
+    /// <summary>The number that an add adds.</summary>
     public long By { get; init; }
 
-    /// <summary>For an add: the lowest result that is not refused.</summary>
+    /// <summary>An add is refused if its result would be less than this.</summary>
     public long? Min { get; init; }
 
-    /// <summary>For an add: the highest result that is not refused.</summary>
+    /// <summary>An add is refused if its result would be greater than this.</summary>
     public long? Max { get; init; }
 
     public static KvOperation Add(string key, long by, long? min = null, long? max = null) =>

@@ -11,10 +11,10 @@ namespace RaftKv.Harness.Workloads;
 /// </summary>
 internal sealed class AddWorkload : Workload
 {
-    /// <summary>It counts up by one.</summary>
+    /// <summary>Every add to this key adds 1.</summary>
     private const string Sequence = "add/sequence";
 
-    /// <summary>It goes up and down between 0 and <see cref="Capacity"/>.</summary>
+    /// <summary>The number in this key moves between 0 and <see cref="Capacity"/>.</summary>
     private const string Quota = "add/quota";
 
     /// <summary>The amounts of these keys are large and random, so a sum shows which add has counted.</summary>

@@ -29,13 +29,13 @@ public sealed record Operation(OperationKind Kind, ReadOnlyMemory<byte> Key, Rea
     /// <summary>For a put, or an add that creates the key: the key is deleted when this lease ends. It excludes a ttl.</summary>
     public LeaseId? Lease { get; init; }
 
-    /// <summary>For an add: the number to add.</summary>
+    /// <summary>The number that an add adds.</summary>
     public long By { get; init; }
 
-    /// <summary>For an add: it is refused if the new number would be less than this.</summary>
+    /// <summary>An add is refused if the new number would be less than this.</summary>
     public long? Min { get; init; }
 
-    /// <summary>For an add: it is refused if the new number would be greater than this.</summary>
+    /// <summary>An add is refused if the new number would be greater than this.</summary>
     public long? Max { get; init; }
 
     /// <summary>Whether this operation is a put, a delete or an add.</summary>

@@ -115,8 +115,9 @@ internal sealed class WriteChain
     /// <summary>Returns an error if a shard or node at this level would misread the write, or could not read it.</summary>
     public KvResponse? RefusalAtLevel(ReadOnlyMemory<byte> request, GroupId group, byte level)
     {
-        bool keepsTtl = level < Feature.KeepTtl.Level && KvRequest.Contains(request, static one => one.TtlMillis == KvRequest.KeepTtl);
-        bool adds = level < Feature.Counters.Level && KvRequest.Contains(request, static one => one.Operation == KvOperation.Add);
+        if (level >= Releases.V1_7.Level || !KvRequest.Contains(request, static one => KeepsTtl(one) || Adds(one))) return null;
+        bool keepsTtl = level < Feature.KeepTtl.Level && KvRequest.Contains(request, KeepsTtl);
+        bool adds = level < Feature.Counters.Level && KvRequest.Contains(request, Adds);
 #if MUTANTS
         keepsTtl &= !Mutants.On(Mutant.TtlKeptBeforeUpgrade);
         adds &= !Mutants.On(Mutant.AddedBeforeUpgrade);
@@ -126,6 +127,10 @@ internal sealed class WriteChain
             ? "add works once all members of the shard have started with 1.7, and the upgrade is final; until then, use a conditional put"
             : "keepTtl works once the upgrade to 1.7 is final; until then, send the remaining ttl or the lease";
         return KvResponse.Fail(ErrorCode.UpgradeUnfinished, why, NodeName, group);
+
+        static bool KeepsTtl(KvRequest write) => write.TtlMillis == KvRequest.KeepTtl;
+
+        static bool Adds(KvRequest write) => write.Operation == KvOperation.Add;
     }
 
     private RunStatus? HoldForPrefetch(long now, KvStateMachine? shard, Attempt write)

@@ -195,8 +195,6 @@ internal static class KvParameters
             KvOperation.Get => s_readParameters,
             _ => throw new ArgumentOutOfRangeException(nameof(operation), operation, "not a call on one key"),
         };
-        if (operation != KvOperation.Add && target.Has("add"))
-            throw new ApiException(ErrorCode.UnknownParameter, "the parameter 'add' needs the method POST");
         IReadOnlyDictionary<string, string> parameters = target.Parameters(known);
         if (parameters.ContainsKey(Prefix))
             throw new ApiException(ErrorCode.UnknownParameter, $"a delete takes a key or a {Prefix}, but not both");

@@ -74,8 +74,11 @@ internal readonly struct RequestTarget
         return parameters;
     }
 
-    public static ApiException UnknownParameter(string name, params ReadOnlySpan<string> known) => new(
-        ErrorCode.UnknownParameter, $"this call has no parameter '{name}'; it takes {(known.IsEmpty ? "none" : string.Join(", ", known))}");
+    public static ApiException UnknownParameter(string name, params ReadOnlySpan<string> known)
+    {
+        string advice = name == "add" ? "an add is a POST to a key" : $"it takes {(known.IsEmpty ? "none" : string.Join(", ", known))}";
+        return new ApiException(ErrorCode.UnknownParameter, $"this call has no parameter '{name}'; {advice}");
+    }
 
     /// <summary>Whether the query has a parameter of this name. The name must need no encoding.</summary>
     public bool Has(string name) => Query.Length > 0 && Query.Split('&').Any(part => part == name || part.StartsWith(name + "=", StringComparison.Ordinal));

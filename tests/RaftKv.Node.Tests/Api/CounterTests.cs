@@ -112,7 +112,7 @@ public sealed class CounterTests(EightShards shards) : IClassFixture<EightShards
     [Theory]
     [InlineData("GET"), InlineData("PUT")]
     public async Task An_add_with_another_method_is_told_the_right_one(string method) =>
-        Assert.Equal("the parameter 'add' needs the method POST",
+        Assert.Equal("this call has no parameter 'add'; an add is a POST to a key",
             (await Node.AskAsync($"{method} /v1/kv/mistaken?add=1")).Member("detail"));
 
     private static IEnumerable<string?> ValuesOf(RawResponse answer) => answer.Json.GetProperty("results").EnumerateArray().Select(

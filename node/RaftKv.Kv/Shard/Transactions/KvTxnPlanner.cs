@@ -34,7 +34,7 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
             {
                 KvOperation.Get => Get(operation.Key.Span, wantsValue: revision != Vote.OwnRevision, out _valueBytes[i]),
                 KvOperation.Add => PlanAdd(operation, revision, position: i),
-                _ => PlanWrite(operation, revision),
+                _ => PlanWrite(operation, Versions.Find(operation.Key.Span), revision),
             };
             Refusal ??= ShardRefusal.OfAnswer(valueBytes += _valueBytes[i], Shard.Limits);
         }
@@ -123,7 +123,8 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
     /// <summary>A decided add has the result of its vote, because the key has been locked since.</summary>
     private KvTxnItem PlanAdd(in KvRequest add, ulong revision, int position)
     {
-        var (sum, refusal) = Addition.Decode(add.Value).ApplyTo(Versions.NumberOf(add.Key.Span, Versions.Find(add.Key.Span)));
+        KeyVersion current = Versions.Find(add.Key.Span);
+        var (sum, refusal) = Addition.Decode(add.Value).ApplyTo(Versions.NumberOf(add.Key.Span, current));
         if (refusal is not null)
         {
 #if MUTANTS
@@ -134,13 +135,12 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
         }
 
         byte[] text = Addition.TextOf(sum, stackalloc byte[Addition.MaxTextBytes]).ToArray();
-        return PlanWrite(add with { Value = text }, revision) with { Number = sum };
+        return PlanWrite(add with { Value = text }, current, revision) with { Number = sum };
     }
 
     /// <param name="write">A put, a delete, or an add whose value is its result.</param>
-    private KvTxnItem PlanWrite(in KvRequest write, ulong revision)
+    private KvTxnItem PlanWrite(in KvRequest write, in KeyVersion current, ulong revision)
     {
-        KeyVersion current = Versions.Find(write.Key.Span);
         bool isPut = write.Operation != KvOperation.Delete;
         if (!isPut && !current.HasValue) return default;
         KeyVersion next = isPut ? current.Next(revision, Shard.Meta, write) : KeyVersion.Deleted(revision);
