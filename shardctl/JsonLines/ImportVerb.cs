@@ -87,11 +87,7 @@ internal static class ImportVerb
         string? problem = result.GetValue(s_allowPartial) ? null : import.Input.Problem;
         string stored = isDryRun ? "" : $"; {progress.KeysAre} stored";
         if (problem is not null) throw new CommandException(ExitCode.Error, $"{problem}{stored}; {s_allowPartial.Name} accepts such input");
-        if (requiresEndMark && !import.Input.HasEndMark)
-        {
-            throw new CommandException(
-                ExitCode.Error, $"the input has no end mark: the export has failed, or ran without --end-mark{stored}");
-        }
+        if (requiresEndMark && !import.Input.HasEndMark) throw new CommandException(ExitCode.Error, $"{InputCheck.NoEndMark}{stored}");
 
         string existing = ifAbsent || isDryRun ? $"; existing keys {(ifAbsent ? "left unchanged" : "overwritten")}: {import.Existing}" : "";
         if (!isJson) screen.Line((isDryRun ? $"dry run, nothing was changed; keys to write: {progress.Keys}" : $"{progress}") + existing);

@@ -3,6 +3,9 @@ namespace RaftKv.Shardctl.JsonLines;
 /// <summary>Judges by the <see cref="ExportMarks"/> whether an import's input is whole. The input may join several exports.</summary>
 internal sealed class InputCheck
 {
+    /// <summary>The problem of an input that must have an <see cref="EndMark"/>, and has none.</summary>
+    public const string NoEndMark = "the input has no end mark: the export has failed, or ran without --end-mark";
+
     private bool _hasLines;
     private long _unfinishedExports;
     private string? _failure;

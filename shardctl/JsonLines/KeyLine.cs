@@ -15,6 +15,20 @@ namespace RaftKv.Shardctl.JsonLines;
 /// </summary>
 internal readonly record struct KeyLine(byte[] Key, byte[] Value, long? TtlSeconds)
 {
+    /// <summary>The names of the <see cref="Member"/> values, in their order.</summary>
+    private static readonly JsonEncodedText[] s_names =
+        Array.ConvertAll(["key", "value", "ttl", "lease", "keyBase64", "valueBase64"], static name => JsonEncodedText.Encode(name));
+
+    private enum Member
+    {
+        Key,
+        Value,
+        Ttl,
+        Lease,
+        KeyBase64,
+        ValueBase64,
+    }
+
     /// <summary>Text outside ASCII stays as it is, for people who read the file.</summary>
     public static JsonWriterOptions Writing { get; } =
         new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping, SkipValidation = true };
@@ -43,45 +57,17 @@ internal readonly record struct KeyLine(byte[] Key, byte[] Value, long? TtlSecon
         output.Write("}\n"u8);
     }
 
-    /// <summary>Throws <see cref="FormatException"/> with a message for people.</summary>
+    /// <summary>Throws <see cref="FormatException"/> with a message for people. Hot path: it allocates only key and value.</summary>
     /// <param name="isCutOff">It is the last line, and has no end of line.</param>
     public static KeyLine Parse(ReadOnlyMemory<byte> line, bool isCutOff = false)
     {
-        if (line.Span.TrimStart(" \t"u8).StartsWith("["u8)) throw new FormatException("begins a JSON array; import reads an object on each line, as in {\"key\":\"a\",\"value\":\"b\"}");
-        using JsonDocument document = ParseJson(line, isCutOff);
-        JsonElement root = document.RootElement;
-        if (root.ValueKind != JsonValueKind.Object) throw new FormatException($"is {Name(root)}; each line is an object with a key and a value");
-        byte[]? key = null;
-        byte[]? value = null;
-        long? ttl = null;
-        LeaseId? lease = null;
-        HashSet<string> names = [];
-        foreach (JsonProperty member in root.EnumerateObject())
-        {
-            if (!names.Add(member.Name)) throw new FormatException($"has the member '{member.Name}' twice");
-            switch (member.Name)
-            {
-                case "key" or "keyBase64": key = BytesOf(member, key); break;
-                case "value" or "valueBase64": value = BytesOf(member, value); break;
-                case "ttl": ttl = TtlOf(member.Value); break;
-                case "lease": lease = LeaseOf(member.Value); break;
-                default:
-                    throw new FormatException(
-                        $"has the member '{member.Name}'; known are key, value, ttl, lease, keyBase64 and valueBase64");
-            }
-        }
-
-        if (key is null) throw new FormatException("has no key");
-        if (key.Length == 0) throw new FormatException("has an empty key");
-        if (ttl is not null && lease is not null) throw new FormatException("has both a ttl and a lease");
-        return new KeyLine(key, value ?? throw new FormatException("has no value"), ttl) { Lease = lease };
-    }
-
-    private static JsonDocument ParseJson(ReadOnlyMemory<byte> line, bool isCutOff)
-    {
         try
         {
-            return JsonDocument.Parse(line);
+            return ReadObject(line.Span);
+        }
+        catch (InvalidOperationException)
+        {
+            throw new FormatException("has half a surrogate pair in the name of a member, which is no text");
         }
         catch (JsonException exception)
         {
@@ -95,6 +81,46 @@ internal readonly record struct KeyLine(byte[] Key, byte[] Value, long? TtlSecon
             // The framework puts the place after the reason, and counts from 0.
             throw new FormatException($"is no JSON at byte {exception.BytePositionInLine + 1}: {exception.Message.Split(" LineNumber:")[0].TrimEnd('.')}");
         }
+    }
+
+    private static KeyLine ReadObject(ReadOnlySpan<byte> line)
+    {
+        Utf8JsonReader json = new(line);
+        json.Read();
+        if (json.TokenType == JsonTokenType.StartArray)
+            throw new FormatException("begins a JSON array; import reads an object on each line, as in {\"key\":\"a\",\"value\":\"b\"}");
+        if (json.TokenType != JsonTokenType.StartObject)
+        {
+            string kind = Name(json.TokenType);
+            json.Read(); // A line such as "1,a" is no JSON, although it begins with a number.
+            throw new FormatException($"is {kind}; each line is an object with a key and a value");
+        }
+
+        byte[]? key = null;
+        byte[]? value = null;
+        long? ttl = null;
+        LeaseId? lease = null;
+        int seen = 0;
+        while (json.Read() && json.TokenType == JsonTokenType.PropertyName)
+        {
+            Member member = MemberOf(ref json);
+            if ((seen & (1 << (int)member)) != 0) throw new FormatException($"has the member '{Name(member)}' twice");
+            seen |= 1 << (int)member;
+            json.Read();
+            switch (member)
+            {
+                case Member.Key or Member.KeyBase64: key = BytesOf(ref json, member, key); break;
+                case Member.Value or Member.ValueBase64: value = BytesOf(ref json, member, value); break;
+                case Member.Ttl: ttl = TtlOf(ref json); break;
+                default: lease = LeaseOf(ref json); break;
+            }
+        }
+
+        json.Read(); // This throws if anything follows the object.
+        if (key is null) throw new FormatException("has no key");
+        if (key.Length == 0) throw new FormatException("has an empty key");
+        if (ttl is not null && lease is not null) throw new FormatException("has both a ttl and a lease");
+        return new KeyLine(key, value ?? throw new FormatException("has no value"), ttl) { Lease = lease };
     }
 
     /// <summary>Whether more bytes could make JSON of it.</summary>
@@ -112,42 +138,55 @@ internal readonly record struct KeyLine(byte[] Key, byte[] Value, long? TtlSecon
         }
     }
 
-    private static byte[] BytesOf(JsonProperty member, byte[]? before)
+    private static Member MemberOf(ref Utf8JsonReader json)
     {
-        if (before is not null) throw new FormatException($"has '{member.Name}' and the same once more in another form");
-        if (member.Value.ValueKind != JsonValueKind.String) throw new FormatException($"has {Name(member.Value)} as '{member.Name}'; it must be a string, in quotation marks");
-        if (member.Name.EndsWith("Base64", StringComparison.Ordinal)) return member.Value.TryGetBytesFromBase64(out byte[]? bytes) ? bytes : throw new FormatException($"has no base64 in '{member.Name}'");
+        for (int i = 0; i < s_names.Length; i++)
+            if (json.ValueTextEquals(s_names[i].EncodedUtf8Bytes)) return (Member)i;
+        throw new FormatException($"has the member '{json.GetString()}'; known are key, value, ttl, lease, keyBase64 and valueBase64");
+    }
+
+    private static byte[] BytesOf(ref Utf8JsonReader json, Member member, byte[]? before)
+    {
+        if (before is not null) throw new FormatException($"has '{Name(member)}' and the same once more in another form");
+        if (json.TokenType != JsonTokenType.String)
+            throw new FormatException($"has {Name(json.TokenType)} as '{Name(member)}'; it must be a string, in quotation marks");
         try
         {
-            return Encoding.UTF8.GetBytes(member.Value.GetString()!);
+            if (member is Member.Key or Member.Value)
+                return json.ValueIsEscaped ? Encoding.UTF8.GetBytes(json.GetString()!) : json.ValueSpan.ToArray();
+            return json.TryGetBytesFromBase64(out byte[]? bytes) ? bytes : throw new FormatException($"has no base64 in '{Name(member)}'");
         }
         catch (InvalidOperationException)
         {
-            throw new FormatException($"has half a surrogate pair in '{member.Name}', which is no text");
+            throw new FormatException($"has half a surrogate pair in '{Name(member)}', which is no text");
         }
     }
 
-    private static long? TtlOf(JsonElement value) => value.ValueKind switch
+    private static long? TtlOf(ref Utf8JsonReader json) => json.TokenType switch
     {
-        JsonValueKind.Null => null,
-        JsonValueKind.Number when value.TryGetInt64(out long seconds) && seconds is >= 1 and <= PutVerb.MaxTtlSeconds => seconds,
-        _ => throw new FormatException($"has the ttl {value.GetRawText()}; it must be a whole number of seconds, from 1"),
+        JsonTokenType.Null => null,
+        JsonTokenType.Number when json.TryGetInt64(out long seconds) && seconds is >= 1 and <= PutVerb.MaxTtlSeconds => seconds,
+        _ => throw new FormatException($"has the ttl {TextOf(ref json)}; it must be a whole number of seconds, from 1"),
     };
 
-    private static LeaseId? LeaseOf(JsonElement value) => value.ValueKind switch
+    private static LeaseId? LeaseOf(ref Utf8JsonReader json) => json.TokenType switch
     {
-        JsonValueKind.Null => null,
-        JsonValueKind.String when LeaseId.TryParse(value.GetRawText().Trim('"'), out LeaseId lease) => lease,
-        _ => throw new FormatException($"has the lease {value.GetRawText()}; it must be a string of 1 to 16 hex digits, not all 0"),
+        JsonTokenType.Null => null,
+        JsonTokenType.String when LeaseId.TryParse(Encoding.UTF8.GetString(json.ValueSpan), out LeaseId lease) => lease,
+        _ => throw new FormatException($"has the lease {TextOf(ref json)}; it must be a string of 1 to 16 hex digits, not all 0"),
     };
 
-    private static string Name(JsonElement value) => value.ValueKind switch
+    private static string TextOf(ref Utf8JsonReader json) => JsonElement.ParseValue(ref json).GetRawText();
+
+    private static string Name(Member member) => s_names[(int)member].Value;
+
+    private static string Name(JsonTokenType token) => token switch
     {
-        JsonValueKind.Array => "an array",
-        JsonValueKind.Object => "an object",
-        JsonValueKind.String => "a string",
-        JsonValueKind.Number => "a number",
-        JsonValueKind.Null => "null",
+        JsonTokenType.StartArray => "an array",
+        JsonTokenType.StartObject => "an object",
+        JsonTokenType.String => "a string",
+        JsonTokenType.Number => "a number",
+        JsonTokenType.Null => "null",
         _ => "true or false",
     };
 

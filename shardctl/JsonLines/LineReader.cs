@@ -38,6 +38,27 @@ internal sealed class LineReader(Stream input) : IDisposable
         }
         while (!IsCutOff && !TryCompleteLine());
 
+        return TakeLine();
+    }
+
+    /// <inheritdoc cref="ReadAsync"/>
+    public ReadOnlyMemory<byte>? Read()
+    {
+        _line.ResetWrittenCount();
+        do
+        {
+            if (_unread.IsEmpty) _unread = _block.AsMemory(0, _text.Read(_block));
+            IsCutOff = _unread.IsEmpty;
+        }
+        while (!IsCutOff && !TryCompleteLine());
+
+        return TakeLine();
+    }
+
+    public void Dispose() => _text.Dispose();
+
+    private ReadOnlyMemory<byte>? TakeLine()
+    {
         if (IsCutOff && _line.WrittenCount == 0) return null;
         Line++;
         ReadOnlySpan<char> line = _line.WrittenSpan.TrimStart('\uFEFF'); // Each of several joined files has its own byte order mark.
@@ -51,8 +72,6 @@ internal sealed class LineReader(Stream input) : IDisposable
         Encoding.UTF8.GetBytes(line, bytes);
         return bytes;
     }
-
-    public void Dispose() => _text.Dispose();
 
     /// <summary>Moves the unread characters to the line, and returns whether they include its end.</summary>
     private bool TryCompleteLine()

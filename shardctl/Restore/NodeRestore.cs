@@ -73,10 +73,12 @@ internal sealed class NodeRestore
         {
             await ShareProgress.RunAsync(screen, "restoring", onDone =>
             {
+                // Unsorted versions count twice: when they are read for sorting, and when they are stored.
+                double total = Math.Max(1, (shardBytes * shards) + (source.Data.UnsortedSize.Bytes * BuildersAmong(map, names)));
                 long read = 0;
                 foreach (var (name, target) in nodes)
                 {
-                    restore.Build(name, target.Layout, bytes => onDone((read += bytes) / Math.Max(1, shardBytes * shards)));
+                    restore.Build(name, target.Layout, bytes => onDone((read += bytes) / total));
                 }
                 return read;
             }, stop);
@@ -94,6 +96,11 @@ internal sealed class NodeRestore
 
     public static IEnumerable<ShardDescription> ShardsOf(ShardMap map, string name) =>
         map.Shards.Where(shard => shard.ReplicaOn(NodeIdentity.IdOf(name)) is not null);
+
+    /// <summary>Counts the nodes that read the source, because they have a shard that no node before them has.</summary>
+    private static int BuildersAmong(ShardMap map, string[] names) => names
+        .SelectMany(name => ShardsOf(map, name).Select(shard => (Name: name, Shard: shard.Id)))
+        .DistinctBy(static replica => replica.Shard).DistinctBy(static replica => replica.Name).Count();
 
     private static bool FreesScratch(string directory)
     {
@@ -127,7 +134,7 @@ internal sealed class NodeRestore
             RocksShardStores stores = new(layout.Shards, rocks, new RocksStoreOptions { CompressesFlushes = true }, Limits.Default);
             node = RestoredNode.Build(
                 _cluster, _source.Data, name, RandomId(), log, stores, () => Scratch.ForSortingIn(layout.Path), onRead,
-                isCopied: shard => _built.ContainsKey(shard.Range));
+                isCopied: shard => _built.ContainsKey(shard.Range), onUnsorted: onRead);
         }
 
         foreach (ShardDescription shard in ShardsOf(_plan.Map(), name))

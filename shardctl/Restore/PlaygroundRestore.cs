@@ -10,12 +10,13 @@ internal static class PlaygroundRestore
 {
     private static readonly Option<string> s_source = new Option<string>("--restore")
     {
-        Description = "Start with the keys and users from a backup or an etcd snapshot. "
+        Description = "Start with the keys and users from a backup, an etcd snapshot or an export. "
             + "--shards then defaults to the source's shard count.",
         HelpName = "SOURCE",
     }.AsPath();
 
-    private static IEnumerable<Option> SourceOptions => RestoreSources.ChoosingOptions.Append(RestoreVerb.MaxValueBytes);
+    private static IEnumerable<Option> SourceOptions =>
+        [.. RestoreSources.ChoosingOptions, .. ExportSources.Options, RestoreVerb.MaxValueBytes];
 
     public static void AddOptionsTo(Command playground)
     {
@@ -35,7 +36,7 @@ internal static class PlaygroundRestore
             throw new CommandException(ExitCode.Usage, $"{shown} holds a playground already; leave out {s_source.Name} to resume it, or use another --data-dir");
 
         PlaygroundNode[] nodes = PlaygroundNode.All(settings, directory);
-        using OpenedSource source = await RestoreSources.ChooseAsync(line, name, CancellationToken.None);
+        using OpenedSource source = await RestoreSources.ChooseForNewClusterAsync(line, name);
         RestoreRequest wanted = new([.. nodes.Select(static node => new PlannedNode(node.Name, node.Peer))], request.Shards, request.Replicas)
         {
             MaxValueBytes = line.GetValue(RestoreVerb.MaxValueBytes),

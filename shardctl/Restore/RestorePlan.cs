@@ -116,7 +116,7 @@ internal sealed record RestorePlan(
 
     private string? Fault() =>
         !HashRange.TryParseBound(ClusterId, out ulong id) || id == 0 ? "clusterId is not 16 hex digits"
-        : (Source.Etcd is null) == (Source.Backup is null) ? "source names neither a snapshot of etcd nor a backup"
+        : !Source.HasOneMember() ? "source must name either a backup, a snapshot of etcd or an export"
         : FirstRevision is { } first && (Continues || first <= Revision || first > RestorePlanner.MaxFirstRevision) ? "firstRevision does not fit the revision"
         : MaxValueBytes is < 1 or > Limits.MaxValueBytesCeiling ? $"maxValueBytes is not from 1 to {Limits.MaxValueBytesCeiling}"
         : FaultOf(Nodes, Shards, Replicas);

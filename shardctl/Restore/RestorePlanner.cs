@@ -113,9 +113,17 @@ internal sealed class RestorePlanner(Screen screen, OpenedSource source, DateTim
         Say($"source:    {source.Name}, {source.Description}; {Count(source.Data.Leases.Count, "lease")}, {users}");
         Say($"cluster:   {plan.ClusterId} on {string.Join(", ", plan.Nodes.Select(static node => node.Name))}; {Count(plan.Shards, "shard")}, {Count(plan.Replicas, "replica")} of each");
         Say($"disk:      {string.Join(", ", plan.Nodes.Select(static node => $"{StatusVerb.Size(node.DiskBytes!.Value)} on {node.Name}"))}");
-        Say(plan.Continues
-            ? $"revisions: go on after {plan.Revision}; leases can be renewed, and watches resume from {Math.Max(1, source.Data.CompactRevision ?? plan.Revision)} on"
-            : $"revisions: jump to {plan.FirstRevision?.ToString(null, null) ?? $"about {ClockRevision}"}; watchers must list again, and old leases end after one ttl");
+        Say($"revisions: {RevisionsOf(plan)}");
+    }
+
+    private string RevisionsOf(RestorePlan plan)
+    {
+        ulong oldest = Math.Max(1, source.Data.CompactRevision ?? plan.Revision);
+        if (plan.Continues) return $"go on after {plan.Revision}; leases can be renewed, and watches resume from {oldest} on";
+        string first = plan.FirstRevision?.ToString(null, null) ?? $"about {ClockRevision}";
+        return plan.Source.Export is null
+            ? $"jump to {first}; watchers must list again, and old leases end after one ttl"
+            : $"every key has revision {plan.Revision}, and the cluster opens at {first}";
     }
 
     private IEnumerable<string> WarningsOf(RestorePlan plan)

@@ -11,7 +11,10 @@ namespace RaftKv.Shardctl.Restore;
 internal sealed record EtcdPin(string File, string Sha256);
 
 /// <summary>A source, as a plan fixes it. One member is set.</summary>
-internal sealed record SourcePin(EtcdPin? Etcd = null, BackupPin? Backup = null);
+internal sealed record SourcePin(EtcdPin? Etcd = null, BackupPin? Backup = null, ExportPin? Export = null)
+{
+    public bool HasOneMember() => ((object?[])[Etcd, Backup, Export]).Count(static member => member is not null) == 1;
+}
 
 /// <summary>A source that can be read until this is disposed.</summary>
 /// <param name="Name">As it was typed.</param>
@@ -24,7 +27,7 @@ internal sealed record OpenedSource(string Name, string Description, SourcePin P
     /// <summary>The highest revision that its cluster is known to have used. A backup may go on after the chosen point.</summary>
     public ulong Reached { get; init; } = Data.Revision;
 
-    public IReadOnlyList<string> Warnings => (Data as EtcdSnapshot)?.Warnings ?? [];
+    public IReadOnlyList<string> Warnings { get; init; } = [];
 
     public IReadOnlyList<OversizedKey> Oversized => (Data as EtcdSnapshot)?.Oversized ?? [];
 
@@ -53,7 +56,7 @@ internal sealed record OpenedSource(string Name, string Description, SourcePin P
     public void Dispose() => Files.Dispose();
 }
 
-/// <summary>Opens the SOURCE of a command line: one of our backups, or a snapshot of etcd. Throws <see cref="CommandException"/>.</summary>
+/// <summary>Opens a SOURCE: a backup, a snapshot of etcd, or an export. Throws <see cref="CommandException"/>.</summary>
 internal static class RestoreSources
 {
     private static readonly Option<bool> s_noHash = new("--no-hash")
@@ -65,14 +68,26 @@ internal static class RestoreSources
 
     public static IEnumerable<Option> ReadingOptions => BackupSources.ReadingOptions;
 
-    public static Argument<string> NewArgument() =>
-        new Argument<string>("SOURCE")
+    /// <summary>Opens any source, including an export. The command must have <see cref="ExportSources.Options"/>.</summary>
+    public static async Task<OpenedSource> ChooseForNewClusterAsync(ParseResult line, string name)
+    {
+        if (!ExportSources.IsExport(name))
         {
-            Description = "A backup (a file, a directory or s3://BUCKET/PREFIX) or an etcd snapshot.",
-        }.AsPath();
+            GlobalOptions.Refuse(line, "reading a backup or a snapshot of etcd", ExportSources.Options.Where(_ => !IsMissing(name)));
+            return await ChooseAsync(line, name, CancellationToken.None);
+        }
 
+        GlobalOptions.Refuse(line, "reading an export", ChoosingOptions);
+        return await ExportSources.CheckAsync(line, name);
+
+        static bool IsMissing(string name) => !Path.Exists(name) && !BackupSources.IsBackup(name);
+    }
+
+    /// <summary>Opens a backup or a snapshot of etcd.</summary>
     public static async Task<OpenedSource> ChooseAsync(ParseResult line, string name, CancellationToken stop)
     {
+        if (ExportSources.IsExport(name))
+            throw new CommandException(ExitCode.Usage, $"{name} is an export, and this command takes only a backup or a snapshot of etcd");
         if (BackupSources.IsBackup(name))
         {
             GlobalOptions.Refuse(line, "reading a backup", s_noHash);
@@ -88,10 +103,13 @@ internal static class RestoreSources
     {
         if (pin.Backup is { } backup) return Of(name ?? backup.Location, () => BackupSources.Open(line, backup, name));
 
-        GlobalOptions.Refuse(line, "reading a snapshot of etcd", ReadingOptions);
-        if (name is null && !File.Exists(pin.Etcd!.File))
-            throw new CommandException(ExitCode.Usage, $"{pin.Etcd.File}: there is no such file; copy it to this host, and name it with --source");
-        OpenedSource source = await OpenEtcdAsync(line, name ?? pin.Etcd!.File, mayLackHash: true, stop);
+        GlobalOptions.Refuse(line, pin.Export is null ? "reading a snapshot of etcd" : "reading an export", ReadingOptions);
+        string file = name ?? pin.Export?.File ?? pin.Etcd!.File;
+        if (name is null && !File.Exists(file))
+            throw new CommandException(ExitCode.Usage, $"{file}: there is no such file; copy it to this host, and name it with --source");
+        if (pin.Export is { } export) return ExportSources.Open(file, OpenRegular(file), export);
+
+        OpenedSource source = await OpenEtcdAsync(line, file, mayLackHash: true, stop);
         if (source.Pin.Etcd!.Sha256 == pin.Etcd!.Sha256) return source;
         source.Dispose();
         throw new CommandException(ExitCode.Error, $"{source.Name} is not the file of the plan: its SHA-256 is {source.Pin.Etcd.Sha256}");
@@ -106,6 +124,10 @@ internal static class RestoreSources
         UnauthorizedAccessException => new(ExitCode.Error, exception.Message),
         _ => null,
     };
+
+    private static FileStream OpenRegular(string name) => FileKind.IsSpecial(name) && !Directory.Exists(name)
+        ? throw new CommandException(ExitCode.Usage, $"{name}: a source must be a regular file, and no pipe or device")
+        : InputFile.Open(name);
 
     private static OpenedSource Of(string name, Func<OpenedBackup> open)
     {
@@ -128,11 +150,11 @@ internal static class RestoreSources
 
     private static async Task<OpenedSource> OpenEtcdAsync(ParseResult line, string name, bool mayLackHash, CancellationToken stop)
     {
-        if (FileKind.IsSpecial(name) && !Directory.Exists(name)) throw new CommandException(ExitCode.Usage, $"{name}: a source must be a regular file, and no pipe or device");
-        FileStream file = InputFile.Open(name);
+        FileStream file = OpenRegular(name);
         try
         {
-            if (!EtcdSnapshot.IsOne(file)) throw new EtcdSnapshotException(file.Length == 0 ? "the file is empty" : "neither a backup nor a snapshot of etcd");
+            const string Unknown = "neither a backup nor a snapshot of etcd, nor an export with a JSON object on each line";
+            if (!EtcdSnapshot.IsOne(file)) throw new EtcdSnapshotException(file.Length == 0 ? "the file is empty" : Unknown);
             int? maxValueBytes = line.GetValue(RestoreVerb.MaxValueBytes);
             EtcdSnapshot snapshot = await ShareProgress.RunAsync(
                 line.Screen, "checking the snapshot", onDone => new EtcdSnapshot(file, mayLackHash, onDone, maxValueBytes), stop);
@@ -140,7 +162,7 @@ internal static class RestoreSources
 
             // Earlier releases ignore the extras, and would build a node that differs from ours. The suffix makes them refuse the plan.
             EtcdPin pin = new(Path.GetFullPath(name), snapshot.Digest + (snapshot.HasExtras ? "+extras" : ""));
-            return new(name, description, new SourcePin(pin), snapshot, snapshot.Bytes, file);
+            return new(name, description, new SourcePin(pin), snapshot, snapshot.Bytes, file) { Warnings = snapshot.Warnings };
         }
         catch (Exception exception)
         {

@@ -8,7 +8,7 @@ using RaftKv.Contracts;
 
 namespace RaftKv.Shardctl.Restore;
 
-/// <summary><c>shardctl restore plan</c> and <c>apply</c>: found a new cluster from a backup, or from a snapshot of etcd.</summary>
+/// <summary><c>shardctl restore plan</c> and <c>apply</c>: found a new cluster from a backup, a snapshot of etcd or an export.</summary>
 internal static class RestoreVerb
 {
     private const int ClientPort = 2379;
@@ -21,7 +21,7 @@ internal static class RestoreVerb
     };
 
     private static readonly Option<int?> s_shards =
-        Count("--shards", "Number of shards, from 1 to 4096. [default: same as the source; 1 for etcd]");
+        Count("--shards", "Number of shards, from 1 to 4096. [default: same as the source; 1 for etcd, 8 for an export]");
     private static readonly Option<int?> s_replicas =
         Count("--replicas", "Number of replicas per shard. [default: the source's choice, or 3; capped at the number of nodes]");
     private static readonly Option<ulong?> s_continueAt = Revision(
@@ -35,38 +35,43 @@ internal static class RestoreVerb
     private static readonly Option<string> s_source =
         new Option<string>("--source")
         {
-            Description = "The location of the backup or snapshot on this host. Its content must match the plan's digest. "
+            Description = "The location of the source on this host. Its content must match the plan's digest. "
                 + "[default: the location in the plan]",
             HelpName = "PATH",
         }.AsPath();
 
     public static Option<int?> MaxValueBytes { get; } = new("--max-value-bytes")
     {
-        Description = "Accept etcd values up to this size. Start the nodes with the same option. [default: 1536KiB]",
+        Description = "Accept values up to this size from etcd or an export. Start the nodes with the same option. [default: 1536KiB]",
         HelpName = "SIZE",
         CustomParser = argument => Quantity.Bytes.TryParse(argument.Tokens[0].Value) is >= 1 and <= Limits.MaxValueBytesCeiling and var bytes
             ? (int)bytes
             : Refuse<int>(argument, $"must be a size from 1 to {Quantity.Bytes.Format(Limits.MaxValueBytesCeiling)}"),
     };
 
-    public static Command Create() => new("restore", "Bootstrap a new cluster from a backup or an etcd snapshot.")
+    public static Command Create() => new("restore", "Bootstrap a new cluster from a backup, an etcd snapshot or an export.")
     {
         CreatePlan(), CreateApply(),
     };
 
     private static Command CreatePlan()
     {
-        Argument<string> source = RestoreSources.NewArgument();
-        Command command = new("plan", "Validate a backup or snapshot, and write a restore plan to standard output.")
+        Argument<string> source = new Argument<string>("SOURCE")
+        {
+            Description = "A backup (a file, a directory or s3://BUCKET/PREFIX), an etcd snapshot, or a file that 'import' reads.",
+        }.AsPath();
+        Command command = new("plan", "Validate a backup, snapshot or export, and write a restore plan to standard output.")
         {
             source, s_cluster, s_shards, s_replicas, s_continueAt, s_firstRevision, MaxValueBytes, GlobalOptions.Output,
         };
-        foreach (Option option in RestoreSources.ChoosingOptions) command.Options.Add(option);
+        foreach (Option option in RestoreSources.ChoosingOptions.Concat(ExportSources.Options)) command.Options.Add(option);
         command.SetAction(async (line, _) =>
         {
             GlobalOptions.IsJson(line); // A plan is JSON either way, but a wrong format is refused.
             RestoreRequest request = RequestOf(line);
-            using OpenedSource opened = await RestoreSources.ChooseAsync(line, line.GetValue(source)!, CancellationToken.None);
+            string name = line.GetValue(source)!;
+            if (ExportSources.IsExport(name)) GlobalOptions.Refuse(line, "reading an export", s_continueAt);
+            using OpenedSource opened = await RestoreSources.ChooseForNewClusterAsync(line, name);
             RestorePlan plan = await new RestorePlanner(line.Screen, opened, TimeProvider.System.GetUtcNow()).PlanAsync(request);
             line.Screen.Line(OutputJson.Write(plan, RestoreJson.Readable.RestorePlan));
             return ExitCode.Ok;

@@ -20,12 +20,13 @@ internal sealed class SpaceCheck(RestorePlan plan, ShardMap map, long sourceByte
 
     /// <summary>
     /// A disk with this much free space is never refused. It is twice the keys and values of the nodes' shards if all shards were equal,
-    /// and at least once those that the plan has measured.
+    /// and at least once those that the plan has measured. An export needs its whole estimate, because all of it is sorted uncompressed.
     /// </summary>
     public long AcceptedBytes
     {
         get
         {
+            if (plan.Source.Export is not null) return EstimatedBytes;
             double even = (double)sourceBytes / plan.Shards * Math.Max(2 * Shards, _replicas.Length);
             double share = (double)EstimatedBytes / Math.Max(1, plan.Nodes.Sum(static node => node.DiskBytes ?? 0));
             return SpareBytes + (long)Math.Max(even, share * sourceBytes * plan.Replicas);
@@ -40,7 +41,7 @@ internal sealed class SpaceCheck(RestorePlan plan, ShardMap map, long sourceByte
     {
         long neededBytes = EstimatedBytes + scratchBytes;
         if (freeBytes >= neededBytes) return null;
-        return freeBytes < AcceptedBytes
+        return freeBytes < AcceptedBytes || plan.Source.Export is not null
             ? throw RestoreDirectory.TooSmall(directory, freeBytes, neededBytes)
             : $"the disk of {directory} has {StatusVerb.Size(freeBytes)} free, and the restore needs {StatusVerb.Size(neededBytes)} "
                 + "unless the data compresses";

@@ -21,7 +21,10 @@ internal static class ToEtcdVerb
 
     public static Command Create()
     {
-        Argument<string> source = RestoreSources.NewArgument();
+        Argument<string> source = new Argument<string>("SOURCE")
+        {
+            Description = "A backup (a file, a directory or s3://BUCKET/PREFIX) or an etcd snapshot.",
+        }.AsPath();
         Argument<string> file = new Argument<string>("FILE")
         {
             Description = "The snapshot to write. It must not exist yet, and appears only once it is complete. "

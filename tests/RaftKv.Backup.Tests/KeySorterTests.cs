@@ -21,6 +21,19 @@ public sealed class KeySorterTests
                 sorter.Sorted().Select(TextOf).ToList());
         }, iter: 300);
 
+    [Fact]
+    public void Keys_with_long_common_parts_and_zeros_are_sorted()
+    {
+        byte[][] parts = [[0], [255], new byte[7], new byte[8], "a/folder/"u8.ToArray()];
+        Gen<byte[]> key = Gen.Int[0, parts.Length - 1].Array[1, 4].Select(chosen => chosen.SelectMany(i => parts[i]).ToArray());
+        Gen.Select(key, Gen.Int[1, 2], Gen.Const(0)).Array[1, 200].Sample(versions =>
+        {
+            using KeySorter sorter = new(() => new MemoryStream());
+            foreach (var version in versions) sorter.Add(RecordOf(version));
+            Assert.Equal(InOrder(versions).Select(RecordOf).Select(TextOf).Distinct(), sorter.Sorted().Select(TextOf).ToList());
+        }, iter: 300);
+    }
+
     [Theory]
     [InlineData(5, 9)]
     [InlineData(9, 5)]

@@ -4,7 +4,7 @@ using RaftKv.Kv;
 
 namespace RaftKv.Backup;
 
-/// <summary>What a cluster is restored from: a point of a backup, or a file of etcd.</summary>
+/// <summary>What a cluster is restored from: a point of a backup, a file of etcd, or an export.</summary>
 public interface IRestoreSource
 {
     SourceCluster Cluster { get; }
@@ -26,6 +26,9 @@ public interface IRestoreSource
 
     /// <summary>An upper bound for what <see cref="ReadUnsorted"/> returns.</summary>
     KeyTotals UnsortedSize { get; }
+
+    /// <summary>How many of the unsorted versions expire, with the bytes of their keys. It is null if only reading them can tell.</summary>
+    KeyTotals? UnsortedExpiring => null;
 
     /// <summary>Returns all other versions, deletes too. A record's memory is valid until the next one.</summary>
     IEnumerable<KeyRecord> ReadUnsorted();

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Runtime.InteropServices;
 using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.MultiRaft.Wire;
@@ -16,10 +17,16 @@ namespace RaftKv.Backup;
 public sealed class KeySorter(Func<Stream> openScratch, int memoryBytes = 32 * Limits.Mebi, int maxRuns = 48) : IDisposable
 {
     private const int BlockBytes = 256 * Limits.Kibi;
+    private const int PrefetchRecords = 64;
+
+    /// <summary>A block grows with its last record. With large records, fewer runs are merged, so that their blocks fit in this.</summary>
+    private const int MaxMergeBytes = 96 * Limits.Mebi;
 
     private readonly Queue<Func<int, IEnumerable<KeyRecord>>> _runs = [];
     private readonly ByteWriter _gathered = new();
     private readonly List<int> _offsets = [];
+    private ulong[] _digits = [];
+    private int _largestRecordBytes;
     private Stream? _scratch;
 
     /// <summary>Chooses the records that are kept, also of runs. The others take no scratch space.</summary>
@@ -39,6 +46,7 @@ public sealed class KeySorter(Func<Stream> openScratch, int memoryBytes = 32 * L
             _offsets.Clear();
         }
 
+        _largestRecordBytes = Math.Max(_largestRecordBytes, record.Bytes);
         _offsets.Add(_gathered.Length);
         record.Write(_gathered);
     }
@@ -59,9 +67,10 @@ public sealed class KeySorter(Func<Stream> openScratch, int memoryBytes = 32 * L
     public IEnumerable<KeyRecord> Sorted()
     {
         if (_offsets.Count > 0) _runs.Enqueue(_ => SortGathered());
-        while (_runs.Count > maxRuns)
+        int width = Math.Min(maxRuns, Math.Max(2, MaxMergeBytes / (BlockBytes + _largestRecordBytes)));
+        while (_runs.Count > width)
         {
-            int count = Math.Min(maxRuns, _runs.Count - maxRuns + 1);
+            int count = Math.Min(width, _runs.Count - width + 1);
             _runs.Enqueue(Spill(Merge([.. Enumerable.Range(0, count).Select(_ => _runs.Dequeue())])));
         }
 
@@ -132,18 +141,63 @@ public sealed class KeySorter(Func<Stream> openScratch, int memoryBytes = 32 * L
         return KeyRecord.Read(ref reader);
     }
 
+    private static ReadOnlySpan<byte> KeyAt(ReadOnlySpan<byte> bytes, int offset) =>
+        bytes.Slice(offset + sizeof(int), BinaryPrimitives.ReadInt32LittleEndian(bytes[offset..]));
+
+    /// <summary>Returns the first eight bytes, padded with zeros. A lower number means a lower key.</summary>
+    private static ulong DigitOf(ReadOnlySpan<byte> key)
+    {
+        if (key.Length >= sizeof(ulong)) return BinaryPrimitives.ReadUInt64BigEndian(key);
+        ulong digit = 0;
+        for (int i = 0; i < sizeof(ulong); i++) digit = (digit << 8) | (i < key.Length ? key[i] : 0UL);
+        return digit;
+    }
+
     private IEnumerable<KeyRecord> SortGathered()
     {
-        ReadOnlyMemory<byte> bytes = _gathered.WrittenMemory;
-        _offsets.Sort((one, other) =>
+        if (_digits.Length < _offsets.Count) _digits = new ulong[_offsets.Capacity];
+        SortByDigits(CollectionsMarshal.AsSpan(_offsets), _digits.AsSpan(0, _offsets.Count));
+        for (int i = 0; i < _offsets.Count; i++)
         {
-            ReadOnlySpan<byte> all = bytes.Span;
-            return KeyAt(all, one).SequenceCompareTo(KeyAt(all, other)) is var order and not 0 ? order : Compare(RecordAt(bytes, one), RecordAt(bytes, other));
-        });
-        return _offsets.Select(offset => RecordAt(bytes, offset));
+            if (i % PrefetchRecords == 0) Prefetch(CollectionsMarshal.AsSpan(_offsets)[i..Math.Min(i + PrefetchRecords, _offsets.Count)]);
+            yield return RecordAt(_gathered.WrittenMemory, _offsets[i]);
+        }
+    }
 
-        static ReadOnlySpan<byte> KeyAt(ReadOnlySpan<byte> all, int offset) =>
-            all.Slice(offset + sizeof(int), BinaryPrimitives.ReadInt32LittleEndian(all[offset..]));
+    /// <summary>Touches the first bytes of scattered records, so that the processor waits for all their cache misses at once.</summary>
+    private void Prefetch(ReadOnlySpan<int> offsets)
+    {
+        const int CacheLineBytes = 64, Lines = 4;
+        ReadOnlySpan<byte> bytes = _gathered.Written;
+        foreach (int offset in offsets)
+        {
+            for (int line = 0; line < Lines; line++) Volatile.Read(in bytes[Math.Min(offset + (line * CacheLineBytes), bytes.Length - 1)]);
+        }
+    }
+
+    /// <summary>
+    /// Sorts by the eight bytes after the keys' common prefix, and then each group that is equal in those. Comparing whole keys would
+    /// miss the processor's cache in nearly every step.
+    /// </summary>
+    private void SortByDigits(Span<int> offsets, Span<ulong> digits)
+    {
+        ReadOnlySpan<byte> bytes = _gathered.Written;
+        ReadOnlySpan<byte> prefix = KeyAt(bytes, offsets[0]);
+        foreach (int offset in offsets) prefix = prefix[..prefix.CommonPrefixLength(KeyAt(bytes, offset))];
+        for (int i = 0; i < offsets.Length; i++) digits[i] = DigitOf(KeyAt(bytes, offsets[i])[prefix.Length..]);
+        if (!digits.ContainsAnyExcept(digits[0]))
+        {
+            // These are versions of one key, or of keys that differ only after zeros.
+            offsets.Sort((one, other) => Compare(RecordAt(_gathered.WrittenMemory, one), RecordAt(_gathered.WrittenMemory, other)));
+            return;
+        }
+
+        digits.Sort(offsets);
+        for (int start = 0, end = 0; start < offsets.Length; start = end)
+        {
+            while (end < offsets.Length && digits[end] == digits[start]) end++;
+            if (end - start > 1) SortByDigits(offsets[start..end], digits[start..end]);
+        }
     }
 
     /// <summary>Writes a run to the end of the file, and returns its reader. The run may itself come from the file.</summary>

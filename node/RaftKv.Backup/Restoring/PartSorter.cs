@@ -7,7 +7,10 @@ namespace RaftKv.Backup;
 /// <summary>Sorts records within numbered parts, with the memory and the scratch file of one <see cref="KeySorter"/>.</summary>
 public sealed class PartSorter(Func<Stream> openScratch) : IDisposable
 {
-    private readonly KeySorter _sorter = new(openScratch);
+    /// <summary>With this many runs, 8 GiB of records are written to the scratch file only once.</summary>
+    private const int MaxRuns = 256;
+
+    private readonly KeySorter _sorter = new(openScratch, maxRuns: MaxRuns);
     private readonly ByteWriter _key = new();
     private IEnumerator<KeyRecord>? _sorted;
     private bool _hasMore;

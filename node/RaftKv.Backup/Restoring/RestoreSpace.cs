@@ -44,7 +44,7 @@ public static class RestoreSpace
         double done = 0, all = Math.Max(1, source.UnsortedSize.Bytes + (runs[true].Sum(static run => run.Size.Bytes) / stride));
         Action<int> onRead = bytes => onDone(Math.Min(1, (done += bytes) / all));
         double[] needs = shards.All(shard => shard.Replicas.Length == names.Count)
-            ? [.. shards.Select(_ => (double)UnsortedBytesOf(source, source.UnsortedSize, expiring: null) / shards.Length)]
+            ? [.. shards.Select(_ => (double)UnsortedBytesOf(source, source.UnsortedSize, source.UnsortedExpiring) / shards.Length)]
             : Weigh(source.ReadUnsorted(), ranges, (size, expiring) => UnsortedBytesOf(source, size, expiring), onRead);
         foreach (SortedRun run in runs[false]) Add(run, [.. shards.Select(shard => run.Hashes.Intersect(shard.Range)?.Share ?? 0)]);
         foreach (SortedRun run in runs[true])

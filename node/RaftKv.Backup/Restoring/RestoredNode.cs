@@ -23,9 +23,10 @@ public sealed record RestoredNode(DiskIdentity Identity, ClusterState State, Acc
     /// <param name="openScratch">See <see cref="KeySorter"/>.</param>
     /// <param name="onRead">Hears of the bytes of key and value of each version that is read from the source.</param>
     /// <param name="isCopied">Tells which shards get an empty store, because the caller replaces it with a copy.</param>
+    /// <param name="onUnsorted">Hears of the bytes of each unsorted version, in any shard, before they are sorted.</param>
     public static RestoredNode Build(
         NewCluster cluster, IRestoreSource source, string name, ulong diskId, IRaftLog log, IShardStores stores, Func<Stream> openScratch,
-        Action<int> onRead, Func<ShardDescription, bool>? isCopied = null)
+        Action<int> onRead, Func<ShardDescription, bool>? isCopied = null, Action<int>? onUnsorted = null)
     {
         (ShardMap map, ClusterState state) = (cluster.MapFor(source.Cluster), cluster.StateFor(source));
         DiskIdentity identity = new(cluster.Id, new NodeId(NodeIdentity.IdOf(name)), diskId, name, map.ToFile());
@@ -59,7 +60,8 @@ public sealed record RestoredNode(DiskIdentity Identity, ClusterState State, Acc
 
         void OnUnsorted(KeyRecord version)
         {
-            onRead(0);
+            if (onUnsorted is null) onRead(0);
+            else onUnsorted(version.Key.Length + version.Value.Length);
 #if MUTANTS
             if (Mutants.On(Mutant.SpreadsLackChanges)) return;
 #endif
