@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Globalization;
 using System.Text;
 using System.Text.Json;
 using RaftKv.Client;
@@ -7,6 +6,7 @@ using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Shardctl.Tests.Backup;
 using RaftKv.Storage;
+using static RaftKv.Shardctl.Tests.Restore.Drill;
 
 namespace RaftKv.Shardctl.Tests.Restore;
 
@@ -21,11 +21,9 @@ public sealed class BackupDrillTests : IDisposable
 
     /// <summary>The rows before this tag describe the replica, such as its members.</summary>
     private const byte FirstKeyRow = 0x10;
-    private static readonly int s_mebibytes = int.Parse(Environment.GetEnvironmentVariable("MIB") ?? "64", CultureInfo.InvariantCulture);
+    private static readonly int s_mebibytes = SizeFrom("MIB", 64);
     private static readonly int s_keys = s_mebibytes * (Limits.Mebi / ValueBytes);
     private static readonly TimeSpan s_limit = TimeSpan.FromSeconds(120 + s_mebibytes);
-    private static readonly string[] s_options = ["--memory-bytes", "1GiB", "--election-timeout-ms", "2000"];
-    private static readonly string[] s_setbacks = ["\"event\":\"gap\"", "begins again", "base has failed"];
 
     private readonly BackupFolder _folder = new();
     private readonly LeaseId[] _leases = new LeaseId[Leases];
@@ -40,7 +38,7 @@ public sealed class BackupDrillTests : IDisposable
     {
         await _folder.StartS3Async();
         DateTimeOffset point = await BackUpAsync();
-        await using TestCluster restored = TestCluster.Make(1, Shards, s_options);
+        await using TestCluster restored = TestCluster.Make(1, Shards, NodeOptions);
         NodeUnderTest whole = restored.Nodes[0];
         using SmallDisk large = await RestoreAsync(point, [$"n1=127.0.0.1:{whole.PeerPort}"], whole.Directory, share: 1);
         string part = _folder["part"];
@@ -66,16 +64,8 @@ public sealed class BackupDrillTests : IDisposable
     private static async Task PutAsync(RaftKvClient client, byte[] key, byte[] value, LeaseId? lease = null) => Assert.Equal(
         RequestOutcome.Applied, (await (lease is { } id ? client.PutAsync(key, value, id) : client.PutAsync(key, value))).Outcome);
 
-    private static RaftKvClient ClientOf(params NodeUnderTest[] nodes) => new(new RaftKvClientOptions
-    {
-        Endpoints = [.. nodes.Select(node => new ClientEndpoint("127.0.0.1", node.ClientPort))],
-        Timeout = TimeSpan.FromMinutes(1),
-    });
-
     private static Task ForAsync(int count, Func<int, Task> call) =>
         Parallel.ForAsync(0, count, new ParallelOptions { MaxDegreeOfParallelism = Callers }, async (i, _) => await call(i));
-
-    private static void Report(string text) => TestContext.Current.TestOutputHelper!.WriteLine(text);
 
     /// <summary>Returns the number of the node's shards. Their keys and leases must be the same rows as in the whole restore.</summary>
     private static int CompareStores(string node, string whole)
@@ -99,7 +89,7 @@ public sealed class BackupDrillTests : IDisposable
     /// <summary>Returns a time at which the keys were as <see cref="CheckAsync"/> expects them. The backup goes on beyond it.</summary>
     private async Task<DateTimeOffset> BackUpAsync()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(3, Shards, s_options);
+        await using TestCluster cluster = await TestCluster.StartAsync(3, Shards, NodeOptions);
         using RaftKvClient client = ClientOf(cluster.Nodes);
         await ForAsync(s_keys, i => PutAsync(client, KeyOf("data", i), ValueOf(i, isOverwritten: false)));
         await ForAsync(Leases, async i =>
@@ -145,18 +135,7 @@ public sealed class BackupDrillTests : IDisposable
             PutAsync(client, "hot"u8.ToArray(), ValueOf(_overwritten, isOverwritten: true)));
     }
 
-    /// <summary>Reads the agent's events up to one with this text. A gap or a base that begins again fails the drill.</summary>
-    private static async Task<string> SaysAsync(Process agent, string text)
-    {
-        using CancellationTokenSource limit = new(s_limit);
-        while (await agent.StandardOutput.ReadLineAsync(limit.Token) is { } line)
-        {
-            Assert.False(s_setbacks.Any(setback => line.Contains(setback, StringComparison.Ordinal)), line);
-            if (line.Contains(text, StringComparison.Ordinal)) return line;
-        }
-
-        throw new InvalidOperationException($"the agent has ended without saying '{text}'");
-    }
+    private static Task<string> SaysAsync(Process agent, string text) => AgentSaysAsync(agent, text, s_limit);
 
     /// <summary>Restores n1 to a volume with the manual's lowest ratio of disk to data, and returns that volume.</summary>
     private async Task<SmallDisk> RestoreAsync(DateTimeOffset point, string[] nodes, string volume, double share)
