@@ -38,18 +38,16 @@ internal sealed class PrefixDeletion(RaftKvClient client, IReadOnlyList<ClientEn
 
     private async Task SendAsync(CancellationToken stop)
     {
-        BatchResult result = await client.BatchAsync(_batch, stop);
+        BatchResult result = await client.BatchAsync(_batch, retriesItems: true, stop);
         if (result.Error is { } error) throw Failure(result.Outcome, error);
         (Operation Delete, OperationResult Result)[] items = [.. _batch.Zip(result.Items)];
         Operation[] done = [.. items.Where(item => item.Result is { Error: null, Existed: true }).Select(item => item.Delete)];
         progress.Add(done.Length, done.Sum(delete => delete.Key.Length));
-        foreach (var (delete, failed) in items.Where(item => item.Result.Error is not null))
+        OperationResult[] failed = [.. result.Items.Where(static item => item.Error is not null)];
+        if (failed.Length > 0)
         {
-            // By itself, so that the client tries it until its time is up.
-            WriteResult again = await client.DeleteAsync(delete.Key, cancellation: stop);
-            if (again.Error is { } refusal)
-                throw Failure(items.Any(item => item.Result.Outcome == RequestOutcome.Unknown) ? RequestOutcome.Unknown : again.Outcome, refusal);
-            if (again.PrevRevision > 0 || failed.Outcome == RequestOutcome.Unknown) progress.Add(1, delete.Key.Length);
+            OperationResult worst = Array.Find(failed, static item => item.Outcome == RequestOutcome.Unknown) ?? failed[0];
+            throw Failure(worst.Outcome, worst.Error!);
         }
 
         _batch.Clear();

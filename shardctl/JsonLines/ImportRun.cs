@@ -1,4 +1,3 @@
-using System.Text;
 using RaftKv.Client;
 using RaftKv.Contracts;
 
@@ -8,15 +7,14 @@ namespace RaftKv.Shardctl.JsonLines;
 /// <param name="share">How much of the input was read, 0 to 1; null if nobody knows.</param>
 internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoint> endpoints, LineReader lines, KeyProgress progress, Func<double?> share)
 {
-    private const int MaxBatchKeys = 1_000;
+    /// <summary>With this many batches in flight, the cluster has work while the next one is read, and while the others are synced.</summary>
+    private const int MaxInFlight = 4;
 
-    /// <summary>Of keys and values. In JSON a byte may take six, and a batch has up to 16 MiB of JSON.</summary>
-    private const int MaxBatchBytes = 2 * 1024 * 1024;
+    private readonly Queue<(ImportBatch Batch, Task Stored)> _inFlight = [];
 
-    private readonly List<NumberedLine> _batch = [];
-    private readonly HashSet<string> _keysOfBatch = [];
-    private long _bytesOfBatch;
-    private (int Keys, long Bytes) _storedOfBatch;
+    /// <summary>The hashes of the keys that are read and not yet stored. No key is in flight twice, because the older value could win.</summary>
+    private readonly HashSet<ulong> _openKeys = [];
+    private ImportBatch? _next;
 
     /// <summary>The condition of every put. With <see cref="WriteCondition.IfAbsent"/> the first value of a repeated key stays.</summary>
     public WriteCondition Condition { get; init; }
@@ -32,6 +30,9 @@ internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoin
 
     /// <summary>How many keys were skipped because their lease had ended.</summary>
     public long LeaseEnded { get; private set; }
+
+    /// <summary>Whether later batches were in flight when a line failed.</summary>
+    public bool HasSentLaterLines { get; private set; }
 
     public KeyProgress Progress => progress;
 
@@ -50,15 +51,15 @@ internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoin
         NextLine = from;
         while (await ReadAsync(from, stop) is { } line)
         {
-            // Operations of a batch that fail are sent again by themselves. With the same key in two of them the older value could win.
-            bool isFull = _batch.Count == MaxBatchKeys || _bytesOfBatch + line.Content.Bytes > MaxBatchBytes;
-            if (isFull || _keysOfBatch.Contains(NameOf(line))) await SendAsync(stop);
-            _batch.Add(line);
-            _keysOfBatch.Add(NameOf(line));
-            _bytesOfBatch += line.Content.Bytes;
+            ulong hash = HashOf(line);
+            if (_openKeys.Contains(hash)) await FinishAllAsync(stop);
+            else if (_next?.HasSpaceFor(line.Content) == false) await SendAsync(stop);
+            _next ??= new ImportBatch(client, Condition);
+            _next.Add(line);
+            _openKeys.Add(hash);
         }
 
-        await SendAsync(stop);
+        await FinishAllAsync(stop);
         if (lines.Line < from - 1) throw new CommandException(ExitCode.Usage, $"--from {from}: there are only {lines.Line} lines");
         NextLine = lines.Line + 1;
     }
@@ -69,7 +70,7 @@ internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoin
         lines.FirstNeeded = from;
         try
         {
-            while (await lines.ReadAsync(stop) is { } line)
+            while (await ReadLineAsync(stop) is { } line)
             {
                 bool isKey = Input.Add(line.Span);
                 if (!isKey || lines.Line < from) continue;
@@ -81,96 +82,78 @@ internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoin
         }
         catch (FormatException wrong)
         {
-            await SendAsync(stop);
+            await FinishAllAsync(stop);
             NextLine = lines.Line;
             throw new CommandException(ExitCode.Error, $"line {lines.Line} {wrong.Message}");
         }
     }
 
+    /// <summary>Looks after the batches in flight while the input is silent, so that a failure does not wait for the next line.</summary>
+    private async ValueTask<ReadOnlyMemory<byte>?> ReadLineAsync(CancellationToken stop)
+    {
+        ValueTask<ReadOnlyMemory<byte>?> read = lines.ReadAsync(stop);
+        if (read.IsCompleted) return await read;
+        Task<ReadOnlyMemory<byte>?> line = read.AsTask();
+        while (_inFlight.TryPeek(out var oldest) && await Task.WhenAny(line, oldest.Stored) != line) await FinishOldestAsync();
+        return await line;
+    }
+
+    /// <summary>A dry run sends one batch at a time, because it prints the keys in order.</summary>
     private async Task SendAsync(CancellationToken stop)
     {
-        if (_batch.Count == 0) return;
-        NextLine = _batch[0].Number;
-        await (Preview is null ? StoreAsync(_batch, stop) : PreviewAsync(Preview, stop));
-        NextLine = _batch[^1].Number + 1;
-        progress.Add(_storedOfBatch.Keys, _storedOfBatch.Bytes, share());
-        _batch.Clear();
-        _keysOfBatch.Clear();
-        (_bytesOfBatch, _storedOfBatch) = (0, default);
+        if (_next is not { } batch) return;
+        _next = null;
+        if (_inFlight.Count == 0) NextLine = batch.Lines[0].Number;
+        Task stored = Preview is null ? Task.Run(() => batch.StoreAsync(stop), stop) : batch.PreviewAsync(Preview, stop);
+        _inFlight.Enqueue((batch, stored));
+        int maxInFlight = Preview is null ? MaxInFlight : 1;
+        while (_inFlight.Count >= maxInFlight || (_inFlight.TryPeek(out var oldest) && oldest.Stored.IsCompleted)) await FinishOldestAsync();
     }
 
-    private async Task PreviewAsync(ImportPreview preview, CancellationToken stop)
+    private async Task FinishAllAsync(CancellationToken stop)
     {
-        ImportAction[] actions = await preview.JudgeAsync([.. _batch.Select(static line => line.Content)], stop);
-        foreach (var (line, action) in _batch.Zip(actions)) Count(line, action);
+        await SendAsync(stop);
+        while (_inFlight.Count > 0) await FinishOldestAsync();
     }
 
-    private async Task StoreAsync(List<NumberedLine> batch, CancellationToken stop)
+    private async Task FinishOldestAsync()
     {
-        if (batch.Count == 1)
+        ImportBatch batch = await TakeOldestAsync();
+        if (batch.Failure is not var (line, outcome, error))
         {
-            await StoreAsync(batch[0], stop);
+            NextLine = batch.Lines[^1].Number + 1;
             return;
         }
 
-        BatchResult result = await client.BatchAsync([.. batch.Select(line => line.Content.ToPut(Condition))], stop);
-        if (result is { Outcome: RequestOutcome.Rejected, Error.Status: 400 or 413 })
+        // The later batches must end first, or one of them could overwrite what a resumed import has stored.
+        NextLine = line;
+        HasSentLaterLines = _inFlight.Count > 0;
+        while (_inFlight.Count > 0) await TakeOldestAsync();
+        if (outcome == RequestOutcome.Unknown)
+            throw new CommandException(ExitCode.OutcomeUnknown, $"line {line}: outcome unknown ({error})");
+        CommandException failure = Outcomes.Failure(outcome, error, $"line {line}", endpoints);
+
+        // The exit code for bad usage would say that nothing was changed.
+        throw failure.ExitCode == ExitCode.Usage ? new CommandException(ExitCode.Error, failure.Message) : failure;
+    }
+
+    private async Task<ImportBatch> TakeOldestAsync()
+    {
+        var (batch, stored) = _inFlight.Dequeue();
+        await stored;
+        foreach (NumberedLine line in batch.Lines) _openKeys.Remove(HashOf(line));
+        (int keys, long bytes) = (0, 0);
+        foreach (var (line, action) in batch.Done)
         {
-            // One line is not acceptable, or together they are too much. Halves find out which it is.
-            int half = batch.Count / 2;
-            await StoreAsync(batch[..half], stop);
-            await StoreAsync(batch[half..], stop);
-            return;
+            if (action is ImportAction.Create or ImportAction.Overwrite) (keys, bytes) = (keys + 1, bytes + line.Bytes);
+            if (action is ImportAction.Keep or ImportAction.Overwrite) Existing++;
+            if (action == ImportAction.Skip) LeaseEnded++;
         }
 
-        if (result.Outcome != RequestOutcome.Applied) throw Failure(batch[0], result.Outcome, result.Error!);
-        foreach (var (line, item) in batch.Zip(result.Items))
-        {
-            if (ActionOf(item.Outcome, item.Error, item.PrevRevision) is { } action) Count(line, action);
-            else await StoreAsync(line, stop);
-        }
+        progress.Add(keys, bytes, share());
+        return batch;
     }
 
-    /// <summary>By itself: the client tries it until its time is up.</summary>
-    private async Task StoreAsync(NumberedLine line, CancellationToken stop)
-    {
-        KeyLine put = line.Content;
-#if MUTANTS
-        if (Raft.Mutants.On(Raft.Mutant.ImportDropsLeases)) put = put with { Lease = null };
-#endif
-        WriteResult written = put.Lease is { } lease
-            ? await client.PutAsync(put.Key, put.Value, lease, Condition, cancellation: stop)
-            : await client.PutAsync(put.Key, put.Value, Condition, put.Ttl, cancellation: stop);
-        Count(line, ActionOf(written.Outcome, written.Error, written.PrevRevision) ?? throw Failure(line, written.Outcome, written.Error!));
-    }
-
-    /// <summary>Returns null if the put has failed.</summary>
-    private static ImportAction? ActionOf(RequestOutcome outcome, RequestError? error, ulong prevRevision) => outcome switch
-    {
-        RequestOutcome.Applied => prevRevision == 0 ? ImportAction.Create : ImportAction.Overwrite,
-        RequestOutcome.Rejected when error?.Status == 412 => ImportAction.Keep,
-        RequestOutcome.Rejected when error?.Code == ErrorCode.LeaseNotFound.Code => ImportAction.Skip,
-        RequestOutcome.Rejected when error?.Code == ErrorCode.LeaseElsewhere.Code => ImportAction.Skip,
-        _ => null,
-    };
-
-    private void Count(in NumberedLine line, ImportAction action)
-    {
-        if (action is ImportAction.Create or ImportAction.Overwrite)
-            _storedOfBatch = (_storedOfBatch.Keys + 1, _storedOfBatch.Bytes + line.Content.Bytes);
-        if (action is ImportAction.Keep or ImportAction.Overwrite) Existing++;
-        if (action == ImportAction.Skip) LeaseEnded++;
-    }
-
-    private CommandException Failure(NumberedLine line, RequestOutcome outcome, RequestError error)
-    {
-        NextLine = line.Number;
-        CommandException failure = Outcomes.Failure(outcome, error, $"line {line.Number}", endpoints);
-        // Usage would say that nothing was changed.
-        return new CommandException(failure.ExitCode == ExitCode.Usage ? ExitCode.Error : failure.ExitCode, outcome == RequestOutcome.Unknown ? $"line {line.Number}: outcome unknown ({error})" : failure.Message);
-    }
-
-    private static string NameOf(in NumberedLine line) => Encoding.Latin1.GetString(line.Content.Key);
-
-    private readonly record struct NumberedLine(long Number, KeyLine Content);
+    /// <summary>The hash of a key's shard would not do, because all keys of a tag share it.</summary>
+    private static ulong HashOf(in NumberedLine line) => XxHash64.Hash(line.Content.Key);
 }

@@ -79,9 +79,10 @@ internal static class ImportVerb
 
         if (failure is not null)
         {
-            if (import.NextLine == 1 || isDryRun || failure.ExitCode == ExitCode.Usage) throw failure;
+            if (import is { NextLine: 1, HasSentLaterLines: false } || isDryRun || failure.ExitCode == ExitCode.Usage) throw failure;
+            string later = import.HasSentLaterLines ? ", and perhaps some after" : "";
             throw new CommandException(
-                failure.ExitCode, $"{failure.Message}; the lines before are stored, resume with --from {import.NextLine}");
+                failure.ExitCode, $"{failure.Message}; the lines before are stored{later}, resume with --from {import.NextLine}");
         }
 
         string? problem = result.GetValue(s_allowPartial) ? null : import.Input.Problem;

@@ -9,12 +9,51 @@ internal sealed record ProblemDocument(
     string? Title, string? Detail, string? Code, string? Outcome, bool? Retryable, ulong? Operation, long? Limit);
 
 /// <summary>An item of a batch, transaction or list. Members that it does not have are 0, false or null.</summary>
-/// <param name="Status">Null in a transaction, whose items have no outcome of their own.</param>
-/// <param name="Found">Only gets of a transaction say it.</param>
-internal sealed record ItemDocument(
-    int? Status, string? Key, byte[]? KeyBase64, string? Value, byte[]? ValueBase64, bool Found, bool Deleted, ulong Revision, ulong PrevRevision, ulong Created, ulong Version, long? Ttl,
-    string? Node, ulong Shard, string? Epoch, ulong Term, ulong Index, int? Item, ProblemDocument? Error, string? Lease)
+/// <remarks>The members have setters, because the serializer would box each argument of so long a constructor.</remarks>
+internal sealed class ItemDocument
 {
+    /// <summary>Null in a transaction, whose items have no outcome of their own.</summary>
+    public int? Status { get; set; }
+
+    public string? Key { get; set; }
+
+    public byte[]? KeyBase64 { get; set; }
+
+    public string? Value { get; set; }
+
+    public byte[]? ValueBase64 { get; set; }
+
+    /// <summary>Only the gets of a transaction have this.</summary>
+    public bool Found { get; set; }
+
+    public bool Deleted { get; set; }
+
+    public ulong Revision { get; set; }
+
+    public ulong PrevRevision { get; set; }
+
+    public ulong Created { get; set; }
+
+    public ulong Version { get; set; }
+
+    public long? Ttl { get; set; }
+
+    public string? Node { get; set; }
+
+    public ulong Shard { get; set; }
+
+    public string? Epoch { get; set; }
+
+    public ulong Term { get; set; }
+
+    public ulong Index { get; set; }
+
+    public int? Item { get; set; }
+
+    public ProblemDocument? Error { get; set; }
+
+    public string? Lease { get; set; }
+
     public byte[] KeyBytes => BytesOf(Key, KeyBase64) ?? [];
 
     public byte[]? ValueBytes => BytesOf(Value, ValueBase64);

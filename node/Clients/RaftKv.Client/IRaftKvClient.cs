@@ -63,7 +63,7 @@ public interface IRaftKvClient
         NotSupportedException Unsupported() => new($"{GetType()} does not implement {nameof(IncrementAsync)}");
     }
 
-    /// <inheritdoc cref="RaftKvClient.BatchAsync"/>
+    /// <inheritdoc cref="RaftKvClient.BatchAsync(IReadOnlyList{Operation}, CancellationToken)"/>
     Task<BatchResult> BatchAsync(IReadOnlyList<Operation> operations, CancellationToken cancellation = default);
 
     /// <inheritdoc cref="RaftKvClient.TxnAsync"/>

@@ -11,16 +11,25 @@ namespace RaftKv.Client;
 /// <content>Requests on several keys: batches, transactions, lists.</content>
 public sealed partial class RaftKvClient
 {
+    private const long FirstItemPauseMicros = 20_000, MaxItemPauseMicros = 500_000;
+
     private static readonly MediaTypeHeaderValue s_json = new("application/json");
 
     /// <summary>
     /// Puts, gets, deletes and adds of any keys, each for itself. When an attempt is lost the whole batch is sent again, with the same
     /// idempotency key. Operations that were applied then answer their first result.
     /// </summary>
-    public async Task<BatchResult> BatchAsync(IReadOnlyList<Operation> operations, CancellationToken cancellation = default)
+    public Task<BatchResult> BatchAsync(IReadOnlyList<Operation> operations, CancellationToken cancellation = default) =>
+        BatchAsync(operations, retriesItems: false, cancellation);
+
+    /// <param name="retriesItems">
+    /// Whether to send the batch again while single operations fail for a passing reason. It keeps its idempotency key, so a delayed
+    /// attempt finds every write recorded, and cannot overwrite a later batch.
+    /// </param>
+    internal async Task<BatchResult> BatchAsync(IReadOnlyList<Operation> operations, bool retriesItems, CancellationToken cancellation)
     {
         long deadline = NowMicros + _plan.TimeoutMicros;
-        BatchResult batch = await SendBatchAsync(operations, _plan, cancellation).ConfigureAwait(false);
+        BatchResult batch = await SendBatchAsync(operations, retriesItems, _plan, cancellation).ConfigureAwait(false);
         int[] mistimed = [.. Enumerable.Range(0, batch.Items.Length).Where(i => batch.Items[i] is { Outcome: RequestOutcome.Rejected } item && AttemptClassifier.IsMistimed(item.Error?.Code))];
         long remaining = deadline - NowMicros;
         if (mistimed.Length == 0 || remaining <= 0) return batch;
@@ -28,7 +37,8 @@ public sealed partial class RaftKvClient
         // This machine's clock is wrong, and some shards have refused the key for its time. Those operations were not applied. Now the
         // servers' time is known.
         Operation[] refused = [.. mistimed.Select(i => operations[i])];
-        BatchResult again = await SendBatchAsync(refused, _plan with { TimeoutMicros = remaining }, cancellation).ConfigureAwait(false);
+        BatchResult again =
+            await SendBatchAsync(refused, retriesItems, _plan with { TimeoutMicros = remaining }, cancellation).ConfigureAwait(false);
         OperationResult[] items = [.. batch.Items];
         for (int i = 0; i < mistimed.Length; i++)
             items[mistimed[i]] = again.Items.IsEmpty ? items[mistimed[i]] with { Outcome = again.Outcome, Error = again.Error } : again.Items[i];
@@ -40,7 +50,8 @@ public sealed partial class RaftKvClient
     {
         bool hasWrites = txn.Then.Concat(txn.Else).Any(operation => operation.IsWrite);
         int size = txn.Then.Length + txn.Else.Length;
-        Run run = await PostAsync("txn", ManyKeysJson.Write(txn), size, hasWrites, cancellation).ConfigureAwait(false);
+        Run run = await PostAsync("txn", ManyKeysJson.Write(txn), size, hasWrites, hasWrites ? MakeKey() : null, _plan, cancellation)
+            .ConfigureAwait(false);
         HttpAttempt last = run.Last;
         if (run.Outcome != RequestOutcome.Applied)
             return new TxnResult(run.Outcome, false, 0, [], false, last.Position, ExplainUnknownAdd(last.Error));
@@ -101,21 +112,52 @@ public sealed partial class RaftKvClient
                 .ConfigureAwait(false);
     }
 
-    private async Task<BatchResult> SendBatchAsync(IReadOnlyList<Operation> operations, RequestPlanOptions plan, CancellationToken cancellation)
+    private async Task<BatchResult> SendBatchAsync(
+        IReadOnlyList<Operation> operations, bool retriesItems, RequestPlanOptions plan, CancellationToken cancellation)
     {
         bool hasWrites = operations.Any(operation => operation.IsWrite);
-        Run run = await PostAsync("batch", ManyKeysJson.Write(operations), operations.Count, hasWrites, cancellation, plan)
-            .ConfigureAwait(false);
-        if (run.Outcome != RequestOutcome.Applied) return new BatchResult(run.Outcome, [], ExplainUnknownAdd(run.Last.Error));
-        if (Read(run.Last, ClientJson.Default.BatchDocument) is not { Results: { } results } || results.Length != operations.Count) return new BatchResult(RequestOutcome.Unknown, [], NotRaftKv(run.Last));
-        return new BatchResult(run.Outcome, [.. results.Select((result, i) => ResultOf(result, operations[i], run))], null);
+        ReadOnlyMemory<byte> document = ManyKeysJson.Write(operations);
+        WriteKey? writeKey = hasWrites ? MakeKey() : null;
+        long deadline = NowMicros + plan.TimeoutMicros;
+        OperationResult[]? items = null;
+        int[] open = [.. Enumerable.Range(0, operations.Count)];
+        for (long pause = FirstItemPauseMicros; ; pause = Math.Min(2 * pause, MaxItemPauseMicros))
+        {
+            Run run = await PostAsync("batch", document, operations.Count, hasWrites, writeKey, plan, cancellation).ConfigureAwait(false);
+            var results = run.Outcome == RequestOutcome.Applied ? Read(run.Last, ClientJson.Default.BatchDocument)?.Results : null;
+            if (results?.Length != operations.Count) return FailureOfBatch(run, wasAnswered: items is not null);
+            items ??= new OperationResult[results.Length];
+            foreach (int i in open)
+            {
+                bool mayBeApplied = run.MayBeApplied || items[i] is { Outcome: RequestOutcome.Unknown };
+                items[i] = ResultOf(results[i], operations[i], run with { MayBeApplied = mayBeApplied });
+            }
+
+            // A refusal that the shard has not recorded may turn out otherwise in the next attempt, which carries that operation too.
+            open = Array.FindAll(open, i => ClassOf(results[i]) is not (AttemptResult.Answered or AttemptResult.Settled));
+            bool mayPass =
+                open.Any(i => ClassOf(results[i]) is AttemptResult.Lost or AttemptResult.Overloaded or AttemptResult.Unavailable);
+            long remaining = deadline - NowMicros - pause;
+            if (!retriesItems || !mayPass || remaining < pause) return new BatchResult(run.Outcome, [.. items], null);
+            await Task.Delay(TimeSpan.FromMicroseconds(pause), _time, cancellation).ConfigureAwait(false);
+            plan = plan with { TimeoutMicros = remaining };
+        }
     }
 
+    /// <summary>Items of a transaction have no status of their own.</summary>
+    private static AttemptResult ClassOf(ItemDocument item) => item.Status is { } status
+        ? AttemptClassifier.Classify(status, item.Error?.Code, item.Error?.Outcome, item.Error?.Retryable)
+        : AttemptResult.Answered;
+
+    /// <param name="wasAnswered">Whether an earlier attempt got results, so that a part of the batch may be applied.</param>
+    private static BatchResult FailureOfBatch(in Run run, bool wasAnswered) => run.Outcome == RequestOutcome.Applied
+        ? new BatchResult(RequestOutcome.Unknown, [], NotRaftKv(run.Last))
+        : new BatchResult(wasAnswered ? RequestOutcome.Unknown : run.Outcome, [], ExplainUnknownAdd(run.Last.Error));
+
     private Task<Run> PostAsync(
-        string operation, ReadOnlyMemory<byte> document, int size, bool hasWrites, CancellationToken cancellation,
-        RequestPlanOptions? plan = null)
+        string operation, ReadOnlyMemory<byte> document, int size, bool hasWrites, WriteKey? writeKey, RequestPlanOptions plan,
+        CancellationToken cancellation)
     {
-        WriteKey? writeKey = hasWrites ? MakeKey() : null;
         RequestKind kind = !hasWrites ? RequestKind.Read : writeKey is null ? RequestKind.Write : RequestKind.KeyedWrite;
         return RunAsync(
             operation, kind, () => Fenced(JsonRequest(HttpMethod.Post, "v1/" + operation, document)), cancellation, writeKey, plan,
@@ -161,12 +203,10 @@ public sealed partial class RaftKvClient
         };
     }
 
-    /// <summary>Items of a transaction have no status of their own.</summary>
     private static RequestOutcome OutcomeOf(ItemDocument item, Operation operation, bool mayBeApplied)
     {
-        if (item.Status is not { } status) return RequestOutcome.Applied;
         if (AttemptClassifier.IsMistimed(item.Error?.Code)) return mayBeApplied ? RequestOutcome.Unknown : RequestOutcome.Rejected;
-        switch (AttemptClassifier.Classify(status, item.Error?.Code, item.Error?.Outcome, item.Error?.Retryable))
+        switch (ClassOf(item))
         {
             case AttemptResult.Answered: return RequestOutcome.Applied;
             case AttemptResult.Settled: return RequestOutcome.Rejected;

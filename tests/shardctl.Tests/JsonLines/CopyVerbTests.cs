@@ -104,12 +104,33 @@ public sealed class CopyVerbTests : IDisposable
     }
 
     [Fact]
-    public async Task An_operation_that_one_shard_did_not_take_is_sent_again()
+    public async Task The_last_value_of_a_key_stays_although_several_batches_are_in_flight()
+    {
+        Store store = new() { Busy = "k" };
+        await using FakeNode node = new(store.Answer);
+        string[] lines = [Line("k", "first"), .. Enumerable.Range(0, 1500).Select(i => Line($"{i}", "v")), Line("k", "last")];
+        Assert.Equal(0, (await ImportAsync(node, lines)).ExitCode);
+        Assert.Equal("k=last", store.Shown[^1]);
+    }
+
+    /// <summary>Under another idempotency key, a delayed copy of the first attempt could overwrite a later line.</summary>
+    [Fact]
+    public async Task An_operation_that_one_shard_did_not_take_is_sent_again_in_the_same_batch()
     {
         Store store = new() { Busy = "k2" };
         await using FakeNode node = new(store.Answer);
         Assert.Equal(0, (await ImportAsync(node, Line("k1", "v"), Line("k2", "v"))).ExitCode);
         Assert.Equal(["k1=v", "k2=v"], store.Shown);
+        Assert.Equal(2, node.Requests.Length);
+        Assert.Single(node.Requests.DistinctBy(request => (request.Headers["Idempotency-Key"], Encoding.UTF8.GetString(request.Body))));
+    }
+
+    [Fact]
+    public async Task A_refused_operation_counts_as_stored_if_the_next_attempt_of_its_batch_applies_it()
+    {
+        Store store = new() { Busy = "k2", OverQuota = "k1" };
+        await using FakeNode node = new(store.Answer);
+        Assert.StartsWith("2 keys, ", (await ImportAsync(node, Line("k1", "v"), Line("k2", "v"))).Out, StringComparison.Ordinal);
     }
 
     [Theory]
@@ -396,8 +417,11 @@ public sealed class CopyVerbTests : IDisposable
         /// <summary>A key that is refused for good, and with it the batch that has it.</summary>
         public string? Refused { get; init; }
 
-        /// <summary>A key that is taken only when it comes alone.</summary>
-        public string? Busy { get; init; }
+        /// <summary>A key whose shard has no leader at the first attempt.</summary>
+        public string? Busy { get; set; }
+
+        /// <summary>A key that a quota refuses at the first attempt.</summary>
+        public string? OverQuota { get; set; }
 
         public string[] Shown => [.. _values.Select(pair => $"{pair.Key}={pair.Value}").Order(StringComparer.Ordinal)];
 
@@ -423,7 +447,18 @@ public sealed class CopyVerbTests : IDisposable
         private string Put(JsonElement operation)
         {
             string key = TextOf(operation, "key");
-            if (key == Busy) return """{"op":"put","status":503,"error":{"code":"no-leader","outcome":"not-applied","retryable":true}}""";
+            if (key == Busy)
+            {
+                Busy = null;
+                return """{"op":"put","status":503,"error":{"code":"no-leader","outcome":"not-applied","retryable":true}}""";
+            }
+
+            if (key == OverQuota)
+            {
+                OverQuota = null;
+                return """{"op":"put","status":507,"error":{"code":"quota-exceeded","outcome":"not-applied","retryable":false}}""";
+            }
+
             _values[key] = TextOf(operation, "value") + (operation.TryGetProperty("ttl", out JsonElement ttl) ? $" ttl {ttl}" : "");
             return """{"op":"put","status":200,"revision":1}""";
         }
