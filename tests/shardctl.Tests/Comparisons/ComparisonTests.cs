@@ -61,6 +61,18 @@ public sealed class ComparisonTests : IDisposable
     }
 
     [Fact, Trait("Stage", "long")]
+    public async Task A_bench_of_imports_shows_the_rates_of_import_and_restore()
+    {
+        using Process comparison = Start("import", "--scale", "0.001", "--rounds", "1", "--peer", "none");
+        Task<string> output = comparison.StandardOutput.ReadToEndAsync();
+        Assert.Equal(ExitCode.Ok, await EndAsync(comparison));
+        string shown = await output;
+        Assert.Matches(@"keys per second +raftkv +\d", shown);
+        Assert.Matches(@"'restore apply' +raftkv +\d", shown);
+        Assert.Empty(Directory.GetFileSystemEntries(_directory));
+    }
+
+    [Fact, Trait("Stage", "long")]
     public async Task A_bench_of_backups_under_load_shows_the_lag_and_the_first_base()
     {
         using Process comparison = Start("backup-load", "--scale", "0.001", "--rounds", "1", "--seconds", "1", "--first-warm-up", "1");

@@ -89,6 +89,14 @@ public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellat
             TxnResponse.Parser));
     }
 
+    /// <summary>Gives all keys the same value, in one transaction.</summary>
+    public Task PutTogetherAsync(IEnumerable<string> keys, string value)
+    {
+        ByteString bytes = ByteString.CopyFromUtf8(value);
+        var puts = keys.Select(key => new RequestOp { RequestPut = new() { Key = ByteString.CopyFromUtf8(key), Value = bytes } });
+        return CallAsync(Kv + "Txn", new TxnRequest { Success = { puts } }, TxnResponse.Parser);
+    }
+
     /// <summary>Puts <see cref="KeysOfFolder"/> keys into each of so many folders below the prefix.</summary>
     public Task PutFoldersAsync(string prefix, int folders, int valueBytes) => ManyAsync(folders * KeysOfFolder, PutsAtOnce, at =>
         PutAsync(FolderOf(prefix, at / KeysOfFolder), at % KeysOfFolder, valueBytes));
