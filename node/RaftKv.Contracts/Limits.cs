@@ -88,10 +88,10 @@ public sealed record Limits
     public long MaxIdempotencyKeyAheadMillis { get; init; } = 60 * 1000;
 
     /// <summary>Idempotency records a shard keeps, of short windows and again of all others; beyond them keyed writes are refused, none is evicted early.</summary>
-    public int MaxIdempotencyRecordsPerShard { get; init; } = 4_000_000;
+    public int MaxIdempotencyRecordsPerShard { get; init; } = 32_000_000;
 
     /// <summary>Their size together, per shard, counted likewise.</summary>
-    public long MaxIdempotencyBytesPerShard { get; init; } = 512L * Mebi;
+    public long MaxIdempotencyBytesPerShard { get; init; } = 2048L * Mebi;
 
     /// <summary>For how long, in shard time, superseded versions of keys can be read, and through how many revisions of their shard: whichever is longer.</summary>
     public long HistoryMillis { get; init; } = 10 * 60 * 1000;

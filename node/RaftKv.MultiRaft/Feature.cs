@@ -129,6 +129,15 @@ public static class Feature
     /// <summary>An idempotency record belongs to the user of its write.</summary>
     public static Release OwnedRecords => V1_7;
 
+    /// <summary>One idempotency record covers a shard's part of a batch, and a shard holds more records.</summary>
+    public static Release BatchRecords => V1_7;
+
+    /// <summary>An Expire may say how many rows it handles.</summary>
+    public static Release SizedExpiry => V1_7;
+
+    /// <summary>A leader reports which of its shards still hold the other half of a split.</summary>
+    public static Release PurgeReports => V1_7;
+
     /// <summary>A user may have a former password, which counts for a time.</summary>
     public static Release FormerPasswords => V1_7;
 }

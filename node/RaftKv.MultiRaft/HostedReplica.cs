@@ -97,6 +97,9 @@ internal sealed class HostedReplica(RaftGroup group, IStateMachine machine, Comm
     /// <summary>APPLY's: the last split whose child needs nothing more of this replica.</summary>
     public LogIndex ClearedSplit { get; set; }
 
+    /// <summary>The last turn of APPLY in which the replica has applied entries. Owned by APPLY.</summary>
+    public long LastTurn { get; set; }
+
     /// <summary>It was made by a message, and the disk does not know of it yet.</summary>
     public bool IsNew { get; set; }
 

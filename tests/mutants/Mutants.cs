@@ -1657,6 +1657,27 @@ public enum Mutant
 
     /// <summary>A delete that has joined another one is proved by a round that began before it was called.</summary>
     JoinedDeleteTrustsEarlyProof,
+
+    /// <summary>A batch's writes share one idempotency record before all replicas know such records.</summary>
+    BatchRecordedBeforeUpgrade,
+
+    /// <summary>A repeated batch misses a record that has not gone to the store yet.</summary>
+    HeldBatchRecordNotFound,
+
+    /// <summary>A repeated batch finds only one of the records that a merge has brought together.</summary>
+    OnlyOneBatchRecordFound,
+
+    /// <summary>An Expire says how many rows it handles before all replicas can read that.</summary>
+    ExpirySizedBeforeUpgrade,
+
+    /// <summary>The filter of keys answers for keys that its walk has not reached.</summary>
+    KeyFilterTrustedAheadOfWalk,
+
+    /// <summary>The filter of keys begins while versions are held back from the store, so its walk misses them.</summary>
+    KeyFilterMissesHeldKeys,
+
+    /// <summary>The filter of keys misses the key at which its walk has paused, if that key is overwritten and swept meanwhile.</summary>
+    KeyFilterSkipsKeyAtPause,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

@@ -31,7 +31,8 @@ public sealed class BackupAnswers(ulong cluster, LiveMap map, ClusterState state
 
         if (state.Version < Feature.Backups.Version)
             throw new BackupRefusedException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with backups");
-        asked = asked with { MaxBytes = Math.Min(asked.MaxBytes, BackupQuestion.MostBytes) };
+        uint maxBytes = asked.Topic == BackupTopic.Changes ? BackupQuestion.MostBytesOfChanges : BackupQuestion.MostBytes;
+        asked = asked with { MaxBytes = Math.Min(asked.MaxBytes, maxBytes) };
         return asked.Topic switch
         {
             BackupTopic.Head => await HeadAsync(asked),

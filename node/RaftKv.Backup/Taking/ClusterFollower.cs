@@ -10,6 +10,8 @@ public sealed record TakingOptions(Func<DateTimeOffset> Now)
 {
     public uint PageBytes { get; init; } = BackupQuestion.MostBytes;
 
+    public uint ChangePageBytes { get; init; } = BackupQuestion.MostBytesOfChanges;
+
     /// <summary>Waits on the clock of <see cref="Now"/>.</summary>
     public Func<TimeSpan, Task> Delay { get; init; } = Task.Delay;
 
@@ -85,7 +87,8 @@ public sealed class ClusterFollower(IBackupSource source, TakingOptions options,
     {
         foreach (var (hashes, reached, goal) in from.Beside(mark.Position).Where(static part => part.Own < part.Other))
         {
-            PageWalk walk = new(source, new(BackupTopic.Changes, Cluster) { Hashes = hashes, After = reached, Last = goal, MaxBytes = options.PageBytes });
+            BackupQuestion changes = new(BackupTopic.Changes, Cluster) { Hashes = hashes, After = reached, Last = goal };
+            PageWalk walk = new(source, changes with { MaxBytes = options.ChangePageBytes });
             while (await walk.NextAsync() is { } page) Pass(page.Records, sink);
         }
 

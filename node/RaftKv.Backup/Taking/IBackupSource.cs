@@ -49,6 +49,10 @@ public enum BackupTopic : byte
 public sealed record BackupQuestion(BackupTopic Topic, ulong Cluster)
 {
     public const uint MostBytes = Limits.Mebi;
+
+    /// <summary>A page of changes must hold what a bulk load writes between two questions. Only such a load fills it.</summary>
+    public const uint MostBytesOfChanges = 8 * Limits.Mebi;
+
     private const byte Format = 1;
 
     /// <summary>The answer may be for only the first of these hashes.</summary>
@@ -61,7 +65,7 @@ public sealed record BackupQuestion(BackupTopic Topic, ulong Cluster)
 
     public ulong AgeMillis { get; init; }
 
-    /// <summary>About where a page of keys or changes ends. The node uses at most <see cref="MostBytes"/>.</summary>
+    /// <summary>About where a page ends. The node uses at most <see cref="MostBytes"/>, or <see cref="MostBytesOfChanges"/>.</summary>
     public uint MaxBytes { get; init; } = MostBytes;
 
     /// <summary>Empty, or the <see cref="BackupPage.Next"/> of an answer.</summary>

@@ -6,7 +6,7 @@ namespace RaftKv.Controller;
 
 /// <summary>
 /// The sizes of the shards that this node leads. Live bytes are counted only when a shard may have passed its limit: one shard at a time,
-/// one step each tick. On the STEP thread.
+/// in <see cref="TimeSlices"/>. On the STEP thread.
 /// </summary>
 internal sealed class ShardSizes(GroupWorker worker)
 {
@@ -31,13 +31,53 @@ internal sealed class ShardSizes(GroupWorker worker)
         if (_counting is not { IsAsked: false } counting) return;
         if (!counting.Count.IsDone && worker.Find(counting.Shard) is { IsSettledLeader: true })
         {
+            ulong millis = (ulong)now / 1000;
+            if (millis < counting.NextStepMillis && !counting.Count.IsBehind) return;
+            counting.NextStepMillis = counting.Slices.OnStep(millis, counting.Count.WrittenRows ?? 0);
             counting.IsAsked = true;
             worker.ReadAsIs(now, counting.Shard, counting);
             return;
         }
 
         _counting = null;
-        if (!counting.Count.IsDone) return;
+        if (counting.Count.IsDone) Record(counting);
+    }
+
+    public ShardReport AddTo(ShardReport report, KvStateMachine machine, bool isAsleep, ClusterState state)
+    {
+        if (!_known.TryGetValue(report.Id, out Known? known) || known.Version != report.Epoch.Version)
+            _known[report.Id] = known = new Known(report.Epoch.Version);
+
+        // A new leader may fall asleep before its first report, and its store may have grown since it last led the shard.
+        bool isDue = !isAsleep || known.IsPurging || known.Term != report.Term || known.Reports % ReportsPerLookAsleep == 0;
+
+        // This is read before the size, so that the size of the whole is never reported without it.
+        known.IsPurging = machine.IsShrinking;
+        if (isDue || known.IsPurging) known.Bytes = machine.Size.DataBytes;
+        known.Term = report.Term;
+        known.Reports++;
+
+        // Live bytes grow by no more than what is written.
+        long limit = state.Settings.MaxShardBytes;
+        long written = (long)machine.CommittedBytes - known.Counted.WrittenBytes;
+        long maxLiveBytes = Math.Min(known.Counted.LiveBytes + written, (long)machine.CommittedBytes - known.GoneBytes);
+        if (_counting is null && state.SplitsByItself && maxLiveBytes > limit && written > limit / WrittenShare)
+        {
+            LiveBytesCount count = new(machine.Members.Range, UncountedBytes(state));
+            _counting = new Counting(worker, report.Id, known, count, (long)machine.CommittedBytes, OnStepped);
+        }
+
+        return report with
+        {
+            Bytes = known.Bytes,
+            LiveBytes = known.Counted.LiveBytes,
+            MiddleHash = known.Counted.Middle,
+            IsPurging = known.IsPurging && state.Version >= Feature.PurgeReports.Version,
+        };
+    }
+
+    private static void Record(Counting counting)
+    {
         if (counting.Count.BoundBytes is { } bound)
         {
             counting.Into.GoneBytes = counting.WrittenBytes - bound;
@@ -49,24 +89,11 @@ internal sealed class ShardSizes(GroupWorker worker)
         counting.Into.Counted = (counting.Count.Bytes, middle - (middle % ShardRecord.CutStep), counting.WrittenBytes);
     }
 
-    public ShardReport AddTo(ShardReport report, KvStateMachine machine, bool isAsleep, ClusterState state)
+    /// <summary>The next step does not wait for a tick, unless the slice is over.</summary>
+    private void OnStepped(long now)
     {
-        if (!_known.TryGetValue(report.Id, out Known? known) || known.Version != report.Epoch.Version)
-            _known[report.Id] = known = new Known(report.Epoch.Version);
-
-        // A new leader may fall asleep before its first report, and its store may have grown since it last led the shard.
-        bool isDue = !isAsleep || known.Term != report.Term || known.Reports % ReportsPerLookAsleep == 0;
-        if (isDue) known.Bytes = machine.Size.DataBytes;
-        known.Term = report.Term;
-        known.Reports++;
-
-        // Live bytes grow by no more than what is written.
-        long limit = state.Settings.MaxShardBytes;
-        long written = (long)machine.CommittedBytes - known.Counted.WrittenBytes;
-        long maxLiveBytes = Math.Min(known.Counted.LiveBytes + written, (long)machine.CommittedBytes - known.GoneBytes);
-        if (_counting is null && state.SplitsByItself && maxLiveBytes > limit && written > limit / WrittenShare)
-            _counting = new(worker, report.Id, known, new(machine.Members.Range, UncountedBytes(state)), (long)machine.CommittedBytes);
-        return report with { Bytes = known.Bytes, LiveBytes = known.Counted.LiveBytes, MiddleHash = known.Counted.Middle };
+        _counting!.IsAsked = false;
+        OnTick(now);
     }
 
     private sealed record Known(ulong Version)
@@ -78,6 +105,8 @@ internal sealed class ShardSizes(GroupWorker worker)
 
         public long Bytes { get; set; }
 
+        public bool IsPurging { get; set; }
+
         /// <summary>At least this many of the bytes that were ever written are no longer in the store.</summary>
         public long GoneBytes { get; set; }
 
@@ -85,18 +114,20 @@ internal sealed class ShardSizes(GroupWorker worker)
     }
 
     /// <summary>The count belongs to APPLY while a step is asked for, and to STEP otherwise.</summary>
-    private sealed record Counting(GroupWorker Worker, GroupId Shard, Known Into, LiveBytesCount Count, long WrittenBytes) : IReadOwner
+    private sealed record Counting(
+        GroupWorker Worker, GroupId Shard, Known Into, LiveBytesCount Count, long WrittenBytes, Action<long> OnStepped) : IReadOwner
     {
-        private volatile bool _isAsked;
         private bool _isPrefetched;
 
-        public bool IsAsked
-        {
-            get => _isAsked;
-            set => _isAsked = value;
-        }
+        public bool IsAsked { get; set; }
+
+        public TimeSlices Slices { get; } = new();
+
+        public ulong NextStepMillis { get; set; }
 
         public bool IsWanted => true;
+
+        public bool IsScan => true;
 
         public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease)
         {
@@ -105,7 +136,7 @@ internal sealed class ShardSizes(GroupWorker worker)
                 && Worker.TryServeAfter(shard.PlanCount(Count), this, term);
             if (_isPrefetched) return;
             shard.CountOn(Count);
-            IsAsked = false;
+            Worker.PostCompletion(OnStepped);
         }
 
         public void OnDropped() => IsAsked = false;

@@ -39,5 +39,5 @@ internal sealed class Standstill(Pace pace)
 
     private static bool IsSame(ShardReport one, ShardReport other) =>
         (one.Id, one.Term, one.Epoch, one.Bytes, one.LiveBytes) == (other.Id, other.Term, other.Epoch, other.Bytes, other.LiveBytes)
-        && one.Lags.Count + other.Lags.Count == 0;
+        && one.IsPurging == other.IsPurging && one.Lags.Count + other.Lags.Count == 0;
 }

@@ -19,8 +19,10 @@ namespace RaftKv.Controller;
 /// deep:   id u64 | replica u64 | index u64 | bytes u64 | expected bytes u64 | hash (optional u64)
 /// flags:  1 closed; 4 has checks, from cluster version 3 on; 2 has stuck transactions, which only a cluster with one sequence can have;
 ///         8 is not healthy, from cluster version 4 on; 16 is purging;
-///         32 has a leadership report, from cluster version 5 on; 64 has a neighbour round trip, from cluster version 6 on
+///         32 has a leadership report, from cluster version 5 on; 64 has a neighbour round trip, from cluster version 6 on;
+///         128 its shards have the field "is purging", from cluster version 8 on
 /// shard:  id u64 | term u64 | epoch | configuration | bytes u64 | live bytes u64 | middle hash u64 | list of (node u64 | lag u64) | text
+///         | only with flag 128: is purging u8
 /// load:   shard u64 | reads u64 | writes u64 | list of (hash u64 | key (block) | reads u64 | writes u64)
 /// </code>
 /// </remarks>
@@ -33,6 +35,7 @@ internal static class ReportCodec
     private const byte PurgingFlag = 16;
     private const byte LeadershipFlag = 32;
     private const byte NeighbourFlag = 64;
+    private const byte PurgingShardsFlag = 128;
 
     public static void Write(ByteWriter writer, Census census)
     {
@@ -62,8 +65,10 @@ internal static class ReportCodec
         int flags = (report.HasClosed ? ClosedFlag : 0) | (report.Stuck.Count > 0 ? StuckFlag : 0) | (hasChecks ? ChecksFlag : 0);
         if (report.Leadership is not null) flags |= LeadershipFlag;
         if (report.Leadership?.NeighbourMicros is not null) flags |= NeighbourFlag;
+        bool hasPurging = report.Led.Any(static shard => shard.IsPurging);
+        if (hasPurging) flags |= PurgingShardsFlag;
         writer.U8((byte)(flags | (report.Health.IsHealthy ? 0 : HealthFlag) | (report.IsPurging ? PurgingFlag : 0)));
-        writer.List(report.Led, Write);
+        writer.List(report.Led, (to, shard) => Write(to, shard, hasPurging));
         writer.List(report.Loads, Write);
         writer.List(report.Missed, static (to, node) => to.U64(node.Value));
         writer.List(report.Damaged, static (to, damaged) => Numbers(to, damaged.Shard.Value, damaged.Replica.Value, (ulong)damaged.Millis));
@@ -93,7 +98,7 @@ internal static class ReportCodec
         {
             HasClosed = (flags & ClosedFlag) != 0,
             IsPurging = (flags & PurgingFlag) != 0,
-            Led = reader.List(ReadShard),
+            Led = reader.List((ref from) => ReadShard(ref from, hasPurging: (flags & PurgingShardsFlag) != 0)),
             Loads = reader.List(ReadLoad),
             Missed = reader.List(Fields.Node),
             Damaged = reader.List(static (ref from) => new DamagedReplica(from.Group(), new ReplicaId(from.U64()), from.I64())),
@@ -137,7 +142,7 @@ internal static class ReportCodec
         Numbers(writer, (ulong)stuck.Millis, stuck.WaitsFor.Value);
     }
 
-    private static void Write(ByteWriter writer, ShardReport shard)
+    private static void Write(ByteWriter writer, ShardReport shard, bool hasPurging)
     {
         Numbers(writer, shard.Id.Value, shard.Term.Value);
         writer.Epoch(shard.Epoch);
@@ -145,9 +150,10 @@ internal static class ReportCodec
         Numbers(writer, (ulong)shard.Bytes, (ulong)shard.LiveBytes, shard.MiddleHash);
         writer.List(shard.Lags, static (to, lag) => Numbers(to, lag.Node.Value, lag.Entries));
         writer.Text(shard.WaitsFor);
+        if (hasPurging) writer.Flag(shard.IsPurging);
     }
 
-    private static ShardReport ReadShard(ref ByteReader reader) =>
+    private static ShardReport ReadShard(ref ByteReader reader, bool hasPurging) =>
         new(reader.Group(), new Term(reader.U64()), reader.Epoch(), ConfigurationCodec.Read(ref reader))
         {
             Bytes = reader.I64(),
@@ -155,6 +161,7 @@ internal static class ReportCodec
             MiddleHash = reader.U64(),
             Lags = reader.List(static (ref from) => new ReplicaLag(from.Node(), from.U64())),
             WaitsFor = reader.Text(),
+            IsPurging = hasPurging && reader.Flag(),
         };
 
     private static void Write(ByteWriter writer, ShardLoad load)

@@ -66,6 +66,7 @@ internal sealed partial class Board
             if (shard.IsHealthyOn(voter)) shard.HealthyVoters++;
             if (!shard.IsController) voter.Shards.Add(shard);
             CountReplica(shard, voter, 1);
+            voter.HasPurgingShard |= shard.IsPurging;
             if (voter != shard.Leader) continue;
             if (!shard.IsController) voter.Led.Add(shard);
             CountLeader(shard, voter, 1);

@@ -92,6 +92,12 @@ internal sealed class BoardNode(NodeStatus status, int zone)
     /// <summary>One of its shards is changing leaders, so the reports of its leaders, load and bytes may not add up.</summary>
     public bool IsInFlux { get; set; }
 
+    /// <summary>Whether one of its shards still holds the other half of a split, so that the node seems fuller than it will be.</summary>
+    public bool HasPurgingShard { get; set; }
+
+    /// <summary>Whether <see cref="ByteLevel"/> may be compared with that of other nodes.</summary>
+    public bool HasSettledBytes => !IsInFlux && !HasPurgingShard;
+
     public bool CanReceiveNow => Incoming < MaxIncoming && !IsBackedOff;
 
     public bool HasRoomFor(long bytes) => RoomBytes > bytes && Replicas < MaxReplicas;

@@ -41,6 +41,9 @@ internal sealed class BoardShard(ShardStatus status, BoardNode[] voters, BoardNo
 
     public long LiveBytes { get; } = status.Report?.LiveBytes ?? 0;
 
+    /// <summary>Whether its store still holds the other half of a split, which <see cref="Bytes"/> includes and a move would copy.</summary>
+    public bool IsPurging { get; } = status.Report?.IsPurging == true;
+
     public long HotMillis { get; } = status.HotMillis;
 
     public bool HasLearner { get; } = !status.Record.Learners.IsEmpty;

@@ -42,6 +42,7 @@ internal static class ReplicaBalance
         if (!shard.KeepsSpread(from, to.Zone)) return "the shard would be spread over zones less well";
         if (!shard.IsAllHealthy) return "a voter of the shard is not healthy";
         if (!shard.IsFree || shard.Unmet?.Lack == Lack.Turn) return "the shard waits for something else";
+        if (shard.IsPurging) return "the shard is still deleting the other half of its split, which a move would copy too";
         if (shard.OperatorsMove is { } move && (move.To == from.Id || move.From == to.Id)) return "it would take back an operator's move";
         if (!to.HasRoomFor((2 * shard.Bytes / pieces) + to.HeadroomBytes)) return "the target has too little room";
         if (to.IsBackedOff) return "a move to the target was undone a moment ago";
@@ -94,7 +95,7 @@ internal static class ReplicaBalance
     /// <summary>Where one move would upset the counts, a large replica is exchanged for a small one.</summary>
     private static bool TryForBytes(Board board, BoardNode from, BoardNode to)
     {
-        if (from.IsInFlux || to.IsInFlux) return false;
+        if (!from.HasSettledBytes || !to.HasSettledBytes) return false;
         bool isExchange = (from.Replicas - 0.5) * to.CountShare < (to.Replicas + 0.5) * from.CountShare;
         BoardShard? small = isExchange ? Nearest(to, from, 0, double.MaxValue) : null;
         if (isExchange && small is null) return false;

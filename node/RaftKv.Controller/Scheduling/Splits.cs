@@ -37,7 +37,7 @@ internal static class Splits
         long leastBytes = LeastBytesForBalance(state.Settings);
         IEnumerable<BoardShard> coarse =
             from node in board.Takers
-            where node is { Replicas: <= FewReplicas, IsInFlux: false }
+            where node is { Replicas: <= FewReplicas, HasSettledBytes: true }
             from shard in node.Shards
             where shard.Bytes > leastBytes && shard.Record.CanCutAt(shard.Record.MiddleCut()) && Obstacle(board, shard) is null
             where board.Takers.Any(other => NeedsHalf(shard, node, other))
@@ -122,7 +122,7 @@ internal static class Splits
     }
 
     private static bool NeedsHalf(BoardShard shard, BoardNode from, BoardNode to) =>
-        !to.IsInFlux && to.ByteLevel < LeastShare * from.ByteLevel && ReplicaBalance.Obstacle(shard, from, to, pieces: 2) is null;
+        to.HasSettledBytes && to.ByteLevel < LeastShare * from.ByteLevel && ReplicaBalance.Obstacle(shard, from, to, pieces: 2) is null;
 
     private static bool IsSplitting(BoardNode node) => node.Splits > 0 || node.Status is { IsUp: true, Report.IsPurging: true };
 

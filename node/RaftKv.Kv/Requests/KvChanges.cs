@@ -7,7 +7,7 @@ namespace RaftKv.Kv;
 /// <summary>Asks a shard for the changes of some keys from a revision on, by a bounded amount of work.</summary>
 /// <param name="Hashes">The shard must own them all, or it refuses.</param>
 /// <param name="Revision">The first one wanted. 0: none; the answer only says where the shard stands.</param>
-/// <param name="MaxBytes">The answer ends with the revision that reaches this, and within a revision at twice as much.</param>
+/// <param name="MaxBytes">The answer ends by the revision that reaches this, and within a revision at twice as much.</param>
 /// <remarks>
 /// <code>
 /// flags u8 (1 one key, 2 previous values, 4 waits, 8 has ranges, 16 wants ttls) | hash start u64 | hash end u64 | start (block)

@@ -115,7 +115,7 @@ internal sealed class WriteChain
     /// <summary>Returns an error if a shard or node at this level would misread the write, or could not read it.</summary>
     public KvResponse? RefusalAtLevel(ReadOnlyMemory<byte> request, GroupId group, byte level)
     {
-        if (level >= Releases.V1_7.Level || !KvRequest.Contains(request, static one => KeepsTtl(one) || Adds(one))) return null;
+        if (level >= Releases.Newest.Level || !KvRequest.Contains(request, static one => KeepsTtl(one) || Adds(one))) return null;
         bool keepsTtl = level < Feature.KeepTtl.Level && KvRequest.Contains(request, KeepsTtl);
         bool adds = level < Feature.Counters.Level && KvRequest.Contains(request, Adds);
 #if MUTANTS

@@ -22,6 +22,7 @@ internal sealed class HistoryReader(WatchHub hub, ShardFeed feed)
 
     private readonly SortedDictionary<Watcher, Place> _places = new(s_byKey);
     private readonly GrowingTimeout _timeout = hub.NewReadTimeout();
+    private readonly ReadSize _size = new(hub);
     private long _turns;
     private bool _isReading;
     private bool _isGathering;
@@ -78,7 +79,7 @@ internal sealed class HistoryReader(WatchHub hub, ShardFeed feed)
         ulong from = first.Watcher.Next;
         Place[] members = first.ReadsAlone ? [first] : [.. _places.Values.Where(place => Joins(place, from))];
         KeyRanges keys = KeyRanges.Covering(members.Select(static place => place.Watcher.Query.Keys), MaxRangesBytes);
-        ChangesRequest request = new(feed.Shard, keys.Hull, from, (uint)hub.Options.ChunkBytes)
+        ChangesRequest request = new(feed.Shard, keys.Hull, from, _size.BytesFor(chunks: 1))
         {
             Only = feed.WithoutLocked(keys),
             WantsPrevious = members.Any(static place => place.Watcher.Query.WantsPrevious),
@@ -90,6 +91,7 @@ internal sealed class HistoryReader(WatchHub hub, ShardFeed feed)
         new RevisionRead(hub, request, _timeout.Micros, (error, chunk, held) =>
         {
             _timeout.OnEnded(ChangesRequest.HasTimedOut(error));
+            if (error is null) _size.OnRead(request, chunk!);
             Place[] waiting = Array.FindAll(members, place => place.Watcher is { IsEnded: false, NeedsStore: true } && place.Watcher.Feed == feed);
             waiting = Array.FindAll(waiting, place => !place.Watcher.IsParked && HasReached(place.Watcher, from));
 #if MUTANTS

@@ -23,6 +23,7 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     private readonly HashSet<Watcher> _awaitingProgress = [];
     private readonly WatchedKeys _keys = new();
     private readonly GrowingTimeout _timeout = hub.NewReadTimeout();
+    private readonly ReadSize _size = new(hub);
     private bool _readsPrevious;
     private long _unwatchedBytes;
 
@@ -160,7 +161,7 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         (long number, _isWaiting) = (++_reads, waits);
         bool isAnswered = false;
         int chunks = shard.IsFull ? Math.Min(hub.Map.Current.Shards.Length, MaxChunksOfAllShards) : 1;
-        ChangesRequest request = new(shard, _keys.Hull, Next, (uint)(chunks * hub.Options.ChunkBytes));
+        ChangesRequest request = new(shard, _keys.Hull, Next, _size.BytesFor(chunks));
         if (!waits) StuckParts.OnReadBegun(() => number == _reads && !isAnswered);
         _read?.Cancel();
         request = request with { Only = _only, WantsPrevious = _readsPrevious, Waits = waits };
@@ -171,6 +172,7 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         {
             (isAnswered, _read) = (true, null);
             if (!waits) _timeout.OnEnded(ChangesRequest.HasTimedOut(error));
+            if (error is null) _size.OnRead(request, chunk!);
             if (chunk is not null || !waits) StuckParts.OnReadEnded();
             if (chunk is not null) OnChunk(error, chunk, held, waits);
             else OnFailure(error!, number, waits);

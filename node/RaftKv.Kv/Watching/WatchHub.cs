@@ -74,6 +74,9 @@ public sealed class WatchHub(WatchOptions options, LiveMap map, RequestPool pool
     internal WatchOptions Options { get; } =
         options with { ChunkBytes = (int)Math.Min(options.ChunkBytes, pool.LargestOf(MemoryUse.Watches) / 64) };
 
+    /// <summary>A <see cref="ReadSize"/> grows up to this.</summary>
+    internal long MaxReadBytes { get; } = Math.Min(64L * options.ChunkBytes, pool.LargestOf(MemoryUse.Watches) / 16);
+
     internal LiveMap Map => map;
 
     /// <summary>Creates the timeout for one reader's linearizable reads of changes.</summary>

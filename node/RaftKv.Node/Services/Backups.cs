@@ -74,6 +74,10 @@ internal sealed class Backups(
         // The answer would have a position from after the reopening, and settings that do not tell of it.
         ClusterState state = controller.State;
         if (state.IsReopening) throw new ApiException(ErrorCode.NoLeader, Router.NotReopened);
+
+        // A page may have twice the size that was asked for, and must leave half of the pool to other calls.
+        long affordable = caller.Memory!.Pool.LargestOf(MemoryUse.Answers) / (4 * PageCopies);
+        asked = asked with { MaxBytes = (uint)Math.Min(asked.MaxBytes, Math.Max(BackupQuestion.MostBytes, affordable)) };
         Caller reader = caller with { AnswerCopies = PageCopies };
         BackupPage page = await AnswerMemory.BuildAsync(caller, async memory =>
         {

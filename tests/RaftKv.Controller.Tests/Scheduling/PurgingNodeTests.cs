@@ -23,10 +23,57 @@ public sealed class PurgingNodeTests
         Assert.StartsWith("split s2", Assert.Single(script.Run("plan")), StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData("shards abc abc abc; shard 1 size 1100; shard 2 size 1100", "move")]
+    [InlineData("shards abc abc; shard 1 size 1100", "split")]
+    public void The_balance_waits_until_a_shard_has_deleted_its_other_half(string shards, string operation)
+    {
+        Script script = Purging($"nodes a b c d; {shards}; release 1.6; ask set MaxShardBytes 10737418240; ask set FirstSplit 1");
+        script.Run("rounds 200");
+        Assert.DoesNotContain(script.Cluster.State.Operations, IsBalancing);
+        foreach (ModelShard shard in script.Cluster.Shards.Values) shard.IsPurging = false;
+        script.Run("rounds 200");
+        Assert.Equal(operation, $"{script.Cluster.State.Operations.First(IsBalancing).Kind}", ignoreCase: true);
+
+        static bool IsBalancing(ClusterOperation one) => one.Reason == OperationReason.Balance;
+    }
+
+    [Fact]
+    public void The_explanation_names_the_purge()
+    {
+        Script script = Purging("nodes a b c d; shards abc abc abc");
+        script.Run("rounds 200");
+        Assert.Contains("is still deleting the other half", string.Join('\n', script.Run("why shard 1")), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_drain_does_not_wait_for_a_purge()
+    {
+        Script script = Purging("nodes a b c d; shards abc abc abc");
+        script.Run("ask drain c");
+        script.Run("rounds 200");
+        Assert.DoesNotContain(script.Cluster.Shards.Values, shard => shard.Record.IsOn(Script.Id("c")));
+    }
+
+    [Fact]
+    public void A_report_says_which_shards_are_purging()
+    {
+        ShardReport shard = Samples.Report.Led[0];
+        ByteReader reader = new(Samples.Bytes(Samples.Report with { Led = [shard, shard with { IsPurging = true }] }, ReportCodec.Write));
+        Assert.Equal([false, true], ReportCodec.ReadReport(ref reader).Led.Select(led => led.IsPurging));
+    }
+
     [Fact]
     public void A_report_says_whether_the_node_is_purging()
     {
         ByteReader reader = new(Samples.Bytes(Samples.Report with { IsPurging = true }, ReportCodec.Write));
         Assert.True(ReportCodec.ReadReport(ref reader).IsPurging);
+    }
+
+    private static Script Purging(string setup)
+    {
+        Script script = new(setup);
+        foreach (ModelShard shard in script.Cluster.Shards.Values) shard.IsPurging = !shard.Record.Id.IsController;
+        return script;
     }
 }

@@ -9,7 +9,7 @@ namespace RaftKv.Fakes.Scheduling;
 public sealed class ModelShard(ShardRecord record)
 {
     private ShardStatus? _status;
-    private (NodeId, ShardEpoch, long, long, long, long, ulong?, ReplicaLag?, bool, bool) _statusOf;
+    private (NodeId, ShardEpoch, long, long, long, long, ulong?, ReplicaLag?, bool, bool, bool) _statusOf;
     private long? _hotSince;
 
     public ShardRecord Record { get; set; } = record;
@@ -20,6 +20,9 @@ public sealed class ModelShard(ShardRecord record)
     public long LedSince { get; set; }
 
     public long Bytes { get; set; }
+
+    /// <summary>Whether <see cref="Bytes"/> includes the other half of a split.</summary>
+    public bool IsPurging { get; set; }
 
     /// <summary>Requests a second, spread evenly over the range unless there is a <see cref="HotHash"/>.</summary>
     public long Load { get; set; }
@@ -45,7 +48,7 @@ public sealed class ModelShard(ShardRecord record)
         long hot = now - (_hotSince ?? now);
         long led = Math.Min(now - LedSince, Pace.Default.SettleMillis);
         if (Chosen != Leader) Chosen = default;
-        var inputs = (Leader, Record.Epoch, Bytes + Noise.Bytes, load, led, hot, HotHash, Lag, IsWritten, Chosen == Leader);
+        var inputs = (Leader, Record.Epoch, Bytes + Noise.Bytes, load, led, hot, HotHash, Lag, IsWritten, Chosen == Leader, IsPurging);
         if (_status is not null && inputs == _statusOf) return _status;
 
         _statusOf = inputs;
@@ -55,6 +58,7 @@ public sealed class ModelShard(ShardRecord record)
             Bytes = Bytes + Noise.Bytes,
             LiveBytes = Bytes,
             MiddleHash = Quarter(2),
+            IsPurging = IsPurging,
             Lags = Lag is null ? [] : [Lag],
         };
         KeyLoad[] keys = _hotSince is null ? [] : Sample(load);

@@ -13,13 +13,13 @@ internal sealed class DrivenShard : IDisposable
     private ulong _last = 10;
 
     public DrivenShard(
-        Limits? limits = null, long maxRowsBytes = int.MaxValue, int shortcutKeys = KvStateMachine.ShortcutKeys, ulong id = 1)
+        Limits? limits = null, long maxRowsBytes = int.MaxValue, int shortcutKeys = KvStateMachine.ShortcutKeys, ulong id = 1,
+        long cacheBytes = Limits.Mebi)
     {
         KvStateMachine.InitialiseStore(Store, Shard.BirthMeta(HashRange.Full), Configuration.Empty);
         Counted = new CountingStore(Store);
         _limits = limits ?? Limits.Default;
-        Machine =
-            new(new GroupId(id), Counted, _limits, heldBytes: Limits.Mebi, shortcutKeys: shortcutKeys) { MaxRowsBytes = maxRowsBytes };
+        Machine = new(new GroupId(id), Counted, _limits, cacheBytes, Limits.Mebi, shortcutKeys) { MaxRowsBytes = maxRowsBytes };
     }
 
     public SimStore Store { get; } = new();
@@ -43,6 +43,7 @@ internal sealed class DrivenShard : IDisposable
     /// <summary>Applies the entries in one batch, and returns the result of the last.</summary>
     public object? ApplyBatch(params (byte[] Command, ulong Number)[] entries)
     {
+        Machine.OnNewTurn();
         Machine.Begin();
         object? result = null;
         foreach (var (command, number) in entries)

@@ -87,6 +87,7 @@ public sealed class RunTests : IDisposable
     public void Neither_the_sweep_nor_a_watch_of_other_keys_reads_many_large_values_in_one_step()
     {
         for (int i = 0; i < 40; i++) Put("k", Limits.Mebi);
+        _shard.Restart(); // The writes are no recent burst then.
         ChangesChunk chunk = _shard.Machine.Changes(ChangesOf("other", from: 1));
         Assert.Equal((5UL, 0), (chunk.Next, chunk.Events.Count));
         CompactTo(40);
@@ -98,10 +99,12 @@ public sealed class RunTests : IDisposable
     }
 
     [Fact]
-    public void A_busy_shard_sweeps_half_more_than_it_writes_and_some_more()
+    public void A_busy_shard_sweeps_half_more_than_it_writes_and_for_a_quarter_of_the_time()
     {
         BeginSweep(afterMillis: 0);
-        Assert.InRange(SweepPause(), 500UL, 600UL);
+        Assert.Equal(0UL, SweepPause());
+        _shard.ExpireAfter(10);
+        Assert.Equal((4 * 20) - 10UL, SweepPause());
         for (int i = 0; i < 650; i++) Put("k", Large);
         Assert.NotEqual(0UL, SweepPause());
         for (int i = 0; i < 50; i++) Put("k", Large);
@@ -112,6 +115,7 @@ public sealed class RunTests : IDisposable
     public void A_shard_that_was_not_busy_sweeps_at_once()
     {
         BeginSweep(afterMillis: 10_000);
+        _shard.ExpireAfter(10);
         Assert.Equal(0UL, SweepPause());
     }
 
@@ -120,12 +124,13 @@ public sealed class RunTests : IDisposable
     [InlineData("writes that a split holds up", 0, 200, true)]
     [InlineData("writes that have stopped", 0, 1_000, false)]
     [InlineData("a trickle of writes", 10, 1_000, false)]
-    [InlineData("a step that came late", 1_500, 0, false)]
+    [InlineData("a step that came late", 2_200, 0, false)]
     public void The_pace_after(string what, int writes, ulong millis, bool pauses)
     {
         BeginSweep(afterMillis: 0);
         for (int i = 0; i < writes; i++) Put("k", Large);
         _shard.ExpireAfter(millis);
+        _shard.ExpireAfter(10); // This step would end a slice.
         Assert.Equal((what, pauses), (what, SweepPause() > 0));
     }
 
@@ -135,7 +140,8 @@ public sealed class RunTests : IDisposable
         BeginSweep(afterMillis: 0);
         _shard.Restart();
         _shard.ExpireAfter(0);
-        Assert.InRange(SweepPause(), 500UL, 600UL);
+        _shard.ExpireAfter(10);
+        Assert.NotEqual(0UL, SweepPause());
     }
 
     [Fact]
@@ -144,7 +150,7 @@ public sealed class RunTests : IDisposable
         BeginSweep(afterMillis: 0);
         CompactTo(5_000);
         Put("k", Large);
-        _shard.ExpireAfter(0);
+        _shard.ExpireAfter(10);
         Assert.Equal(0UL, SweepPause());
     }
 

@@ -137,7 +137,7 @@ public sealed class ShardPartsTests : IDisposable
 
         _shard.Write();
         NextEntry(stamp: 2 * (ulong)_shard.Limits.IdempotencyWindowMillis);
-        table.Expire(passedMillis: ulong.MaxValue);
+        table.Expire(passedMillis: ulong.MaxValue, KvRequest.BaseExpiryRows);
         _shard.Write();
         Assert.Same(ErrorCode.IdempotencyWindowPassed, table.Admit(name)?.Refusal?.Error);
     }
@@ -187,7 +187,7 @@ public sealed class ShardPartsTests : IDisposable
         Assert.Equal(3, changes.Read(all).Events.Count);
 
         NextEntry(stamp: history.NextMillis!.Value);
-        history.Step();
+        history.Step(KvRequest.BaseExpiryRows);
         Assert.Equal((3UL, 1), (_shard.Meta.SweptRevision, Count(RowLayout.VersionTag)));
         Assert.Equal(0UL, changes.Read(all).Next);
     }
@@ -199,7 +199,7 @@ public sealed class ShardPartsTests : IDisposable
         for (int i = 0; i < 20; i++) Put($"k{i}");
         purge.Split(new ShardSplit(_shard.Meta.Epoch, Entries.Half.End, new GroupId(2)));
         _shard.Write();
-        purge.Step();
+        purge.Step(KvRequest.BaseExpiryRows);
         int own = Enumerable.Range(0, 20).Count(i => Entries.Half.Contains(KeyHash.Of(Bytes($"k{i}"))));
         Assert.InRange(own, 1, 19);
         Assert.Equal((own, null), (Count(RowLayout.VersionTag), purge.NextMillis));
@@ -210,14 +210,25 @@ public sealed class ShardPartsTests : IDisposable
     public void A_long_purge_pauses_between_its_steps_only_while_the_shard_is_written()
     {
         SplitPurge purge = new(_shard, Versions);
-        for (int i = 0; i < 35_000; i++) Put($"k{i}");
+        for (int i = 0; i < 45_000; i++) Put($"k{i}");
         purge.Split(new ShardSplit(_shard.Meta.Epoch, Entries.Half.End, new GroupId(2)));
         _shard.Write();
-        for (int step = 0; step < 32; step++) purge.Step();
+        for (int step = 0; step < 31; step++) Assert.Equal(100UL, PauseAfterStep(afterMillis: 100));
+        Assert.Equal([0UL, 0UL, 40UL], [PauseAfterStep(4), PauseAfterStep(4), PauseAfterStep(4)]);
+        Assert.Equal([0UL, 0UL, 0UL], [PauseAfterStep(1_000), PauseAfterStep(4), PauseAfterStep(4)]);
+        _shard.Bursts.OnWritten(bytes: 1);
+        Assert.Equal([0UL, 0UL, 40UL], [PauseAfterStep(4), PauseAfterStep(4), PauseAfterStep(4)]);
+
+        // Writes that could outrun the purge end its pause.
+        for (int i = 0; i < 500; i++) _shard.Bursts.OnWritten(bytes: 1);
         Assert.Equal(_shard.Meta.ShardTimeMillis, purge.NextMillis);
-        _shard.Meta.WrittenBytes++;
-        purge.Step();
-        Assert.Equal(_shard.Meta.ShardTimeMillis + 100, purge.NextMillis);
+
+        ulong PauseAfterStep(ulong afterMillis)
+        {
+            _shard.Meta.ShardTimeMillis += afterMillis;
+            purge.Step(KvRequest.BaseExpiryRows);
+            return purge.NextMillis!.Value - _shard.Meta.ShardTimeMillis;
+        }
     }
 
     [Fact]

@@ -106,9 +106,11 @@ internal sealed class BackupClient(World world, CoordinationOracle oracle, Split
     private TakingOptions DrawOptions()
     {
         long pagesAtOnce = 1 + random.Below(4);
+        uint pageBytes = (uint)(random.Chance(500_000) ? 400 : 4_000) + (uint)world.Options.MaxPaddingBytes;
         return new(() => Now)
         {
-            PageBytes = (uint)(random.Chance(500_000) ? 400 : 4_000) + (uint)world.Options.MaxPaddingBytes,
+            PageBytes = pageBytes,
+            ChangePageBytes = pageBytes,
             ScanTime = TimeSpan.FromMilliseconds(1 + random.Below(600)),
             Delay = time => _source.DelayAsync((long)time.TotalMicroseconds),
             PauseBeforePage = inFlight => inFlight >= pagesAtOnce ? null : TimeSpan.FromMilliseconds(random.Below(2) * random.Below(100)),

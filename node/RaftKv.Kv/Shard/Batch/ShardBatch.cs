@@ -70,6 +70,8 @@ internal sealed class ShardBatch
 
     public PlannerCopies Copies { get; } = new();
 
+    public WriteBursts Bursts { get; } = new();
+
     public EntryRevisions Revisions { get; }
 
     public InlineAnswers Answers { get; } = new();

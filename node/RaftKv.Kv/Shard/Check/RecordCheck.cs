@@ -70,7 +70,8 @@ internal sealed class RecordCheck(CheckedShard shard)
         try
         {
             WriteRecord record = WriteRecord.Read(value);
-            if (record.IsTxn) record.ReplayTxn(default);
+            if (record.IsBatch) BatchRecord.WritesOf(record).ForEach(static write => write.Record.ReplayWrite(default));
+            else if (record.IsTxn) record.ReplayTxn(default);
             else record.ReplayWrite(default);
             return OfEntry(record.Index);
         }

@@ -10,9 +10,6 @@ namespace RaftKv.Kv;
 /// <remarks>Owned by APPLY. Invariant: no row's deadline is before NextMillis; with none there is no row.</remarks>
 internal sealed class DeadlineRows(ShardBatch shard, byte tag)
 {
-    /// <summary>One Expire entry stops after so many rows of each kind; the next entry takes the rest.</summary>
-    public const int MaxPerEntry = 1_000;
-
     /// <summary>What is due but locked by a transaction is tried again after so long.</summary>
     public const ulong LockedMillis = 100;
 

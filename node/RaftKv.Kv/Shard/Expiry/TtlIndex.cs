@@ -25,7 +25,7 @@ internal sealed class TtlIndex(ShardBatch shard)
     /// A generous guess at how many keys the next Expire will find due. Any thread may read it. A restart forgets it, so no entry's effect
     /// may depend on it.
     /// </summary>
-    public int ExpectedDue => Math.Min((2 * _lastDue) + SpareKeys, DeadlineRows.MaxPerEntry);
+    public int ExpectedDue => (2 * _lastDue) + SpareKeys;
 
     /// <summary>Records how many keys an Expire has found due, including those for which it had no revision.</summary>
     public void OnFoundDue(int keys) => _lastDue = keys;

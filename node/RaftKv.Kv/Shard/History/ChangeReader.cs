@@ -10,8 +10,17 @@ namespace RaftKv.Kv;
 /// <summary>Reads the change index and its versions for watches, between batches. It never skips a change. Owned by APPLY.</summary>
 internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
 {
-    /// <summary>Values of keys that are not asked for, which one chunk steps over at most.</summary>
-    private const int MaxPassedBytes = 4 * Limits.Mebi;
+    /// <summary>A chunk passes this many changes, or more beside a burst of writes.</summary>
+    private const int BaseChanges = KeyReader.MaxListSteps, MaxChanges = 64 * BaseChanges;
+
+    /// <summary>A chunk steps over this many bytes of values that are not asked for, or more beside a burst of writes.</summary>
+    private const int BasePassedBytes = 4 * Limits.Mebi, MaxPassedBytes = 16 * BasePassedBytes;
+
+    /// <summary>A reader gets more than this only beside a burst of writes, whatever it asks for.</summary>
+    private const int BaseBytes = Limits.Mebi;
+
+    /// <summary>An event takes about this much more than its value and twice its key.</summary>
+    private const int BytesPerEvent = 128;
 
     /// <summary>Requests for a revision that has not come. A node has one for each shard, so its next one replaces its last.</summary>
     private readonly List<(NodeId Node, HashRange Hashes, Action Serve)> _awaiting = [];
@@ -22,7 +31,7 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
     private static ByteWriter? t_event;
 
     /// <summary>Any thread may read this.</summary>
-    public FeedReserve Reserve => field ?? Interlocked.CompareExchange(ref field, new FeedReserve(ReadChanges), null) ?? field;
+    public FeedReserve Reserve => field ?? Interlocked.CompareExchange(ref field, new FeedReserve(ReadForReserve), null) ?? field;
 
     /// <summary>The field <c>type</c> of an encoded <see cref="Event"/>, with the value DELETE.</summary>
     private static ReadOnlySpan<byte> DeleteType => [0x08, 0x01];
@@ -44,7 +53,8 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
     public ChangesChunk Read(ChangesRequest asked)
     {
         shard.WriteHeld();
-        ChangesChunk chunk = ReadChanges(asked);
+        ChangesChunk chunk = ReadChanges(asked, BoundsOf(asked));
+        shard.Bursts.Fade();
         return chunk.Next == 0 ? Reserve.Find(asked, chunk) ?? chunk : chunk;
     }
 
@@ -54,7 +64,8 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
         if (asked.AsksForLocks || asked.Revision == 0 || asked.Revision < shard.Meta.SweptRevision) return;
         if (asked.Revision > shard.LastWritten || shard.Meta.Range.Intersect(asked.Hashes) is not { } owned) return;
         shard.WriteHeld();
-        plan.Add(new ChangesLoad(asked with { Hashes = owned }, shard.Now, KeyReader.MaxListSteps, MaxPassedBytes));
+        Bounds bounds = BoundsOf(asked);
+        plan.Add(new ChangesLoad(asked with { Hashes = owned, MaxBytes = bounds.Bytes }, shard.Now, bounds.Changes, bounds.PassedBytes));
     }
 
     /// <summary>Answers <see cref="ChangesRequest.Locks"/>.</summary>
@@ -67,7 +78,20 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
         };
     }
 
-    private ChangesChunk ReadChanges(ChangesRequest asked)
+    private Bounds BoundsOf(ChangesRequest asked)
+    {
+        long rows = shard.Bursts.StepRows;
+        long bytes = shard.Bursts.StepBytes;
+        return new Bounds(
+            Changes: (int)Math.Clamp(rows, BaseChanges, MaxChanges),
+            Bytes: (uint)Math.Min(asked.MaxBytes, Math.Max(BaseBytes, (2 * bytes) + (BytesPerEvent * rows))),
+            PassedBytes: Math.Clamp(bytes, BasePassedBytes, MaxPassedBytes));
+    }
+
+    private ChangesChunk ReadForReserve(ChangesRequest asked) =>
+        ReadChanges(asked, new Bounds(BaseChanges, Math.Min(asked.MaxBytes, FeedReserve.MaxReadBytes), BasePassedBytes));
+
+    private ChangesChunk ReadChanges(ChangesRequest asked, Bounds bounds)
     {
         using IOrderedCursor cursor = shard.OpenCursor(RowLayout.ChangeTag);
         (ulong kept, ulong last) = (FirstKeptChange(cursor), shard.View != 0 ? shard.View : Math.Min(shard.Meta.Revision, shard.Held));
@@ -90,7 +114,7 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
             bool isFirst = row.Revision != previous;
             (int factor, previous) = (isFirst ? 1 : 2, row.Revision);
             if (isFirst) EndRevision();
-            bool isEnough = steps >= factor * KeyReader.MaxListSteps || bytes > factor * asked.MaxBytes || passed >= MaxPassedBytes;
+            bool isEnough = steps >= factor * bounds.Changes || bytes > factor * bounds.Bytes || passed >= bounds.PassedBytes;
 
             // A reader that takes a revision in pieces must sort it, and learns that from a piece that begins with an imported change.
             bool isImported = row.Item >= ImportedChanges.MinItem;
@@ -151,4 +175,7 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
 
         return new WatchEvent(revision, version.IsDelete, key.ToArray(), encoded.ToArray(), previousAt);
     }
+
+    /// <summary>A chunk ends with the revision that reaches one of these.</summary>
+    private readonly record struct Bounds(int Changes, uint Bytes, long PassedBytes);
 }

@@ -10,6 +10,9 @@ namespace RaftKv.Kv;
 /// <param name="read">Reads the change index.</param>
 internal sealed class FeedReserve(Func<ChangesRequest, ChangesChunk> read)
 {
+    /// <summary>Each read stays this small, even if the feed asks for more to keep up with a bulk load.</summary>
+    public const uint MaxReadBytes = 256 * Limits.Kibi;
+
     /// <summary>A feed that is further behind than this many reads does not keep up.</summary>
     private const int MaxReads = 8;
 

@@ -12,9 +12,6 @@ namespace RaftKv.Kv;
 /// </summary>
 internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
 {
-    /// <summary>Rows of the change index that one entry sweeps at most. Before feature level 2 it takes whole revisions.</summary>
-    private const int MaxSweptPerEntry = 1_000;
-
     /// <summary>Bytes of values that one entry sweeps at most. A leader takes no more in one round, so the sweep can keep up.</summary>
     private const int MaxSweptBytesPerEntry = 16 * Limits.Mebi;
 
@@ -112,16 +109,17 @@ internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
     }
 
     /// <summary>Plans what a <see cref="Step"/> at this shard time will read.</summary>
-    public void PlanStep(PrefetchPlan plan, ulong timeMillis)
+    public void PlanStep(PrefetchPlan plan, ulong timeMillis, int maxRows)
     {
         if (!Meta.IsSweeping && !(IsPlanned && Meta.Sweep.NextMillis <= timeMillis)) return;
         byte[] start = ChangeRow.StartKey(_row, Meta.SweptRevision, Meta.Sweep.Item).ToArray();
         byte[] end = ChangeRow.StartKey(_row, (Meta.IsSweeping ? Meta.SweepLimit : NextLimit) + 1).ToArray();
-        plan.Add(new WalkLoad(start, end, MaxSweptPerEntry, MaxSweptBytesPerEntry));
+        plan.Add(new WalkLoad(start, end, maxRows, MaxSweptBytesPerEntry));
     }
 
     /// <summary>Compacts as far as the rule allows, and sweeps what is due. No rows of earlier entries may be held.</summary>
-    public void Step()
+    /// <param name="maxRows">The changes to sweep at most. Before feature level 2, a step takes whole revisions.</param>
+    public void Step(int maxRows)
     {
         if (shard.MustPause) return;
         if (_history.Target(Meta) is { } target)
@@ -136,7 +134,7 @@ internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
             PlanSweep();
         }
 
-        if (Meta.IsSweeping) Sweep();
+        if (Meta.IsSweeping) Sweep(maxRows);
     }
 
     private void PostponeSweep() => Meta.Sweep = Meta.Sweep with { NextMillis = Meta.ShardTimeMillis + SweepDelayMillis };
@@ -171,7 +169,7 @@ internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
     /// As in etcd, a watch may begin at the revision of the compaction. So from feature level 1 on, the changes and deletes of that
     /// revision stay until the next one.
     /// </remarks>
-    private void Sweep()
+    private void Sweep(int maxRows)
     {
         using IOrderedCursor cursor = shard.OpenCursor(RowLayout.ChangeTag);
         (ulong swept, ulong limit) = (Meta.SweptRevision, Meta.SweepLimit);
@@ -204,6 +202,6 @@ internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
         (Meta.SweptRevision, Meta.Sweep) = (IsEnough() ? swept : limit, Meta.Sweep with { Item = nextItem });
         _pace.OnSwept(rows, bytes, Meta);
 
-        bool IsEnough() => rows >= MaxSweptPerEntry || bytes >= MaxSweptBytesPerEntry || shard.MustPause;
+        bool IsEnough() => rows >= maxRows || bytes >= MaxSweptBytesPerEntry || shard.MustPause;
     }
 }

@@ -2,7 +2,8 @@ namespace RaftKv.Kv;
 
 /// <summary>
 /// When the next step of the sweep is due. A step may read its values from the disk while requests wait. So a busy shard sweeps one and a
-/// half times what it writes, and some more; any other sweeps at once. Only the leader's pace counts, and it is not replicated.
+/// half times what it writes, and during its <see cref="TimeSlices"/>. Any other shard sweeps at once. Only the leader's pace counts, and
+/// it is not replicated.
 /// </summary>
 /// <remarks>Costs are estimates. If more history is given up before the sweep has ended, it is behind, and hurries until it has.</remarks>
 internal sealed class SweepPace(ShardMeta opened)
@@ -10,16 +11,18 @@ internal sealed class SweepPace(ShardMeta opened)
     /// <summary>What a row costs beside its bytes.</summary>
     private const long RowBytes = 160;
 
-    /// <summary>"Some more": 4 MB a second.</summary>
-    private const long BytesPerMilli = 4_000;
-
     /// <summary>During a sweep, writes are counted over so long. A split, an election or a slow step stops them for less.</summary>
     private const ulong WindowMillis = 1_000;
+
+    private readonly TimeSlices _slices = new();
+
+    /// <summary>When the slices allow the next step.</summary>
+    private ulong _nextMillis;
 
     /// <summary>How the shard stood at the last step, or when its store was opened.</summary>
     private ShardMeta _then = opened;
 
-    /// <summary>What the steps had cost by then beyond what they may; below 0 if they came late.</summary>
+    /// <summary>What the last step has cost, less what earlier writes had earned. It is below 0 if the steps came late.</summary>
     private long _debt;
 
     /// <summary>Where counting writes has begun.</summary>
@@ -41,14 +44,15 @@ internal sealed class SweepPace(ShardMeta opened)
         if (!goesOn || counted >= WindowMillis) _window = (meta.Writes, meta.ShardTimeMillis);
         bool isStillPaced = _isPaced && meta.CompactRevision == _then.CompactRevision && !hasCalmed;
         _isPaced = meta.IsSweeping && (goesOn ? isStillPaced : revisions > millis);
-        long debt = goesOn ? DebtAt(meta) - ((long)millis * BytesPerMilli) : 0;
+
+        // A step that the writes have not earned was paid for by its slice.
+        long debt = goesOn ? Math.Min(0, DebtAt(meta)) : 0;
+        _nextMillis = _slices.OnStep(meta.ShardTimeMillis);
         _debt = _isPaced ? debt + (rows * RowBytes) + valueBytes : 0;
         _then = meta;
     }
 
-    public ulong DueMillis(in ShardMeta meta) => _debt <= 0
-        ? meta.ShardTimeMillis
-        : Math.Max(meta.ShardTimeMillis, _then.ShardTimeMillis + (ulong)(Math.Max(0, DebtAt(meta)) / BytesPerMilli));
+    public ulong DueMillis(in ShardMeta meta) => DebtAt(meta) <= 0 ? meta.ShardTimeMillis : Math.Max(meta.ShardTimeMillis, _nextMillis);
 
     /// <summary>Less what the writes since the last step have earned.</summary>
     private long DebtAt(in ShardMeta meta) =>

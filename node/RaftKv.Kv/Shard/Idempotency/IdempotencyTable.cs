@@ -20,12 +20,16 @@ namespace RaftKv.Kv;
 /// The cluster's time may itself have been ahead when a key was accepted. From feature level 4 on, a record therefore also stays until
 /// the time of day has passed its key. It counts toward the bounds meanwhile.
 /// </para>
-/// A record holds revisions and no values, so it takes about 55 bytes however long its key is.
+/// A record holds revisions and no values, so it takes about 55 bytes however long its key is. The writes of a batch share a
+/// <see cref="BatchRecord"/>, in which each takes about 17 bytes.
 /// </remarks>
 internal sealed class IdempotencyTable
 {
     /// <summary>A record with so many before it in its deadline row may be packed: its shard is busy in that millisecond.</summary>
     private const int PackedFrom = 2;
+
+    /// <summary>The limits below the level of <see cref="Feature.BatchRecords"/>.</summary>
+    private const long FormerMaxRecords = 4_000_000, FormerMaxBytes = 512L * Limits.Mebi;
 
     private readonly ShardBatch _shard;
     private readonly Limits _limits;
@@ -52,6 +56,28 @@ internal sealed class IdempotencyTable
     public ulong? NextMillis => DeadlineRows.Earlier(_deadlines.NextMillis, _old.Deadlines.NextMillis);
 
     public NewDeadlines NewDeadlines { get; } = new();
+
+    /// <summary>The limits for each kind of window.</summary>
+    public (long Records, long Bytes) Capacity
+    {
+        get
+        {
+            (long records, long bytes) = (_limits.MaxIdempotencyRecordsPerShard, _limits.MaxIdempotencyBytesPerShard);
+            return HasBatchRecords ? (records, bytes) : (Math.Min(records, FormerMaxRecords), Math.Min(bytes, FormerMaxBytes));
+        }
+    }
+
+    /// <summary>Whether the shard may make a <see cref="BatchRecord"/>.</summary>
+    public bool HasBatchRecords
+    {
+        get
+        {
+#if MUTANTS
+            if (Mutants.On(Mutant.BatchRecordedBeforeUpgrade)) return !Meta.IsFirstLevel;
+#endif
+            return Meta.FeatureLevel >= Feature.BatchRecords.Level;
+        }
+    }
 
     private ref ShardMeta Meta => ref _shard.Meta;
 
@@ -114,6 +140,39 @@ internal sealed class IdempotencyTable
         return hasPassed ? new(new ShardRefusal(ErrorCode.IdempotencyWindowPassed)) : null;
     }
 
+    /// <summary>Names a batch as a whole.</summary>
+    public WriteName NameOfBatch(byte level, in KvRequest request, ulong fingerprint) =>
+        NameOf(key: default, level, request, BatchRecord.WholeBatch, fingerprint);
+
+    /// <summary>Returns what the shard's batch records say of the writes under this idempotency key, or null if it has none.</summary>
+    /// <remarks>A write that has a slot there without a recollection is another user's.</remarks>
+    public Dictionary<BatchSlot, Recollection?>? RecallBatch(in WriteName batch)
+    {
+        if (!MayHaveBatch(batch)) return null;
+        Dictionary<BatchSlot, Recollection?>? known = null;
+        foreach (byte[] row in _records.FindBatch(batch.Id))
+        {
+            WriteRecord record = WriteRecord.Read(row);
+            bool isRepetition = batch.IsRepetitionOf(record.Fingerprint, knowsOwners: true);
+            Recollection? refusal = batch.ConflictsWith(record.Fingerprint) ? Recollection.Reused : null;
+            known ??= [];
+            foreach (var (slot, write) in BatchRecord.WritesOf(record))
+                known[slot] = isRepetition ? new Recollection(First: write) : known.GetValueOrDefault(slot) ?? refusal;
+        }
+
+        return known;
+    }
+
+    /// <summary>Records the results of a batch's admitted writes, which <see cref="BatchRecord.Append"/> has written.</summary>
+    public void RecordBatch(in WriteName batch, in Entry entry, ReadOnlySpan<byte> results)
+    {
+        _row.Clear();
+        WriteRecord.WriteHeader(_row, batch.StoredFingerprint, entry);
+        _row.Raw(results);
+        _shard.Pace.OnWritten(_row.Length);
+        AddRow(BatchRecord.IdOf(batch.Id, _row.Written), batch.IsShort, DeadlineOf(batch), isBatch: true);
+    }
+
     /// <summary>Tells whether the write's idempotency key may decide its answer, so that its entry would store nothing.</summary>
     public bool MayDecide(ReadOnlyMemory<byte> key, in KvRequest request, uint item)
     {
@@ -127,7 +186,7 @@ internal sealed class IdempotencyTable
         if (name.Spelled.IsEmpty) return null;
         if (Recall(name) is { } known) return known;
         var (_, records, bytes) = Meta.TallyOf(name.IsShort);
-        (long maxRecords, long maxBytes) = (_limits.MaxIdempotencyRecordsPerShard, _limits.MaxIdempotencyBytesPerShard);
+        (long maxRecords, long maxBytes) = Capacity;
         if (records >= (ulong)maxRecords) return Over(ErrorCode.IdempotencyRecordsFull, LimitKind.IdempotencyRecords, maxRecords, records);
         return bytes >= (ulong)maxBytes ? Over(ErrorCode.IdempotencyRecordsFull, LimitKind.IdempotencyBytes, maxBytes, bytes) : null;
     }
@@ -146,7 +205,7 @@ internal sealed class IdempotencyTable
         WriteRecord.WriteHeader(_row, name.StoredFingerprint, entry);
         result.WriteAsRecord(_row);
         _shard.Pace.OnWritten(_row.Length);
-        AddRow(id, name.IsShort, Meta.ShardTimeMillis + KeptMillis(name) + name.KeyAheadMillis);
+        AddRow(id, name.IsShort, DeadlineOf(name), isBatch: false);
         return result;
     }
 
@@ -157,6 +216,12 @@ internal sealed class IdempotencyTable
         WriteName name = NameOf(key, Meta.FeatureLevel, request, item, fingerprint: 0);
         if (!_recent.IsSurelyNew(name.Id)) _records.Plan(plan, name.Id);
         if (name.Owner != 0 && !_recent.IsSurelyNew(name.OwnId)) _records.Plan(plan, name.OwnId);
+    }
+
+    public void PlanBatch(PrefetchPlan plan, in KvRequest request)
+    {
+        WriteName batch = NameOfBatch(Meta.FeatureLevel, request, fingerprint: 0);
+        if (MayHaveBatch(batch)) _records.PlanBatch(plan, batch.Id);
     }
 
     public WriteRecord? Find(in WriteId id) => !_recent.IsSurelyNew(id) && _records.Find(id) is { } row ? WriteRecord.Read(row) : null;
@@ -170,13 +235,13 @@ internal sealed class IdempotencyTable
         _row.Clear();
         WriteRecord.WriteHeader(_row, record.Fingerprint, entry);
         _row.Raw(record.Result.Span);
-        AddRow(record.Id, record.IsShort, record.DeadlineMillis);
+        AddRow(record.Id, record.IsShort, record.DeadlineMillis, isBatch: record.Result.Span[0] == BatchRecord.Flag);
         return true;
     }
 
     /// <summary>Deletes the records that are due. A deadline row goes whole, so the last may pass the bound by a few records.</summary>
     /// <param name="passedMillis">The Unix time in the entry. A record whose key is too recent for it gets a later deadline.</param>
-    public void Expire(ulong passedMillis)
+    public void Expire(ulong passedMillis, int maxRecords)
     {
 #if MUTANTS
         if (Mutants.On(Mutant.RecordExpiresBeforeItsKey)) passedMillis = ulong.MaxValue;
@@ -195,11 +260,11 @@ internal sealed class IdempotencyTable
                 _records.Delete(expiring.Id, mayBePacked: place++ >= PackedFrom);
             }
 
-            if ((count += place) >= DeadlineRows.MaxPerEntry) break;
+            if ((count += place) >= maxRecords) break;
         }
 
         // The record is stored again too, because its place in the new deadline row decides whether it may be packed.
-        foreach (var (expiring, record, deadline) in kept) Store(expiring, record, deadline);
+        foreach (var (expiring, record, deadline) in kept) Store(expiring, record, deadline, WriteRecord.Read(record).IsBatch);
         _old.Expire();
     }
 
@@ -212,18 +277,27 @@ internal sealed class IdempotencyTable
     private static Recollection Over(ErrorCode error, LimitKind kind, long limit, ulong actual) =>
         new(new ShardRefusal(error, new(kind, limit, (long)actual)));
 
+    /// <summary>A shard below the level of <see cref="Feature.BatchRecords"/> may have got such records in a merge.</summary>
+    private bool MayHaveBatch(in WriteName batch) =>
+        !batch.Spelled.IsEmpty && !Meta.IsFirstLevel && !_recent.IsSurelyNew(BatchRecord.SharedIdOf(batch.Id));
+
+    private ulong DeadlineOf(in WriteName name) => Meta.ShardTimeMillis + KeptMillis(name) + name.KeyAheadMillis;
+
     /// <summary>Stores the record in <see cref="_row"/>.</summary>
-    private void AddRow(in WriteId id, bool isShort, ulong deadlineMillis)
+    private void AddRow(in WriteId id, bool isShort, ulong deadlineMillis, bool isBatch)
     {
         _recent.Add(id);
+        if (isBatch) _recent.Add(BatchRecord.SharedIdOf(id));
         ExpiringRecord expiring = new(isShort, (ulong)(1 + WriteId.Bytes + _row.Length), id);
-        Store(expiring, _row.Written, deadlineMillis);
+        Store(expiring, _row.Written, deadlineMillis, isBatch);
         Meta.OnRecorded(isShort, expiring.Bytes);
     }
 
-    private void Store(in ExpiringRecord expiring, ReadOnlySpan<byte> record, ulong deadlineMillis)
+    private void Store(in ExpiringRecord expiring, ReadOnlySpan<byte> record, ulong deadlineMillis, bool isBatch)
     {
-        _records.Add(expiring.Id, record, mayPack: _openDeadline.Add(deadlineMillis, expiring) >= PackedFrom);
+        int place = _openDeadline.Add(deadlineMillis, expiring);
+        if (isBatch) _records.AddBatch(expiring.Id, record);
+        else _records.Add(expiring.Id, record, mayPack: place >= PackedFrom);
         _deadlines.Note(deadlineMillis);
         NewDeadlines.Add(deadlineMillis, Meta.Applied);
     }

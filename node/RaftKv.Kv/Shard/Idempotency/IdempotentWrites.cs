@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv;
@@ -6,13 +7,26 @@ namespace RaftKv.Kv;
 /// <summary>Applies puts, adds, deletes and batches of them, at most once for each idempotency key. Owned by APPLY.</summary>
 internal sealed class IdempotentWrites(ShardBatch shard, KeyWriter writer, IdempotencyTable idempotency)
 {
-    public KvApplied Apply(in Entry entry, in KvRequest request) =>
-        ApplyOnce(entry, request, idempotency.NameOf(request.Key, entry, request), request.Fence);
+    private readonly ByteWriter _scratch = new();
+
+    public KvApplied Apply(in Entry entry, in KvRequest request)
+    {
+        WriteName name = idempotency.NameOf(request.Key, entry, request);
+        return AnswerWithoutWriting(request, name, inBatch: null) ?? idempotency.Record(name, entry, writer.Apply(request, request.Fence));
+    }
 
     /// <summary>Applies each item as if it had come alone, one after the other.</summary>
+    /// <remarks>
+    /// The items share one record. If the shard already has one under the idempotency key, each further item gets its own instead. That
+    /// bounds what a lookup reads, however often a client repeats the key.
+    /// </remarks>
     public KvApplied[] ApplyBatch(in Entry entry, in KvRequest request)
     {
         KvBatch batch = KvBatch.Decode(request.Value);
+        WriteName whole = idempotency.NameOfBatch(entry.FeatureLevel, request, batch.Fingerprint);
+        Dictionary<BatchSlot, Recollection?>? known = idempotency.RecallBatch(whole);
+        bool sharesRecord = known is null && batch.Items.Length > 1 && !request.IdempotencyKey.IsEmpty && idempotency.HasBatchRecords;
+        ByteWriter? shared = sharesRecord ? new() : null;
         KvApplied[] results = new KvApplied[batch.Items.Length];
         for (int i = 0; i < results.Length; i++)
         {
@@ -21,24 +35,37 @@ internal sealed class IdempotentWrites(ShardBatch shard, KeyWriter writer, Idemp
             if (Mutants.On(Mutant.DedupIgnoresItem)) position = 0;
 #endif
             WriteName name = idempotency.NameOf(item.Key, entry.FeatureLevel, request, position, batch.Fingerprint);
-            results[i] = ApplyOnce(entry, item, name, request.Fence);
+            BatchSlot slot = BatchRecord.SlotOf(position, item.Key.Span);
+            if (AnswerWithoutWriting(item, name, known?.GetValueOrDefault(slot)) is { } answer)
+            {
+                results[i] = answer;
+                continue;
+            }
+
+            KvApplied result = writer.Apply(item, request.Fence);
+            if (shared is null) result = idempotency.Record(name, entry, result);
+            else if (KvResponse.IsVerdict(result.Error)) BatchRecord.Append(shared, slot, result, _scratch);
+            results[i] = result;
         }
 
+        if (shared is { Length: > 0 }) idempotency.RecordBatch(whole, entry, shared.Written);
         return results;
     }
 
-    /// <summary>Applies a write of one key, unless its idempotency key says that it was applied or refused before.</summary>
-    private KvApplied ApplyOnce(in Entry entry, in KvRequest request, in WriteName name, Fence? fence)
+    /// <summary>Returns the answer to a write that was applied before, or must not be. Returns null for one that must be applied.</summary>
+    /// <param name="inBatch">What a record of its batch says of the write.</param>
+    private KvApplied? AnswerWithoutWriting(in KvRequest request, in WriteName name, Recollection? inBatch)
     {
         // The sender only guessed which shard owns the key. Here, at this index, it is decided.
         bool isOwn = shard.Owns(request.Key.Span);
 #if MUTANTS
         isOwn |= Mutants.On(Mutant.RangeCheckedOnlyWhenProposed);
-        if (isOwn && Mutants.On(Mutant.DedupLookupSkipped) && idempotency.Recall(name) is { Refusal: null })
-            return writer.Apply(request, fence);
 #endif
         if (!isOwn) return new ShardRefusal(ErrorCode.WrongShard).ToWrite(shard.Meta.Epoch);
-        if (idempotency.Admit(name) is { } known) return known.ToWrite(shard.Meta.Epoch);
-        return idempotency.Record(name, entry, writer.Apply(request, fence));
+        Recollection? known = inBatch ?? idempotency.Admit(name);
+#if MUTANTS
+        if (Mutants.On(Mutant.DedupLookupSkipped) && known is { Refusal: null }) return writer.Apply(request, request.Fence);
+#endif
+        return known?.ToWrite(shard.Meta.Epoch);
     }
 }

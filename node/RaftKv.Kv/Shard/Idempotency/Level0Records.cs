@@ -50,7 +50,7 @@ internal sealed class Level0Records
 
     public void Expire()
     {
-        foreach (var (row, _) in Deadlines.Passed().Take(DeadlineRows.MaxPerEntry))
+        foreach (var (row, _) in Deadlines.Passed().Take(KvRequest.BaseExpiryRows))
         {
             byte[] recordKey = RowLayout.DedupKeyOf(row);
             byte[] record = _shard.Store.Get(recordKey)

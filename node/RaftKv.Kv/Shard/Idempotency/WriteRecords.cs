@@ -29,6 +29,9 @@ internal sealed class WriteRecords(IOrderedStore store, WriteBatch batch, ulong 
     /// <summary>Records among the rows held, and where in the batch each stands.</summary>
     private readonly Dictionary<WriteId, Range> _held = [];
 
+    /// <summary>The held records that are a <see cref="BatchRecord"/>.</summary>
+    private readonly List<WriteId> _heldBatches = [];
+
     /// <summary>By millisecond, the packs that may differ from the store's.</summary>
     private readonly SortedList<ulong, List<byte>> _packs = [];
     private ulong _hashOfPacked;
@@ -49,6 +52,25 @@ internal sealed class WriteRecords(IOrderedStore store, WriteBatch batch, ulong 
     {
         plan.Add(new ExactLoad(KeyOf(id).ToArray()));
         if (id.KeyMillis != 0 && id.KeyMillis <= _latestMillis) plan.Add(new ExactLoad(KeyOfPack(id.KeyMillis).ToArray()));
+    }
+
+    public void PlanBatch(PrefetchPlan plan, in WriteId id) =>
+        plan.Add(new WalkLoad(KeyOf(BatchRecord.FirstIdOf(id)).ToArray(), EndOfBatch(id), int.MaxValue, long.MaxValue));
+
+    /// <summary>Returns the records of a batch. There is at most one from each shard that has become a part of this one.</summary>
+    public List<byte[]> FindBatch(in WriteId id)
+    {
+        List<byte[]> records = [];
+        WriteId first = BatchRecord.FirstIdOf(id);
+        using IOrderedCursor cursor = store.OpenCursor(EndOfBatch(id));
+        for (cursor.Seek(KeyOf(first)); cursor.IsValid; cursor.Next()) records.Add(cursor.Value.ToArray());
+#if MUTANTS
+        if (Mutants.On(Mutant.HeldBatchRecordNotFound)) return records;
+        if (Mutants.On(Mutant.OnlyOneBatchRecordFound) && records.Count > 1) return records[..1];
+#endif
+        foreach (WriteId held in _heldBatches)
+            if (BatchRecord.FirstIdOf(held) == first) records.Add(batch.Bytes[_held[held]].ToArray());
+        return records;
     }
 
     public byte[]? Find(in WriteId id)
@@ -82,6 +104,13 @@ internal sealed class WriteRecords(IOrderedStore store, WriteBatch batch, ulong 
         _held[id] = at..(at + record.Length);
     }
 
+    /// <summary>A batch's record is never packed, because <see cref="FindBatch"/> looks only at rows.</summary>
+    public void AddBatch(in WriteId id, ReadOnlySpan<byte> record)
+    {
+        Add(id, record, mayPack: false);
+        _heldBatches.Add(id);
+    }
+
     /// <summary>The record is in the store.</summary>
     public void Delete(in WriteId id, bool mayBePacked)
     {
@@ -111,6 +140,7 @@ internal sealed class WriteRecords(IOrderedStore store, WriteBatch batch, ulong 
 
         _packs.Clear();
         _held.Clear();
+        _heldBatches.Clear();
     }
 
     private static int LengthOf(ReadOnlySpan<byte> packed) => HeadBytes + packed[HeadBytes - 1];
@@ -125,6 +155,8 @@ internal sealed class WriteRecords(IOrderedStore store, WriteBatch batch, ulong 
     private List<byte> Open(ulong millis) => _packs.TryGetValue(millis, out List<byte>? pack) ? pack : _packs[millis] = [.. Stored(millis)];
 
     private ReadOnlySpan<byte> Stored(ulong millis) => millis > _latestMillis ? null : store.Get(KeyOfPack(millis));
+
+    private byte[] EndOfBatch(in WriteId id) => [.. KeyOf(BatchRecord.LastIdOf(id)), 0];
 
     private ReadOnlySpan<byte> KeyOfPack(ulong millis) => KeyOf(new WriteId(millis, UInt128.MaxValue));
 

@@ -178,7 +178,7 @@ internal sealed class MergeTarget(
         {
             var (one, other) = (shard.Meta.TallyOf(isShort), source.TallyOf(isShort));
             var (records, bytes) = ((long)(one.Records + other.Records), (long)(one.Bytes + other.Bytes));
-            var (maxRecords, maxBytes) = (shard.Limits.MaxIdempotencyRecordsPerShard, shard.Limits.MaxIdempotencyBytesPerShard);
+            var (maxRecords, maxBytes) = idempotency.Capacity;
             if (records > maxRecords) return $"the shards have {records} idempotency records together, and the limit is {maxRecords}";
             if (bytes > maxBytes) return $"the shards' idempotency records take {bytes} bytes together, and the limit is {maxBytes}";
         }

@@ -67,6 +67,7 @@ internal sealed class PrefetchPlanner(
                 if (hasRecord) idempotency.Plan(plan, request.Key, request);
                 break;
             case KvOperation.Batch:
+                if (hasRecord) idempotency.PlanBatch(plan, request);
                 foreach (var (position, item) in KvBatch.Decode(request.Value).Items)
                 {
                     versions.Plan(plan, item.Key.Span, wantsValue: item.Operation == KvOperation.Add);
@@ -157,11 +158,11 @@ internal sealed class PrefetchPlanner(
     private void AddExpiry(PrefetchPlan plan, in Entry entry, in KvRequest request)
     {
         ulong timeMillis = Math.Max(shard.Meta.ShardTimeMillis, entry.StampMillis);
-        history.PlanStep(plan, timeMillis);
-        purge.PlanStep(plan);
+        history.PlanStep(plan, timeMillis, request.ExpiryRows);
+        purge.PlanStep(plan, request.ExpiryRows);
         int revisions = !shard.Meta.IsSequenced ? int.MaxValue : entry.RevisionFloor == 0 ? 0 : (int)request.RevisionCount;
         AddKeysOf(plan, leases.Table.PeekDue(timeMillis).Take(revisions));
-        foreach (byte[] row in ttls.Deadlines.PeekPassed(timeMillis).Take(Math.Min(revisions, DeadlineRows.MaxPerEntry)))
+        foreach (byte[] row in ttls.Deadlines.PeekPassed(timeMillis).Take(Math.Min(revisions, request.ExpiryRows)))
             versions.Plan(plan, RowLayout.TtlKeyOf(row));
     }
 

@@ -13,6 +13,12 @@ public sealed class LiveBytesCount(HashRange range, long limitBytes = 0)
 {
     private const int Buckets = 1024;
 
+    /// <summary>Calls wait for a step, so it is short unless the count must keep up with writes.</summary>
+    private const int BaseRows = VersionWalk.BaseRows / 4, MaxRows = 64 * VersionWalk.BaseRows;
+
+    /// <summary>The count passes this many rows for each one that is written, so that it overtakes a load of ascending keys.</summary>
+    private const int RowsPerWrite = 4;
+
     private readonly ulong _width = ((range.Last - range.Start) / Buckets) + 1;
     private readonly long[] _bytes = new long[Buckets];
     private readonly ByteWriter _lastKey = new();
@@ -20,7 +26,15 @@ public sealed class LiveBytesCount(HashRange range, long limitBytes = 0)
     /// <summary>The row at which the walk resumes.</summary>
     private byte[]? _next = [RowLayout.VersionTag];
 
+    private long _owedRows;
+
+    /// <summary>The value of <see cref="WriteBursts.Rows"/> at the last step, or null before the first one.</summary>
+    public long? WrittenRows { get; private set; }
+
     public long Bytes { get; private set; }
+
+    /// <summary>Whether the writes have got ahead, so that the next step should not wait for its time.</summary>
+    public bool IsBehind => _owedRows > 0;
 
     /// <summary>An upper bound on the live bytes if the walk was skipped, and null otherwise.</summary>
     public long? BoundBytes { get; private set; }
@@ -44,7 +58,7 @@ public sealed class LiveBytesCount(HashRange range, long limitBytes = 0)
     internal PrefetchPlan PlanStep(ShardBatch shard)
     {
         PrefetchPlan plan = shard.NewPlan();
-        VersionWalk.Plan(plan, _next!);
+        VersionWalk.Plan(plan, _next!, NextRows(shard.Bursts));
         return plan;
     }
 
@@ -58,7 +72,9 @@ public sealed class LiveBytesCount(HashRange range, long limitBytes = 0)
             return;
         }
 
-        _next = VersionWalk.Step(shard, _next!, isEntry: false, (key, row) =>
+        int rows = NextRows(shard.Bursts);
+        _owedRows = Math.Max(0, _owedRows - rows);
+        _next = VersionWalk.Step(shard, _next!, rows, isEntry: false, (key, row) =>
         {
             if (key.SequenceEqual(_lastKey.Written)) return; // An older version.
             _lastKey.Clear();
@@ -69,5 +85,14 @@ public sealed class LiveBytesCount(HashRange range, long limitBytes = 0)
             _bytes[(hash - range.Start) / _width] += bytes;
             Bytes += bytes;
         });
+    }
+
+    /// <summary>Adds the latest writes to the rows that are owed, and returns the size of the next step.</summary>
+    private int NextRows(WriteBursts bursts)
+    {
+        // A snapshot replaces the counter of writes with one that begins at zero.
+        _owedRows += RowsPerWrite * Math.Max(0, bursts.Rows - (WrittenRows ?? bursts.Rows));
+        WrittenRows = bursts.Rows;
+        return (int)Math.Clamp(Math.Min(_owedRows, bursts.StepRows), BaseRows, MaxRows);
     }
 }

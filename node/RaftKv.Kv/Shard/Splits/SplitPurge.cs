@@ -13,23 +13,25 @@ namespace RaftKv.Kv;
 /// </remarks>
 internal sealed class SplitPurge(ShardBatch shard, VersionStore versions)
 {
-    private const ulong PauseMillis = 100;
-
-    /// <summary>
-    /// After this many steps the purge is a long one, and pauses between its steps only while clients write to the shard.
-    /// </summary>
-    private const int LongSteps = 32;
+    /// <summary>The clients of a shard that has just split are catching up, so each of the first steps is followed by a pause.</summary>
+    private const int FirstSteps = 32, FirstPauseMillis = 100;
 
     private readonly ByteWriter _key = new();
+    private readonly TimeSlices _slices = new();
 
     /// <summary>The version row at which the purge resumes; null when none is under way.</summary>
     private byte[]? _from = shard.Store.Get(RowLayout.PurgeKey);
     private ulong _nextMillis;
-    private ulong _writtenBytes;
     private long _steps;
 
+    /// <summary>The value of <see cref="WriteBursts.Rows"/> at the last step.</summary>
+    private long _writtenRows;
+
     /// <summary>When the next step is due, in shard time; null when no purge is under way.</summary>
-    public ulong? NextMillis => _from is null ? null : _nextMillis;
+    public ulong? NextMillis => _from is null ? null : IsBehindWrites ? shard.Meta.ShardTimeMillis : _nextMillis;
+
+    /// <summary>The purge also passes new keys, so a load of ascending ones could outrun it for ever.</summary>
+    private bool IsBehindWrites => 2 * (shard.Bursts.Rows - _writtenRows) >= KvRequest.BaseExpiryRows;
 
     public bool IsDue(in ShardSplit split)
     {
@@ -68,16 +70,16 @@ internal sealed class SplitPurge(ShardBatch shard, VersionStore versions)
         ResumeAt([RowLayout.VersionTag]);
     }
 
-    public void PlanStep(PrefetchPlan plan)
+    public void PlanStep(PrefetchPlan plan, int maxRows)
     {
-        if (_from is not null) VersionWalk.Plan(plan, _from);
+        if (_from is not null) VersionWalk.Plan(plan, _from, maxRows);
     }
 
     /// <summary>Purges the next rows. No rows of earlier entries may be held.</summary>
-    public void Step()
+    public void Step(int maxRows)
     {
         if (_from is null || shard.MustPause) return;
-        ResumeAt(VersionWalk.Step(shard, _from, isEntry: true, (key, row) =>
+        ResumeAt(VersionWalk.Step(shard, _from, maxRows, isEntry: true, (key, row) =>
         {
             shard.Work.OnRead(row.Key.Length + row.Value.Length);
 #if MUTANTS
@@ -94,9 +96,11 @@ internal sealed class SplitPurge(ShardBatch shard, VersionStore versions)
 
     private void ResumeAt(byte[]? from)
     {
+        _from = from;
         _steps = from is null ? 0 : _steps + 1;
-        bool pauses = _steps <= LongSteps || shard.Meta.WrittenBytes != _writtenBytes;
-        (_from, _nextMillis, _writtenBytes) = (from, shard.Meta.ShardTimeMillis + (pauses ? PauseMillis : 0), shard.Meta.WrittenBytes);
+        _writtenRows = shard.Bursts.Rows;
+        ulong now = shard.Meta.ShardTimeMillis;
+        _nextMillis = _steps <= FirstSteps ? now + FirstPauseMillis : _slices.OnStep(now, _writtenRows);
         if (from is null) shard.Rows.Delete(RowLayout.PurgeKey);
         else shard.Rows.Put(RowLayout.PurgeKey, from);
     }

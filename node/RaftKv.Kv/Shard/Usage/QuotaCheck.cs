@@ -10,8 +10,11 @@ internal sealed class QuotaCheck(ShardBatch shard, VersionStore versions, Idempo
 
         // A repeated Prepare must get the vote of the first one, whose locks the shard holds.
         if (write.Prepares is { } id && parts.Find(id) is not null) return refusals;
+        var ofBatch = write.Request.Operation == KvOperation.Batch
+            ? idempotency.RecallBatch(idempotency.NameOfBatch(shard.Meta.FeatureLevel, write.Request, fingerprint: 0))
+            : null;
         foreach (LimitedPut put in write.Puts)
-            if (CanJudge(put) && QuotaAgainst(put, write.Reached) is { } quota && !IsReplay(write.Request, put))
+            if (CanJudge(put) && QuotaAgainst(put, write.Reached) is { } quota && !IsReplay(write.Request, put, ofBatch))
                 refusals.Add((put.Slot, quota));
         versions.Rest();
         return refusals;
@@ -53,11 +56,12 @@ internal sealed class QuotaCheck(ShardBatch shard, VersionStore versions, Idempo
             && Addition.TextOf(sum, stackalloc byte[Addition.MaxTextBytes]).Length > current.ValueBytes;
     }
 
-    private bool IsReplay(in KvRequest request, in LimitedPut put)
+    private bool IsReplay(in KvRequest request, in LimitedPut put, Dictionary<BatchSlot, Recollection?>? ofBatch)
     {
 #if MUTANTS
         if (Mutants.On(Mutant.QuotaRefusesReplay)) return false;
 #endif
+        if (ofBatch?.ContainsKey(BatchRecord.SlotOf(put.Item, put.Key.Span)) == true) return true;
         return idempotency.MayDecide(put.RecordKey, request, put.Item);
     }
 }

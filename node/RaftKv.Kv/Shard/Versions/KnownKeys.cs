@@ -4,7 +4,7 @@ namespace RaftKv.Kv;
 /// Finds a key's newest version without the store. It also knows that a key has none, as long as all keys fit into the cache: searches
 /// that miss load the store's keys into it, piece by piece. None of this changes a result. Owned by APPLY.
 /// </summary>
-internal sealed class KnownKeys(ShardBatch shard, NewestVersions newest, HeldVersions held)
+internal sealed class KnownKeys(ShardBatch shard, NewestVersions newest, HeldVersions held, KeyFilter filter)
 {
     /// <summary>So many seeks cost about as much as loading a piece.</summary>
     private const int MissesPerPiece = 64;
@@ -40,7 +40,7 @@ internal sealed class KnownKeys(ShardBatch shard, NewestVersions newest, HeldVer
 #if MUTANTS
         if (Mutants.On(Mutant.ParentsCacheOutlivesWrites) && TryInherit(key, out version)) return true;
 #endif
-        if (newest.HasForgotten) return held.TryGet(key, out version, out _);
+        if (newest.HasForgotten) return filter.Excludes(key) || held.TryGet(key, out version, out _);
 #if MUTANTS
         if (Mutants.On(Mutant.UnloadedKeyCountsAsAbsent)) return true;
 #endif
@@ -65,7 +65,7 @@ internal sealed class KnownKeys(ShardBatch shard, NewestVersions newest, HeldVer
     }
 
     /// <summary>A key's first row is its newest, unless the cache has a newer one. Once it forgets keys, that cannot be told.</summary>
-    private void LoadKeys() => _loadFrom = VersionWalk.Step(shard, _loadFrom!, isEntry: false, (key, row) =>
+    private void LoadKeys() => _loadFrom = VersionWalk.Step(shard, _loadFrom!, VersionWalk.BaseRows, isEntry: false, (key, row) =>
     {
         if (!newest.HasForgotten && !newest.TryGet(key, out _)) Remember(key, RowLayout.ReadVersion(row.Key, row.Value));
     });

@@ -27,13 +27,24 @@ internal sealed class NewestVersions(long maxBytes, int maxGrowth = NewestVersio
     private readonly KeyCache _values = new(maxBytes / 2);
     private long _maxBytes = maxBytes;
     private long _wantedBytes;
+    private long _reservedBytes;
 
     /// <inheritdoc cref="KeyCache.HasForgotten"/>
     public bool HasForgotten => _versions.HasForgotten;
 
     public long Bytes => _versions.Bytes + _values.Bytes;
 
-    private long MaxVersionBytes => Math.Clamp(_wantedBytes, _maxBytes, maxGrowth * _maxBytes);
+    /// <summary>What the versions and the <see cref="KeyFilter"/> may take together.</summary>
+    public long BudgetBytes => Math.Clamp(_wantedBytes, _maxBytes, maxGrowth * _maxBytes);
+
+    private long MaxVersionBytes => Math.Max(0, BudgetBytes - _reservedBytes);
+
+    /// <summary>Frees this much of the budget for the <see cref="KeyFilter"/>.</summary>
+    public void Reserve(long bytes)
+    {
+        _reservedBytes = bytes;
+        _versions.Resize(MaxVersionBytes);
+    }
 
     public void Resize(long bytes)
     {

@@ -22,6 +22,7 @@ internal sealed class VersionStore : IDisposable
     /// <summary>Only what stands before a user's value, or each shard would keep room for its largest one.</summary>
     private readonly ByteWriter _value = new();
     private NewestVersions _newest;
+    private KeyFilter _filter;
     private KnownKeys _known;
     private EmptyRanges _emptyRanges;
     private FolderFilters _folders;
@@ -40,6 +41,7 @@ internal sealed class VersionStore : IDisposable
         DropCaches();
         shard.Writing += Rest;
         shard.Writing += _held.Clear;
+        shard.Writing += () => _filter.OnWriting();
     }
 
     public AgeIndexes AgeIndexes { get; private set; }
@@ -53,7 +55,7 @@ internal sealed class VersionStore : IDisposable
 
     public KeyScan Scan { get; private set; }
 
-    public long CachedBytes => _newest.Bytes + _runs.Bytes + AgeIndexes.Bytes + Blocks.Bytes + _folders.Bytes;
+    public long CachedBytes => _newest.Bytes + _filter.Bytes + _runs.Bytes + AgeIndexes.Bytes + Blocks.Bytes + _folders.Bytes;
 
     /// <summary>Set only during a read, and only while memory is short. An entry must never be applied with it.</summary>
     public ValueGauge? Gauge { get; set; }
@@ -62,14 +64,15 @@ internal sealed class VersionStore : IDisposable
     /// Begins with empty caches, because the shard owns keys that they know nothing or something outdated of. The old ones stay as they
     /// are, since the child of an earlier split may still read them. No versions may be among the held rows.
     /// </summary>
-    [MemberNotNull(nameof(_newest), nameof(_known), nameof(_emptyRanges), nameof(_folders))]
+    [MemberNotNull(nameof(_newest), nameof(_filter), nameof(_known), nameof(_emptyRanges), nameof(_folders))]
     [MemberNotNull(nameof(AgeIndexes), nameof(Blocks), nameof(Scan))]
     public void DropCaches()
     {
         _known?.IsClosed = true;
         _newest = new NewestVersions(_cacheBytes, _cacheGrowth);
+        _filter = new KeyFilter(_shard, _newest, _shortcutKeys);
         FitToStore();
-        _known = new KnownKeys(_shard, _newest, _held);
+        _known = new KnownKeys(_shard, _newest, _held, _filter);
         _emptyRanges = new EmptyRanges(_shortcutKeys);
         AgeIndexes = new AgeIndexes(_cacheBytes, _shortcutKeys);
         Blocks = new KeyBlocks(_cacheBytes, _shortcutKeys);
@@ -86,6 +89,7 @@ internal sealed class VersionStore : IDisposable
     {
         _cacheBytes = cacheBytes;
         _newest.Resize(cacheBytes);
+        _filter.FitToCache();
         _runs.Resize(cacheBytes);
         AgeIndexes.Resize(cacheBytes);
         Blocks.Resize(cacheBytes);
@@ -93,7 +97,11 @@ internal sealed class VersionStore : IDisposable
     }
 
     /// <summary>Call this now and then while the store grows.</summary>
-    public void FitToStore() => _newest.OnStoreSize(_shard.Store.Size.FileBytes);
+    public void FitToStore()
+    {
+        _newest.OnStoreSize(_shard.Store.Size.FileBytes);
+        _filter.FitToCache();
+    }
 
     /// <summary>Call this after each batch and each transaction that reads: an open cursor keeps files from being deleted.</summary>
     public void Rest()
@@ -132,6 +140,7 @@ internal sealed class VersionStore : IDisposable
         {
             _emptyRanges.OnCreated(key);
             _folders.OnCreated(key);
+            _filter.Add(key);
             if (++_newKeys % NewKeysPerFit == 0) FitToStore();
         }
 
@@ -176,7 +185,9 @@ internal sealed class VersionStore : IDisposable
     {
         if (revision == 0) revision = _shard.Past;
         if (revision == 0 && _known.TryGet(key, out KeyVersion newest)) return newest;
-        return Seek(_cursor ??= _shard.OpenCursor(RowLayout.VersionTag), key, revision);
+        KeyVersion found = Seek(_cursor ??= _shard.OpenCursor(RowLayout.VersionTag), key, revision);
+        if (revision == 0) _filter.OnSeek(isMiss: found.Revision == 0);
+        return found;
     }
 
     /// <summary>Like <see cref="Find"/>, and returns the value, or null. It leaves no cursor open.</summary>

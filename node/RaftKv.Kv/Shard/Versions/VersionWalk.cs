@@ -8,23 +8,25 @@ namespace RaftKv.Kv;
 /// <summary>Visits all version rows of a store in order, in bounded steps: requests wait during a step.</summary>
 internal static class VersionWalk
 {
-    private const int MaxRows = 1_000;
-    private const int MaxBytes = Limits.Mebi;
+    /// <summary>A step of this many rows takes a few tenths of a millisecond.</summary>
+    public const int BaseRows = 1_000;
 
     /// <summary>Plans what a step will read.</summary>
-    public static void Plan(PrefetchPlan plan, byte[] from) => plan.Add(new WalkLoad(from, [RowLayout.VersionTag + 1], MaxRows, MaxBytes));
+    public static void Plan(PrefetchPlan plan, byte[] from, int maxRows) =>
+        plan.Add(new WalkLoad(from, [RowLayout.VersionTag + 1], maxRows, MaxBytesOf(maxRows)));
 
     /// <summary>Returns the row at which the next step resumes; null after the last.</summary>
     /// <param name="isEntry">The step is work of the entry that is being applied.</param>
     /// <param name="visit">Takes the user's key, and the cursor on its row.</param>
-    public static byte[]? Step(ShardBatch shard, byte[] from, bool isEntry, Action<ReadOnlySpan<byte>, IOrderedCursor> visit)
+    public static byte[]? Step(ShardBatch shard, byte[] from, int maxRows, bool isEntry, Action<ReadOnlySpan<byte>, IOrderedCursor> visit)
     {
         ByteWriter key = new();
+        long maxBytes = MaxBytesOf(maxRows);
         using IOrderedCursor cursor = shard.OpenCursor(RowLayout.VersionTag);
         cursor.Seek(from);
         for (int rows = 0, bytes = 0; cursor.IsValid; rows++, cursor.Next())
         {
-            if (rows == MaxRows || bytes >= MaxBytes || (isEntry && shard.MustPause)) return cursor.Key.ToArray();
+            if (rows == maxRows || bytes >= maxBytes || (isEntry && shard.MustPause)) return cursor.Key.ToArray();
             bytes += cursor.Value.Length;
             key.Clear();
             RowLayout.WriteKeyOf(key, cursor.Key);
@@ -33,4 +35,7 @@ internal static class VersionWalk
 
         return null;
     }
+
+    /// <summary>A step ends early at a MiB of values for each <see cref="BaseRows"/>.</summary>
+    private static long MaxBytesOf(int maxRows) => (long)maxRows * Limits.Mebi / BaseRows;
 }

@@ -103,14 +103,14 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
 
     /// <summary>Deletes keys whose ttl has passed, each at a revision of its own. No rows of earlier entries may be held.</summary>
     /// <param name="isLocked">Such a key is left for later. Null: none is.</param>
-    public void ExpireKeys(Func<byte[], bool>? isLocked = null)
+    public void ExpireKeys(int maxKeys, Func<byte[], bool>? isLocked)
     {
         ulong? firstLeft = null;
         (int due, int revisions) = (0, shard.Revisions.Left);
 #if MUTANTS
         if (Mutants.On(Mutant.KeysExpireBeyondReservation)) revisions = int.MaxValue;
 #endif
-        foreach (var (row, _) in ttls.Deadlines.Passed().Take(DeadlineRows.MaxPerEntry))
+        foreach (var (row, _) in ttls.Deadlines.Passed().Take(maxKeys))
         {
             ReadOnlySpan<byte> key = RowLayout.TtlKeyOf(row);
             if (!shard.Owns(key))
@@ -129,7 +129,9 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
             KeyVersion current = versions.Find(key);
             Invariant.Holds(current.LiveRevision == RowLayout.TtlRevisionOf(row),
                 $"{shard.Group}: a ttl deadline for a version that is not the key's newest");
-            Write(key, current, KeyVersion.Deleted(shard.Revisions.Take()), default, item: 0);
+
+            // These deletes count as no burst of writes, because each step of expiry would then enlarge the next one.
+            Store(key, current, KeyVersion.Deleted(shard.Revisions.Take()), default, item: 0);
         }
 
         ttls.OnFoundDue(due);
@@ -147,6 +149,12 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
 
     /// <inheritdoc cref="VersionStore.Write"/>
     public void Write(ReadOnlySpan<byte> key, in KeyVersion replaced, in KeyVersion version, ReadOnlySpan<byte> value, uint item)
+    {
+        Store(key, replaced, version, value, item);
+        shard.Bursts.OnWritten(key.Length + value.Length);
+    }
+
+    private void Store(ReadOnlySpan<byte> key, in KeyVersion replaced, in KeyVersion version, ReadOnlySpan<byte> value, uint item)
     {
         versions.Write(key, replaced, version, value, item);
         ttls.Replace(key, replaced, version);

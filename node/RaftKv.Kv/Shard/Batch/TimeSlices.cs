@@ -1,0 +1,51 @@
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Paces background work by time. Its steps follow one another for a slice, and then pause for three times as long as they took. So the
+/// work is as fast as the machine allows, and leaves clients the same share of a slow one.
+/// </summary>
+public sealed class TimeSlices
+{
+    /// <summary>A slice of short steps and its pause fit into one tick.</summary>
+    private const ulong SliceMillis = 8;
+
+    /// <summary>The time between two steps includes their commit. Slow links must not stretch the pauses too.</summary>
+    private const ulong MaxPauseMillis = 100;
+
+    private const ulong SlicesPerPeriod = 4;
+
+    /// <summary>A shard counts as having no writers after this long without a write.</summary>
+    private const ulong QuietMillis = 1_000;
+
+    private ulong _beganMillis;
+    private ulong _steps;
+
+    /// <summary>The end of the pause that follows the last slice, or null while that slice lasts.</summary>
+    private ulong? _pausedUntil = 0;
+
+    /// <summary>The count of written rows at the last step, and the last time at which it had grown.</summary>
+    private (long Rows, ulong Millis) _written;
+
+    /// <summary>Like the other overload, but work in a shard without writers never pauses.</summary>
+    /// <param name="writtenRows">The shard's <see cref="WriteBursts.Rows"/>.</param>
+    public ulong OnStep(ulong millis, long writtenRows)
+    {
+        if (writtenRows != _written.Rows) _written = (writtenRows, millis);
+        return millis < _written.Millis + QuietMillis ? OnStep(millis) : millis;
+    }
+
+    /// <summary>Records a step that begins at this time, and returns when the next one may begin.</summary>
+    public ulong OnStep(ulong millis)
+    {
+        if (millis < _pausedUntil) return _pausedUntil.Value;
+        if (_pausedUntil is not null) (_beganMillis, _steps, _pausedUntil) = (millis, 0, null);
+        ulong elapsed = millis - _beganMillis;
+        _steps++;
+        if (elapsed < SliceMillis) return millis;
+
+        // The step that begins now will take about as long as the earlier ones.
+        ulong periodEnd = _beganMillis + (SlicesPerPeriod * elapsed * _steps / (_steps - 1));
+        _pausedUntil = Math.Min(periodEnd, millis + MaxPauseMillis);
+        return _pausedUntil.Value;
+    }
+}

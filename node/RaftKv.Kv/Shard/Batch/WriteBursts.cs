@@ -1,0 +1,41 @@
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Measures how much APPLY writes to a shard in one turn. Readers of changes and background work get one step in each turn or two, so
+/// steps of a fixed size would lose against a bulk load. Steps that grow with the turns keep up, and stay small while calls are small.
+/// </summary>
+/// <remarks>Replicas batch differently, so no entry's effect may depend on this class. Only APPLY changes it.</remarks>
+internal sealed class WriteBursts
+{
+    /// <summary>A step may be as large as this many turns. Passing a row costs about a tenth of writing it.</summary>
+    private const int TurnsPerStep = 8;
+
+    private (long Rows, long Bytes) _turn;
+
+    /// <summary>The largest of the recent turns. It fades with each turn and each read of changes.</summary>
+    private (long Rows, long Bytes) _largest;
+    private long _rows;
+
+    /// <summary>The versions that were written since the store was opened. Any thread may read this.</summary>
+    public long Rows => Volatile.Read(ref _rows);
+
+    /// <summary>The rows that a step may pass to keep up with the writes. Any thread may read this.</summary>
+    public long StepRows => TurnsPerStep * Math.Max(Volatile.Read(ref _turn.Rows), Volatile.Read(ref _largest.Rows));
+
+    /// <summary>The bytes of keys and values that a step may pass to keep up with the writes.</summary>
+    public long StepBytes => TurnsPerStep * Math.Max(_turn.Bytes, _largest.Bytes);
+
+    public void OnWritten(int bytes)
+    {
+        _rows++;
+        _turn.Rows++;
+        _turn.Bytes += bytes;
+    }
+
+    /// <summary>Ends the current turn. Reads call this too, so that their steps shrink when the writes have stopped.</summary>
+    public void Fade()
+    {
+        _largest = (Math.Max(_turn.Rows, _largest.Rows * 7 / 8), Math.Max(_turn.Bytes, _largest.Bytes * 7 / 8));
+        _turn = default;
+    }
+}

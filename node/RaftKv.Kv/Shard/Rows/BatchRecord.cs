@@ -1,0 +1,67 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>The result part of a <see cref="WriteRecord"/> that covers many writes of one batch.</summary>
+/// <remarks>
+/// <code>
+/// flags u8 (32) | write…
+/// write: position (<see cref="VarInt"/>) | low half of the key's XXH64 u32 | length u8 | the result of a single write's record
+/// </code>
+/// Each shard makes its own record of a batch, and a merge brings several together. Their ids differ only in the last 32 bits, so one seek
+/// finds them all, whichever shards have applied the writes.
+/// </remarks>
+internal static class BatchRecord
+{
+    public const byte Flag = 32;
+
+    /// <summary>The position under which a batch is named as a whole.</summary>
+    public const uint WholeBatch = uint.MaxValue;
+
+    /// <summary>Returns the lowest id that a record of the same batch can have.</summary>
+    public static WriteId FirstIdOf(in WriteId id) => id with { Name = id.Name & ~(UInt128)uint.MaxValue };
+
+    public static WriteId LastIdOf(in WriteId id) => id with { Name = id.Name | uint.MaxValue };
+
+    public static WriteId IdOf(in WriteId batch, ReadOnlySpan<byte> record) =>
+        batch with { Name = FirstIdOf(batch).Name | (uint)XxHash64.Hash(record) };
+
+    /// <summary>Returns what the records of a batch have in common, in the bits that a filter uses.</summary>
+    public static WriteId SharedIdOf(in WriteId id) => id with { Name = id.Name >> 32 };
+
+    public static BatchSlot SlotOf(uint position, ReadOnlySpan<byte> key) => new(position, (uint)XxHash64.Hash(key));
+
+    /// <param name="scratch">It is overwritten.</param>
+    public static void Append(ByteWriter record, BatchSlot slot, in KvApplied result, ByteWriter scratch)
+    {
+        scratch.Clear();
+        WriteRecord.Write(scratch, result);
+        if (record.Length == 0) record.U8(Flag);
+        VarInt.Write(record, slot.Position);
+        record.U32(slot.KeyHash);
+        record.U8(checked((byte)scratch.Length));
+        record.Raw(scratch.Written);
+    }
+
+    /// <summary>Returns each write as if it had a record of its own. Throws <see cref="MalformedException"/>.</summary>
+    public static List<(BatchSlot Slot, WriteRecord Record)> WritesOf(WriteRecord batch)
+    {
+        List<(BatchSlot, WriteRecord)> writes = [];
+        for (ReadOnlyMemory<byte> rest = batch.Result[1..]; !rest.IsEmpty;)
+        {
+            ByteReader reader = new(rest);
+            BatchSlot slot = new((uint)VarInt.Read(ref reader), reader.U32());
+            int length = reader.U8();
+            rest = reader.Rest;
+            if (length == 0 || length > rest.Length) throw new MalformedException($"a result of {length} bytes in {rest.Length}");
+            writes.Add((slot, batch with { Result = rest[..length] }));
+            rest = rest[length..];
+        }
+
+        return writes;
+    }
+}
+
+/// <summary>Names a write within a batch. The key tells apart two batches that share an idempotency key.</summary>
+internal readonly record struct BatchSlot(uint Position, uint KeyHash);

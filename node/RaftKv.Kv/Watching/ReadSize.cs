@@ -1,0 +1,27 @@
+namespace RaftKv.Kv;
+
+/// <summary>Chooses how many bytes a reader of changes asks for. It asks for more while the writers come close to outrunning it.</summary>
+internal sealed class ReadSize(WatchHub hub)
+{
+    private const int Growth = 4;
+
+    private long _bytes;
+
+    /// <summary>The shard's newest revision at the last read, or 0 before the first one.</summary>
+    private ulong _newest;
+
+    /// <summary>Returns the size of the next read, for a reader that normally asks for this many chunks.</summary>
+    public uint BytesFor(int chunks) => (uint)Math.Max(_bytes, (long)chunks * hub.Options.ChunkBytes);
+
+    public void OnRead(ChangesRequest asked, ChangesChunk chunk)
+    {
+        ulong passed = chunk.Next - asked.Revision;
+        ulong written = _newest == 0 ? 0 : chunk.Newest - Math.Min(chunk.Newest, _newest);
+        _newest = chunk.Newest;
+
+        // A read that has reached the newest revision says nothing about its size.
+        if (chunk.Next > chunk.Newest) return;
+        if (2 * written > passed) _bytes = Math.Min((long)Growth * asked.MaxBytes, hub.MaxReadBytes);
+        else if (2 * Growth * written < passed) _bytes /= 2;
+    }
+}
