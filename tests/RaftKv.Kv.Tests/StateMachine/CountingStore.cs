@@ -7,6 +7,8 @@ internal sealed class CountingStore(IOrderedStore store) : IOrderedStore
 {
     public long Reads { get; private set; }
 
+    public long Seeks { get; private set; }
+
     public long Cursors { get; private set; }
 
     public int Flushes { get; private set; }
@@ -60,6 +62,7 @@ internal sealed class CountingStore(IOrderedStore store) : IOrderedStore
         public void Seek(ReadOnlySpan<byte> key)
         {
             owner.Reads++;
+            owner.Seeks++;
             cursor.Seek(key);
         }
 

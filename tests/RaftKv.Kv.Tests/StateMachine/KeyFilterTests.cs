@@ -49,6 +49,36 @@ public sealed class KeyFilterTests : IDisposable
     }
 
     [Fact]
+    public void A_full_filter_keeps_answering_while_a_larger_one_is_filled()
+    {
+        using DrivenShard shard = new(cacheBytes: 16 * Limits.Kibi);
+        long mostSeeks = 0;
+        for (int round = 0; round < 60; round++)
+        {
+            long before = shard.Counted.Seeks;
+            for (int i = 0; i < 500; i++) shard.Put(KeyOf((500 * round) + i));
+            shard.Machine.BeginFlush();
+            if (round == 10) shard.Machine.ResizeCaches(256 * Limits.Kibi);
+            if (round > 10) mostSeeks = Math.Max(mostSeeks, shard.Counted.Seeks - before);
+            if (round == 59) Assert.InRange(shard.Counted.Seeks - before, 0, 10);
+        }
+
+        Assert.InRange(mostSeeks, 20, 150);
+    }
+
+    [Fact]
+    public void The_expiry_of_keys_that_are_not_cached_needs_no_seek_for_each()
+    {
+        KvRequest put = new(KvOperation.Put, default, TtlMillis: 1_000);
+        for (int i = 0; i < 5_000; i++) _shard.Apply<KvApplied>(put with { Key = Entries.Bytes(KeyOf(i)) });
+        long before = _shard.Counted.Seeks;
+        for (int step = 0; step < 5; step++) _shard.ExpireAfter(1_000);
+        Assert.InRange(_shard.Counted.Seeks - before, 0, 50);
+        Assert.DoesNotContain(Enumerable.Range(0, 5_000), i => _shard.Has(KeyOf(i)));
+        Assert.Empty(_shard.Check());
+    }
+
+    [Fact]
     public void A_filter_goes_when_the_cache_shrinks()
     {
         for (int i = 0; i < 12_000; i++) Put(KeyOf(i));

@@ -42,3 +42,16 @@ internal sealed class VersionLoad(byte[] key, ulong revision, bool wantsValue) :
         return wantsValue || !found.IsInRun ? found.ValueBytes : 0;
     }
 }
+
+/// <summary>Loads the row of a key's newest version, whose revision is known.</summary>
+internal sealed class KnownVersionLoad(byte[] key, ulong revision) : RowLoad
+{
+    protected override long Read(IRowLoader rows, Func<bool> mayStep, List<RowLoad>? further)
+    {
+        ByteWriter scratch = new();
+        if (rows.Load(RowLayout.VersionKey(scratch, key, revision), []) is not null) return 0;
+        using IOrderedCursor cursor = rows.OpenCursor([RowLayout.VersionTag + 1]);
+        cursor.Seek(RowLayout.KeyPrefix(scratch, key));
+        return 0;
+    }
+}

@@ -163,7 +163,7 @@ internal sealed class PrefetchPlanner(
         int revisions = !shard.Meta.IsSequenced ? int.MaxValue : entry.RevisionFloor == 0 ? 0 : (int)request.RevisionCount;
         AddKeysOf(plan, leases.Table.PeekDue(timeMillis).Take(revisions));
         foreach (byte[] row in ttls.Deadlines.PeekPassed(timeMillis).Take(Math.Min(revisions, request.ExpiryRows)))
-            versions.Plan(plan, RowLayout.TtlKeyOf(row));
+            versions.PlanKnown(plan, RowLayout.TtlKeyOf(row), RowLayout.TtlRevisionOf(row));
     }
 
     /// <summary>APPLY reads the attachments itself. They lie side by side, and only it can tell which of their keys are cached.</summary>

@@ -140,7 +140,7 @@ internal sealed class VersionStore : IDisposable
         {
             _emptyRanges.OnCreated(key);
             _folders.OnCreated(key);
-            _filter.Add(key);
+            _filter.OnCreated(key);
             if (++_newKeys % NewKeysPerFit == 0) FitToStore();
         }
 
@@ -190,6 +190,18 @@ internal sealed class VersionStore : IDisposable
         return found;
     }
 
+    /// <summary>
+    /// Like <see cref="Find"/>, for a key whose newest revision the caller knows. A lookup of that row skips most files by their filters,
+    /// where a seek reads them all. No rows of earlier entries may be held.
+    /// </summary>
+    public KeyVersion FindKnown(ReadOnlySpan<byte> key, ulong revision)
+    {
+        if (_known.TryGet(key, out KeyVersion newest)) return newest;
+
+        // The later versions of a run have no row of their own.
+        return _shard.Store.Get(RowLayout.VersionKey(_key, key, revision)) is { } row ? RowLayout.ReadVersion(revision, row) : Find(key);
+    }
+
     /// <summary>Like <see cref="Find"/>, and returns the value, or null. It leaves no cursor open.</summary>
     public byte[]? Read(ReadOnlySpan<byte> key, ulong revision, out KeyVersion found)
     {
@@ -212,6 +224,12 @@ internal sealed class VersionStore : IDisposable
             plan.Add(new VersionLoad(key.ToArray(), revision, wantsValue));
         else if (wantsValue && newest.HasValue && !_newest.HasValueAt(key, newest.Revision) && !_held.TryGet(key, out _, out _))
             plan.Add(new ExactLoad(VersionLoad.RowOfValue(_key, key, newest.Revision, newest.IsInRun).ToArray()));
+    }
+
+    /// <summary>Plans a <see cref="FindKnown"/>.</summary>
+    public void PlanKnown(PrefetchPlan plan, ReadOnlySpan<byte> key, ulong revision)
+    {
+        if (_shard.Owns(key) && !_known.TryGet(key, out _)) plan.Add(new KnownVersionLoad(key.ToArray(), revision));
     }
 
     /// <summary>Plans a <see cref="Scan"/>. See <see cref="RangeLoad"/> for the parameters.</summary>

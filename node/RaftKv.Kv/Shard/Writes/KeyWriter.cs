@@ -126,7 +126,7 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
                 continue;
             }
 
-            KeyVersion current = versions.Find(key);
+            KeyVersion current = versions.FindKnown(key, RowLayout.TtlRevisionOf(row));
             Invariant.Holds(current.LiveRevision == RowLayout.TtlRevisionOf(row),
                 $"{shard.Group}: a ttl deadline for a version that is not the key's newest");
 
