@@ -7,12 +7,12 @@ namespace RaftKv.Shardctl.JsonLines;
 /// <param name="share">How much of the input was read, 0 to 1; null if nobody knows.</param>
 internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoint> endpoints, LineReader lines, KeyProgress progress, Func<double?> share)
 {
-    /// <summary>With this many batches in flight, the cluster has work while the next one is read, and while the others are synced.</summary>
+    /// <summary>With this many batches in flight, the cluster has work while others are read or synced.</summary>
     private const int MaxInFlight = 4;
 
     private readonly Queue<(ImportBatch Batch, Task Stored)> _inFlight = [];
 
-    /// <summary>The hashes of the keys that are read and not yet stored. No key is in flight twice, because the older value could win.</summary>
+    /// <summary>The hashes of the keys that are read but not stored. No key is in flight twice, or the older value could win.</summary>
     private readonly HashSet<ulong> _openKeys = [];
     private ImportBatch? _next;
 
@@ -107,7 +107,8 @@ internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoin
         Task stored = Preview is null ? Task.Run(() => batch.StoreAsync(stop), stop) : batch.PreviewAsync(Preview, stop);
         _inFlight.Enqueue((batch, stored));
         int maxInFlight = Preview is null ? MaxInFlight : 1;
-        while (_inFlight.Count >= maxInFlight || (_inFlight.TryPeek(out var oldest) && oldest.Stored.IsCompleted)) await FinishOldestAsync();
+        while (_inFlight.Count >= maxInFlight || (_inFlight.TryPeek(out var oldest) && oldest.Stored.IsCompleted))
+            await FinishOldestAsync();
     }
 
     private async Task FinishAllAsync(CancellationToken stop)

@@ -72,7 +72,7 @@ public sealed record ShardReport(GroupId Id, Term Term, ShardEpoch Epoch, Config
     /// <summary>A cut with about as many live bytes on both sides. 0 if none is known, or nearly all of them have one hash.</summary>
     public ulong MiddleHash { get; init; }
 
-    /// <summary>Whether <see cref="Bytes"/> still includes the other half of a split. False before <see cref="Feature.PurgeReports"/>.</summary>
+    /// <summary>Whether <see cref="Bytes"/> includes the other half of a split. See <see cref="Feature.PurgeReports"/>.</summary>
     public bool IsPurging { get; init; }
 
     /// <summary>Only of replicas that lack something.</summary>

@@ -41,7 +41,7 @@ internal sealed class BoardShard(ShardStatus status, BoardNode[] voters, BoardNo
 
     public long LiveBytes { get; } = status.Report?.LiveBytes ?? 0;
 
-    /// <summary>Whether its store still holds the other half of a split, which <see cref="Bytes"/> includes and a move would copy.</summary>
+    /// <summary>Whether <see cref="Bytes"/> still includes the other half of a split, which a move would copy too.</summary>
     public bool IsPurging { get; } = status.Report?.IsPurging == true;
 
     public long HotMillis { get; } = status.HotMillis;

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using RaftKv.Bench;
 using RaftKv.Bench.Costs;
 using RaftKv.Bench.Meters;
 using RaftKv.Comparisons.Backups;
@@ -42,14 +41,16 @@ internal sealed class ImportSuite(CompareSettings settings, StepProgress progres
             restored.Add(_keys / await RestoreAsync());
         }
 
+        SpreadOutput? restoreRate = SpreadOutput.Of(restored, static rate => rate);
         return new BenchOutput(
-            Name, $"{_keys} scattered keys of 100 bytes, one server: 'shardctl import', and transactions of {PutsOfTransaction} puts on etcd",
+            Name,
+            $"{_keys} scattered keys of 100 bytes, one server: 'shardctl import', and transactions of {PutsOfTransaction} puts on etcd",
             Figures:
             [
                 .. Pair("keys per second", load => _keys / load.Seconds),
                 .. Pair("server's CPU time per key of the first twentieth, µs", load => load.CpuMicros[0] / Twentieth),
                 .. Pair("the same of the last twentieth, µs", load => load.CpuMicros[^1] / Twentieth),
-                new("keys per second of 'restore plan' and 'restore apply'", CompareSettings.RaftKv, SpreadOutput.Of(restored, rate => rate)),
+                new("keys per second of 'restore plan' and 'restore apply'", CompareSettings.RaftKv, restoreRate),
             ]);
 
         FigureOutput[] Pair(string name, Func<Load, double?> figure) => etcd.Count == 0
@@ -87,15 +88,16 @@ internal sealed class ImportSuite(CompareSettings settings, StepProgress progres
     {
         using EtcdStore store = new(server.Endpoint, cancellation);
         ParallelOptions callers = new() { MaxDegreeOfParallelism = TransactionsAtOnce, CancellationToken = cancellation };
+        IEnumerable<string[]> transactions = KeysOf(part).Chunk(PutsOfTransaction);
         long start = Stopwatch.GetTimestamp();
-        await Parallel.ForEachAsync(KeysOf(part).Chunk(PutsOfTransaction), callers, (keys, _) => new(store.PutTogetherAsync(keys, s_value)));
+        await Parallel.ForEachAsync(transactions, callers, (keys, _) => new(store.PutTogetherAsync(keys, s_value)));
         return Stopwatch.GetElapsedTime(start).TotalSeconds;
     }
 
     private async Task<double> ImportAsync(BenchServer server, Range part)
     {
-        ToolRun run = await _tools.Program.MeasureAsync(["import", WriteExport(part), "--endpoints", server.Endpoint.Address], cancellation);
-        return run.Seconds;
+        string[] import = ["import", WriteExport(part), "--endpoints", server.Endpoint.Address];
+        return (await _tools.Program.MeasureAsync(import, cancellation)).Seconds;
     }
 
     private async Task<double> RestoreAsync()

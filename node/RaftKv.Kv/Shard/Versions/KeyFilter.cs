@@ -67,7 +67,7 @@ internal sealed class KeyFilter(ShardBatch shard, NewestVersions newest, int min
 #endif
     }
 
-    /// <summary>The held rows are about to go to the store. Only now may a new filter begin, because its walk would miss their keys.</summary>
+    /// <summary>The held rows are about to go to the store. A filter begins only now, because its walk would miss their keys.</summary>
     public void OnWriting()
     {
         if (!_isWanted) return;
@@ -86,7 +86,7 @@ internal sealed class KeyFilter(ShardBatch shard, NewestVersions newest, int min
         if (Bytes > newest.BudgetBytes * 7 / 8) Drop();
     }
 
-    /// <summary>A filter is replaced when it is half full and a much larger one fits, or when it is full of keys that may be gone.</summary>
+    /// <summary>A filter is replaced if it is half full and a much larger one fits, or if it is full of keys that may be gone.</summary>
     private bool NeedsNewFilter()
     {
         if (_bits is not { Keys: var keys, Bytes: var bytes }) return true;
