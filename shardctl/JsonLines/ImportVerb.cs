@@ -81,8 +81,13 @@ internal static class ImportVerb
         {
             if (import is { NextLine: 1, HasSentLaterLines: false } || isDryRun || failure.ExitCode == ExitCode.Usage) throw failure;
             string later = import.HasSentLaterLines ? ", and perhaps some after" : "";
-            throw new CommandException(
-                failure.ExitCode, $"{failure.Message}; the lines before are stored{later}, resume with --from {import.NextLine}");
+            string resume = $"resume with --from {import.NextLine}";
+
+            // A second export lacks the keys that have expired meanwhile, so its line numbers would skip other keys.
+            string advice = file == ExportVerb.StandardStream || !input.CanSeek
+                ? $"so run it again from the start; {resume} only with exactly the same lines, which a new export may not have"
+                : resume;
+            throw new CommandException(failure.ExitCode, $"{failure.Message}; the lines before are stored{later}, {advice}");
         }
 
         string? problem = result.GetValue(s_allowPartial) ? null : import.Input.Problem;
@@ -123,7 +128,7 @@ internal static class ImportVerb
             }
             catch (OperationCanceledException) when (signals.Stop.IsCancellationRequested)
             {
-                return (run, new CommandException(ExitCode.Error, "stopped"));
+                return (run, new CommandException(ExitCode.Error, $"stopped at line {run.NextLine}"));
             }
         }
     }

@@ -64,7 +64,8 @@ internal static class ExportSources
     /// <summary>The source takes over the file, and compares it with the pin while it is read.</summary>
     public static OpenedSource Open(string name, FileStream file, ExportPin pin)
     {
-        string description = $"an export of {pin.Keys} {(pin.Keys == 1 ? "key" : "keys")}, {StatusVerb.Size(pin.Bytes)}";
+        string keys = pin.Keys == 1 ? "1 key" : $"{pin.Keys} keys (repeats included)";
+        string description = $"an export of {keys}, {StatusVerb.Size(pin.Bytes)}";
         return new OpenedSource(name, description, new SourcePin(Export: pin), new ExportSource(file, pin), pin.Bytes, file)
         {
             Shards = DefaultShards,

@@ -74,7 +74,7 @@ public sealed class CopyVerbTests : IDisposable
     }
 
     [Theory]
-    [InlineData("{\"key\":\"x\"}\n", "line 3 has no value; the lines before are stored, resume with --from 3")]
+    [InlineData("{\"key\":\"x\"}\n", "line 3 has no value; the lines before are stored, so run it again from the start; resume with")]
     [InlineData("{\"key\":\"x\",\"val", "line 3 is the last one and is not complete, the file may be cut off; the lines before")]
     public async Task A_wrong_line_is_named_and_the_import_goes_on_there(string wrong, string why)
     {

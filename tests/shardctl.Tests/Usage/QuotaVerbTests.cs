@@ -26,7 +26,7 @@ public sealed class QuotaVerbTests(ShardedNode node)
             """{"key":"quota-free","value":"v"}""" + "\n" + """{"key":"quota/new","value":"v"}""" + "\n",
             ["import", "-", "--endpoints", node.Endpoint]);
         Shardctl.Complained(import, ExitCode.Precondition, $"line 2: {Refusal}");
-        Assert.EndsWith("resume with --from 2\n", import.Error, StringComparison.Ordinal);
+        Assert.Contains("resume with --from 2 ", import.Error, StringComparison.Ordinal);
 
         Assert.Equal("the quota of quota/ is removed\n", await SaysAsync("quota remove quota/"));
         Shardctl.Complained(await node.RunAsync("quota remove quota/"), ExitCode.NotFound, "the prefix 'quota/' has no quota");
