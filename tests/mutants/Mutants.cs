@@ -1678,6 +1678,9 @@ public enum Mutant
 
     /// <summary>The filter of keys misses the key at which its walk has paused, if that key is overwritten and swept meanwhile.</summary>
     KeyFilterSkipsKeyAtPause,
+
+    /// <summary>The token key stays when an initial member is removed that has never reported its disk.</summary>
+    SilentMemberHoldsNoTokenKey,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

@@ -9,7 +9,7 @@ public sealed record RetiredKey(ByteString Key, long RetiredAt, long Until);
 
 /// <summary>Who holds the token key, and which keys removals have retired since an operator last replaced it.</summary>
 /// <param name="AsOf">The number of the <see cref="ClusterState"/> whose members <paramref name="Holders"/> lists.</param>
-/// <param name="Holders">The IDs of the members' disks.</param>
+/// <param name="Holders">The IDs of the members' disks. An initial member that has not reported its disk has its node ID here.</param>
 /// <param name="FirstKey">The key with which this history began. Connections that have logged in stay so while it is the same.</param>
 /// <param name="Retired">The oldest comes first.</param>
 public sealed record KeyHistory(ulong AsOf, ImmutableSortedSet<ulong> Holders, ByteString FirstKey, ImmutableArray<RetiredKey> Retired)
@@ -41,10 +41,20 @@ public sealed record KeyHistory(ulong AsOf, ImmutableSortedSet<ulong> Holders, B
 #endif
         // Without a history, any node that has joined may have taken the name of a removed one.
         if (history is null) return cluster.Nodes.Values.Any(static node => node.IsGone || node.JoinedAt > 0);
-        return !history.Holders.IsSubsetOf(DisksOf(cluster))
+
+        // An initial member that has reported its disk since is still the same holder.
+        var initial = from node in cluster.Nodes.Values where !node.IsGone && node.JoinedAt == 0 select node.Id.Value;
+        return !history.Holders.IsSubsetOf(DisksOf(cluster).Union(initial))
             || cluster.Nodes.Values.Any(node => node.IsGone && node.JoinedAt > history.AsOf);
     }
 
-    private static ImmutableSortedSet<ulong> DisksOf(ClusterState cluster) =>
-        [.. from node in cluster.Nodes.Values where !node.IsGone && node.Facts.DiskId != 0 select node.Facts.DiskId];
+    /// <summary>An initial member can learn the key before its first report, and may be removed without ever making one.</summary>
+    private static ImmutableSortedSet<ulong> DisksOf(ClusterState cluster)
+    {
+        IEnumerable<NodeRecord> members = cluster.Nodes.Values.Where(static node => !node.IsGone);
+#if MUTANTS
+        if (Mutants.On(Mutant.SilentMemberHoldsNoTokenKey)) members = members.Where(static node => node.Facts.DiskId != 0);
+#endif
+        return [.. members.Select(static node => node.Facts.DiskId != 0 ? node.Facts.DiskId : node.Id.Value)];
+    }
 }

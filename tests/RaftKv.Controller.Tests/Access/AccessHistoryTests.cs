@@ -58,6 +58,21 @@ public sealed class AccessHistoryTests
         Assert.Equal((false, "e", "e"), (Follow("unused"), Keys, Settings.FirstKey.ToStringUtf8()));
     }
 
+    [Theory]
+    [InlineData("reports", "a")]
+    [InlineData("is removed", "a b")]
+    [InlineData("is replaced", "a b")]
+    public void An_initial_member_that_has_not_reported_its_disk_counts_as_a_holder(string then, string keys)
+    {
+        Set(new(new("n3")));
+        Enable();
+        Assert.False(Follow("unused"));
+        if (then == "reports") Set(new(new("n3", 3)));
+        else if (then == "is removed") Remove("n3");
+        else Join("n3", disk: 33);
+        Assert.Equal((true, false, keys), (Follow("b"), Follow("unused"), Keys));
+    }
+
     [Fact]
     public void Neither_the_removed_node_nor_one_that_lags_makes_a_key()
     {
